@@ -22,6 +22,7 @@ const ENTRIES = [
   'src/jobhost/process/host-main.ts',
   'src/jobhost/thread/thread-main.ts',
   'src/jobhost/masters/master-main.ts',
+  'src/jobhost/partitions/partition-main.ts',
   'src/jobhost/process/describe-main.ts',
   'src/query/engine-main.ts',
   'chaos/demo.ts',

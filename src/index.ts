@@ -91,6 +91,7 @@ export {
   type Plan,
   type PlannedJob,
 } from './jobtype/master.ts';
+export { type KeyedState, Partition, type PartitionContext, type ResultRows } from './jobtype/partition.ts';
 export {
   type BatchTask,
   type PipelineClass,

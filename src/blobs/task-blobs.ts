@@ -8,7 +8,7 @@ import { constants, type FileHandle, open } from 'node:fs/promises';
 import { PolarisError } from '../base/errors.ts';
 import { BLOB_BYTES_MAX } from '../base/limits.ts';
 import type { BlobRows, TaskBlobs } from '../daemon/interfaces/env.ts';
-import type { BatchSource } from '../data/arrow/sources.ts';
+import { type BatchSource, bytesOf, sourceOf } from '../data/arrow/sources.ts';
 import { rangeReader } from '../data/spool.ts';
 import { AdjacentReads } from './adjacent-reads.ts';
 import { openWithRetry } from './blob-retry.ts';
@@ -17,6 +17,8 @@ import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
 export function createTaskBlobs(blobStore: Pick<ReplicatedBlobStore, 'open' | 'store'>): TaskBlobs {
   return {
     storeFile: (path, signal) => storeFile(blobStore, path, signal),
+    storeBytes: (file) => storeBytes(blobStore, file),
+    readBytes: async ({ hash }, range) => bytesOf((await blobStore.open(hash)).read(range)),
     rows: (parts, signal) => rows(blobStore, parts, signal),
     async open({ hash }) {
       const { bytes, read } = await blobStore.open(hash);
@@ -30,21 +32,39 @@ async function storeFile(
   path: string,
   signal: AbortSignal,
 ): ReturnType<TaskBlobs['storeFile']> {
-  const [{ readArrowFile, writeArrowFile }, { schemaHash }] = await Promise.all([
-    import('../data/arrow/arrow-file.ts'),
-    import('../data/arrow/table-schema.ts'),
-  ]);
+  const { readArrowFile } = await import('../data/arrow/arrow-file.ts');
   // Job code could have put a symbolic link there; it is not followed.
   const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW);
   try {
     const arrow = await readArrowFile(rangeReader(file), await sizeOf(file));
-    const writing = writeArrowFile(until(signal, arrow.batches()));
-    const { hash, bytes, stamp } = await blobStore.store(writing, BLOB_BYTES_MAX);
-    const { schema, rows: count } = writing.result();
-    return { handle: { hash, bytes, rows: count, schema: schemaHash(schema) }, stamp };
+    return await storeRows(blobStore, until(signal, arrow.batches()));
   } finally {
     await file.close();
   }
+}
+
+async function storeBytes(
+  blobStore: Pick<ReplicatedBlobStore, 'store'>,
+  file: Uint8Array,
+): ReturnType<TaskBlobs['storeBytes']> {
+  const { readArrowFile } = await import('../data/arrow/arrow-file.ts');
+  const arrow = await readArrowFile((start, end) => sourceOf(file.subarray(start, end)), file.length);
+  return storeRows(blobStore, arrow.batches());
+}
+
+/** Stores batches as one Arrow file, on enough voters. */
+export async function storeRows(
+  blobStore: Pick<ReplicatedBlobStore, 'store'>,
+  batches: BatchSource,
+): ReturnType<TaskBlobs['storeFile']> {
+  const [{ writeArrowFile }, { schemaHash }] = await Promise.all([
+    import('../data/arrow/arrow-file.ts'),
+    import('../data/arrow/table-schema.ts'),
+  ]);
+  const writing = writeArrowFile(batches);
+  const { hash, bytes, stamp } = await blobStore.store(writing, BLOB_BYTES_MAX);
+  const { schema, rows: count } = writing.result();
+  return { handle: { hash, bytes, rows: count, schema: schemaHash(schema) }, stamp };
 }
 
 async function* rows(

@@ -31,6 +31,7 @@ import type {
   MemberRequest,
   NamespaceChange,
   NodeApi,
+  RowMerge,
   ScheduleError,
   StreamChange,
   TokenChange,
@@ -68,6 +69,14 @@ export class NamespaceApi implements NodeApi {
 
   retry(id: JobId, range: Range | null, uncertain: boolean, done: Done<void>, by?: Requester): void {
     this.#ofJob(id, done, () => this.#all.retry(id, range, uncertain, done, by));
+  }
+
+  skip(id: JobId, range: Range | null, done: Done<void>, by?: Requester): void {
+    this.#ofJob(id, done, () => this.#all.skip(id, range, done, by));
+  }
+
+  mergeRows(merge: RowMerge, done: Done<void>): void {
+    this.#ofJob(merge.job, done, () => this.#all.mergeRows(merge, done));
   }
 
   set(id: JobId, changes: Partial<Controls>, done: Done<void>, by?: Requester): void {

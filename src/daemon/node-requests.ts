@@ -32,6 +32,7 @@ import type {
   MemberRequest,
   NamespaceChange,
   NodeApi,
+  RowMerge,
   ScheduleError,
   StreamChange,
   TokenChange,
@@ -243,6 +244,14 @@ export class NodeRequests implements NodeApi {
       },
       by,
     );
+  }
+
+  skip(id: JobId, range: Range | null, done: Done<void>, by?: Requester): void {
+    this.#change((at) => ({ kind: 'skip-rows', at, id, range }), done, by);
+  }
+
+  mergeRows(merge: RowMerge, done: Done<void>): void {
+    this.#change((at) => ({ ...merge, at }), done, undefined);
   }
 
   set(id: JobId, changes: Partial<Controls>, done: Done<void>, by?: Requester): void {

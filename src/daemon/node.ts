@@ -43,6 +43,15 @@ const PERIODIC: ReadonlySet<WireMessage['type']> = new Set([
   'leases',
   'clock',
   'clock-reply',
+  'partitions-held',
+  'keep-partitions',
+]);
+/** Like the events of tasks, these come many times per second. */
+const FREQUENT: ReadonlySet<StateEvent['kind']> = new Set([
+  'rows-appended',
+  'stream-changed',
+  'outputs-added',
+  'partitions-changed',
 ]);
 /** A leader that stops waits this long for its successor: an election, at most. */
 export const HAND_OVER_MS = 1_000;
@@ -367,7 +376,7 @@ export class Node {
   /** One line per state change. Those of tasks and streams are many, and logged at debug level. */
   #logEvent(index: LogIndex, event: StateEvent): void {
     const { kind, ...fields } = event;
-    const isFrequent = kind.startsWith('task-') || kind === 'rows-appended' || kind === 'stream-changed';
+    const isFrequent = kind.startsWith('task-') || FREQUENT.has(kind);
     if (isFrequent && !this.#logsTasks) return;
     this.#env.log[isFrequent ? 'debug' : 'info']({ index, ...fields }, kind);
   }
@@ -537,6 +546,8 @@ export class Node {
       case 'keep-alive':
       case 'report':
       case 'keep':
+      case 'partitions-held':
+      case 'partitions-done':
         if (this.#leadership !== null) this.#leadership.leader.message(from, message);
         else this.#sendLeader(from);
         return;
@@ -550,6 +561,9 @@ export class Node {
       case 'leases':
       case 'reported':
       case 'ended':
+      case 'load-partitions':
+      case 'step-partitions':
+      case 'keep-partitions':
         this.#worker?.message(message);
         return;
       case 'clock':

@@ -13,6 +13,7 @@ import type { Delivery } from '../state/model/job-types.ts';
 import { DELIVERIES } from '../state/model/job-types.ts';
 import type { Client } from './client.ts';
 import type { Master } from './master.ts';
+import { InputRows, KEYED_COMMIT_EVERY, type PartitionType, partitionTypeOf } from './partition-type.ts';
 
 /** What Polaris guarantees for any job code. */
 const DELIVERIES_DEFAULT: readonly Delivery[] = ['at-least-once', 'at-most-once'];
@@ -47,6 +48,7 @@ interface ExportedClasses {
   readonly declared: Declared;
   /** Null when the module exports none. */
   readonly master: MasterClass | null;
+  readonly partition: PartitionType | null;
 }
 
 export type ExportedType =
@@ -66,16 +68,20 @@ export interface Description {
   readonly commitEvery: number | null;
   readonly dryRun: boolean;
   readonly approval: boolean;
+  /** Null without keyed state. */
+  readonly partitions: number | null;
 }
 
 /**
- * A module exports one class with a `work` method, or one object with `kind: 'program'`, and at most one Master.
+ * A module exports one class with a `work` method, or one object with `kind: 'program'`, at most one Master, and at most one
+ * Partition. With a Partition, the first may be missing.
  *
  * @throws Error when it exports none or several of the first, or several Masters.
  */
 export function exportedType(module: Readonly<Record<string, unknown>>): ExportedType {
   const found = new Set(Object.values(module).filter((value) => isClient(value) || isProgram(value)));
-  if (found.size === 0) {
+  const partition = partitionTypeOf(module);
+  if (found.size === 0 && partition === null) {
     throw new Error('it exports no class with a work() method: write `export class Name { async work(task) {} }`');
   }
   if (found.size > 1) {
@@ -90,8 +96,17 @@ export function exportedType(module: Readonly<Record<string, unknown>>): Exporte
   const [master = null] = masters;
   if (isMaster(type))
     throw new Error('it exports one class with the methods of a Client and of a Master: make them two classes');
-  if (isProgram(type)) return { kind: 'program', declared: type, master };
-  if (isClient(type)) return { kind: isPipeline(type) ? 'pipeline' : 'client', declared: type, master, type };
+  if (partition !== null && isProgram(type))
+    throw new Error('it exports a Partition and a program, which emits no rows');
+  if (partition !== null && master !== null && hasMethod(master, 'collect')) {
+    throw new Error('it exports a Partition and a Master with collect(): emitted rows can go to one of them');
+  }
+  if (partition !== null && type === undefined) {
+    return { kind: 'client', declared: partition.type, master, partition, type: InputRows };
+  }
+  if (isProgram(type)) return { kind: 'program', declared: type, master, partition };
+  if (isClient(type))
+    return { kind: isPipeline(type) ? 'pipeline' : 'client', declared: type, master, partition, type };
   throw new Error('it exports no class with a work() method');
 }
 
@@ -128,14 +143,15 @@ export async function describeModule(module: string): Promise<Description> {
 
 /** @throws Error with the reason when these are not the exports of a job type. */
 export function describeExports(module: Readonly<Record<string, unknown>>): Description {
-  const { kind, declared, master } = exportedType(module);
+  const { kind, declared, master, partition } = exportedType(module);
   const deliveries = deliveriesOf(declared.deliveries);
   return {
     kind,
     metadataSchema: declared.metadata === undefined ? null : plainSchema('metadata', declared.metadata),
     deliveries,
     deliveriesWhen: deliveriesWhenOf(declared.deliveriesWhen, deliveries),
-    commitEvery: commitEveryOf(declared.commitEvery),
+    commitEvery: commitEveryOf(declared.commitEvery) ?? (partition === null ? null : KEYED_COMMIT_EVERY),
+    partitions: partition?.count ?? null,
     dryRun: flagOf('dryRun', declared.dryRun),
     approval: flagOf('approval', declared.approval),
     overseen: master !== null,

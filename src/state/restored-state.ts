@@ -72,6 +72,7 @@ function withoutLeases(image: JobImage, streams: ReadonlyMap<string, Stream>, at
   const source = stream === undefined ? undefined : streams.get(qualified(namespace, inputName ?? ''));
   const job = Job.restore(image, new BlobReferences(), source);
   for (const { epoch } of image.tasks) job.expire(epoch, at, () => {});
+  job.disown();
   const { forgiven, firstFailures, tasks } = job.image;
   const after: JobImage = { ...copyOfJob(job.view), tasks, forgiven, firstFailures };
   return job.finished ? after : { ...after, state: 'paused', reason: RESTORED_REASON };

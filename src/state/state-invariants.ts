@@ -4,6 +4,7 @@
  * The running checks in `Job` compare only sums. This module checks every range and reference, at a cost proportional
  * to the size of the state. It runs on restored snapshots, and in tests and the simulator after each command.
  */
+
 import { assert } from '../base/assert.ts';
 import type { BlobHash, Handle } from '../base/handle.ts';
 import {
@@ -22,6 +23,7 @@ import { isFinished } from './job/job-lifecycle.ts';
 import { type JobPoints, pointsOf } from './model/selection.ts';
 import type { JobView, StateView } from './model/views.ts';
 import { partsOf } from './namespaces/namespace.ts';
+import { checkPartitions } from './partitions/partition-invariants.ts';
 import { checkStreams } from './streams/stream-invariants.ts';
 
 /** @throws InvariantError */
@@ -29,6 +31,7 @@ export function checkInvariants(table: StateView): void {
   const epochsOf = new Map<string, number[]>();
   for (const job of table.jobs()) {
     checkJob(job);
+    checkPartitions(job, table);
     for (const task of job.tasks) {
       assert(task.epoch <= table.epochMax, 'an epoch was granted by an applied entry');
       assert(table.task(task.epoch) === task, 'a task is found by its epoch');
@@ -257,8 +260,8 @@ function checkState(job: JobView): void {
   const over = isBegun && !job.isOpenEnded && job.tasks.length === 0 && job.coveredPoints + job.failedPoints === total;
   // A cancel may leave all open points uncertain, and therefore covered.
   const isSettled = state === 'done' || state === 'failed' || (over && state === 'cancelled');
-  // If the job collects, it is done only when its Master has returned the result.
-  const isAwaited = spec.collects && job.failedPoints === 0 && !isFinished(state);
+  // If the job collects, it is done only when its Master has returned the result; partitions have to finish.
+  const isAwaited = (job.partitions !== null || (spec.collects && job.failedPoints === 0)) && !isFinished(state);
   assert(over === isSettled || (over && isAwaited), 'a job without open points is finished');
   assert(state !== 'pending' || job.startedAt === null, 'a pending job was never granted');
   assert(state !== 'running' || job.startedAt !== null, 'a running job was granted');

@@ -10,6 +10,7 @@
  * Invariants: entries are applied without a gap · an epoch belongs to one job · the
  * worker of a lease exists with the lease's incarnation · open jobs, finished jobs and workers are bounded.
  */
+
 import { assert, InvariantError, must, unreachable } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { BlobHash } from '../base/handle.ts';
@@ -29,7 +30,7 @@ import { AuditLog } from './audit/audit-log.ts';
 import { decodeCommand } from './codec/command-codec.ts';
 import { protocolTooNew } from './codec/log-shapes.ts';
 import { EndedJobs, type EndState, evictedText } from './ended-jobs.ts';
-import { Job } from './job/job.ts';
+import { Job, type PartitionCommand } from './job/job.ts';
 import { dependencyReason, isFinished } from './job/job-lifecycle.ts';
 import { JobRegistry } from './job-registry.ts';
 import { countComplaint, NO_ANNOTATIONS, withChanges } from './model/annotations.ts';
@@ -48,6 +49,7 @@ import type { ClockView, JobQuery, JobView, ReplicatedState, Schedule, Task, Wor
 import { hasLabels } from './model/worker-labels.ts';
 import { partsOf, qualified, servesNamespace } from './namespaces/namespace.ts';
 import { NamespaceRegistry } from './namespaces/namespace-registry.ts';
+import { KeyedJobs } from './partitions/keyed-jobs.ts';
 import { ScheduleRegistry } from './schedule-registry.ts';
 import { checkInvariants } from './state-invariants.ts';
 import { decodeState, joinState, type StateImage } from './state-snapshot.ts';
@@ -69,6 +71,7 @@ export class StateMachine implements ReplicatedState {
   #jobOfEpoch = new Map<Epoch, Job>();
   #workers = new WorkerRegistry();
   #endedJobs = new EndedJobs();
+  #keyedJobs = new KeyedJobs();
   #schedules = new ScheduleRegistry();
   #clock: ClockView = { shiftMs: 0, elapsedMs: 0 };
   #blobs = new BlobReferences();
@@ -269,6 +272,7 @@ export class StateMachine implements ReplicatedState {
     this.#jobs = restored.#jobs;
     this.#jobOfEpoch = restored.#jobOfEpoch;
     this.#endedJobs = restored.#endedJobs;
+    this.#keyedJobs = restored.#keyedJobs;
     this.#workers = restored.#workers;
     this.#schedules = restored.#schedules;
     this.#clock = restored.#clock;
@@ -296,6 +300,7 @@ export class StateMachine implements ReplicatedState {
       this.#jobs.add(job);
       if (!isFinished(jobImage.state)) {
         this.#namespaces.count(job.spec.namespace, 'openJobs', 1);
+        this.#keyedJobs.opened(job.spec);
         stream?.jobOpened(job);
       }
       for (const task of jobImage.tasks) this.#link(job, task);
@@ -380,6 +385,26 @@ export class StateMachine implements ReplicatedState {
         return this.#changeNamespaces(command);
       case 'set-limits':
         return this.#setLimits(command);
+      default:
+        return this.#changeRows(index, command);
+    }
+  }
+
+  /** Commands of streams and partitions. */
+  #changeRows(
+    index: LogIndex,
+    command: StreamCommand | PartitionCommand | CommandOf<'skip-rows' | 'merge-outputs'>,
+  ): Outcome {
+    switch (command.kind) {
+      case 'assign-partitions':
+      case 'step':
+      case 'partitions-failed':
+      case 'merge-partitions':
+        return this.#changePartitions(index, command);
+      case 'merge-outputs':
+        return this.#jobs.change(command.job)?.mergeOutputs(command, this.#emit) ?? this.#noJob(command.job);
+      case 'skip-rows':
+        return this.#skip(command);
       case 'append-rows':
       case 'set-stream':
       case 'drop-stream':
@@ -491,7 +516,7 @@ export class StateMachine implements ReplicatedState {
     if (this.#endedJobs.stateOf(spec.id, spec.namespace) !== null) return { kind: 'exists', id: spec.id };
     const lost = this.#lostInput(spec, stamp);
     if (lost !== null) return refused('BLOB_CONDEMNED', lost);
-    const refusal = this.#jobs.refusal({ spec, annotations });
+    const refusal = this.#jobs.refusal({ spec, annotations }) ?? this.#keyedJobs.refusal(spec);
     if (refusal !== null) return refused('TOO_MANY_JOBS', refusal);
     const excess = this.#namespaces.refusal(spec.namespace, 'openJobs', 1);
     if (excess !== null) return refused('QUOTA_EXCEEDED', excess);
@@ -506,6 +531,7 @@ export class StateMachine implements ReplicatedState {
     const job = new Job(spec, annotations, at, this.#blobs, stream);
     this.#jobs.add(job);
     stream?.jobOpened(job);
+    this.#keyedJobs.opened(spec);
     this.#emit({ kind: 'job-submitted', job: spec.id });
     if (after !== null && before !== 'done') this.#runAfter(job, after, before, at);
     if (needsApproval) job.awaitApproval(by?.token?.id ?? NO_TOKEN, this.#emit);
@@ -768,6 +794,28 @@ export class StateMachine implements ReplicatedState {
     return outcome;
   }
 
+  #changePartitions(index: LogIndex, command: PartitionCommand): Outcome {
+    const job = this.#jobs.change(command.job);
+    if (job === undefined) return this.#noJob(command.job);
+    const owner = command.kind === 'assign-partitions' ? command.owner : null;
+    if (owner !== null && this.#workers.current(owner.worker, owner.incarnation) === undefined) return NOTHING;
+    const before = job.outputCount;
+    const outcome = job.changePartitions(
+      command,
+      { index, at: command.at, elapsedMs: this.#clock.elapsedMs },
+      this.#emit,
+    );
+    this.#jobs.countOutputs(job.outputCount - before);
+    return outcome;
+  }
+
+  #skip({ id, range, at }: CommandOf<'skip-rows'>): Outcome {
+    const job = this.#jobs.change(id);
+    if (job === undefined) return this.#noJob(id);
+    const refusal = job.skip(range, at, this.#emit);
+    return refusal === null ? OK : refused('WRONG_STATE', `job ${id} has nothing to skip: ${refusal}`);
+  }
+
   #changeTokens(command: CommandOf<'put-token' | 'revoke-token'>): Outcome {
     const isPut = command.kind === 'put-token';
     const id = isPut ? tokenId(command.token) : command.id;
@@ -831,6 +879,7 @@ export class StateMachine implements ReplicatedState {
     const { id, incarnation } = worker.view;
     this.#emit({ kind: 'worker-ended', worker: id, incarnation, reason });
     for (const epoch of worker.view.epochs) this.#jobAt(epoch).expire(epoch, at, this.#emit);
+    for (const job of this.#keyedJobs.ids()) this.#jobs.change(job)?.disown(id);
     this.#workers.remove(id);
   }
 
@@ -934,6 +983,7 @@ export class StateMachine implements ReplicatedState {
     } else if (event.kind === 'job-state' && isFinished(event.state)) {
       const { spec } = this.#jobs.finish(event.job);
       this.#streamOf(spec)?.jobFinished(event.job);
+      this.#keyedJobs.finished(event.job);
       this.#namespaces.count(this.#namespaceOf(event.job), 'openJobs', -1);
     } else if (event.kind === 'job-finished') {
       this.#startDependents(event.job);

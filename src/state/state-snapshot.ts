@@ -5,6 +5,7 @@
  * arrays in an order that is itself part of the state (jobs by submission, workers by id), and nothing that can be derived
  * from the rest. Decoding is as strict as for commands, because a snapshot may come from a peer.
  */
+
 import {
   ADDRESS_LENGTH_MAX,
   CONDEMNED_MAX,
@@ -75,6 +76,7 @@ import {
   unpack,
   workerLabels,
 } from './codec/log-shapes.ts';
+import { partitions } from './codec/partition-shapes.ts';
 import { STREAMS_SINCE, streams } from './codec/stream-shapes.ts';
 import { END_STATES, ENDED_JOB_BYTES } from './ended-jobs.ts';
 import type { JobImage } from './job/job.ts';
@@ -84,6 +86,7 @@ import type { Condemned } from './model/blob-references.ts';
 import { type ClusterLimits, DEFAULT_LIMITS } from './model/cluster-limits.ts';
 import type { Dataset } from './model/dataset-registry.ts';
 import type { Controls, Output, OutputSchema, RunEnd, ScheduleSpec, StageCheckpoint } from './model/job-types.ts';
+import { PARTITIONS_SINCE } from './model/partition-types.ts';
 import type { Quotas } from './model/quotas.ts';
 import type { ClockView, FailedRange, MasterView, Reexecuted, Returned, Schedule, Uncertain } from './model/views.ts';
 import type { StreamsImage } from './streams/stream-registry.ts';
@@ -192,6 +195,7 @@ const storedJob = struct<StoredJob>({
   result: nullable(handle),
   annotations: since(ANNOTATIONS_SINCE, annotations, NO_ANNOTATIONS),
   submitter: since(4, nullable(id), null),
+  partitions: since(PARTITIONS_SINCE, nullable(partitions), null),
 });
 
 const job = mapped<JobImage, StoredJob>(storedJob, {

@@ -3,6 +3,7 @@
  *
  * The order of fields is their order on the wire, and numbers of messages are never reused.
  */
+
 import { PolarisError } from '../base/errors.ts';
 import * as limits from '../base/limits.ts';
 import { openRecord } from '../base/log-record.ts';
@@ -26,7 +27,15 @@ import {
   union,
 } from '../base/shapes.ts';
 import type { Configuration, Entry, SnapshotMeta } from '../raft/types.ts';
-import { checkpoint, handle, jobOptions, points, stampedOutputs, workerLabels } from '../state/codec/log-shapes.ts';
+import {
+  checkpoint,
+  handle,
+  jobOptions,
+  partitionCount,
+  points,
+  stampedOutputs,
+  workerLabels,
+} from '../state/codec/log-shapes.ts';
 import { STREAMS_SINCE, slice } from '../state/codec/stream-shapes.ts';
 import type { BrokenType } from '../state/model/job-type.ts';
 import type { Offer, StageCheckpoint, StampedCheckpoint, Tolerance } from '../state/model/job-types.ts';
@@ -46,6 +55,7 @@ import type {
   WireMessage,
   WorkerTypes,
 } from './messages.ts';
+import { partitionMessages } from './partition-messages.ts';
 
 /** The first frames of a connection have numbers of their own. */
 export const HELLO_TAG = 0;
@@ -144,6 +154,7 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   pointsMax: optional(natural),
   points: since(5, optional(points), undefined),
   slices: since(STREAMS_SINCE, optional(list(struct<Slice>(slice), CHUNKS_MAX)), undefined),
+  partitions: partitionCount,
 };
 
 /** Before version 2, each order had all its fields. */
@@ -165,6 +176,7 @@ const singleOrders = list(
     traceparent: since(2, ofJob.traceparent, undefined),
     points: ofTask.points,
     slices: ofTask.slices,
+    partitions: ofTask.partitions,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );
@@ -350,4 +362,5 @@ export const messages: Union<MessageBody, 'type'> = union('type', {
   },
   clock: { number: 32, since: 2, fields: { round: natural, elapsedMs: nullable(natural) } },
   'clock-reply': { number: 33, since: 2, fields: { round: natural, wallMs: natural } },
+  ...partitionMessages,
 });

@@ -20,6 +20,7 @@ import type { BrokenType } from '../state/model/job-type.ts';
 import type { JobOptions, Offer, StageCheckpoint, StampedCheckpoint, StampedOutput } from '../state/model/job-types.ts';
 import type { Slice } from '../state/model/stream-types.ts';
 import type { Formation } from '../store/types.ts';
+import type { OwnerMessage, PartitionOrder } from './partition-messages.ts';
 
 /** A granted task, for its worker. */
 export interface TaskOrder {
@@ -47,6 +48,8 @@ export interface TaskOrder {
   readonly points?: Uint8Array;
   /** Where the rows of the points from the cursor on are, for a job that works a stream. Absent: in `input`, if there is one. */
   readonly slices?: readonly Slice[];
+  /** Number of partitions that apply what the task emits. Absent: the job has none. */
+  readonly partitions?: number;
 }
 
 /** Progress of a task. `ending` is null while it runs. */
@@ -103,6 +106,7 @@ export interface WorkerTypes {
 
 /** From worker to leader. */
 export type WorkerMessage =
+  | OwnerMessage
   | {
       readonly type: 'join';
       /** New for each attempt, and repeated in the response. */
@@ -143,6 +147,7 @@ export interface Place {
 
 /** From leader (or, for 'leader', from any voter) to worker. */
 export type LeaderMessage =
+  | PartitionOrder
   | {
       readonly type: 'joined';
       readonly nonce: number;

@@ -158,6 +158,12 @@ export class FakeExecutor implements Executor {
   readonly overseen: { readonly call: MasterCall; readonly done: (error: string | null) => void }[] = [];
   /** Orders to Masters, until the test answers them. */
   readonly folds: PendingCollect[] = [];
+  readonly partitions: Executor['partitions'] = {
+    load: () => this.calls.push('load'),
+    step: () => this.calls.push('step'),
+    drop: () => this.calls.push('drop'),
+    close: () => this.calls.push('close'),
+  };
   stopped: (() => void) | null = null;
 
   constructor(

@@ -20,6 +20,7 @@ import type {
   MemberRequest,
   NamespaceChange,
   NodeApi,
+  RowMerge,
   ScheduleError,
   StreamChange,
   TokenChange,
@@ -139,6 +140,14 @@ export class FakeNode implements NodeApi {
 
   retry(id: JobId, range: Range | null, uncertain: boolean, done: Done<void>): void {
     this.change({ kind: 'retry-job', at: this.pen.at, id, range, uncertain }, done);
+  }
+
+  skip(id: JobId, range: Range | null, done: Done<void>): void {
+    this.change({ kind: 'skip-rows', at: this.pen.at, id, range }, done);
+  }
+
+  mergeRows(merge: RowMerge, done: Done<void>): void {
+    this.change({ ...merge, at: this.pen.at }, done);
   }
 
   set(id: JobId, changes: Partial<Controls>, done: Done<void>): void {

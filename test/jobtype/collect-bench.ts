@@ -27,6 +27,14 @@ function rangesOf(bytes: Uint8Array): RangeRead {
 
 /** A blob store in memory. */
 export class MemoryBlobs implements TaskBlobs {
+  storeBytes(): never {
+    throw new Error('Masters store files');
+  }
+
+  readBytes(): never {
+    throw new Error('Masters read whole blobs');
+  }
+
   readonly #bytes = new Map<string, Uint8Array>();
   #stamp = 0;
   /** Errors of the next calls. */

@@ -39,6 +39,16 @@ export class MemoryTaskBlobs implements TaskBlobs {
     return { handle: await this.put(readFileSync(path)), stamp: 7 };
   }
 
+  async storeBytes(file: Uint8Array): ReturnType<TaskBlobs['storeBytes']> {
+    const failure = this.failures.shift();
+    if (failure !== undefined) throw failure;
+    return { handle: await this.put(file), stamp: 7 };
+  }
+
+  async readBytes(handle: Handle, { start, end }: { start: number; end: number }): Promise<Uint8Array> {
+    return this.#bytes(handle).subarray(start, end);
+  }
+
   /** Resolves when `keep` was called that often. */
   async keepCalls(times: number): Promise<void> {
     while (this.keeps < times) await new Promise<void>((resolve) => this.#keepWaiters.push(resolve));

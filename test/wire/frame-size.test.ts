@@ -34,6 +34,9 @@ const order: TaskOrder = {
   options: {
     onDoneFormat: 'text',
     dryRun: true,
+    skipFailed: true,
+    resultMaxAgeMs: FAR,
+    resultMaxBytes: FAR,
     requires: Array.from({ length: WORKER_LABELS_MAX }, () => 'x'.repeat(WORKER_LABEL_LENGTH_MAX)),
     delivery: 'exactly-once',
     commitEvery: NUMBER_OPTIONS.commitEvery.max,

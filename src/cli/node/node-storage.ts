@@ -8,6 +8,7 @@ import { builtPath } from '../../base/package.ts';
 import type { Address } from '../../base/types.ts';
 import { createBlobPeers } from '../../blobs/blob-peers.ts';
 import { BlobReconciler } from '../../blobs/blob-reconciler.ts';
+import { ChunkMerger } from '../../blobs/chunk-merger.ts';
 import { openFileBlobs } from '../../blobs/files/file-blobs.ts';
 import { FileMarks } from '../../blobs/files/file-marks.ts';
 import { BUCKET_CHECK_MS, MarkedBlobStore } from '../../blobs/marked-blob-store.ts';
@@ -18,7 +19,6 @@ import { openS3Blobs } from '../../blobs/s3/s3-blobs.ts';
 import type { BlobStore } from '../../blobs/store/blob-store.ts';
 import { MemoryBlobs, openMemoryBlobs } from '../../blobs/store/memory-blobs.ts';
 import { PieceCache } from '../../blobs/store/piece-cache.ts';
-import { StreamMerger } from '../../blobs/stream-merger.ts';
 import { createTaskBlobs } from '../../blobs/task-blobs.ts';
 import type { TaskBlobs } from '../../daemon/interfaces/env.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
@@ -86,7 +86,7 @@ export function createNodeData({ config, log, api, tls, store: unchecked }: Node
       });
   const spoolDir = emptyDirectory(join(config.dataDir, 'spool'));
   const recordsDir = recordsDirOf(config.dataDir);
-  const merger = isWorker ? null : new StreamMerger({ api, blobStore, log });
+  const merger = isWorker ? null : new ChunkMerger({ api, blobStore, log });
   const queries = new QueryService({ blobStore, spoolDir, recordsDir, entry: ENGINE_ENTRY, log });
   return {
     blobStore,

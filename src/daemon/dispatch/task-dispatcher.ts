@@ -266,6 +266,7 @@ export class TaskDispatcher {
       case 'outputs-added':
       case 'master-taken':
         return;
+      case 'partitions-changed':
       case 'outputs-folded':
         // Too many outputs that were not collected may have held back the job.
         this.#needsPlan = true;

@@ -11,7 +11,7 @@
 import type { Handle } from '../../base/handle.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
-import type { Address, Epoch, JobId, LogIndex, NodeId, Point, Term } from '../../base/types.ts';
+import type { Address, Epoch, JobId, LogIndex, NodeId, Point, Range, Term } from '../../base/types.ts';
 import type { TraceEvent } from '../../raft/types.ts';
 import type { StateEvent } from '../../state/model/commands.ts';
 import type { BrokenType, JobReport, JobTypeInfo } from '../../state/model/job-type.ts';
@@ -21,6 +21,7 @@ import type { Store } from '../../store/types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { Network } from '../../wire/network.ts';
 import type { HookClient } from './hook-client.ts';
+import type { PartitionExecutor } from './partition-executor.ts';
 
 export interface Clock {
   /**
@@ -116,6 +117,8 @@ export interface Executor {
    * function that cancels the order; otherwise `done` is called once, in a later turn, and never after `stop`.
    */
   fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void;
+  /** Keeps the keyed state of partitions, and applies rows to it. */
+  readonly partitions: PartitionExecutor;
   /** Ends all job code, then calls back. */
   stop(done: () => void): void;
 }
@@ -131,6 +134,10 @@ export interface BlobRows {
 export interface TaskBlobs {
   /** Validates an Arrow IPC file, stores it and copies it to enough voters. The caller deletes the file. @throws PolarisError */
   storeFile(path: string, signal: AbortSignal): Promise<{ readonly handle: Handle; readonly stamp: LogIndex }>;
+  /** As `storeFile`, for a file in memory. */
+  storeBytes(file: Uint8Array): Promise<{ readonly handle: Handle; readonly stamp: LogIndex }>;
+  /** Some bytes as they are stored, with one attempt. @throws PolarisError */
+  readBytes(handle: Handle, bytes: Range): Promise<Uint8Array>;
   /** Rows of blobs of Arrow batches, one part after the other, as one Arrow IPC stream. Waits while no copy can be reached. */
   rows(parts: readonly BlobRows[], signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** The bytes as they are stored. */

@@ -46,6 +46,8 @@ export interface WorkerStatus {
   readonly slots: number;
   /** Leased tasks. */
   readonly busy: number;
+  /** Partitions that it owns, of all jobs. Absent: none. */
+  readonly partitions?: number;
   /** Whether it takes no new tasks, because it drains or stops. */
   readonly draining: boolean;
   /** Null until its first keep-alive, for runners, and for workers of an older build. */
@@ -62,6 +64,9 @@ export type DataChange = Unstamped<
 export type StreamChange = Unstamped<
   Extract<Command, { readonly kind: 'set-stream' | 'drop-stream' | 'merge-chunks' | 'set-reader' }>
 >;
+
+/** One blob in place of several with rows of a job. The leader adds the time. */
+export type RowMerge = Unstamped<Extract<Command, { readonly kind: 'merge-partitions' | 'merge-outputs' }>>;
 
 /** A change of the access tokens. The leader adds the time. */
 export type TokenChange = Unstamped<Extract<Command, { readonly kind: 'put-token' | 'revoke-token' }>>;
@@ -101,6 +106,10 @@ export interface NodeApi {
   control(id: JobId, action: JobAction, done: Done<void>, by?: Requester): void;
   /** Leader only: retries the failed (or uncertain) points of the range, or of the complete job. WRONG_STATE if there are none. */
   retry(id: JobId, range: Range | null, uncertain: boolean, done: Done<void>, by?: Requester): void;
+  /** Leader only: the partitions go on without the failed rows of the range, or of the job. WRONG_STATE if there are none. */
+  skip(id: JobId, range: Range | null, done: Done<void>, by?: Requester): void;
+  /** Leader only; JOB_NOT_FOUND, WRONG_STATE if the rows are other chunks now, BLOB_CONDEMNED. */
+  mergeRows(merge: RowMerge, done: Done<void>): void;
   /** Leader only. WRONG_STATE if the job is finished. */
   set(id: JobId, changes: Partial<Controls>, done: Done<void>, by?: Requester): void;
   /** Leader only: changes title and labels. BAD_LABEL, TOO_MANY_JOBS, and NOT_UNDERSTOOD while a member knows none. */

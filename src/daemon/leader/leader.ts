@@ -10,6 +10,7 @@
  * never between the proposal of a Suspect and the commit of the next Heard · sessions are checked only after pending
  * input was processed.
  */
+
 import { unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { KEEP_ALIVES_PER_TTL, WORKERS_MAX } from '../../base/limits.ts';
@@ -18,6 +19,7 @@ import type { Address, Incarnation, JobId, LogIndex, NodeId } from '../../base/t
 import { STREAMS_SINCE } from '../../state/codec/stream-shapes.ts';
 import type { Command, Outcome, StateEvent } from '../../state/model/commands.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
+import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
 import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
 import type { LeaderMessage, WorkerMessage } from '../../wire/messages.ts';
@@ -27,6 +29,8 @@ import type { Done, JobPace, ScheduleError, WorkerStatus } from '../interfaces/n
 import { Collector } from '../masters/collector.ts';
 import { CompletionNotifier } from '../masters/completion-notifier.ts';
 import { ProgressNotifier } from '../masters/progress-notifier.ts';
+import { PartitionScheduler } from '../partitions/partition-scheduler.ts';
+import type { Standing } from '../partitions/placement.ts';
 import { AppendBatcher } from './append-batcher.ts';
 import { CrashDetector } from './crash-detector.ts';
 import { DrainRequests } from './drain-requests.ts';
@@ -80,6 +84,7 @@ export class Leader {
   readonly #completionNotifier: CompletionNotifier;
   readonly #progressNotifier: ProgressNotifier;
   readonly #collector: Collector;
+  readonly #partitions: PartitionScheduler;
   readonly #schedules: ScheduleTrigger;
   readonly #crashDetector: CrashDetector;
   readonly #beganAt: number;
@@ -140,7 +145,18 @@ export class Leader {
       if (!options.isConnected(worker.id)) this.#crashDetector.disconnected(worker.id, worker.address);
     }
     for (const job of table.jobs()) this.#updateMasters(job);
-    this.#dispatcher = new TaskDispatcher({
+    this.#partitions = new PartitionScheduler({
+      ...{ table, clock, prng, log, stamp, propose, send, wake },
+      standingOf: (worker) => this.#standingOf(worker),
+      mayGrant: (job) => this.#dispatcher.jobRetried(job),
+    });
+    this.#dispatcher = this.#makeDispatcher();
+  }
+
+  #makeDispatcher(): TaskDispatcher {
+    const { env, table, wake, propose } = this.#options;
+    const stamp = () => this.clock.stamp();
+    return new TaskDispatcher({
       env,
       table,
       stamp,
@@ -151,19 +167,20 @@ export class Leader {
       leasesMax: (worker) => this.runners.leasesMax(worker),
       // Runners and nodes of protocol version 1 do not tell their types.
       keepsQueue: ({ id }) => (this.#sessions.get(id)?.types ?? null) !== null,
-      understands: ({ id }, { spec }) => this.#understands(id, spec),
+      understands: ({ id }, job) => this.#understands(id, job.spec) && !this.#partitions.isCold(id, job),
       skipsGaps: ({ id }, { spec }) => this.#skipsGaps(id, spec),
-      isBehind: (job) => this.#collector.isBehind(job),
+      isBehind: (job) => this.#collector.isBehind(job) || this.#partitions.isBehind(job),
       expectedRows: ({ spec }) => this.#expectedRows(spec),
       settled: (worker) => this.#grantSettled(worker),
     });
   }
 
   /** Whether the build of the worker knows what the job asks for. */
-  #understands(worker: NodeId, { stream, options }: JobSpec): boolean {
+  #understands(worker: NodeId, { stream, options, partitions }: JobSpec): boolean {
     // Runners have functions without declarations, and read one blob as the input of their job.
-    if (isRunner(worker)) return !options.dryRun && stream === undefined;
+    if (isRunner(worker)) return !options.dryRun && stream === undefined && partitions === undefined;
     const protocol = this.#options.protocolOf(worker) ?? 0;
+    if (partitions !== undefined) return protocol >= PARTITIONS_SINCE;
     return (!options.dryRun || protocol >= DRY_RUNS_SINCE) && (stream === undefined || protocol >= STREAMS_SINCE);
   }
 
@@ -201,7 +218,10 @@ export class Leader {
   /** Why an open job gets no new tasks or makes no progress at the moment, if its state does not show it. */
   blockedReason(job: JobId): string | null {
     return (
-      this.#dispatcher.blockedReason(job) ?? this.#collector.blockedReason(job) ?? this.#dispatcher.stalledTask(job)
+      this.#partitions.blockedReason(job) ??
+      this.#dispatcher.blockedReason(job) ??
+      this.#collector.blockedReason(job) ??
+      this.#dispatcher.stalledTask(job)
     );
   }
 
@@ -210,10 +230,20 @@ export class Leader {
   }
 
   workers(): WorkerStatus[] {
+    const owned = this.#partitions.countByOwner();
     return [...this.#options.table.workers()].map(({ id, address, slots, epochs }) => {
       const session = this.#sessions.get(id);
       const draining = session?.drainRequested === true || session?.draining === true;
-      return { id, address, slots, busy: Math.min(slots, epochs.length), draining, types: session?.types ?? null };
+      const partitions = owned.get(id);
+      return {
+        id,
+        address,
+        slots,
+        busy: Math.min(slots, epochs.length),
+        draining,
+        types: session?.types ?? null,
+        ...(partitions !== undefined && { partitions }),
+      };
     });
   }
 
@@ -252,6 +282,10 @@ export class Leader {
       }
       case 'keep':
         if (this.#recordContact(from, message.incarnation) !== null) this.#dispatcher.endsOffered(from, message.offers);
+        return;
+      case 'partitions-held':
+      case 'partitions-done':
+        if (this.#recordContact(from, message.incarnation) !== null) this.#partitions.message(from, message);
         return;
       default:
         return unreachable(message);
@@ -385,6 +419,7 @@ export class Leader {
 
   applied(event: StateEvent): void {
     this.#dispatcher.applied(event);
+    this.#partitions.applied(event);
     switch (event.kind) {
       case 'worker-joined':
         this.#sessions.open(event.worker, event.incarnation, this.#options.env.clock.now(), 0).contacted = true;
@@ -468,6 +503,7 @@ export class Leader {
     this.#completionNotifier.tick();
     this.#progressNotifier.tick();
     this.#collector.tick();
+    this.#partitions.tick();
     this.#schedules.tick();
     this.#streamRetention.tick(now);
   }
@@ -480,6 +516,7 @@ export class Leader {
     this.#reports.answer();
     this.#reports.flush();
     this.#leaseNotifier.flush();
+    this.#partitions.flush();
     this.#dispatcher.flush();
   }
 
@@ -529,6 +566,15 @@ export class Leader {
     // A new leader learns from the first keep-alive whether the worker is draining; reports do not contain it.
     if (!session.contacted || !session.keepAliveReceived || session.draining || session.drainRequested) return false;
     return !session.expiring && session.suspected === 0 && !this.#isSilent(session);
+  }
+
+  /** Whether the worker can own partitions. */
+  #standingOf(worker: WorkerView): Standing {
+    const session = this.#sessions.get(worker.id);
+    if (session === undefined || session.draining || session.drainRequested || isRunner(worker.id)) return 'leaving';
+    const protocol = this.#options.protocolOf(worker.id);
+    if (protocol !== null && protocol < PARTITIONS_SINCE) return 'leaving';
+    return protocol !== null && this.#isAvailable(worker) ? 'ready' : 'silent';
   }
 
   /** Whether the worker missed more than two keep-alives. */

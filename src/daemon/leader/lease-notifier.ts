@@ -172,7 +172,7 @@ function presentOptions({ spec: { options }, controls }: JobView): JobOptions {
 
 /** The part of a lease that the worker needs to run the task. */
 export function orderOf(job: JobView, task: Task, pointsMax: number | null): TaskOrder {
-  const { id, name, metadata, input, traceparent } = job.spec;
+  const { id, name, metadata, input, traceparent, partitions } = job.spec;
   const options = presentOptions(job);
   const { epoch, start, end, cursor, claimed, attempts, checkpoint } = task;
   const selection = selectionOf(job.spec);
@@ -181,6 +181,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...{ epoch, job: id, name, start, end, cursor, claimed, metadata, options, attempts, input, checkpoint },
     ...(pointsMax !== null && { pointsMax }),
     ...(traceparent !== undefined && { traceparent }),
+    ...(partitions !== undefined && { partitions }),
     ...(hasGaps && { points: encodeRuns(selection.within(start, end)) }),
   };
 }

@@ -225,6 +225,11 @@ export class RunnerGateway {
         return this.#closeSession(worker, message.incarnation);
       case 'leader':
         return;
+      // Runners own no partitions.
+      case 'load-partitions':
+      case 'step-partitions':
+      case 'keep-partitions':
+        return;
       default:
         return unreachable(message);
     }

@@ -9,6 +9,7 @@
  *
  * Invariants: at most REPORTS_IN_FLIGHT_MAX reports are unanswered · messages of another incarnation are ignored.
  */
+
 import { unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { BROKEN_TYPES_MAX, KEEP_ALIVES_PER_TTL, SESSION_TTL_MS } from '../../base/limits.ts';
@@ -17,6 +18,7 @@ import { KIB } from '../../base/units.ts';
 import { isGuarded, offerOf } from '../../state/model/named-types.ts';
 import type { LeaderMessage, TaskOrder, TaskReport, WorkerMessage, WorkerTypes } from '../../wire/messages.ts';
 import type { Env, ExecutorEnding, Timer } from '../interfaces/env.ts';
+import { PartitionHolder } from '../partitions/partition-holder.ts';
 import { KnownHolds } from './known-holds.ts';
 import { LeaseHolder, perform } from './lease-holder.ts';
 import { PlacedLeases } from './placed-leases.ts';
@@ -65,6 +67,7 @@ export class Worker {
   readonly #placed = new PlacedLeases();
   readonly #types: WorkerTypes;
   readonly #holds = new KnownHolds();
+  readonly #partitions: PartitionHolder;
   #ttlMs: number;
   #incarnation: Incarnation | null = null;
   #nonce: number | null = null;
@@ -108,6 +111,12 @@ export class Worker {
         this.#act();
       });
     };
+    this.#partitions = new PartitionHolder({
+      executor: executor.partitions,
+      prng: options.env.prng,
+      send: options.send,
+      turn,
+    });
     executor.start({
       progress: (...progress) => turn(() => this.#leases.progress(...progress)),
       checkpoint: (epoch, checkpoint) => {
@@ -213,6 +222,11 @@ export class Worker {
       case 'ended':
         this.#end('the leader ended this session');
         break;
+      case 'load-partitions':
+      case 'step-partitions':
+      case 'keep-partitions':
+        this.#partitions.message(message);
+        break;
       case 'leader':
         break;
       default:
@@ -255,6 +269,8 @@ export class Worker {
       else perform(action, env.executor, (epoch, end) => turn(() => this.#offer(epoch, end)));
     }
     if (this.#drained === null || this.#leases.size > 0) return;
+    // Its partitions go on here until others have loaded them, as long as a leader answers.
+    if (!this.#partitions.isEmpty && this.#unanswered.length < 2) return;
     if (this.#incarnation !== null && env.clock.now() < this.#drainTimeoutAt) return;
     const done = this.#drained;
     this.#drained = () => {};
@@ -319,6 +335,7 @@ export class Worker {
       draining: isDraining,
       types: this.#types,
     });
+    this.#partitions.announce(this.#incarnation);
   }
 
   /** A leader that was just named is asked before it is doubted, or two guesses would alternate for ever. */
@@ -368,6 +385,7 @@ export class Worker {
     this.#nonce = null;
     this.#nextBeatAt = 0;
     this.#leases.close();
+    this.#partitions.close();
   }
 
   #follow(message: MessageOf<'leases'>): void {

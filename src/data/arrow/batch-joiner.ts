@@ -3,12 +3,11 @@
  *
  * Invariant: the joined batches have the same rows, in order.
  */
+
 import type { RecordBatch } from 'apache-arrow';
-import { assert, must } from '../../base/assert.ts';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import { batchBytes } from './batch-cutter.ts';
-import { batchOf, dataOf } from './column-builder.ts';
-import { valuesOf } from './column-values.ts';
+import { concatBatches } from './row-copies.ts';
 import type { BatchSource } from './sources.ts';
 
 /** Batches of so many rows are passed on as they are: to copy them costs more than it saves. */
@@ -36,14 +35,5 @@ export async function* joinBatches(source: Iterable<RecordBatch> | BatchSource):
 }
 
 function joined(batches: readonly RecordBatch[]): RecordBatch {
-  const [first] = batches;
-  assert(first !== undefined, 'at least one batch is joined');
-  if (batches.length === 1) return first;
-  const columns = first.schema.fields.map(({ type }, at) =>
-    dataOf(
-      type,
-      batches.flatMap(({ data }) => valuesOf(must(data.children[at], 'all batches have the same columns'))),
-    ),
-  );
-  return batchOf(first.schema, columns);
+  return batches.length === 1 ? batches[0]! : concatBatches(batches);
 }

@@ -154,6 +154,8 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   const exposure = known.before?.exposure ?? type?.exposure ?? (known.onlyByRunners ? 'window' : 'task');
   const overseen = known.before?.overseen ?? type?.overseen ?? false;
   const collects = known.before?.collects ?? (type?.collects ?? null) !== null;
+  const partitions = (known.before === undefined ? type?.partitions : known.before.partitions) ?? null;
+  if (partitions === null) checkUnkeyed(spec);
   const typeDefault = known.before?.options.commitEvery ?? type?.commitEvery ?? spec.options.commitEvery;
   const commitEvery = job.hasCommitEvery ? spec.options.commitEvery : typeDefault;
   const points = await resolvePoints(context, job, known.before);
@@ -169,7 +171,14 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
     overseen,
     collects,
     namespace,
+    ...(partitions !== null && { partitions }),
   };
+}
+
+function checkUnkeyed({ name, options }: CheckedJob['spec']): void {
+  const given = (['skipFailed', 'resultMaxAgeMs', 'resultMaxBytes'] as const).find((option) => options[option]);
+  if (given === undefined) return;
+  throw new PolarisError('BAD_OPTION', `${given} is for job types with partitions, and "${name}" has none`);
 }
 
 function unknownType(api: NodeApi, name: string): PolarisError {

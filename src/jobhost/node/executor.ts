@@ -34,9 +34,11 @@ import type {
 import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
 import type { StampedCheckpoint, StampedOutput } from '../../state/model/job-types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
+import type { KeyedJob } from '../../wire/partition-messages.ts';
 import type { HostReference } from '../masters/collect-step.ts';
 import { MasterInstances } from '../masters/master-instances.ts';
 import { type MadePlan, MasterPlanner, type Planner, type PlanRequest } from '../masters/master-planner.ts';
+import { PartitionHosts } from '../partitions/partition-hosts.ts';
 import { DeadlineTimer } from '../protocol/deadline-timer.ts';
 import type { MasterReturn } from '../protocol/host-messages.ts';
 import { recordsDirOf } from '../protocol/process-records.ts';
@@ -79,6 +81,8 @@ export function createExecutor(options: ExecutorOptions): Executor & Planner {
 /** Used on a node without a blob store: job code that needs batches gets an error. */
 const NO_BLOBS: TaskBlobs = {
   storeFile: async () => rejectBatches(),
+  storeBytes: async () => rejectBatches(),
+  readBytes: async () => rejectBatches(),
   open: async () => rejectBatches(),
   rows: () => rejectBatches(),
 };
@@ -92,6 +96,7 @@ class HostExecutor implements Executor, Planner {
   readonly brokenTypes: readonly BrokenType[];
   /** Tasks that it accepts beyond its slots. */
   readonly ahead = TASKS_AHEAD;
+  readonly partitions: PartitionHosts;
   readonly #options: ExecutorOptions;
   readonly #recordsDir: string;
   readonly #spoolDir: string;
@@ -121,6 +126,7 @@ class HostExecutor implements Executor, Planner {
       hostReference: (order) => this.#hostReference(order),
     });
     this.#masterPlanner = new MasterPlanner((request, path) => this.#askPlan(request, path), this.#spoolDir);
+    this.partitions = this.#makePartitionHosts();
   }
 
   useBlobs(blobs: TaskBlobs): void {
@@ -201,7 +207,29 @@ class HostExecutor implements Executor, Planner {
     this.#stopped = done;
     this.#overdueTimer.cancel();
     for (const host of this.#hosts.keys()) host.kill('the node stops');
+    this.partitions.stop();
     if (this.#hosts.size === 0) setImmediate(done);
+  }
+
+  #makePartitionHosts(): PartitionHosts {
+    const { types, log, nodeId, output = null } = this.#options;
+    const typeOf = ({ name }: KeyedJob): LoadedType =>
+      must(types.get(name), 'only nodes with the job type own its partitions');
+    return new PartitionHosts({
+      recordsDir: this.#recordsDir,
+      log,
+      blobs: () => this.#blobs ?? NO_BLOBS,
+      moduleOf: (job) => typeOf(job).module,
+      linesOf: ({ id, name }) => {
+        const lines = new JobLines({ worker: nodeId, jobType: name, log, output });
+        return (line) => lines.pass(id, line, null);
+      },
+      warm: (job) => {
+        const host = this.#hostFor({ ...job, job: job.id }, typeOf(job));
+        this.#occupy(host);
+        return { ready: host.warm(), release: host.retain() };
+      },
+    });
   }
 
   /** Ends a task that no host has. */

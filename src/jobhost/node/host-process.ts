@@ -30,6 +30,9 @@ import { endStarted, killTree, MARK_VARIABLE, programMark, threadMark } from '..
 import { HostedData } from './hosted-data.ts';
 import type { LoadedType } from './type-loader.ts';
 
+/** Code that takes longer to load, or ends its thread, is left to the first task. */
+const WARM_UP_MS_MAX = 2_000;
+
 /** The job that a host runs. */
 export interface HostedJob {
   readonly job: JobId;
@@ -92,6 +95,7 @@ export class HostProcess {
   readonly #tasks = new Map<Epoch, HostedTask>();
   readonly #master: HostedMaster;
   #retainCount = 0;
+  #warmed: () => void = () => {};
   #job: HostedJob;
   #tenure: object = {};
   /** Orders of this turn of the event loop. They are sent together, since a message costs more than a small task. */
@@ -244,6 +248,15 @@ export class HostProcess {
       this.#retainCount -= 1;
       this.#maybeIdle();
     };
+  }
+
+  /** Resolves when the code of the job is loaded. */
+  warm(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#warmed = resolve;
+      setTimeout(resolve, WARM_UP_MS_MAX).unref();
+      this.#send({ type: 'warm', job: this.job });
+    });
   }
 
   /** Splits the task. `answer` gets the new end, and is not called if the task ends first. */
@@ -402,6 +415,9 @@ export class HostProcess {
         break;
       case 'line':
         this.#line(report);
+        break;
+      case 'warm':
+        this.#warmed();
         break;
       case 'dying':
         this.#reason ??= report.reason;

@@ -24,6 +24,7 @@ import { MIB } from '../../base/units.ts';
 import { type Description, describeModule, type JobTypeKind } from '../../jobtype/exported-type.ts';
 import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
 import { DELIVERIES } from '../../state/model/job-types.ts';
+import { PARTITIONS_MAX } from '../../state/model/partition-types.ts';
 import type { ThreadReuse } from '../protocol/host-messages.ts';
 import { cpuMsOf } from '../protocol/processes.ts';
 import { killTree } from '../protocol/started-processes.ts';
@@ -72,6 +73,7 @@ const ANSWER = z.discriminatedUnion('ok', [
       commitEvery: z.number().int().min(1).max(COMMIT_EVERY_MAX).nullable(),
       dryRun: z.boolean(),
       approval: z.boolean(),
+      partitions: z.number().int().min(1).max(PARTITIONS_MAX).nullable(),
     }),
   }),
   z.object({ ok: z.literal(false), error: z.string() }),

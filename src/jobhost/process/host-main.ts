@@ -122,6 +122,9 @@ class Host {
         this.#masterThread = null;
         this.#standingPrograms.retire();
         break;
+      case 'warm':
+        this.#threads.warm(order.job, () => report({ type: 'warm' }));
+        break;
       case 'lanes':
         this.#threads.lanes = order.count;
         break;

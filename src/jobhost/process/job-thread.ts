@@ -176,6 +176,7 @@ export class JobThread {
   /** Set while the thread is terminated; ends the host when it fires. */
   #terminating: { readonly timer: NodeJS.Timeout; readonly at: number } | null = null;
   #hasExited = false;
+  #warmed: () => void = () => {};
 
   constructor(entry: string, setup: JobThreadSetup, mark: string, events: JobThreadEvents) {
     this.#mark = mark;
@@ -234,6 +235,13 @@ export class JobThread {
     return attempt;
   }
 
+  /** Loads the code of a job, and calls back unless that ends the thread. */
+  warm(job: JobId, done: () => void): void {
+    this.#job = job;
+    this.#warmed = done;
+    this.post({ type: 'warm', job });
+  }
+
   post(order: ThreadOrder): void {
     if (this.#orders.push(order) > 1) return;
     queueMicrotask(() => {
@@ -287,6 +295,9 @@ export class JobThread {
   #receive(report: ThreadReport): void {
     const running = this.#attempts[0];
     switch (report.type) {
+      case 'warm':
+        this.#warmed();
+        break;
       case 'nudge':
         running?.events.nudge();
         break;

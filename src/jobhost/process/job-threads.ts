@@ -7,7 +7,7 @@
  * Invariants: no more tasks run than there are lanes · tasks begin in the order in which they came · threads that run at
  * the same time belong to one job.
  */
-import type { Epoch, Point } from '../../base/types.ts';
+import type { Epoch, JobId, Point } from '../../base/types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer } from '../protocol/data-messages.ts';
 import type { JobThreadSetup, Position } from '../protocol/host-messages.ts';
@@ -112,6 +112,13 @@ export class JobThreads {
     return attempt;
   }
 
+  /** Has a thread load the code of a job, unless one runs it already. */
+  warm(job: JobId, done: () => void): void {
+    const thread = this.#given.size > 0 ? null : this.#threadFor({ job });
+    if (thread === null) done();
+    else thread.warm(job, done);
+  }
+
   /** Ends an attempt that no thread has begun. */
   end({ order: { epoch, cursor }, events }: PooledAttempt, ending: 'release' | 'fail', error: string): void {
     this.#waiting.delete(epoch);
@@ -139,7 +146,7 @@ export class JobThreads {
   }
 
   /** Null when the task has to wait. */
-  #threadFor({ job }: TaskOrder): JobThread | null {
+  #threadFor({ job }: Pick<TaskOrder, 'job'>): JobThread | null {
     const busy = [...this.#threads].filter((thread) => thread.load > 0);
     if (busy.length < this.#lanes) {
       for (const thread of this.#threads) if (thread.load === 0 && thread.isOpenTo(job)) return thread;

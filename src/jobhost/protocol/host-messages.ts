@@ -42,6 +42,8 @@ export type HostOrder =
   | HostSetup
   /** The host runs another job from now on. */
   | { readonly type: 'job' }
+  /** Load the code of the job before its first task. Answered by `warm`. */
+  | { readonly type: 'warm'; readonly job: JobId }
   /** Tasks that may run at the same time; the others wait in the host. */
   | { readonly type: 'lanes'; readonly count: number }
   | { readonly type: 'run'; readonly order: TaskOrder }
@@ -94,6 +96,7 @@ export type HostReport =
   | { readonly type: 'master-progressed'; readonly id: number }
   /** The Master wants to know how many rows a dataset has. */
   | { readonly type: 'ask'; readonly id: number; readonly question: number; readonly dataset: string }
+  | { readonly type: 'warm' }
   | JobLine
   /** The host is about to end itself. */
   | { readonly type: 'dying'; readonly reason: string };
@@ -131,12 +134,14 @@ export type ThreadOrder =
   | { readonly type: 'data'; readonly epoch: Epoch; readonly answer: DataAnswer }
   /** The committed cursor moved while the thread was waiting for it. */
   | { readonly type: 'wake' }
+  | { readonly type: 'warm'; readonly job: JobId }
   | { readonly type: 'stop'; readonly epoch: Epoch };
 
 /** From thread to host, several in one message. The position is in shared memory. */
 export type ThreadReport =
   /** Half a window is acknowledged, or the thread waits for a commit: report the position now. */
   | { readonly type: 'nudge' }
+  | { readonly type: 'warm' }
   | { readonly type: 'data'; readonly epoch: Epoch; readonly request: DataRequest }
   | ({ readonly type: 'line' } & Pick<JobLine, 'source' | 'line' | 'dropped' | 'points'>)
   | {

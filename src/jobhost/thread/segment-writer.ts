@@ -13,6 +13,7 @@
  * - All batches of a task have the same schema.
  * - A call that throws has written nothing.
  */
+
 import type { RecordBatch, Schema } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
@@ -20,6 +21,7 @@ import { OUTPUT_BYTES_MAX, OUTPUT_SEAL_BYTES } from '../../base/limits.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { batchBytes } from '../../data/arrow/batch-cutter.ts';
 import { requireSameSchema } from '../../data/arrow/table-schema.ts';
+import { type Routing, withPartitions } from '../../data/keyed/routing.ts';
 import type { SealedSegment } from '../protocol/data-messages.ts';
 import type { SharedProgress } from '../protocol/shared-progress.ts';
 import { segmentFile } from '../protocol/spool-files.ts';
@@ -40,6 +42,8 @@ export const OUTPUT_PENDING_BYTES_MAX = 4 * OUTPUT_SEAL_BYTES;
 export interface SegmentWriterOptions {
   readonly spool: string;
   readonly progress: SharedProgress;
+  /** Absent for a job without partitions. */
+  readonly routing?: Routing | undefined;
   /** Announces a complete file to the node. */
   readonly sealed: (segment: SealedSegment) => void;
 }
@@ -77,7 +81,13 @@ export class SegmentWriter {
   /** @throws PolarisError BAD_SCHEMA, BATCH_TOO_LARGE, BLOB_TOO_LARGE; errors of the disk */
   write(value: unknown, work: Range): void {
     if (this.#isClosed) throw new PolarisError('WRONG_STATE', 'emit() was called after the task had ended');
-    const batches = plainBatches(value);
+    const { routing } = this.#options;
+    const emitted = plainBatches(value);
+    // Without rows, a table that was made from arrays has no types.
+    const batches =
+      routing === undefined
+        ? emitted
+        : emitted.filter(({ numRows }) => numRows > 0).map((batch) => withPartitions(batch, routing));
     for (const batch of batches) this.#checkSchema(batch);
     if (batches.every((batch) => batch.numRows === 0)) return;
     const bytes = batches.reduce((sum, batch) => sum + batchBytes(batch), this.#segment?.unacknowledgedBytes ?? 0);

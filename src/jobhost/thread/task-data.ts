@@ -2,9 +2,11 @@
  * TaskData: input, outputs and checkpoints of one task, in its thread. The modules that need Arrow are imported with
  * the first batch, so job types without batches do not load it.
  */
+
 import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import type { Point, Range } from '../../base/types.ts';
+import type { Routing } from '../../data/keyed/routing.ts';
 import type { FoundCheckpoint } from '../../jobtype/checkpoint-plan.ts';
 import type { Checkpoint, CheckpointStore } from '../../jobtype/pipeline.ts';
 import type { DataAnswer, DataRequest, InputSource } from '../protocol/data-messages.ts';
@@ -35,6 +37,8 @@ export interface TaskData {
 
 export interface ThreadDataOptions {
   readonly hasInput: boolean;
+  /** Of the job type, once it is loaded; undefined without partitions. */
+  readonly routing: () => Routing | undefined;
   readonly checkpoint: FoundCheckpoint | null;
   readonly spool: string;
   readonly progress: SharedProgress;
@@ -67,8 +71,9 @@ export class ThreadData implements TaskData, CheckpointStore {
   async emit(batch: unknown, work: Range): Promise<void> {
     if (this.#segmentWriter === null) {
       const { SegmentWriter } = await import('./segment-writer.ts');
-      const { spool, progress, send } = this.#options;
+      const { spool, progress, send, routing } = this.#options;
       this.#segmentWriter ??= new SegmentWriter({
+        routing: routing(),
         spool,
         progress,
         sealed: (segment) => send({ kind: 'sealed', ...segment }),

@@ -5,12 +5,14 @@
  * runs one attempt at a time and reports only how it ended: the position is in shared memory, which survives the
  * thread. Orders can wait here, so that small tasks follow each other without a message for each.
  */
+
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, must, unreachable } from '../../base/assert.ts';
 import { errorText, outageReason, PolarisError } from '../../base/errors.ts';
 import { isNonRetryable } from '../../base/non-retryable.ts';
 import type { JobId } from '../../base/types.ts';
 import { type ClientClass, exportedType } from '../../jobtype/exported-type.ts';
+import { type PartitionType, requirePartitions } from '../../jobtype/partition-type.ts';
 import type { JobThreadData, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
 import { SharedProgress } from '../protocol/shared-progress.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
@@ -23,6 +25,12 @@ import { ThreadOutput } from './thread-output.ts';
 type RunOrder = Extract<ThreadOrder, { type: 'run' }>;
 type Ended = Extract<ThreadReport, { type: 'ended' }>;
 
+interface Loaded {
+  readonly job: JobId;
+  readonly type: ClientClass;
+  readonly partition: PartitionType | null;
+}
+
 const port = must(parentPort, 'this module is the main of a worker thread');
 const setup = workerData as JobThreadData;
 const output = new ThreadOutput((line) => report({ type: 'line', ...line, points: running?.workedPoints }));
@@ -33,7 +41,7 @@ let endings: Ended[] = [];
 let reporting: NodeJS.Immediate | undefined;
 let running: RunningTask | null = null;
 let data: ThreadData | null = null;
-let loaded: { readonly job: JobId; readonly type: ClientClass } | null = null;
+let loaded: Loaded | null = null;
 const module = new FreshModule(setup.module);
 /** Always there, or left by the import of a module. */
 const QUIET = new Set(['MessagePort', 'CloseReq']);
@@ -51,12 +59,18 @@ function reportEndings(): void {
 }
 
 /** The class of the job type. Another job gets the variables of `index.js` anew, if they could hold something of the last one. */
-async function load(job: JobId): Promise<ClientClass> {
-  if (loaded !== null && (loaded.job === job || setup.reuse === 'module')) return loaded.type;
+async function load(job: JobId): Promise<Loaded> {
+  if (loaded !== null && (loaded.job === job || setup.reuse === 'module')) return loaded;
   const exported = exportedType(await module.import());
   assert(exported.kind !== 'program', 'programs do not run in a thread');
-  loaded = { job, type: exported.type };
-  return exported.type;
+  loaded = { job, type: exported.type, partition: exported.partition };
+  return loaded;
+}
+
+/** Loads all that a task with batches needs. Errors are left to the first task. */
+async function warmUp(job: JobId): Promise<void> {
+  await Promise.allSettled([load(job), import('./segment-writer.ts'), import('../../data/arrow/arrow-stream.ts')]);
+  report({ type: 'warm' });
 }
 
 function leftSomething(): boolean {
@@ -93,16 +107,17 @@ type Outcome = Pick<Ended, 'ending' | 'error' | 'nonRetryable' | 'threw'>;
 async function attempt(order: RunOrder, progress: SharedProgress): Promise<Outcome> {
   for (const part of gaplessParts(optionsOf(order, progress))) {
     running = new RunningTask(part);
-    const outcome = await work(running);
+    const outcome = await work(running, order);
     if (outcome.ending !== 'complete') return outcome;
   }
   const ending = progress.cursor === progress.end ? 'complete' : 'release';
   return { ending, error: '', nonRetryable: false, threw: false };
 }
 
-async function work(task: RunningTask): Promise<Outcome> {
+async function work(task: RunningTask, { order }: RunOrder): Promise<Outcome> {
   try {
-    const type = await load(task.job);
+    const { type, partition } = await load(task.job);
+    if (!task.dryRun) requirePartitions(partition, order.partitions);
     await new type().work(task);
     await task.settle();
     const { ending, error } = task.finish();
@@ -140,6 +155,7 @@ function optionsOf({ order }: RunOrder, progress: SharedProgress): RunningTaskOp
         signal,
         hasInput: order.input !== null || order.slices !== undefined,
         checkpoint: order.checkpoint,
+        routing: () => loaded?.partition ?? undefined,
         spool: spoolOf(setup.spoolDir, order.epoch),
         // Requests of code that an earlier attempt left running are ignored.
         send: (request) => {
@@ -159,6 +175,9 @@ function receive(order: ThreadOrder): void {
       break;
     case 'data':
       if (running?.epoch === order.epoch) data?.answer(order.answer);
+      break;
+    case 'warm':
+      void warmUp(order.job);
       break;
     case 'wake':
       running?.wake();

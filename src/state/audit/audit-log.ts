@@ -133,6 +133,8 @@ function changeOf(command: Requested): { readonly action: AuditAction; readonly 
       return { action: 'job approve', object: command.id };
     case 'retry-job':
       return { action: 'job retry', object: command.id };
+    case 'skip-rows':
+      return { action: 'job skip', object: command.id };
     case 'set-job':
       return { action: 'job set', object: command.id };
     case 'annotate-job':

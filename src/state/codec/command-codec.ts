@@ -7,6 +7,7 @@
  *
  * Invariants: equal commands give equal bytes · what was encoded decodes · numbers of kinds are never reused.
  */
+
 import { PolarisError } from '../../base/errors.ts';
 import {
   ADDRESS_LENGTH_MAX,
@@ -44,6 +45,7 @@ import type { AnnotationChanges } from '../model/annotations.ts';
 import type { ClusterLimits } from '../model/cluster-limits.ts';
 import type { Command, Ending, Grant, Headway, TaskEnding } from '../model/commands.ts';
 import type { Controls, StageCheckpoint } from '../model/job-types.ts';
+import { PARTITIONS_SINCE } from '../model/partition-types.ts';
 import type { Quotas } from '../model/quotas.ts';
 import { AUDIT_ACTIONS, type Requester } from '../model/requester.ts';
 import type { Retention } from '../model/stream-types.ts';
@@ -68,6 +70,7 @@ import {
   offers,
   pack,
   quotas,
+  range,
   requester,
   scheduleKey,
   scheduleSpec,
@@ -79,6 +82,7 @@ import {
   unpack,
   workerLabels,
 } from './log-shapes.ts';
+import { partitionNumbers, runs, step } from './partition-shapes.ts';
 import { groups, readerName, retention, STREAMS_SINCE } from './stream-shapes.ts';
 
 /** Outputs that a Master folds by one entry. */
@@ -412,6 +416,34 @@ const command = union<Command, 'kind'>('kind', {
     since: STREAMS_SINCE,
     fields: { at, name: datasetName, reader: readerName, position: nullable(natural) },
   },
+  'assign-partitions': {
+    number: 54,
+    since: PARTITIONS_SINCE,
+    fields: {
+      at,
+      job: id,
+      partitions: partitionNumbers,
+      owner: nullable(struct({ worker: id, incarnation: natural })),
+    },
+  },
+  step: { number: 55, since: PARTITIONS_SINCE, fields: { at, job: id, step } },
+  'partitions-failed': { number: 56, since: PARTITIONS_SINCE, fields: { at, job: id, error: clippedErrorText } },
+  'merge-partitions': {
+    number: 57,
+    since: PARTITIONS_SINCE,
+    fields: {
+      at,
+      job: id,
+      log: oneOf('changes', 'results'),
+      first: natural,
+      last: natural,
+      runs,
+      handle,
+      stamp: natural,
+    },
+  },
+  'skip-rows': { number: 58, since: PARTITIONS_SINCE, fields: { at, id, range: nullable(struct(range)), by } },
+  'merge-outputs': { number: 59, since: PARTITIONS_SINCE, fields: { at, job: id, ...range, handle, stamp: natural } },
 });
 
 /**

@@ -4,6 +4,7 @@
  * What is decoded here has passed a checksum, so a value that does not fit means a damaged disk or a foreign version.
  * Numbers of the options follow the bounds in `NUMBER_OPTIONS`.
  */
+
 import { Packr, Unpackr } from 'msgpackr';
 import { errorText as errorTextOf, PolarisError } from '../../base/errors.ts';
 import { type BlobHash, type Handle, isBlobHash, isSchemaHash, type SchemaHash } from '../../base/handle.ts';
@@ -81,6 +82,7 @@ import type {
 } from '../model/job-types.ts';
 import { DELIVERIES, NOTICE_FORMATS } from '../model/job-types.ts';
 import { isTolerance, NUMBER_OPTIONS } from '../model/options.ts';
+import { PARTITIONS_MAX, PARTITIONS_SINCE } from '../model/partition-types.ts';
 import type { Quotas } from '../model/quotas.ts';
 import type { Requester } from '../model/requester.ts';
 import { decodeRuns, POINTS_BYTES_MAX, selectionOf } from '../model/selection.ts';
@@ -301,11 +303,16 @@ export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<J
     onDoneFormat: since(3, oneOf(...NOTICE_FORMATS), 'json'),
     dryRun: since(4, bit, false),
     requires: since(4, workerLabels, []),
+    skipFailed: since(PARTITIONS_SINCE, bit, false),
+    resultMaxAgeMs: since(PARTITIONS_SINCE, nullable(numberOption('resultMaxAgeMs')), null),
+    resultMaxBytes: since(PARTITIONS_SINCE, nullable(numberOption('resultMaxBytes')), null),
   });
 }
 
-/** All of a spec but the id of its job. */
-const work: Fields<ScheduledSpec> = {
+export const partitionCount = since(PARTITIONS_SINCE, optional(integer(1, PARTITIONS_MAX)), undefined);
+
+/** The first fields of the specifications of jobs and schedules. */
+const work: Fields<Omit<ScheduledSpec, 'partitions'>> = {
   name: typeName,
   ...range,
   metadata: checked(text(1, METADATA_BYTES_MAX), (value) => {
@@ -344,6 +351,7 @@ export const jobSpec = checked(
     traceparent: since(2, optional(traceparent), undefined),
     points: since(4, optional(points), undefined),
     stream: since(5, optional(natural), undefined),
+    partitions: partitionCount,
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );
@@ -368,6 +376,7 @@ function workComplaint(work: ScheduledSpec, _: string, version: number): string 
   if (start === end && version < EMPTY_JOBS_SINCE) return 'the range is empty';
   if (input !== null && (start < 0 || end > input.rows)) return 'the range has points without a row of the input';
   if (collects && !overseen) return 'collects is set without a Master';
+  if (collects && work.partitions !== undefined) return 'outputs go to a Master or to partitions, not to both';
   return null;
 }
 
@@ -377,7 +386,7 @@ export const scheduleSpec = checked(
     key: scheduleKey,
     cron: text(1, CRON_LENGTH_MAX),
     timeZone: text(1, TIME_ZONE_LENGTH_MAX),
-    spec: checked(struct<ScheduledSpec>(work), (spec, name, version) => {
+    spec: checked(struct<ScheduledSpec>({ ...work, partitions: partitionCount }), (spec, name, version) => {
       // Each run plans its own input.
       return spec.input === null && spec.inputName === null
         ? workComplaint(spec, name, version)

@@ -34,12 +34,14 @@ export function* handlesOf(job: Pick<JobView, 'spec'> & Collected): Generator<Ha
   yield* handlesOfWork(job);
 }
 
-type Collected = Pick<JobView, 'outputs' | 'tasks' | 'returned' | 'master' | 'result'>;
+type Collected = Pick<JobView, 'outputs' | 'tasks' | 'returned' | 'master' | 'result' | 'partitions'>;
 
 /** Without the input. */
-export function* handlesOfWork({ outputs, tasks, returned, master, result }: Collected): Generator<Handle> {
+export function* handlesOfWork({ outputs, tasks, returned, master, result, partitions }: Collected): Generator<Handle> {
   for (const handle of [master?.state ?? null, result]) if (handle !== null) yield handle;
   for (const { handle } of outputs) yield handle;
+  for (const log of [partitions?.changes, partitions?.results])
+    for (const { handle } of log?.chunks ?? []) yield handle;
   for (const { checkpoint } of tasks) if (checkpoint !== null) yield checkpoint.handle;
   for (const { checkpoint } of returned) if (checkpoint !== null) yield checkpoint.handle;
 }

@@ -33,7 +33,7 @@ export interface JobFailuresImage {
 
 /** Ranges selected for a retry, and the lists without them. */
 export interface RetrySelection {
-  readonly failed: readonly Range[];
+  readonly failed: readonly FailedRange[];
   readonly uncertain: readonly Range[];
   readonly rest: Pick<JobFailuresImage, 'failed' | 'uncertain'>;
 }

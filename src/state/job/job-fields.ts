@@ -36,6 +36,7 @@ const FIELDS: { readonly [K in keyof JobView]: true } = {
   schema: true,
   master: true,
   result: true,
+  partitions: true,
 };
 const NAMES = Object.keys(FIELDS) as (keyof JobView)[];
 

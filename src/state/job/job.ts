@@ -14,7 +14,8 @@
  * by [old cursor, reported cursor) of a live lease, for at-most-once jobs by uncertain points, and by gaps · a finished
  * job has no lease and changes only by a retry · outputs are added in the same step as the coverage of their points.
  */
-import { assert } from '../../base/assert.ts';
+
+import { assert, unreachable } from '../../base/assert.ts';
 import type { Handle } from '../../base/handle.ts';
 import {
   ERROR_TEXT_MAX,
@@ -30,21 +31,28 @@ import type { Command, Ending, Headway, Outcome, TaskEnding } from '../model/com
 import { NOTHING, OK, type Refusal, refused } from '../model/commands.ts';
 import { IntervalSet } from '../model/interval-set.ts';
 import type { Controls, JobSpec, Output, OutputSchema, StampedOutput } from '../model/job-types.ts';
-import { controlsOf } from '../model/options.ts';
+import { controlsOf, toleratedPoints } from '../model/options.ts';
+import type { PartitionFailure, PartitionsView } from '../model/partition-types.ts';
 import { type JobPoints, pointsOf } from '../model/selection.ts';
 import { clipText } from '../model/text.ts';
 import type { JobView, MasterView, Returned } from '../model/views.ts';
+import { newPartitions, PartitionTable } from '../partitions/partition-table.ts';
+import { coveredEnd, failureText, isStuck, smallestPosition } from '../partitions/positions.ts';
 import type { Stream } from '../streams/stream.ts';
+import type { Moment } from '../streams/stream-registry.ts';
 import { goesFurther, handlesOf, handlesOfWork, retryWhole } from './checkpoints.ts';
 import { CollectedState, masterFailureReason } from './collected-state.ts';
 import { splitFailedLease } from './failed-lease.ts';
 import { JobFailures, type JobFailuresImage } from './job-failures.ts';
 import { JobLifecycle, type JobLifecycleImage } from './job-lifecycle.ts';
 import { begunEnd, type Emit, exposedEnd, type Lease, type LeaseEnd, Leases } from './lease.ts';
+import { mayMergeOutputs } from './output-merge-plan.ts';
 import { freshOutputs, isForOutputs, Outputs, TOO_MANY_IN_ALL, TOO_MANY_OUTPUTS } from './outputs.ts';
 import { ReturnedRanges, untried } from './returned-ranges.ts';
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;
+
+export type PartitionCommand = CommandOf<'assign-partitions' | 'step' | 'partitions-failed' | 'merge-partitions'>;
 
 /** What a snapshot contains of a job: everything that cannot be derived. */
 export interface JobImage extends JobFailuresImage, JobLifecycleImage {
@@ -60,6 +68,7 @@ export interface JobImage extends JobFailuresImage, JobLifecycleImage {
   readonly schema: OutputSchema | null;
   readonly master: MasterView | null;
   readonly result: Handle | null;
+  readonly partitions: PartitionsView | null;
 }
 
 export interface GrantRequest {
@@ -96,6 +105,8 @@ export class Job implements JobView, JobImage {
   readonly #failures: JobFailures;
   readonly #outputs: Outputs;
   readonly #collectedState: CollectedState;
+  /** Null without keyed state. */
+  #partitions: PartitionTable | null = null;
   #controls: Controls;
   #annotations: Annotations;
   /** True while a cancel ends the leases, so that none of them finishes the job. */
@@ -127,6 +138,9 @@ export class Job implements JobView, JobImage {
     this.#covered = IntervalSet.from(covered);
     this.#coveredPoints = covered.reduce((sum, { start, end }) => sum + this.#points.count(start, end), 0);
     if (spec.input !== null) blobs.hold(spec.input.hash);
+    if (spec.partitions !== undefined) {
+      this.#partitions = new PartitionTable(newPartitions(spec.partitions, spec.start), blobs);
+    }
   }
 
   static restore(image: JobImage, blobs: BlobReferences, source: RowSource | null = null): Job {
@@ -138,6 +152,7 @@ export class Job implements JobView, JobImage {
     job.#failures.restore(image);
     job.#outputs.restore(image.outputs, image.schema);
     job.#collectedState.restore(image.master, image.result);
+    job.#partitions = image.partitions && new PartitionTable(image.partitions, blobs);
     job.#controls = Object.freeze(image.controls);
     for (const { hash } of handlesOfWork(image)) blobs.hold(hash);
     job.#checkPointCount();
@@ -162,8 +177,9 @@ export class Job implements JobView, JobImage {
     return this.#leases.get(epoch);
   }
 
+  /** With what its partitions store. */
   get outputCount(): number {
-    return this.#outputs.count;
+    return this.#outputs.count + (this.#partitions?.weight ?? 0);
   }
 
   /** Pauses a job that added outputs while open jobs together have too many. */
@@ -229,8 +245,7 @@ export class Job implements JobView, JobImage {
 
   /** The first point that is neither covered nor below one that is not. */
   get firstOpen(): Point {
-    const first = this.#covered.ranges[0];
-    return first?.start === this.spec.start ? first.end : this.spec.start;
+    return coveredEnd(this);
   }
 
   get frontier(): JobView['frontier'] {
@@ -295,6 +310,10 @@ export class Job implements JobView, JobImage {
 
   get result(): JobView['result'] {
     return this.#collectedState.result;
+  }
+
+  get partitions(): JobView['partitions'] {
+    return this.#partitions?.view ?? null;
   }
 
   get forgiven(): number {
@@ -428,11 +447,17 @@ export class Job implements JobView, JobImage {
     }
     this.#collectedState.fold(outputs.length, state);
     emit({ kind: 'outputs-folded', job: this.spec.id, count: outputs.length });
-    const { now } = this.#lifecycle;
-    const isPausedForThem = now.state === 'paused' && isForOutputs(now.reason);
-    if (isPausedForThem && this.#outputs.count <= OUTPUTS_PER_JOB_MAX / 2) {
-      this.#lifecycle.transition('running', null, emit);
-    }
+    this.#resumeAfterOutputs(emit);
+    return OK;
+  }
+
+  mergeOutputs(merged: StampedOutput, emit: Emit): Outcome {
+    const lost = this.#outputs.lost([merged]);
+    if (lost !== null) return refused('BLOB_CONDEMNED', lost);
+    const count = mayMergeOutputs(this, merged) ? this.#outputs.merge(merged) : 0;
+    if (count === 0) return refused('WRONG_STATE', `job ${this.spec.id} has other outputs at these points`);
+    emit({ kind: 'outputs-folded', job: this.spec.id, count });
+    this.#resumeAfterOutputs(emit);
     return OK;
   }
 
@@ -455,6 +480,57 @@ export class Job implements JobView, JobImage {
     if (refusal !== null) return refusal;
     if (this.#lifecycle.now.state !== 'paused') this.#lifecycle.transition('paused', masterFailureReason(error), emit);
     return OK;
+  }
+
+  /** Chunks are also merged after the job has ended. */
+  changePartitions(command: PartitionCommand, { index, at, elapsedMs }: Moment, emit: Emit): Outcome {
+    const table = this.#partitions;
+    if (table === null || (this.finished && command.kind !== 'merge-partitions')) return this.#wrongState('apply');
+    const { id: job } = this.spec;
+    switch (command.kind) {
+      case 'assign-partitions': {
+        const owner = command.owner?.worker ?? null;
+        table.assign(command.partitions, owner, index);
+        emit({ kind: 'partitions-assigned', job, partitions: command.partitions, owner, epoch: index });
+        return OK;
+      }
+      case 'step': {
+        if (this.startedAt === null) return this.#wrongState('apply');
+        const outcome = table.step(command.step, this, elapsedMs);
+        this.#outputs.releaseBelow(smallestPosition(table.view));
+        emit({ kind: 'partitions-changed', job });
+        this.#resumeAfterOutputs(emit);
+        this.#settle(at, emit);
+        return outcome;
+      }
+      case 'partitions-failed':
+        this.#lifecycle.transition('paused', clipText(`its partitions failed: ${command.error}`, ERROR_TEXT_MAX), emit);
+        return OK;
+      case 'merge-partitions':
+        return table.merge(command);
+      default:
+        return unreachable(command);
+    }
+  }
+
+  /** The session of a worker, or of all workers, has ended: its partitions have no owner. */
+  disown(worker?: NodeId): void {
+    this.#partitions?.disown(worker);
+  }
+
+  /** Leaves failed rows within `range` (null for all) out of the keyed state, and resumes. The reason if there are none. */
+  skip(range: Range | null, at: number, emit: Emit): string | null {
+    const table = this.#partitions;
+    if (table === null) return 'it has no partitions, so failed points stop nothing';
+    if (this.finished) return `it is ${this.state}`;
+    const cut = this.#failures.select(range, false);
+    if (!this.#failures.remove(cut)) return 'there are too many: choose a larger range';
+    if (!table.skip(range, this) && cut.failed.length === 0) return 'no rows there failed';
+    for (const failed of cut.failed) this.#skipPoints(table, failed);
+    this.#checkPointCount();
+    emit({ kind: 'partitions-changed', job: this.spec.id });
+    this.resume(at, emit);
+    return null;
   }
 
   /** Changes the controls from now on. False if the job is finished. */
@@ -527,12 +603,13 @@ export class Job implements JobView, JobImage {
     if (this.finished || this.submitter !== null) return false;
     const { state, startedAt } = this.#lifecycle.now;
     if (state === 'paused') {
-      this.#failures.forgive();
+      this.#forgive();
       // A resume by the operator overrides the dependency on another job.
       this.#lifecycle.waitFor(null);
     }
     this.#lifecycle.transition(startedAt === null ? 'pending' : 'running', null, emit);
     this.startIfEmpty(at, emit);
+    if (this.#partitions !== null) this.#settle(at, emit);
     return true;
   }
 
@@ -550,11 +627,14 @@ export class Job implements JobView, JobImage {
   retry(range: Range | null, withUncertain: boolean, emit: Emit): string | null {
     const { state, untold } = this.#lifecycle.now;
     if (state === 'cancelled') return 'it was cancelled';
+    if (withUncertain && this.#partitions !== null) return 'its partitions have passed the uncertain points';
     if (untold.length >= UNTOLD_RUNS_MAX) return `${UNTOLD_RUNS_MAX} completion notices are undelivered`;
     const cut = this.#failures.select(range && this.#points.widen(range.start, range.end), withUncertain);
     const back: readonly Range[] = [...cut.failed, ...cut.uncertain];
-    if (back.every(({ start, end }) => this.#points.count(start, end) === 0))
+    const hasPoints = back.some(({ start, end }) => this.#points.count(start, end) > 0);
+    if (!hasPoints && this.#partitions?.retry(range) !== true) {
       return withUncertain ? 'no points there failed or are uncertain' : 'no points there failed';
+    }
     const open = this.#returned.count + this.#leases.count + back.length;
     if (open > OPEN_RANGES_MAX || !this.#failures.remove(cut)) return 'there are too many: choose a smaller range';
     for (const { start, end } of cut.uncertain) {
@@ -564,7 +644,11 @@ export class Job implements JobView, JobImage {
     // These points ran, or may have, so the next lease counts them as re-executed.
     for (const range of back) this.#giveBack(untried(range, range.end));
     this.#checkPointCount();
-    this.#failures.forgive();
+    this.#forgive();
+    if (this.#partitions !== null) {
+      this.#partitions.retry(range);
+      emit({ kind: 'partitions-changed', job: this.spec.id });
+    }
     if (this.finished) this.#collectedState.setResult(null);
     this.#lifecycle.restart(emit);
     return null;
@@ -575,7 +659,7 @@ export class Job implements JobView, JobImage {
     if (this.#lifecycle.now.state === 'cancelled') return true;
     if (this.finished) return false;
     // Uncertain points count as covered, but must not make a cancelled job done.
-    this.#isCancelling = this.#leases.points > 0 || !this.#isWorked || this.#awaitsMaster;
+    this.#isCancelling = this.#leases.points > 0 || !this.#isWorked || this.#awaitsMaster || this.#partitions !== null;
     for (const lease of this.#leases.list) {
       this.#close(lease, { how: 'cancelled', touched: exposedEnd(lease, this.spec), error: '', at }, emit);
     }
@@ -585,6 +669,7 @@ export class Job implements JobView, JobImage {
       if (checkpoint !== null) this.#blobs.release(checkpoint.handle.hash);
     }
     this.#returned.compact();
+    this.disown();
     this.#lifecycle.finish('cancelled', null, at, emit);
     this.#checkPointCount();
     return true;
@@ -695,6 +780,13 @@ export class Job implements JobView, JobImage {
     }
   }
 
+  #resumeAfterOutputs(emit: Emit): void {
+    const { now } = this.#lifecycle;
+    const isPausedForThem = now.state === 'paused' && isForOutputs(now.reason);
+    if (isPausedForThem && this.outputCount <= OUTPUTS_PER_JOB_MAX / 2)
+      this.#lifecycle.transition('running', null, emit);
+  }
+
   /** Why a command of a Master is rejected; null if it is valid. */
   #rejectMaster(epoch: LogIndex, handle: Handle | null, stamp: LogIndex): Refusal | null {
     if (this.finished || !this.spec.collects) return this.#wrongState('collect');
@@ -764,6 +856,9 @@ export class Job implements JobView, JobImage {
     const { start, end } = this.#points.trim(failed.start, failed.end);
     this.#cover(end, failed.end);
     this.#withoutCheckpoint(lease);
+    if (this.#partitions !== null && this.spec.options.skipFailed) {
+      return this.#skipPoints(this.#partitions, { start, end, error });
+    }
     if (this.#failures.addFailed({ start, end, error, attempts, worker: lease.worker, at })) {
       emit({ kind: 'range-failed', job: this.spec.id, range: { start, end }, error });
       return;
@@ -775,6 +870,17 @@ export class Job implements JobView, JobImage {
       emit,
     );
     this.#returned.add({ start, end, touched: Math.min(touched, end), attempts, error, checkpoint: null });
+  }
+
+  /** They count as covered, so that the partitions pass them. */
+  #skipPoints(table: PartitionTable, failed: PartitionFailure): void {
+    this.#cover(failed.start, failed.end);
+    table.skipPoints(failed, this.#points.count(failed.start, failed.end), this);
+  }
+
+  #forgive(): void {
+    this.#failures.forgive();
+    this.#partitions?.forgive();
   }
 
   /** Pauses the job if it has more failures than it tolerates. */
@@ -804,10 +910,30 @@ export class Job implements JobView, JobImage {
   }
 
   #settle(at: number, emit: Emit): void {
+    if (this.#partitions !== null) return this.#settlePartitions(this.#partitions.view, at, emit);
     if (this.#isCancelling || this.#leases.count > 0 || !this.#isWorked || this.#awaitsMaster) return;
     const { failedPoints } = this.#failures;
     if (failedPoints === 0) this.#lifecycle.finish('done', null, at, emit);
     else this.#lifecycle.finish('failed', `${failedPoints} points failed`, at, emit);
+  }
+
+  /** A job with partitions never ends as failed: later rows depend on the failed ones, so it pauses in front of them. */
+  #settlePartitions(partitions: PartitionsView, at: number, emit: Emit): void {
+    if (this.#isCancelling) return;
+    const { list, newlySkipped } = partitions;
+    const { tolerate } = this.#controls;
+    if (newlySkipped > toleratedPoints(tolerate, this.#total)) {
+      this.#lifecycle.transition(
+        'paused',
+        `${newlySkipped} rows were skipped, more than it tolerates (${tolerate})`,
+        emit,
+      );
+    } else if (isStuck(this, partitions)) {
+      this.#lifecycle.transition('paused', clipText(failureText(this, partitions) ?? '', ERROR_TEXT_MAX), emit);
+    } else if (this.#leases.count === 0 && list.every((partition) => partition.isFinished)) {
+      this.disown();
+      this.#lifecycle.finish('done', null, at, emit);
+    }
   }
 
   /** Of its range, as far as its end is known. */

@@ -122,6 +122,26 @@ export class Outputs {
     return true;
   }
 
+  /** Replaces neighbours by one output with their rows. Returns how many fewer there are; 0 if it does not fit them. */
+  merge({ start, end, handle }: Output): number {
+    const place = this.#placeOf(start);
+    const replaced = this.#sorted.slice(place, this.#placeOf(end));
+    const rows = replaced.reduce((sum, output) => sum + output.handle.rows, 0);
+    const hasBorders = replaced.length > 1 && replaced[0]?.start === start && replaced.at(-1)?.end === end;
+    if (!hasBorders || rows !== handle.rows || handle.schema !== this.#schema?.schema) return 0;
+    this.#blobs.hold(handle.hash);
+    for (const output of replaced) this.#blobs.release(output.handle.hash);
+    this.#sorted.splice(place, replaced.length, { start, end, handle });
+    this.#list = null;
+    return replaced.length - 1;
+  }
+
+  /** Removes the outputs of the points below this one. */
+  releaseBelow(point: Point): void {
+    for (const { handle } of this.#sorted.splice(0, this.#placeOf(point))) this.#blobs.release(handle.hash);
+    this.#list = null;
+  }
+
   /** Restores a snapshot. The caller adds the blob references. */
   restore(outputs: readonly Output[], schema: OutputSchema | null): void {
     assert(this.#sorted.length === 0, 'outputs are restored once');

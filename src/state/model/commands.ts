@@ -3,6 +3,7 @@
  *
  * Invariants: epochs only grow · a covered point is never leased again · a job is done if and only if it is covered.
  */
+
 import type { BlobHash, Handle } from '../../base/handle.ts';
 import type {
   Address,
@@ -29,6 +30,7 @@ import type {
   StageCheckpoint,
   StampedOutput,
 } from './job-types.ts';
+import type { LogMerge, LogName, Step } from './partition-types.ts';
 import type { Quotas } from './quotas.ts';
 import type { AuditAction, Requester } from './requester.ts';
 import type { AppendGroup, AppendOutcome, Retention } from './stream-types.ts';
@@ -335,6 +337,36 @@ export type Command =
       readonly name: string;
       readonly reader: string;
       readonly position: Point | null;
+    }
+  /** The index of this entry becomes the epoch of these partitions. Without an owner, they wait for one. */
+  | {
+      readonly kind: 'assign-partitions';
+      readonly at: number;
+      readonly job: JobId;
+      readonly partitions: readonly number[];
+      readonly owner: Pick<Grant, 'worker' | 'incarnation'> | null;
+    }
+  /** Commits position, changed keys and result rows of each partition whose epoch and position are current. */
+  | { readonly kind: 'step'; readonly at: number; readonly job: JobId; readonly step: Step }
+  /** The job pauses, because its partitions cannot run. */
+  | { readonly kind: 'partitions-failed'; readonly at: number; readonly job: JobId; readonly error: string }
+  | ({
+      readonly kind: 'merge-partitions';
+      readonly at: number;
+      readonly job: JobId;
+      readonly log: LogName;
+      readonly handle: Handle;
+      readonly stamp: LogIndex;
+    } & LogMerge)
+  /** One blob replaces the outputs from the one that starts at `start` to the one that ends at `end`. */
+  | ({ readonly kind: 'merge-outputs'; readonly at: number; readonly job: JobId } & StampedOutput)
+  /** The partitions of the job go on without the failed rows of the range, or of the job. */
+  | {
+      readonly kind: 'skip-rows';
+      readonly at: number;
+      readonly id: JobId;
+      readonly range: Range | null;
+      readonly by?: Requester;
     };
 
 /** Result of a command, for its proposer. */
@@ -353,6 +385,8 @@ export type Outcome =
   /** The changed dataset; a dropped one as it was before. */
   | { readonly kind: 'put' | 'pinned' | 'dropped'; readonly dataset: Dataset }
   | { readonly kind: 'taken'; readonly epoch: LogIndex }
+  /** The partitions for which the step counts. */
+  | { readonly kind: 'stepped'; readonly partitions: readonly number[] }
   /** For each append of each group. */
   | { readonly kind: 'appended-many'; readonly groups: readonly (readonly AppendOutcome[])[] }
   /**
@@ -447,6 +481,15 @@ export type StateEvent =
   | { readonly kind: 'outputs-added'; readonly job: JobId; readonly from: Point; readonly count: number }
   | { readonly kind: 'outputs-folded'; readonly job: JobId; readonly count: number }
   | { readonly kind: 'master-taken'; readonly job: JobId; readonly epoch: LogIndex }
+  | {
+      readonly kind: 'partitions-assigned';
+      readonly job: JobId;
+      readonly partitions: readonly number[];
+      readonly owner: NodeId | null;
+      readonly epoch: LogIndex;
+    }
+  /** Positions, keys, results or failures of partitions have changed. */
+  | { readonly kind: 'partitions-changed'; readonly job: JobId }
   | {
       readonly kind: 'task-shrunk';
       readonly job: JobId;

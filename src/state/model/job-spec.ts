@@ -38,6 +38,7 @@ export function sameSpec(left: JobSpec, right: JobSpec): boolean {
     sameInput(left.input, right.input) &&
     left.inputName === right.inputName &&
     left.collects === right.collects &&
+    left.partitions === right.partitions &&
     left.namespace === right.namespace &&
     samePoints(left.points, right.points) &&
     sameOptions(left.options, right.options)

@@ -29,6 +29,8 @@ export interface JobTypeInfo {
   readonly approval?: boolean;
   /** Whether it supports dry runs. Absent: no. */
   readonly dryRun?: boolean;
+  /** Number of partitions of its keyed state; null or absent when it has none. */
+  readonly partitions?: number | null;
 }
 
 /** A job type that a node has and cannot load. */

@@ -89,6 +89,12 @@ export interface JobOptions {
   readonly dryRun: boolean;
   /** Labels that a worker must have to get its tasks. */
   readonly requires: readonly string[];
+  /** With partitions: rows that fail are left out and listed, up to `tolerate`. Otherwise they stop their partitions. */
+  readonly skipFailed: boolean;
+  /** With partitions: how long rows of the result are kept at least; null: as long as the job. */
+  readonly resultMaxAgeMs: number | null;
+  /** With partitions: how many bytes of the newest rows of the result are kept at least; null: all. */
+  readonly resultMaxBytes: number | null;
 }
 
 /** A job as it was submitted. A second submit with the same id must have an equal spec. */
@@ -125,6 +131,8 @@ export interface JobSpec {
   readonly points?: Uint8Array;
   /** The W3C trace of the submit. Absent: none. Submits that differ only in it are equal. */
   readonly traceparent?: string;
+  /** Number of partitions that apply its outputs to keyed state (partition-types.ts). Absent: it has no such state. */
+  readonly partitions?: number;
 }
 
 /** The job of a schedule: each run gets its own id. */

@@ -53,6 +53,8 @@ export const NUMBER_OPTIONS = {
   maxConcurrency: { min: 1, max: CONCURRENCY_MAX, fallback: null },
   pointsPerSecond: { min: 1, max: POINTS_PER_SECOND_MAX, fallback: null },
   at: { min: 0, max: Number.MAX_SAFE_INTEGER, fallback: null },
+  resultMaxAgeMs: { min: 1, max: Number.MAX_SAFE_INTEGER, fallback: null },
+  resultMaxBytes: { min: 1, max: Number.MAX_SAFE_INTEGER, fallback: null },
 } as const satisfies { readonly [name in keyof JobOptions]?: OptionRow };
 
 type NumberOption = keyof typeof NUMBER_OPTIONS;
@@ -70,6 +72,7 @@ const OPTION_NAMES = [
   'after',
   'dryRun',
   'requires',
+  'skipFailed',
 ] as const satisfies readonly (keyof JobOptions)[];
 /** With at most two decimals. */
 const PERCENT = /^(?:100|\d{1,2}(?:\.\d{1,2})?)%$/;
@@ -115,6 +118,9 @@ export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOpti
     onDoneFormat: checkFormat(given('onDoneFormat') ?? 'json'),
     dryRun: checkFlag('dryRun', given('dryRun') ?? false),
     requires: checkRequired(given('requires') ?? []),
+    skipFailed: checkFlag('skipFailed', given('skipFailed') ?? false),
+    resultMaxAgeMs: nullable('resultMaxAgeMs'),
+    resultMaxBytes: nullable('resultMaxBytes'),
   };
 }
 

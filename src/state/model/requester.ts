@@ -41,6 +41,7 @@ export const AUDIT_ACTIONS = [
   'stream set',
   'stream seal',
   'stream rm',
+  'job skip',
 ] as const;
 export type AuditAction = (typeof AUDIT_ACTIONS)[number];
 

@@ -36,6 +36,7 @@ import type {
   ScheduleSpec,
   StageCheckpoint,
 } from './job-types.ts';
+import type { PartitionsView } from './partition-types.ts';
 import type { Namespace } from './quotas.ts';
 import type { AuditRecord } from './requester.ts';
 import type { StreamView } from './stream-types.ts';
@@ -168,7 +169,7 @@ export interface JobView {
   readonly run: number;
   readonly reexecuted: readonly Reexecuted[];
   readonly reexecutedPoints: number;
-  /** Outputs that no Master has collected: disjoint, in range order, of covered points only. */
+  /** Outputs that no Master has collected and not all partitions have applied: disjoint, in range order, of covered points only. */
   readonly outputs: readonly Output[];
   /** Set by the first output. */
   readonly schema: OutputSchema | null;
@@ -176,6 +177,8 @@ export interface JobView {
   readonly master: MasterView | null;
   /** Result of the Master's `finish`. */
   readonly result: Handle | null;
+  /** Null for a job without keyed state. */
+  readonly partitions: PartitionsView | null;
 }
 
 export interface WorkerView {

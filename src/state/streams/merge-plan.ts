@@ -26,20 +26,22 @@ const SMALL_BYTES = 16 * KIB;
  * @param leased rows of live tasks, whose orders name the chunks that they have now
  */
 export function nextMerge(chunks: readonly Chunk[], from: number, leased: readonly Range[]): Range | null {
+  const isFree = ({ start, end }: Chunk) =>
+    start >= from && !leased.some((range) => range.start < end && range.end > start);
+  const places = neighboursToMerge(chunks.map((chunk) => (isFree(chunk) ? bytesOf(chunk) : Number.POSITIVE_INFINITY)));
+  return places === null ? null : { start: chunks[places.start]!.start, end: chunks[places.end - 1]!.end };
+}
+
+/** The places of the next chunks to merge, by their bytes; null if there are none. */
+export function neighboursToMerge(sizes: readonly number[]): Range | null {
   for (let limit = SMALL_BYTES; limit * MERGED_MIN <= MERGED_BYTES_MAX; limit *= MERGED_MIN) {
-    let run: { start: number; end: number; count: number; bytes: number } | null = null;
-    for (const chunk of chunks) {
-      const { start, end } = chunk;
-      const bytes = bytesOf(chunk);
-      const isFree = start >= from && bytes <= limit && !leased.some((range) => range.start < end && range.end > start);
-      if (isFree && run !== null && run.count < MERGED_MAX && run.bytes + bytes <= MERGED_BYTES_MAX) {
-        run = { start: run.start, end, count: run.count + 1, bytes: run.bytes + bytes };
-        continue;
+    for (let start = 0, end = 0; start < sizes.length; start = ++end) {
+      for (let bytes = 0; end < sizes.length && end - start < MERGED_MAX; end++) {
+        bytes += sizes[end]!;
+        if (sizes[end]! > limit || bytes > MERGED_BYTES_MAX) break;
       }
-      if (run !== null && run.count >= MERGED_MIN) break;
-      run = isFree ? { start, end, count: 1, bytes } : null;
+      if (end - start >= MERGED_MIN) return { start, end };
     }
-    if (run !== null && run.count >= MERGED_MIN) return { start: run.start, end: run.end };
   }
   return null;
 }

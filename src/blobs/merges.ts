@@ -1,0 +1,105 @@
+/**
+ * The merges that are due: of the chunks of streams, of the outputs of jobs over them, and of the changelogs and results of partitions.
+ */
+
+import type { RecordBatch } from 'apache-arrow';
+import type { Handle } from '../base/handle.ts';
+import type { LogIndex } from '../base/types.ts';
+import type { Done, NodeApi } from '../daemon/interfaces/node-api.ts';
+import type { BatchSource } from '../data/arrow/sources.ts';
+import { nextOutputMerge } from '../state/job/output-merge-plan.ts';
+import { type LogChunk, PARTITIONS_SINCE } from '../state/model/partition-types.ts';
+import type { StreamView } from '../state/model/stream-types.ts';
+import type { JobView, StateView } from '../state/model/views.ts';
+import { nextLogMerge } from '../state/partitions/log-merge-plan.ts';
+import { nextMerge } from '../state/streams/merge-plan.ts';
+import { slicesOf } from '../state/streams/slices.ts';
+import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+import { batchesOf } from './task-blobs.ts';
+
+type Blobs = Pick<ReplicatedBlobStore, 'open'>;
+export type MergeApi = Pick<NodeApi, 'changeStreams' | 'mergeRows'>;
+
+export interface Merge {
+  /** The rows of the new blob. */
+  readonly rows: (blobStore: Blobs, signal: AbortSignal) => BatchSource;
+  readonly propose: (
+    api: MergeApi,
+    stored: { readonly handle: Handle; readonly stamp: LogIndex },
+    done: Done<void>,
+  ) => void;
+}
+
+/** The next merge of each list of chunks that has one. */
+export function* dueMerges(table: StateView): Generator<Merge> {
+  for (const stream of table.streams()) yield* mergeOfStream(table, stream);
+  if (table.protocol < PARTITIONS_SINCE) return;
+  for (const job of table.jobs()) {
+    if (job.spec.partitions !== undefined) yield* mergesOfPartitions(job);
+    else if (job.spec.stream !== undefined && job.finishedAt === null) yield* mergeOfOutputs(job);
+  }
+}
+
+function* mergeOfStream(table: StateView, { name, id, chunks, jobs }: StreamView): Generator<Merge> {
+  const range = nextMerge(
+    chunks,
+    0,
+    [...jobs].flatMap((job) => table.job(job)?.tasks ?? []),
+  );
+  if (range === null) return;
+  const slices = slicesOf(chunks, range);
+  yield {
+    async *rows(blobStore, signal) {
+      for (const { handle, offset, start, end } of slices) {
+        yield* batchesOf(blobStore, { handle, start: offset, end: offset + end - start }, signal);
+      }
+    },
+    propose: (api, stored, done) =>
+      api.changeStreams({ kind: 'merge-chunks', name, stream: id, ...range, ...stored }, done),
+  };
+}
+
+function* mergeOfOutputs(job: JobView): Generator<Merge> {
+  const outputs = nextOutputMerge(job);
+  if (outputs === null) return;
+  const range = { start: outputs[0]!.start, end: outputs.at(-1)!.end };
+  yield {
+    async *rows(blobStore, signal) {
+      for (const { handle } of outputs) yield* batchesOf(blobStore, { handle, start: 0, end: handle.rows }, signal);
+    },
+    propose: (api, stored, done) =>
+      api.mergeRows({ kind: 'merge-outputs', job: job.spec.id, ...range, ...stored }, done),
+  };
+}
+
+function* mergesOfPartitions({ spec, partitions }: JobView): Generator<Merge> {
+  for (const log of ['changes', 'results'] as const) {
+    const planned = partitions && nextLogMerge(partitions[log]);
+    if (planned === null) continue;
+    const { chunks, ...merge } = planned;
+    yield {
+      rows: (blobStore, signal) => rowsByPartition(blobStore, chunks, signal),
+      propose: (api, stored, done) =>
+        api.mergeRows({ kind: 'merge-partitions', job: spec.id, log, ...merge, ...stored }, done),
+    };
+  }
+}
+
+/** Partition after partition. Each blob is read once, so the rows of all are in memory. */
+async function* rowsByPartition(blobStore: Blobs, chunks: readonly LogChunk[], signal: AbortSignal): BatchSource {
+  const partitions: (RecordBatch[] | undefined)[] = [];
+  for (const { handle, runs } of chunks) {
+    let first = 0;
+    for await (const batch of batchesOf(blobStore, { handle, start: 0, end: handle.rows }, signal)) {
+      for (const { partition, offset, start, end } of runs) {
+        const from = Math.max(0, offset - first);
+        const to = Math.min(batch.numRows, offset + end - start - first);
+        if (from >= to) continue;
+        partitions[partition] ??= [];
+        partitions[partition].push(batch.slice(from, to));
+      }
+      first += batch.numRows;
+    }
+  }
+  for (const batches of partitions) yield* batches?.splice(0) ?? [];
+}

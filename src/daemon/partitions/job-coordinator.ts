@@ -1,0 +1,302 @@
+/**
+ * JobCoordinator: drives the partitions of one job, on the leader. It orders loads and steps, proposes the steps, and moves
+ * partitions.
+ *
+ * A partition moves while its owner goes on: the receiver loads its keys, loads what was committed meanwhile, and only then one
+ * entry makes it the owner. All else is in memory, and the next leader begins without it.
+ *
+ * Invariant: a worker has at most one load and one step under way, a step until its entry is applied. So under load steps grow,
+ * and their number does not.
+ */
+import { must } from '../../base/assert.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Prng } from '../../base/prng.ts';
+import type { Incarnation, NodeId } from '../../base/types.ts';
+import type { Command, Outcome } from '../../state/model/commands.ts';
+import type { PartitionsView, Step } from '../../state/model/partition-types.ts';
+import type { JobView, StateView } from '../../state/model/views.ts';
+import { fullnessOf } from '../../state/partitions/partition-log.ts';
+import { failureText, PARTITION_BACKLOG_MAX } from '../../state/partitions/positions.ts';
+import type { LoadOrder, OrderAnswer, OrderFailure, PartitionOrder, StepOrder } from '../../wire/partition-messages.ts';
+import type { Clock } from '../interfaces/env.ts';
+import type { Done } from '../interfaces/node-api.ts';
+import { mayCollect } from '../masters/collection-planner.ts';
+import { loadOrder, stepOrder, type Unaddressed } from './orders.ts';
+import { randomId } from './partition-holder.ts';
+import { type Candidate, planMoves } from './placement.ts';
+
+/** An order without an answer is sent again: as often as a keep-alive. */
+const REPEAT_MS = 500;
+/** Delay after a failed order, doubled each time. */
+const RETRY_MS_MIN = 50;
+const RETRY_MS_MAX = 5_000;
+/** Consecutive crashes of the job's process on one worker, without a step in between, after which the job pauses. */
+export const HOST_CRASHES_MAX = 5;
+/** Loads before a receiver becomes the owner: all keys, and then those that changed meanwhile. */
+const WARM_UP_LOADS = 2;
+/** The part of all partitions that moves to one worker at a time, so that a drain takes about as long with any number. */
+const MOVING_SHARE = 1 / 32;
+
+type Order = LoadOrder | StepOrder;
+
+/** A worker that owns partitions of the job, or is about to. */
+interface Holder {
+  readonly id: NodeId;
+  readonly incarnation: Incarnation;
+  /** By partition: the epoch under which its keys were loaded. */
+  readonly loaded: Map<number, number>;
+  /** Unanswered orders. */
+  readonly orders: Map<Order['type'], { readonly order: Order; sentAt: number }>;
+  isCommitting: boolean;
+  /** It has answered a load, so the code of the job is running there. */
+  isWarm: boolean;
+  failures: number;
+  crashes: number;
+  retryAt: number;
+  error: string | null;
+}
+
+interface Moving {
+  readonly to: NodeId | null;
+  loadsLeft: number;
+  isProposed: boolean;
+}
+
+export interface JobCoordinatorOptions {
+  readonly table: Pick<StateView, 'worker'>;
+  readonly clock: Clock;
+  readonly prng: Prng;
+  readonly log: Logger;
+  readonly stamp: () => number;
+  readonly propose: (command: Command, done: Done<Outcome>) => void;
+  readonly send: (to: NodeId, message: PartitionOrder) => void;
+  /** Asks for `drive` at the end of the turn. */
+  readonly changed: () => void;
+}
+
+export class JobCoordinator {
+  readonly job: JobView;
+  readonly #options: JobCoordinatorOptions;
+  readonly #holders = new Map<NodeId, Holder>();
+  readonly #moves = new Map<number, Moving>();
+
+  constructor(job: JobView, options: JobCoordinatorOptions) {
+    this.job = job;
+    this.#options = options;
+  }
+
+  get view(): PartitionsView {
+    return must(this.job.partitions, 'only a job with partitions has a coordinator');
+  }
+
+  /** Workers on which the code of the job is running. */
+  warmWorkers(): NodeId[] {
+    return [...this.#holders.values()].flatMap(({ id, isWarm }) => (isWarm ? [id] : []));
+  }
+
+  /** The partitions that a worker owns or receives. */
+  keptBy(worker: NodeId): number[] {
+    return this.view.list.flatMap(({ owner }, at) =>
+      owner === worker || this.#moves.get(at)?.to === worker ? [at] : [],
+    );
+  }
+
+  /** Why partitions make no progress; null if they do. */
+  blockedReason(): string | null {
+    const { job, view } = this;
+    const failure = failureText(job, view);
+    if (failure !== null) return failure;
+    for (const { id, error } of this.#holders.values())
+      if (error !== null) return `its partitions on ${id} wait: ${error}`;
+    if (this.#isFull) return 'its result or its keys are in too many blobs: resultMaxBytes limits a result';
+    const unowned = view.list.filter(({ owner }) => owner === null).length;
+    if (unowned > 0) return `${unowned} of its partitions wait for a worker`;
+    return job.outputs.length < PARTITION_BACKLOG_MAX
+      ? null
+      : `its partitions have ${job.outputs.length} outputs to apply`;
+  }
+
+  workerEnded(worker: NodeId): void {
+    this.#holders.delete(worker);
+  }
+
+  /** Begins the moves that are due. A candidate without `room` receives only partitions that have no owner. */
+  place(candidates: readonly Candidate[]): void {
+    const { list } = this.view;
+    const ready = new Set<NodeId | null>(candidates.flatMap(({ id, standing }) => (standing === 'ready' ? [id] : [])));
+    const receiving = new Set<NodeId | null>();
+    for (const [partition, move] of this.#moves) {
+      if (!move.isProposed && !ready.has(move.to)) this.#moves.delete(partition);
+      else receiving.add(move.to);
+    }
+    const placed = list.map(({ owner }, partition) => {
+      const move = this.#moves.get(partition);
+      return { worker: move === undefined ? owner : move.to, isMoving: move !== undefined };
+    });
+    const roomOf = ({ id, room }: Candidate) =>
+      Math.min(room, receiving.has(id) ? 0 : Math.ceil(list.length * MOVING_SHARE));
+    const limited = candidates.map((candidate) => ({ ...candidate, room: roomOf(candidate) }));
+    for (const { partition, to } of planMoves(placed, limited)) {
+      this.#moves.set(partition, { to, loadsLeft: to === null ? 0 : WARM_UP_LOADS, isProposed: false });
+    }
+  }
+
+  /** Proposes the moves that are prepared, and gives each worker its next orders. */
+  drive(): void {
+    this.#assignPrepared();
+    const kept = new Map<NodeId, number[]>();
+    for (const [partition, { owner }] of this.view.list.entries()) {
+      const receiver = this.#moves.get(partition)?.to ?? null;
+      if (owner !== null) addTo(kept, owner, partition);
+      if (receiver !== null && receiver !== owner) addTo(kept, receiver, partition);
+    }
+    for (const worker of this.#holders.keys()) if (!kept.has(worker)) this.#holders.delete(worker);
+    for (const [worker, partitions] of kept) {
+      const holder = this.#holderOf(worker);
+      if (holder !== null) this.#driveHolder(holder, partitions);
+    }
+  }
+
+  answered(worker: NodeId, nonce: number, answer: OrderAnswer): void {
+    const holder = this.#holders.get(worker);
+    const order = [...(holder?.orders.values() ?? [])].find((sent) => sent.order.nonce === nonce)?.order;
+    if (holder === undefined || order === undefined) return;
+    holder.orders.delete(order.type);
+    this.#options.changed();
+    switch (answer.kind) {
+      case 'loaded':
+        return this.#loaded(holder, order);
+      case 'stepped':
+        return this.#commit(holder, answer.step);
+      case 'missing':
+        for (const partition of answer.partitions) holder.loaded.delete(partition);
+        return;
+      case 'failed':
+        return this.#failed(holder, answer);
+    }
+  }
+
+  get #isFull(): boolean {
+    const { changes, results } = this.view;
+    return fullnessOf(changes) >= 1 || fullnessOf(results) >= 1;
+  }
+
+  /** Whether partitions are loaded: also before the first row, so that it finds them ready. */
+  get #isActive(): boolean {
+    return this.job.state === 'pending' || mayCollect(this.job);
+  }
+
+  #assignPrepared(): void {
+    const { table, stamp, propose, changed } = this.#options;
+    const prepared = new Map<NodeId | null, number[]>();
+    for (const [partition, move] of this.#moves) {
+      // A partition that stands still anyway gains nothing by a warm-up.
+      const isAtWork = this.#isActive && this.view.list[partition]!.owner !== null;
+      if (move.isProposed || (move.loadsLeft > 0 && isAtWork)) continue;
+      move.isProposed = true;
+      addTo(prepared, move.to, partition);
+    }
+    for (const [worker, partitions] of prepared) {
+      const owner = worker === null ? null : { worker, incarnation: table.worker(worker)?.incarnation ?? 0 };
+      propose({ kind: 'assign-partitions', at: stamp(), job: this.job.spec.id, partitions, owner }, (result) => {
+        for (const partition of partitions) this.#moves.delete(partition);
+        if (result.ok) changed();
+      });
+    }
+  }
+
+  #holderOf(id: NodeId): Holder | null {
+    const known = this.#holders.get(id);
+    const incarnation = this.#options.table.worker(id)?.incarnation;
+    if (known !== undefined || incarnation === undefined) return known ?? null;
+    const holder: Holder = {
+      ...{ id, incarnation, loaded: new Map(), orders: new Map(), isCommitting: false, isWarm: false },
+      ...{ failures: 0, crashes: 0, retryAt: Number.NEGATIVE_INFINITY, error: null },
+    };
+    this.#holders.set(id, holder);
+    return holder;
+  }
+
+  #driveHolder(holder: Holder, partitions: readonly number[]): void {
+    const { job, view } = this;
+    const { clock, send } = this.#options;
+    const now = clock.now();
+    for (const sent of holder.orders.values()) {
+      if (now - sent.sentAt < REPEAT_MS) continue;
+      sent.sentAt = now;
+      send(holder.id, sent.order);
+    }
+    if (now < holder.retryAt || !this.#isActive) return;
+    const isOwned = (partition: number) => view.list[partition]!.owner === holder.id;
+    const isLoaded = (partition: number) => holder.loaded.get(partition) === view.list[partition]!.epoch;
+    const owned = partitions.filter(isOwned);
+    if (!holder.orders.has('load-partitions')) {
+      const stopped = owned.filter((partition) => !isLoaded(partition));
+      const arriving = partitions.filter((one) => !isOwned(one) && this.#moves.get(one)?.isProposed === false);
+      const next = stopped.length > 0 ? stopped : arriving;
+      if (next.length > 0) this.#order(holder, loadOrder(job, view, next));
+    }
+    if (holder.orders.has('step-partitions') || holder.isCommitting || !mayCollect(job)) return;
+    const step = stepOrder(job, view, owned.filter(isLoaded));
+    if (step !== null && !this.#isFull) this.#order(holder, step);
+  }
+
+  #order({ id, incarnation, orders }: Holder, body: Unaddressed<Order>): void {
+    const { prng, clock, send } = this.#options;
+    const order = { incarnation, nonce: randomId(prng), ...body };
+    orders.set(order.type, { order, sentAt: clock.now() });
+    send(id, order);
+  }
+
+  #loaded(holder: Holder, { parts }: Order): void {
+    const { list } = this.view;
+    holder.isWarm = true;
+    holder.error = null;
+    for (const { partition, lastStep } of parts) {
+      const known = list[partition]!;
+      const move = this.#moves.get(partition);
+      const isCurrent = known.lastStep === lastStep;
+      if (known.owner === holder.id && isCurrent) holder.loaded.set(partition, known.epoch);
+      if (move?.to === holder.id) move.loadsLeft = isCurrent ? 0 : move.loadsLeft - 1;
+    }
+  }
+
+  #commit(holder: Holder, step: Step): void {
+    const { stamp, propose, changed } = this.#options;
+    holder.isCommitting = true;
+    propose({ kind: 'step', at: stamp(), job: this.job.spec.id, step }, (result) => {
+      holder.isCommitting = false;
+      const error = result.ok ? refusalOf(result.value) : result.error.message;
+      if (error !== null) return this.#failed(holder, { kind: 'failed', culprit: 'node', error });
+      holder.failures = 0;
+      holder.crashes = 0;
+      holder.error = null;
+      changed();
+    });
+  }
+
+  #failed(holder: Holder, { culprit, error }: OrderFailure): void {
+    const { clock, log, stamp, propose } = this.#options;
+    const { id: job } = this.job.spec;
+    log.warn({ job, worker: holder.id, culprit, why: error }, 'step-failed');
+    holder.error = error;
+    holder.retryAt = clock.now() + Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** holder.failures++);
+    if (culprit === 'node') return;
+    holder.loaded.clear();
+    if (++holder.crashes < HOST_CRASHES_MAX) return;
+    // After the operator resumes the job, the count starts again.
+    holder.crashes = 0;
+    holder.failures = 0;
+    propose({ kind: 'partitions-failed', at: stamp(), job, error: `${holder.id}: ${error}` }, () => {});
+  }
+}
+
+function refusalOf(outcome: Outcome): string | null {
+  return outcome.kind === 'refused' ? outcome.detail : null;
+}
+
+function addTo<K>(lists: Map<K, number[]>, key: K, value: number): void {
+  const list = lists.get(key);
+  if (list === undefined) lists.set(key, [value]);
+  else list.push(value);
+}

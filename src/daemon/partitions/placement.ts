@@ -1,0 +1,80 @@
+/**
+ * Placement: which worker gets a partition next. Pure.
+ *
+ * Each worker has a share of the partitions of a job in proportion to its slots. A partition moves from the worker furthest above
+ * its share to the one furthest below, while they differ by more than one. So a join moves only what the new worker gets, and a
+ * departure only what the old one had.
+ */
+import type { NodeId } from '../../base/types.ts';
+
+/** A silent worker keeps its partitions and its share, and gets no further ones. One that is leaving has no share. */
+export type Standing = 'ready' | 'silent' | 'leaving';
+
+export interface Candidate {
+  readonly id: NodeId;
+  readonly slots: number;
+  readonly standing: Standing;
+  /** Partitions that it owns of all jobs; among equals, the one with the fewest gets the next. */
+  readonly load: number;
+  /** Partitions with an owner that may begin to move to it now. */
+  readonly room: number;
+}
+
+export interface Placed {
+  /** The owner, or the worker to which it is moving. */
+  readonly worker: NodeId | null;
+  readonly isMoving: boolean;
+}
+
+export interface Move {
+  readonly partition: number;
+  /** Null: its owner is leaving, and no worker can take it. */
+  readonly to: NodeId | null;
+}
+
+interface Account extends Candidate {
+  /** Partitions above its share, times the slots of all, so that it is an integer. */
+  surplus: number;
+  room: number;
+  readonly movable: number[];
+}
+
+/** @param candidates all workers that can run the job, and those that have partitions of it */
+export function planMoves(partitions: readonly Placed[], candidates: readonly Candidate[]): Move[] {
+  const slotsOf = ({ standing, slots }: Candidate): number => (standing === 'leaving' ? 0 : slots);
+  const one = candidates.reduce((sum, candidate) => sum + slotsOf(candidate), 0);
+  const accounts = new Map<NodeId | null, Account>(
+    candidates.map((each) => [each.id, { ...each, surplus: -partitions.length * slotsOf(each), movable: [] }]),
+  );
+  const unowned: number[] = [];
+  for (const [partition, { worker, isMoving }] of partitions.entries()) {
+    const account = accounts.get(worker);
+    if (account !== undefined) account.surplus += one;
+    if (!isMoving) (account?.movable ?? unowned).push(partition);
+  }
+  const ready = [...accounts.values()].filter(({ standing }) => standing === 'ready');
+  const leaving = [...accounts.values()].flatMap(({ standing, movable }) => (standing === 'leaving' ? movable : []));
+  if (ready.length === 0) return one > 0 ? [] : leaving.map((partition) => ({ partition, to: null }));
+
+  const moves: Move[] = [];
+  const neediest = (): Account => ready.reduce((best, next) => (goesFirst(next, best) ? next : best));
+  // A move that has to wait is counted all the same, so that its partition does not go elsewhere meanwhile.
+  const move = (partition: number, to: Account, mayWait: boolean): void => {
+    to.surplus += one;
+    if (!mayWait || to.room-- > 0) moves.push({ partition, to: to.id });
+  };
+  for (const partition of unowned) move(partition, neediest(), false);
+  for (const partition of leaving) move(partition, neediest(), true);
+  for (;;) {
+    const to = neediest();
+    const from = ready.reduce((best, next) => (goesFirst(best, next) ? next : best));
+    const partition = from.surplus - to.surplus > one ? from.movable.pop() : undefined;
+    if (partition === undefined) return moves;
+    from.surplus -= one;
+    move(partition, to, true);
+  }
+}
+
+function goesFirst(one: Account, other: Account): boolean {
+  return one.surplus === other.surplus ? one.load < other.load : one.surplus < other.surplus;
+}

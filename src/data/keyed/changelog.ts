@@ -1,0 +1,50 @@
+/**
+ * The changelog of a partition as Arrow batches: one row for each key that an output changed.
+ *
+ * `value` is JSON text, and empty for a deleted key. `position` is the point from which the row counts, so the state at any position
+ * is the last row of each key up to it. A null `key` stands for the value of the partition itself.
+ */
+import { Field, Float64, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
+import { PolarisError } from '../../base/errors.ts';
+import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
+import type { Point } from '../../base/types.ts';
+import { batchOf, dataOf } from '../arrow/column-builder.ts';
+import { batchValues } from '../arrow/column-values.ts';
+import { sameSchema } from '../arrow/table-schema.ts';
+
+export const DELETED = '';
+
+export const CHANGELOG_SCHEMA = new Schema([
+  new Field('key', new Utf8(), true),
+  new Field('value', new Utf8(), false),
+  new Field('position', new Float64(), false),
+]);
+
+export interface Change {
+  readonly key: string | null;
+  readonly value: string;
+  readonly position: Point;
+}
+
+export function* changelogBatches(changes: readonly Change[]): Generator<RecordBatch> {
+  for (let start = 0, end = 0; start < changes.length; start = end) {
+    for (let length = 0; end < changes.length && end - start < BATCH_ROWS && length < BATCH_BYTES_TARGET; end++) {
+      length += (changes[end]!.key?.length ?? 0) + changes[end]!.value.length;
+    }
+    const rows = changes.slice(start, end);
+    const columns = CHANGELOG_SCHEMA.fields.map(({ name, type }) =>
+      dataOf(
+        type,
+        rows.map((row) => row[name as keyof Change]),
+      ),
+    );
+    yield batchOf(CHANGELOG_SCHEMA, columns);
+  }
+}
+
+/** @throws PolarisError BAD_SCHEMA */
+export function changesOf(batch: RecordBatch): Change[] {
+  if (!sameSchema(batch.schema, CHANGELOG_SCHEMA)) throw new PolarisError('BAD_SCHEMA', 'The blob is not a changelog.');
+  const [keys, values, positions] = batchValues(batch) as [(string | null)[], string[], Point[]];
+  return keys.map((key, at) => ({ key, value: values[at]!, position: positions[at]! }));
+}

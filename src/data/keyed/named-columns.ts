@@ -1,0 +1,31 @@
+/**
+ * Columns by their names, for job types that work with the values of a few.
+ */
+import { type Data, type DataType, Field, type RecordBatch, Schema } from 'apache-arrow';
+import { batchOf, dataOf } from '../arrow/column-builder.ts';
+import { type Value, valuesOf } from '../arrow/column-values.ts';
+import { describeSchema } from '../arrow/table-schema.ts';
+
+/** The column of this name; if there is none, the only one that differs from it in case and spaces around it. @throws Error */
+export function columnNamed({ schema, data }: RecordBatch, name: string): Data {
+  const names = schema.fields.map((field) => field.name);
+  const alike = names.filter((other) => other.trim().toLowerCase() === name.toLowerCase());
+  const column = data.children[names.indexOf(alike.length === 1 ? alike[0]! : name)];
+  if (column === undefined) throw new Error(`the rows have no column "${name}", but ${describeSchema(schema)}`);
+  return column;
+}
+
+/** @throws Error as `columnNamed` */
+export function valuesNamed(batch: RecordBatch, name: string): Value[] {
+  return valuesOf(columnNamed(batch, name));
+}
+
+/** The types are given, so they do not depend on the values. */
+export function batchFrom(columns: Readonly<Record<string, readonly [DataType, readonly Value[]]>>): RecordBatch {
+  const entries = Object.entries(columns);
+  const schema = new Schema(entries.map(([name, [type]]) => new Field(name, type, true)));
+  return batchOf(
+    schema,
+    entries.map(([, [type, values]]) => dataOf(type, values)),
+  );
+}

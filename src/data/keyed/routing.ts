@@ -1,0 +1,47 @@
+/**
+ * Routes rows to partitions. The task that emits a row adds its partition as a last column, so the key is looked at once, and a
+ * bad key fails its point. Each owner takes its rows by that column.
+ */
+
+import { Field, type RecordBatch, Schema, Uint16 } from 'apache-arrow';
+import { batchOf, makeColumn } from '../arrow/column-builder.ts';
+import { kindOf, typeText } from '../arrow/column-type.ts';
+import { valuesOf } from '../arrow/column-values.ts';
+import { takeRows } from '../arrow/row-copies.ts';
+import { nullableSchema } from '../arrow/table-schema.ts';
+import { columnNamed } from './named-columns.ts';
+
+const PARTITION = new Field('polaris.partition', new Uint16(), false);
+const KEY_KINDS: ReadonlySet<unknown> = new Set(['utf8', 'int', 'float', 'bool', 'null']);
+
+export interface Routing {
+  /** Name of the column with the key. */
+  readonly key: string;
+  readonly partitionOf: (key: string) => number;
+}
+
+/** @param batch with plain types. @throws Error for a row without a valid key */
+export function withPartitions(batch: RecordBatch, { key, partitionOf }: Routing): RecordBatch {
+  const column = columnNamed(batch, key);
+  if (!KEY_KINDS.has(kindOf(column.type)))
+    throw new Error(`the key "${key}" must be text or a number, not ${typeText(column.type)}`);
+  if (column.nullCount > 0) throw new Error(`a row has no value for the key "${key}"`);
+  const keys = valuesOf(column);
+  const data = new Uint16Array(keys.length);
+  for (let at = 0; at < keys.length; at++) data[at] = partitionOf(String(keys[at]));
+  const partitions = makeColumn({ type: PARTITION.type, length: data.length, nullCount: 0, data });
+  return batchOf(new Schema([...nullableSchema(batch.schema).fields, PARTITION]), [...batch.data.children, partitions]);
+}
+
+/** The rows of each of these partitions that has some, in their order and as they were emitted. */
+export function* rowsOfPartitions(batch: RecordBatch, wanted: Iterable<number>): Generator<[number, RecordBatch]> {
+  const { fields } = batch.schema;
+  if (fields.at(-1)?.name !== PARTITION.name) throw new Error('an output was emitted by code without partitions');
+  const partitions = batch.data.children.at(-1)!.values as Uint16Array;
+  const places: (number[] | undefined)[] = [];
+  for (const partition of wanted) places[partition] = [];
+  for (let at = 0, rows = batch.numRows; at < rows; at++) places[partitions[at]!]?.push(at);
+  const emitted = batchOf(new Schema(fields.slice(0, -1)), batch.data.children.slice(0, -1));
+  for (const [partition, rows = []] of places.entries())
+    if (rows.length > 0) yield [partition, takeRows(emitted, rows)];
+}

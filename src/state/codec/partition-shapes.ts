@@ -1,0 +1,103 @@
+/**
+ * Shapes of partitions in log entries, snapshots and messages.
+ */
+
+import { withoutPasswords } from '../../base/secrets.ts';
+import { checked, type Fields, integer, list, mapped, natural, nullable, point, struct } from '../../base/shapes.ts';
+import type { Range } from '../../base/types.ts';
+import {
+  type Compaction,
+  type LogChunk,
+  type LogName,
+  PARTITION_ERROR_MAX,
+  PARTITIONS_MAX,
+  type PartitionFailure,
+  type PartitionLogView,
+  type PartitionsView,
+  type PartitionView,
+  type Run,
+  type Skipped,
+  type Step,
+  type StepPart,
+} from '../model/partition-types.ts';
+import { clipText } from '../model/text.ts';
+import { LOG_CHUNKS_MAX } from '../partitions/partition-log.ts';
+import { SKIPPED_MAX } from '../partitions/partition-table.ts';
+import { bit, handle, id, range, schemaHash, text } from './log-shapes.ts';
+
+export const partition = integer(0, PARTITIONS_MAX - 1);
+export const partitionNumbers = list(partition, PARTITIONS_MAX);
+export const rowRange: Fields<Range> = { start: natural, end: natural };
+
+const failure: Fields<PartitionFailure> = { ...range, error: text(0, PARTITION_ERROR_MAX) };
+/** Without passwords, and cut to its limit, when it is encoded. */
+const reportedFailure: Fields<PartitionFailure> = {
+  ...range,
+  error: mapped<string, string>(failure.error, {
+    store: (value) => clipText(withoutPasswords(value), PARTITION_ERROR_MAX),
+    load: (value) => value,
+  }),
+};
+
+export const runs = checked(list(struct<Run>({ partition, ...rowRange, offset: natural }), PARTITIONS_MAX), disorder);
+
+const part = struct<StepPart>({
+  partition,
+  epoch: natural,
+  from: point,
+  changes: natural,
+  results: natural,
+  keys: natural,
+  compactedFrom: nullable(natural),
+  failure: nullable(struct(reportedFailure)),
+  skipped: nullable(struct<Omit<Skipped, 'partition'>>({ ...reportedFailure, rows: natural })),
+});
+
+export const step = checked(
+  struct<Step>({
+    id: natural,
+    to: point,
+    isLast: bit,
+    parts: checked(list(part, PARTITIONS_MAX), disorder),
+    changes: nullable(handle),
+    results: nullable(handle),
+    stamp: natural,
+  }),
+  (value) => {
+    const fits = (log: LogName) => value.parts.reduce((sum, one) => sum + one[log], 0) === (value[log]?.rows ?? 0);
+    return fits('changes') && fits('results') ? null : 'the parts of a step have other rows than its blobs';
+  },
+);
+
+const log = struct<PartitionLogView>({
+  schema: nullable(schemaHash),
+  rows: list(struct(rowRange), PARTITIONS_MAX),
+  chunks: list(struct<LogChunk>({ id: natural, handle, addedAt: natural, runs }), LOG_CHUNKS_MAX),
+  nextId: natural,
+});
+
+export const partitions = struct<PartitionsView>({
+  list: list(
+    struct<PartitionView>({
+      owner: nullable(id),
+      epoch: natural,
+      position: point,
+      lastStep: natural,
+      keys: natural,
+      compaction: nullable(struct<Compaction>({ below: natural, position: point })),
+      failure: nullable(struct(failure)),
+      skipsBelow: point,
+      isFinished: bit,
+    }),
+    PARTITIONS_MAX,
+  ),
+  changes: log,
+  results: log,
+  skipped: list(struct<Skipped>({ ...failure, partition: nullable(partition), rows: natural }), SKIPPED_MAX),
+  newlySkipped: natural,
+});
+
+function disorder(values: readonly { readonly partition: number }[], name: string): string | null {
+  const isSorted = values.every((value, at) => value.partition > (values[at - 1]?.partition ?? -1));
+  return isSorted ? null : `${name} are not in partition order`;
+}

@@ -1,0 +1,36 @@
+/**
+ * Which chunks of a partition log become one: neighbours of similar size as in a stream, and single chunks of which most rows
+ * were dropped, since one quiet partition would keep the blob of all others.
+ */
+import { MIB } from '../../base/units.ts';
+import type { LogChunk, LogMerge, PartitionLogView } from '../model/partition-types.ts';
+import { MERGED_BYTES_MAX, neighboursToMerge } from '../streams/merge-plan.ts';
+import { fullnessOf, joinedRuns } from './partition-log.ts';
+
+/** A chunk is written again when that frees this much, and at least half of its blob. */
+const FREED_BYTES_MIN = 1 * MIB;
+/** Beyond this part of its limits, a log merges all neighbours that fit into one chunk. */
+const CROWDED = 0.5;
+
+export interface PlannedMerge extends LogMerge {
+  readonly chunks: readonly LogChunk[];
+}
+
+/** Null if there is nothing to merge. */
+export function nextLogMerge(log: PartitionLogView): PlannedMerge | null {
+  const sizes = log.chunks.map(liveBytesOf);
+  const sparse = log.chunks.findIndex(({ handle }, at) => {
+    return handle.bytes - sizes[at]! >= Math.max(FREED_BYTES_MIN, handle.bytes / 2);
+  });
+  const pair = sizes.findIndex((bytes, at) => bytes + (sizes[at + 1] ?? MERGED_BYTES_MAX) <= MERGED_BYTES_MAX);
+  let places = neighboursToMerge(sizes);
+  if (sparse >= 0) places ??= { start: sparse, end: sparse + 1 };
+  if (pair >= 0 && fullnessOf(log) > CROWDED) places ??= { start: pair, end: pair + 2 };
+  if (places === null) return null;
+  const chunks = log.chunks.slice(places.start, places.end);
+  return { first: chunks[0]!.id, last: chunks.at(-1)!.id, runs: joinedRuns(chunks), chunks };
+}
+
+function liveBytesOf({ handle, runs }: LogChunk): number {
+  return Math.ceil((handle.bytes * runs.reduce((rows, { start, end }) => rows + end - start, 0)) / handle.rows);
+}
