@@ -50,6 +50,14 @@ export const BLOB_SCRUB_MS = 600_000;
 /** 10 min during which an unreferenced blob is not condemned: the write that stored it may not have named it yet. */
 export const BLOB_GRACE_MS = 600_000;
 /**
+ * A busy stream leaves hundreds of small blobs per second, and each round lists them all. From so many unreferenced copies on, the
+ * grace is a twentieth: 30 s. A write that takes longer stores its blob again.
+ */
+export const UNREFERENCED_MAX = CONDEMNED_MAX;
+const CROWDED_GRACE_SHARE = 1 / 20;
+/** Copies that are deleted at the same time, so that small ones share a sync. */
+const DELETES_AT_ONCE = 32;
+/**
  * Blobs that one node condemns per round: more than can be stored in that time, and a quarter of what the state
  * remembers.
  */
@@ -237,7 +245,7 @@ export class BlobReconciler {
   async #deleteCondemned(
     entries: readonly Pick<BlobEntry, 'hash' | 'stamp'>[],
   ): Promise<{ readonly deleted: number; readonly garbage: readonly BlobHash[] }> {
-    const { api, store, blobStore, clock, graceMs = BLOB_GRACE_MS } = this.#options;
+    const { api, clock, graceMs = BLOB_GRACE_MS } = this.#options;
     const checked = await readLocalState(api, (table) =>
       entries.map(({ hash, stamp }) => ({
         hash,
@@ -249,21 +257,40 @@ export class BlobReconciler {
     const now = clock.now();
     const unreferenced = new Map<BlobHash, Unreferenced>();
     const garbage: BlobHash[] = [];
-    let deleted = 0;
+    const condemned: Pick<BlobEntry, 'hash' | 'stamp'>[] = [];
+    const waitMs = this.#unreferenced.size < UNREFERENCED_MAX ? graceMs : graceMs * CROWDED_GRACE_SHARE;
     for (const { hash, stamp, isHeld, canDelete } of checked) {
-      // A blob that is being stored or read here is left alone, even if it is condemned.
-      if (isHeld || blobStore.isBeingStored(hash) || blobStore.isRetained(hash)) continue;
+      if (isHeld || this.#isInUse(hash)) continue;
       if (canDelete) {
-        // A copy that was restamped since it was listed stays, and counts as new in the next listing.
-        if (await unlessFull(store.deleteBelow(hash, stamp + 1))) deleted += 1;
+        condemned.push({ hash, stamp });
         continue;
       }
       const since = this.#unreferenced.get(hash)?.since ?? now;
       unreferenced.set(hash, { stamp, since });
-      if (now - since >= graceMs) garbage.push(hash);
+      if (now - since >= waitMs) garbage.push(hash);
     }
     this.#unreferenced = unreferenced;
-    return { deleted, garbage };
+    return { deleted: await this.#delete(condemned), garbage };
+  }
+
+  /** A blob that is being stored or read here is left alone, even if it is condemned. */
+  #isInUse(hash: BlobHash): boolean {
+    const { blobStore } = this.#options;
+    return blobStore.isBeingStored(hash) || blobStore.isRetained(hash);
+  }
+
+  /** A copy that was restamped since it was listed stays, and counts as new in the next listing. */
+  async #delete(copies: readonly Pick<BlobEntry, 'hash' | 'stamp'>[]): Promise<number> {
+    const { store } = this.#options;
+    let deleted = 0;
+    for (let at = 0; at < copies.length; at += DELETES_AT_ONCE) {
+      const unused = copies.slice(at, at + DELETES_AT_ONCE).filter(({ hash }) => !this.#isInUse(hash));
+      const results = await Promise.all(
+        unused.map(({ hash, stamp }) => unlessFull(store.deleteBelow(hash, stamp + 1))),
+      );
+      deleted += results.filter(Boolean).length;
+    }
+    return deleted;
   }
 
   /** One log entry per CONDEMNED_PER_ENTRY_MAX blobs. What exceeds the limit of a round is left to the next one. */

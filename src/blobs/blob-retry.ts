@@ -31,8 +31,9 @@ export async function openWithRetry(
   blobStore: Pick<ReplicatedBlobStore, 'open'>,
   hash: BlobHash,
   signal: AbortSignal,
+  size?: number,
 ): Promise<OpenBlob> {
-  const blob = await withRetry(signal, () => blobStore.open(hash));
+  const blob = await withRetry(signal, () => blobStore.open(hash, size));
   return { bytes: blob.bytes, read: (range = { start: 0, end: blob.bytes }) => readWithRetry(blob, range, signal) };
 }
 

@@ -68,7 +68,7 @@ export class RemoteBlobStore {
     return this.#options.blobStore.isStamped(hash, stamp);
   }
 
-  open(hash: BlobHash): Promise<OpenBlob> {
-    return this.#options.blobStore.open(hash);
+  open(hash: BlobHash, size?: number): Promise<OpenBlob> {
+    return this.#options.blobStore.open(hash, size);
   }
 }

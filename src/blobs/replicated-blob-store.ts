@@ -11,12 +11,14 @@
  * Invariants: a blob is on `replicas` voters, durably, when `store` resolves · `open` returns only bytes that match the
  * hash.
  */
+
 import { errorText, PolarisError } from '../base/errors.ts';
 import type { BlobHash } from '../base/handle.ts';
 import { BLOB_PIECE_BYTES } from '../base/limits.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Address, LogIndex, NodeId } from '../base/types.ts';
 import type { NodeApi } from '../daemon/interfaces/node-api.ts';
+import { sourceOf } from '../data/arrow/sources.ts';
 import type { BlobPeers, StoredBlob } from './blob-peers.ts';
 import { BlobReplicator } from './blob-replicator.ts';
 import { forked } from './fork.ts';
@@ -26,6 +28,12 @@ import { hashOfSmall, putSmall, SMALL_BLOB_BYTES_MAX } from './small/small-blob-
 import type { BlobStore, ByteRange } from './store/blob-store.ts';
 import { type PieceCache, readThrough } from './store/piece-cache.ts';
 import { checkDigests, checkPiece, cutPieces, digestOf } from './store/pieces.ts';
+
+/**
+ * A blob during whose transfer so many entries were applied gets a new stamp. On a cluster that is so busy, more blobs may have been
+ * condemned meanwhile than the state remembers, and each further attempt would be refused like the first.
+ */
+const STALE_STAMP_ENTRIES = 1_000;
 
 export interface ReplicatedBlobStoreOptions {
   readonly api: Pick<NodeApi, 'id' | 'status' | 'read'>;
@@ -85,8 +93,15 @@ export class ReplicatedBlobStore {
    * unreachable.
    */
   async store(source: AsyncIterable<Uint8Array>, maxBytes: number): Promise<StoredBlob> {
-    const { store, api } = this.#options;
-    const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
+    const index = () => readLocalState(this.#options.api, ({ appliedIndex }) => appliedIndex);
+    const stamp = await index();
+    const stored = await this.#store(source, maxBytes, stamp);
+    const isFresh = stored.bytes <= SMALL_BLOB_BYTES_MAX || (await index()) - stamp < STALE_STAMP_ENTRIES;
+    return isFresh ? stored : { ...stored, stamp: await this.restamp(stored.hash) };
+  }
+
+  async #store(source: AsyncIterable<Uint8Array>, maxBytes: number, stamp: LogIndex): Promise<StoredBlob> {
+    const { store } = this.#options;
     if (this.#options.place !== 'local') return { ...(await store.put(source, { stamp, maxBytes })), stamp };
     const { content, whole, close } = await readHead(source, Math.min(maxBytes, SMALL_BLOB_BYTES_MAX));
     if (content !== null) return this.#storeSmall(content, stamp);
@@ -136,9 +151,14 @@ export class ReplicatedBlobStore {
   /**
    * @throws PolarisError BLOB_MISSING when no node has a copy, UNREACHABLE when a node that may have one does not
    * answer.
-   */
-  async open(hash: BlobHash): Promise<OpenBlob> {
+   * @param size of the blob, if it is known: a small one then costs one round trip instead of four.
+   */ async open(hash: BlobHash, size?: number): Promise<OpenBlob> {
     const own = await this.#options.store.stat(hash).catch((cause: PolarisError) => cause);
+    const isSmall = own === null && size !== undefined && size > 0 && size <= SMALL_BLOB_BYTES_MAX;
+    // If that fails, the search for a holder finds the reason.
+    const content = isSmall ? await this.#fetchSmall(hash, size).catch(() => null) : null;
+    if (content !== null)
+      return { bytes: content.length, read: (range) => sourceOf(content.subarray(range?.start, range?.end)) };
     const found =
       own !== null && 'bytes' in own
         ? own
@@ -267,6 +287,19 @@ export class ReplicatedBlobStore {
       .then(() => log.info({ hash }, 'blob-repaired'))
       .catch((cause: unknown) => log.warn({ hash, error: errorText(cause) }, 'blob-repair-failed'))
       .finally(() => this.#repairing.delete(hash));
+  }
+
+  /** Asks all other nodes at once, and takes the first content that has the hash. */
+  #fetchSmall(hash: BlobHash, bytes: number): Promise<Uint8Array> {
+    const { cache, peers } = this.#options;
+    const fetchFrom = async ({ address }: Peer): Promise<Uint8Array> => {
+      const { content, close } = await readHead(peers.read(address, hash, { start: 0, end: bytes }), bytes);
+      await close();
+      if (content === null || hashOfSmall(content) !== hash) throw new PolarisError('BLOB_DAMAGED');
+      // A view would keep the buffer of the socket in the cache.
+      return new Uint8Array(content);
+    };
+    return cache.piece(hash, 0, () => Promise.any(this.#others().map(fetchFrom)));
   }
 
   /** Through the cache. */

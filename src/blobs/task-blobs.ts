@@ -18,7 +18,7 @@ export function createTaskBlobs(blobStore: Pick<ReplicatedBlobStore, 'open' | 's
   return {
     storeFile: (path, signal) => storeFile(blobStore, path, signal),
     storeBytes: (file) => storeBytes(blobStore, file),
-    readBytes: async ({ hash }, range) => bytesOf((await blobStore.open(hash)).read(range)),
+    readBytes: async ({ hash, bytes }, range) => bytesOf((await blobStore.open(hash, bytes)).read(range)),
     rows: (parts, signal) => rows(blobStore, parts, signal),
     async open({ hash }) {
       const { bytes, read } = await blobStore.open(hash);
@@ -90,7 +90,7 @@ export async function* batchesOf(
   signal: AbortSignal,
 ): BatchSource {
   const { readArrowFile } = await import('../data/arrow/arrow-file.ts');
-  const blob = await openWithRetry(blobStore, handle.hash, signal);
+  const blob = await openWithRetry(blobStore, handle.hash, signal, handle.bytes);
   const reads = new AdjacentReads(blob);
   try {
     const file = await readArrowFile((from, to) => reads.read(from, to), blob.bytes);

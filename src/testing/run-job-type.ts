@@ -3,7 +3,7 @@
  * the code of the job type.
  */
 import { PolarisError } from '../base/errors.ts';
-import type { Point } from '../base/types.ts';
+import type { Json, Point } from '../base/types.ts';
 import { describeExports, exportedType } from '../jobtype/exported-type.ts';
 import { attempt } from './attempt.ts';
 import { checkedOptions, orderOf, type Row, rowsIn, type TestedJob, tableOf } from './tested-job.ts';
@@ -17,8 +17,10 @@ export interface JobTypeRun {
   readonly rows: readonly Row[];
   /** What it wrote with `task.log`. */
   readonly lines: readonly string[];
-  /** What the Master returned from `finish`; null without a Master that collects. */
+  /** What the Master returned from `finish`, or the rows of all partitions; null without either. */
   readonly result: readonly Row[] | null;
+  /** The keyed state at the end; absent without a Partition. */
+  readonly keys?: Readonly<Record<string, Json>>;
 }
 
 /** A class with a `work` method, or all exports of an `index.js`: `import * as greet from './index.js'`. */
@@ -43,7 +45,7 @@ export type JobTypeExports = (new () => object) | Readonly<Record<string, unknow
  *
  * With the option `dryRun`, the code only describes what it would do, in `lines`. Of a Master, only `plan` is called.
  *
- * @throws what `work` or the Master throws.
+ * @throws what `work`, the Master or the Partition throws.
  */
 export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): Promise<JobTypeRun> {
   const module = typeof jobType === 'function' ? { jobType } : jobType;
@@ -79,12 +81,11 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
         });
   if (ended?.ending === 'fail') throw new PolarisError('BAD_OPTION', ended.error);
   const emitted = ended?.data.emitted ?? [];
-  return {
-    points,
-    rows: rowsIn(emitted.map(({ batch }) => batch)),
-    lines,
-    result: options.dryRun
-      ? null
-      : await resultOf(exported.master, emitted, { job: id, metadata: job.metadata ?? {}, log }),
-  };
+  const run = { points, rows: rowsIn(emitted.map(({ batch }) => batch)), lines, result: null };
+  const context = { job: id, metadata: job.metadata ?? {}, log };
+  if (options.dryRun) return run;
+  if (exported.partition === null) return { ...run, result: await resultOf(exported.master, emitted, context) };
+  // Imported on demand: it needs Arrow.
+  const { applyAll } = await import('./tested-partitions.ts');
+  return { ...run, ...(await applyAll(exported.partition, emitted, context)) };
 }

@@ -17,6 +17,9 @@ import type { BlobStore, ByteRange } from './blob-store.ts';
 import { checkHash } from './copy-name.ts';
 import { cutsOf, pieceRange } from './pieces.ts';
 
+/** Pieces beyond those of full size that fit. A stream has small blobs without end, and each entry costs more than its bytes. */
+const SMALL_PIECES_MAX = 1_024;
+
 export class PieceCache {
   readonly #pieces: LRUCache<string, Uint8Array>;
   readonly #fetching = new Map<string, Promise<Uint8Array>>();
@@ -27,6 +30,7 @@ export class PieceCache {
   constructor({ bytesMax }: { readonly bytesMax: number }) {
     this.#pieces = new LRUCache({
       maxSize: bytesMax,
+      max: Math.ceil(bytesMax / BLOB_PIECE_BYTES) + SMALL_PIECES_MAX,
       sizeCalculation: (piece) => piece.length,
       dispose: (_piece, _key, reason) => {
         if (reason === 'evict') this.#evictions += 1;

@@ -1,10 +1,13 @@
 /**
  * Columns by their names, for job types that work with the values of a few.
  */
+
 import { type Data, type DataType, Field, type RecordBatch, Schema } from 'apache-arrow';
 import { batchOf, dataOf } from '../arrow/column-builder.ts';
 import { type Value, valuesOf } from '../arrow/column-values.ts';
 import { describeSchema } from '../arrow/table-schema.ts';
+import { excerpt } from '../text/text-cells.ts';
+import { textOf } from '../text/value-text.ts';
 
 /** The column of this name; if there is none, the only one that differs from it in case and spaces around it. @throws Error */
 export function columnNamed({ schema, data }: RecordBatch, name: string): Data {
@@ -18,6 +21,22 @@ export function columnNamed({ schema, data }: RecordBatch, name: string): Data {
 /** @throws Error as `columnNamed` */
 export function valuesNamed(batch: RecordBatch, name: string): Value[] {
   return valuesOf(columnNamed(batch, name));
+}
+
+/** As they are written to CSV, so that decimals have their point and dates their usual form. @throws Error as `columnNamed` */
+export function textsNamed(batch: RecordBatch, name: string): (string | null)[] {
+  const column = columnNamed(batch, name);
+  const text = textOf(column.type) ?? String;
+  return valuesOf(column).map((value) => (value === null ? null : text(value)));
+}
+
+/** Of a column of any type of numbers, or of text. Empty cells are null. @throws Error for anything but a finite number */
+export function numbersNamed(batch: RecordBatch, name: string): (number | null)[] {
+  return textsNamed(batch, name).map((text) => {
+    if (text === null || text.trim() === '') return null;
+    if (Number.isFinite(Number(text))) return Number(text);
+    throw new Error(`the column "${name}" has ${excerpt(text)}, which is not a number`);
+  });
 }
 
 /** The types are given, so they do not depend on the values. */

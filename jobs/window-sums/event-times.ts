@@ -1,0 +1,40 @@
+/**
+ * Event times from a column of timestamps, dates, milliseconds since 1970, or text.
+ */
+import { type Data, Vector } from 'apache-arrow';
+import { valuesOf } from '../../src/data/arrow/column-values.ts';
+import { excerpt } from '../../src/data/text/text-cells.ts';
+import { isTimeType, timeReader } from '../../src/data/windows/window-columns.ts';
+
+const YEAR_FIRST = /^(?<year>\d{4})[-/.](?<month>\d\d?)[-/.](?<day>\d\d?)/;
+/** Only with dots is the day known to come first. */
+const DAY_FIRST = /^(?<day>\d\d?)\.(?<month>\d\d?)\.(?<year>\d{4})/;
+const AMBIGUOUS = /^\d\d?[-/]\d\d?[-/]\d{2,4}/;
+const CLOCK = /^(?:[T ]+(\d\d?):(\d\d)(?::(\d\d(?:\.\d+)?))? ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)?)?$/i;
+
+/** Milliseconds since 1970 of each row. @throws Error for a row without a valid time */
+export function eventTimes(column: Data): (row: number) => number {
+  const texts = isTimeType(column.type) ? null : valuesOf(column);
+  const read =
+    texts === null ? timeReader(new Vector([column])) : (row: number) => parseTime(String(texts[row] ?? '').trim());
+  return (row) => {
+    const time = read(row);
+    if (Number.isNaN(time)) throw new Error('a row has no valid time');
+    return time;
+  };
+}
+
+/** Without an offset, the time is UTC: the result must not depend on the time zone of a worker. */
+function parseTime(text: string): number {
+  if (AMBIGUOUS.test(text))
+    throw new Error(`the time ${excerpt(text)} does not say whether day or month comes first: begin with the year`);
+  const date = YEAR_FIRST.exec(text) ?? DAY_FIRST.exec(text);
+  const clock = CLOCK.exec(text.slice(date?.[0].length));
+  const { year = '', month = '', day = '' } = date?.groups ?? {};
+  const [, hour = '0', minute = '00', second = '00', zoneHours = '+00', zoneMinutes = '00'] = clock ?? [];
+  const isoDate = `${year}-${month.padStart(2, '0')}-${day.padStart(2, '0')}`;
+  const time = Date.parse(`${isoDate}T${hour.padStart(2, '0')}:${minute}:${second}${zoneHours}:${zoneMinutes}`);
+  // Date.parse takes February 30 for a day in March.
+  if (clock !== null && !Number.isNaN(time) && new Date(isoDate).getUTCDate() === Number(day)) return time;
+  throw new Error(`the time ${excerpt(text)} is not valid: write it like 2031-05-17T09:30:00Z`);
+}
