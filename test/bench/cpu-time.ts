@@ -15,8 +15,8 @@ export function cpuMs(pids: readonly number[]): number {
   return TICK_MS * ticks;
 }
 
-/** Processes that this one has started and that still run. */
-export function childPids(): readonly number[] {
-  const children = readFileSync(`/proc/${process.pid}/task/${process.pid}/children`, 'utf8');
+/** Processes that this one, or another one, has started and that still run. */
+export function childPids(pid = process.pid): readonly number[] {
+  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8');
   return children.split(' ').filter(Boolean).map(Number);
 }

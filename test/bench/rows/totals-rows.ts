@@ -1,0 +1,30 @@
+/** Sentences through running totals: from the first append until a follower has the last total. Five samples are 10⁷ rows. */
+import { sentences } from '../../support/sentences.ts';
+import { type Benchmark, timed } from '../benchmark.ts';
+import { type Count, polarisTotals, redisTotals, WORDS_PER_LINE } from '../totals-ends.ts';
+
+const ROWS = 2_000_000;
+const ROWS_PER_APPEND = 5_000;
+/** Appends whose totals have not arrived yet. */
+const PARALLEL = 20;
+const VOCABULARY = 50_000;
+
+async function rowsPerSecond(count: Count): Promise<number> {
+  const lines = sentences(PARALLEL * ROWS_PER_APPEND, WORDS_PER_LINE, VOCABULARY);
+  let left = ROWS / ROWS_PER_APPEND;
+  const produce = async (_: unknown, at: number): Promise<void> => {
+    while (left-- > 0) await count(lines.slice(at * ROWS_PER_APPEND, (at + 1) * ROWS_PER_APPEND));
+  };
+  return (ROWS * 1_000) / (await timed(() => Promise.all(Array.from({ length: PARALLEL }, produce))));
+}
+
+const memory: number[] = [];
+
+export const benchmark: Benchmark = {
+  title: 'Running totals of 10,000,000 sentences of five words, three nodes',
+  unit: 'rows/s',
+  goal: ['at-least', 1],
+  polaris: polarisTotals(rowsPerSecond, memory),
+  peer: redisTotals(rowsPerSecond),
+  remark: () => `memory of all nodes and their hosts after each 2,000,000: ${memory.map(Math.round).join(', ')} MB`,
+};

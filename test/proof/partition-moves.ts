@@ -1,0 +1,104 @@
+/**
+ * npx tsx test/proof/partition-moves.ts [RUNS [APPEND_MS]]: the gaps in the output of partitions while workers come and go.
+ *
+ * Three nodes count a line with a word for each of the 27 partitions at a steady rate. The last partition has 10 MB of keys, and is
+ * the first that its owner gives away. The fourth worker has the last core to itself, as if it were another machine: the start of its
+ * processes would otherwise take CPU time from the others.
+ */
+import { ok } from 'node:assert';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { LocalCluster } from '../../chaos/cluster.ts';
+import { PolarisClient } from '../../src/client/polaris-client.ts';
+import { valuesNamed } from '../../src/data/keyed/named-columns.ts';
+import { median } from '../bench/benchmark.ts';
+import { ownersOf } from '../cluster/running-totals.ts';
+import { wordOf } from '../support/sentences.ts';
+
+const [RUNS = 5, APPEND_MS = 100] = process.argv.slice(2).map(Number);
+/** Of each measurement: longer than a join takes. */
+const WINDOW_MS = 6_000;
+/** Until V8 has compiled what the nodes run. */
+const WARM_UP_MS = 30_000;
+const WORDS = [...'abcdefghijklmnopqrstuvwxyzé'];
+const LARGE = WORDS.length - 1;
+/** Of 25 bytes each. */
+const LARGE_KEYS = 400_000;
+
+const dir = mkdtempSync(join(tmpdir(), 'polaris-moves-'));
+const voters = ['n1', 'n2', 'n3'];
+const workers = Array.from({ length: RUNS }, (_, at) => `w${at}`);
+const nodes = [...voters, ...workers].map((id) => ({ id, role: voters.includes(id) ? 'voter' : 'worker', slots: 1 }) as const);
+const cluster = await LocalCluster.create({ dir, nodes });
+const lastCore = availableParallelism() - 1;
+
+/** By partition: when its last row came, and its longest gap in this window. */
+const seenAt = WORDS.map(() => 0);
+const gaps = WORDS.map(() => 0);
+let isOver = false;
+
+async function follow(client: PolarisClient, id: string): Promise<void> {
+  for await (const batch of client.results.loadStream(id, { follow: true })) {
+    const now = performance.now();
+    for (const partition of valuesNamed(batch, 'word').map((word) => WORDS.indexOf(String(word)))) {
+      if (partition < 0) continue;
+      gaps[partition] = Math.max(gaps[partition]!, now - seenAt[partition]!);
+      seenAt[partition] = now;
+    }
+  }
+}
+
+async function produce({ streams }: PolarisClient): Promise<void> {
+  while (!isOver) {
+    await streams.append('lines', { line: [WORDS.join(' ')] });
+    await sleep(APPEND_MS - (performance.now() % APPEND_MS) + 2);
+  }
+  await streams.seal('lines');
+}
+
+/** The longest gaps while something happens that moves so many partitions. */
+async function observe(client: PolarisClient, id: string, moves: number, happen: () => unknown) {
+  const before = await ownersOf(client, id);
+  gaps.fill(0);
+  await Promise.all([happen(), sleep(WINDOW_MS)]);
+  const found = gaps.map((gap, at) => Math.max(gap, performance.now() - seenAt[at]!));
+  const hasMoved = (await ownersOf(client, id)).map((owner, at) => owner !== before[at]);
+  ok(hasMoved.filter(Boolean).length === moves && hasMoved[LARGE] === moves > 0, 'the expected partitions moved in time');
+  return { staying: Math.max(...found.filter((_, at) => !hasMoved[at])), large: found[LARGE]!, all: Math.max(...found) };
+}
+
+async function measure(client: PolarisClient, id: string): Promise<string> {
+  await sleep(WARM_UP_MS);
+  const runs: Record<'calm' | 'join' | 'drain' | 'large' | 'kill', number>[] = [];
+  for (const worker of workers) {
+    const calm = await observe(client, id, 0, () => {});
+    const joined = await observe(client, id, 6, () => cluster.start(worker, ['taskset', '-c', String(lastCore)]));
+    const drained = await observe(client, id, 6, () => client.drainWorker(worker));
+    await observe(client, id, 6, () => client.drainWorker(worker, false));
+    const killed = await observe(client, id, 6, () => cluster.signal(worker, 'SIGKILL'));
+    runs.push({ calm: calm.all, join: joined.staying, drain: drained.staying, large: Math.max(joined.large, drained.large), kill: killed.all });
+    process.stdout.write(`${JSON.stringify(runs.at(-1), (_, value) => (typeof value === 'number' ? Math.round(value) : value))}\n`);
+  }
+  const ms = (name: keyof (typeof runs)[number]): number => Math.round(median(runs.map((run) => run[name])));
+  const beside = (name: 'join' | 'drain'): string => `${ms(name)} ms in a ${name} (${(ms(name) / ms('calm')).toFixed(2)} ×)`;
+  return `Partitions that stay: ${ms('calm')} ms without a change, ${beside('join')}, ${beside('drain')}. The partition of 10 MB that moves: ${ms('large')} ms. After kill -9 of its owner: ${ms('kill')} ms`;
+}
+
+try {
+  for (const id of voters) cluster.start(id, ['taskset', '-c', `0-${Math.max(0, lastCore - 1)}`]);
+  const client = new PolarisClient({ urls: [cluster.url(await cluster.leader())] });
+  const line = Array.from({ length: LARGE_KEYS }, (_, at) => `é${wordOf(at).padEnd(22, 'a')}a`);
+  await cluster.until('streams', () => client.streams.set('lines').catch(() => null));
+  await client.streams.append('lines', { line });
+  const { id } = await client.submit({ name: 'running-totals', input: 'lines' });
+  const measured = measure(client, id).finally(() => {
+    isOver = true;
+  });
+  const [text] = await Promise.all([measured, produce(client), follow(client, id)]);
+  process.stdout.write(`${text}\n`);
+} finally {
+  await cluster.stop();
+  rmSync(dir, { recursive: true, force: true });
+}
