@@ -186,6 +186,8 @@ export interface ResultInfoJson {
   readonly handle: Handle | null;
   /** Done ranges whose rows are in the result. */
   readonly ranges: readonly RangeJson[];
+  /** Of a job with partitions: the numbers of the rows that are left of each. */
+  readonly partitions?: readonly RangeJson[];
   /** Applied log index of the state that this describes. */
   readonly index: number;
 }

@@ -19,7 +19,7 @@ import type { Call, Retries } from './transport/retries.ts';
 export interface ResultOptions extends ReadOptions {
   /**
    * Only the outputs that begin in `[start, end)`. Adjacent ranges together contain every row exactly once. Not possible if
-   * a Master makes one result of all points.
+   * a Master makes one result of all points, or if the job has partitions.
    */
   readonly range?: RangeJson;
 }
@@ -27,11 +27,15 @@ export interface ResultOptions extends ReadOptions {
 export interface ResultGetOptions extends ResultOptions {
   /** Media type of the response; an Arrow IPC stream by default. */
   readonly accept?: string;
+  /** Of a job with partitions: begin each row with the columns `partition` and `row`, its number in that partition. */
+  readonly numbered?: boolean;
+  /** Of a job with partitions: the first row to read of each; by default the first that is left. */
+  readonly from?: readonly number[];
   /** Stream rows in range order as they are committed, until the job ends. If the stream ends without an error, it is complete. */
   readonly follow?: boolean;
 }
 
-export interface ResultLoadOptions extends ResultOptions {
+export interface ResultLoadOptions extends Omit<ResultGetOptions, 'accept'> {
   /** Wait for the rest of the result until the job ends; false by default. */
   readonly follow?: boolean;
   /** Accept an incomplete result; false by default. */
@@ -49,6 +53,8 @@ export interface ResultContent extends Content {
   readonly complete: boolean | null;
   /** Number of rows; null with `follow`. */
   readonly rows: number | null;
+  /** Of a job with partitions: the row of each with which the body begins. */
+  readonly from?: readonly number[];
 }
 
 export interface ResultsContext {
@@ -72,16 +78,23 @@ export class Results {
    * const { body } = await client.results.get(id, { accept: 'text/csv' });
    * ```
    *
-   * @throws PolarisError JOB_NOT_FOUND, NO_RESULT, NOT_ACCEPTABLE
+   * @throws PolarisError JOB_NOT_FOUND, NO_RESULT, NOT_ACCEPTABLE, ROWS_DROPPED
    */
   async get(id: string, options: ResultGetOptions = {}): Promise<ResultContent> {
-    const { accept = MEDIA_TYPES.arrow, follow = false, range, consistency, signal } = options;
+    const { accept = MEDIA_TYPES.arrow, follow = false, numbered = false, from, range, consistency, signal } = options;
     if (follow && accept !== MEDIA_TYPES.arrow) return this.#encoded(id, options, accept);
-    const query = queryText({ consistency, range: rangeText(range), follow: follow ? 'true' : undefined });
-    const wanted = { path: `${pathOf(id)}${query}`, headers: { accept }, signal };
+    const query = queryText({
+      consistency,
+      range: rangeText(range),
+      follow: follow ? 'true' : undefined,
+      numbered: numbered ? 'true' : undefined,
+    });
+    const headers = { accept, ...(from !== undefined && { 'polaris-start': from.join() }) };
+    const wanted = { path: `${pathOf(id)}${query}`, headers, signal };
     const content = await (follow ? this.#untilFirstRow(wanted) : this.#once(wanted));
     if (content === null) throw new PolarisError('INTERNAL', 'unexpected response 304 for a result');
-    return follow ? { ...content, body: this.#explained(content, signal) } : content;
+    if (follow) return { ...content, body: this.#explained(content, signal) };
+    return content.from === undefined ? content : { ...content, body: this.#unlessDropped(content, options) };
   }
 
   /**
@@ -117,8 +130,7 @@ export class Results {
         return new ArrowTable(batches);
       } catch (thrown) {
         // No batch has been returned yet, so it can start again.
-        const isBroken = thrown instanceof PolarisError && thrown.code === 'TRANSFER_BROKEN';
-        if (!isBroken || tries === CLIENT_LOAD_TRIES_MAX) throw thrown;
+        if (!isBroken(thrown) || tries === CLIENT_LOAD_TRIES_MAX) throw thrown;
       }
     }
   }
@@ -130,7 +142,7 @@ export class Results {
    * for await (const batch of client.results.loadStream(id, { follow: true })) console.log(batch.numRows);
    * ```
    *
-   * @throws PolarisError as `load`, TRANSFER_BROKEN
+   * @throws PolarisError as `load`, TRANSFER_BROKEN, ROWS_DROPPED
    */
   loadStream(id: string, options: ResultLoadOptions = {}): AsyncGenerator<RecordBatch, void, void> {
     return options.follow === true ? this.#followed(id, options) : this.#present(id, options);
@@ -152,8 +164,42 @@ export class Results {
     throw new PolarisError('TRANSFER_BROKEN', `the result of job ${job} has ${rows} rows, but ${count} arrived`);
   }
 
+  async *#followed(id: string, options: ResultLoadOptions): AsyncGenerator<RecordBatch> {
+    const { job, partitions } = await this.info(id, options);
+    yield* partitions === undefined ? this.#followedOutputs(job, options) : this.#followedPartitions(job, options);
+  }
+
+  /** Merges reorder the rows of different partitions, so after a reconnect each partition continues at its own next row. */
+  async *#followedPartitions(
+    id: string,
+    { beats = false, numbered = false, ...rest }: ResultLoadOptions,
+  ): AsyncGenerator<RecordBatch> {
+    const { readArrowStream } = await import('../data/arrow/arrow-stream.ts');
+    const { countRows, withoutNumbers } = await import('../data/keyed/row-numbers.ts');
+    let options: ResultGetOptions = { ...rest, numbered: true };
+    for (let tries = 1; ; tries++) {
+      try {
+        const { body, from = [] } = await this.get(id, options);
+        const next = [...from];
+        // The next node must have the rows that this one has sent.
+        options = { ...options, from: next, consistency: 'linearizable' };
+        for await (const batch of readArrowStream(body, { keepsEmpty: true })) {
+          countRows(batch, next);
+          tries = 0;
+          if (beats || batch.numRows > 0) yield numbered ? batch : withoutNumbers(batch);
+        }
+        return;
+      } catch (thrown) {
+        if (!isBroken(thrown) || tries >= CLIENT_LOAD_TRIES_MAX) throw thrown;
+      }
+    }
+  }
+
   /** Every node sends the same rows in the same order, so after a reconnect the known ones are skipped by count. */
-  async *#followed(id: string, { partial: _, beats = false, ...rest }: ResultLoadOptions): AsyncGenerator<RecordBatch> {
+  async *#followedOutputs(
+    id: string,
+    { partial: _, beats = false, ...rest }: ResultLoadOptions,
+  ): AsyncGenerator<RecordBatch> {
     const { readArrowStream } = await import('../data/arrow/arrow-stream.ts');
     let yielded = 0;
     for (let tries = 1; ; tries++) {
@@ -172,8 +218,7 @@ export class Results {
         }
         return;
       } catch (thrown) {
-        const isBroken = thrown instanceof PolarisError && thrown.code === 'TRANSFER_BROKEN';
-        if (!isBroken || tries >= CLIENT_LOAD_TRIES_MAX) throw thrown;
+        if (!isBroken(thrown) || tries >= CLIENT_LOAD_TRIES_MAX) throw thrown;
       }
     }
   }
@@ -207,12 +252,25 @@ export class Results {
     }
   }
 
+  /** A node can only close the connection if rows are dropped before it has sent them. */
+  async *#unlessDropped({ body, job, from = [] }: ResultContent, options: ResultOptions): AsyncGenerator<Uint8Array> {
+    try {
+      yield* body;
+    } catch (cause) {
+      const info = isBroken(cause) ? await this.info(job, options).catch(() => null) : null;
+      if (info?.partitions?.some(([start], at) => start > from[at]!) !== true) throw cause;
+      throw new PolarisError('ROWS_DROPPED', `rows of the result of job ${job} were dropped while it was read`, {
+        cause,
+      });
+    }
+  }
+
   /** A node can only close the connection if a result will never be complete. The state of the job tells why. */
   async *#explained({ body, job }: ResultContent, signal: AbortSignal | undefined): AsyncGenerator<Uint8Array> {
     try {
       yield* body;
     } catch (cause) {
-      if (!(cause instanceof PolarisError) || cause.code !== 'TRANSFER_BROKEN') throw cause;
+      if (!isBroken(cause)) throw cause;
       const call: Call = { method: 'GET', path: `/v1/jobs/${job}`, signal };
       const state = await this.#context.call<JobJson>(call).then(
         (found) => found.state,
@@ -234,14 +292,20 @@ interface Wanted {
   readonly signal: AbortSignal | undefined;
 }
 
+function isBroken(thrown: unknown): boolean {
+  return thrown instanceof PolarisError && thrown.code === 'TRANSFER_BROKEN';
+}
+
 function resultHeading(headers: IncomingHttpHeaders): Omit<ResultContent, keyof Content> | null {
   const { 'polaris-job': job, 'polaris-state': state, 'polaris-complete': complete, 'polaris-rows': rows } = headers;
   if (typeof job !== 'string') return null;
+  const start = headers['polaris-start'];
   return {
     job,
     state: (state ?? null) as JobState | null,
     complete: complete === undefined ? null : complete === 'true',
     rows: rows === undefined ? null : Number(rows),
+    ...(typeof start === 'string' && { from: start.split(',').map(Number) }),
   };
 }
 

@@ -1,6 +1,7 @@
 /**
  * LiveState: what a node sees happen while it applies the log. It is in memory only, and every node with a copy of the state has it.
  */
+
 import type { JobId, NodeId, Term } from '../base/types.ts';
 import type { NodeObserver } from '../daemon/interfaces/env.ts';
 import type { StateEvent } from '../state/model/commands.ts';
@@ -8,12 +9,14 @@ import type { StateView } from '../state/model/views.ts';
 import { EventLog } from './events/event-log.ts';
 import { loggedEvent, nodeEvent } from './events/logged-events.ts';
 import { JobHistory } from './history/job-history.ts';
+import { ResultChanges } from './result-changes.ts';
 import { StreamChanges } from './stream-changes.ts';
 
 export class LiveState {
   readonly history = new JobHistory();
   readonly events = new EventLog();
   readonly streams = new StreamChanges();
+  readonly results = new ResultChanges();
   /** Jobs that made progress or changed since their progress was last sent. */
   readonly moved = new Set<JobId>();
   #followsProgress = false;
@@ -36,6 +39,7 @@ export class LiveState {
         this.history.restored();
         this.events.restored(table.appliedIndex);
         this.streams.restored();
+        this.results.restored();
       },
       leaderChanged: (leader: NodeId | null, term: Term, { appliedIndex: index }) => {
         this.events.add(nodeEvent({ kind: 'leader-changed', leader, term }, { index, at: Date.now() }));
@@ -49,6 +53,7 @@ export class LiveState {
   #applied(event: StateEvent, table: StateView): void {
     this.history.applied(event, table);
     this.streams.applied(event);
+    this.results.applied(event);
     if (this.#followsProgress && (event.kind === 'task-progressed' || event.kind === 'job-state')) {
       this.moved.add(event.job);
     }

@@ -143,9 +143,9 @@ describe('a followed result whose node is lost', () => {
   async function breaking(answers: readonly Buffer[]): Promise<{ client: PolarisClient; asked: () => number }> {
     let asked = 0;
     const server = createServer((request, response) => {
-      if (request.url?.includes('/result') !== true) {
+      if (request.url?.includes('/result?') !== true) {
         response.setHeader('content-type', 'application/json');
-        return response.end(JSON.stringify({ state: 'running' }));
+        return response.end(JSON.stringify({ job: job.id, state: 'running' }));
       }
       const bytes = must(answers[Math.min(asked++, answers.length - 1)], 'an answer');
       response.writeHead(200, { 'content-type': 'application/vnd.apache.arrow.stream', 'polaris-job': job.id });

@@ -74,10 +74,12 @@ export class ResultJob {
       if (last === undefined || last.end < range.start) covered.push(range);
       else covered.splice(-1, 1, { start: last.start, end: must(range.end, 'an end') });
     }
-    this.standing = { ...this.standing, covered };
+    this.set({ covered });
   }
 
   set(changes: Partial<Standing>): void {
     this.standing = { ...this.standing, ...changes };
+    const event = { kind: 'job-state', job: this.id, state: this.standing.state, reason: null } as const;
+    for (const { live } of this.#cluster.nodes) live.results.applied(event);
   }
 }

@@ -41,6 +41,7 @@ export const jobResult: CliCommand = {
         ...FORMAT_OPTION,
         follow: { type: 'boolean', default: false, describe: 'Write rows as they are committed, until the job ends' },
         range: { type: 'string', requiresArg: true, describe: 'A:B, only the rows of points A to B-1' },
+        numbered: { type: 'boolean', default: false, describe: 'With partitions: add the columns partition and row' },
         tcp: {
           type: 'string',
           requiresArg: true,
@@ -86,19 +87,19 @@ async function writeResult(
 ): Promise<number> {
   const id = positionalOf(args, 'id');
   const text = textOf(args, 'range');
-  const range = text === null ? {} : { range: parseRange(text) };
+  const options = { signal, numbered: args['numbered'] === true, ...(text !== null && { range: parseRange(text) }) };
   const { results } = await clientOf(io, args);
   const { file, format } = target;
   const write = (of: { readonly name: string; readonly rows: number | null }, body: AsyncIterable<Uint8Array>) =>
     tcp === null ? writeWithProgress(io, { file, ...of }, body) : sendOverTcp(tcp, body);
   if (args['follow'] !== true) {
-    const content = await results.get(id, { accept: MEDIA_TYPES[format], signal, ...range });
+    const content = await results.get(id, { accept: MEDIA_TYPES[format], ...options });
     await write({ name: content.job, rows: content.rows }, content.body);
     return exitOf(io, content);
   }
   const { job } = await results.info(id, { signal });
   // Only an Arrow stream has heartbeats while no rows arrive, so other formats are encoded here.
-  const batches = results.loadStream(job, { follow: true, beats: true, signal, ...range });
+  const batches = results.loadStream(job, { follow: true, beats: true, ...options });
   await write({ name: job, rows: null }, await encode(batches, format));
   return 0;
 }

@@ -32,6 +32,8 @@ export interface TakenIn {
 /** Rows `[from, to)` of a blob; all of them by default. */
 export interface Part {
   readonly hash: BlobHash;
+  /** Of the blob, where its handle is at hand. */
+  readonly bytes?: number;
   readonly from?: number;
   readonly to?: number;
 }
@@ -99,28 +101,36 @@ export function giveOut(
   wanted: TableParts,
   accept: string | undefined,
 ): GivenOut {
-  const format = formatFor(accept);
-  const { write } = format;
-  const [contentType] = format.mediaTypes;
-  if (write === null || contentType === undefined) {
-    throw new PolarisError('NOT_ACCEPTABLE', `${format.name} can be read but not written`);
-  }
   const { first, rest = [], beats = false } = wanted;
+  const { name, contentType, write } = writerFor(accept, beats);
   return {
     contentType,
     async open(lends = false) {
       // Opened before the response begins, so that missing data is an error response and not a broken one.
       const table = await openTable(blobStore, first);
       if (isWhole(wanted, table)) {
-        if (format.name === 'arrow') return storedStream(table, lends);
-        if (format.name === 'arrow-file') return closing(table, table.blob.read(undefined, lends));
+        if (name === 'arrow') return storedStream(table, lends);
+        if (name === 'arrow-file') return closing(table, table.blob.read(undefined, lends));
       }
-      const batches = batchesOf(blobStore, { table, ...first }, rest);
-      return beats && format.name === 'arrow'
-        ? writeArrowStream(batches, undefined, { keepsEmpty: true })
-        : write(batches);
+      return write(batchesOf(blobStore, { table, ...first }, rest));
     },
   };
+}
+
+interface TableWriter extends Pick<Format, 'name'> {
+  readonly contentType: string;
+  readonly write: (batches: BatchSource) => ByteSource;
+}
+
+/** With `beats`, empty batches are heartbeats, if the format has them. @throws PolarisError NOT_ACCEPTABLE */
+export function writerFor(accept: string | undefined, beats = false): TableWriter {
+  const { name, write, mediaTypes } = formatFor(accept);
+  const [contentType] = mediaTypes;
+  if (write === null || contentType === undefined) {
+    throw new PolarisError('NOT_ACCEPTABLE', `${name} can be read but not written`);
+  }
+  if (!beats || name !== 'arrow') return { name, contentType, write };
+  return { name, contentType, write: (batches) => writeArrowStream(batches, undefined, { keepsEmpty: true }) };
 }
 
 /** Whether a response is one complete blob, which need not be decoded. */
@@ -136,11 +146,14 @@ async function* batchesOf(
   yield* closing(table, table.file.batches(from, to));
   for await (const part of rest) {
     if (part === null) yield emptyBatch(table.file.schema);
-    else {
-      const next = await openTable(blobStore, part);
-      yield* closing(next, next.file.batches(part.from, part.to));
-    }
+    else yield* readPart(blobStore, part);
   }
+}
+
+/** @throws PolarisError BLOB_MISSING, BAD_ARROW */
+export async function* readPart(blobStore: DataPlane['blobStore'], part: Part): BatchSource {
+  const table = await openTable(blobStore, part);
+  yield* closing(table, table.file.batches(part.from, part.to));
 }
 
 async function* closing<T>({ reads }: OpenTable, items: AsyncIterable<T>): AsyncGenerator<T> {

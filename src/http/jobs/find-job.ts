@@ -1,10 +1,12 @@
 /**
  * Finds a job by the id in a path, of which the first characters suffice if they are unique.
  */
+
 import { PolarisError } from '../../base/errors.ts';
 import { CANDIDATES_MAX } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
 import { evictedText } from '../../state/ended-jobs.ts';
+import type { PartitionsView } from '../../state/model/partition-types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { UUID_V4 } from '../request/request-schema.ts';
 
@@ -25,6 +27,15 @@ export function findJob(table: StateView, given: string): JobView {
   const end = table.endOfEvicted(id);
   const detail = end === null ? `there is no job "${given.slice(0, 64)}"` : evictedText(id, end);
   throw new PolarisError('JOB_NOT_FOUND', detail);
+}
+
+/** @throws PolarisError BAD_REQUEST for a job without keyed state */
+export function partitionsOf({ spec, partitions }: JobView): PartitionsView {
+  if (partitions !== null) return partitions;
+  throw new PolarisError(
+    'BAD_REQUEST',
+    `job ${spec.id} has no partitions: its type "${spec.name}" keeps no state by key`,
+  );
 }
 
 function ambiguous(id: string, candidates: readonly JobId[]): PolarisError {

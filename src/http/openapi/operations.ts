@@ -237,8 +237,9 @@ const JOBS: { readonly [route: string]: Operation } = {
     tag: 'Jobs',
     summary: 'Streams the rows that a job has made, in the accepted format',
     query: resultSchema,
+    headers: ['polaris-start'],
     answers: { 200: TABLE },
-    errors: [...JOB_ERRORS, 'NO_RESULT', 'NOT_ACCEPTABLE'],
+    errors: [...JOB_ERRORS, 'NO_RESULT', 'NOT_ACCEPTABLE', 'ROWS_DROPPED'],
   },
   'GET /v1/jobs/:id/result/info': {
     id: 'getResultInfo',

@@ -26,6 +26,7 @@ const MEANINGS: { readonly [name: string]: string } = {
   label: '`key=value`; may be given several times.',
   limit: 'Maximum number of items on the page.',
   name: 'Exact name.',
+  numbered: 'With partitions: adds the columns `partition` and `row`.',
   object: 'What was changed, as the audit log names it.',
   pinned: 'Whether the dataset stays beyond its time to live.',
   range: '`START:END`, the end exclusive.',
@@ -50,6 +51,7 @@ export const HEADERS = {
   'If-None-Match': '`*`: only if there is no dataset with this name. For a read, the ETag that the client has.',
   'polaris-producer': 'Name of the client that appends, for appends that may be repeated.',
   'polaris-sequence': '1 for the first append of a producer, then one more for each.',
+  'polaris-start': 'With partitions: the first row to read of each, with commas.',
   'Last-Event-ID': '`id` of the last event that the client has.',
   traceparent: 'W3C Trace Context of the submit, which job code gets.',
 } as const;

@@ -37,6 +37,7 @@ const REQUEST_HEADERS = [
   'if-match',
   'if-none-match',
   'last-event-id',
+  'polaris-start',
   'traceparent',
 ] as const;
 const RESPONSE_HEADERS = [
@@ -52,6 +53,7 @@ const RESPONSE_HEADERS = [
   'polaris-complete',
   'polaris-rows',
   'polaris-ranges',
+  'polaris-position',
   'polaris-start',
   CODE_HEADER,
 ] as const;

@@ -4,15 +4,21 @@
  * If the job's Master collects, there is one result, once the Master has finished. Otherwise the committed outputs are the
  * result. An output cannot be divided, because rows do not carry their point. So the result of `[A, B)` has the outputs that
  * begin there, and adjacent ranges together have every row exactly once.
+ * With partitions, outputs are only their input, and the result is a log of its own.
  *
  * Invariant: outputs are in range order, committed, and listed once.
  */
+
 import type { RangeJson, ResultInfoJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { JobId, Point, Range } from '../../base/types.ts';
 import type { JobState, Output } from '../../state/model/job-types.ts';
+import type { PartitionLogView } from '../../state/model/partition-types.ts';
 import { OPEN_END } from '../../state/model/stream-types.ts';
 import type { JobView } from '../../state/model/views.ts';
+import { bytesOfLog } from '../../state/partitions/partition-log.ts';
+import { smallestPosition } from '../../state/partitions/positions.ts';
+import type { Part } from '../datasets/table-bytes.ts';
 
 export interface ResultState {
   readonly id: JobId;
@@ -24,13 +30,23 @@ export interface ResultState {
   /** Done points whose rows are in `outputs`: ascending and disjoint. */
   readonly ranges: readonly Range[];
   readonly outputs: readonly Output[];
+  /** With partitions, the rows are here instead. */
+  readonly log: PartitionLogView | null;
 }
 
-/** @throws PolarisError BAD_REQUEST for a range of a collected result */
+/** @throws PolarisError BAD_REQUEST for a range of a collected result, or of that of partitions */
 export function resultState(job: JobView, range: Range | null): ResultState {
   const { id, collects } = job.spec;
   const { start, end } = wholeOf(job);
-  const base = { id, state: job.state, isCollected: collects };
+  const base = { id, state: job.state, isCollected: collects, log: null };
+  const { partitions } = job;
+  if (partitions !== null) {
+    if (range !== null) {
+      throw new PolarisError('BAD_REQUEST', `the result of job ${id} is ordered by partition; leave out the range`);
+    }
+    const ranges = clipped([{ start, end: smallestPosition(partitions) }], { start, end });
+    return { ...base, isComplete: job.state === 'done', ranges, outputs: [], log: partitions.results };
+  }
   if (!collects) {
     const requested = range ?? { start, end };
     const ranges = clipped(job.covered, requested);
@@ -49,37 +65,64 @@ export function resultState(job: JobView, range: Range | null): ResultState {
   return { ...base, isComplete, ranges: result === null ? [] : [{ start, end }], outputs };
 }
 
+/** Where a follower is, and the outputs as they were when it got there. */
+export interface FollowPosition extends Pick<JobView, 'outputs' | 'uncertain'> {
+  readonly reached: Point;
+  /** All points from here to `reached` were covered. */
+  readonly coveredFrom: Point;
+}
+
 /** The part of a result that a follower gets next. */
 export interface FollowState {
-  /** Outputs from the follower's position up to the first point that is not done. */
-  readonly outputs: readonly Output[];
+  /** Rows from the follower's position up to the first point that is not done. */
+  readonly parts: readonly Part[];
   /** The follower's next position. */
-  readonly reached: Point;
+  readonly position: FollowPosition | null;
   readonly isOver: boolean;
   /** Why the result will never be complete; null while it can be. */
   readonly broken: string | null;
 }
 
 /** @throws PolarisError BAD_REQUEST for a range of a collected result */
-export function followState(job: JobView | undefined, range: Range | null, from: Point | null): FollowState {
-  const none = { outputs: [], reached: from ?? 0 };
-  if (job === undefined) return { ...none, isOver: false, broken: 'the job has been removed' };
-  const { spec, state, covered } = job;
+export function followState(job: JobView, range: Range | null, from: FollowPosition | null): FollowState {
+  const { spec, state, covered, uncertain } = job;
   const over = state === 'failed' || state === 'cancelled' ? `the job is ${state}` : null;
   if (spec.collects) {
     const { outputs, isComplete } = resultState(job, range);
-    return { ...none, outputs: isComplete ? outputs : [], isOver: isComplete, broken: over };
+    return {
+      position: null,
+      parts: isComplete ? outputs.map(({ handle }) => handle) : [],
+      isOver: isComplete,
+      broken: over,
+    };
   }
   const whole = wholeOf(job);
   const { start, end } = clip(whole, range ?? whole);
-  const begin = from ?? start;
+  const begin = from?.reached ?? start;
   const reached = Math.min(prefixEnd(covered, begin), Math.max(begin, end));
   const isOver = reached >= end;
-  return { outputs: within(job, { start: begin, end: reached }), reached, isOver, broken: isOver ? null : over };
+  const rest = from === null || begin === start ? [] : restOfMerged(job, from);
+  if (rest === null) return { parts: [], position: from, isOver: false, broken: 'outputs were merged; read it again' };
+  const parts = [...rest, ...within(job, { start: begin, end: reached }).map(({ handle }) => handle)];
+  const coveredFrom = covered.find((one) => one.start < reached && reached <= one.end)?.start ?? reached;
+  const position = { reached, coveredFrom, outputs: job.outputs, uncertain };
+  return { parts, position, isOver, broken: isOver ? null : over };
+}
+
+/**
+ * The unread rows of an output that was merged across a follower's position. The outputs that the follower saw tell how many rows
+ * precede them; null if others may have been added among these since.
+ */
+function restOfMerged({ outputs }: JobView, seen: FollowPosition): readonly Part[] | null {
+  const merged = outputs[firstFrom(outputs, seen.reached) - 1];
+  if (merged === undefined || merged.end <= seen.reached) return [];
+  const before = { start: merged.start, end: seen.reached };
+  if (merged.start < seen.coveredFrom || clipped(seen.uncertain, before).length > 0) return null;
+  return [{ ...merged.handle, from: rowsOf(within(seen, before)) }];
 }
 
 export function resultInfo(result: ResultState, index: number): ResultInfoJson {
-  const { outputs, ranges } = result;
+  const { outputs, ranges, log } = result;
   return {
     job: result.id,
     state: result.state,
@@ -90,6 +133,11 @@ export function resultInfo(result: ResultState, index: number): ResultInfoJson {
     handle: outputs.length === 1 ? (outputs[0]?.handle ?? null) : null,
     ranges: ranges.map(({ start, end }): RangeJson => [start, end]),
     index,
+    ...(log !== null && {
+      rows: log.rows.reduce((sum, { start, end }) => sum + end - start, 0),
+      ...{ bytes: bytesOfLog(log), outputs: log.chunks.length, schema: log.schema },
+      partitions: log.rows.map(({ start, end }): RangeJson => [start, end]),
+    }),
   };
 }
 
@@ -98,10 +146,16 @@ export function rowsOf(outputs: readonly Output[]): number {
 }
 
 /** Why a result has no rows. */
-export function noResult({ id, state, isCollected }: ResultState): PolarisError {
+export function noResult({
+  id,
+  state,
+  isCollected,
+  log,
+}: Pick<ResultState, 'id' | 'state' | 'isCollected' | 'log'>): PolarisError {
   const isOver = state === 'done' || state === 'failed' || state === 'cancelled';
   if (!isCollected) {
     const yet = isOver ? '' : ' yet';
+    if (log !== null) return new PolarisError('NO_RESULT', `the partitions of job ${id} have returned no rows${yet}`);
     return new PolarisError('NO_RESULT', `the requested points of job ${id} have no output${yet}`);
   }
   const why = isOver ? `is ${state}, and its Master made no result` : 'gets its result when its Master has finished';
@@ -114,7 +168,7 @@ function wholeOf({ spec, end, isOpenEnded }: JobView): Range {
 }
 
 /** Binary search: outputs are in range order. */
-function within({ outputs }: JobView, { start, end }: Range): readonly Output[] {
+function within({ outputs }: Pick<JobView, 'outputs'>, { start, end }: Range): readonly Output[] {
   return outputs.slice(firstFrom(outputs, start), firstFrom(outputs, end));
 }
 

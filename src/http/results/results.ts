@@ -7,23 +7,22 @@
  *
  * A result without rows is an error, because its columns are unknown, and an empty table would fail later in the client.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import type { ResultInfoJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { READ_WAIT_MS } from '../../base/limits.ts';
-import type { JobId, Range } from '../../base/types.ts';
+import type { Range } from '../../base/types.ts';
 import type { Consistency } from '../../daemon/interfaces/node-api.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { findJob } from '../jobs/find-job.ts';
-import { atLeader, onLeader } from '../request/forward.ts';
+import { onLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
 import type { HttpRoute } from '../request/route.ts';
 import { sendBytes } from '../request/send-bytes.ts';
 import { JSON_TYPE, pathId } from '../request/state-reads.ts';
-import { ResultFollowers } from './result-follow.ts';
+import { caughtUp, readJob } from './caught-up.ts';
+import { followOutputs } from './result-follow.ts';
 import { ResultRelays } from './result-relay.ts';
 import { noResult, type ResultState, resultInfo, resultState, rowsOf } from './result-state.ts';
 
@@ -36,19 +35,14 @@ const range = z
   .regex(/^-?\d{1,16}:-?\d{1,16}$/, 'must be START:END, such as 0:100')
   .optional();
 export const infoSchema = z.strictObject({ consistency, range });
-export const resultSchema = infoSchema.extend({
-  // A bare `?follow` is true.
-  follow: z
-    .enum(['true', 'false', ''], 'must be true or false')
-    .default('false')
-    .transform((text) => text !== 'false'),
-});
-
-/** Poll interval while this node's replica catches up. */
-const CATCH_UP_MS = 5;
+/** A bare `?follow` is true. */
+const flag = z
+  .enum(['true', 'false', ''], 'must be true or false')
+  .default('false')
+  .transform((text) => text !== 'false');
+export const resultSchema = infoSchema.extend({ follow: flag, numbered: flag });
 
 export function resultRoutes(context: DatasetContext): readonly HttpRoute[] {
-  const followers = new ResultFollowers(context);
   const relays = new ResultRelays(context, context.open);
   const url = '/v1/jobs/:id/result';
   return [
@@ -57,7 +51,7 @@ export function resultRoutes(context: DatasetContext): readonly HttpRoute[] {
       url,
       handle: async (request, reply) => {
         const query = parseResultQuery(request.query);
-        const handle = () => read(context, followers, request, reply, query);
+        const handle = () => read(context, request, reply, query);
         // A node without copies has no replica either.
         return context.data.copies === null ? relays.answer(request, reply, handle) : handle();
       },
@@ -68,14 +62,26 @@ export function resultRoutes(context: DatasetContext): readonly HttpRoute[] {
 
 async function read(
   context: DatasetContext,
-  followers: ResultFollowers,
   request: FastifyRequest,
   reply: FastifyReply,
-  { range, follow, consistency }: ResultQuery,
+  { range, follow, numbered, consistency }: ResultQuery,
 ): Promise<FastifyReply> {
+  const from = parseStart(request.headers['polaris-start']);
   const id = await caughtUp(context, request, consistency);
-  if (follow && request.method !== 'HEAD') return followers.answer(request, reply, { id, range });
-  const result = await readResult(context, id, range);
+  const result = await readJob(context, id, (job) => resultState(job, range));
+  const follows = follow && request.method !== 'HEAD';
+  if (result.log !== null) {
+    const { followKeyed, sendKeyed } = await import('./keyed-result.ts');
+    const keyed = { request, reply, id, numbered, from };
+    if (follows) return followKeyed(context, keyed);
+    if (result.log.schema === null) throw noResult(result);
+    reply.headers(headersOf(result));
+    return sendKeyed(context, keyed, result.log);
+  }
+  if (numbered || from !== null) {
+    throw new PolarisError('BAD_REQUEST', `job ${id} has no partitions, so the rows of its result have no numbers`);
+  }
+  if (follows) return followOutputs(context, request, reply, { id, range });
   const [first, ...rest] = result.outputs;
   if (first === undefined) throw noResult(result);
   const { giveOut } = await import('../datasets/table-bytes.ts');
@@ -105,36 +111,6 @@ function infoOf(context: DatasetContext, id: string, range: Range | null): Promi
   return context.readQueue.run(look);
 }
 
-function readResult(context: DatasetContext, id: string, range: Range | null): Promise<ResultState> {
-  const look = () => readTable(context.api, 'local', (table) => resultState(findJob(table, id), range));
-  return context.readQueue.run(look);
-}
-
-/**
- * Waits until this node's replica is as new as the requested consistency demands, and returns the complete job id. Only an
- * index is requested from the leader: the list of outputs may be long, and both nodes have it.
- */
-async function caughtUp(context: DatasetContext, request: FastifyRequest, consistency: Consistency): Promise<JobId> {
-  const id = pathId(request);
-  const { api } = context;
-  if (consistency === 'local') return readTable(api, 'local', (table) => findJob(table, id).spec.id);
-  const question = { request, method: 'GET', path: `/v1/jobs/${encodeURIComponent(id)}/result/info`, write: false };
-  const { job, index } = await atLeader<Pick<ResultInfoJson, 'job' | 'index'>>(context, question, () =>
-    readTable(api, 'linearizable', (table) => ({ job: findJob(table, id).spec.id, index: table.appliedIndex })),
-  );
-  const deadline = performance.now() + READ_WAIT_MS;
-  while ((await readTable(api, 'local', (table) => table.appliedIndex)) < index) {
-    if (performance.now() >= deadline) {
-      throw new PolarisError(
-        'OVERLOADED',
-        `${api.id} is more than ${READ_WAIT_MS} ms behind the leader; use another node`,
-      );
-    }
-    await sleep(CATCH_UP_MS);
-  }
-  return job;
-}
-
 /** What a client that reads only the rows needs to know. */
 function headersOf(result: ResultState): Record<string, string> {
   const shown = result.ranges.slice(0, RESULT_RANGES_SHOWN).map(({ start, end }) => `${start}:${end}`);
@@ -157,6 +133,8 @@ interface ResultInfoQuery {
 interface ResultQuery extends ResultInfoQuery {
   /** Send further rows as they are committed, until the job ends. */
   readonly follow: boolean;
+  /** Add the partition of each row, and its number in it. */
+  readonly numbered: boolean;
 }
 
 /** @throws PolarisError BAD_REQUEST, BAD_RANGE */
@@ -176,4 +154,11 @@ function rangeOf(text: string | undefined): Range | null {
   const [start = Number.NaN, end = Number.NaN] = text.split(':').map(Number);
   if (Number.isSafeInteger(start) && Number.isSafeInteger(end) && start < end) return { start, end };
   throw new PolarisError('BAD_RANGE', `range ${text} must be A:B with A < B, both within ±(2^53-1)`);
+}
+
+/** The first row of each partition; null without the header. A URL is too short for them. @throws PolarisError BAD_REQUEST */
+function parseStart(header: string | string[] | undefined): readonly number[] | null {
+  if (header === undefined) return null;
+  if (typeof header === 'string' && /^\d{1,15}(,\d{1,15})*$/.test(header)) return header.split(',').map(Number);
+  throw new PolarisError('BAD_REQUEST', 'polaris-start must have one row for each partition, such as 17,0,4');
 }

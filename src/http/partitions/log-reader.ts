@@ -1,0 +1,166 @@
+/**
+ * LogReader: reads the result or the changelog of partitions, by partition and row.
+ *
+ * Chunks are merged meanwhile, and their old blobs deleted. The reader retains this node's copies; if a blob cannot be read all the
+ * same, it looks at the log again and continues with the next row wherever that is now.
+ *
+ * Invariant: each row is yielded once, in the order of its partition, or the read fails.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { RecordBatch } from 'apache-arrow';
+import { LRUCache } from 'lru-cache';
+import { must } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { BlobHash, Handle } from '../../base/handle.ts';
+import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
+import type { Range } from '../../base/types.ts';
+import { MIB } from '../../base/units.ts';
+import { batchBytes, sliceRows } from '../../data/arrow/batch-cutter.ts';
+import { emptyBatch } from '../../data/arrow/column-builder.ts';
+import type { BatchSource } from '../../data/arrow/sources.ts';
+import type { LogChunk, PartitionLogView, Run } from '../../state/model/partition-types.ts';
+import { slicesOfPartition } from '../../state/partitions/partition-log.ts';
+import { openFile, readPart } from '../datasets/table-bytes.ts';
+import { RetainedBlobs } from '../request/retained-blobs.ts';
+import type { DataPlane } from '../request/route.ts';
+import { checkKept, runsWithin, unreadRuns } from './log-runs.ts';
+
+/** Batches of one reader that also have rows of later partitions. Without them, each partition would decode each chunk. */
+const KEPT_BYTES_MAX = 32 * MIB;
+
+export interface LogSource {
+  readonly blobStore: DataPlane['blobStore'];
+  readonly log: PartitionLogView;
+  /** The log as it is now. */
+  readonly lookAgain: () => Promise<PartitionLogView>;
+  /** Aborts when the read has ended. */
+  readonly gone: AbortSignal;
+}
+
+export interface LogBatch {
+  readonly batch: RecordBatch;
+  /** Which rows these are, with their offsets in the batch. */
+  readonly runs: readonly Run[];
+}
+
+/** Rows of a blob from `offset` on. */
+interface Decoded {
+  readonly offset: number;
+  readonly batch: RecordBatch;
+}
+
+export class LogReader {
+  readonly #source: LogSource;
+  readonly #retained: RetainedBlobs;
+  readonly #kept = new LRUCache<BlobHash, Decoded>({ maxSize: KEPT_BYTES_MAX });
+  #log: PartitionLogView;
+  /** `unread` has yielded all rows of the chunks with lower ids. A merged chunk has the id of its last part. */
+  #nextId = 0;
+
+  constructor(source: LogSource) {
+    this.#source = source;
+    this.#retained = new RetainedBlobs(source.blobStore, source.gone);
+    this.#log = source.log;
+    this.use(source.log);
+  }
+
+  /** Continues with a later state of the log. */
+  use(log: PartitionLogView): void {
+    this.#log = log;
+    this.#retained.replace(log.chunks.filter(({ id }) => id >= this.#nextId).map(({ handle }) => handle.hash));
+  }
+
+  /** The columns, as a batch without rows. */
+  async columns(): Promise<LogBatch> {
+    for (;;) {
+      const { handle } = must(this.#log.chunks.at(-1), 'a result keeps its last chunk');
+      try {
+        return { batch: emptyBatch((await openFile(this.#source.blobStore, handle)).schema), runs: [] };
+      } catch (thrown) {
+        await this.#recover(handle, thrown);
+      }
+    }
+  }
+
+  /** These rows of one partition. Cheapest if partitions are read in ascending order. @throws PolarisError ROWS_DROPPED */
+  async *partition(partition: number, { start, end }: Range): AsyncGenerator<LogBatch> {
+    for (let next = start; next < end; ) {
+      await nextTurn();
+      checkKept(this.#log, partition, next);
+      for (const { handle, offset, ...rows } of slicesOfPartition(this.#log, partition, next)) {
+        try {
+          for await (const batch of this.#read(handle, offset, offset + Math.min(end, rows.end) - next)) {
+            yield { batch, runs: [{ partition, start: next, end: next + batch.numRows, offset: 0 }] };
+            next += batch.numRows;
+          }
+        } catch (thrown) {
+          await this.#recover(handle, thrown);
+          break;
+        }
+      }
+    }
+  }
+
+  /**
+   * All further rows, in the order in which they are stored.
+   *
+   * @param next the next row of each partition, which this advances
+   * @throws PolarisError ROWS_DROPPED
+   */
+  async *unread(next: number[]): AsyncGenerator<LogBatch> {
+    for (;;) {
+      for (const [partition, row] of next.entries()) checkKept(this.#log, partition, row);
+      const chunk = this.#log.chunks.find(({ id }) => id >= this.#nextId);
+      if (chunk === undefined) return;
+      try {
+        yield* this.#unreadOf(chunk, next);
+        this.#nextId = chunk.id + 1;
+        this.#kept.delete(chunk.handle.hash);
+      } catch (thrown) {
+        await this.#recover(chunk.handle, thrown);
+      }
+    }
+  }
+
+  async *#unreadOf(chunk: LogChunk, next: number[]): AsyncGenerator<LogBatch> {
+    for (const { from, to, runs: adjacent } of unreadRuns(chunk, next)) {
+      let offset = from;
+      for await (const batch of this.#read(chunk.handle, from, to)) {
+        const runs = runsWithin(adjacent, offset, offset + batch.numRows);
+        offset += batch.numRows;
+        for (const { partition, end } of runs) next[partition] = end;
+        yield { batch, runs };
+      }
+    }
+  }
+
+  /** Rows `[from, to)` of a blob. */
+  async *#read({ hash, bytes }: Handle, from: number, to: number): BatchSource {
+    let offset = from;
+    const kept = this.#kept.get(hash);
+    if (kept !== undefined && kept.offset <= from) {
+      offset = Math.max(from, Math.min(to, kept.offset + kept.batch.numRows));
+      if (offset > from) yield sliceRows(kept.batch, from - kept.offset, offset - kept.offset);
+    }
+    if (offset >= to) return;
+    for await (const batch of readPart(this.#source.blobStore, { hash, bytes, from: offset })) {
+      this.#source.gone.throwIfAborted();
+      const end = offset + batch.numRows;
+      // A batch may be a view of the piece that it was read from.
+      const size = Math.min(bytes, batchBytes(batch) + BLOB_PIECE_BYTES);
+      if (end > to) this.#kept.set(hash, { offset, batch }, { size });
+      yield sliceRows(batch, 0, Math.min(to, end) - offset);
+      if (end >= to) return;
+      offset = end;
+    }
+    throw new PolarisError('BAD_ARROW', `blob ${hash} ends before row ${to}`);
+  }
+
+  /** Returns if the log no longer has this blob. The error of a deleted blob depends on which nodes are reachable. */
+  async #recover({ hash }: Handle, thrown: unknown): Promise<void> {
+    if (!(thrown instanceof PolarisError)) throw thrown;
+    const log = await this.#source.lookAgain();
+    if (log.chunks.some(({ handle }) => handle.hash === hash)) throw thrown;
+    this.use(log);
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * Reads of a job on any node with a replica, which first catches up with the leader.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { FastifyRequest } from 'fastify';
+import type { ResultInfoJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { READ_WAIT_MS } from '../../base/limits.ts';
+import type { JobId } from '../../base/types.ts';
+import type { Consistency } from '../../daemon/interfaces/node-api.ts';
+import type { JobView } from '../../state/model/views.ts';
+import { findJob } from '../jobs/find-job.ts';
+import { atLeader } from '../request/forward.ts';
+import { readTable } from '../request/node-calls.ts';
+import { pathId, type ReadContext } from '../request/state-reads.ts';
+
+/** Poll interval while this node's replica catches up. */
+const CATCH_UP_MS = 5;
+
+/**
+ * Waits until this node's replica is as new as the requested consistency demands, and returns the complete job id. Only an
+ * index is requested from the leader: the list of outputs may be long, and both nodes have it.
+ */
+export async function caughtUp(
+  context: ReadContext,
+  request: FastifyRequest,
+  consistency: Consistency,
+): Promise<JobId> {
+  const id = pathId(request);
+  const { api } = context;
+  if (consistency === 'local') return readTable(api, 'local', (table) => findJob(table, id).spec.id);
+  const question = { request, method: 'GET', path: `/v1/jobs/${encodeURIComponent(id)}/result/info`, write: false };
+  const { job, index } = await atLeader<Pick<ResultInfoJson, 'job' | 'index'>>(context, question, () =>
+    readTable(api, 'linearizable', (table) => ({ job: findJob(table, id).spec.id, index: table.appliedIndex })),
+  );
+  const deadline = performance.now() + READ_WAIT_MS;
+  while ((await readTable(api, 'local', (table) => table.appliedIndex)) < index) {
+    if (performance.now() >= deadline) {
+      throw new PolarisError(
+        'OVERLOADED',
+        `${api.id} is more than ${READ_WAIT_MS} ms behind the leader; use another node`,
+      );
+    }
+    await sleep(CATCH_UP_MS);
+  }
+  return job;
+}
+
+/** In this node's replica. `look` may only return what never changes. @throws PolarisError JOB_NOT_FOUND */
+export function readJob<T>({ api, readQueue }: ReadContext, id: JobId, look: (job: JobView) => T): Promise<T> {
+  return readQueue.run(() => readTable(api, 'local', (table) => look(findJob(table, id))));
+}

@@ -1,0 +1,110 @@
+/**
+ * The result of a job with partitions: partition after partition, or with `follow` in the order in which the rows are stored.
+ *
+ * Merges change that order, so a reader continues by the next row of each partition: the header `polaris-start`.
+ *
+ * Loaded on demand, because it needs Arrow.
+ */
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { RESULT_WAIT_MS } from '../../base/limits.ts';
+import type { JobId } from '../../base/types.ts';
+import type { BatchSource } from '../../data/arrow/sources.ts';
+import { withNumbers } from '../../data/keyed/row-numbers.ts';
+import type { JobState } from '../../state/model/job-types.ts';
+import type { PartitionLogView } from '../../state/model/partition-types.ts';
+import type { JobView } from '../../state/model/views.ts';
+import type { DatasetContext } from '../datasets/dataset-context.ts';
+import { writerFor } from '../datasets/table-bytes.ts';
+import { partitionsOf } from '../jobs/find-job.ts';
+import { evenBatches } from '../partitions/even-batches.ts';
+import { type LogBatch, LogReader } from '../partitions/log-reader.ts';
+import { firstRows } from '../partitions/log-runs.ts';
+import { goneWith } from '../request/long-poll-limiter.ts';
+import { sendBytes } from '../request/send-bytes.ts';
+import { readJob } from './caught-up.ts';
+import { enterFollower } from './result-follow.ts';
+import { noResult } from './result-state.ts';
+import { neverComplete, noRowsYet, ResultWatch } from './result-watch.ts';
+
+export interface KeyedRequest {
+  readonly request: FastifyRequest;
+  readonly reply: FastifyReply;
+  readonly id: JobId;
+  readonly numbered: boolean;
+  /** The first row of each partition; null for the first that is left. */
+  readonly from: readonly number[] | null;
+}
+
+/** Sends the rows that this log has, which are some. @throws PolarisError ROWS_DROPPED, OVERLOADED */
+export async function sendKeyed(
+  context: DatasetContext,
+  { request, reply, id, numbered, from }: KeyedRequest,
+  log: PartitionLogView,
+): Promise<FastifyReply> {
+  const { contentType, write } = writerFor(request.headers.accept);
+  const first = firstRows(log, from);
+  const ranges = log.rows.map(({ end }, partition) => ({ start: first[partition]!, end }));
+  const count = ranges.reduce((sum, { start, end }) => sum + end - start, 0);
+  reply.type(contentType).headers({ vary: 'accept', 'polaris-rows': String(count), 'polaris-start': first.join() });
+  if (request.method === 'HEAD') return reply.send();
+  context.streams.enter(reply);
+  const reader = readerOf(context, id, log, goneWith(reply).signal);
+  const columns = await reader.columns();
+  async function* rows(): AsyncGenerator<LogBatch> {
+    for (const [partition, range] of ranges.entries()) yield* reader.partition(partition, range);
+  }
+  const batches = count === 0 ? shown([columns], numbered) : evenBatches(shown(rows(), numbered));
+  return sendBytes(context.data, reply, [], async () => write(batches));
+}
+
+/** @throws PolarisError ROWS_DROPPED, OVERLOADED, NO_RESULT, TIMED_OUT if there are no rows yet */
+export async function followKeyed(
+  context: DatasetContext,
+  { request, reply, id, numbered, from }: KeyedRequest,
+): Promise<FastifyReply> {
+  const { contentType, write } = writerFor(request.headers.accept, true);
+  const gone = enterFollower(context, reply);
+  const watch = new ResultWatch(context, id, gone);
+  const first = await watch.until((job) => newsOf(job, 0), RESULT_WAIT_MS);
+  if (first === null) throw noRowsYet(id);
+  if (first.log.schema === null) throw noResult({ id, ...first, isCollected: false });
+  const next = firstRows(first.log, from);
+  const reader = readerOf(context, id, first.log, gone);
+  const pause = await reader.columns();
+  async function* rows({ log, state, isOver }: News): AsyncGenerator<LogBatch> {
+    for (;;) {
+      yield* reader.unread(next);
+      // A heartbeat, and a format that buffers rows writes them now.
+      yield pause;
+      if (state === 'done') return;
+      if (isOver) throw neverComplete(id, `the job is ${state}`);
+      const news = await watch.until((job) => newsOf(job, log.nextId));
+      if (news !== null) ({ log, state, isOver } = news);
+      reader.use(log);
+    }
+  }
+  reply.type(contentType).headers({ 'polaris-job': id, 'polaris-start': next.join() });
+  return sendBytes(context.data, reply, [], async () => write(shown(rows(first), numbered)));
+}
+
+interface News {
+  readonly log: PartitionLogView;
+  readonly state: JobState;
+  readonly isOver: boolean;
+}
+
+/** Null while the job is open and has no chunk from this id on. */
+function newsOf(job: JobView, nextId: number): News | null {
+  const log = partitionsOf(job).results;
+  const isOver = job.finishedAt !== null;
+  return isOver || log.nextId > nextId ? { log, state: job.state, isOver } : null;
+}
+
+function readerOf(context: DatasetContext, id: JobId, log: PartitionLogView, gone: AbortSignal): LogReader {
+  const lookAgain = () => readJob(context, id, (job) => partitionsOf(job).results);
+  return new LogReader({ blobStore: context.data.blobStore, log, lookAgain, gone });
+}
+
+async function* shown(source: AsyncIterable<LogBatch> | Iterable<LogBatch>, numbered: boolean): BatchSource {
+  for await (const { batch, runs } of source) yield numbered ? withNumbers(batch, runs) : batch;
+}

@@ -1,0 +1,63 @@
+/**
+ * ResultWatch: reads a job in this node's replica, and again after each commit that may add to its result.
+ */
+import { PolarisError } from '../../base/errors.ts';
+import { CONNECTION_SILENCE_MS } from '../../base/limits.ts';
+import type { JobId } from '../../base/types.ts';
+import type { JobView } from '../../state/model/views.ts';
+import { readTable } from '../request/node-calls.ts';
+import type { ReadContext } from '../request/state-reads.ts';
+
+/** Interval of heartbeats in an Arrow stream: six before a client gives up. */
+const RESULT_BEAT_MS = CONNECTION_SILENCE_MS / 6;
+/** Several elections: a node that knows no leader for this long ends its followers, because another node may know one. */
+const RESULT_LEADERLESS_MS = 10_000;
+
+export class ResultWatch {
+  readonly #context: ReadContext;
+  readonly #id: JobId;
+  readonly #gone: AbortSignal;
+  #leaderSeenAt = performance.now();
+
+  constructor(context: ReadContext, id: JobId, gone: AbortSignal) {
+    this.#context = context;
+    this.#id = id;
+    this.#gone = gone;
+  }
+
+  /**
+   * Resolves with what `look` finds; with null if it finds nothing in time, by default until a heartbeat is due.
+   *
+   * @throws PolarisError NO_RESULT if the job was removed, NO_LEADER; what `look` throws
+   */
+  async until<T>(look: (job: JobView) => T | null, waitMs = RESULT_BEAT_MS): Promise<T | null> {
+    const { api, readQueue, live } = this.#context;
+    const deadline = performance.now() + waitMs;
+    for (;;) {
+      const now = performance.now();
+      const read = () =>
+        readTable(api, 'local', (table) => {
+          const job = table.job(this.#id);
+          if (job === undefined) throw neverComplete(this.#id, 'the job has been removed');
+          const found = look(job);
+          if (found !== null || now >= deadline) return { found };
+          // In the turn of the read, so no change is missed.
+          return { found, changed: live?.results.next(this.#id, { waitMs: deadline - now, gone: this.#gone }) };
+        });
+      const { found, changed } = await readQueue.run(read);
+      if (found !== null || api.leads() || api.leaderAddress() !== null) this.#leaderSeenAt = now;
+      if (now - this.#leaderSeenAt >= RESULT_LEADERLESS_MS) throw new PolarisError('NO_LEADER');
+      if (changed === undefined) return found;
+      await changed;
+      this.#gone.throwIfAborted();
+    }
+  }
+}
+
+export function neverComplete(id: JobId, why: string): PolarisError {
+  return new PolarisError('NO_RESULT', `the result of job ${id} will not be complete: ${why}`);
+}
+
+export function noRowsYet(id: JobId): PolarisError {
+  return new PolarisError('TIMED_OUT', `job ${id} has committed no rows yet; try again`);
+}

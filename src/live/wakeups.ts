@@ -1,0 +1,38 @@
+/**
+ * Wakeups: readers that wait for the next change of something with a name.
+ *
+ * A reader waits for one change at a time, and then reads the state. So a slow one costs no memory, however many changes it misses.
+ */
+export class Wakeups {
+  readonly #waiting = new Map<string, Set<() => void>>();
+
+  /** The events until now are unknown. */
+  restored(): void {
+    for (const name of [...this.#waiting.keys()]) this.wake(name);
+  }
+
+  /**
+   * Resolves at the next change, after `waitMs`, or when `gone` aborts. Called before the state is read, it misses none.
+   */
+  next(name: string, { waitMs, gone }: { readonly waitMs: number; readonly gone: AbortSignal }): Promise<void> {
+    return new Promise((resolve) => {
+      if (gone.aborted) return resolve();
+      const waiting = this.#waiting.get(name) ?? new Set();
+      this.#waiting.set(name, waiting);
+      const end = (): void => {
+        clearTimeout(timer);
+        gone.removeEventListener('abort', end);
+        waiting.delete(end);
+        if (waiting.size === 0 && this.#waiting.get(name) === waiting) this.#waiting.delete(name);
+        resolve();
+      };
+      const timer = setTimeout(end, waitMs);
+      gone.addEventListener('abort', end, { once: true });
+      waiting.add(end);
+    });
+  }
+
+  protected wake(name: string): void {
+    for (const end of [...(this.#waiting.get(name) ?? [])]) end();
+  }
+}
