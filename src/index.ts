@@ -23,6 +23,7 @@ export type {
 } from './api/jobs.ts';
 export type { NamespaceJson } from './api/namespaces.ts';
 export type { OutputLineJson } from './api/output-lines.ts';
+export type { PartitionJson } from './api/partitions.ts';
 export type { AppendJson, StreamJson } from './api/streams.ts';
 export type { TokenJson } from './api/tokens.ts';
 export { type ErrorCode, PolarisError } from './base/errors.ts';
@@ -39,6 +40,7 @@ export type {
 export type { EventsOptions } from './client/events.ts';
 export type { Health, NodeHealth } from './client/health.ts';
 export type { LogOptions } from './client/job-logs.ts';
+export type { Keys, KeysContent, KeysGetOptions, LoadedKeys } from './client/keys.ts';
 export type { Namespaces } from './client/namespaces.ts';
 export {
   type AuditOptions,

@@ -29,6 +29,8 @@ export interface WorkerJson {
   readonly slots: number;
   /** Tasks that it holds. */
   readonly busy: number;
+  /** Partitions that it owns, of all jobs. Absent without any, and if the responding node is not the leader. */
+  readonly partitions?: number;
   /** Whether it gets no new tasks. Null if the responding node is not the leader. */
   readonly draining: boolean | null;
   /** Names of the job types that it offers. */

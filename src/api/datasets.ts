@@ -1,7 +1,9 @@
 /**
  * JSON of datasets and query plans, as the HTTP API sends it.
  */
+
 import type { Handle } from '../base/handle.ts';
+import type { KeysTableJson } from './partitions.ts';
 import type { Problem } from './problem.ts';
 
 export interface DatasetJson {
@@ -22,6 +24,13 @@ export interface DatasetJson {
 
 /** The current version of a dataset. */
 export type VersionedDataset = Pick<DatasetJson, 'name' | 'version' | 'handle'>;
+
+/** What the names of a query stand for, at one point of the log. */
+export interface LookJson {
+  readonly tables: readonly VersionedDataset[];
+  /** Absent: none. */
+  readonly keys?: readonly KeysTableJson[];
+}
 
 /** The outcome for one of many tables: either `dataset` or `problem` is set. */
 export interface TableResult {

@@ -1,24 +1,29 @@
 /**
  * Failures of a job as CSV (RFC 4180), one row per range. The server and `polaris job failures` write the same text.
  */
+
 import type { FailedJson, UncertainJson } from './jobs.ts';
+import { type PartitionFailuresJson, partitionFailureRows } from './partitions.ts';
 
 const HEADER = 'kind,start,end,attempts,worker,epoch,at,error';
 const LINE_END = '\r\n';
 
-export interface FailureRows {
+export interface FailureRows extends PartitionFailuresJson {
   readonly failed: Iterable<FailedJson>;
   readonly uncertain: Iterable<UncertainJson>;
 }
 
 /** Yields one line at a time, the header first. */
-export function* failuresCsv({ failed, uncertain }: FailureRows): Iterable<string> {
+export function* failuresCsv({ failed, uncertain, ...keyed }: FailureRows): Iterable<string> {
   yield `${HEADER}${LINE_END}`;
   for (const { start, end, attempts, worker, at, error } of failed) {
     yield line(['failed', start, end, attempts, worker, '', at, error]);
   }
   for (const { start, end, worker, epoch, at } of uncertain) {
     yield line(['uncertain', start, end, '', worker, epoch, at, '']);
+  }
+  for (const { kind, start, end, worker, error } of partitionFailureRows(keyed)) {
+    yield line([kind, start, end, '', worker ?? '', '', '', error]);
   }
 }
 

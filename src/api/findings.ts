@@ -103,10 +103,11 @@ export function workerFindings(workers: readonly WorkerJson[]): readonly Finding
     const next = 'polaris node --id NEW --role worker --join HOST:PORT';
     findings.push(finding('no-workers', 'No worker runs, so jobs wait.', next));
   }
-  for (const { id, draining, brokenTypes } of workers) {
+  for (const { id, draining, brokenTypes, partitions = 0 } of workers) {
     if (draining === true) {
       const next = `polaris worker drain ${id} --undo`;
-      findings.push(finding('worker-drained', `${id} is drained and gets no tasks.`, next, { node: id }));
+      const state = partitions > 0 ? 'is giving away its partitions' : 'is drained';
+      findings.push(finding('worker-drained', `${id} ${state} and gets no tasks.`, next, { node: id }));
     }
     for (const { name, reason } of brokenTypes ?? []) {
       const problem = `${id} cannot load the job type ${name}: ${reason}`;

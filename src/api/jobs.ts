@@ -6,7 +6,9 @@ import type { Handle } from '../base/handle.ts';
 import type { Json, NodeId } from '../base/types.ts';
 import type { Labels } from '../state/model/annotations.ts';
 import type { Controls, JobOptions, JobState } from '../state/model/job-types.ts';
+import type { Skipped } from '../state/model/partition-types.ts';
 import type { FailedRange, Reexecuted, Uncertain } from '../state/model/views.ts';
+import type { PartitionFailuresJson, PartitionSummaryJson } from './partitions.ts';
 import type { Problem } from './problem.ts';
 
 /** `[start, end)` as a pair. */
@@ -32,7 +34,7 @@ export interface ProgressJson {
   /** The same if the job goes on as in its fastest and in its slowest of the last seconds, minute and ten minutes. */
   readonly etaLowSeconds: number | null;
   readonly etaHighSeconds: number | null;
-  /** Of a job over a stream: rows that are there and not done, without the failed ones. */
+  /** Of a job over a stream: rows that are there and not done, without the failed ones. With partitions: not applied by all. */
   readonly lagRows?: number;
   /** Of a job over a stream: for how long the earliest of them has waited. */
   readonly lagMs?: number;
@@ -60,6 +62,8 @@ export interface JobJson {
    * sealed.
    */
   readonly stream?: { readonly name: string; readonly sealed: boolean };
+  /** Present if the job has keyed state. */
+  readonly partitions?: PartitionSummaryJson;
   /** As submitted. */
   readonly options: JobOptions;
   /** The header `traceparent` of the submit (W3C Trace Context); null if it had none. */
@@ -116,13 +120,15 @@ export interface RangesJson {
 }
 
 export interface VerifyJson {
-  /** Whether the acknowledged ranges cover the job's range exactly, without gaps or overlaps. */
+  /** Whether the acknowledged ranges cover the job's range exactly, without gaps or overlaps. With partitions, all rows are also applied. */
   readonly covered: boolean;
-  /** Neither acknowledged nor failed. */
+  /** Neither acknowledged nor failed. With partitions, also what not all of them have applied. */
   readonly missing: readonly RangeJson[];
   readonly failed: readonly RangeJson[];
   readonly uncertain: readonly RangeJson[];
   readonly reexecuted: readonly Reexecuted[];
+  /** Present if the job has partitions: the rows that are left out of its state. */
+  readonly skipped?: readonly Skipped[];
   /** Present if the job works a stream that is not sealed: all of this is about the rows that there are. */
   readonly isOpenEnded?: true;
   /** What this proves about the job, as a sentence. */
@@ -135,7 +141,7 @@ export type FailedJson = Omit<FailedRange, 'at'> & { readonly at: string };
 /** An uncertain range. `at` is ISO 8601. */
 export type UncertainJson = Omit<Uncertain, 'at'> & { readonly at: string };
 
-export interface FailuresJson {
+export interface FailuresJson extends PartitionFailuresJson {
   readonly failed: readonly FailedJson[];
   readonly uncertain: readonly UncertainJson[];
 }

@@ -23,12 +23,13 @@ import { query } from './dataset/query.ts';
 import { jobApprove, jobCancel, jobPause, jobResume } from './job/job-control.ts';
 import { jobFailures } from './job/job-failures.ts';
 import { jobInit } from './job/job-init.ts';
+import { jobKeys } from './job/job-keys.ts';
 import { jobLabel } from './job/job-labels.ts';
 import { jobList } from './job/job-list.ts';
 import { jobLogs } from './job/job-logs.ts';
 import { jobReport } from './job/job-report.ts';
 import { jobResult } from './job/job-result.ts';
-import { jobRetry } from './job/job-retry.ts';
+import { jobRetry, jobSkip } from './job/job-retry.ts';
 import { jobSet } from './job/job-set.ts';
 import { jobShow } from './job/job-show.ts';
 import { jobSubmit } from './job/job-submit.ts';
@@ -64,12 +65,14 @@ export const COMMANDS: readonly (CliCommand | CommandGroup)[] = [
       jobApprove,
       jobCancel,
       jobRetry,
+      jobSkip,
       jobSet,
       jobLabel,
       jobFailures,
       jobLogs,
       jobVerify,
       jobResult,
+      jobKeys,
       jobReport,
       jobInit,
     ],

@@ -4,6 +4,7 @@
  * Retries are safe because each write carries its own identity: a submit has its id before the first attempt, and pausing a
  * paused job changes nothing.
  */
+
 import type { IncomingHttpHeaders } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RecordBatch, Table } from 'apache-arrow';
@@ -15,6 +16,7 @@ import type { JobMapJson } from '../api/job-map.ts';
 import type { FailuresJson, JobJson, RangeJson, RangesJson, ScheduleJson, VerifyJson } from '../api/jobs.ts';
 import { JOBS_PER_REQUEST_MAX, type SubmitResultJson } from '../api/jobs.ts';
 import type { OutputLineJson } from '../api/output-lines.ts';
+import type { PartitionJson, PartitionsJson } from '../api/partitions.ts';
 import { must } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import {
@@ -33,9 +35,11 @@ import { Datasets, type KeepOptions, type ReadOptions } from './datasets.ts';
 import { type EventsOptions, followEvents } from './events.ts';
 import { type Health, healthOf } from './health.ts';
 import { jobLogs, type LogOptions } from './job-logs.ts';
+import { Keys } from './keys.ts';
 import { Namespaces } from './namespaces.ts';
 import { Queries, type QueryOptions } from './query.ts';
 import { Results } from './results.ts';
+import { isRowDone } from './row-wait.ts';
 import { Streams, type StreamsContext } from './streams.ts';
 import { type StoreOptions, type TableLike, Tables } from './tables.ts';
 import { errorIn, problemError, queryText, type Tried } from './transport/answers.ts';
@@ -187,6 +191,8 @@ export interface RetryOptions {
 }
 
 export interface WaitOptions {
+  /** Returns the job as soon as this row is done; with partitions, when all have applied it. */
+  readonly row?: number;
   /** Time limit in milliseconds; none by default. */
   readonly timeoutMs?: number;
   /** Called with the job at each look, including the last. A promise is awaited. */
@@ -236,6 +242,8 @@ export class PolarisClient {
   readonly queries: Queries;
   /** Results of jobs. */
   readonly results: Results;
+  /** Keyed state of jobs with partitions. */
+  readonly keys: Keys;
   /** Streams: rows that grow until the stream is sealed. */
   readonly streams: Streams;
   /** Access tokens, for administrators. */
@@ -257,6 +265,7 @@ export class PolarisClient {
     };
     this.datasets = new Datasets(context);
     this.streams = new Streams(context);
+    this.keys = new Keys(this.#retries);
     this.queries = new Queries(this.#retries);
     this.results = new Results({ retries: this.#retries, call: (call) => this.#call(call) });
     const administration: AccessTokensContext = {
@@ -373,6 +382,17 @@ export class PolarisClient {
   }
 
   /**
+   * Lists the partitions of a job with owner, position, lag and number of keys; none for a job without keyed state.
+   *
+   * ```ts
+   * const behind = (await client.partitions(id)).filter(({ lagRows }) => lagRows > 0);
+   * ```
+   */
+  async partitions(id: string): Promise<readonly PartitionJson[]> {
+    return (await this.#call<PartitionsJson>({ method: 'GET', path: `${jobPath(id)}/partitions` })).partitions;
+  }
+
+  /**
    * Returns the range of a job for a screen: at most one bucket per pixel, with state, worker and cost of each.
    *
    * ```ts
@@ -455,14 +475,30 @@ export class PolarisClient {
    *
    * @throws PolarisError WRONG_STATE if there are none
    */
-  async retry(id: string, options: RetryOptions = {}): Promise<JobJson> {
+  retry(id: string, options: RetryOptions = {}): Promise<JobJson> {
     const { range, uncertain = false } = options;
-    const body = { uncertain, ...(range === undefined ? {} : { range }) };
+    return this.#resolveFailures(id, 'retry', { uncertain, ...(range === undefined ? {} : { range }) });
+  }
+
+  /**
+   * Lets the partitions of a job go on without its failed rows, for good. `verify` lists them.
+   *
+   * ```ts
+   * await client.skip(id, { range: [100, 200] });
+   * ```
+   *
+   * @throws PolarisError WRONG_STATE if there are none, or the job has no partitions
+   */
+  skip(id: string, { range }: Pick<RetryOptions, 'range'> = {}): Promise<JobJson> {
+    return this.#resolveFailures(id, 'skip', range === undefined ? {} : { range });
+  }
+
+  async #resolveFailures(id: string, action: 'retry' | 'skip', body: object): Promise<JobJson> {
     const unsure = { outcome: false };
     try {
-      return await this.#call({ method: 'POST', path: `${jobPath(id)}/retry`, body }, unsure);
+      return await this.#call({ method: 'POST', path: `${jobPath(id)}/${action}`, body }, unsure);
     } catch (thrown) {
-      // An earlier attempt may have succeeded, so that nothing was left to retry.
+      // An earlier attempt may have succeeded, so that no failure was left.
       if (unsure.outcome && thrown instanceof PolarisError && thrown.code === 'WRONG_STATE') return this.show(id);
       throw thrown;
     }
@@ -866,17 +902,20 @@ export class PolarisClient {
    * const { state } = await client.wait(id, { timeoutMs: 60_000 });
    * ```
    *
-   * @throws PolarisError TIMED_OUT after `timeoutMs`
+   * @throws PolarisError TIMED_OUT after `timeoutMs`; with `row`, BAD_RANGE if the job will never have it, and FAILED_RANGES if
+   * it has failed, or a partition has failed before it
    */
   async wait(id: string, options: WaitOptions = {}): Promise<JobJson> {
     const deadline = options.timeoutMs === undefined ? Number.POSITIVE_INFINITY : performance.now() + options.timeoutMs;
+    const aim = options.row === undefined ? 'end' : `finish row ${options.row}`;
     for (;;) {
       const leftMs = deadline - performance.now();
-      if (leftMs <= 0) throw new PolarisError('TIMED_OUT', `job ${id} did not end in time`);
+      if (leftMs <= 0) throw new PolarisError('TIMED_OUT', `job ${id} did not ${aim} in time`);
       const timeoutMs = Math.min(this.#timeoutMs, leftMs);
       const look = { path: jobPath(id), timeoutMs, signal: options.signal, retriesUnreachable: true };
       const job = await this.#call<JobJson>({ method: 'GET', ...look });
       await options.onLook?.(job);
+      if (options.row !== undefined && (await isRowDone(this, job, options.row))) return job;
       if (FINISHED.includes(job.state)) return job;
       if (options.untilStalled === true && (await this.#isStalled(job))) return job;
       const restMs = Math.max(0, deadline - performance.now());

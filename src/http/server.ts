@@ -5,6 +5,7 @@
  * Invariants: every error response is a problem document with a code of the error table; invalid input changes nothing and
  * never ends the process; everything that is read has a size limit.
  */
+
 import { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from 'fastify';
@@ -60,6 +61,7 @@ import type { DataPlane, HttpContext, HttpRoute } from './request/route.ts';
 import { SharedAnswers } from './request/shared-answers.ts';
 import { StreamLimiter } from './request/stream-limiter.ts';
 import { serveTls } from './request/tls-connections.ts';
+import { keyRoutes } from './results/keys.ts';
 import { resultRoutes } from './results/results.ts';
 import { streamRoutes } from './streams/streams.ts';
 import { taskLogRoutes } from './tasks/task-logs.ts';
@@ -85,7 +87,7 @@ const ALLOW_AT_MOST = 'GET, HEAD, POST, PUT, PATCH, DELETE';
 const NO_SCHEMAS = { compilersFactory: { buildValidator: noSchema, buildSerializer: noSchema } };
 
 /** Responses that a node is sending. */
-const NONE_OPEN = { followed: 0, streamed: 0, relayed: 0, reading: 0 };
+const NONE_OPEN = { followed: 0, streamed: 0, relayed: 0, scanned: 0, reading: 0 };
 
 /** Tests without datasets leave both out. */
 export interface ServerContext extends HttpContext {
@@ -230,6 +232,7 @@ function dataRoutes(context: DatasetContext): readonly HttpRoute[] {
     ...cacheRoutes(context),
     ...backupBlobRoutes(context),
     ...resultRoutes(context),
+    ...keyRoutes(context),
     ...streamRoutes(context),
     ...taskDataRoutes(context),
   ];

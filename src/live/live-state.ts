@@ -54,7 +54,10 @@ export class LiveState {
     this.history.applied(event, table);
     this.streams.applied(event);
     this.results.applied(event);
-    if (this.#followsProgress && (event.kind === 'task-progressed' || event.kind === 'job-state')) {
+    if (
+      this.#followsProgress &&
+      (event.kind === 'task-progressed' || event.kind === 'job-state' || event.kind === 'partitions-changed')
+    ) {
       this.moved.add(event.job);
     }
     const logged = loggedEvent(event, table);

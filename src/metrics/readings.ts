@@ -1,7 +1,9 @@
 /**
  * Metrics that are read when the node is scraped: its state, and that of its cluster as far as it knows it.
  */
+
 import type { CacheCounts, ClusterStatus } from '../api/cluster.ts';
+import { must } from '../base/assert.ts';
 import type { NodeApi } from '../daemon/interfaces/node-api.ts';
 import { isFinished } from '../state/job/job-lifecycle.ts';
 import type { JobState } from '../state/model/job-types.ts';
@@ -9,6 +11,7 @@ import type { Amounts, Namespace } from '../state/model/quotas.ts';
 import { countPoints } from '../state/model/selection.ts';
 import type { JobView, StateView, WorkerView } from '../state/model/views.ts';
 import { jobTypeLabel } from './job-type-label.ts';
+import { type Lag, lagOf } from './stream-lag.ts';
 import { wantedWorkers } from './wanted-workers.ts';
 
 export interface Sample {
@@ -26,7 +29,7 @@ export interface MetricSpec {
 /** What the metrics of one scrape are read from. */
 export interface Reading {
   readonly status: ClusterStatus;
-  readonly api: Pick<NodeApi, 'leads' | 'pace'>;
+  readonly api: Pick<NodeApi, 'leads' | 'pace' | 'time'>;
   /** Null on a node without a replica. */
   readonly table: StateView | null;
   readonly cache: CacheCounts;
@@ -53,6 +56,16 @@ export const READINGS: readonly MetricSpec[] = [
   plain('polaris_slots', 'Slots of all workers', ({ table }) => ofWorkers(table, ({ slots }) => slots)),
   plain('polaris_workers_wanted', 'Workers that the open jobs can use, on the leader', ({ table, api }) =>
     table !== null && api.leads() ? wantedWorkers(table, (job) => api.pace(job)) : null,
+  ),
+  labelled('polaris_worker_partitions', 'Partitions that a worker owns', ['worker'], ownedPartitions),
+  labelled('polaris_partitions', 'Partitions of unfinished jobs', ['job_type', 'state'], ({ table }) =>
+    sumUp(table, NO_PARTITIONS, addPartitions, keyedJobs(table)),
+  ),
+  labelled('polaris_lag_rows', 'Most rows by which a job is behind its stream', ['job_type'], (reading) =>
+    largestLags(reading, ({ lagRows = 0 }) => lagRows),
+  ),
+  labelled('polaris_lag_seconds', 'Longest time for which such a row has waited', ['job_type'], (reading) =>
+    largestLags(reading, ({ lagMs = 0 }) => lagMs / 1_000),
   ),
   labelled('polaris_namespace_used', 'What a namespace with quotas uses', ['namespace', 'resource'], ({ table }) =>
     ofNamespaces(table, ({ used }) => used),
@@ -117,15 +130,17 @@ const NO_JOBS: Readonly<Record<JobState, number>> = {
 };
 
 const NO_POINTS = { covered: 0, failed: 0, open: 0 };
+const NO_PARTITIONS = { owned: 0, unowned: 0, failed: 0 };
 
 /** Sums by job type and state. `add` counts one job, without an object of its own: there may be 100,000 of them. */
 function sumUp<S extends string>(
   table: StateView | null,
   zero: Readonly<Record<S, number>>,
   add: (sums: Record<S, number>, job: JobView) => void,
+  jobs: Iterable<JobView> = table?.jobs() ?? [],
 ): Sample[] {
   const types = new Map<string, Record<S, number>>();
-  for (const job of table?.jobs() ?? []) {
+  for (const job of jobs) {
     const type = jobTypeLabel(table, job);
     const sums = types.get(type) ?? { ...zero };
     types.set(type, sums);
@@ -142,4 +157,36 @@ function addPoints(sums: typeof NO_POINTS, job: JobView): void {
   sums.covered += covered;
   sums.failed += job.failedPoints;
   sums.open += open;
+}
+
+function* keyedJobs(table: StateView | null): Generator<JobView> {
+  for (const job of table?.jobs() ?? []) if (job.spec.partitions !== undefined && !isFinished(job.state)) yield job;
+}
+
+function addPartitions(sums: typeof NO_PARTITIONS, { partitions }: JobView): void {
+  for (const { owner, failure } of partitions?.list ?? []) {
+    if (failure !== null) sums.failed++;
+    else sums[owner === null ? 'unowned' : 'owned']++;
+  }
+}
+
+function ownedPartitions({ table }: Reading): Sample[] {
+  const counts = new Map<string, number>();
+  for (const { partitions } of keyedJobs(table)) {
+    for (const { owner } of partitions?.list ?? []) if (owner !== null) counts.set(owner, (counts.get(owner) ?? 0) + 1);
+  }
+  return Array.from(counts, ([worker, value]) => ({ labels: { worker }, value }));
+}
+
+/** Of the open jobs over streams, by job type. */
+function largestLags({ table, api }: Reading, measure: (lag: Lag) => number): Sample[] {
+  if (table === null) return [];
+  const largest = new Map<string, number>();
+  for (const id of [...table.streams()].flatMap(({ jobs }) => [...jobs])) {
+    const job = must(table.job(id), 'a stream lists open jobs');
+    const type = jobTypeLabel(table, job);
+    const lag = lagOf(job, table, api.time() - table.clock.shiftMs);
+    largest.set(type, Math.max(largest.get(type) ?? 0, measure(lag ?? {})));
+  }
+  return Array.from(largest, ([job_type, value]) => ({ labels: { job_type }, value }));
 }

@@ -22,7 +22,7 @@ import { GIB } from '../base/units.ts';
 import type { OpenBlob, ReplicatedBlobStore } from '../blobs/replicated-blob-store.ts';
 import type { ArrowFile } from '../data/arrow/arrow-file.ts';
 import type { BatchSource, ByteSource } from '../data/arrow/sources.ts';
-import { rangeReader, writeAll } from '../data/spool.ts';
+import { rangeReader, spool, writeAll } from '../data/spool.ts';
 import type { Described } from './dataset-patterns.ts';
 import type { EngineTable } from './engine-messages.ts';
 import { type EngineLimits, runEngine } from './engine-process.ts';
@@ -71,6 +71,16 @@ export interface QueriedDataset {
 export interface QueryTable {
   readonly name: string;
   readonly datasets: readonly QueriedDataset[];
+  /** In place of datasets. */
+  readonly keys?: QueriedKeys;
+}
+
+/** The keyed state of a job. */
+export interface QueriedKeys {
+  /** Of its changelog. */
+  readonly bytes: number;
+  /** The columns `key` and `value`, which is JSON text. The signal aborts when the read has ended. */
+  rows(ended: AbortSignal): BatchSource;
 }
 
 export interface QueryRequest {
@@ -181,7 +191,8 @@ export class QueryService {
 
   /** @throws PolarisError QUERY_TOO_LARGE */
   #checkInput(tables: readonly QueryTable[]): void {
-    const bytes = tables.flatMap(({ datasets }) => datasets).reduce((sum, { handle }) => sum + handle.bytes, 0);
+    const sizes = tables.flatMap(({ datasets, keys }) => keys?.bytes ?? datasets.map(({ handle }) => handle.bytes));
+    const bytes = sizes.reduce((sum, size) => sum + size, 0);
     const { inputBytesMax = QUERY_INPUT_BYTES_MAX } = this.#options;
     if (bytes <= inputBytesMax) return;
     throw new PolarisError(
@@ -194,7 +205,13 @@ export class QueryService {
     const { checkQueryable } = await import('./queryable-columns.ts');
     const { checkUnited } = await import('./dataset-patterns.ts');
     const written: EngineTable[] = [];
-    for (const { name, datasets } of tables) {
+    for (const { name, datasets, keys } of tables) {
+      if (keys !== undefined) {
+        const path = join(inputDir(workDir), `${written.length}.arrow`);
+        await writeKeys(path, keys, signal);
+        written.push({ name, paths: [path] });
+        continue;
+      }
       const blobs: OpenBlob[] = [];
       const described: Described[] = [];
       // All columns are checked before any rows are written.
@@ -256,6 +273,20 @@ async function writeFile(path: string, source: ByteSource, signal: AbortSignal):
   } finally {
     await file.close();
   }
+}
+
+/** The keys are spooled first, since the type of their values is known only after the last one. */
+async function writeKeys(path: string, keys: QueriedKeys, signal: AbortSignal): Promise<void> {
+  const { readArrowFile, writeArrowFile } = await import('../data/arrow/arrow-file.ts');
+  const { ValueColumn } = await import('./value-column.ts');
+  const values = new ValueColumn();
+  const read = new AbortController();
+  const rows = values.seen(keys.rows(AbortSignal.any([signal, read.signal])));
+  await using spooled = await spool(writeArrowFile(rows), `${path}.text`, QUERY_INPUT_BYTES_MAX).finally(() =>
+    read.abort(),
+  );
+  const texts = await readArrowFile(spooled.read, spooled.bytes);
+  await writeFile(path, writeArrowFile(values.typed(texts.batches())), signal);
 }
 
 async function openResult(path: string, close: () => Promise<void>): Promise<QueryResult> {

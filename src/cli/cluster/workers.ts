@@ -21,7 +21,10 @@ export const workerList: CliCommand = {
   build: (parser) => parser.options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
   async run(io, args) {
     const workers = await (await clientOf(io, args)).workers();
-    const columns = workers.some(({ labels = [] }) => labels.length > 0) ? [...COLUMNS, LABELS] : COLUMNS;
+    const columns = [
+      ...COLUMNS.filter((column) => column !== PARTITIONS || workers.some(({ partitions = 0 }) => partitions > 0)),
+      ...(workers.some(({ labels = [] }) => labels.length > 0) ? [LABELS] : []),
+    ];
     const text = () => renderFitted(io.stdout, columns, workers) + workers.flatMap(loadFailures).join('');
     io.stdout.write(wantsJson(args) ? renderJson({ workers }) : text());
     return 0;
@@ -45,11 +48,14 @@ export const workerDrain: CliCommand = {
   },
 };
 
+const PARTITIONS: Column<WorkerJson> = { title: 'partitions', cell: ({ partitions = 0 }) => String(partitions) };
+
 const COLUMNS: readonly Column<WorkerJson>[] = [
   { title: 'id', cell: ({ id }) => id, cutTo: 16 },
   { title: 'address', cell: ({ address }) => address, cutTo: 21, rank: 1 },
   { title: 'slots', cell: ({ slots }) => String(slots) },
   { title: 'busy', cell: ({ busy }) => String(busy) },
+  PARTITIONS,
   { title: 'state', cell: stateOf },
   { title: 'job types', cell: ({ jobTypes }) => jobTypes.join(','), cutTo: 12 },
 ];
@@ -62,8 +68,8 @@ function loadFailures({ id, brokenTypes }: WorkerJson): readonly string[] {
   return (brokenTypes ?? []).map(({ name, reason }) => `${id} cannot load ${plainText(name)}: ${plainText(reason)}\n`);
 }
 
-function stateOf({ draining, busy }: WorkerJson): string {
+function stateOf({ draining, busy, partitions = 0 }: WorkerJson): string {
   if (draining === null) return 'unknown';
   if (!draining) return 'working';
-  return busy === 0 ? 'drained' : `draining, ${busy} left`;
+  return busy + partitions === 0 ? 'drained' : `draining, ${busy + partitions} left`;
 }

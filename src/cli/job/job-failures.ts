@@ -1,8 +1,10 @@
 /**
  * polaris job failures ID
  */
+
 import { failuresCsv } from '../../api/failures-csv.ts';
-import type { FailuresJson } from '../../api/jobs.ts';
+import type { FailedJson, FailuresJson } from '../../api/jobs.ts';
+import { partitionFailureRows } from '../../api/partitions.ts';
 import { type CliCommand, clientOf, JOB_ID, positionalOf, settingOptions, textOf } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
@@ -33,17 +35,19 @@ function render(io: CliIo, failures: FailuresJson, form: string | null): string 
   const rows: readonly Row[] = [
     ...failures.failed.map((range) => ({ ...range, kind: 'failed' })),
     ...failures.uncertain.map((range) => ({ ...range, kind: 'uncertain', attempts: 1, error: '' })),
+    ...partitionFailureRows(failures),
   ];
   return renderFitted(io.stdout, COLUMNS, rows);
 }
 
-type Row = FailuresJson['failed'][number] & { readonly kind: string };
+type Row = Pick<FailedJson, 'start' | 'end' | 'error'> &
+  Partial<Pick<FailedJson, 'attempts' | 'at'>> & { readonly kind: string; readonly worker: string | null };
 
 const COLUMNS: readonly Column<Row>[] = [
   { title: 'kind', cell: ({ kind }) => kind },
   { title: 'range', cell: ({ start, end }) => `${start}..${end}` },
-  { title: 'attempts', cell: ({ attempts }) => String(attempts), rank: 2 },
-  { title: 'worker', cell: ({ worker }) => worker, cutTo: 8, rank: 3 },
-  { title: 'at', cell: ({ at }) => at, short: ({ at }) => renderMoment(at), rank: 1 },
+  { title: 'attempts', cell: ({ attempts }) => String(attempts ?? '-'), rank: 2 },
+  { title: 'worker', cell: ({ worker }) => worker ?? '-', cutTo: 8, rank: 3 },
+  { title: 'at', cell: ({ at }) => at ?? '-', short: ({ at }) => (at === undefined ? '-' : renderMoment(at)), rank: 1 },
   { title: 'error', cell: ({ error }) => error, cutTo: 40 },
 ];

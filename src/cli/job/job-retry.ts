@@ -1,5 +1,5 @@
 /**
- * polaris job retry ID
+ * polaris job retry|skip ID
  */
 import type { RangeJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
@@ -35,6 +35,24 @@ export const jobRetry: CliCommand = {
     const range = text === null ? {} : { range: parseRange(text) };
     const client = await clientOf(io, args);
     const job = await client.retry(positionalOf(args, 'id'), { ...range, uncertain: args['uncertain'] === true });
+    io.stdout.write(wantsJson(args) ? renderJson(job) : `${job.id} ${job.state}\n`);
+    return 0;
+  },
+};
+
+export const jobSkip: CliCommand = {
+  command: 'skip <id>',
+  describe: 'Let the partitions of a job go on without its failed rows, for good',
+  build: (parser) =>
+    parser.positional('id', JOB_ID).options({
+      range: { type: 'string', requiresArg: true, describe: 'A:B, only failures at the rows A to B-1' },
+      ...outputOption(),
+      ...settingOptions(CLIENT_KEYS),
+    }),
+  async run(io, args) {
+    const text = textOf(args, 'range');
+    const range = text === null ? {} : { range: parseRange(text) };
+    const job = await (await clientOf(io, args)).skip(positionalOf(args, 'id'), range);
     io.stdout.write(wantsJson(args) ? renderJson(job) : `${job.id} ${job.state}\n`);
     return 0;
   },

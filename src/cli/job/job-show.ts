@@ -1,7 +1,9 @@
 /**
  * polaris job show ID
  */
+
 import type { InputJson, JobJson, RangesJson } from '../../api/jobs.ts';
+import type { PartitionJson, PartitionSummaryJson } from '../../api/partitions.ts';
 import { PolarisError } from '../../base/errors.ts';
 import {
   type CliCommand,
@@ -13,6 +15,7 @@ import {
   wantsJson,
 } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
+import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
 import {
   percentOf,
@@ -49,10 +52,37 @@ export const jobShow: CliCommand = {
     io.stdout.write(renderFields([...fieldsOf(job, colours(io, io.stdout)), ...errors]));
     const more = failed.length - FAILED_RANGES_SHOWN;
     if (more > 0) io.stdout.write(`and ${more} more failed ranges; to list them: polaris job failures ${job.id}\n`);
+    if (job.partitions !== undefined) await showPartitions(io, client, job.id);
     if (job.deleted !== true) await showOutput(io, client, job.id);
     return 0;
   },
 };
+
+const PARTITION_COLUMNS: readonly Column<PartitionJson>[] = [
+  { title: 'partition', cell: ({ partition }) => String(partition) },
+  { title: 'owner', cell: ({ owner }) => owner ?? '-', cutTo: 16 },
+  { title: 'position', cell: ({ position }) => String(position) },
+  { title: 'lag', cell: ({ lagRows }) => String(lagRows) },
+  { title: 'keys', cell: ({ keys }) => String(keys) },
+];
+const FAILURE: Column<PartitionJson> = { title: 'error', cell: ({ failure }) => failure?.error ?? '-', cutTo: 24 };
+
+async function showPartitions(io: CliIo, client: CliClient, id: string): Promise<void> {
+  const partitions = await client.partitions(id);
+  const columns = partitions.some(({ failure }) => failure !== null)
+    ? [...PARTITION_COLUMNS, FAILURE]
+    : PARTITION_COLUMNS;
+  io.stdout.write(`\n${renderFitted(io.stdout, columns, partitions)}`);
+}
+
+function partitionFields({ count, failed, position, keys, skippedRows }: PartitionSummaryJson): [string, string][] {
+  return [
+    ['partitions', failed === 0 ? String(count) : `${count}, of which ${failed} failed`],
+    ['applied', `the rows below ${position}`],
+    ['keys', String(keys)],
+    ['skipped', String(skippedRows)],
+  ];
+}
 
 /** The last lines that its tasks printed. */
 async function showOutput(io: CliIo, client: CliClient, id: string): Promise<void> {
@@ -73,12 +103,19 @@ function errorField(range: RangesJson['failed'][number]): readonly [string, stri
 }
 
 /** Options that cannot change after the submit; the others are shown as controls. */
-function fixedOptions({ options, controls }: JobJson): object {
-  const { at, onDoneFormat, requires = [], dryRun, ...fixed } = options;
+function fixedOptions({ options, controls, partitions }: JobJson): object {
+  const { at, onDoneFormat, requires = [], dryRun, skipFailed, resultMaxAgeMs, resultMaxBytes, ...fixed } = options;
+  const keyed = partitions === undefined ? {} : { skipFailed, resultMaxAgeMs, resultMaxBytes };
   const own = Object.entries(fixed).filter(([name]) => !Object.hasOwn(controls, name));
   const format = options.onDone === null ? {} : { onDoneFormat };
   const rare = { ...(requires.length > 0 && { requires: requires.join() }), ...(dryRun && { dryRun }) };
-  return { ...Object.fromEntries(own), ...format, ...rare, at: at === null ? null : new Date(at).toISOString() };
+  return {
+    ...Object.fromEntries(own),
+    ...format,
+    ...keyed,
+    ...rare,
+    at: at === null ? null : new Date(at).toISOString(),
+  };
 }
 
 function inputField({ dataset, handle }: InputJson): readonly [string, string] {
@@ -118,6 +155,7 @@ function fieldsOf(job: JobJson, coloured: boolean): readonly (readonly [string, 
     ['uncertain', String(progress.uncertain)],
     ['reexecuted', String(progress.reexecuted)],
     ...(progress.lagRows === undefined ? [] : [['lag', renderLag(progress)] as const]),
+    ...(job.partitions === undefined ? [] : partitionFields(job.partitions)),
     ['rate', renderRate(job)],
     ['eta', renderSeconds(progress.etaSeconds)],
     ['created', job.createdAt],

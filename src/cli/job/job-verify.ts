@@ -1,7 +1,9 @@
 /**
  * polaris job verify ID
  */
+
 import type { VerifyJson } from '../../api/jobs.ts';
+import { skippedText } from '../../api/partitions.ts';
 import { ERRORS } from '../../base/errors.ts';
 import {
   type CliCommand,
@@ -13,7 +15,7 @@ import {
   wantsJson,
 } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
-import { renderFields, renderJson, renderRanges } from '../terminal/render.ts';
+import { plainText, renderFields, renderJson, renderRanges } from '../terminal/render.ts';
 
 /** Per line; -o json has all. */
 const RANGES_SHOWN = 10;
@@ -25,7 +27,7 @@ export const jobVerify: CliCommand = {
     parser
       .positional('id', JOB_ID)
       .options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) })
-      .epilogue('Exit codes: 0 every point is acknowledged, 3 points are missing, failed or uncertain.'),
+      .epilogue('Exit codes: 0 every point is acknowledged, 3 points are missing, failed, uncertain or skipped.'),
   async run(io, args) {
     const client = await clientOf(io, args);
     const verified = await client.verify(positionalOf(args, 'id'));
@@ -45,8 +47,18 @@ function fieldsOf(verified: VerifyJson): readonly (readonly [string, string])[] 
     ['missing', renderRanges(verified.missing, RANGES_SHOWN)],
     ['failed', renderRanges(verified.failed, RANGES_SHOWN)],
     ['uncertain', renderRanges(verified.uncertain, RANGES_SHOWN)],
+    ...skippedLines(verified).map((line) => ['skipped', line] as const),
     ['reexecuted', again.length === 0 ? 'none' : `${again.slice(0, RANGES_SHOWN).join(' ')}${more}`],
     ...(verified.isOpenEnded === true ? [['end', 'open: more rows can come'] as const] : []),
     ['claim', verified.claim],
   ];
+}
+
+function skippedLines({ skipped }: VerifyJson): readonly string[] {
+  if (skipped === undefined) return [];
+  if (skipped.length === 0) return ['none'];
+  const lines = skipped
+    .slice(0, RANGES_SHOWN)
+    .map((one) => `[${one.start}, ${one.end}) ${plainText(skippedText(one))}`);
+  return skipped.length > RANGES_SHOWN ? [...lines, `and ${skipped.length - RANGES_SHOWN} more`] : lines;
 }

@@ -9,6 +9,7 @@ import {
   clientOf,
   durationOf,
   outputOption,
+  pointOf,
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
@@ -27,6 +28,7 @@ export const jobWait: CliCommand = {
       .positional('ids', { type: 'string', array: true, describe: 'Ids of the jobs; their first characters suffice' })
       .options({
         ...FILTER_OPTIONS,
+        row: { type: 'string', requiresArg: true, describe: 'Only until this row is done; with partitions, applied' },
         timeout: { type: 'string', requiresArg: true, describe: 'Stop waiting after 30s, 10m or 2h (exit code 6)' },
         ...outputOption(),
         ...settingOptions(CLIENT_KEYS),
@@ -34,7 +36,7 @@ export const jobWait: CliCommand = {
       .example('$0 job wait 3f 4a && ./report', 'run a program once both jobs are done')
       .example('$0 job wait --label batch=42', 'all jobs that have the label now, also those that ended already')
       .epilogue(
-        'Exit codes: 0 done, 3 finished with failed ranges, 1 cancelled, 7 paused itself, 6 timed out, 5 no leader. Of several jobs the first of 7, 3 and 1 that applies to one of them. Without a job that has the label, 1.',
+        'Exit codes: 0 done, 3 finished with failed ranges or skipped rows, 1 cancelled, 7 paused itself, 6 timed out, 5 no leader. Of several jobs the first of 7, 3 and 1 that applies to one of them. Without a job that has the label, 1.',
       ),
   async run(io, args) {
     const timeoutMs = durationOf(args, 'timeout');
@@ -44,10 +46,12 @@ export const jobWait: CliCommand = {
       throw new PolarisError('USAGE', 'name the jobs to wait for, either by their ids or by --label');
     }
     const [id = ''] = ids;
+    const row = pointOf(args, 'row');
+    if (row !== null && ids.length !== 1) throw new PolarisError('USAGE', '--row needs the id of one job');
     const client = await clientOf(io, args);
     if (ids.length === 1) {
       const view = createProgressView(io.stderr, colours(io, io.stderr));
-      const { exit, job } = await waitForJob(io, client, id, { timeoutMs, view });
+      const { exit, job } = await waitForJob(io, client, id, { timeoutMs, view, ...(row !== null && { row }) });
       if (job !== null && wantsJson(args)) io.stdout.write(renderJson(job));
       return exit;
     }

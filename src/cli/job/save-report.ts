@@ -45,6 +45,7 @@ async function answersFor(client: CliClient, job: JobJson): Promise<Report['answ
   ]);
   return {
     [path]: job,
+    ...(job.partitions !== undefined && { [`${path}/partitions`]: { partitions: await client.partitions(job.id) } }),
     [`${path}/map`]: map,
     [`${path}/verify`]: proof,
     [`${path}/result/info`]: info,

@@ -20,7 +20,7 @@ export interface Output {
   off?(event: 'resize', listener: () => void): unknown;
 }
 
-type ControlMethod = 'retry' | 'set' | 'failures' | 'workers' | 'drainWorker' | ScheduleMethod;
+type ControlMethod = 'retry' | 'skip' | 'set' | 'failures' | 'workers' | 'drainWorker' | ScheduleMethod;
 type ScheduleMethod = 'schedules' | 'schedule' | 'putSchedule' | 'dropSchedule';
 type MemberMethod = 'backup' | 'backupBlob' | 'node' | 'addMember' | 'removeMember' | 'promoteMember' | 'transfer';
 type LimitMethod = 'limits' | 'setLimits';
@@ -50,6 +50,8 @@ export type CliClient = Pick<
   | 'streams'
   | 'queries'
   | 'results'
+  | 'keys'
+  | 'partitions'
   | 'tokens'
   | 'audit'
   | 'namespaces'

@@ -1,8 +1,10 @@
 /**
  * Waits for a job and turns its end into an exit code, for `submit --wait`, `wait` and `watch`.
  */
+
 import type { JobJson } from '../../api/jobs.ts';
 import { ERRORS } from '../../base/errors.ts';
+import { isRowDone } from '../../client/row-wait.ts';
 import type { CliClient, CliIo } from './io.ts';
 import { JobChanges } from './job-changes.ts';
 import type { ProgressView } from './job-progress.ts';
@@ -13,9 +15,9 @@ export const EXIT_INTERRUPTED = 130;
 const EXIT_CANCELLED = 1;
 const EXIT_PAUSED = 7;
 
-/** 0 done, 3 finished with failed ranges, 1 cancelled, 7 paused, or pending because the job before it is. */
+/** 0 done, 3 finished with failed ranges or skipped rows, 1 cancelled, 7 paused, or pending because the job before it is. */
 export function exitOf(job: JobJson): number {
-  if (job.state === 'done') return 0;
+  if (job.state === 'done') return hasSkipped(job) ? ERRORS.FAILED_RANGES.exit : 0;
   if (job.state === 'paused' || job.state === 'pending') return EXIT_PAUSED;
   return job.state === 'failed' ? ERRORS.FAILED_RANGES.exit : EXIT_CANCELLED;
 }
@@ -30,6 +32,8 @@ export async function waitForJob(
     readonly view: Pick<ProgressView, 'show' | 'end'>;
     /** Looks at the job after its events, and not at intervals. */
     readonly byEvents?: boolean;
+    /** Waits only for this row. */
+    readonly row?: number;
   },
 ): Promise<{ readonly exit: number; readonly job: JobJson | null }> {
   const { signal, release } = io.interruptible();
@@ -38,13 +42,14 @@ export async function waitForJob(
     const job = await client.wait(id, {
       signal,
       untilStalled: true,
+      ...(options.row !== undefined && { row: options.row }),
       onLook: options.view.show,
       ...(changes === null ? {} : { changed: (waitMs: number) => changes.next(waitMs) }),
       ...(options.timeoutMs === null ? {} : { timeoutMs: options.timeoutMs }),
     });
     options.view.end();
-    io.stderr.write(stalledText(job));
-    return { exit: exitOf(job), job };
+    io.stderr.write(skippedNote(job) + stalledText(job));
+    return { exit: options.row === undefined ? exitOf(job) : await exitAtRow(client, job, options.row), job };
   } catch (thrown) {
     options.view.end();
     if (!signal.aborted) throw thrown;
@@ -54,6 +59,21 @@ export async function waitForJob(
     changes?.end();
     release();
   }
+}
+
+/** 0 if the row is done, whatever became of others; 3 if it is in a range with skipped rows. */
+async function exitAtRow(client: CliClient, job: JobJson, row: number): Promise<number> {
+  if (!(await isRowDone(client, job, row))) return exitOf(job);
+  const { skipped = [] } = hasSkipped(job) ? await client.verify(job.id) : {};
+  return skipped.some(({ start, end }) => start <= row && row < end) ? ERRORS.FAILED_RANGES.exit : 0;
+}
+
+function hasSkipped({ partitions }: JobJson): boolean {
+  return partitions !== undefined && partitions.skipped > 0;
+}
+
+function skippedNote(job: JobJson): string {
+  return hasSkipped(job) ? `Failed rows were skipped. To list them: polaris job verify ${job.id}\n` : '';
 }
 
 /** Of several jobs, the first of these that is the exit code of one of them: what needs a person comes first. */
@@ -102,15 +122,19 @@ export async function waitForJobs(
   }
   for (const job of stalled) io.stderr.write(stalledText(job));
   const jobs = [...ended.values(), ...stalled];
+  for (const job of jobs.filter(hasSkipped)) io.stderr.write(skippedNote(job));
   const exits = new Set(jobs.map(exitOf));
   return { exit: GRAVEST.find((exit) => exits.has(exit)) ?? 0, jobs };
 }
 
 /** Why it does not continue by itself, and the next commands; empty if it has ended. Some reasons have several lines. */
-function stalledText({ id, state, reason, awaitsApproval, progress, options: { after } }: JobJson): string {
+function stalledText({ id, state, reason, awaitsApproval, progress, partitions, options: { after } }: JobJson): string {
   if (awaitsApproval) return `The job waits for the approval of someone else: polaris job approve ${id}\n`;
   if (state === 'pending' && after) return `The job waits for one that paused itself: polaris job show ${after}\n`;
   if (state !== 'paused') return '';
-  const failures = progress.failed + progress.uncertain > 0 ? `polaris job failures ${id} | ` : '';
-  return `The job is paused: ${plainText(reason ?? 'no reason given')}\n${failures}polaris job resume ${id} | polaris job cancel ${id}\n`;
+  const failed = progress.failed + (partitions?.failed ?? 0);
+  const failures = failed + progress.uncertain > 0 ? ['failures'] : [];
+  const remedies = partitions !== undefined && failed > 0 ? ['retry', 'skip'] : ['resume'];
+  const commands = [...failures, ...remedies, 'cancel'].map((verb) => `polaris job ${verb} ${id}`);
+  return `The job is paused: ${plainText(reason ?? 'no reason given')}\n${commands.join(' | ')}\n`;
 }

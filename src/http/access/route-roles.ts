@@ -32,11 +32,14 @@ export const NEEDS: { readonly [route: string]: Need } = {
   'GET /v1/jobs/:id/logs': 'read',
   'GET /v1/jobs/:id/result': 'read',
   'GET /v1/jobs/:id/result/info': 'read',
+  'GET /v1/jobs/:id/partitions': 'read',
+  'GET /v1/jobs/:id/keys': 'read',
   'POST /v1/jobs/:id/pause': 'operate',
   'POST /v1/jobs/:id/resume': 'operate',
   'POST /v1/jobs/:id/cancel': 'operate',
   'POST /v1/jobs/:id/approve': 'operate',
   'POST /v1/jobs/:id/retry': 'operate',
+  'POST /v1/jobs/:id/skip': 'operate',
 
   'GET /v1/schedules': 'read',
   'GET /v1/schedules/:key': 'read',
@@ -125,7 +128,7 @@ export const NEEDS: { readonly [route: string]: Need } = {
 const SUBMITTING: readonly string[] = ['POST /v1/jobs', 'POST /v1/jobs/batch', 'PUT /v1/schedules/:key'];
 
 /** Their answers have the metadata of jobs, which may have passwords. */
-const WITH_METADATA = /^\/v1\/(jobs|schedules)(\/:\w+(\/(pause|resume|cancel|approve|retry))?)?$/;
+const WITH_METADATA = /^\/v1\/(jobs|schedules)(\/:\w+(\/(pause|resume|cancel|approve|retry|skip))?)?$/;
 
 /** Their answers do not tell the namespaces apart. */
 const OF_CLUSTER: readonly string[] = ['GET /metrics'];

@@ -62,6 +62,7 @@ export function workerLook({ api, live }: HttpContext, table: StateView): (worke
     address,
     slots,
     busy: epochs.length,
+    ...ownedBy(statuses.get(id)),
     draining: statuses.get(id)?.draining ?? null,
     jobTypes: offers.map(({ name }) => name),
     labels,
@@ -69,4 +70,9 @@ export function workerLook({ api, live }: HttpContext, table: StateView): (worke
     pointsPerSecond: live?.history.worker(id, now)?.pointsPerSecond ?? null,
     failedAttempts: live?.history.worker(id, now)?.failedAttempts ?? null,
   });
+}
+
+function ownedBy(status: WorkerStatus | undefined): Pick<WorkerJson, 'partitions'> {
+  const partitions = status?.partitions ?? 0;
+  return partitions > 0 ? { partitions } : {};
 }

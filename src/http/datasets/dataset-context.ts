@@ -20,4 +20,6 @@ export interface OpenResults {
   /** Clients that follow streams. */
   streamed: number;
   relayed: number;
+  /** Clients that read all keys of a job. */
+  scanned: number;
 }

@@ -1,51 +1,95 @@
 /**
- * The datasets that a query reads, by name or pattern.
+ * The datasets that a query reads, by name or pattern, and the keys of jobs, as `ID.keys`.
  *
  * All names are resolved at one log index, so a query never combines an old version of one dataset with a newer one of
  * another.
  */
+
 import type { FastifyRequest } from 'fastify';
-import type { VersionedDataset } from '../../api/datasets.ts';
+import type { LookJson, VersionedDataset } from '../../api/datasets.ts';
+import type { KeysTableJson } from '../../api/partitions.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { QUERY_MATCHES_MAX } from '../../base/limits.ts';
 import { isMatch, isPattern } from '../../query/dataset-patterns.ts';
-import type { QueryTable } from '../../query/query-service.ts';
+import type { QueriedKeys, QueryTable } from '../../query/query-service.ts';
 import type { Dataset } from '../../state/model/dataset-registry.ts';
 import type { StateView } from '../../state/model/views.ts';
+import { bytesOfLog } from '../../state/partitions/partition-log.ts';
+import { smallestPosition } from '../../state/partitions/positions.ts';
+import { findJob, partitionsOf } from '../jobs/find-job.ts';
 import { atLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
-import type { HttpContext } from '../request/route.ts';
+import type { DataContext, HttpContext } from '../request/route.ts';
 
 export const LOOK = '/v1/query/look';
 /** Similar names in the error for an unknown dataset. */
 const QUERY_NEIGHBOURS_MAX = 3;
+const KEYS_NAME = /^([0-9a-f-]{1,36})\.keys$/i;
 
 /** A table of a query, with the versions that it reads. */
 export interface ReadTable extends QueryTable {
   readonly datasets: readonly VersionedDataset[];
+  /** Of the keys of a job: the row at which they are read. */
+  readonly position?: number;
 }
 
 /** As of one log index, which includes every acknowledged put. @throws PolarisError NOT_FOUND, NO_LEADER */
 export async function resolveTables(
-  context: HttpContext,
+  context: DataContext,
   request: FastifyRequest,
   names: readonly string[],
 ): Promise<readonly ReadTable[]> {
   if (names.length === 0) return [];
+  const { tables, keys = [] } = await lookUp(context, request, names);
+  return names.map((name) => {
+    const found = keys.find((one) => one.name === name);
+    if (found === undefined) return { name, datasets: tables.filter((dataset) => isMatch(name, dataset.name)) };
+    return { name, datasets: [], position: found.position, keys: queriedKeys(context, request, found) };
+  });
+}
+
+function lookUp(context: HttpContext, request: FastifyRequest, names: readonly string[]): Promise<LookJson> {
   const look = { request, method: 'POST', path: LOOK, write: false, body: { names } };
-  const { tables } = await atLeader(context, look, async () => ({ tables: await datasetsNow(context, names) }));
-  return names.map((name) => ({ name, datasets: tables.filter((dataset) => isMatch(name, dataset.name)) }));
+  return atLeader(context, look, () => tablesNow(context, names));
+}
+
+/** The list of chunks comes from the leader, so a node without a replica reads keys, too. */
+function queriedKeys(
+  context: DataContext,
+  request: FastifyRequest,
+  { job, position, changes }: KeysTableJson,
+): QueriedKeys {
+  const lookAgain = async () => (await lookUp(context, request, [`${job}.keys`])).keys?.[0]?.changes ?? changes;
+  return {
+    bytes: bytesOfLog(changes),
+    async *rows(gone) {
+      const { KeyReader } = await import('../partitions/key-reader.ts');
+      yield* new KeyReader({ blobStore: context.data.blobStore, log: changes, lookAgain, gone }, position).all();
+    },
+  };
 }
 
 /** Each dataset once, even if several patterns match it. */
-export function datasetsNow({ api }: HttpContext, names: readonly string[]): Promise<readonly VersionedDataset[]> {
+export function tablesNow({ api }: HttpContext, names: readonly string[]): Promise<LookJson> {
   return readTable(api, 'linearizable', (table) => {
     const found = new Map<string, VersionedDataset>();
-    for (const wanted of names) {
-      for (const { name, version, handle } of find(table, wanted)) found.set(name, { name, version, handle });
+    const keys: KeysTableJson[] = [];
+    for (const wanted of new Set(names)) {
+      const ofJob = findKeys(table, wanted);
+      if (ofJob !== null) keys.push(ofJob);
+      else for (const { name, version, handle } of find(table, wanted)) found.set(name, { name, version, handle });
     }
-    return [...found.values()];
+    return { tables: [...found.values()], ...(keys.length > 0 && { keys }) };
   });
+}
+
+/** Null if a dataset has this name, or no job. @throws PolarisError AMBIGUOUS_ID, BAD_REQUEST for a job without partitions */
+function findKeys(table: StateView, name: string): KeysTableJson | null {
+  const id = KEYS_NAME.exec(name)?.[1]?.toLowerCase();
+  if (id === undefined || table.dataset(name) !== undefined || table.jobIdsWith(id, 1).length === 0) return null;
+  const job = findJob(table, id);
+  const partitions = partitionsOf(job);
+  return { name, job: job.spec.id, position: smallestPosition(partitions), changes: partitions.changes };
 }
 
 /** @throws PolarisError NOT_FOUND, BAD_QUERY for a pattern that matches too many datasets */
@@ -53,7 +97,8 @@ function find(table: StateView, wanted: string): readonly Dataset[] {
   if (!isPattern(wanted)) {
     const dataset = table.dataset(wanted);
     if (dataset !== undefined) return [dataset];
-    throw new PolarisError('NOT_FOUND', `there is no dataset "${wanted}"${hintFor(table, wanted)}`);
+    const norJob = KEYS_NAME.test(wanted) ? ', and no job with that id' : '';
+    throw new PolarisError('NOT_FOUND', `there is no dataset "${wanted}"${norJob}${hintFor(table, wanted)}`);
   }
   const found = [...table.datasets()].filter(({ name }) => isMatch(wanted, name));
   if (found.length === 0) throw new PolarisError('NOT_FOUND', `no dataset has a name like "${wanted}"`);

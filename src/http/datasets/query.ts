@@ -18,7 +18,7 @@ import { goneWith } from '../request/long-poll-limiter.ts';
 import { expectNothing, parse } from '../request/request-schema.ts';
 import type { HttpRoute } from '../request/route.ts';
 import type { DatasetContext } from './dataset-context.ts';
-import { datasetsNow, LOOK, type ReadTable, resolveTables } from './queried-tables.ts';
+import { LOOK, type ReadTable, resolveTables, tablesNow } from './queried-tables.ts';
 
 export interface QueryContext extends Omit<DatasetContext, 'streams' | 'open'> {
   readonly queries: QueryService;
@@ -71,9 +71,9 @@ export async function runQuery(
   return { result, tables };
 }
 
-/** All datasets of a pattern are as new as the newest, since they are read at one point of the log. */
-function versionText({ name, datasets }: ReadTable): string {
-  return `${name}=${Math.max(...datasets.map(({ version }) => version))}`;
+/** All datasets of a pattern are as new as the newest, since they are read at one point of the log. Keys have their row instead. */
+function versionText({ name, datasets, position }: ReadTable): string {
+  return `${name}=${position ?? Math.max(...datasets.map(({ version }) => version))}`;
 }
 
 /** `POST /v1/query/plan` runs nothing. */
@@ -91,12 +91,14 @@ async function explain(context: QueryContext, request: FastifyRequest, reply: Fa
   const datasets = tables
     .flatMap(({ datasets: read }) => read)
     .map(({ name, version, handle: { rows, bytes } }) => ({ name, version, rows, bytes }));
-  return reply.send({ datasets, ...planQuery(sql, columns) } satisfies PlanJson);
+  const readsKeys = tables.some(({ keys }) => keys !== undefined);
+  const plan = readsKeys ? { plan: null, reason: 'it reads the keys of a job' } : planQuery(sql, columns);
+  return reply.send({ datasets, ...plan } satisfies PlanJson);
 }
 
 async function look(context: QueryContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   const { names } = parse(lookSchema, request.body, 'the body');
   return onLeader(context, { request, reply, write: false, body: { names } }, async () =>
-    reply.send({ tables: await datasetsNow(context, names) }),
+    reply.send(await tablesNow(context, names)),
   );
 }

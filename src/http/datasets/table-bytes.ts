@@ -151,7 +151,7 @@ async function* batchesOf(
 }
 
 /** @throws PolarisError BLOB_MISSING, BAD_ARROW */
-export async function* readPart(blobStore: DataPlane['blobStore'], part: Part): BatchSource {
+async function* readPart(blobStore: DataPlane['blobStore'], part: Part): BatchSource {
   const table = await openTable(blobStore, part);
   yield* closing(table, table.file.batches(part.from, part.to));
 }

@@ -17,11 +17,11 @@ import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
 import type { EventReader } from '../../live/events/event-reader.ts';
 import { eventText } from '../../live/events/event-reader.ts';
 import type { LiveState } from '../../live/live-state.ts';
+import { lagOf } from '../../metrics/stream-lag.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { progressJson } from '../jobs/job-json.ts';
 import { jobSpeeds, logTime } from '../jobs/job-speed.ts';
-import { lagOf } from '../jobs/stream-lag.ts';
 
 /** Events of a busy cluster are written together: a write costs more than the event. */
 const COLLECT_MS = 50;

@@ -4,6 +4,7 @@
  * The response may have a few megabytes, with FAILED_RANGES_MAX failed and some UNCERTAIN_RANGES_MAX uncertain ranges. The
  * lists of the state are never modified in place, so they are kept and encoded piece by piece, as fast as the client reads.
  */
+
 import { Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { failuresCsv } from '../../api/failures-csv.ts';
@@ -14,10 +15,11 @@ import type { HttpRoute } from '../request/route.ts';
 import { answerLook, JSON_TYPE, pathId, type ReadContext } from '../request/state-reads.ts';
 import { findJob } from './find-job.ts';
 import { failedJson, uncertainJson } from './job-json.ts';
+import { partitionFailuresJson } from './partition-json.ts';
 
 const CSV_TYPE = 'text/csv; charset=utf-8; header=present';
 
-type Failures = Pick<JobView, 'failed' | 'uncertain'>;
+type Failures = Pick<JobView, 'failed' | 'uncertain' | 'partitions'>;
 
 export function failureRoutes(context: ReadContext): readonly HttpRoute[] {
   return [{ method: 'GET', url: '/v1/jobs/:id/failures', handle: (request, reply) => answer(context, request, reply) }];
@@ -32,8 +34,8 @@ async function answer(context: ReadContext, request: FastifyRequest, reply: Fast
     { request, reply, consistency },
     {
       look: (table): Failures => {
-        const { failed, uncertain } = findJob(table, id);
-        return { failed, uncertain };
+        const { failed, uncertain, partitions } = findJob(table, id);
+        return { failed, uncertain, partitions };
       },
       send: (failures) => {
         const parts = asCsv ? failuresCsv(rowsOf(failures)) : jsonParts(failures);
@@ -47,15 +49,23 @@ function wantedForm(request: FastifyRequest): 'json' | 'csv' {
   return /^text\/csv\b/i.test(request.headers.accept ?? '') ? 'csv' : 'json';
 }
 
-function rowsOf({ failed, uncertain }: Failures) {
-  return { failed: each(failed, failedJson), uncertain: each(uncertain, uncertainJson) };
+function rowsOf({ failed, uncertain, partitions }: Failures) {
+  return {
+    failed: each(failed, failedJson),
+    uncertain: each(uncertain, uncertainJson),
+    ...partitionFailuresJson(partitions),
+  };
 }
 
-function* jsonParts({ failed, uncertain }: Failures): Iterable<string> {
+function* jsonParts({ failed, uncertain, partitions }: Failures): Iterable<string> {
   yield '{"failed":[';
   yield* listed(each(failed, failedJson));
   yield '],"uncertain":[';
   yield* listed(each(uncertain, uncertainJson));
+  for (const [name, items] of Object.entries(partitionFailuresJson(partitions))) {
+    yield `],"${name}":[`;
+    yield* listed(items);
+  }
   yield ']}';
 }
 

@@ -1,13 +1,23 @@
 /**
- * Actions on jobs: POST /v1/jobs/:id/{pause,resume,cancel,approve,retry} and PATCH /v1/jobs/:id. Each responds with the job after the
+ * Actions on jobs: POST /v1/jobs/:id/{pause,resume,cancel,approve,retry,skip} and PATCH /v1/jobs/:id. Each responds with the job after the
  * commit.
  */
+
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { JobId, Json } from '../../base/types.ts';
+import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
 import type { Requester } from '../../state/model/requester.ts';
 import { onLeader } from '../request/forward.ts';
-import { annotateJob, controlJob, type JobAction, readTable, retryJob, setControls } from '../request/node-calls.ts';
-import { expectNothing, parseRetry } from '../request/request-schema.ts';
+import {
+  annotateJob,
+  controlJob,
+  type JobAction,
+  readTable,
+  retryJob,
+  setControls,
+  skipRows,
+} from '../request/node-calls.ts';
+import { expectNothing, parseRetry, parseSkip } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import type { HttpContext, HttpRoute } from '../request/route.ts';
 import { pathId } from '../request/state-reads.ts';
@@ -31,6 +41,7 @@ export function jobActionRoutes(context: HttpContext): readonly HttpRoute[] {
   return [
     ...routes,
     { method: 'POST', url: '/v1/jobs/:id/retry', handle: retry },
+    { method: 'POST', url: '/v1/jobs/:id/skip', handle: skip },
     { method: 'PATCH', url: '/v1/jobs/:id', handle: set },
   ];
 
@@ -39,6 +50,15 @@ export function jobActionRoutes(context: HttpContext): readonly HttpRoute[] {
     // Written out, because a forwarded request needs a body.
     const body: Json = { uncertain, ...(range === null ? {} : { range: [range.start, range.end] }) };
     return act(context, request, reply, body, (id, by) => retryJob(context.api, id, range, uncertain, by));
+  }
+
+  async function skip(request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+    // An older leader would answer that there is no such route.
+    const refusal = context.api.refusalBefore(PARTITIONS_SINCE);
+    if (refusal !== null) throw refusal;
+    const range = parseSkip(request.body);
+    const body: Json = range === null ? {} : { range: [range.start, range.end] };
+    return act(context, request, reply, body, (id, by) => skipRows(context.api, id, range, by));
   }
 
   async function set(request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {

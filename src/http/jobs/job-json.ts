@@ -2,8 +2,9 @@
  * The JSON of a job. Everything is computed from the job's ranges and copied while the state is read.
  *
  * Invariant of `verify`: covered points (uncertain ones among them), `missing` and `failed` tile the range of the job, and
- * `covered` is computed from the ranges themselves, never from a counter.
+ * `covered` is computed from the ranges themselves, never from a counter. With partitions, a point counts once all have applied it.
  */
+
 import type {
   FailedJson,
   JobJson,
@@ -13,6 +14,7 @@ import type {
   UncertainJson,
   VerifyJson,
 } from '../../api/jobs.ts';
+import type { PartitionSummaryJson } from '../../api/partitions.ts';
 import { shownPoints } from '../../api/point-list.ts';
 import { unreachable } from '../../base/assert.ts';
 import { isoTime } from '../../base/iso-time.ts';
@@ -23,6 +25,7 @@ import { countPoints, pointsOf, selectionOf } from '../../state/model/selection.
 import type { FailedRange, JobView, Uncertain } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { JobSpeed } from './job-speed.ts';
+import { summaryJson } from './partition-json.ts';
 
 /** Facts about a job that its record does not contain. */
 interface JobContext {
@@ -47,6 +50,7 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     metadata: JSON.parse(metadata),
     input: input === null ? null : { dataset: inputName, handle: input },
     ...(stream !== undefined && { stream: { name: inputName ?? '', sealed: !job.isOpenEnded } }),
+    ...(job.partitions !== null && { partitions: summaryJson(job.partitions) }),
     options,
     traceparent,
     controls: job.controls,
@@ -133,14 +137,18 @@ export function rangesJson(job: JobView): RangesJson {
 export function verifyJson(job: JobView): VerifyJson {
   const whole = { start: job.spec.start, end: job.end };
   const failed = merged(job.failed);
+  const { partitions } = job;
+  const keyed = partitions === null ? null : summaryJson(partitions);
+  const done = keyed === null ? job.covered : below(job.covered, keyed.position);
   return {
-    covered: tilesExactly(job.covered, whole),
-    missing: gaps(merged([...job.covered, ...failed]), whole).map(pair),
+    covered: tilesExactly(done, whole) && (keyed === null || keyed.failed + keyed.skipped === 0),
+    missing: gaps(merged([...done, ...failed]), whole).map(pair),
     failed: failed.map(pair),
     uncertain: job.uncertain.map(pair),
     reexecuted: job.reexecuted.map(({ start, end, times, workers }) => ({ start, end, times, workers })),
     ...(job.isOpenEnded && { isOpenEnded: true as const }),
-    claim: claimOf(job),
+    ...(partitions !== null && { skipped: partitions.skipped }),
+    claim: keyed === null ? claimOf(job) : `${keyedClaimOf(keyed)}; tasks: ${claimOf(job)}`,
   };
 }
 
@@ -156,6 +164,12 @@ function claimOf({ spec, reexecutedPoints, uncertainPoints }: JobView): string {
     default:
       return unreachable(spec.options.delivery);
   }
+}
+
+function keyedClaimOf({ position, skipped, failed }: PartitionSummaryJson): string {
+  const but = skipped > 0 ? ', but for the skipped ones' : '';
+  const stopped = failed > 0 ? `; ${failed} of the partitions failed` : '';
+  return `the rows below ${position} are in the state exactly once${but}${stopped}`;
 }
 
 export function failedJson({ start, end, error, attempts, worker, at }: FailedRange): FailedJson {
@@ -197,6 +211,10 @@ function merged(ranges: readonly Range[]): readonly Range[] {
     else result.push({ start: range.start, end: range.end });
   }
   return result;
+}
+
+function below(ranges: readonly Range[], point: number): readonly Range[] {
+  return ranges.filter(({ start }) => start < point).map(({ start, end }) => ({ start, end: Math.min(end, point) }));
 }
 
 function byStart(ranges: readonly Range[]): readonly Range[] {

@@ -1,9 +1,10 @@
 /**
- * /v1/jobs: submits and lists jobs, and shows one job, its ranges and its coverage.
+ * /v1/jobs: submits and lists jobs, and shows one job, its ranges, its partitions and its coverage.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { JobJson } from '../../api/jobs.ts';
 import { MASTER_CALL_MS } from '../../base/limits.ts';
+import { lagOf } from '../../metrics/stream-lag.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
@@ -19,7 +20,7 @@ import { jobReasons } from './job-reasons.ts';
 import { parseSearch, SearchedPage } from './job-search.ts';
 import { jobSpeeds, logTime } from './job-speed.ts';
 import { readSubmission, submitOnLeader } from './job-submission.ts';
-import { lagOf } from './stream-lag.ts';
+import { partitionsJson } from './partition-json.ts';
 
 export function jobRoutes(context: SubmitContext): readonly HttpRoute[] {
   return [
@@ -27,6 +28,7 @@ export function jobRoutes(context: SubmitContext): readonly HttpRoute[] {
     { method: 'GET', url: '/v1/jobs', handle: (request, reply) => list(context, request, reply) },
     view(context, '/v1/jobs/:id', (id, table) => showJob(context, id, table)),
     view(context, '/v1/jobs/:id/ranges', (id, table) => rangesJson(findJob(table, id))),
+    view(context, '/v1/jobs/:id/partitions', (id, table) => partitionsJson(findJob(table, id))),
     view(context, '/v1/jobs/:id/verify', (id, table) => verifyJson(findJob(table, id))),
   ];
 }

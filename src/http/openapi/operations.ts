@@ -4,6 +4,7 @@
  * A new route needs its row here, and a type in `src/api/` for its JSON answer; `npm run openapi` then makes the schema of
  * that type. Roles come from `route-roles.ts`, path parameters from the route.
  */
+
 import { z } from 'zod';
 import { MEDIA_TYPES, SQL_TYPE, TABLES_TYPE } from '../../api/media-types.ts';
 import type { ErrorCode } from '../../base/errors.ts';
@@ -27,9 +28,11 @@ import {
   manySchema,
   memberSchema,
   retrySchema,
+  skipSchema,
   submissionSchema,
   transferSchema,
 } from '../request/request-schema.ts';
+import { keysSchema } from '../results/keys.ts';
 import { infoSchema, resultSchema } from '../results/results.ts';
 import {
   appendQuerySchema,
@@ -232,6 +235,31 @@ const JOBS: { readonly [route: string]: Operation } = {
     answers: answer('JobJson'),
     errors: [...JOB_ERRORS, 'BAD_RANGE', 'WRONG_STATE'],
   },
+  'POST /v1/jobs/:id/skip': {
+    id: 'skipRows',
+    tag: 'Jobs',
+    summary: 'Lets the partitions of a job go on without its failed rows',
+    body: json(accepted(skipSchema, { range: RANGE })),
+    isBodyOptional: true,
+    answers: answer('JobJson'),
+    errors: [...JOB_ERRORS, 'BAD_RANGE', 'WRONG_STATE'],
+  },
+  'GET /v1/jobs/:id/partitions': {
+    id: 'listPartitions',
+    tag: 'Jobs',
+    summary: 'Lists owner, position, lag and number of keys of each partition',
+    query: readSchema,
+    answers: answer('PartitionsJson'),
+    errors: JOB_ERRORS,
+  },
+  'GET /v1/jobs/:id/keys': {
+    id: 'readKeys',
+    tag: 'Jobs',
+    summary: 'Streams the keyed state of a job at one row of its input, in the accepted format',
+    query: keysSchema,
+    answers: { 200: TABLE },
+    errors: [...JOB_ERRORS, 'NOT_FOUND', 'NOT_ACCEPTABLE'],
+  },
   'GET /v1/jobs/:id/result': {
     id: 'readResult',
     tag: 'Jobs',
@@ -361,7 +389,7 @@ const DATA: { readonly [route: string]: Operation } = {
     tag: 'Queries',
     summary: 'Returns the versions of datasets, all at one point of the log',
     body: json(accepted(lookSchema)),
-    answers: { 200: json(objectOf({ tables: listOf(ref('VersionedDataset')) })) },
+    answers: answer('LookJson'),
     errors: ['NOT_FOUND'],
   },
 };

@@ -15,12 +15,12 @@ import type { BlobHash, Handle } from '../../base/handle.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import type { Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
+import { batchesOf } from '../../blobs/task-blobs.ts';
 import { batchBytes, sliceRows } from '../../data/arrow/batch-cutter.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import type { LogChunk, PartitionLogView, Run } from '../../state/model/partition-types.ts';
 import { slicesOfPartition } from '../../state/partitions/partition-log.ts';
-import { openFile, readPart } from '../datasets/table-bytes.ts';
 import { RetainedBlobs } from '../request/retained-blobs.ts';
 import type { DataPlane } from '../request/route.ts';
 import { checkKept, runsWithin, unreadRuns } from './log-runs.ts';
@@ -75,7 +75,7 @@ export class LogReader {
     for (;;) {
       const { handle } = must(this.#log.chunks.at(-1), 'a result keeps its last chunk');
       try {
-        return { batch: emptyBatch((await openFile(this.#source.blobStore, handle)).schema), runs: [] };
+        for await (const { schema } of this.#read(handle, 0, 1)) return { batch: emptyBatch(schema), runs: [] };
       } catch (thrown) {
         await this.#recover(handle, thrown);
       }
@@ -135,7 +135,9 @@ export class LogReader {
   }
 
   /** Rows `[from, to)` of a blob. */
-  async *#read({ hash, bytes }: Handle, from: number, to: number): BatchSource {
+  async *#read(handle: Handle, from: number, to: number): BatchSource {
+    const { hash, bytes, rows } = handle;
+    const { blobStore, gone } = this.#source;
     let offset = from;
     const kept = this.#kept.get(hash);
     if (kept !== undefined && kept.offset <= from) {
@@ -143,8 +145,7 @@ export class LogReader {
       if (offset > from) yield sliceRows(kept.batch, from - kept.offset, offset - kept.offset);
     }
     if (offset >= to) return;
-    for await (const batch of readPart(this.#source.blobStore, { hash, bytes, from: offset })) {
-      this.#source.gone.throwIfAborted();
+    for await (const batch of batchesOf(blobStore, { handle, start: offset, end: rows }, gone)) {
       const end = offset + batch.numRows;
       // A batch may be a view of the piece that it was read from.
       const size = Math.min(bytes, batchBytes(batch) + BLOB_PIECE_BYTES);

@@ -51,6 +51,10 @@ export function retryJob(
   return settle((done) => api.retry(id, range, uncertain, done, by), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
 }
 
+export function skipRows(api: NodeApi, id: JobId, range: Range | null, by: Requester): Promise<void> {
+  return settle((done) => api.skip(id, range, done, by), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
+}
+
 export function setControls(api: NodeApi, id: JobId, changes: Partial<Controls>, by: Requester): Promise<void> {
   return settle((done) => api.set(id, changes, done, by), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
 }

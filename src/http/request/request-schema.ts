@@ -279,6 +279,13 @@ export function parseRetry(body: unknown): RetryRequest {
   throw new PolarisError('BAD_RANGE', `the range is empty, because end is exclusive (start and end ${parsed.start})`);
 }
 
+export const skipSchema = retrySchema.omit({ uncertain: true });
+
+/** The range of a skip; null for the whole job. @throws PolarisError BAD_REQUEST or BAD_RANGE */
+export function parseSkip(body: unknown): Range | null {
+  return parseRetry(parse(skipSchema, body ?? {}, 'the body')).range;
+}
+
 const emptySchema = z.strictObject({});
 
 /** For requests that take neither a query nor a body. @throws PolarisError BAD_REQUEST */

@@ -1,6 +1,7 @@
 /**
  * One job: its whole range as a bar, what failed, and all that can be done with it.
  */
+
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { JobMapJson } from '../../api/job-map.ts';
@@ -26,6 +27,7 @@ import { Controls } from './job-controls.tsx';
 import { Facts, Proof } from './job-facts.tsx';
 import { Failures } from './job-failures.tsx';
 import { LastOutput } from './job-output.tsx';
+import { Partitions } from './job-partitions.tsx';
 import { Result } from './job-result.tsx';
 import { hasEnded } from './job-state.ts';
 import { Tasks } from './job-tasks.tsx';
@@ -114,6 +116,7 @@ function Known({ job, query, everyMs }: KnownProps): JSX.Element {
           {map === null ? null : <Failures job={job} map={map} onShow={show} />}
           {job.state === 'done' ? <Proof job={job} /> : null}
           {map === null ? null : <Tasks map={map} onShow={show} />}
+          <Partitions job={job} />
           <LastOutput job={job} />
           <Result job={job} />
         </div>
@@ -178,7 +181,9 @@ function Head({ job }: { readonly job: JobJson }): JSX.Element {
         ) : null}
         {job.state === 'running' || job.state === 'pending' ? <Act action={jobAction('Pause', 'pause', job)} /> : null}
         {hasEnded(job) ? null : <Act action={jobAction('Cancel', 'cancel', job)} confirm={cancel} style="quiet" />}
-        {job.progress.failed > 0 ? <Act action={retryAction('Retry what failed', job)} style="main" /> : null}
+        {job.progress.failed + (job.partitions?.failed ?? 0) > 0 ? (
+          <Act action={retryAction('Retry what failed', job)} style="main" />
+        ) : null}
       </div>
     </header>
   );

@@ -93,6 +93,7 @@ interface WorkerRowProps {
 
 function WorkerRow({ worker, fastest }: WorkerRowProps): JSX.Element {
   const { id, address, slots, busy, draining, jobTypes, brokenTypes, pointsPerSecond, failedAttempts } = worker;
+  const { partitions = 0 } = worker;
   return (
     <tr>
       <td>
@@ -100,7 +101,8 @@ function WorkerRow({ worker, fastest }: WorkerRowProps): JSX.Element {
           <strong>{id}</strong>
         </span>
         <span class="quiet">{address}</span>
-        {draining === true ? <span class="tag">drained: gets no tasks</span> : null}
+        {draining === true ? <span class="tag">{partitions > 0 ? 'draining' : 'drained'}: gets no tasks</span> : null}
+        {partitions > 0 ? <span class="tag">{plural(partitions, 'partition')}</span> : null}
       </td>
       <td class="speed">
         <span class="progress">

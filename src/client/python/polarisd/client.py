@@ -12,6 +12,7 @@ from urllib.parse import quote
 from . import streams, tables
 from .errors import PolarisError, error_in
 from .events import follow
+from .results import follow_result
 from .transport import SILENCE_SECONDS, TIMEOUT, TRY_TIMEOUT, Answer, Nodes, lines_of
 from .types import Job
 
@@ -172,20 +173,41 @@ class PolarisClient:
             last = now
             time.sleep(LOOK_SECONDS)
 
-    def wait(self, id: str, timeout: Optional[float] = None) -> Job:
+    def wait(self, id: str, timeout: Optional[float] = None, *, row: Optional[int] = None) -> Job:
         """Returns the job when it has ended. After `timeout` seconds it raises TIMED_OUT, and the job continues.
 
         >>> polaris.wait(id)["state"]
         'done'
+
+        With `row`, it returns as soon as that row is done; with partitions, when all have applied it. It raises BAD_RANGE if the job
+        will never have the row, and FAILED_RANGES if it has failed, or a partition has failed before it.
         """
         deadline = None if timeout is None else time.monotonic() + timeout
         while True:
             job = self._look(id, deadline)
-            if job["state"] in FINISHED:
+            if (row is not None and self._is_done(job, row)) or job["state"] in FINISHED:
                 return job
             if deadline is not None and time.monotonic() >= deadline:
                 raise PolarisError("TIMED_OUT", f"job {id} is {job['state']} after {timeout} s")
             time.sleep(LOOK_SECONDS)
+
+    def _is_done(self, job: Mapping[str, Any], row: int) -> bool:
+        id, keyed = job["id"], job.get("partitions")
+        if job.get("deleted"):
+            return False
+        end = job["end"] if job.get("stream", {}).get("sealed", True) else math.inf
+        if not job["start"] <= row < end:
+            raise PolarisError("BAD_RANGE", f"job {id} has the rows [{job['start']}, {end}), and {row} is not among them")
+        if keyed is None:
+            ranges = self.request("GET", f"{_job(id)}/ranges")
+            failures = [one for one in ranges["failed"] if one["start"] <= row < one["end"]]
+            is_done = any(first <= row < last for first, last in ranges["done"])
+        else:
+            failures = [one for one in self.failures(id)["partitions"] if one["start"] <= row] if keyed["failed"] else []
+            is_done = keyed["position"] > row
+        if failures:
+            raise PolarisError("FAILED_RANGES", f"job {id} failed at row {failures[0]['start']}: {failures[0]['error']}")
+        return is_done
 
     def _look(self, id: str, deadline: Optional[float]) -> Job:
         # The cluster may restart while a program waits.
@@ -210,13 +232,19 @@ class PolarisClient:
 
     def retry(self, id: str, start: Optional[int] = None, end: Optional[int] = None, *, uncertain: bool = False) -> Job:
         """Runs failed points again, all or those from `start` to before `end`. `uncertain` ones may then take effect twice."""
-        body: dict[str, Any] = {"uncertain": uncertain}
+        return self._resolve_failures(id, "retry", start, end, {"uncertain": uncertain})
+
+    def skip(self, id: str, start: Optional[int] = None, end: Optional[int] = None) -> Job:
+        """Lets the partitions of a job go on without its failed rows, all or those from `start` to before `end`, for good."""
+        return self._resolve_failures(id, "skip", start, end, {})
+
+    def _resolve_failures(self, id: str, action: str, start: Optional[int], end: Optional[int], body: dict[str, Any]) -> Job:
         if start is not None or end is not None:
             body["range"] = [start, end]
         try:
-            return self.request("POST", f"{_job(id)}/retry", body)
+            return self.request("POST", f"{_job(id)}/{action}", body)
         except PolarisError as error:
-            # An earlier attempt may have succeeded, so that nothing was left to retry.
+            # An earlier attempt may have succeeded, so that no failure was left.
             if not (error.unsure and error.code == "WRONG_STATE"):
                 raise
             return self.show(id)
@@ -320,16 +348,25 @@ class PolarisClient:
         """
         return self._table("POST", "/v1/query", {"sql": sql}, form)[1]
 
-    def result(self, id: str, form: Optional[str] = None, *, partial: bool = False) -> Any:
+    def result(self, id: str, form: Optional[str] = None, *, partial: bool = False, numbered: bool = False) -> Any:
         """Returns the rows that a job has made, in the same forms as `load`.
 
-        Raises WRONG_STATE while points are missing, unless `partial` is true.
+        Raises WRONG_STATE while points are missing, unless `partial` is true. With partitions, `numbered` adds the columns
+        `partition` and `row`.
         """
-        answer, table = self._table("GET", f"{_job(id)}/result", None, form)
+        answer, table = self._table("GET", f"{_job(id)}/result", None, form, numbered=numbered or None)
         if not partial and answer.headers.get("polaris-complete") != "true":
             state = answer.headers.get("polaris-state")
             raise PolarisError("WRONG_STATE", f"the result of job {id} is not complete: the job is {state}")
         return table
+
+    def follow(self, id: str, *, numbered: bool = False) -> Iterator[dict[str, Any]]:
+        """Yields the rows of a result as they are committed, each once, until the job ends.
+
+        >>> for row in polaris.follow(id):
+        ...     print(row["word"], row["total"])
+        """
+        return follow_result(self._nodes, _job(id), numbered)
 
     def delete(self, name: str) -> dict[str, Any]:
         """Deletes a dataset, and returns what it was."""
@@ -340,6 +377,38 @@ class PolarisClient:
             if not (error.unsure and error.code == "NOT_FOUND"):
                 raise
             return {"name": name}
+
+    # ---- keyed state
+
+    def partitions(self, id: str) -> List[dict[str, Any]]:
+        """Lists the partitions of a job with `owner`, `position`, `lagRows`, `keys` and `failure`."""
+        return self.request("GET", f"{_job(id)}/partitions")["partitions"]
+
+    def keys(self, id: str) -> dict[str, Any]:
+        """Returns the values of all keys of a job, as they were after the rows of its input below `position`.
+
+        >>> polaris.keys(id)
+        {'position': 2, 'values': {'be': 2, 'to': 2}}
+        """
+        return self._keys(id, None)
+
+    def value(self, id: str, key: Union[str, int], default: Any = None) -> Any:
+        """Returns the value of one key of a job, or `default` if it has none.
+
+        >>> polaris.value(id, "be")
+        2
+        """
+        try:
+            return self._keys(id, str(key))["values"][str(key)]
+        except PolarisError as error:
+            if error.code != "NOT_FOUND":
+                raise
+            return default
+
+    def _keys(self, id: str, key: Optional[str]) -> dict[str, Any]:
+        answer, rows = self._table("GET", f"{_job(id)}/keys", None, "rows", key=key)
+        values = {row["key"]: json.loads(row["value"]) for row in rows}
+        return {"position": int(answer.headers["polaris-position"]), "values": values}
 
     # ---- streams
 
@@ -372,7 +441,7 @@ class PolarisClient:
         """Seals a stream: it gets no more rows, and jobs over it end when all rows are done."""
         return self.request("POST", f"{streams.path_of(stream)}/seal")
 
-    def _table(self, method: str, path: str, body: Any, form: Optional[str]) -> tuple[Answer, Any]:
+    def _table(self, method: str, path: str, body: Any, form: Optional[str], **query: Any) -> tuple[Answer, Any]:
         form = form or ("pandas" if tables.has("pandas") else "rows")
         if form not in ("rows", "pandas", "arrow"):
             raise ValueError(f"form must be rows, pandas or arrow, not {form!r}")
@@ -381,7 +450,7 @@ class PolarisClient:
         timeout = SILENCE_SECONDS if body is None else 10 * SILENCE_SECONDS
 
         def fetch(kind: str) -> Answer:
-            return self._nodes.call(method, path, body, headers={"Accept": kind}, timeout=timeout, long=True)
+            return self._nodes.call(method, path, body, query=query, headers={"Accept": kind}, timeout=timeout, long=True)
 
         if form == "arrow" or (form == "pandas" and tables.has("pyarrow")):
             answer = fetch(tables.ARROW)

@@ -1,0 +1,32 @@
+/**
+ * polaris job keys ID [KEY]
+ */
+import { FORMAT_NAMES, MEDIA_TYPES } from '../../api/media-types.ts';
+import { type CliCommand, clientOf, JOB_ID, positionalOf, settingOptions, textOf } from '../terminal/command.ts';
+import { CLIENT_KEYS } from '../terminal/config.ts';
+import { tableTarget, writeOutput } from '../terminal/table-output.ts';
+
+export const jobKeys: CliCommand = {
+  command: 'keys <id> [key]',
+  describe: 'Write the keyed state of a job: all keys with their values, or one',
+  build: (parser) =>
+    parser
+      .positional('id', JOB_ID)
+      .positional('key', { type: 'string', describe: 'Only this key; exit code 1 if it has no value' })
+      .options({
+        output: { alias: 'o', choices: FORMAT_NAMES, default: 'csv', describe: 'Output format' },
+        ...settingOptions(CLIENT_KEYS),
+      })
+      .example('$0 job keys 0b5b whale', 'the value of one key, as JSON text')
+      .example('$0 job keys 0b5b -o parquet > keys.parquet', 'all keys, at one row of the input'),
+  async run(io, args) {
+    const { file, format } = tableTarget(io, args);
+    const key = textOf(args, 'key');
+    const { keys } = await clientOf(io, args);
+    const options = { accept: MEDIA_TYPES[format], ...(key !== null && { key }) };
+    const { body, position } = await keys.get(positionalOf(args, 'id'), options);
+    await writeOutput(io, file, body);
+    io.stderr.write(`The state before row ${position} of the input.\n`);
+    return 0;
+  },
+};

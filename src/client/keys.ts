@@ -1,0 +1,104 @@
+/**
+ * The keyed state of jobs with partitions: all keys as a table, or the value of one.
+ */
+import type { IncomingHttpHeaders } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { MEDIA_TYPES } from '../api/media-types.ts';
+import { must } from '../base/assert.ts';
+import { PolarisError } from '../base/errors.ts';
+import type { Json } from '../base/types.ts';
+import type { ReadOptions } from './datasets.ts';
+import { queryText } from './transport/answers.ts';
+import { type Content, download } from './transport/download.ts';
+import type { Retries } from './transport/retries.ts';
+
+export interface KeysGetOptions extends ReadOptions {
+  /** Only this key. */
+  readonly key?: string;
+  /** Media type of the response; an Arrow IPC stream by default. */
+  readonly accept?: string;
+}
+
+export interface KeysContent extends Content {
+  /** Complete id of the job. */
+  readonly job: string;
+  /** The keys are as they were after exactly the rows of the input below this one. */
+  readonly position: number;
+}
+
+export interface LoadedKeys<V = Json> extends Pick<KeysContent, 'position'> {
+  /** By key. */
+  readonly values: Map<string, V>;
+}
+
+/** Keyed state of jobs: `client.keys`. */
+export class Keys {
+  readonly #retries: Retries;
+
+  constructor(retries: Retries) {
+    this.#retries = retries;
+  }
+
+  /**
+   * Reads a table with the columns `key` and `value`, which is JSON text; its bytes stream from `body`.
+   *
+   * ```ts
+   * const { body, position } = await client.keys.get(id, { accept: 'text/csv' });
+   * ```
+   *
+   * @throws PolarisError JOB_NOT_FOUND, BAD_REQUEST for a job without partitions, NOT_FOUND for a `key` without a value
+   */
+  async get(id: string, options: KeysGetOptions = {}): Promise<KeysContent> {
+    const { key, accept = MEDIA_TYPES.arrow, consistency, signal } = options;
+    const path = `/v1/jobs/${encodeURIComponent(id)}/keys${queryText({ key, consistency })}`;
+    const content = await this.#retries.run({ signal, isLong: true }, (node, tryMs) =>
+      download(node, tryMs, { path, headers: { accept }, signal }, keysHeading),
+    );
+    return must(content, 'only a conditional request is answered with 304');
+  }
+
+  /**
+   * Loads all keys with their values into memory.
+   *
+   * ```ts
+   * const { values, position } = await client.keys.load<number>(id);
+   * ```
+   *
+   * @throws PolarisError as `get`, TRANSFER_BROKEN
+   */
+  async load<V = Json>(id: string, options: ReadOptions = {}): Promise<LoadedKeys<V>> {
+    const { readArrowStream } = await import('../data/arrow/arrow-stream.ts');
+    const { batchValues } = await import('../data/arrow/column-values.ts');
+    const { body, position } = await this.get(id, options);
+    const values = new Map<string, V>();
+    for await (const batch of readArrowStream(body)) {
+      const [keys, texts] = batchValues(batch) as [string[], string[]];
+      for (const [at, key] of keys.entries()) values.set(key, JSON.parse(texts[at]!));
+    }
+    return { position, values };
+  }
+
+  /**
+   * Returns the value of one key; undefined if it has none. A number stands for its text.
+   *
+   * ```ts
+   * const total = await client.keys.value<number>(id, 'whale');
+   * ```
+   *
+   * @throws PolarisError JOB_NOT_FOUND, BAD_REQUEST for a job without partitions
+   */
+  async value<V = Json>(id: string, key: string | number | bigint, options: ReadOptions = {}): Promise<V | undefined> {
+    try {
+      const { body } = await this.get(id, { ...options, key: String(key), accept: MEDIA_TYPES.jsonl });
+      return JSON.parse(JSON.parse(await text(body)).value);
+    } catch (thrown) {
+      if (thrown instanceof PolarisError && thrown.code === 'NOT_FOUND') return undefined;
+      throw thrown;
+    }
+  }
+}
+
+function keysHeading(headers: IncomingHttpHeaders): Omit<KeysContent, keyof Content> | null {
+  const { 'polaris-job': job, 'polaris-position': position } = headers;
+  return typeof job === 'string' && position !== undefined ? { job, position: Number(position) } : null;
+}

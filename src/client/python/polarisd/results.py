@@ -1,0 +1,56 @@
+"""Results of jobs, row by row as they are committed."""
+
+from __future__ import annotations
+
+import json
+import math
+import time
+from typing import Any, Dict, Iterator, List
+
+from .errors import PolarisError
+from .tables import LINES
+from .transport import Nodes, lines_of
+
+TRIES = 3
+"""Broken transfers of a complete result that brought no new row."""
+RETRY_SECONDS = 0.25
+
+
+def follow_result(nodes: Nodes, path: str, numbered: bool) -> Iterator[Dict[str, Any]]:
+    """Yields each row of the result of the job at `path` once. It continues at another node when one is lost.
+
+    Outputs have one order, so known rows are skipped by count. Partitions have one each, and continue at their next rows.
+    """
+    is_keyed = "partitions" in nodes.call("GET", path).json()
+    query = {"follow": True, "numbered": is_keyed or numbered or None}
+    starts: List[int] = []
+    known = tries = 0
+    while True:
+        headers = {"Accept": LINES, **({"polaris-start": ",".join(map(str, starts))} if starts else {})}
+        try:
+            answer = nodes.call("GET", f"{path}/result", query=query, headers=headers, stream=math.inf, long=True)
+            if is_keyed:
+                starts = [int(row) for row in answer.headers["polaris-start"].split(",")]
+            for at, line in enumerate(lines_of(answer)):
+                row = json.loads(line)
+                if is_keyed:
+                    (_, partition), (_, number), *own = row.items()
+                    starts[partition] = number + 1
+                    row = row if numbered else dict(own)
+                elif at < known:
+                    continue
+                known, tries = known + 1, 0
+                yield row
+            return
+        except PolarisError as error:
+            if error.code not in ("TIMED_OUT", "TRANSFER_BROKEN"):
+                raise
+            state = nodes.call("GET", path).json()["state"]
+            if state in ("failed", "cancelled"):
+                code = "FAILED_RANGES" if state == "failed" else "WRONG_STATE"
+                raise PolarisError(code, f"the result is incomplete: the job is {state}") from error
+            # Text has no heartbeats, so a node also ends the transfer while an open job has no new rows.
+            tries += state == "done"
+            if tries == TRIES:
+                raise
+            time.sleep(RETRY_SECONDS)

@@ -1,0 +1,40 @@
+/**
+ * Whether one row of a job is done: acknowledged, or with partitions applied by all of them.
+ */
+import type { JobJson, RangesJson } from '../api/jobs.ts';
+import type { PartitionJson } from '../api/partitions.ts';
+import { PolarisError } from '../base/errors.ts';
+
+interface JobReads {
+  ranges(id: string): Promise<RangesJson>;
+  partitions(id: string): Promise<readonly PartitionJson[]>;
+}
+
+/**
+ * A job over a stream runs on after a failure, so the wait for a row that this holds back would never end.
+ *
+ * @throws PolarisError BAD_RANGE if the job will never have the row, FAILED_RANGES if it waits for a retry or skip
+ */
+export async function isRowDone(client: JobReads, job: JobJson, row: number): Promise<boolean> {
+  const { id, start, partitions, stream } = job;
+  if (job.deleted === true) return job.state === 'done';
+  const end = stream?.sealed === false ? Number.POSITIVE_INFINITY : job.end;
+  if (!Number.isSafeInteger(row) || row < start || row >= end) {
+    throw new PolarisError('BAD_RANGE', `job ${id} has the rows [${start}, ${end}), and ${row} is not among them`);
+  }
+  if (partitions === undefined) {
+    const { done, failed } = await client.ranges(id);
+    const failure = failed.find((range) => range.start <= row && row < range.end);
+    if (failure !== undefined)
+      throw new PolarisError('FAILED_RANGES', `row ${row} of job ${id} failed: ${failure.error}`);
+    return done.some(([from, to]) => from <= row && row < to);
+  }
+  for (const { partition, position, failure } of partitions.failed > 0 ? await client.partitions(id) : []) {
+    if (failure === null || position > row) continue;
+    throw new PolarisError(
+      'FAILED_RANGES',
+      `partition ${partition} of job ${id} stopped at row ${position}: ${failure.error}`,
+    );
+  }
+  return partitions.position > row;
+}

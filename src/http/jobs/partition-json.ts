@@ -1,0 +1,36 @@
+/**
+ * The JSON of the partitions of a job.
+ */
+import type { PartitionFailuresJson, PartitionSummaryJson, PartitionsJson } from '../../api/partitions.ts';
+import type { PartitionsView } from '../../state/model/partition-types.ts';
+import { pointsOf } from '../../state/model/selection.ts';
+import type { JobView } from '../../state/model/views.ts';
+import { smallestPosition } from '../../state/partitions/positions.ts';
+
+export function summaryJson({ list, skipped }: PartitionsView): PartitionSummaryJson {
+  return {
+    count: list.length,
+    position: smallestPosition({ list }),
+    keys: list.reduce((sum, { keys }) => sum + keys, 0),
+    failed: list.filter(({ failure }) => failure !== null).length,
+    skipped: skipped.length,
+    skippedRows: skipped.reduce((sum, { rows }) => sum + rows, 0),
+  };
+}
+
+export function partitionsJson({ spec, end, partitions }: JobView): PartitionsJson {
+  const points = pointsOf(spec);
+  return {
+    partitions: (partitions?.list ?? []).map(({ owner, position, keys, failure }, partition) => {
+      return { partition, owner, position, lagRows: points.count(position, end), keys, failure };
+    }),
+  };
+}
+
+export function partitionFailuresJson(view: PartitionsView | null): PartitionFailuresJson {
+  if (view === null) return {};
+  const partitions = view.list.flatMap(({ failure, owner }, partition) =>
+    failure === null ? [] : [{ partition, ...failure, worker: owner }],
+  );
+  return { partitions, skipped: view.skipped };
+}

@@ -1,0 +1,75 @@
+/**
+ * GET /v1/jobs/:id/keys: the keyed state of a job as a table in any dataset format, at the row that `polaris-position` names.
+ *
+ * Any node with a replica answers; one without relays the answer of the leader.
+ */
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { z } from 'zod';
+import { PolarisError } from '../../base/errors.ts';
+import type { BatchSource } from '../../data/arrow/sources.ts';
+import { smallestPosition } from '../../state/partitions/positions.ts';
+import type { DatasetContext } from '../datasets/dataset-context.ts';
+import { partitionsOf } from '../jobs/find-job.ts';
+import { goneWith } from '../request/long-poll-limiter.ts';
+import { readSchema } from '../request/query-parameters.ts';
+import { parse } from '../request/request-schema.ts';
+import type { HttpRoute } from '../request/route.ts';
+import { sendBytes } from '../request/send-bytes.ts';
+import { caughtUp, readJob } from './caught-up.ts';
+import { ResultRelays } from './result-relay.ts';
+
+/** Reads of all keys on one node: each may hold 100 MB for as long as its client likes. */
+export const KEY_SCANS_MAX = 4;
+
+export const keysSchema = readSchema.extend({
+  key: z.string('may be given only once').optional().describe('Only this key.'),
+});
+
+export function keyRoutes(context: DatasetContext): readonly HttpRoute[] {
+  const relays = new ResultRelays(context, context.open);
+  const handle: HttpRoute['handle'] = (request, reply) => {
+    const answer = () => read(context, request, reply);
+    return context.data.copies === null ? relays.answer(request, reply, answer) : answer();
+  };
+  return [{ method: 'GET', url: '/v1/jobs/:id/keys', handle }];
+}
+
+async function read(context: DatasetContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+  const { key, consistency } = parse(keysSchema, request.query, 'the query');
+  const { writerFor } = await import('../datasets/table-bytes.ts');
+  const { KeyReader } = await import('../partitions/key-reader.ts');
+  const { contentType, write } = writerFor(request.headers.accept);
+  const id = await caughtUp(context, request, consistency);
+  const partitions = await readJob(context, id, partitionsOf);
+  const position = smallestPosition(partitions);
+  const { signal: gone } = goneWith(reply);
+  if (gone.aborted) throw new PolarisError('OUTCOME_UNKNOWN', 'the client has disconnected');
+  if (key === undefined) enterScan(context, gone);
+  else context.streams.enter(reply);
+  const lookAgain = () => readJob(context, id, (job) => partitionsOf(job).changes);
+  const reader = new KeyReader(
+    { blobStore: context.data.blobStore, log: partitions.changes, lookAgain, gone },
+    position,
+  );
+  const found = key === undefined ? undefined : await reader.one(key);
+  if (found === null)
+    throw new PolarisError('NOT_FOUND', `job ${id} has no key ${JSON.stringify(key)} at row ${position}`);
+  reply.type(contentType).headers({ vary: 'accept', 'polaris-job': id, 'polaris-position': String(position) });
+  if (request.method === 'HEAD') return reply.send();
+  const rows = async function* (): BatchSource {
+    yield* found === undefined ? reader.all() : [found];
+  };
+  return sendBytes(context.data, reply, [], async () => write(rows()));
+}
+
+/** Counts a read of all keys until it is gone. @throws PolarisError OVERLOADED */
+function enterScan({ open }: DatasetContext, gone: AbortSignal): void {
+  if (open.scanned >= KEY_SCANS_MAX) {
+    throw new PolarisError(
+      'OVERLOADED',
+      `${KEY_SCANS_MAX} clients read all keys of a job on this node; use another node`,
+    );
+  }
+  open.scanned++;
+  gone.addEventListener('abort', () => open.scanned--, { once: true });
+}

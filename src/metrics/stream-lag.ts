@@ -1,0 +1,35 @@
+/**
+ * How far a job is behind the stream that it works. With partitions, a row counts until all of them have applied it.
+ */
+
+import type { ProgressJson } from '../api/jobs.ts';
+import type { Point } from '../base/types.ts';
+import { countPoints, pointsOf } from '../state/model/selection.ts';
+import type { JobView, StateView } from '../state/model/views.ts';
+import { qualified } from '../state/namespaces/namespace.ts';
+import { smallestPosition } from '../state/partitions/positions.ts';
+import { chunkAt } from '../state/streams/slices.ts';
+
+export type Lag = Pick<ProgressJson, 'lagRows' | 'lagMs'>;
+
+/** Null for other jobs. @param now by the clock that the log goes by, in ms */
+export function lagOf(job: JobView, table: StateView, now: number): Lag | null {
+  const { stream: id, inputName, namespace } = job.spec;
+  if (id === undefined || inputName === null) return null;
+  const applied = job.partitions === null ? null : smallestPosition(job.partitions);
+  const lagRows = applied === null ? countPoints(job).open : pointsOf(job.spec).count(applied, job.end);
+  // A view of all namespaces knows it by its full name.
+  const stream = [inputName, qualified(namespace, inputName)]
+    .map((name) => table.stream(name))
+    .find((one) => one?.id === id);
+  if (lagRows === 0 || stream === undefined) return { lagRows, lagMs: 0 };
+  const { chunks } = stream;
+  const addedAt = chunks[chunkAt(chunks, applied ?? firstOpen(job))]?.addedAt ?? now;
+  return { lagRows, lagMs: Math.max(0, Math.round(now - addedAt)) };
+}
+
+/** The first row that is neither done nor failed. */
+function firstOpen({ frontier, tasks, returned }: JobView): Point {
+  const starts = [...tasks.map(({ cursor }) => cursor), ...returned.map(({ start }) => start)];
+  return starts.reduce((first, start) => Math.min(first, start), frontier);
+}
