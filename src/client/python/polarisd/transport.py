@@ -232,7 +232,16 @@ def lines_of(answer: Answer) -> Iterable[bytes]:
     """The lines of a stream as they come. @raises PolarisError TRANSFER_BROKEN"""
     try:
         with answer.response as response:
-            yield from response
+            rest = bytearray()
+            # `readline` takes a connection that breaks between two chunks for the end.
+            while piece := response.read1(1 << 16):
+                *lines, last = piece.split(b"\n")
+                for line in lines:
+                    yield bytes(rest) + line + b"\n"
+                    rest.clear()
+                rest += last
+            if rest:
+                yield bytes(rest)
     except (http.client.HTTPException, OSError) as error:
         raise PolarisError("TRANSFER_BROKEN", f"the answer broke off: {error!r}", retryable=True) from error
 
