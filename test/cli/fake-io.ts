@@ -100,6 +100,7 @@ export class FakeClient implements CliClient {
   readonly streams = new PolarisClient({ urls: ['http://127.0.0.1:1'] }).streams;
   readonly queries = new PolarisClient({ urls: ['http://127.0.0.1:1'] }).queries;
   readonly results = new PolarisClient({ urls: ['http://127.0.0.1:1'] }).results;
+  readonly keys = new PolarisClient({ urls: ['http://127.0.0.1:1'] }).keys;
   readonly tokens = new PolarisClient({ urls: ['http://127.0.0.1:1'] }).tokens;
   readonly namespaces = new PolarisClient({ urls: ['http://127.0.0.1:1'] }).namespaces;
   jobs: readonly JobJson[] = [jobOf()];
@@ -156,6 +157,12 @@ export class FakeClient implements CliClient {
   }
   retry(...args: Parameters<CliClient['retry']>): Promise<JobJson> {
     return this.answer('retry', args, this.last());
+  }
+  skip(...args: Parameters<CliClient['skip']>): Promise<JobJson> {
+    return this.answer('skip', args, this.last());
+  }
+  partitions(...args: Parameters<CliClient['partitions']>): ReturnType<CliClient['partitions']> {
+    return this.answer('partitions', args, []);
   }
   /** What the tasks of the job have printed. */
   printed: readonly OutputLineJson[] = [];

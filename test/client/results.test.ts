@@ -136,6 +136,19 @@ describe('a followed result whose node is lost', () => {
     expect(seen).toEqual(numbers(100));
   });
 
+  test('has each row once if outputs are merged across its position', async () => {
+    const seen: number[] = [];
+    const first = await job.emit(0, 10);
+    await job.emit(10, 30);
+    job.cover(30, 40);
+    const merged = { start: 10, end: 100, handle: await job.blob(50, 10) };
+    for await (const batch of client.results.loadStream(job.id, { follow: true })) {
+      seen.push(...(batch.getChild('n') ?? []));
+      if (seen.length === 30) job.set({ outputs: [first, merged], covered: [{ start: 0, end: 100 }] });
+    }
+    expect(seen).toEqual(numbers(60));
+  });
+
   const table = (end: number) =>
     Buffer.from(tableToIPC(tableFromArrays({ n: Int32Array.from(numbers(end)) }), 'stream'));
 

@@ -2,11 +2,13 @@
  * docs/reference/sdk.md names every export of the package, every method of the SDK client and every member of TaskContext. The
  * comment of each method has an example, which editors show.
  */
+
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { AccessTokens } from '../../src/client/access-tokens.ts';
 import { Datasets } from '../../src/client/datasets.ts';
+import { Keys } from '../../src/client/keys.ts';
 import { Namespaces } from '../../src/client/namespaces.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { Queries } from '../../src/client/query.ts';
@@ -36,6 +38,7 @@ test.each([
   ['polaris-client.ts', PolarisClient],
   ['datasets.ts', Datasets],
   ['results.ts', Results],
+  ['keys.ts', Keys],
   ['streams.ts', Streams],
   ['query.ts', Queries],
   ['access-tokens.ts', AccessTokens],
@@ -45,7 +48,7 @@ test.each([
   expect(missing(methods)).toEqual([]);
   const source = read(`src/client/${file}`);
   const hasExample = (name: string): boolean =>
-    new RegExp(`\\* \`\`\`\\n(?: {3}\\*.*\\n)* {3}\\*/\\n {2}(?:async )?\\*?${name}\\(`).test(source);
+    new RegExp(`\\* \`\`\`\\n(?: {3}\\*.*\\n)* {3}\\*/\\n {2}(?:async )?\\*?${name}[(<]`).test(source);
   expect(methods.filter((name) => !hasExample(name))).toEqual([]);
 });
 

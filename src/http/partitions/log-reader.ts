@@ -15,7 +15,8 @@ import type { BlobHash, Handle } from '../../base/handle.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import type { Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
-import { batchesOf } from '../../blobs/task-blobs.ts';
+import { AdjacentReads } from '../../blobs/adjacent-reads.ts';
+import { readArrowFile } from '../../data/arrow/arrow-file.ts';
 import { batchBytes, sliceRows } from '../../data/arrow/batch-cutter.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
@@ -136,7 +137,7 @@ export class LogReader {
 
   /** Rows `[from, to)` of a blob. */
   async *#read(handle: Handle, from: number, to: number): BatchSource {
-    const { hash, bytes, rows } = handle;
+    const { hash, bytes } = handle;
     const { blobStore, gone } = this.#source;
     let offset = from;
     const kept = this.#kept.get(hash);
@@ -145,7 +146,8 @@ export class LogReader {
       if (offset > from) yield sliceRows(kept.batch, from - kept.offset, offset - kept.offset);
     }
     if (offset >= to) return;
-    for await (const batch of batchesOf(blobStore, { handle, start: offset, end: rows }, gone)) {
+    for await (const batch of batchesFrom(blobStore, handle, offset)) {
+      gone.throwIfAborted();
       const end = offset + batch.numRows;
       // A batch may be a view of the piece that it was read from.
       const size = Math.min(bytes, batchBytes(batch) + BLOB_PIECE_BYTES);
@@ -163,5 +165,15 @@ export class LogReader {
     const log = await this.#source.lookAgain();
     if (log.chunks.some(({ handle }) => handle.hash === hash)) throw thrown;
     this.use(log);
+  }
+}
+
+/** Without retries: while a node is down, a deleted blob looks like one that will be back. */
+async function* batchesFrom(blobStore: LogSource['blobStore'], { hash, bytes }: Handle, row: number): BatchSource {
+  const reads = new AdjacentReads(await blobStore.open(hash));
+  try {
+    yield* (await readArrowFile((start, end) => reads.read(start, end), bytes)).batches(row);
+  } finally {
+    await reads.close();
   }
 }

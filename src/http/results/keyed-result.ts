@@ -84,6 +84,8 @@ export async function followKeyed(
     }
   }
   reply.type(contentType).headers({ 'polaris-job': id, 'polaris-start': next.join() });
+  // JSON lines have no byte before their next row, and a node that relays them would give up.
+  reply.raw.once('pipe', () => reply.raw.flushHeaders());
   return sendBytes(context.data, reply, [], async () => write(shown(rows(first), numbered)));
 }
 

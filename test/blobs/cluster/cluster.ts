@@ -184,7 +184,12 @@ export class DataCluster {
 
   /** All nodes have applied the last command. */
   wakeReaders(): void {
-    for (const { live } of this.nodes) for (const event of this.pen.last) live.streams.applied(event);
+    for (const { live } of this.nodes) {
+      for (const event of this.pen.last) {
+        live.streams.applied(event);
+        live.results.applied(event);
+      }
+    }
   }
 
   /** Indexes of the nodes that have a copy. */

@@ -49,7 +49,7 @@ def follow_result(nodes: Nodes, path: str, numbered: bool) -> Iterator[Dict[str,
             if state in ("failed", "cancelled"):
                 code = "FAILED_RANGES" if state == "failed" else "WRONG_STATE"
                 raise PolarisError(code, f"the result is incomplete: the job is {state}") from error
-            # Text has no heartbeats, so a node also ends the transfer while an open job has no new rows.
+            # Text has no heartbeats, so a proxy may end the transfer while an open job has no new rows.
             tries += state == "done"
             if tries == TRIES:
                 raise
