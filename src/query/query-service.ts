@@ -12,7 +12,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { mkdir, open, rm, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { resolve as absolutePath, join } from 'node:path';
 import { must } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { Handle } from '../base/handle.ts';
@@ -131,7 +131,8 @@ export class QueryService {
   async run(request: QueryRequest): Promise<QueryResult> {
     this.#checkInput(request.tables);
     this.#limiter.enter();
-    const workDir = join(this.#options.spoolDir, `query-${randomUUID()}`);
+    // The engine has another working directory.
+    const workDir = absolutePath(this.#options.spoolDir, `query-${randomUUID()}`);
     let isOpen = true;
     const close = async (): Promise<void> => {
       if (!isOpen) return;

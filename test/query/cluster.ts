@@ -3,7 +3,7 @@
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { must } from '../../src/base/assert.ts';
 import type { Logger } from '../../src/base/logger.ts';
 import { SILENT } from '../../src/base/logger.ts';
@@ -32,8 +32,16 @@ export class QueryCluster {
 
   static async open(count: number, { log = SILENT, ...options }: QueryClusterOptions = {}): Promise<QueryCluster> {
     const directory = mkdtempSync(join(tmpdir(), 'polaris-query-'));
+    // Relative, as is the default data directory.
     const createService = ({ blobStore, spoolDir }: DataNode) =>
-      new QueryService({ blobStore, spoolDir, recordsDir: directory, entry: ENGINE_ENTRY, log, ...options });
+      new QueryService({
+        blobStore,
+        spoolDir: relative('.', spoolDir),
+        recordsDir: directory,
+        entry: ENGINE_ENTRY,
+        log,
+        ...options,
+      });
     const data = await DataCluster.open(count, null, { createQueries: createService });
     const services = data.nodes.map(({ queries }) => must(queries, 'each node has a query service'));
     return new QueryCluster(data, services, directory);
