@@ -1,8 +1,18 @@
 /**
  * polaris job keys ID [KEY]
  */
+
 import { FORMAT_NAMES, MEDIA_TYPES } from '../../api/media-types.ts';
-import { type CliCommand, clientOf, JOB_ID, positionalOf, settingOptions, textOf } from '../terminal/command.ts';
+import { PolarisError } from '../../base/errors.ts';
+import {
+  type CliArguments,
+  type CliCommand,
+  clientOf,
+  JOB_ID,
+  positionalOf,
+  settingOptions,
+  textOf,
+} from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
 import { tableTarget, writeOutput } from '../terminal/table-output.ts';
 
@@ -21,7 +31,7 @@ export const jobKeys: CliCommand = {
       .example('$0 job keys 0b5b -o parquet > keys.parquet', 'all keys, at one row of the input'),
   async run(io, args) {
     const { file, format } = tableTarget(io, args);
-    const key = textOf(args, 'key');
+    const key = keyOf(args);
     const { keys } = await clientOf(io, args);
     const options = { accept: MEDIA_TYPES[format], ...(key !== null && { key }) };
     const { body, position } = await keys.get(positionalOf(args, 'id'), options);
@@ -30,3 +40,10 @@ export const jobKeys: CliCommand = {
     return 0;
   },
 };
+
+/** A key that begins with a dash stands behind `--`. @throws PolarisError USAGE */
+function keyOf(args: CliArguments): string | null {
+  const keys = [textOf(args, 'key') ?? [], args['--'] ?? []].flat().map(String);
+  if (keys.length > 1) throw new PolarisError('USAGE', 'name one key, or none for all of them');
+  return keys[0] ?? null;
+}

@@ -12,7 +12,7 @@ import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { mayUse } from '../access/route-roles.ts';
 import type { TokenFinder } from '../access/token-finder.ts';
-import { findJob } from '../jobs/find-job.ts';
+import { findJob } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { readTable } from '../request/node-calls.ts';

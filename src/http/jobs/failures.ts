@@ -10,10 +10,10 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { failuresCsv } from '../../api/failures-csv.ts';
 import { ANSWER_PIECE_CHARACTERS } from '../../base/limits.ts';
 import type { JobView } from '../../state/model/views.ts';
+import { findJob } from '../request/find-job.ts';
 import { parseFailuresQuery } from '../request/query-parameters.ts';
 import type { HttpRoute } from '../request/route.ts';
 import { answerLook, JSON_TYPE, pathId, type ReadContext } from '../request/state-reads.ts';
-import { findJob } from './find-job.ts';
 import { failedJson, uncertainJson } from './job-json.ts';
 import { partitionFailuresJson } from './partition-json.ts';
 

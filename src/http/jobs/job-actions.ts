@@ -7,6 +7,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { JobId, Json } from '../../base/types.ts';
 import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
 import type { Requester } from '../../state/model/requester.ts';
+import { findJob, isFullId } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
 import {
   annotateJob,
@@ -22,7 +23,6 @@ import { requesterOf } from '../request/requester.ts';
 import type { HttpContext, HttpRoute } from '../request/route.ts';
 import { pathId } from '../request/state-reads.ts';
 import { parseChanges } from './control-schema.ts';
-import { findJob, isFullId } from './find-job.ts';
 import { viewJob } from './jobs.ts';
 
 const ACTIONS: readonly JobAction[] = ['pause', 'resume', 'cancel', 'approve'];

@@ -27,13 +27,13 @@ import {
   sourceHere,
   TAIL_LINES_MAX,
 } from '../output/output-sources.ts';
+import { findJob } from '../request/find-job.ts';
 import { atLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { readTable } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
 import type { HttpRoute } from '../request/route.ts';
 import { pathId } from '../request/state-reads.ts';
-import { findJob } from './find-job.ts';
 
 const TEXT_TYPE = 'text/plain; charset=utf-8';
 const LINES_TYPE = 'application/x-ndjson; charset=utf-8';

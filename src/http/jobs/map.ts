@@ -7,12 +7,12 @@ import { MAP_BUCKETS_MAX } from '../../api/job-map.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Range } from '../../base/types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
+import { findJob } from '../request/find-job.ts';
 import { consistencySchema } from '../request/query-parameters.ts';
 import { parse } from '../request/request-schema.ts';
 import type { HttpRoute } from '../request/route.ts';
 import type { SharedAnswers } from '../request/shared-answers.ts';
 import { answerLook, JSON_TYPE, pathId, type ReadContext } from '../request/state-reads.ts';
-import { findJob } from './find-job.ts';
 import { jobMap } from './job-map.ts';
 
 /** Without `buckets`. */

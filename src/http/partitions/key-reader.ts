@@ -19,8 +19,8 @@ import { hashedPartition } from '../../data/keyed/key-hash.ts';
 import { LogReader, type LogSource } from './log-reader.ts';
 import { sortedKeys } from './sorted-keys.ts';
 
-/** Of the keys and values of one pass: some 700,000 keys with numbers. */
-const PASS_BYTES_MAX = 64 * MIB;
+/** Of the keys and values of one pass: some 350,000 keys with numbers. A larger Map stalls the node when it grows. */
+const PASS_BYTES_MAX = 32 * MIB;
 /** Heap of an entry of a Map and its two strings, without their characters. */
 const ENTRY_BYTES = 80;
 
@@ -107,11 +107,12 @@ class KeyRange {
   async shrinkTo(bytesMax: number): Promise<void> {
     if (this.#bytes <= bytesMax) return;
     const keys = await sortedKeys([...this.#values.keys()]);
-    while (keys.length > 1 && this.#bytes > (bytesMax * 2) / 3) {
-      const last = keys.pop()!;
+    // By index: each `pop` of such a long array took milliseconds on Node 20.
+    for (let at = keys.length - 1; at > 0 && this.#bytes > (bytesMax * 2) / 3; at--) {
+      const last = keys[at]!;
       this.set(last, DELETED);
       this.end = last;
-      if (keys.length % BATCH_ROWS === 0) await nextTurn();
+      if (at % BATCH_ROWS === 0) await nextTurn();
     }
   }
 

@@ -9,7 +9,7 @@ import { READ_WAIT_MS } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
 import type { Consistency } from '../../daemon/interfaces/node-api.ts';
 import type { JobView } from '../../state/model/views.ts';
-import { findJob } from '../jobs/find-job.ts';
+import { findJob } from '../request/find-job.ts';
 import { atLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
 import { pathId, type ReadContext } from '../request/state-reads.ts';

@@ -9,7 +9,7 @@ import { PolarisError } from '../../base/errors.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { smallestPosition } from '../../state/partitions/positions.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
-import { partitionsOf } from '../jobs/find-job.ts';
+import { partitionsOf } from '../request/find-job.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { readSchema } from '../request/query-parameters.ts';
 import { parse } from '../request/request-schema.ts';
@@ -18,7 +18,7 @@ import { sendBytes } from '../request/send-bytes.ts';
 import { caughtUp, readJob } from './caught-up.ts';
 import { ResultRelays } from './result-relay.ts';
 
-/** Reads of all keys on one node: each may hold 100 MB for as long as its client likes. */
+/** Reads of all keys on one node: each may hold 70 MB for as long as its client likes. */
 export const KEY_SCANS_MAX = 4;
 
 export const keysSchema = readSchema.extend({

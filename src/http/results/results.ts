@@ -14,7 +14,7 @@ import { PolarisError } from '../../base/errors.ts';
 import type { Range } from '../../base/types.ts';
 import type { Consistency } from '../../daemon/interfaces/node-api.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
-import { findJob } from '../jobs/find-job.ts';
+import { findJob } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';

@@ -8,7 +8,7 @@ import type { JobId } from '../../base/types.ts';
 import { evictedText } from '../../state/ended-jobs.ts';
 import type { PartitionsView } from '../../state/model/partition-types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
-import { UUID_V4 } from '../request/request-schema.ts';
+import { UUID_V4 } from './request-schema.ts';
 
 /** Whether this is a complete job id. Only complete ids are proposed to the log. */
 export function isFullId(id: string): boolean {
