@@ -62,7 +62,8 @@ describe('jobs', () => {
     expect((await ask('GET', `/v1/jobs/${ID_1.slice(0, 8)}`)).body.id).toBe(ID_2);
   });
 
-  const routes = Object.keys(NEEDS).filter((route) => / \/v1\/jobs\/:id/.test(route) && !route.includes('result'));
+  // This server has no blobs, so it lacks the routes that read them.
+  const routes = Object.keys(NEEDS).filter((route) => / \/v1\/jobs\/:id/.test(route) && !/result|keys/.test(route));
   test.each(routes)('%s answers as for an unknown job', async (route) => {
     await submitTo('team-a', { ...JOB, id: ID_1 });
     const [method, url = ''] = route.split(' ') as [Method, string];

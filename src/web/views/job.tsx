@@ -202,6 +202,7 @@ function Figures({ job }: { readonly job: JobJson }): JSX.Element {
       : (Date.parse(job.finishedAt) - Date.parse(job.startedAt)) / 1_000;
   const now = job.state === 'running' ? speed(job.progress) : null;
   const left = remaining(job);
+  const [failures, unit] = failed > 0 ? [failed, 'point'] : [job.partitions?.failed ?? 0, 'partition'];
   return (
     <dl class="figures">
       <div class="first">
@@ -239,10 +240,10 @@ function Figures({ job }: { readonly job: JobJson }): JSX.Element {
           <dd class="quiet">{took > 0 ? `${count(Math.round((done + uncertain) / took))} per second` : ''}</dd>
         </div>
       )}
-      <div class={failed > 0 ? 'bad' : ''}>
+      <div class={failures > 0 ? 'bad' : ''}>
         <dt>Failed</dt>
-        <dd>{count(failed)}</dd>
-        <dd class="quiet">{failed === 0 ? 'nothing to retry' : plural(failed, 'point').replace(/^\S+ /, '')}</dd>
+        <dd>{count(failures)}</dd>
+        <dd class="quiet">{failures === 0 ? 'nothing to retry' : plural(failures, unit).replace(/^\S+ /, '')}</dd>
       </div>
     </dl>
   );
