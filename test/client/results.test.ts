@@ -136,6 +136,19 @@ describe('a followed result whose node is lost', () => {
     expect(seen).toEqual(numbers(100));
   });
 
+  test('has each row once if outputs are merged across its position', async () => {
+    const seen: number[] = [];
+    const first = await job.emit(0, 10);
+    await job.emit(10, 30);
+    job.cover(30, 40);
+    const merged = { start: 10, end: 100, handle: await job.blob(50, 10) };
+    for await (const batch of client.results.loadStream(job.id, { follow: true })) {
+      seen.push(...(batch.getChild('n') ?? []));
+      if (seen.length === 30) job.set({ outputs: [first, merged], covered: [{ start: 0, end: 100 }] });
+    }
+    expect(seen).toEqual(numbers(60));
+  });
+
   const table = (end: number) =>
     Buffer.from(tableToIPC(tableFromArrays({ n: Int32Array.from(numbers(end)) }), 'stream'));
 
@@ -143,9 +156,9 @@ describe('a followed result whose node is lost', () => {
   async function breaking(answers: readonly Buffer[]): Promise<{ client: PolarisClient; asked: () => number }> {
     let asked = 0;
     const server = createServer((request, response) => {
-      if (request.url?.includes('/result') !== true) {
+      if (request.url?.includes('/result?') !== true) {
         response.setHeader('content-type', 'application/json');
-        return response.end(JSON.stringify({ state: 'running' }));
+        return response.end(JSON.stringify({ job: job.id, state: 'running' }));
       }
       const bytes = must(answers[Math.min(asked++, answers.length - 1)], 'an answer');
       response.writeHead(200, { 'content-type': 'application/vnd.apache.arrow.stream', 'polaris-job': job.id });
