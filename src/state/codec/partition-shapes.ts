@@ -25,18 +25,19 @@ import { LOG_CHUNKS_MAX } from '../partitions/partition-log.ts';
 import { SKIPPED_MAX } from '../partitions/partition-table.ts';
 import { bit, handle, id, range, schemaHash, text } from './log-shapes.ts';
 
+/** Of an error as UTF-8: with a failure and skipped rows of each partition, a step still fits into one append. */
+const ERROR_BYTES_MAX = 384;
+const utf8 = new TextEncoder();
+
 export const partition = integer(0, PARTITIONS_MAX - 1);
 export const partitionNumbers = list(partition, PARTITIONS_MAX);
 export const rowRange: Fields<Range> = { start: natural, end: natural };
 
 const failure: Fields<PartitionFailure> = { ...range, error: text(0, PARTITION_ERROR_MAX) };
-/** Without passwords, and cut to its limit, when it is encoded. */
+/** Without passwords, and cut to its limits, when it is encoded. */
 const reportedFailure: Fields<PartitionFailure> = {
   ...range,
-  error: mapped<string, string>(failure.error, {
-    store: (value) => clipText(withoutPasswords(value), PARTITION_ERROR_MAX),
-    load: (value) => value,
-  }),
+  error: mapped<string, string>(failure.error, { store: clipError, load: (value) => value }),
 };
 
 export const runs = checked(list(struct<Run>({ partition, ...rowRange, offset: natural }), PARTITIONS_MAX), disorder);
@@ -96,6 +97,12 @@ export const partitions = struct<PartitionsView>({
   skipped: list(struct<Skipped>({ ...failure, partition: nullable(partition), rows: natural }), SKIPPED_MAX),
   newlySkipped: natural,
 });
+
+function clipError(error: string): string {
+  const clipped = clipText(withoutPasswords(error), PARTITION_ERROR_MAX);
+  // UTF-8 needs at most three bytes per UTF-16 unit.
+  return utf8.encode(clipped).length <= ERROR_BYTES_MAX ? clipped : clipText(clipped, ERROR_BYTES_MAX / 3);
+}
 
 function disorder(values: readonly { readonly partition: number }[], name: string): string | null {
   const isSorted = values.every((value, at) => value.partition > (values[at - 1]?.partition ?? -1));

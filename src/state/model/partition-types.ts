@@ -11,7 +11,7 @@ import type { LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 export const PARTITIONS_SINCE = 6;
 /** Of one job. A step lists each partition of its owner, with some 20 bytes. */
 export const PARTITIONS_MAX = 1_024;
-/** Characters of an error in a step: with one for each partition, the entry still fits into one append. */
+/** Characters of an error in a step, which may have two for each partition. */
 export const PARTITION_ERROR_MAX = 256;
 
 /** Rows `[start, end)` of one partition, which are in the blob of their chunk from row `offset` on. */
