@@ -58,6 +58,8 @@ export interface BatchTask<M = Readonly<Record<string, Json>>> extends TaskConte
   /** Content hash of the job type; checkpoints of another hash are not used. */
   readonly codeHash: string;
   readonly checkpoint: CheckpointStore;
+  /** From the option `checkpoints` of the job. Null or absent: the policy of the class applies. */
+  readonly checkpointPolicy?: CheckpointPolicy | null;
 }
 
 /** What a stage function gets in addition to its batch. */
@@ -111,7 +113,7 @@ export interface PipelineClass<M> {
   stage(name: string, run: StageFunction<M>, options?: StageOptions): PipelineClass<M>;
   /**
    * Where checkpoints are written: after every stage (the default), after every n-th, or nowhere. Each costs a copy of
-   * the stage's output on a majority of the voters.
+   * the stage's output on a majority of the voters. The option `checkpoints` of a job replaces it.
    *
    * @throws PolarisError BAD_PIPELINE
    */
@@ -195,7 +197,9 @@ class Run<M> {
       throw pipelineError(definition, 'this node does not support checkpoints: upgrade it');
     this.#definition = definition;
     this.#task = task;
-    this.#fingerprint = pipelineFingerprint(definition.name, definition.stages, task.codeHash);
+    // A runner has no folder to hash, so the source of the stages stands for its code.
+    const code = task.codeHash || definition.stages.map(({ run }) => String(run)).join();
+    this.#fingerprint = pipelineFingerprint(definition.name, definition.stages, code);
   }
 
   async work(): Promise<void> {
@@ -207,7 +211,7 @@ class Run<M> {
     await pieces.next();
     const { from, checkpoint } = await this.#resume();
     let batches = checkpoint?.batches ?? options.source?.(task) ?? task.input();
-    for (const segment of planSegments(stages.length, policy, from)) {
+    for (const segment of planSegments(stages.length, task.checkpointPolicy ?? policy, from)) {
       batches = this.#through(segment, batches);
       if (segment.saves) batches = await this.#save(segment.to - 1, batches);
     }

@@ -8,8 +8,9 @@ import type { JobId, Json, Point, Range } from '../base/types.ts';
 import { schemaViolation } from '../http/jobs/metadata-check.ts';
 import type { WorkOrder } from '../jobhost/thread/running-task.ts';
 import type { Description } from '../jobtype/exported-type.ts';
-import type { Delivery } from '../state/model/job-types.ts';
-import { COMMIT_EVERY_DEFAULT } from '../state/model/options.ts';
+import type { Checkpoints, Delivery } from '../state/model/job-types.ts';
+import { COMMIT_EVERY_DEFAULT, checkCheckpoints } from '../state/model/options.ts';
+import { notAPipeline } from '../state/model/pipelines.ts';
 
 /** A row as a plain object: `{ email: 'a@example.com' }`. */
 export type Row = Readonly<Record<string, unknown>>;
@@ -28,6 +29,8 @@ export interface TestedJob {
     readonly delivery?: Delivery;
     /** Only for job types with `static dryRun = true`. Default: false. */
     readonly dryRun?: boolean;
+    /** Only for pipelines. Default: the policy of the class. */
+    readonly checkpoints?: Checkpoints | null;
   };
   /** The dataset that the job would read: row p belongs to point p. Plain objects need equal keys. */
   readonly input?: Table | readonly Row[];
@@ -49,10 +52,12 @@ export function checkedOptions(type: Description, { metadata = {}, options = {} 
   if (!Number.isInteger(commitEvery) || commitEvery < 1 || commitEvery > COMMIT_EVERY_MAX) {
     throw new PolarisError('BAD_OPTION', `commitEvery must be an integer from 1 to ${COMMIT_EVERY_MAX}`);
   }
+  const checkpoints = checkCheckpoints(options.checkpoints ?? null);
+  if (checkpoints !== null && type.kind !== 'pipeline') throw notAPipeline('the job type');
   const condition = deliveriesWhen[delivery];
   const isConditional = condition !== undefined && schemaViolation(condition, 'tested', metadata) === null;
   if (deliveries.includes(delivery) || isConditional) {
-    return dryRun ? { commitEvery, delivery: 'at-least-once', dryRun } : { commitEvery, delivery };
+    return dryRun ? { commitEvery, delivery: 'at-least-once', dryRun } : { commitEvery, delivery, checkpoints };
   }
   throw new PolarisError(
     'BAD_OPTION',

@@ -298,7 +298,7 @@ export const messages: Union<MessageBody, 'type'> = union('type', {
       instanceId: token,
       address,
       slots: natural,
-      offers: list(struct<Offer>({ name: typeName, hash: token }), limits.OFFERS_MAX),
+      offers: list(struct<Omit<Offer, 'pipeline'>>({ name: typeName, hash: token }), limits.OFFERS_MAX),
       labels: since(4, optional(workerLabels), undefined),
     },
   },

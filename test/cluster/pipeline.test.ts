@@ -14,6 +14,7 @@ const POINTS = STAGES.flatMap((stage) => [2 * stage, 2 * stage + 1]);
 
 interface Case {
   readonly name: string;
+  readonly checkpoints?: number;
   readonly points: readonly number[];
   /** The first stage that runs again. */
   readonly resumesAt: (point: number) => number;
@@ -23,6 +24,7 @@ const CASES: readonly Case[] = [
   { name: 'staging', points: POINTS, resumesAt: (point) => Math.floor(point / 2) },
   { name: 'staging-in-pairs', points: [3, 4], resumesAt: (point) => (point === 3 ? 0 : 2) },
   { name: 'staging-at-once', points: [4], resumesAt: () => 0 },
+  { name: 'staging-at-once', checkpoints: 3, points: [5, 6], resumesAt: (point) => (point === 5 ? 0 : 3) },
 ];
 /** One for each task, so that all of them block at the same time. */
 const SLOTS = CASES.reduce((sum, { points }) => sum + points.length, 0);
@@ -40,10 +42,17 @@ test('after kill -9 in each stage and between stages, another worker runs no fin
 
   const jobs: string[] = [];
   const traps: string[] = [];
-  for (const { name, points } of CASES) {
+  for (const { name, points, checkpoints = null } of CASES) {
     const metadata = { file: join(dir, `runs of ${name}`), trap: join(dir, `trap of ${name}`) };
     const [start = 0, end = start] = [points[0], (points.at(-1) ?? 0) + 1];
-    const { id } = await fixture.submit({ name, input: 'numbers', metadata, options: { taskSize: 1 }, start, end });
+    const { id } = await fixture.submit({
+      name,
+      input: 'numbers',
+      metadata,
+      options: { taskSize: 1, checkpoints },
+      start,
+      end,
+    });
     jobs.push(id);
     traps.push(...points.map((point) => `${metadata.trap}-${point}`));
   }

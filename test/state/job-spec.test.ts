@@ -65,6 +65,10 @@ describe('options', () => {
       after: null,
       at: null,
       dryRun: false,
+      skipFailed: false,
+      resultMaxAgeMs: null,
+      resultMaxBytes: null,
+      checkpoints: null,
       requires: [],
     };
     expect(fillOptions({})).toEqual(filled);

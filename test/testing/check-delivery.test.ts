@@ -102,6 +102,25 @@ test('a pipeline repeats the stages since its last checkpoint, and loses what th
   });
 });
 
+test('the option checkpoints replaces the policy of a pipeline', async () => {
+  const [module, file] = [join(dir, 'policy.mjs'), join(dir, 'policy-effects')];
+  writeFileSync(
+    module,
+    `import { writeFileSync } from 'node:fs';
+    import { pipeline } from '${pathToFileURL(builtPath('src/index.js')).href}';
+    export const Tested = pipeline('tested').stage('write', (_, { task }) => writeFileSync(task.metadata.file, '') ?? null);`,
+  );
+  const report = await checkDelivery(module, {
+    input: [{ id: 0 }],
+    metadata: { file },
+    options: { checkpoints: 'none' },
+    effects: () => (existsSync(file) ? [0] : []),
+    reset: () => rmSync(file, { force: true }),
+  });
+  // The range, its end, and the end of work().
+  expect(report.places).toBe(6);
+});
+
 test('what a check cannot judge is refused with the reason', async () => {
   const work = 'for await (const point of task.points()) await appendFile(file, point + END);';
   const refused = (options: Partial<DeliveryOptions>, code = work) => expect(check(code, options)).rejects;

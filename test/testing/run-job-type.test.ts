@@ -127,3 +127,8 @@ test('what a submit would refuse is refused', async () => {
   );
   await expect(runJobType(Doubled, { metadata: { factor: 1 } })).rejects.toThrow('name its end, or an input');
 });
+
+test('the option checkpoints is refused for a job type that is not a pipeline', async () => {
+  const job = { input: [{ value: 1 }], metadata: { factor: 2 }, options: { checkpoints: 2 } };
+  await expect(runJobType(Doubled, job)).rejects.toThrow('checkpoints is for pipelines');
+});

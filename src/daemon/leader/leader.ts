@@ -20,6 +20,7 @@ import { STREAMS_SINCE } from '../../state/codec/stream-shapes.ts';
 import type { Command, Outcome, StateEvent } from '../../state/model/commands.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
+import { CHECKPOINTS_SINCE, suitsRunner } from '../../state/model/pipelines.ts';
 import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
 import type { LeaderMessage, WorkerMessage } from '../../wire/messages.ts';
@@ -176,11 +177,14 @@ export class Leader {
   }
 
   /** Whether the build of the worker knows what the job asks for. */
-  #understands(worker: NodeId, { stream, options, partitions }: JobSpec): boolean {
+  #understands(worker: NodeId, spec: JobSpec): boolean {
+    const { stream, options, partitions } = spec;
+    if (isRunner(worker) && !suitsRunner(spec, this.#options.table.worker(worker))) return false;
     // Runners have functions without declarations, and read one blob as the input of their job.
     if (isRunner(worker)) return !options.dryRun && stream === undefined && partitions === undefined;
     const protocol = this.#options.protocolOf(worker) ?? 0;
     if (partitions !== undefined) return protocol >= PARTITIONS_SINCE;
+    if (options.checkpoints !== null) return protocol >= CHECKPOINTS_SINCE;
     return (!options.dryRun || protocol >= DRY_RUNS_SINCE) && (stream === undefined || protocol >= STREAMS_SINCE);
   }
 

@@ -200,7 +200,8 @@ async function load(
     const { kind, ...declared } = await describe(module);
     const exposure = kind === 'client' ? 'window' : 'task';
     const isBundled = source === null;
-    const info: JobTypeInfo = { name, hash: await hashFolder(path), exposure, isBundled, ...declared };
+    const isPipeline = kind === 'pipeline';
+    const info: JobTypeInfo = { name, hash: await hashFolder(path), exposure, isBundled, isPipeline, ...declared };
     // No bundled module keeps anything between tasks.
     return { info, kind, module, reuse: source === null ? 'module' : reuseOf(source) };
   } catch (thrown) {

@@ -17,6 +17,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { NonRetryableError } from '../../base/non-retryable.ts';
 import { retryAfterText } from '../../base/retry-after.ts';
 import type { Epoch, JobId, Json, NodeId, Point, Range } from '../../base/types.ts';
+import type { CheckpointPolicy } from '../../jobtype/checkpoint-plan.ts';
 import type { BatchPiece, PointRow } from '../../jobtype/client.ts';
 import type { BatchTask, CheckpointStore } from '../../jobtype/pipeline.ts';
 import type { Delivery, JobOptions } from '../../state/model/job-types.ts';
@@ -28,7 +29,7 @@ import type { TaskData } from './task-data.ts';
 /** The part of an order that job code can observe. */
 export type WorkOrder = Omit<TaskOrder, 'name' | 'claimed' | 'options' | 'input' | 'checkpoint'> & {
   readonly options: Pick<JobOptions, 'delivery' | 'commitEvery'> &
-    Partial<Pick<JobOptions, 'pointsPerSecond' | 'dryRun'>>;
+    Partial<Pick<JobOptions, 'pointsPerSecond' | 'dryRun' | 'checkpoints'>>;
 };
 
 /** What the task uses of its `SharedProgress`. */
@@ -185,6 +186,11 @@ export class RunningTask implements BatchTask {
 
   get checkpoint(): CheckpointStore {
     return this.#requireData().checkpoint;
+  }
+
+  get checkpointPolicy(): CheckpointPolicy | null {
+    const { checkpoints = null } = this.#options.order.options;
+    return typeof checkpoints === 'number' ? { everyN: checkpoints } : checkpoints;
   }
 
   input(): AsyncIterable<RecordBatch> {

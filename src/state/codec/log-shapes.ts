@@ -68,6 +68,7 @@ import { type ClusterLimits, LIMITS_MAX } from '../model/cluster-limits.ts';
 import { isDatasetName } from '../model/dataset-registry.ts';
 import { readThrottle } from '../model/hooks.ts';
 import type {
+  Checkpoints,
   Controls,
   JobOptions,
   JobSpec,
@@ -83,6 +84,7 @@ import type {
 import { DELIVERIES, NOTICE_FORMATS } from '../model/job-types.ts';
 import { isTolerance, NUMBER_OPTIONS } from '../model/options.ts';
 import { PARTITIONS_MAX, PARTITIONS_SINCE } from '../model/partition-types.ts';
+import { CHECKPOINTS_SINCE, isCheckpoints } from '../model/pipelines.ts';
 import type { Quotas } from '../model/quotas.ts';
 import type { Requester } from '../model/requester.ts';
 import { decodeRuns, POINTS_BYTES_MAX, selectionOf } from '../model/selection.ts';
@@ -260,6 +262,16 @@ const toleranceText = mapped<Tolerance, string>(text(1, TOLERANCE_LENGTH_MAX), {
   },
 });
 
+/** As text. */
+const checkpoints = mapped<Checkpoints, string>(text(1, 'every-stage'.length), {
+  store: String,
+  load(stored) {
+    const value = isCheckpoints(stored) ? stored : Number(stored);
+    if (!isCheckpoints(value)) throw new ShapeError('checkpoints is neither a policy nor a number of stages');
+    return value;
+  },
+});
+
 /** As JSON text. */
 const throttle = mapped<Throttle, string>(text(1, THROTTLE_LENGTH_MAX), {
   store: (value) => JSON.stringify(value),
@@ -306,6 +318,7 @@ export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<J
     skipFailed: since(PARTITIONS_SINCE, bit, false),
     resultMaxAgeMs: since(PARTITIONS_SINCE, nullable(numberOption('resultMaxAgeMs')), null),
     resultMaxBytes: since(PARTITIONS_SINCE, nullable(numberOption('resultMaxBytes')), null),
+    checkpoints: since(CHECKPOINTS_SINCE, nullable(checkpoints), null),
   });
 }
 
@@ -397,7 +410,14 @@ export const scheduleSpec = checked(
   ({ key, spec }) => (partsOf(key).namespace === spec.namespace ? null : 'a schedule and its job differ in namespace'),
 );
 
-export const offers = list(struct<Offer>({ name: typeName, hash: text(0, HASH_LENGTH_MAX) }), OFFERS_MAX);
+export const offers = list(
+  struct<Offer>({
+    name: typeName,
+    hash: text(0, HASH_LENGTH_MAX),
+    pipeline: since(CHECKPOINTS_SINCE, optional(bit), undefined),
+  }),
+  OFFERS_MAX,
+);
 
 // ---- Access ---------------------------------------------------------------------------------------------------------
 

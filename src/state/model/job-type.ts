@@ -31,6 +31,8 @@ export interface JobTypeInfo {
   readonly dryRun?: boolean;
   /** Number of partitions of its keyed state; null or absent when it has none. */
   readonly partitions?: number | null;
+  /** Whether its tasks are worked as a unit, with checkpoints. Absent: no. */
+  readonly isPipeline?: boolean;
 }
 
 /** A job type that a node has and cannot load. */

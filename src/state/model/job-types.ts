@@ -28,6 +28,9 @@ export const DELIVERIES = ['at-least-once', 'at-most-once', 'exactly-once'] as c
 /** A number of points, or a share of all points. */
 export type Tolerance = number | `${number}%`;
 
+/** Where a pipeline writes checkpoints; a number n stands for after every n-th stage. */
+export type Checkpoints = 'every-stage' | 'none' | number;
+
 /** What can be changed while a job is open. The options hold the initial values. */
 export interface Controls {
   /** Jobs with a higher priority get all free slots first. */
@@ -95,6 +98,8 @@ export interface JobOptions {
   readonly resultMaxAgeMs: number | null;
   /** With partitions: how many bytes of the newest rows of the result are kept at least; null: all. */
   readonly resultMaxBytes: number | null;
+  /** For a pipeline: replaces the policy of its class; null: that policy. */
+  readonly checkpoints: Checkpoints | null;
 }
 
 /** A job as it was submitted. A second submit with the same id must have an equal spec. */
@@ -175,6 +180,8 @@ export type JobState = 'pending' | 'running' | 'paused' | 'done' | 'failed' | 'c
 export interface Offer {
   readonly name: string;
   readonly hash: string;
+  /** Of a runner: it works each task as a unit, with checkpoints. Absent: no. */
+  readonly pipeline?: boolean;
 }
 
 /** The end of one run of a job. */

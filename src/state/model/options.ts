@@ -4,11 +4,12 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import { COMMIT_EVERY_MAX, TASK_SIZE_MAX } from '../../base/limits.ts';
+import { COMMIT_EVERY_MAX, STAGES_MAX, TASK_SIZE_MAX } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
 import { isHookUrl, readThrottle } from './hooks.ts';
-import type { Controls, Delivery, JobOptions, NoticeFormat, Throttle, Tolerance } from './job-types.ts';
+import type { Checkpoints, Controls, Delivery, JobOptions, NoticeFormat, Throttle, Tolerance } from './job-types.ts';
 import { DELIVERIES, NOTICE_FORMATS } from './job-types.ts';
+import { isCheckpoints } from './pipelines.ts';
 import { readWorkerLabels } from './worker-labels.ts';
 
 /** Priorities go from minus this to this. */
@@ -73,6 +74,7 @@ const OPTION_NAMES = [
   'dryRun',
   'requires',
   'skipFailed',
+  'checkpoints',
 ] as const satisfies readonly (keyof JobOptions)[];
 /** With at most two decimals. */
 const PERCENT = /^(?:100|\d{1,2}(?:\.\d{1,2})?)%$/;
@@ -121,6 +123,7 @@ export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOpti
     skipFailed: checkFlag('skipFailed', given('skipFailed') ?? false),
     resultMaxAgeMs: nullable('resultMaxAgeMs'),
     resultMaxBytes: nullable('resultMaxBytes'),
+    checkpoints: checkCheckpoints(given('checkpoints') ?? null),
   };
 }
 
@@ -138,6 +141,12 @@ export function toleratedPoints(tolerate: Tolerance, total: number): number {
 export function isTolerance(value: unknown): value is Tolerance {
   if (typeof value === 'number') return Number.isSafeInteger(value) && value >= 0;
   return typeof value === 'string' && PERCENT.test(value);
+}
+
+/** @throws PolarisError BAD_OPTION */
+export function checkCheckpoints(value: unknown): Checkpoints | null {
+  if (value === null || isCheckpoints(value)) return value;
+  throw bad(`checkpoints must be every-stage, none or a number of stages from 1 to ${STAGES_MAX}, not ${shown(value)}`);
 }
 
 function checkTolerance(value: unknown): Tolerance {

@@ -1,0 +1,29 @@
+/**
+ * What the cluster knows of pipelines: the option `checkpoints`, and which runners offer one.
+ */
+import { PolarisError } from '../../base/errors.ts';
+import { STAGES_MAX } from '../../base/limits.ts';
+import type { Checkpoints, JobSpec } from './job-types.ts';
+import type { WorkerView } from './views.ts';
+
+/** The protocol version that brought the option `checkpoints`, and pipelines on runners. */
+export const CHECKPOINTS_SINCE = 6;
+
+export function isCheckpoints(value: unknown): value is Checkpoints {
+  if (typeof value === 'number') return Number.isInteger(value) && value >= 1 && value <= STAGES_MAX;
+  return value === 'every-stage' || value === 'none';
+}
+
+export function notAPipeline(subject: string): PolarisError {
+  return new PolarisError('BAD_OPTION', `checkpoints is for pipelines, and ${subject} is not one`);
+}
+
+export function offersPipeline(runner: WorkerView | undefined, name: string): boolean {
+  return runner?.offers.some((offer) => offer.name === name && offer.pipeline === true) ?? false;
+}
+
+/** A function would ignore the option `checkpoints`. A pipeline begins all points of its task at once, and repeats them. */
+export function suitsRunner({ name, exposure, options }: JobSpec, runner: WorkerView | undefined): boolean {
+  if (!offersPipeline(runner, name)) return options.checkpoints === null;
+  return exposure === 'task' && options.delivery === 'at-least-once';
+}
