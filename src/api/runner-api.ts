@@ -3,7 +3,7 @@
  * own. A client may close its connection before the response.
  */
 import type { Epoch, Incarnation, InstanceId, NodeId, Point } from '../base/types.ts';
-import type { Offer, StampedOutput } from '../state/model/job-types.ts';
+import type { Offer, StampedCheckpoint, StampedOutput } from '../state/model/job-types.ts';
 import type { ReportResult, TaskOrder, TaskReport } from '../wire/messages.ts';
 
 /** The instance id is random for each process. Requests in a session are only accepted from its instance. */
@@ -59,6 +59,8 @@ export interface RunnerReport extends SessionRequest {
   readonly nonRetryable?: boolean | undefined;
   /** Outputs of points below the cursor. */
   readonly outputs: readonly StampedOutput[];
+  /** Of a pipeline that has finished a stage for all points of the task. */
+  readonly checkpoint?: StampedCheckpoint | undefined;
   /** The task's new end, which the runner will not pass, as the response to a `shrink`; otherwise null. */
   readonly keep: Point | null;
 }

@@ -3,7 +3,7 @@
  */
 import type { Handle } from '../base/handle.ts';
 import type { Epoch, Json, NodeId, Point } from '../base/types.ts';
-import type { StampedOutput } from '../state/model/job-types.ts';
+import type { Checkpoints, StageCheckpoint, StampedOutput } from '../state/model/job-types.ts';
 import type { Problem } from './problem.ts';
 import type { RunnerAnswer } from './runner-api.ts';
 
@@ -19,7 +19,7 @@ export interface TaskJson {
   readonly end: number;
   /** First point to run. */
   readonly cursor: number;
-  /** No point at or beyond it may begin until a response raises it. */
+  /** No point at or beyond it may begin until a response raises it. It does not apply to a pipeline. */
   readonly limit: number;
   /** Earlier failures of this range. */
   readonly attempts: number;
@@ -34,6 +34,10 @@ export interface TaskJson {
   readonly input: Handle | null;
   /** The header `traceparent` of the submit, if it had one. */
   readonly traceparent?: string;
+  /** The option of the job, if it has it. */
+  readonly checkpoints?: Checkpoints;
+  /** The last checkpoint of earlier attempts, if there is one. */
+  readonly checkpoint?: StageCheckpoint;
 }
 
 /** The response to every request of a runner. */
@@ -46,6 +50,8 @@ export interface RunnerJson extends Omit<RunnerAnswer, 'orders' | 'task'> {
     readonly cursor: number;
     readonly end: number;
     readonly limit: number;
+    /** The stage of its last committed checkpoint, if it has one. */
+    readonly checkpoint?: number;
   } | null;
   /** New tasks. */
   readonly tasks: readonly TaskJson[];
@@ -77,6 +83,8 @@ export interface LeaseJson {
   readonly attempts?: number;
   /** The input, of which point p is row p; null if the job has none. */
   readonly input: Handle | null;
+  /** The last committed checkpoint, if there is one. */
+  readonly checkpoint?: StageCheckpoint;
 }
 
 /** Stored output of some points. The runner sends it with the report whose cursor reaches the end of these points. */

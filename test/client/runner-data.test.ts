@@ -6,6 +6,7 @@ import { tableFromArrays, tableToIPC } from 'apache-arrow';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { DatasetJson } from '../../src/api/datasets.ts';
 import type { RunnerReport } from '../../src/api/runner-api.ts';
+import { PROTOCOL } from '../../src/base/limits.ts';
 import { runner } from '../../src/client/runner/runner.ts';
 import type { Work } from '../../src/client/runner/runner-attempt.ts';
 import { RUNNER_EMIT_BYTES_MAX, RUNNER_SEAL_BYTES } from '../../src/client/runner/runner-data.ts';
@@ -43,7 +44,7 @@ const base = () => ({ urls: cluster.nodes.map(({ address }) => `http://${address
 const one = (n: number) => tableFromArrays({ n: Int32Array.of(n) });
 
 /** A job over a dataset of numbers, ten times their row. */
-async function submitRows(rows: number, options: object): Promise<void> {
+async function submitRows(rows: number, options: object, exposure: 'window' | 'task' = 'window'): Promise<void> {
   const table = tableFromArrays({ n: Int32Array.from({ length: rows }, (_, at) => at * 10) });
   const answer = await fetch(`http://${cluster.node(1).address}/v1/datasets/numbers`, {
     method: 'PUT',
@@ -51,7 +52,7 @@ async function submitRows(rows: number, options: object): Promise<void> {
     headers: { 'content-type': 'application/vnd.apache.arrow.stream' },
   });
   const { handle } = (await answer.json()) as DatasetJson;
-  bench.submit({ end: rows, input: handle, inputName: 'numbers', options: { ...options } });
+  bench.submit({ end: rows, input: handle, inputName: 'numbers', exposure, options: { ...options } });
 }
 
 /** Ends the runner when the job is finished. */
@@ -220,7 +221,41 @@ test('explains which calls it does not support', async () => {
     expect.stringContaining('has no input'),
     expect.stringContaining('needs a current point'),
     expect.stringContaining('has no input'),
-    'BAD_OPTION: a runner makes no checkpoints: run pipelines on nodes',
+    'BAD_OPTION: a function makes no checkpoints: put the pipeline itself into `types`',
     expect.stringContaining('same columns'),
   ]);
+});
+
+test.each([
+  [null, 'abcd cd'],
+  ['every-stage', 'abcd d'],
+  [4, 'abcd abcd'],
+  ['none', 'abcd abcd'],
+])('a pipeline with checkpoints=%s whose last stage fails once runs the stages %s', async (checkpoints, expected) => {
+  bench.pen.apply({ kind: 'set-protocol', protocol: PROTOCOL });
+  await submitRows(30, { taskSize: 30, commitEvery: 7, checkpoints }, 'task');
+  let ran = '';
+  let Staged = pipeline<{ unused: number }>('staged').checkpoints({ everyN: 2 });
+  for (const name of 'abcd') {
+    Staged = Staged.stage(name, (batch, { task }) => {
+      // Without a checkpoint, a failed range returns in halves.
+      if (task.start === 0) ran += name;
+      if (ran !== 'abcd')
+        return tableFromArrays({ n: Int32Array.from(batch.getChild('n') ?? [], (n: number) => n + 1) }).batches[0]!;
+      ran += ' ';
+      throw new Error('once');
+    });
+  }
+  await runner({ ...base(), types: { [MAIL]: Staged }, signal: untilFinished() });
+  expect(ran).toBe(expected);
+  expect(bench.pen.job().state).toBe('done');
+  expect((await handedIn()).flatMap(({ rows }) => rows)).toEqual(Array.from({ length: 30 }, (_, at) => at * 10 + 4));
+});
+
+test('a stage that drops all batches has a checkpoint without rows', async () => {
+  bench.pen.apply({ kind: 'set-protocol', protocol: PROTOCOL });
+  await submitRows(3, { taskSize: 3 }, 'task');
+  await runner({ ...base(), types: { [MAIL]: pipeline('staged').stage('drop', () => null) }, maxTasks: 1 });
+  expect(bench.pen.job()).toMatchObject({ state: 'done', outputs: [] });
+  expect(bench.pen.events.filter(({ kind }) => kind === 'task-checkpointed')).toHaveLength(1);
 });

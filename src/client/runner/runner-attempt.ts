@@ -17,21 +17,34 @@ import { timeoutReason } from '../../jobhost/process/attempt.ts';
 import { SharedProgress } from '../../jobhost/protocol/shared-progress.ts';
 import { RunningTask } from '../../jobhost/thread/running-task.ts';
 import type { TaskContext } from '../../jobtype/client.ts';
+import type { BatchTask } from '../../jobtype/pipeline.ts';
 import { windowEnd } from '../../state/job/lease.ts';
-import { type MadeOutput, RunnerData, type RunnerDataOptions } from './runner-data.ts';
+import { RunnerCheckpoints, type RunnerCheckpointsOptions } from './runner-checkpoints.ts';
+import { type MadeOutput, type ReadRows, RunnerData } from './runner-data.ts';
 import { RunnerOutput, type RunnerOutputOptions } from './runner-output.ts';
 import type { RunnerOrder } from './runner-protocol.ts';
 
 export type Work = (task: TaskContext) => Promise<void>;
 
+/** A class that `pipeline()` returned, with metadata of any type. */
+export interface RunnerPipeline {
+  new (): { work(task: BatchTask<unknown>): Promise<void> };
+  readonly kind: 'pipeline';
+}
+
+export function isPipeline(type: Work | RunnerPipeline | undefined): type is RunnerPipeline {
+  return typeof type === 'function' && 'kind' in type && type.kind === 'pipeline';
+}
+
 export interface RunnerAttemptOptions {
   readonly order: RunnerOrder;
   readonly worker: string;
-  readonly work: Work;
+  readonly work: Work | RunnerPipeline;
   /** Monotonic milliseconds. */
   readonly deadline: number;
   /** Rows of the input, as an Arrow stream. */
-  readonly read: RunnerDataOptions['read'];
+  readonly read: ReadRows;
+  readonly checkpoints: Pick<RunnerCheckpointsOptions, 'read' | 'report'>;
   /** Sends an output until it is stored; null: the lease is over. @throws what no retry can change */
   readonly send: (output: MadeOutput) => Promise<OutputTicket | null>;
   readonly log: (line: string) => void;
@@ -52,6 +65,7 @@ export class RunnerAttempt {
   readonly #progress: SharedProgress;
   readonly #task: RunningTask;
   #data: RunnerData | null = null;
+  #checkpoints: RunnerCheckpoints | null = null;
   readonly #output: RunnerOutput;
   #hasReturned = false;
   #timedOut = false;
@@ -62,7 +76,9 @@ export class RunnerAttempt {
     const { order, worker, deadline } = options;
     this.#options = options;
     this.#reported = order.cursor;
-    this.#progress = SharedProgress.create(order.cursor, windowEnd(order, order.options), order.end, deadline);
+    const isWhole = isPipeline(options.work);
+    const limit = isWhole ? order.end : windowEnd(order, order.options);
+    this.#progress = SharedProgress.create(order.cursor, limit, order.end, deadline);
     this.#output = new RunnerOutput({ points: () => this.#task.workedPoints, send: options.sendOutput });
     this.#task = new RunningTask({
       order,
@@ -71,12 +87,25 @@ export class RunnerAttempt {
       nudge: () => this.#report(),
       log: (line) => this.#log(line),
       data: (signal) => {
-        this.#data = new RunnerData({ order, signal, read: options.read, due: () => this.#report() });
+        this.#checkpoints = isWhole ? this.#makeCheckpoints(signal) : null;
+        this.#data = new RunnerData({
+          order,
+          signal,
+          checkpoints: this.#checkpoints,
+          read: options.read,
+          due: () => this.#report(),
+        });
         return this.#data;
       },
       codeHash: '',
-      isWhole: false,
+      isWhole,
     });
+  }
+
+  #makeCheckpoints(signal: AbortSignal): RunnerCheckpoints {
+    const { order, checkpoints, send } = this.#options;
+    const { start, end, checkpoint: found } = order;
+    return new RunnerCheckpoints({ ...checkpoints, found, signal, send: (source) => send({ start, end, source }) });
   }
 
   async run(): Promise<void> {
@@ -105,6 +134,10 @@ export class RunnerAttempt {
     this.#report();
   }
 
+  checkpointed(): void {
+    this.#checkpoints?.committed();
+  }
+
   moveDeadline(at: number): void {
     this.#progress.moveDeadline(at);
   }
@@ -126,7 +159,8 @@ export class RunnerAttempt {
     // Stopped before its first point: there is nothing to run.
     if (this.#task.stopped) return RELEASED;
     try {
-      await this.#options.work(this.#task);
+      const { work } = this.#options;
+      await (isPipeline(work) ? new work().work(this.#task) : work(this.#task));
       await this.#task.settle();
       return this.#timedOut ? this.#tooLong() : this.#task.finish();
     } catch (thrown) {

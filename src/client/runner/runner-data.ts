@@ -27,11 +27,15 @@ export interface MadeOutput extends Range {
   readonly source: () => AsyncIterable<Uint8Array>;
 }
 
+/** An Arrow stream of the rows [from, to), which may break off. */
+export type ReadRows = (from: Point, to: Point, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
+
 export interface RunnerDataOptions {
   readonly order: Pick<TaskJson, 'job' | 'input'>;
   readonly signal: AbortSignal;
-  /** An Arrow stream of the rows [from, to), which may break off. */
-  readonly read: (from: Point, to: Point, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
+  readonly read: ReadRows;
+  /** Null unless the job type is offered as a pipeline. */
+  readonly checkpoints: CheckpointStore | null;
   /** So much is buffered that it should be sent now. */
   readonly due: () => void;
 }
@@ -58,11 +62,12 @@ export class RunnerData implements TaskData {
   }
 
   get checkpoint(): CheckpointStore {
-    throw new PolarisError('BAD_OPTION', 'a runner makes no checkpoints: run pipelines on nodes');
+    if (this.#options.checkpoints !== null) return this.#options.checkpoints;
+    throw new PolarisError('BAD_OPTION', 'a function makes no checkpoints: put the pipeline itself into `types`');
   }
 
   rows(start: Point, end: Point): AsyncIterable<RecordBatch> {
-    if (this.#options.order.input !== null) return this.#read(start, end);
+    if (this.#options.order.input !== null) return readRows(this.#options, start, end);
     throw new PolarisError(
       'BAD_OPTION',
       `job ${this.#options.order.job} has no input: name a dataset for it at submit`,
@@ -143,30 +148,34 @@ export class RunnerData implements TaskData {
   #readyBytes(): number {
     return this.#emitted.reduce((sum, { work, bytes }) => (work.end <= this.#good ? sum + bytes : sum), 0);
   }
+}
 
-  async *#read(start: Point, end: Point): AsyncGenerator<RecordBatch> {
-    const { read, signal } = this.#options;
-    const { readArrowStream } = await import('../../data/arrow/arrow-stream.ts');
-    let next = start;
-    while (next < end) {
-      const before: Point = next;
-      try {
-        for await (const batch of readArrowStream(await read(next, end, signal))) {
-          if (batch.numRows === 0) continue;
-          next += batch.numRows;
-          yield batch;
-        }
-      } catch (thrown) {
-        signal.throwIfAborted();
-        const isBroken = thrown instanceof PolarisError && thrown.row.retry;
-        // If no row arrived, a retry could fail in the same way for ever.
-        if (!isBroken || next === before) throw thrown;
+/** After a broken transfer, it continues after the last row that arrived. */
+export async function* readRows(
+  { read, signal }: Pick<RunnerDataOptions, 'read' | 'signal'>,
+  start: Point,
+  end: Point,
+): AsyncGenerator<RecordBatch> {
+  const { readArrowStream } = await import('../../data/arrow/arrow-stream.ts');
+  let next = start;
+  while (next < end) {
+    const before: Point = next;
+    try {
+      for await (const batch of readArrowStream(await read(next, end, signal))) {
+        if (batch.numRows === 0) continue;
+        next += batch.numRows;
+        yield batch;
       }
+    } catch (thrown) {
+      signal.throwIfAborted();
+      const isBroken = thrown instanceof PolarisError && thrown.row.retry;
+      // If no row arrived, a retry could fail in the same way for ever.
+      if (!isBroken || next === before) throw thrown;
     }
   }
 }
 
-async function* streamOf(batches: readonly RecordBatch[]): AsyncGenerator<Uint8Array> {
+export async function* streamOf(batches: readonly RecordBatch[]): AsyncGenerator<Uint8Array> {
   const { writeArrowStream } = await import('../../data/arrow/arrow-stream.ts');
   yield* writeArrowStream(
     (async function* () {

@@ -32,6 +32,8 @@ export interface RunnerProtocolOptions {
   readonly instance: string;
   /** Names of job types. */
   readonly types: readonly string[];
+  /** Those of them that are pipelines. */
+  readonly pipelines?: readonly string[];
   readonly slots: number;
   /** Tasks to start in all. */
   readonly tasksMax: number;
@@ -39,7 +41,7 @@ export interface RunnerProtocolOptions {
 }
 
 export type RunnerOrder = LeaseOrder & {
-  readonly options: Pick<JobOptions, 'commitIntervalMs' | 'taskTimeoutMs' | 'pointsPerSecond'>;
+  readonly options: Pick<JobOptions, 'commitIntervalMs' | 'taskTimeoutMs' | 'pointsPerSecond' | 'checkpoints'>;
 };
 
 /** 'leave' is the last request of a runner: it releases what was granted in the last moment. */
@@ -170,8 +172,8 @@ export class RunnerProtocol {
   }
 
   #join(sentAt: number): RunnerCall {
-    const { worker, instance, slots, types, labels = [] } = this.#options;
-    const offers = types.map((name) => ({ name }));
+    const { worker, instance, slots, types, pipelines = [], labels = [] } = this.#options;
+    const offers = types.map((name) => ({ name, ...(pipelines.includes(name) && { pipeline: true }) }));
     const replaces = this.#former === null ? {} : { replaces: this.#former };
     this.#underWay.add('join');
     return {
@@ -200,9 +202,11 @@ export class RunnerProtocol {
     const keep = this.#keeps.get(epoch);
     // Without the outputs that were refused, the task is only as far as it is committed.
     const isStill = report === null || refusal !== undefined;
+    const checkpoint = isStill || ending !== null ? null : report.checkpoint;
     const fields = {
       cursor: isStill ? this.leases.committed(epoch) : report.cursor,
       outputs: isStill ? [] : report.outputs,
+      ...(checkpoint !== null && { checkpoint }),
       ...(ending === null && keep !== undefined ? { keep } : {}),
       ...(ending === 'release' || ending === 'fail' ? { begun: report?.begun } : {}),
       ...(ending === 'fail' ? { error: clipText(refusal?.message ?? report?.error ?? '', ERROR_TEXT_MAX) } : {}),
@@ -216,8 +220,10 @@ export class RunnerProtocol {
       if (ending !== null) this.#refusals.delete(epoch);
       if (ending === 'complete') this.completed++;
       if (task === null) return;
+      // The answer to another report may name a checkpoint of other code.
+      const stage = checkpoint === null ? null : (task.checkpoint ?? null);
       // Only an at-most-once task has claims, and they are its limit.
-      this.leases.reported({ ...task, claimed: task.limit, checkpoint: null }, at);
+      this.leases.reported({ ...task, claimed: task.limit, checkpoint: stage }, at);
     };
     return this.#call({ kind: 'report', epoch, path: `${epoch}/${ending ?? 'progress'}`, fields, answered }, now);
   }
@@ -277,12 +283,28 @@ export class RunnerProtocol {
 }
 
 function orderOf(answered: TaskJson): RunnerOrder {
-  const { delivery, commitEvery, commitIntervalMs, taskTimeoutMs, pointsPerSecond = null, limit, ...task } = answered;
+  const {
+    delivery,
+    commitEvery,
+    commitIntervalMs,
+    taskTimeoutMs,
+    pointsPerSecond = null,
+    checkpoints = null,
+    limit,
+    ...task
+  } = answered;
   return {
     ...task,
     claimed: limit,
     metadata: JSON.stringify(task.metadata),
-    options: { delivery: delivery as Delivery, commitEvery, commitIntervalMs, taskTimeoutMs, pointsPerSecond },
-    checkpoint: null,
+    options: {
+      delivery: delivery as Delivery,
+      commitEvery,
+      commitIntervalMs,
+      taskTimeoutMs,
+      pointsPerSecond,
+      checkpoints,
+    },
+    checkpoint: task.checkpoint ?? null,
   };
 }

@@ -14,7 +14,7 @@ import { uptimeMs } from '../../base/uptime.ts';
 import { type LeaseExecutor, perform } from '../../daemon/worker/lease-holder.ts';
 import { DeadlineTimer } from '../../jobhost/protocol/deadline-timer.ts';
 import type { TlsOptions } from '../transport/endpoint.ts';
-import { RunnerAttempt, type Work } from './runner-attempt.ts';
+import { isPipeline, RunnerAttempt, type RunnerPipeline, type Work } from './runner-attempt.ts';
 import { RunnerConnection } from './runner-connection.ts';
 import type { MadeOutput } from './runner-data.ts';
 import type { OutputBody } from './runner-output.ts';
@@ -31,8 +31,8 @@ export interface RunnerOptions {
   readonly namespace?: string | undefined;
   /** Its name, 1 to 63 of `A-Z a-z 0-9 . _ -`. Processes that run at the same time need different names. */
   readonly worker: string;
-  /** A function for each job type that it offers. It works as `Client.work` does on a node. */
-  readonly types: { readonly [name: string]: Work };
+  /** For each job type that it offers: a function that works as `Client.work` does on a node, or a pipeline. */
+  readonly types: { readonly [name: string]: Work | RunnerPipeline };
   /** Tasks at a time; 1 by default. */
   readonly slots?: number;
   /** Such as `['gpu', 'region=eu']`, for jobs that require them with the option `requires`. */
@@ -74,7 +74,7 @@ class Runner {
   readonly #executor: LeaseExecutor<RunnerOrder> = {
     run: (order) => this.#start(order),
     committed: (epoch, cursor, limit) => this.#attempts.get(epoch)?.committed(cursor, limit),
-    checkpointed: () => {},
+    checkpointed: (epoch) => this.#attempts.get(epoch)?.checkpointed(),
     keep: (epoch, answer) => {
       const attempt = this.#attempts.get(epoch);
       if (attempt !== undefined) answer(attempt.keep());
@@ -103,6 +103,7 @@ class Runner {
       worker,
       instance: crypto.randomUUID(),
       types: Object.keys(types),
+      pipelines: Object.keys(types).filter((name) => isPipeline(types[name])),
       slots,
       tasksMax: options.maxTasks ?? Number.POSITIVE_INFINITY,
       labels: options.labels ?? [],
@@ -197,6 +198,11 @@ class Runner {
       work: (Object.hasOwn(types, name) ? types[name] : undefined) ?? (async () => {}),
       deadline: this.#deadline,
       read: (from, to, signal) => this.#read(`${epoch}/input?from=${from}&to=${to}`, signal),
+      checkpoints: {
+        read: (from, to, signal) => this.#read(`${epoch}/input?of=checkpoint&from=${from}&to=${to}`, signal),
+        // A pipeline has begun all its points, so its task was not split.
+        report: (checkpoint) => this.#turn(() => this.#protocol.leases.checkpoint(epoch, checkpoint)),
+      },
       send: (output) => this.#store(epoch, output),
       log: this.#log,
       sendOutput: (body) => this.#sendOutput(epoch, body),

@@ -19,12 +19,12 @@ import { KEEP_ALIVES_PER_TTL, WORKERS_MAX } from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import type { Epoch, Incarnation, InstanceId, LogIndex, NodeId, Range } from '../../base/types.ts';
-import { windowEnd } from '../../state/job/lease.ts';
+import { offersPipeline } from '../../state/model/pipelines.ts';
 import type { StateView, WorkerView } from '../../state/model/views.ts';
 import type { LeaderMessage, ReportResult, WorkerMessage } from '../../wire/messages.ts';
 import type { Clock } from '../interfaces/env.ts';
 import type { Done, Result } from '../interfaces/node-api.ts';
-import { RunnerSession } from './runner-session.ts';
+import { limitOf, RunnerSession } from './runner-session.ts';
 
 /** Half of all workers, so that runners with invented names cannot prevent nodes from joining. */
 export const RUNNERS_MAX = WORKERS_MAX / 2;
@@ -127,15 +127,28 @@ export class RunnerGateway {
   }
 
   /** Why a report breaks the rules of its lease; null when it does not, or when the lease belongs to another worker. */
-  #beyondWindow({ worker, session, epoch, cursor, begun, claimed, keep, outputs }: RunnerReport): PolarisError | null {
+  #beyondWindow({
+    worker,
+    session,
+    epoch,
+    cursor,
+    begun,
+    claimed,
+    keep,
+    outputs,
+    checkpoint,
+  }: RunnerReport): PolarisError | null {
     const { table } = this.#options;
     const task = table.task(epoch);
     const job = task === undefined ? undefined : table.job(task.job);
     if (task === undefined || job === undefined || task.worker !== worker || task.incarnation !== session) return null;
     const { start, end } = task;
-    const limit = windowEnd(task, job.spec.options);
+    const limit = limitOf(table, task, job);
     const bad = (what: string) => new PolarisError('BAD_REQUEST', `${what} (epoch ${epoch})`);
     if (cursor < start || cursor > end) return bad(`cursor ${cursor} is outside of the task [${start}, ${end})`);
+    if (checkpoint !== undefined && !offersPipeline(table.worker(worker), job.spec.name)) {
+      return bad('only a job type that is offered as a pipeline has checkpoints');
+    }
     const reached = begun ?? cursor;
     if (reached < cursor) return bad(`begun ${reached} is before the cursor ${cursor}`);
     if (Math.max(reached, cursor) > limit) {

@@ -15,6 +15,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { ERROR_TEXT_MAX, KEEP_ALIVES_PER_TTL, ORDERS_PER_MESSAGE_MAX } from '../../base/limits.ts';
 import type { Epoch, Incarnation, NodeId, Point } from '../../base/types.ts';
 import { forward, windowEnd } from '../../state/job/lease.ts';
+import { offersPipeline } from '../../state/model/pipelines.ts';
 import { clipText } from '../../state/model/text.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
 import type { LeaderMessage, ReportResult, TaskOrder, TaskReport, WorkerMessage } from '../../wire/messages.ts';
@@ -209,19 +210,29 @@ export class RunnerSession {
     else this.#repeatAt = dueAt;
   }
 
-  #wireReport({ epoch, cursor, begun, claimed, ending, error, outputs, nonRetryable }: RunnerReport): TaskReport {
+  #wireReport({
+    epoch,
+    cursor,
+    begun,
+    claimed,
+    ending,
+    error,
+    outputs,
+    nonRetryable,
+    checkpoint,
+  }: RunnerReport): TaskReport {
     const { table } = this.#options;
     const task = table.task(epoch);
     const job = task === undefined ? undefined : table.job(task.job);
     const text = clipText(error, ERROR_TEXT_MAX);
     const fields = {
-      ...{ epoch, cursor, ending, error: text, outputs, checkpoint: null },
+      ...{ epoch, cursor, ending, error: text, outputs, checkpoint: checkpoint ?? null },
       ...(nonRetryable === true && { nonRetryable }),
     };
     const report = { ...fields, begun: cursor, claimed: claimed ?? cursor };
     if (task === undefined || job === undefined) return report;
     const { options } = job.spec;
-    const allowed = Math.max(cursor, windowEnd(task, options));
+    const allowed = Math.max(cursor, limitOf(table, task, job));
     const isBegun = { begun: begun ?? (ending === null ? cursor : allowed) };
     if (options.delivery !== 'at-most-once') return { ...report, ...isBegun, claimed: cursor };
     const wanted = claimed ?? Math.max(task.claimed, forward(cursor, options.commitEvery, task.end));
@@ -278,7 +289,7 @@ export class RunnerSession {
 
   #standing({ state, ...result }: ReportResult): TaskStanding {
     const [task, job] = this.#leaseOf(result.epoch);
-    const limit = task === undefined || job === undefined ? result.cursor : windowEnd(task, job.spec.options);
+    const limit = task === undefined || job === undefined ? result.cursor : limitOf(this.#options.table, task, job);
     return { ...result, state: state === 'ended' ? 'ended' : 'live', limit };
   }
 
@@ -320,4 +331,9 @@ function refusalOf({ epoch, ending }: RunnerReport, { state }: ReportResult): Po
   }
   if (ending === null || state === 'ended') return null;
   return new PolarisError('OVERLOADED', `the log could not take the end of epoch ${epoch}; send it again`);
+}
+
+/** The first point that the runner of a task may not begin. A pipeline begins all at once. */
+export function limitOf(table: StateView, task: Task, { spec }: JobView): Point {
+  return offersPipeline(table.worker(task.worker), spec.name) ? task.end : windowEnd(task, spec.options);
 }

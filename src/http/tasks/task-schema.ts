@@ -10,11 +10,13 @@ import type { RunnerJson, TaskJson } from '../../api/tasks.ts';
 import { PolarisError } from '../../base/errors.ts';
 import {
   CLAIM_WAIT_MS_MAX,
+  FINGERPRINT_LENGTH_MAX,
   HASH_LENGTH_MAX,
   NAME_LENGTH_MAX,
   OFFERS_MAX,
   OUTPUTS_PER_REPORT_MAX,
   SLOTS_MAX,
+  STAGES_MAX,
 } from '../../base/limits.ts';
 import { RETRY_AFTER_MS_MAX, retryAfterText } from '../../base/retry-after.ts';
 import { RUNNER_NAME, runnerId } from '../../base/runner-id.ts';
@@ -60,6 +62,7 @@ export const joinSchema = z.strictObject({
       z.strictObject({
         name: z.string().min(1).max(NAME_LENGTH_MAX),
         hash: z.string().max(HASH_LENGTH_MAX).default(''),
+        pipeline: z.literal(true, 'must be true or left out').exactOptional(),
       }),
       'must be a list such as [{"name": "thumbnails"}]; a claim without a session begins one, and names the job types of the runner',
     )
@@ -95,10 +98,26 @@ const outputs = z
   .array(ticket, 'must be a list of answers to POST …/output')
   .max(OUTPUTS_PER_REPORT_MAX, `may have ${OUTPUTS_PER_REPORT_MAX} outputs; report more often`)
   .default([]);
+/** Handle and stamp are those of a ticket. */
+const checkpoint = z.strictObject({
+  stage: natural.max(STAGES_MAX - 1),
+  fingerprint: z
+    .string()
+    .max(FINGERPRINT_LENGTH_MAX)
+    .regex(/^[\x21-\x7e]+$/, 'must be printable ASCII without spaces'),
+  handle: handleSchema,
+  stamp: natural,
+});
 
 /** The fields of each kind of report. */
 const FIELDS = {
-  progress: { cursor: point, outputs, claimed: point.optional(), keep: point.optional() },
+  progress: {
+    cursor: point,
+    outputs,
+    claimed: point.optional(),
+    keep: point.optional(),
+    checkpoint: checkpoint.optional(),
+  },
   complete: { cursor: point, outputs },
   release: {
     cursor: point,
@@ -175,7 +194,11 @@ const pointText = z
   .regex(/^-?\d{1,16}$/, 'must be an integer')
   .transform((text) => Number(text) + 0)
   .refine((value) => Number.isSafeInteger(value), 'must be an integer within ±(2^53-1)');
-export const inputQuery = z.strictObject({ from: pointText.optional(), to: pointText.optional() });
+export const inputQuery = z.strictObject({
+  from: pointText.optional(),
+  to: pointText.optional(),
+  of: z.enum(['input', 'checkpoint'], 'must be input or checkpoint').optional(),
+});
 export const outputQuery = z.strictObject({
   start: pointText,
   end: pointText,
@@ -187,12 +210,14 @@ export interface InputQuery {
   readonly from: Point | null;
   /** Null: the end of the task. */
   readonly to: Point | null;
+  /** The rows of a checkpoint count from 0, and all are meant by default. */
+  readonly of: 'input' | 'checkpoint';
 }
 
 /** @throws PolarisError BAD_REQUEST */
 export function parseInputQuery(query: unknown): InputQuery {
-  const { from = null, to = null } = parse(inputQuery, query, 'the query');
-  return { from, to };
+  const { from = null, to = null, of = 'input' } = parse(inputQuery, query, 'the query');
+  return { from, to, of };
 }
 
 export interface OutputQuery extends Range {
@@ -211,6 +236,7 @@ interface ReportFields extends Pick<RunnerReport, 'worker' | 'session' | 'draini
   readonly kind: ReportKind;
   readonly instance: string;
   readonly outputs: RunnerReport['outputs'];
+  readonly checkpoint?: RunnerReport['checkpoint'];
   readonly begun?: Point | undefined;
   readonly claimed?: Point | undefined;
   readonly keep?: Point | undefined;
@@ -252,14 +278,15 @@ export function standingJson({
   cursor,
   end,
   limit,
+  checkpoint,
 }: NonNullable<RunnerAnswer['task']>): RunnerJson['task'] {
-  return { epoch, state, cursor, end, limit };
+  return { epoch, state, cursor, end, limit, ...(checkpoint !== null && { checkpoint }) };
 }
 
 /** The metadata is JSON text already, and may be long. */
 function orderText(order: TaskOrder): string {
-  const { epoch, job, name, start, end, cursor, attempts, options, metadata, input, traceparent } = order;
-  const { delivery, commitEvery, commitIntervalMs, taskTimeoutMs, pointsPerSecond } = options;
+  const { epoch, job, name, start, end, cursor, attempts, options, metadata, input, traceparent, checkpoint } = order;
+  const { delivery, commitEvery, commitIntervalMs, taskTimeoutMs, pointsPerSecond, checkpoints } = options;
   const task: Omit<TaskJson, 'metadata'> = {
     epoch,
     job,
@@ -276,6 +303,8 @@ function orderText(order: TaskOrder): string {
     pointsPerSecond,
     input,
     ...(traceparent !== undefined && { traceparent }),
+    ...(checkpoints !== null && { checkpoints }),
+    ...(checkpoint !== null && { checkpoint }),
   };
   return `${JSON.stringify(task).slice(0, -1)},"metadata":${metadata}}`;
 }

@@ -11,6 +11,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { LeaseJson, OutputTicket } from '../../api/tasks.ts';
 import { PolarisError } from '../../base/errors.ts';
+import type { BlobHash } from '../../base/handle.ts';
 import { RUNNER_OUTPUT_BYTES_MAX } from '../../base/limits.ts';
 import type { Epoch, Range } from '../../base/types.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
@@ -22,7 +23,7 @@ import { readTable } from '../request/node-calls.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import type { HttpContext, HttpRoute } from '../request/route.ts';
 import { sendBytes } from '../request/send-bytes.ts';
-import { parseEpoch, parseInputQuery, parseOutputQuery } from './task-schema.ts';
+import { type InputQuery, parseEpoch, parseInputQuery, parseOutputQuery } from './task-schema.ts';
 
 /** Uploads of one task to one node at the same time: a runner sends one after the other, but a retry may overlap. */
 export const RUNNER_UPLOADS_MAX = 4;
@@ -54,14 +55,9 @@ async function show(context: DatasetContext, request: FastifyRequest, reply: Fas
 async function giveInput(context: DatasetContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   const query = parseInputQuery(request.query);
   const lease = await leaseOf(context, request);
-  const { job, input } = lease;
-  if (input === null) throw new PolarisError('NOT_FOUND', `job ${job} has no input: it was submitted without one`);
-  const from = query.from ?? lease.cursor;
-  const to = query.to ?? lease.end;
-  if (from > to) throw new PolarisError('BAD_RANGE', `from ${from} is after to ${to}`);
-  checkWithin(lease, { start: from, end: to });
+  const { hash, from, to } = query.of === 'input' ? inputRows(lease, query) : checkpointRows(lease, query);
   const { giveOut } = await import('../datasets/table-bytes.ts');
-  const wish = { first: { hash: input.hash, from, to } };
+  const wish = { first: { hash, from, to } };
   const { contentType, open } = giveOut(context.data, wish, request.headers.accept);
   reply
     .type(contentType)
@@ -69,7 +65,31 @@ async function giveInput(context: DatasetContext, request: FastifyRequest, reply
     .header('polaris-rows', String(to - from));
   if (request.method === 'HEAD') return reply.send();
   context.streams.enter(reply);
-  return sendBytes(context.data, reply, [input.hash], open);
+  return sendBytes(context.data, reply, [hash], open);
+}
+
+interface Rows {
+  readonly hash: BlobHash;
+  readonly from: number;
+  readonly to: number;
+}
+
+function inputRows(lease: LeaseJson, query: InputQuery): Rows {
+  const { job, input } = lease;
+  if (input === null) throw new PolarisError('NOT_FOUND', `job ${job} has no input: it was submitted without one`);
+  const from = query.from ?? lease.cursor;
+  const to = query.to ?? lease.end;
+  if (from > to) throw new PolarisError('BAD_RANGE', `from ${from} is after to ${to}`);
+  checkWithin(lease, { start: from, end: to });
+  return { hash: input.hash, from, to };
+}
+
+function checkpointRows({ epoch, checkpoint }: LeaseJson, query: InputQuery): Rows {
+  if (checkpoint === undefined) throw new PolarisError('NOT_FOUND', `the task of epoch ${epoch} has no checkpoint`);
+  const { hash, rows } = checkpoint.handle;
+  const [from, to] = [query.from ?? 0, query.to ?? rows];
+  if (from >= 0 && from <= to && to <= rows) return { hash, from, to };
+  throw new PolarisError('BAD_RANGE', `[${from}, ${to}) is outside of the ${rows} rows of the checkpoint`);
 }
 
 async function takeOutput(
@@ -107,9 +127,20 @@ function leaseJson(table: StateView, epoch: Epoch): LeaseJson {
   if (task === undefined || job === undefined) {
     throw new PolarisError('STALE_EPOCH', `the lease of epoch ${epoch} has ended: stop its task, and claim another`);
   }
-  const { worker, start, end, cursor, attempts } = task;
+  const { worker, start, end, cursor, attempts, checkpoint } = task;
   const { id, name, input } = job.spec;
-  return { epoch, job: id, name, worker, start, end, cursor, attempts, input };
+  return {
+    epoch,
+    job: id,
+    name,
+    worker,
+    start,
+    end,
+    cursor,
+    attempts,
+    input,
+    ...(checkpoint !== null && { checkpoint }),
+  };
 }
 
 function checkWithin(lease: LeaseJson, { start, end }: Range): void {

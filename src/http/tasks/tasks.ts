@@ -7,10 +7,9 @@
  * is granted for it.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { RunnerAnswer } from '../../api/runner-api.ts';
+import type { RunnerAnswer, RunnerReport } from '../../api/runner-api.ts';
 import type { Json } from '../../base/types.ts';
 import type { ReplicatedBlobStore } from '../../blobs/replicated-blob-store.ts';
-import type { StampedOutput } from '../../state/model/job-types.ts';
 import { onLeader } from '../request/forward.ts';
 import { type LongPollLimiter, whenGone } from '../request/long-poll-limiter.ts';
 import { askRunner } from '../request/node-calls.ts';
@@ -35,8 +34,7 @@ export function taskRoutes(
     {
       method: 'POST',
       url: '/v1/tasks/reports',
-      handle: (request, reply) =>
-        takeReports(context, ({ outputs }) => checkTickets(blobStore, outputs), request, reply),
+      handle: (request, reply) => takeReports(context, (one) => checkTickets(blobStore, one), request, reply),
     },
     ...REPORT_KINDS.map((kind): HttpRoute => {
       const url = `/v1/tasks/:epoch/${kind}`;
@@ -94,17 +92,18 @@ async function report(
   expectNothing(request.query, 'the query');
   const question = parseReport(kind, (request.params as { readonly epoch: unknown }).epoch, request.body);
   return onLeader(context, { request, reply, write: true, body: request.body as Json }, async () => {
-    await checkTickets(blobStore, question.outputs);
+    await checkTickets(blobStore, question);
     const watch = (leave: () => void) => whenGone(reply, leave);
     return answer(reply, limiter, await askRunner(context.api, question, { waitMs: 0, watch }));
   });
 }
 
-/** Checks that the outputs behind the tickets exist. @throws PolarisError as `checkStored` */
-async function checkTickets(blobStore: Bytes | null, outputs: readonly StampedOutput[]): Promise<void> {
-  if (blobStore === null || outputs.length === 0) return;
+/** Checks that the blobs behind the tickets exist. @throws PolarisError as `checkStored` */
+async function checkTickets(blobStore: Bytes | null, { outputs, checkpoint }: RunnerReport): Promise<void> {
+  const tickets = checkpoint === undefined ? outputs : [...outputs, checkpoint];
+  if (blobStore === null || tickets.length === 0) return;
   const { checkStored } = await import('../datasets/stored-handles.ts');
-  for (const output of outputs) await checkStored(blobStore, output);
+  for (const ticket of tickets) await checkStored(blobStore, ticket);
 }
 
 function answer(reply: FastifyReply, limiter: LongPollLimiter, result: RunnerAnswer): FastifyReply {
