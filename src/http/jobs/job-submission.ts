@@ -23,6 +23,8 @@ import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { Delivery, ScheduledSpec } from '../../state/model/job-types.ts';
 import { fillOptions } from '../../state/model/options.ts';
+import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
+import { CHECKPOINTS_SINCE, notAPipeline, offersPipeline } from '../../state/model/pipelines.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { readTable, type SubmitOutcome, submitJob } from '../request/node-calls.ts';
@@ -41,13 +43,15 @@ import { checkForType } from './type-check.ts';
 
 const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 
-/** @throws PolarisError for everything that is wrong regardless of the cluster's state */
+/** @throws PolarisError for everything that is wrong regardless of the cluster's state; NOT_UNDERSTOOD */
 export function readSubmission(context: HttpContext, body: unknown, idempotencyKey: unknown): CheckedSubmission {
   const submission = parseSubmission(body);
   const id = chooseId(context, submission.id, idempotencyKey);
   const { points } = submission;
   const sent = { id, ...requestBody(submission), ...(points && { points: points.text }) };
-  return { id, job: checkJob(submission), body: sent, ...(points && { points: points.encoded }) };
+  const job = checkJob(submission);
+  checkProtocol(context.api, job);
+  return { id, job, body: sent, ...(points && { points: points.encoded }) };
 }
 
 /** On the leader. @throws PolarisError as `admitJob` does, SPEC_CONFLICT */
@@ -108,6 +112,18 @@ export function checkJob({ name, range, input, from, planned, metadata, options,
   return { spec, hasCommitEvery, hasDelivery, range, input, from, planned, metadata, annotations };
 }
 
+/**
+ * Before a job is forwarded: an older leader would accept it without its partitions, or answer that there is no such option.
+ *
+ * @throws PolarisError NOT_UNDERSTOOD
+ */
+export function checkProtocol(api: NodeApi, { spec: { name, options } }: CheckedJob): void {
+  const isKeyed = api.types.some((type) => type.name === name && typeof type.partitions === 'number');
+  if (!isKeyed && options.checkpoints === null) return;
+  const refusal = api.refusalBefore(isKeyed ? PARTITIONS_SINCE : CHECKPOINTS_SINCE);
+  if (refusal !== null) throw refusal;
+}
+
 /** The request as a JSON body, to forward it. */
 export function requestBody(job: ParsedJob): JsonObject {
   const { name, range, input, from, planned, metadata, options, annotations } = job;
@@ -135,7 +151,7 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   const type = context.api.types.find((candidate) => candidate.name === spec.name);
   const known = await readTable(context.api, 'local', (table) => ({
     offered: table.everOffered(spec.name),
-    onlyByRunners: isOfferedByRunnersOnly(table, spec.name),
+    onRunners: kindOnRunners(table, spec.name),
     // What the first submit derived from the job type stays, even if this leader knows the type differently:
     // a repeated request must have an equal spec.
     before: (id === null ? undefined : table.job(id))?.spec,
@@ -143,15 +159,16 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   }));
   if (type === undefined && !known.offered) throw unknownType(context.api, spec.name);
   if (known.before === undefined) checkMaster(context.api, spec.name);
+  if (known.before === undefined) checkPipeline(spec, type, known.onRunners);
   const delivery = job.hasDelivery ? spec.options.delivery : (known.before?.options.delivery ?? defaultDelivery(type));
   if (type !== undefined && known.before === undefined) {
     const { checkUnderstood } = await import('./metadata-check.ts');
     checkUnderstood(type, metadata, known.protocol);
   }
   await checkForType(type, { name: spec.name, metadata, delivery, memoryMb: spec.options.memoryMb });
-  // Offers do not carry the exposure. Runners always keep to the window; for other workers 'task' can only overstate
+  // Offers do not carry the exposure. Functions of runners keep to the window; for other workers 'task' can only overstate
   // what may run twice.
-  const exposure = known.before?.exposure ?? type?.exposure ?? (known.onlyByRunners ? 'window' : 'task');
+  const exposure = known.before?.exposure ?? type?.exposure ?? (known.onRunners === 'function' ? 'window' : 'task');
   const overseen = known.before?.overseen ?? type?.overseen ?? false;
   const collects = known.before?.collects ?? (type?.collects ?? null) !== null;
   const partitions = (known.before === undefined ? type?.partitions : known.before.partitions) ?? null;
@@ -201,9 +218,26 @@ function checkMaster(api: NodeApi, name: string): void {
   );
 }
 
-function isOfferedByRunnersOnly(table: StateView, name: string): boolean {
+/** How a job type is run that only runners offer; null if a node offers it, or no worker. */
+function kindOnRunners(table: StateView, name: string): 'function' | 'pipeline' | null {
   const offering = [...table.workers()].filter(({ offers }) => offers.some((offer) => offer.name === name));
-  return offering.length > 0 && offering.every(({ id }) => isRunner(id));
+  if (offering.length === 0 || !offering.every(({ id }) => isRunner(id))) return null;
+  return offering.some((runner) => offersPipeline(runner, name)) ? 'pipeline' : 'function';
+}
+
+function checkPipeline(
+  { name, options }: CheckedJob['spec'],
+  type: JobTypeInfo | undefined,
+  onRunners: ReturnType<typeof kindOnRunners>,
+): void {
+  const mayBeOne = type === undefined ? onRunners !== 'function' : type.isPipeline === true;
+  if (options.checkpoints !== null && !mayBeOne) throw notAPipeline(`the job type "${name}"`);
+  if (onRunners === 'pipeline' && options.delivery !== 'at-least-once') {
+    throw new PolarisError(
+      'BAD_OPTION',
+      `the pipeline "${name}" does not support ${options.delivery}, only at-least-once`,
+    );
+  }
 }
 
 /** At-least-once, unless the job type supports that only on request. */

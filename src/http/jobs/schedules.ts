@@ -20,7 +20,7 @@ import { requesterOf } from '../request/requester.ts';
 import type { HttpRoute } from '../request/route.ts';
 import { answerText, type ReadContext } from '../request/state-reads.ts';
 import { type ParsedSchedule, parseKey, parseSchedule } from './control-schema.ts';
-import { admitJob, checkJob, requestBody } from './job-submission.ts';
+import { admitJob, checkJob, checkProtocol, requestBody } from './job-submission.ts';
 
 const ONE = '/v1/schedules/:key';
 
@@ -56,6 +56,7 @@ async function put(context: ReadContext, request: FastifyRequest, reply: Fastify
   const parsed = parseSchedule(request.body);
   const { cron, timeZone, job } = parsed;
   const checked = checkJob(job);
+  checkProtocol(context.api, checked);
   checkTimes(parsed, checked.spec.options);
   const body = { cron, timeZone, job: requestBody(job) };
   return onLeader(context, { request, reply, write: true, body }, async () => {

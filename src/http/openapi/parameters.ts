@@ -27,6 +27,7 @@ const MEANINGS: { readonly [name: string]: string } = {
   limit: 'Maximum number of items on the page.',
   name: 'Exact name.',
   object: 'What was changed, as the audit log names it.',
+  of: '`checkpoint`: the rows of the last checkpoint of a pipeline, from 0, in place of the input.',
   pinned: 'Whether the dataset stays beyond its time to live.',
   range: '`START:END`, the end exclusive.',
   reader: 'Name of a reader, which begins where it has committed.',
