@@ -12,17 +12,7 @@ import { decodeMemberChange } from '../../src/daemon/membership/roster.ts';
 import { decodeCommand } from '../../src/state/codec/command-codec.ts';
 import { decodeFrame } from '../../src/wire/frames.ts';
 import { normal } from '../wire/frames.ts';
-import {
-  BACKUP_AT,
-  type GoldenFrames,
-  KEEP_FROM,
-  makeBackup,
-  makeFrames,
-  replay,
-  SNAPSHOT_INDEX,
-  TERM,
-  viewOf,
-} from './make.ts';
+import { BACKUP_AT, type GoldenFrames, KEEP_FROM, makeBackup, makeFrames, replay, TERM, viewOf } from './make.ts';
 import { openGolden } from './open.ts';
 import * as values from './values.ts';
 
@@ -96,7 +86,7 @@ describe.each(VERSIONS)('the data directory of version %i', (version) => {
     expect(contents.formation?.members.map(({ id, address }) => ({ id, address }))).toEqual(values.FORMATION.places);
     expect(contents.formation?.members[0]?.instanceId).toBe(contents.instanceId);
     expect(contents.hardState).toEqual({ term: TERM, vote: 'n1', commit: last - 1 });
-    expect(contents.snapshot?.meta).toMatchObject({ index: SNAPSHOT_INDEX, term: TERM });
+    expect(contents.snapshot?.meta).toMatchObject({ index: values.snapshotIndexOf(version), term: TERM });
     expect(contents.entries.map((entry) => entry.index)).toEqual(
       Array.from({ length: last - KEEP_FROM + 1 }, (_, at) => KEEP_FROM + at),
     );
@@ -114,6 +104,7 @@ describe.each(VERSIONS)('the data directory of version %i', (version) => {
     expect(table.protocol).toBe(version);
     expect(viewOf(table, roster.members()), WHY).toEqual(read(version, 'table.json'));
     expect(outcomes.filter((outcome) => outcome.kind === 'refused')).toEqual([]);
+    expect(outcomes).not.toContainEqual({ kind: 'stepped', partitions: [] });
   });
 });
 

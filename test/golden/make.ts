@@ -27,7 +27,17 @@ import { StateMachine } from '../../src/state/state-machine.ts';
 import { openLevelStore } from '../../src/store/level-store.ts';
 import type { Store, StoreBatch, StoreContents } from '../../src/store/types.ts';
 import { encodeHello, encodeMessage, encodeRefusal, encodeWelcome } from '../../src/wire/frames.ts';
-import { commandsOf, FORMATION, HELLO, type Log, logOf, MEMBER_CHANGE, messagesOf, REFUSAL } from './values.ts';
+import {
+  commandsOf,
+  FORMATION,
+  HELLO,
+  type Log,
+  logOf,
+  MEMBER_CHANGE,
+  messagesOf,
+  REFUSAL,
+  snapshotIndexOf,
+} from './values.ts';
 
 export interface GoldenFrames {
   /** Frames in hexadecimal, by the type of the message. */
@@ -37,8 +47,7 @@ export interface GoldenFrames {
 }
 
 export const TERM = 2;
-/** Index of the snapshot in the data directory, whose log starts a little earlier. */
-export const SNAPSHOT_INDEX = 9;
+/** The first entry in the data directory, which is before its snapshot. */
 export const KEEP_FROM = 7;
 export const BACKUP_AT = 1_767_225_700_000;
 /** LevelDB replaces these files at each open. */
@@ -60,7 +69,7 @@ export function makeFrames(version: number): GoldenFrames {
 export async function makeDataDir(version: number): Promise<{ readonly [path: string]: string }> {
   const dir = mkdtempSync(join(tmpdir(), 'polaris-golden-'));
   try {
-    await writeLog(dir, logOf(version));
+    await writeLog(dir, logOf(version), snapshotIndexOf(version));
     const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter(
       (entry) => entry.isFile() && !NOT_KEPT.includes(entry.name),
     );
@@ -71,7 +80,7 @@ export async function makeDataDir(version: number): Promise<{ readonly [path: st
   }
 }
 
-async function writeLog(dir: string, log: Log): Promise<void> {
+async function writeLog(dir: string, log: Log, snapshotIndex: number): Promise<void> {
   const { store, contents } = await openLevelStore(dir, { prng: createPrng(2026) });
   const members = FORMATION.places.map((place, at) => ({
     ...place,
@@ -79,16 +88,16 @@ async function writeLog(dir: string, log: Log): Promise<void> {
   }));
   const formed = formationBatch({ clusterId: FORMATION.clusterId, members });
   await write(store, formed);
-  const first = entriesOf(log, 2, SNAPSHOT_INDEX + 1);
+  const first = entriesOf(log, 2, snapshotIndex + 1);
   await write(store, { hardState: { term: TERM, vote: 'n1', commit: 1 }, entries: first });
-  const { table, roster } = replay({ ...contents, snapshot: formed.snapshot ?? null, entries: first }, SNAPSHOT_INDEX);
+  const { table, roster } = replay({ ...contents, snapshot: formed.snapshot ?? null, entries: first }, snapshotIndex);
   const data = encodeImage(roster.snapshot(), table.snapshot());
-  const meta = { index: SNAPSHOT_INDEX, term: TERM, configuration: configurationOf(['n1', 'n2']) };
+  const meta = { index: snapshotIndex, term: TERM, configuration: configurationOf(['n1', 'n2']) };
   await write(store, { snapshot: { meta, data }, resetLog: false, keepFrom: KEEP_FROM });
   const last = log.length + 1;
   await write(store, {
     hardState: { term: TERM, vote: 'n1', commit: last - 1 },
-    entries: entriesOf(log, SNAPSHOT_INDEX + 2, last),
+    entries: entriesOf(log, snapshotIndex + 2, last),
   });
   await store.close();
 }
@@ -145,19 +154,22 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
     const { taskCount: _, freshPoints: __, tried: ___, end: ____, isOpenEnded: _____, ...stored } = copyOfJob(job);
     // The table of version 1 has no namespaces, and that of version 2 no titles.
     const { namespace, ...named } = stored.spec;
-    const { onDoneFormat, dryRun, requires, ...older } = named.options;
+    const { onDoneFormat, dryRun, requires, skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints, ...older } =
+      named.options;
     const options = {
       ...older,
       ...(onDoneFormat !== 'json' && { onDoneFormat }),
       ...(dryRun && { dryRun }),
       ...(requires.length > 0 && { requires }),
+      ...(table.protocol >= 6 && { skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints }),
     };
     const spec = { ...named, options };
-    const { annotations, submitter, ...others } = stored;
+    const { annotations, submitter, partitions, ...others } = stored;
     const known = {
       ...others,
       ...(isAnnotated(annotations) && { annotations }),
       ...(submitter !== null && { submitter }),
+      ...(partitions !== null && { partitions }),
     };
     return { ...known, spec: namespace === 'default' ? spec : { ...spec, namespace } };
   });

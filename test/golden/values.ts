@@ -11,6 +11,7 @@ import type { Configuration } from '../../src/raft/types.ts';
 import type { Command } from '../../src/state/model/commands.ts';
 import { epochOf } from '../../src/state/model/epochs.ts';
 import type { JobSpec, ScheduledSpec } from '../../src/state/model/job-types.ts';
+import type { Step, StepPart } from '../../src/state/model/partition-types.ts';
 import { encodeRuns } from '../../src/state/model/selection.ts';
 import { OPEN_END } from '../../src/state/model/stream-types.ts';
 import type { Formation } from '../../src/store/types.ts';
@@ -25,6 +26,7 @@ export const CLUSTER_ID = '0c7a5e7e-0000-4000-8000-000000000001';
 const JOB_1 = '10b00000-0000-4000-8000-000000000001';
 const JOB_3 = '10b00000-0000-4000-8000-000000000003';
 const JOB_2 = '10b00000-0000-4000-8000-000000000002';
+const JOB_4 = '10b00000-0000-4000-8000-000000000004';
 const PLACES = [
   { id: 'n1', address: '127.0.0.1:7071' },
   { id: 'n2', address: '[::1]:7072' },
@@ -79,7 +81,9 @@ const OPTIONS = {
   onDoneFormat: 'json',
   dryRun: false,
   requires: [],
+  ...{ skipFailed: false, resultMaxAgeMs: null, resultMaxBytes: null, checkpoints: null },
 } as const;
+const OPTIONS_6 = { skipFailed: true, resultMaxAgeMs: 3_600_000, resultMaxBytes: 5_000_000, checkpoints: 3 } as const;
 const ORDER = {
   ...{ epoch: 70_000, job: JOB_1, name: 'mail', start: -5, end: 2 ** 53 - 1, cursor: 4_096, claimed: 4_100 },
   ...{ metadata: '{"template":"welcome"}', options: OPTIONS, attempts: 2 },
@@ -93,6 +97,20 @@ const LABELS = ['gpu=a100', 'region=eu'] as const;
 const AT = 1_767_225_600_000;
 const PAYLOAD = Uint8Array.of(1, 2, 3);
 const CLAIM = { commit: 300, commitTerm: 6 } as const;
+const KEYED_JOB = { id: JOB_4, name: 'totals', metadata: '{"column":"line"}', memoryMb: 512, partitions: 300 };
+const COMMITTED = { partition: 299, lastStep: 900_001, changes: { start: 3, end: 10 } };
+const PLAIN_PART = { compactedFrom: null, failure: null, skipped: null };
+const STEP: Step = {
+  ...{ id: 900_002, to: 4_096, isLast: false, changes: HANDLES.state, results: HANDLES.result, stamp: 25 },
+  parts: [
+    { partition: 7, epoch: 301, from: -5, changes: 1_000, results: 2_500, keys: 700, ...PLAIN_PART },
+    {
+      ...{ partition: 299, epoch: 302, from: 200, changes: 4_000, results: 3_500, keys: 800, compactedFrom: 900 },
+      failure: { start: 500, end: 600, error: 'key "ö": no stock' },
+      skipped: { start: 300, end: 400, error: 'key "a": no price', rows: 130 },
+    },
+  ],
+};
 
 export const MESSAGES: { readonly [T in WireMessage['type']]: MessageOf<T> } = {
   'pre-vote': { type: 'pre-vote', ...ENDS, term: 7, lastIndex: 301, lastTerm: 6, ...CLAIM },
@@ -178,6 +196,22 @@ export const MESSAGES: { readonly [T in WireMessage['type']]: MessageOf<T> } = {
   enlisted: { type: 'enlisted', id: 'n4', clusterId: CLUSTER_ID },
   'enlist-refused': { type: 'enlist-refused', code: 'REMOVED', detail: 'you left' },
   expelled: { type: 'expelled', code: 'LOG_DAMAGED', detail: 'you forgot' },
+  'load-partitions': {
+    ...{ type: 'load-partitions', incarnation: 65_536, nonce: 123_457, job: KEYED_JOB },
+    parts: [{ ...COMMITTED, slices: SLICES }],
+  },
+  'step-partitions': {
+    ...{ type: 'step-partitions', incarnation: 65_536, nonce: 123_458, job: KEYED_JOB, to: 4_096, isLast: true },
+    parts: [{ ...COMMITTED, epoch: 302, from: -5, skipsBelow: 400 }],
+    outputs: [{ start: 10, end: 60, handle: HANDLES.output }],
+    schema: HANDLES.result.schema,
+  },
+  'keep-partitions': { type: 'keep-partitions', incarnation: 65_536, jobs: [{ job: JOB_4, partitions: [7, 299] }] },
+  'partitions-held': { type: 'partitions-held', incarnation: 65_536 },
+  'partitions-done': {
+    ...{ type: 'partitions-done', incarnation: 65_536, nonce: 123_458, job: JOB_4 },
+    answer: { kind: 'stepped', step: STEP },
+  },
 };
 
 const BY = { token: { id: '6f6f6f6f6f6f6f6f', name: 'team' }, from: '10.0.0.9' };
@@ -317,6 +351,26 @@ export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
     ...{ handle: HANDLES.result, stamp: 24 },
   },
   'set-reader': { kind: 'set-reader', at: AT + 31, name: 'sentences', reader: 'archive', position: 700 },
+  'assign-partitions': {
+    ...{ kind: 'assign-partitions', at: AT + 41, job: JOB_4, partitions: [7, 299] },
+    owner: { worker: 'w1', incarnation: 65_536 },
+  },
+  step: { kind: 'step', at: AT + 42, job: JOB_4, step: STEP },
+  'partitions-failed': { kind: 'partitions-failed', at: AT + 43, job: JOB_4, error: 'out of memory' },
+  'merge-partitions': {
+    ...{ kind: 'merge-partitions', at: AT + 44, job: JOB_4, log: 'results', first: 200, last: 216 },
+    ...{ runs: [{ partition: 299, start: 1_000, end: 3_000, offset: 400 }], handle: HANDLES.result, stamp: 26 },
+  },
+  'skip-rows': { kind: 'skip-rows', at: AT + 45, id: JOB_4, range: { start: -5, end: 600 }, by: BY },
+  'merge-outputs': {
+    kind: 'merge-outputs',
+    at: AT + 46,
+    job: JOB_3,
+    start: 600,
+    end: 900,
+    handle: HANDLES.output,
+    stamp: 27,
+  },
 };
 
 export const MEMBER_CHANGE: MemberChange = {
@@ -367,11 +421,84 @@ const STREAM_LOG: Log = [
   },
 ];
 
+/** Index of the first entry of KEYED_LOG. */
+const KEYED_FROM = LOG.length + STREAM_LOG.length + 2;
+const OWNERS = { w2: { worker: 'w2', incarnation: KEYED_FROM }, w3: { worker: 'w3', incarnation: KEYED_FROM + 1 } };
+/** By partition. */
+const KEYED_EPOCHS = [KEYED_FROM + 3, KEYED_FROM + 3, KEYED_FROM + 4];
+
+function keyedBlob(kind: keyof typeof HANDLES, number: number, rows: number) {
+  return { ...HANDLES[kind], hash: `${HANDLES[kind].hash.slice(0, -4)}${1_000 + number}`, rows };
+}
+
+/** Each partition changes 200 keys, and has 300 result rows. */
+function keyedStep(id: number, from: number, to: number, given: Record<number, Partial<StepPart>>): Command {
+  const parts = Object.entries(given).map(([number, part]) => ({
+    ...{ partition: Number(number), epoch: KEYED_EPOCHS[Number(number)]!, from },
+    ...{ changes: 200, results: 300, keys: 150 + id, ...PLAIN_PART, ...part },
+  }));
+  const blobs = {
+    changes: keyedBlob('state', id, 200 * parts.length),
+    results: keyedBlob('result', id, 300 * parts.length),
+  };
+  return { ...COMMANDS.step, step: { ...STEP, id, to, parts, ...blobs } };
+}
+
+/** A job with three partitions on two owners: skipped rows, merged chunks, a waiting compaction and a failure. */
+const KEYED_LOG: Log = [
+  { ...COMMANDS['worker-join'], worker: 'w2', instanceId: 'i-w2' },
+  { ...COMMANDS['worker-join'], worker: 'w3', instanceId: 'i-w3' },
+  {
+    ...{ kind: 'submit-job', stamp: null, at: AT + 41 },
+    spec: spec(JOB_4, { partitions: 3, options: { ...OPTIONS, ...OPTIONS_6, delivery: 'at-least-once' } }),
+  },
+  { ...COMMANDS['assign-partitions'], partitions: [0, 1], owner: OWNERS.w2 },
+  { ...COMMANDS['assign-partitions'], partitions: [2], owner: OWNERS.w3 },
+  { ...COMMANDS.grant, at: AT + 41, job: JOB_4, ...OWNERS.w2, size: 800 },
+  {
+    ...{ kind: 'complete', at: AT + 41, epoch: epochOf(KEYED_FROM + 5, 0, 6), cursor: 800, begun: 800 },
+    outputs: [0, 200, 400, 600].map((start) => ({
+      start,
+      end: start + 200,
+      handle: keyedBlob('output', start, 900),
+      stamp: 25,
+    })),
+  },
+  keyedStep(1, 0, 400, { 0: {}, 1: { failure: { start: 200, end: 400, error: 'key "a": no price' } } }),
+  COMMANDS['skip-rows'],
+  keyedStep(2, 200, 400, {
+    1: { compactedFrom: 200, skipped: { start: 200, end: 400, error: 'key "a": no price', rows: 7 } },
+  }),
+  {
+    ...{ ...COMMANDS['merge-partitions'], first: 0, last: 1, handle: keyedBlob('result', 9, 900) },
+    runs: [
+      { partition: 0, start: 0, end: 300, offset: 0 },
+      { partition: 1, start: 0, end: 600, offset: 300 },
+    ],
+  },
+  keyedStep(3, 0, 400, { 2: { failure: { start: 200, end: 400, error: 'key "ö": no stock' } } }),
+];
+
+/** It follows the snapshot: a retry, which lets the compaction happen, another failure, and a move. */
+const KEYED_TAIL: Log = [
+  { kind: 'retry-job', at: AT + 46, id: JOB_4, range: null, uncertain: false },
+  keyedStep(4, 200, 800, { 2: { failure: { start: 600, end: 800, error: 'key "z": no stock' } } }),
+  { ...COMMANDS['assign-partitions'], partitions: [1], owner: OWNERS.w3 },
+  keyedStep(5, 400, 800, { 0: { compactedFrom: 200 }, 1: {} }),
+  COMMANDS['partitions-failed'],
+];
+
+/** Index of the snapshot in the data directory of a version. */
+export function snapshotIndexOf(version: number): number {
+  return version < 6 ? 9 : KEYED_FROM + KEYED_LOG.length - 1;
+}
+
 /** The log of a version's data directory: a newer version takes effect before its snapshot. */
 export function logOf(version: number): Log {
   if (version === 1) return LOG;
   const log = LOG.slice(1).map((entry) => withEpochsOf(version, entry));
-  return [{ kind: 'set-protocol', protocol: version }, ...log, ...(version < 5 ? [] : STREAM_LOG)];
+  const keyed = version < 6 ? [] : [...KEYED_LOG, ...KEYED_TAIL];
+  return [{ kind: 'set-protocol', protocol: version }, ...log, ...(version < 5 ? [] : STREAM_LOG), ...keyed];
 }
 
 /** The leases in the log have the indexes of their entries as epochs, which another version counts differently. */
@@ -411,7 +538,10 @@ export function messagesOf(version: number): readonly WireMessage[] {
     .map((message) => {
       if (version === 1 || message.type !== 'leases') return message;
       const added = { points: encodeRuns([{ start: 1, end: 10, step: 4 }]), slices: SLICES };
-      const newer = version >= 5 ? added : {};
+      const newer = {
+        ...(version >= 5 && added),
+        ...(version >= 6 && { partitions: 300, options: { ...OPTIONS, ...OPTIONS_6 } }),
+      };
       return { ...message, orders: message.orders.map((order) => ({ ...order, traceparent: TRACE, ...newer })) };
     });
 }
@@ -438,13 +568,37 @@ const SINCE: { readonly [kind: string]: number } = {
   'trim-stream': 5,
   'merge-chunks': 5,
   'set-reader': 5,
+  'assign-partitions': 6,
+  step: 6,
+  'partitions-failed': 6,
+  'merge-partitions': 6,
+  'skip-rows': 6,
+  'merge-outputs': 6,
 };
 
 /** The commands that a version knows. */
 export function commandsOf(version: number): readonly Command[] {
   return Object.values(COMMANDS)
     .filter(({ kind }) => version >= (SINCE[kind] ?? 1))
-    .map((command) => (version === 1 ? command : withNewFields(version, command)));
+    .map((command) => (version === 1 ? command : withNewFields(version, command)))
+    .map((command) => (version < 6 ? command : withFieldsOf6(command)));
+}
+
+/** Not for the jobs of LOG, which end without steps. */
+function withFieldsOf6(command: Command): Command {
+  const keyed = <T extends ScheduledSpec>(one: T, checkpoints: 'every-stage' | 'none'): T => {
+    return { ...one, partitions: 300, options: { ...one.options, ...OPTIONS_6, checkpoints } };
+  };
+  switch (command.kind) {
+    case 'submit-job':
+      return { ...command, spec: keyed(command.spec, 'every-stage') };
+    case 'put-schedule':
+      return { ...command, schedule: { ...command.schedule, spec: keyed(command.schedule.spec, 'none') } };
+    case 'worker-join':
+      return { ...command, offers: [{ ...OFFERS[0], pipeline: true }, OFFERS[1]] };
+    default:
+      return command;
+  }
 }
 
 /** The fields that came with version 2 or later. */

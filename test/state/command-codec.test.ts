@@ -18,6 +18,7 @@ import { fillOptions, NUMBER_OPTIONS } from '../../src/state/model/options.ts';
 import { AUDIT_ACTIONS } from '../../src/state/model/requester.ts';
 import { codePoint } from '../support/code-point.ts';
 import { roundTrip, specOf } from './fixtures.ts';
+import { partitionNumbers, runs, step } from './partitions/arbitraries.ts';
 
 const plain = new Packr({ useRecords: false });
 const id = fc.string({ minLength: 1, maxLength: 36 });
@@ -49,16 +50,25 @@ const spec = fc
     name: id,
     range: fc.tuple(fc.nat(), fc.integer({ min: 1, max: 2 ** 31 })),
     metadata: fc.dictionary(fc.string({ unit: codePoint }), fc.jsonValue()),
-    options: fc.record({ taskSize: fc.option(fc.integer({ min: 1, max: 1_000 })), maxAttempts: fc.constantFrom(1, 7) }),
+    options: fc.record({
+      taskSize: fc.option(fc.integer({ min: 1, max: 1_000 })),
+      maxAttempts: fc.constantFrom(1, 7),
+      skipFailed: fc.boolean(),
+      resultMaxAgeMs: fc.option(fc.integer(NUMBER_OPTIONS.resultMaxAgeMs)),
+      resultMaxBytes: fc.option(fc.integer(NUMBER_OPTIONS.resultMaxBytes)),
+      checkpoints: fc.constantFrom(null, 'every-stage', 'none', 1, STAGES_MAX),
+    }),
     exposure: fc.constantFrom('window' as const, 'task' as const),
     overseen: fc.boolean(),
     input: fc.constant(null),
     inputName: fc.constant(null),
     namespace: fc.constantFrom('default', 'team-a'),
     collects: fc.constant(false),
+    partitions: fc.constantFrom(null, 1, 1_024),
   })
-  .map(({ range: [start, length], metadata, options, ...rest }) => ({
+  .map(({ range: [start, length], metadata, options, partitions, ...rest }) => ({
     ...rest,
+    ...(partitions !== null && { partitions }),
     start,
     end: start + length,
     metadata: canonicalJson(metadata as never),
@@ -144,7 +154,9 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
     instanceId: id,
     address: id,
     slots: fc.nat({ max: 1_024 }),
-    offers: fc.array(fc.record({ name: id, hash: id }), { maxLength: 4 }),
+    offers: fc.array(fc.record({ name: id, hash: id, pipeline: fc.boolean() }, { requiredKeys: ['name', 'hash'] }), {
+      maxLength: 4,
+    }),
   }),
   'worker-expire': fc.record({ at: natural, worker: id, incarnation: natural, reason: text }),
   'worker-suspect': fc.record({ worker: id, incarnation: natural, quarters: natural }),
@@ -237,6 +249,26 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
     ...{ at: natural, name, stream: natural, start: natural, end: natural, handle, stamp: natural },
   }),
   'set-reader': fc.record({ at: natural, name, reader: key, position: fc.option(natural) }),
+  'assign-partitions': fc.record({
+    at: natural,
+    job: id,
+    partitions: partitionNumbers,
+    owner: fc.option(fc.record({ worker: id, incarnation: natural })),
+  }),
+  step: fc.record({ at: natural, job: id, step }),
+  'partitions-failed': fc.record({ at: natural, job: id, error: text }),
+  'merge-partitions': fc.record({
+    at: natural,
+    job: id,
+    log: fc.constantFrom('changes', 'results'),
+    first: natural,
+    last: natural,
+    runs,
+    handle,
+    stamp: natural,
+  }),
+  'skip-rows': fc.record({ at: natural, id, range: fc.option(fc.record({ start: point, end: point })), by }),
+  'merge-outputs': fc.record({ at: natural, job: id, start: point, end: point, handle, stamp: natural }),
 };
 
 const command: fc.Arbitrary<Command> = fc.oneof(
@@ -316,6 +348,19 @@ describe('the command codec', () => {
       },
     ];
     for (const one of bad) expect(codeOf(() => encodeCommand(one))).toBe('BAD_REQUEST');
+  });
+
+  test.each([
+    { partitions: 2 },
+    { options: { skipFailed: true } },
+    { options: { resultMaxAgeMs: 1 } },
+    { options: { resultMaxBytes: 1 } },
+    { options: { checkpoints: 'none' } },
+  ])('refuses a job or a schedule with %j while version 5 is in effect', (changes) => {
+    const spec = specOf(changes);
+    const schedule = { key: 'k', cron: '0 3 * * *', timeZone: 'UTC', spec };
+    expect(codeOf(() => encodeCommand({ kind: 'submit-job', stamp: null, at: 1, spec }, 5))).toBe('NOT_UNDERSTOOD');
+    expect(codeOf(() => encodeCommand({ kind: 'put-schedule', at: 1, schedule, nextAt: 2 }, 5))).toBe('NOT_UNDERSTOOD');
   });
 
   test('reports bytes that are not a command as a damaged log', () => {

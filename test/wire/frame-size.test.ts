@@ -14,13 +14,19 @@ import {
 import { sealRecord } from '../../src/base/log-record.ts';
 import { SNAPSHOT_CHUNK_BYTES } from '../../src/daemon/replica/snapshot-sender.ts';
 import { OUTPUTS_PER_MESSAGE_MAX } from '../../src/daemon/worker/worker.ts';
+import { encodeCommand } from '../../src/state/codec/command-codec.ts';
+import type { Command } from '../../src/state/model/commands.ts';
 import { HOOK_WORDS_MAX } from '../../src/state/model/hooks.ts';
 import type { StampedOutput } from '../../src/state/model/job-types.ts';
 import { NUMBER_OPTIONS } from '../../src/state/model/options.ts';
+import { PARTITION_ERROR_MAX, PARTITIONS_MAX, type Step } from '../../src/state/model/partition-types.ts';
 import { WORKER_LABEL_LENGTH_MAX, WORKER_LABELS_MAX } from '../../src/state/model/worker-labels.ts';
+import { KEYED_JOBS_MAX } from '../../src/state/partitions/keyed-jobs.ts';
+import { LOG_CHUNKS_MAX } from '../../src/state/partitions/partition-log.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/frames.ts';
 import { REPORTS_PER_MESSAGE_MAX } from '../../src/wire/message-shapes.ts';
 import type { TaskOrder, TaskReport, WireMessage } from '../../src/wire/messages.ts';
+import { STEP_OUTPUTS_MAX } from '../../src/wire/partition-messages.ts';
 import { ENDS } from './frames.ts';
 
 const FAR = Number.MAX_SAFE_INTEGER;
@@ -35,6 +41,7 @@ const order: TaskOrder = {
     onDoneFormat: 'text',
     dryRun: true,
     skipFailed: true,
+    checkpoints: 'every-stage',
     resultMaxAgeMs: FAR,
     resultMaxBytes: FAR,
     requires: Array.from({ length: WORKER_LABELS_MAX }, () => 'x'.repeat(WORKER_LABEL_LENGTH_MAX)),
@@ -60,6 +67,7 @@ const order: TaskOrder = {
     at: FAR,
   },
   attempts: FAR,
+  partitions: PARTITIONS_MAX,
   input: handle,
   checkpoint: { stage: 63, fingerprint: 'f'.repeat(64), handle },
 };
@@ -87,6 +95,24 @@ function largestAppend(): WireMessage {
   return { type: 'append', ...ENDS, term: 1, prevIndex: 0, prevTerm: 0, commit: 0, entries };
 }
 
+const { job, name, metadata } = order;
+const partitions = Array.from({ length: PARTITIONS_MAX }, (_, at) => at);
+const rows = { start: FAR, end: FAR };
+const failure = { ...rows, error: '€'.repeat(PARTITION_ERROR_MAX) };
+const PART_ROWS = 2 ** 40;
+const stepBlob = { ...handle, rows: PARTITIONS_MAX * PART_ROWS };
+/** Each partition has skipped rows, and then failed. */
+const step: Step = {
+  ...{ id: FAR, to: FAR, isLast: false, changes: stepBlob, results: stepBlob, stamp: FAR },
+  parts: partitions.map((partition) => ({
+    ...{ partition, epoch: FAR, from: FAR, changes: PART_ROWS, results: PART_ROWS, keys: FAR, compactedFrom: FAR },
+    ...{ failure, skipped: { ...failure, rows: FAR } },
+  })),
+};
+const addressed = { incarnation: FAR, nonce: FAR, job: { id: job, name, metadata, memoryMb: FAR, partitions: FAR } };
+const committed = partitions.map((partition) => ({ partition, lastStep: FAR, changes: rows }));
+const slices = Array.from({ length: LOG_CHUNKS_MAX / PARTITIONS_MAX }, () => ({ ...rows, handle, offset: FAR }));
+
 const LARGEST: { readonly [name: string]: WireMessage } = {
   'an append of full entries and one oversized': largestAppend(),
   'leases with 1 MiB of orders': {
@@ -108,6 +134,27 @@ const LARGEST: { readonly [name: string]: WireMessage } = {
     ...{ type: 'snapshot-chunk', term: FAR, attempt: FAR, offset: FAR, crc: FAR },
     data: new Uint8Array(SNAPSHOT_CHUNK_BYTES),
   },
+  'an order to load all partitions': {
+    type: 'load-partitions',
+    ...addressed,
+    parts: committed.map((part) => ({ ...part, slices })),
+  },
+  'an order for a step of all partitions': {
+    ...{ type: 'step-partitions', ...addressed, to: FAR, isLast: false, schema: handle.schema },
+    parts: committed.map((part) => ({ ...part, epoch: FAR, from: FAR, skipsBelow: FAR })),
+    outputs: Array.from({ length: STEP_OUTPUTS_MAX }, () => output),
+  },
+  'the partitions of all jobs': {
+    type: 'keep-partitions',
+    incarnation: FAR,
+    jobs: Array.from({ length: KEYED_JOBS_MAX }, () => ({ job, partitions })),
+  },
+  'a step with errors of all partitions': {
+    type: 'partitions-done',
+    ...addressed,
+    job,
+    answer: { kind: 'stepped', step },
+  },
 };
 
 describe('the largest messages fit into a frame', () => {
@@ -118,4 +165,15 @@ describe('the largest messages fit into a frame', () => {
       expect(decodeMessage(frame, ENDS).type).toBe(message.type);
     });
   }
+});
+
+test.each<Command>([
+  { kind: 'step', at: FAR, job, step },
+  { kind: 'assign-partitions', at: FAR, job, partitions, owner: { worker: name, incarnation: FAR } },
+  {
+    ...{ kind: 'merge-partitions', at: FAR, job, log: 'results', first: FAR, last: FAR, handle, stamp: FAR },
+    runs: partitions.map((partition) => ({ partition, ...rows, offset: FAR })),
+  },
+])('the largest entry of $kind fits into an append', (command) => {
+  expect(sealRecord(FAR, FAR, encodeCommand(command)).length).toBeLessThanOrEqual(APPEND_BYTES_MAX);
 });

@@ -6,6 +6,7 @@ import type { Entry } from '../../src/raft/types.ts';
 import { DELIVERIES } from '../../src/state/model/job-types.ts';
 import { NUMBER_OPTIONS } from '../../src/state/model/options.ts';
 import type { Hello, WireMessage } from '../../src/wire/messages.ts';
+import { partition, partitionNumbers, step } from '../state/partitions/arbitraries.ts';
 
 export const ENDS = { from: 'n2', to: 'n1' } as const;
 
@@ -81,6 +82,10 @@ const order = fc.record(
         onDone: fc.constantFrom(null, 'http://h/'),
         onDoneFormat: fc.constantFrom('json', 'teams'),
         dryRun: fc.boolean(),
+        skipFailed: fc.boolean(),
+        resultMaxAgeMs: fc.option(numberOption('resultMaxAgeMs')),
+        resultMaxBytes: fc.option(numberOption('resultMaxBytes')),
+        checkpoints: fc.constantFrom(null, 'every-stage', 'none', 1, 64),
         requires: fc.constantFrom([], ['gpu', 'region=eu']),
         after: fc.option(uuid),
         at: fc.option(count),
@@ -88,6 +93,7 @@ const order = fc.record(
       { noNullPrototype: true },
     ),
     attempts: count,
+    partitions: partition.map((last) => last + 1),
     input: fc.option(handle),
     checkpoint: fc.option(fc.record(checkpoint)),
   },
@@ -144,6 +150,21 @@ const formation = fc.record(
     members: fc.array(fc.record({ id, instanceId: uuid, address }, { noNullPrototype: true }), { maxLength: 5 }),
   },
   { noNullPrototype: true },
+);
+
+const few = <T>(item: fc.Arbitrary<T>) => fc.array(item, { maxLength: 3 });
+const rows = { start: count, end: count };
+const committedPart = { partition, lastStep: count, changes: fc.record(rows) };
+const partitionOrder = {
+  incarnation: count,
+  nonce: count,
+  job: fc.record({ id: uuid, name: id, metadata: fc.json(), memoryMb: fc.option(count), partitions: count }),
+};
+const orderAnswer = fc.oneof(
+  fc.constant({ kind: 'loaded' }),
+  fc.record({ kind: fc.constant('stepped'), step }),
+  fc.record({ kind: fc.constant('missing'), partitions: partitionNumbers }),
+  fc.record({ kind: fc.constant('failed'), culprit: fc.constantFrom('host', 'node'), error: id }),
 );
 
 /** The commit index in votes and their answers. */
@@ -215,6 +236,24 @@ export const MESSAGES: { readonly [K in WireMessage['type']]: fc.Arbitrary<WireM
   enlisted: of('enlisted', { id, clusterId: id }),
   'enlist-refused': of('enlist-refused', { code: id, detail: words }),
   expelled: of('expelled', { code: id, detail: words }),
+  'load-partitions': of('load-partitions', {
+    ...partitionOrder,
+    parts: few(fc.record({ ...committedPart, slices: few(fc.record({ ...rows, handle, offset: count })) })),
+  }),
+  'step-partitions': of('step-partitions', {
+    ...partitionOrder,
+    parts: few(fc.record({ ...committedPart, epoch: count, from: point, skipsBelow: point })),
+    to: point,
+    isLast: fc.boolean(),
+    outputs: few(fc.record({ start: point, end: point, handle })),
+    schema: fc.constantFrom(null, '0123456789abcdef'),
+  }),
+  'keep-partitions': of('keep-partitions', {
+    incarnation: count,
+    jobs: few(fc.record({ job: uuid, partitions: partitionNumbers })),
+  }),
+  'partitions-held': of('partitions-held', { incarnation: count }),
+  'partitions-done': of('partitions-done', { incarnation: count, nonce: count, job: uuid, answer: orderAnswer }),
 };
 
 export const anyMessage: fc.Arbitrary<WireMessage> = fc.oneof(...Object.values(MESSAGES));
