@@ -82,6 +82,12 @@ function measurements(seeds: string): readonly Measurement[] {
       command: ['npx', 'tsx', 'test/proof/backfill.ts'],
     },
     {
+      title: 'Upgrade',
+      description:
+        'Three voters of an earlier release are upgraded one by one while a Master collects word counts, under old and new leaders. What the release lacks must be refused until the last one is upgraded, and must never reach its worker.',
+      command: ['npx', 'tsx', 'test/proof/upgrade.ts'],
+    },
+    {
       title: 'Chaos test',
       description:
         'Processes are killed on schedule, and the points in the sink are counted. Recorded runs are not repeated.',
