@@ -11,6 +11,7 @@ import type { Point, Range } from '../../src/base/types.ts';
 import { windowEnd } from '../../src/state/job/lease.ts';
 import type { TaskOrder } from '../../src/wire/messages.ts';
 import type { DataModel } from './emission.ts';
+import type { KeyedModel } from './keyed/words.ts';
 
 /** How the points of a job behave, on every worker. */
 export interface JobModel {
@@ -20,6 +21,8 @@ export interface JobModel {
   readonly exposure: 'window' | 'task';
   /** What its points emit, if they do. */
   readonly data?: DataModel;
+  /** The words in what they emit, if the job has keyed state. */
+  readonly keyed?: KeyedModel;
   /** Points that do not exist, and that its code skips at once. */
   readonly hole?: Range;
 }

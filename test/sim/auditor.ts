@@ -370,14 +370,15 @@ export class Auditor {
     }
   }
 
-  /** The first covered point that was neither begun nor is uncertain. */
+  /** The first covered point that was not begun, and is neither uncertain nor skipped. */
   #missing(job: JobView, start: Point, end: Point): Point | null {
     let from = start;
-    for (const uncertain of job.uncertain) {
-      if (uncertain.end <= from || uncertain.start >= end) continue;
-      const missing = this.#unworked(job, from, uncertain.start);
+    const skipped = job.partitions?.skipped.filter(({ partition }) => partition === null) ?? [];
+    for (const listed of [...job.uncertain, ...skipped].sort((left, right) => left.start - right.start)) {
+      if (listed.end <= from || listed.start >= end) continue;
+      const missing = this.#unworked(job, from, listed.start);
       if (missing !== null) return missing;
-      from = uncertain.end;
+      from = listed.end;
     }
     return this.#unworked(job, from, end);
   }

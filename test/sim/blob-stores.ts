@@ -49,6 +49,8 @@ export interface SimBlobStoresOptions {
 }
 
 export class SimBlobStores {
+  /** Tests that measure time set a smaller one. */
+  transferMsMax = TRANSFER_MS_MAX;
   readonly #options: SimBlobStoresOptions;
   readonly #blobStores = new Map<NodeId, CopyStamps>();
   /** The life of each node in which its reconciler ran last. */
@@ -224,7 +226,7 @@ export class SimBlobStores {
   /** A later turn of the same process. */
   #later(sim: SimNode, run: () => void): void {
     const { prng } = this.#options;
-    const delayMs = prng.chance(0.7) ? prng.next() * 5 : prng.next() * TRANSFER_MS_MAX;
+    const delayMs = prng.chance(0.7) ? prng.next() * 5 : prng.next() * this.transferMsMax;
     sim.process?.timers.after(delayMs, run);
   }
 

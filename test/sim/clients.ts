@@ -8,7 +8,7 @@
 
 import type { ErrorCode } from '../../src/base/errors.ts';
 import type { Prng } from '../../src/base/prng.ts';
-import type { JobId, NodeId } from '../../src/base/types.ts';
+import type { JobId, NodeId, Range } from '../../src/base/types.ts';
 import type { DataChange, Result, TokenChange } from '../../src/daemon/interfaces/node-api.ts';
 import type { Node } from '../../src/daemon/node.ts';
 import { ANNOTATIONS_SINCE } from '../../src/state/codec/log-shapes.ts';
@@ -105,6 +105,19 @@ export class Client {
         if (ending === 'acknowledged') this.#world.oracle.controlled(id, action, startedAt);
         this.#settle(id, operation, ending, refusalOf(result) ?? { kind: 'done' });
         done(ending === 'acknowledged');
+      },
+    );
+  }
+
+  /** For the state of a job, a skip is the same as a retry. */
+  skip(id: JobId, range: Range | null): void {
+    const operation = this.#world.histories.asked(id, 'retry', this.#world.now);
+    this.#change<void>(
+      (node, answer, by) => node.api.skip(id, range, answer, by),
+      (result) => {
+        const ending = endingOf(result);
+        this.#world.trace.count(`skip ${ending}`);
+        this.#settle(id, operation, ending, refusalOf(result) ?? { kind: 'done' });
       },
     );
   }
@@ -266,7 +279,7 @@ export function endingOf(result: Result<unknown> | null): Ending {
   return UNKNOWN_CODES.has(result.error.code) ? 'unknown' : 'refused';
 }
 
-function codeOf(result: Result<void> | null): string {
+export function codeOf(result: Result<void> | null): string {
   if (result === null) return 'TIMED_OUT';
   return result.ok ? 'ok' : result.error.code;
 }

@@ -23,6 +23,7 @@ import type {
 import type { BrokenType, JobTypeInfo } from '../../src/state/model/job-type.ts';
 import type { StampedOutput } from '../../src/state/model/job-types.ts';
 import { DELIVERIES } from '../../src/state/model/job-types.ts';
+import { PARTITIONS_SINCE } from '../../src/state/model/partition-types.ts';
 import { selectionOf } from '../../src/state/model/selection.ts';
 import type { TaskOrder } from '../../src/wire/messages.ts';
 import { ADMISSION_SINCE, REVIEWED_TYPE } from './admission.ts';
@@ -30,6 +31,8 @@ import { Attempt, type JobModel } from './attempt.ts';
 import type { AwakeTime } from './awake-time.ts';
 import { type Blobs, emittingRanges, handleFor, schemaOf } from './emission.ts';
 import type { ExecutionLog } from './execution-log.ts';
+import type { SimPartitionHosts } from './keyed/partition-hosts.ts';
+import { KEYED_TYPE } from './keyed/words.ts';
 import { type MasterStates, SimMasters } from './masters.ts';
 import { CONNECT_MS } from './outages.ts';
 import { traceOf } from './plan.ts';
@@ -68,6 +71,7 @@ export const SIM_TYPES: readonly JobTypeInfo[] = [
 ];
 
 const REVIEWED = { ...TYPE, name: REVIEWED_TYPE, approval: true } as const;
+const KEYED = { ...TYPE, name: KEYED_TYPE, overseen: false } as const;
 
 /** Puts back a bug: Masters that need outputs in order get them as committed. */
 const HASTY_TYPES: readonly JobTypeInfo[] = SIM_TYPES.map((type) => {
@@ -101,6 +105,9 @@ export interface SimExecutorOptions {
   readonly protocol: number;
   /** Whether it has a job type whose jobs must be approved. */
   readonly hasReviews: boolean;
+  /** Whether it has the job type with keyed state. Older builds offer it, too. */
+  readonly hasKeyedType: boolean;
+  readonly partitions: SimPartitionHosts;
 }
 
 /** An event that is sent once the outputs of all points below `to` are durable. */
@@ -126,6 +133,7 @@ interface Running {
 export class SimExecutor implements Executor {
   readonly types: readonly JobTypeInfo[];
   readonly brokenTypes: readonly BrokenType[] = [{ name: 'broken', reason: 'its package is missing' }];
+  readonly partitions: SimPartitionHosts;
   readonly #options: SimExecutorOptions;
   readonly #masters: SimMasters;
   readonly #running = new Map<Epoch, Running>();
@@ -141,6 +149,8 @@ export class SimExecutor implements Executor {
   constructor(options: SimExecutorOptions) {
     this.#options = options;
     const types = [...(options.foldsInAnyOrder ? HASTY_TYPES : SIM_TYPES), ...(options.hasReviews ? [REVIEWED] : [])];
+    if (options.hasKeyedType) types.push(KEYED);
+    this.partitions = options.partitions;
     this.types = this.#isOld ? types.map((type) => ({ ...type, dryRun: false, approval: false })) : types;
     this.#masters = new SimMasters(options);
   }
@@ -177,6 +187,11 @@ export class SimExecutor implements Executor {
     const { scheduler, model } = this.#options;
     const { job, traceparent } = order;
     assert(traceparent === undefined || traceparent === traceOf(job), 'a task has the trace of its job');
+    assert(order.partitions === model(job).keyed?.partitions, 'a task knows the partitions of its job');
+    assert(
+      order.partitions === undefined || this.#options.protocol >= PARTITIONS_SINCE,
+      'an older build routes no rows',
+    );
     const attempt = new Attempt(order, inPlaces(order, model(order.job)), scheduler.now);
     const stage = order.checkpoint === null ? 0 : order.checkpoint.stage + 1;
     const running: Running = { attempt, event: null, pending: [], reported: order.cursor, stage, isOver: false };
@@ -317,6 +332,7 @@ export class SimExecutor implements Executor {
   stop(done: () => void): void {
     const { scheduler, process } = this.#options;
     this.#waiting.clear();
+    this.partitions.stop();
     for (const running of [...this.#running.values()]) this.#terminate(running);
     scheduler.after(PIPE_MS, () => process.turn('input', done));
   }
@@ -330,6 +346,7 @@ export class SimExecutor implements Executor {
     }
     this.#running.clear();
     this.#waiting.clear();
+    this.partitions.stop();
     this.#gone = true;
     this.#deadlineEvent?.cancel();
   }

@@ -322,7 +322,7 @@ export class GrantChecker {
     const { offers = [], labels = [] } = watched.replica.table.worker(worker) ?? {};
     if (!offers.some(({ name }) => name === spec.name) || !fits(labels, spec.options.requires)) return false;
     // Runners and workers of an older build get none.
-    if (spec.options.dryRun || spec.stream !== undefined) return false;
+    if (spec.options.dryRun || spec.stream !== undefined || spec.partitions !== undefined) return false;
     const back = returned.reduce(
       (points, one) => points + (one.attempts === 0 ? pointsOf(spec).count(one.start, one.end) : 0),
       0,

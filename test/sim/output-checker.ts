@@ -9,6 +9,8 @@
  * has all of them · a job has one schema · the counted copies of a committed output exist, and are not deleted · a
  * stage is not repeated if its checkpoint was committed before the grant · the invariants of the state machine. Copies
  * on removed disks are not expected.
+ *
+ * A job with partitions has exactly the outputs from its smallest position on. A merged output counts as those that it replaced.
  */
 import { must } from '../../src/base/assert.ts';
 import type { BlobHash, Handle } from '../../src/base/handle.ts';
@@ -16,18 +18,21 @@ import type { Prng } from '../../src/base/prng.ts';
 import type { Epoch, JobId, LogIndex, NodeId, Point, Range } from '../../src/base/types.ts';
 import type { Command, StateEvent } from '../../src/state/model/commands.ts';
 import type { Output } from '../../src/state/model/job-types.ts';
+import { smallestPosition } from '../../src/state/partitions/positions.ts';
 import { checkInvariants } from '../../src/state/state-invariants.ts';
 import type { TaskOrder } from '../../src/wire/messages.ts';
 import type { JobModel } from './attempt.ts';
 import type { AppliedCommand, Auditor } from './auditor.ts';
 import type { SimBlobStores, Stored } from './blob-stores.ts';
-import { type DataModel, type EmittedRange, emittingRanges } from './emission.ts';
+import { type DataModel, type EmittedRange, emittingRanges, handleFor } from './emission.ts';
 import type { MasterStates } from './masters.ts';
 import type { Trace } from './trace.ts';
 import { expectThat } from './violation.ts';
 
 /** Few enough that some of them are not committed yet. */
 const NEWEST_MAX = 4;
+/** Blobs that are condemned by one entry. */
+const RELEASED_MAX = 32;
 
 export interface OutputCheckerOptions {
   readonly auditor: Auditor;
@@ -47,6 +52,8 @@ export class OutputChecker {
   /** The hashes stored last. */
   readonly #newest: BlobHash[] = [];
   readonly #made = new Map<JobId, EmittedRange[]>();
+  /** What merged outputs consist of. */
+  readonly #merged = new Map<BlobHash, readonly EmittedRange[]>();
   /** How often finished points were retried. */
   readonly #retries = new Map<JobId, number>();
   /** The last stage whose checkpoint is committed, by job and range. */
@@ -67,6 +74,11 @@ export class OutputChecker {
     if (this.#newest.length > NEWEST_MAX) this.#newest.shift();
   }
 
+  /** The two blobs of a step are reported with the lower of their stamps. */
+  restamped(handle: Handle, own: LogIndex, stamp: LogIndex): void {
+    this.stored(handle, { stamp, nodes: [...must(this.#counted.get(keyOf(handle, own)), 'copies that were made')] });
+  }
+
   wiped(id: NodeId): void {
     for (const nodes of [...this.#counted.values(), ...this.#reliedOn.values()]) nodes.delete(id);
   }
@@ -80,6 +92,21 @@ export class OutputChecker {
   anyBlob(prng: Prng): BlobHash | null {
     const hashes = prng.chance(0.7) ? this.#newest : [...this.#reliedOn.keys()];
     return hashes.length === 0 ? null : must(hashes[prng.integer(0, hashes.length)], 'one of them');
+  }
+
+  /** Some blobs that were committed, and to which nothing refers any more. */
+  releasedBlobs(): BlobHash[] {
+    return [...this.#reliedOn.keys()].filter((hash) => !this.holds(hash)).slice(0, RELEASED_MAX);
+  }
+
+  /** One output with the rows of these neighbours. */
+  merged(job: JobId, outputs: readonly Output[]): Output {
+    const range = { start: must(outputs[0], 'an output').start, end: must(outputs.at(-1), 'an output').end };
+    const pieces = this.#piecesOf(outputs);
+    const rows = outputs.reduce((sum, { handle }) => sum + handle.rows, 0);
+    const handle = handleFor(job, range, listOf(pieces), rows);
+    this.#merged.set(handle.hash, pieces);
+    return { ...range, handle };
   }
 
   /** A reconciler has deleted a copy. */
@@ -123,12 +150,28 @@ export class OutputChecker {
     }
     if (command?.kind === 'fold' && outcome.kind !== 'refused') this.#folded(command);
     if (command?.kind === 'finish-master' && outcome.kind !== 'refused') this.#finished(command);
+    if (command !== null && outcome.kind !== 'refused') isAboutData = this.#rowsChanged(command) || isAboutData;
     const outcomes = outcome.kind === 'ended-many' ? outcome.outcomes : [outcome];
     const isRefused = outcomes.some((one) => one.kind === 'refused' && one.code === 'BLOB_CONDEMNED');
     if ((isRefused && command?.kind !== 'put-dataset') || (outcome.kind === 'progressed' && outcome.refused)) {
       this.#options.trace.count('output: refused');
     }
     if (isAboutData) checkInvariants(this.#options.auditor.table);
+  }
+
+  /** Whether the command is a step or a merge. */
+  #rowsChanged(command: Command): boolean {
+    if (command.kind === 'step') {
+      const { changes, results, stamp } = command.step;
+      for (const handle of [changes, results]) {
+        // The step may count for none of the partitions that have rows in it.
+        if (handle !== null && this.#options.auditor.table.isHeld(handle.hash)) this.#rely(handle, stamp);
+      }
+    } else if (command.kind === 'merge-partitions' || command.kind === 'merge-outputs') {
+      this.#rely(command.handle, command.stamp);
+    } else return false;
+    this.#compareAll(command.job);
+    return true;
   }
 
   /** Whether the event changes data. */
@@ -180,7 +223,7 @@ export class OutputChecker {
     const made = emittingRanges(data, from, to).map((piece) => ({ ...piece, epoch }));
     this.#made.set(job, [...(this.#made.get(job) ?? []), ...made]);
     const { outputs } = must(this.#options.auditor.table.job(job), 'a job with a lease');
-    this.#compare(job, made, piecesOf(outputs.filter((output) => output.start < to && from < output.end)));
+    this.#compare(job, made, this.#piecesOf(outputs.filter((output) => output.start < to && from < output.end)));
     return true;
   }
 
@@ -209,10 +252,19 @@ export class OutputChecker {
 
   /** Compares all outputs of a job: those in the state of its Master, and those in the table. */
   #compareAll(job: JobId): void {
-    const { outputs, master } = must(this.#options.auditor.table.job(job), 'a job that emits');
+    const { outputs, master, partitions } = must(this.#options.auditor.table.job(job), 'a job that emits');
     if (this.#dataOf(job) === null) return;
     const taken = this.#options.masterStates.read(master?.state ?? null);
-    this.#compare(job, this.#made.get(job) ?? [], [...taken, ...piecesOf(outputs)]);
+    const from = partitions === null ? Number.NEGATIVE_INFINITY : smallestPosition(partitions);
+    const kept = (this.#made.get(job) ?? []).filter(({ end }) => end > from);
+    const made = kept.map((piece) => ({ ...piece, start: Math.max(piece.start, from) }));
+    this.#compare(job, made, [...taken, ...this.#piecesOf(outputs)]);
+  }
+
+  #piecesOf(outputs: readonly Output[]): EmittedRange[] {
+    return outputs.flatMap(
+      ({ start, end, handle }) => this.#merged.get(handle.hash) ?? { start, end, epoch: handle.rows },
+    );
   }
 
   /** The outputs must be of the same points and epochs as what was made. */
@@ -277,10 +329,6 @@ type AppliedOutputs = readonly (Output & { readonly stamp: LogIndex })[];
 
 function keyOf({ hash, rows }: Handle, stamp: LogIndex): string {
   return `${hash}/${rows}/${stamp}`;
-}
-
-function piecesOf(outputs: readonly Output[]): EmittedRange[] {
-  return outputs.map(({ start, end, handle }) => ({ start, end, epoch: handle.rows }));
 }
 
 function listOf(pieces: readonly EmittedRange[]): string {

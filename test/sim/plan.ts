@@ -15,6 +15,7 @@ import { drawAdmission } from './admission.ts';
 import type { JobModel } from './attempt.ts';
 import type { ChurnKind } from './churn.ts';
 import { type DiskSpeed, FAIR_DISK } from './disk.ts';
+import { drawKeyed } from './keyed/keyed-plan.ts';
 import { FAIR_LINK, type LinkOptions } from './links.ts';
 import type { RunnerPlan } from './runner.ts';
 import { drawDatasets, drawStream, drawWorkload, NO_WORKLOAD, type WorkloadPlan } from './workload.ts';
@@ -99,7 +100,7 @@ function spread(prng: Prng, low: number, high: number): number {
   return low * (high / low) ** prng.next();
 }
 
-export function drawPlan(seed: number): SeedPlan {
+export function drawPlan(seed: number, keyedChance?: number): SeedPlan {
   const prng = createPrng(seed ^ 0x5eed);
   const { hosts, nodes } = drawCluster(prng);
   const calm = prng.chance(0.1);
@@ -125,7 +126,7 @@ export function drawPlan(seed: number): SeedPlan {
   const jobs = drawHoles(
     drawEmptyJobs(drawBuilds(drawMasters(drawData(drawDatasets(drawWorkload(drawTransfers(plan))))))),
   );
-  return drawStream(drawAdmission(drawPoints(drawNamespaces(jobs))));
+  return drawKeyed(drawStream(drawAdmission(drawPoints(drawNamespaces(jobs)))), keyedChance);
 }
 
 /** Two namespaces. A job that follows another one is in the same. */

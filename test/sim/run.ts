@@ -10,11 +10,14 @@ import { TICK_MS } from '../../src/base/limits.ts';
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import type { JobId } from '../../src/base/types.ts';
 import { SNAPSHOT_LOST_TICKS } from '../../src/raft/progress.ts';
+import { STREAMS_SINCE } from '../../src/state/codec/stream-shapes.ts';
+import { PARTITIONS_SINCE } from '../../src/state/model/partition-types.ts';
 import { AnnotationClient } from './annotation-client.ts';
 import { ApprovalClient, TOKENS } from './approval-client.ts';
 import { Client } from './clients.ts';
 import { DatasetClient } from './dataset-client.ts';
 import { Faults } from './faults.ts';
+import { KeyedClient } from './keyed/keyed-client.ts';
 import { NamespaceClient } from './namespace-client.ts';
 import { Operator } from './operator.ts';
 import type { Action } from './oracle.ts';
@@ -44,6 +47,8 @@ export interface RunOptions {
   readonly bugs?: WorldOptions['bugs'];
   /** Virtual time after the last fault within which everything must be finished. */
   readonly livenessMs?: number;
+  /** Probability that the seed has jobs with keyed state, in place of the usual one. */
+  readonly keyedChance?: number;
   /** Changes what the seed has drawn. */
   readonly adapt?: (plan: SeedPlan) => SeedPlan;
 }
@@ -63,7 +68,7 @@ export function replayLine(seed: number): string {
 }
 
 export function runSeed(seed: number, options: RunOptions = {}): RunResult {
-  const drawn = drawPlan(seed);
+  const drawn = drawPlan(seed, options.keyedChance);
   const plan = options.adapt?.(drawn) ?? drawn;
   const world = new World({
     seed,
@@ -74,6 +79,7 @@ export function runSeed(seed: number, options: RunOptions = {}): RunResult {
     releaseMsMax: plan.releaseMsMax,
     tearsWrites: plan.tearsWrites,
     hasReviews: plan.hasReviews === true,
+    hasKeyedType: plan.workload.keyed !== null,
     ...(options.trace === undefined ? {} : { print: options.trace }),
     ...(options.bugs === undefined ? {} : { bugs: options.bugs }),
   });
@@ -114,7 +120,9 @@ function play(world: World, plan: SeedPlan, { bugs, livenessMs = LIVENESS_MS_MAX
     new Client({ world, prng: createPrng(plan.seed ^ 0x70cf), latencyMsMax: 2 }),
   );
   tokenClient.start();
-  const streamClient = streamClientOf(world, plan);
+  const keyedClient = keyedClientOf(world, plan);
+  keyedClient?.start();
+  const streamClient = streamClientOf(world, plan, () => keyedClient?.wasBalanced !== false);
   streamClient?.start();
   const namespaceClient = new NamespaceClient({
     world,
@@ -145,9 +153,10 @@ function play(world: World, plan: SeedPlan, { bugs, livenessMs = LIVENESS_MS_MAX
   datasetClient?.stop();
   tokenClient.stop();
   streamClient?.stop();
+  keyedClient?.stop();
   namespaceClient.stop();
   annotationClient.stop();
-  settle(world, { operator, namespaceClient, datasetClient, streamClient, livenessMs });
+  settle(world, { operator, namespaceClient, datasetClient, streamClient, keyedClient, livenessMs });
 }
 
 /** With a PRNG of its own, so that other random numbers of the seed do not change. */
@@ -162,10 +171,20 @@ function datasetClientOf(
   return new DatasetClient({ world, plan: datasets, prng: createPrng(seed ^ 0x11b7), client });
 }
 
-function streamClientOf(world: World, { seed, workload: { stream } }: SeedPlan): StreamClient | null {
+function streamClientOf(
+  world: World,
+  { seed, workload: { stream } }: SeedPlan,
+  maySeal: () => boolean,
+): StreamClient | null {
   if (stream === null) return null;
   const client = new Client({ world, prng: createPrng(seed ^ 0x57e5), latencyMsMax: 2 });
-  return new StreamClient({ world, plan: stream, prng: createPrng(seed ^ 0x57e6), client });
+  return new StreamClient({ world, plan: stream, prng: createPrng(seed ^ 0x57e6), client, maySeal });
+}
+
+function keyedClientOf(world: World, { seed, workload: { keyed, stream } }: SeedPlan): KeyedClient | null {
+  if (keyed === null) return null;
+  const client = new Client({ world, prng: createPrng(seed ^ 0x6e7e), latencyMsMax: 2 });
+  return new KeyedClient({ world, plan: keyed, hasStream: stream !== null, prng: createPrng(seed ^ 0x6e7f), client });
 }
 
 interface SettleOptions {
@@ -173,23 +192,25 @@ interface SettleOptions {
   readonly namespaceClient: NamespaceClient;
   readonly datasetClient: DatasetClient | null;
   readonly streamClient: StreamClient | null;
+  readonly keyedClient: KeyedClient | null;
   readonly livenessMs: number;
 }
 
 function settle(world: World, options: SettleOptions): void {
-  const { operator, namespaceClient, datasetClient, streamClient, livenessMs } = options;
+  const { operator, namespaceClient, datasetClient, streamClient, keyedClient, livenessMs } = options;
   const until = world.now + livenessMs;
   const isFinished = (): boolean =>
     world.leader !== null &&
     !operator.isBusy &&
     !namespaceClient.isBusy &&
     streamClient?.isBusy !== true &&
+    !keyedClient?.awaited &&
     isSettled(world);
   const settled = world.runUntil(isFinished, until, LOOK_MS);
   if (world.failure !== null) return;
   if (!settled)
     return world.fail(
-      `liveness: ${diagnosis(world)}${operator.isBusy ? '; the operator is not done' : ''}${streamClient?.isBusy ? '; the stream is not sealed' : ''}`,
+      `liveness: ${diagnosis(world)}${operator.isBusy ? '; the operator is not done' : ''}${streamClient?.isBusy ? '; the stream is not sealed' : ''}${keyedClient?.awaited ? `; ${keyedClient.awaited}` : ''}`,
     );
   datasetClient?.readAll();
   // The last answers reach the clients; then the last commit must reach every replica.
@@ -255,7 +276,8 @@ function unfinished(world: World): JobId[] {
   return [...auditor.table.jobs()].flatMap((job) => {
     // In the end each job is approved.
     const isOpen = job.state === 'pending' || job.state === 'running' || job.submitter !== null;
-    if (job.spec.stream !== undefined && !world.worksStreams) return [];
+    if (job.spec.stream !== undefined && world.workersSince(STREAMS_SINCE).length === 0) return [];
+    if (job.spec.partitions !== undefined && world.workersSince(PARTITIONS_SINCE).length === 0) return [];
     return isOpen && !control.isExcused(job, FAR_MS) && !admission.isExcused(job) ? [job.spec.id] : [];
   });
 }

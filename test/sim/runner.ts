@@ -157,6 +157,8 @@ class RunnerProcess {
       // Its functions know no dry runs.
       protocol: 1,
       hasReviews: false,
+      hasKeyedType: false,
+      partitions: world.partitionHostsOf(this.#process),
     });
     const { leases } = this.#protocol;
     this.#executor.start({

@@ -38,6 +38,7 @@ export interface ScenarioOptions {
   /** The first lives of each node run an older build, which knows this protocol version; 1 by default. */
   readonly oldLives?: number;
   readonly oldProtocol?: number;
+  readonly hasKeyedType?: boolean;
 }
 
 type Rhythm = Pick<
@@ -86,6 +87,7 @@ export class Scenario {
       link: FAIR_LINK,
       disk: FAIR_DISK,
       releaseMsMax: 5,
+      hasKeyedType: options.hasKeyedType === true,
       ...(options.bugs === undefined ? {} : { bugs: options.bugs }),
     });
     this.client = new Client({ world: this.world, prng: this.world.prng.fork(), latencyMsMax: 1 });

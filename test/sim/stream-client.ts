@@ -17,7 +17,7 @@ import type { Client } from './clients.ts';
 import type { StreamPlan } from './workload.ts';
 import type { World } from './world.ts';
 
-const STREAM = 'sentences';
+export const STREAM = 'sentences';
 const SCHEMA = 'fedcba9876543210';
 const READER = 'archive';
 const RETRY_MS = 300;
@@ -38,6 +38,8 @@ export interface StreamClientOptions {
   readonly plan: StreamPlan;
   readonly prng: Prng;
   readonly client: Client;
+  /** The stream stays open after `stop` until this is true. */
+  readonly maySeal: () => boolean;
 }
 
 export class StreamClient {
@@ -195,7 +197,7 @@ export class StreamClient {
   /** Once all appends are answered. A full stream takes them only without a limit. */
   #sealWhenComplete(): void {
     const again = () => void this.#options.world.scheduler.after(RETRY_MS, () => this.#sealWhenComplete());
-    const isComplete = this.#producers.every(({ isBusy }) => !isBusy);
+    const isComplete = this.#producers.every(({ isBusy }) => !isBusy) && this.#options.maySeal();
     if (isComplete && !this.#hasRows) return;
     const changes = { maxBytes: null };
     this.#set({ kind: 'set-stream', name: STREAM, changes, create: false, seal: isComplete }, (code) => {

@@ -11,6 +11,7 @@ import type { Controls, JobOptions, ScheduleSpec } from '../../src/state/model/j
 import { fillOptions, PRIORITY_MAX, WEIGHT_MAX } from '../../src/state/model/options.ts';
 import type { JobModel } from './attempt.ts';
 import { hookFor } from './hook-services.ts';
+import type { KeyedPlan } from './keyed/keyed-plan.ts';
 import type { JobPlan, SeedPlan } from './plan.ts';
 import { WALL_EPOCH_MS } from './process.ts';
 
@@ -29,6 +30,8 @@ export interface WorkloadPlan {
   readonly datasets: DatasetPlan | null;
   /** Null: no stream. */
   readonly stream: StreamPlan | null;
+  /** Null: no jobs with keyed state. */
+  readonly keyed: KeyedPlan | null;
 }
 
 /** A stream with its producers and jobs. Times are mean virtual milliseconds between two requests. */
@@ -56,6 +59,7 @@ export const NO_WORKLOAD: WorkloadPlan = {
   drainEveryMs: Number.POSITIVE_INFINITY,
   datasets: null,
   stream: null,
+  keyed: null,
 };
 
 const WORKLOAD_CHANCE = 0.5;
@@ -64,7 +68,7 @@ const STREAM_CHANCE = 0.4;
 const AT_MS_MAX = 40_000;
 const SCHEDULES_MAX = 2;
 
-function spread(prng: Prng, low: number, high: number): number {
+export function spread(prng: Prng, low: number, high: number): number {
   return low * (high / low) ** prng.next();
 }
 

@@ -16,7 +16,6 @@ import { createPrng, type Prng } from '../../src/base/prng.ts';
 import type { JobId, LogIndex, NodeId } from '../../src/base/types.ts';
 import type { NodeConfig } from '../../src/daemon/interfaces/env.ts';
 import { Node } from '../../src/daemon/node.ts';
-import { STREAMS_SINCE } from '../../src/state/codec/stream-shapes.ts';
 import type { WireMessage } from '../../src/wire/messages.ts';
 import { ADMISSION_SINCE } from './admission.ts';
 import { AdmissionChecker } from './admission-checker.ts';
@@ -34,6 +33,8 @@ import { FaultBudget } from './fault-budget.ts';
 import { GrantChecker } from './grant-checker.ts';
 import { Histories } from './history.ts';
 import { HookServices } from './hook-services.ts';
+import { PartitionChecker } from './keyed/partition-checker.ts';
+import { FAIR_HOSTS, SimPartitionHosts } from './keyed/partition-hosts.ts';
 import { type LinkOptions, Links } from './links.ts';
 import { MasterStates } from './masters.ts';
 import { MembershipModel } from './membership-model.ts';
@@ -79,6 +80,8 @@ export interface WorldOptions {
   readonly tearsWrites?: boolean;
   /** Whether there is a job type whose jobs must be approved. */
   readonly hasReviews?: boolean;
+  /** Whether there is a job type with keyed state. */
+  readonly hasKeyedType?: boolean;
   readonly print?: (line: string) => void;
   readonly bugs?: ModelBugs;
 }
@@ -161,6 +164,7 @@ export class World {
   readonly copies: CopyChecker;
   readonly streams: StreamChecker;
   readonly outputs: OutputChecker;
+  readonly partitions: PartitionChecker;
   readonly masterStates = new MasterStates();
   /** A fault: some job hosts die soon after a split of their task. */
   diesAfterKeeping = false;
@@ -168,9 +172,12 @@ export class World {
   isServiceAway = false;
   /** Why the code of a task then gives it back. */
   outageError = outageError;
+  partitionHosts = FAIR_HOSTS;
   readonly nodes = new Map<NodeId, SimNode>();
   readonly models = new Map<JobId, JobModel>();
   readonly #options: WorldOptions;
+  /** Of partition hosts, so that other random numbers of the seed do not depend on them. */
+  readonly #partitionPrng: Prng;
   readonly #hosts = new Map<string, Host>();
   readonly #wiped = new Set<NodeId>();
   /** Nodes that ended themselves, with the reason. */
@@ -182,6 +189,7 @@ export class World {
   constructor(options: WorldOptions) {
     this.#options = options;
     this.prng = createPrng(options.seed);
+    this.#partitionPrng = createPrng(options.seed ^ 0x9a47);
     this.trace = new Trace(options.print ?? null);
     this.links = new Links(options.link, this.prng.fork());
     this.network = new SimNetwork({
@@ -215,6 +223,7 @@ export class World {
       return replicas.every(({ table }) => table.protocol === PROTOCOL);
     });
     this.control = new ControlChecker(this.auditor, this.trace, this.hookServices);
+    this.partitions = new PartitionChecker(this.auditor, this.trace, (job) => this.#model(job));
     this.outputs = new OutputChecker({
       ...{
         auditor: this.auditor,
@@ -480,11 +489,11 @@ export class World {
     return new Map(running.map(([id, sim]) => [id, configOf(sim).labels ?? []]));
   }
 
-  /** Whether a node runs tasks of streams: workers of older builds and runners get none. */
-  get worksStreams(): boolean {
-    return [...this.#labelledWorkers().keys()].some((id) => {
+  /** The nodes that run tasks, and whose build knows this protocol version. */
+  workersSince(protocol: number): NodeId[] {
+    return [...this.#labelledWorkers().keys()].filter((id) => {
       const sim = this.node(id);
-      return (configOf(sim).protocolMax ?? PROTOCOL) >= STREAMS_SINCE;
+      return (configOf(sim).protocolMax ?? PROTOCOL) >= protocol;
     });
   }
 
@@ -573,7 +582,7 @@ export class World {
       trace: this.trace,
       slots: sim.plan.config.slots,
       ahead: TASKS_AHEAD,
-      model: (job) => must(this.models.get(job), `job ${job} has a model`),
+      model: (job) => this.#model(job),
       releaseMsMax: this.#options.releaseMsMax,
       obeysDeadline: this.#options.bugs?.ignoresDeadline !== true,
       blobs: this.blobs(() => sim.plan.config.id),
@@ -584,7 +593,27 @@ export class World {
       outageError: (epoch) => this.outageError(epoch),
       protocol: configOf(sim).protocolMax ?? PROTOCOL,
       hasReviews: this.#options.hasReviews === true,
+      hasKeyedType: this.#options.hasKeyedType === true,
+      partitions: this.partitionHostsOf(process),
     });
+  }
+
+  partitionHostsOf(process: Process): SimPartitionHosts {
+    return new SimPartitionHosts({
+      process,
+      prng: this.#partitionPrng,
+      trace: this.trace,
+      blobs: this.blobs(() => process.id),
+      rowBlobs: this.partitions.rowBlobs,
+      model: (job) => must(this.#model(job).keyed, `job ${job} has keyed state`),
+      behaviour: () => this.partitionHosts,
+      counted: (...blob) => this.outputs.restamped(...blob),
+      stepBegins: (call) => this.check(() => this.partitions.stepBegins(process.id, call)),
+    });
+  }
+
+  #model(job: JobId): JobModel {
+    return must(this.models.get(job), `job ${job} has a model`);
   }
 
   /** The blob storage of job hosts, through this node. */

@@ -1,0 +1,138 @@
+/** Keyed state while workers come and go, in virtual time. */
+import { expect, test } from 'vitest';
+import { must } from '../../../src/base/assert.ts';
+import { createPrng } from '../../../src/base/prng.ts';
+import type { Change } from '../../../src/data/keyed/changelog.ts';
+import { hashedPartition } from '../../../src/data/keyed/key-hash.ts';
+import { PARTITIONS_SINCE } from '../../../src/state/model/partition-types.ts';
+import { FAIR_HOSTS } from './partition-hosts.ts';
+import { WORDS, WordCount } from './word-count.ts';
+import { totalRow, wordsOf } from './words.ts';
+
+/** One row per occurrence and then one per word, partition after partition. */
+function plainCount(rows: number): Change[] {
+  const totals = new Map<string, number>();
+  const result: Change[] = [];
+  for (let point = 0; point < rows; point++) {
+    for (const word of wordsOf(WORDS, point)) {
+      const total = (totals.get(word) ?? 0) + 1;
+      totals.set(word, total);
+      result.push(totalRow(word, total, point));
+    }
+  }
+  for (const word of [...totals.keys()].sort()) result.push(totalRow(word, totals.get(word) ?? 0, rows));
+  const partitionOf = ({ key }: Change): number => hashedPartition(key ?? '', WORDS.partitions);
+  return result.sort((left, right) => partitionOf(left) - partitionOf(right));
+}
+
+test.each([1, 2, 3, 5, 8])(
+  '%i workers that join, drain and are killed give the plain count, across leader changes',
+  (count) => {
+    const rows = 100;
+    const prng = createPrng(count);
+    const workers = Array.from({ length: count }, (_, at) => `w${at + 1}`);
+    const cluster = new WordCount({ seed: count, workerSlots: workers.map(() => 1), oneHost: true });
+    const { world, client } = cluster;
+    // Steps are under way most of the time.
+    world.partitionHosts = { ...FAIR_HOSTS, callMsMax: 300 };
+    const anyOwner = (): string => {
+      cluster.until('all partitions have an owner', () => cluster.partitions.list.every(({ owner }) => owner !== null));
+      cluster.run(prng.integer(300, 600));
+      return must(cluster.partitions.list[prng.integer(0, WORDS.partitions)]?.owner, 'an owner');
+    };
+    const untilEmpty = (id: string): void => {
+      cluster.until(`${id} owns nothing`, () => cluster.partitions.list.every(({ owner }) => owner !== id));
+    };
+    for (const id of workers) world.crash(id);
+    cluster.begin(rows, 250);
+    for (const id of workers) {
+      world.boot(id);
+      cluster.run(prng.integer(100, 400));
+    }
+    cluster.untilSharedBy(workers);
+
+    const drained = anyOwner();
+    client.drainWorker(drained, true, () => {});
+    untilEmpty(drained);
+    client.drainWorker(drained, false, () => {});
+    for (const withLeader of [false, true]) {
+      const killed = [anyOwner(), ...(withLeader ? [cluster.untilLeader()] : [])];
+      for (const id of killed) world.crash(id);
+      for (const id of killed) untilEmpty(id);
+      for (const id of killed) world.boot(id);
+    }
+    anyOwner();
+    world.crash(cluster.untilLeader());
+    expect(cluster.job.end).toBeLessThan(rows);
+
+    cluster.finish(rows);
+    expect(cluster.result).toEqual(plainCount(rows));
+  },
+);
+
+const APPEND_EVERY_MS = 100;
+const RESTORE_MS = 500;
+
+/** The longest time without a step while the workers change, of partitions that stay and of those that move. */
+function longestGaps(change: (cluster: WordCount) => void, after: string[]): { stayedMs: number; movedMs: number } {
+  const cluster = new WordCount({ seed: 1, workerSlots: [1, 1, 1, 1] });
+  const { world } = cluster;
+  world.crash('w4');
+  cluster.begin(1_000, APPEND_EVERY_MS);
+  cluster.untilSharedBy(['w1', 'w2', 'w3']);
+  cluster.run(500);
+  world.partitionHosts = { ...FAIR_HOSTS, restoreMs: RESTORE_MS };
+  const seen = cluster.partitions.list.map(({ epoch, position }) => ({ epoch, position, at: world.now, gapMs: 0 }));
+  world.auditor.onApplied(({ at }) => {
+    for (const [partition, { position }] of cluster.partitions.list.entries()) {
+      const last = must(seen[partition], 'a partition');
+      last.gapMs = Math.max(last.gapMs, at - last.at);
+      if (position > last.position) Object.assign(last, { position, at });
+    }
+  });
+  change(cluster);
+  cluster.untilSharedBy(after);
+  cluster.run(2_000);
+  const moved = seen.filter(({ epoch }, at) => epoch !== cluster.partitions.list[at]?.epoch);
+  const longest = (some: typeof seen): number => Math.max(0, ...some.map(({ gapMs }) => gapMs));
+  // No more than the share of one worker.
+  expect(moved.length).toBeLessThanOrEqual(WORDS.partitions / Math.max(3, after.length));
+  return { stayedMs: longest(seen.filter((one) => !moved.includes(one))), movedMs: longest(moved) };
+}
+
+test('a join, a drain and a stop delay no partition that stays, and those that move do not wait for their keys', () => {
+  const usualMs = longestGaps(() => {}, ['w1', 'w2', 'w3']).stayedMs;
+  expect(usualMs).toBeLessThan(1.3 * APPEND_EVERY_MS);
+  const gaps = {
+    join: longestGaps(({ world }) => world.boot('w4'), ['w1', 'w2', 'w3', 'w4']),
+    drain: longestGaps(({ client }) => client.drainWorker('w1', true, () => {}), ['w2', 'w3']),
+    stop: longestGaps(({ world }) => world.drain('w1', () => {}), ['w2', 'w3']),
+  };
+  for (const [change, { stayedMs, movedMs }] of Object.entries(gaps)) {
+    expect(stayedMs, change).toBeLessThan(1.1 * usualMs);
+    expect(movedMs, change).toBeGreaterThan(0);
+    expect(movedMs, change).toBeLessThan(RESTORE_MS / 2);
+  }
+});
+
+test('a worker of an older build gets neither partitions nor their tasks until it is upgraded', () => {
+  const rows = 40;
+  const cluster = new WordCount({ seed: 1, workerSlots: [1, 1], oldLives: 1, oldProtocol: PARTITIONS_SINCE - 1 });
+  const { world } = cluster;
+  const upgrade = (id: string): void => {
+    world.crash(id);
+    world.boot(id);
+    cluster.run(1_000);
+  };
+  cluster.untilJoined();
+  for (const id of ['n1', 'n2', 'n3']) upgrade(id);
+  cluster.begin(rows, 500);
+  cluster.run(1_000);
+  expect(cluster.job.state).toBe('pending');
+  upgrade('w1');
+  cluster.untilSharedBy(['w1']);
+  upgrade('w2');
+  cluster.untilSharedBy(['w1', 'w2']);
+  cluster.finish(rows);
+  expect(cluster.result).toEqual(plainCount(rows));
+});
