@@ -523,10 +523,12 @@ export class Job implements JobView, JobImage {
     const table = this.#partitions;
     if (table === null) return 'it has no partitions, so failed points stop nothing';
     if (this.finished) return `it is ${this.state}`;
-    const cut = this.#failures.select(range, false);
-    if (!this.#failures.remove(cut)) return 'there are too many: choose a larger range';
-    if (!table.skip(range, this) && cut.failed.length === 0) return 'no rows there failed';
-    for (const failed of cut.failed) this.#skipPoints(table, failed);
+    // A gap that stayed failed would stop the partitions, though all points are covered.
+    const cut = this.#failures.select(range && this.#points.widen(range.start, range.end), false);
+    const hasPoints = cut.failed.some(({ start, end }) => this.#points.count(start, end) > 0);
+    if (hasPoints && !this.#failures.remove(cut)) return 'there are too many: choose a larger range';
+    if (!table.skip(range, this) && !hasPoints) return 'no rows there failed';
+    if (hasPoints) for (const failed of cut.failed) this.#skipPoints(table, failed);
     this.#checkPointCount();
     emit({ kind: 'partitions-changed', job: this.spec.id });
     this.resume(at, emit);
