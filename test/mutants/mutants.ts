@@ -6,14 +6,15 @@ import { DISKS } from './disks.ts';
 import { ELECTIONS } from './elections.ts';
 import { MEMBERSHIP } from './membership.ts';
 import type { Mutant } from './mutant.ts';
+import { PARTITIONS } from './partitions.ts';
 import { POINTS } from './points.ts';
 import { READS } from './reads.ts';
 import { REPLICATION } from './replication.ts';
 import { SNAPSHOTS } from './snapshots.ts';
 import { STREAMS } from './streams.ts';
 
-/** 35 classic bugs, and those of scheduling, streams and lists. */
-export const ROW_COUNT = 43;
+/** 35 classic bugs, and those of scheduling, streams, lists and keyed state. */
+export const ROW_COUNT = 51;
 
 export const MUTANTS: readonly Mutant[] = [
   ...ELECTIONS,
@@ -25,4 +26,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...ADMISSION,
   ...STREAMS,
   ...POINTS,
+  ...PARTITIONS,
 ].sort((left, right) => left.row - right.row);

@@ -27,8 +27,8 @@ export const STREAMS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/state/job/job.ts',
-        find: 'return first?.start === this.spec.start ? first.end : this.spec.start;',
-        replace: 'return first === undefined ? this.spec.start : this.#frontier;',
+        find: 'return coveredEnd(this);',
+        replace: 'return this.covered.length === 0 ? this.spec.start : this.#frontier;',
       },
     ],
     catchers: [

@@ -20,6 +20,7 @@ import { NodeRequests } from '../../src/daemon/node-requests.ts';
 import { Replica } from '../../src/daemon/replica/replica.ts';
 import { LeaseHolder } from '../../src/daemon/worker/lease-holder.ts';
 import { PendingOutputs } from '../../src/daemon/worker/pending-outputs.ts';
+import { KeyStore } from '../../src/jobhost/partitions/key-store.ts';
 import { DurableState } from '../../src/raft/durable-state.ts';
 import { Leadership } from '../../src/raft/leadership.ts';
 import { RaftLog } from '../../src/raft/log.ts';
@@ -35,9 +36,11 @@ import { BlobReferences } from '../../src/state/model/blob-references.ts';
 import { DatasetRegistry } from '../../src/state/model/dataset-registry.ts';
 import type { Controls } from '../../src/state/model/job-types.ts';
 import { NamespaceRegistry } from '../../src/state/namespaces/namespace-registry.ts';
+import { PartitionTable } from '../../src/state/partitions/partition-table.ts';
 import { ScheduleRegistry } from '../../src/state/schedule-registry.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
 import { SimExecutor } from './executor.ts';
+import { SimPartitionHosts } from './keyed/partition-hosts.ts';
 import type { SeedPlan } from './plan.ts';
 import { runSeed } from './run.ts';
 import {
@@ -64,6 +67,8 @@ export interface BrokenRule {
    */
   readonly livenessMs?: number;
   readonly bugs?: ModelBugs;
+  /** The part of its seeds that has jobs with keyed state; none by default, to save time. */
+  readonly keyedChance?: number;
   /** A scenario of its own, for a rule that is one of several defences and rarely the last one. */
   readonly provoke?: (seed: number) => string | null;
   readonly install?: () => () => void;
@@ -302,7 +307,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     name: 'lifetimes follow the clock when it is set',
     seedsMax: 20,
     firstSeed: 13,
-    provoke: (seed) => runSeed(seed, { adapt: clocksAndDatasets }).failure,
+    provoke: (seed) => runSeed(seed, { adapt: clocksAndDatasets, keyedChance: 0 }).failure,
     install: () => replaceMethod(DatasetRegistry.prototype, 'clockCorrected', () => () => {}),
   },
   {
@@ -665,5 +670,44 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     seedsMax: 30,
     firstSeed: 9,
     install: () => replaceMethod(NamespaceRegistry.prototype, 'refusal', () => () => null),
+  },
+  {
+    name: 'a partition keeps its epoch when it moves',
+    seedsMax: 20,
+    firstSeed: 3,
+    keyedChance: 1,
+    install: () =>
+      replaceMethod(PartitionTable.prototype, 'assign', (original) => {
+        return function patched(this: PartitionTable, partitions, owner, epoch) {
+          for (const [at, known] of this.view.list.entries()) {
+            if (partitions.includes(at)) original.call(this, [at], owner, known.owner === null ? epoch : known.epoch);
+          }
+        };
+      }),
+  },
+  {
+    name: 'an owner applies the outputs of a step in the order of their leases',
+    seedsMax: 20,
+    keyedChance: 1,
+    install: () =>
+      replaceMethod(SimPartitionHosts.prototype, 'step', (original) => {
+        return function patched(this: SimPartitionHosts, call, done) {
+          // The number of rows of a simulated output is its epoch.
+          const outputs = call.outputs.toSorted((left, right) => left.handle.rows - right.handle.rows);
+          original.call(this, { ...call, outputs }, done);
+        };
+      }),
+  },
+  {
+    name: 'a step that was not committed is not undone',
+    seedsMax: 20,
+    firstSeed: 2,
+    keyedChance: 1,
+    install: () =>
+      replaceMethod(KeyStore.prototype, 'settle', (original) => {
+        return function patched(this: KeyStore) {
+          original.call(this, true);
+        };
+      }),
   },
 ];

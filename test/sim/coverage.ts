@@ -193,6 +193,38 @@ const STREAMS = [
   'stream: merge-chunks ok',
 ] as const;
 
+/** Jobs with keyed state (keyed/). */
+const KEYED = [
+  'applied partitions-failed',
+  'audited: job skip',
+  'keyed: a compaction waits',
+  'keyed: apply failed',
+  'keyed: backup restored',
+  'keyed: finish failed',
+  'keyed: host crashed',
+  'keyed: job over a range cancelled',
+  'keyed: job over a range done',
+  'keyed: job over a stream cancelled',
+  'keyed: job over a stream done',
+  'keyed: merge of changes ok',
+  'keyed: merge of outputs WRONG_STATE',
+  'keyed: merge of outputs ok',
+  'keyed: merge of results WRONG_STATE',
+  'keyed: merge of results ok',
+  'keyed: owner lost',
+  'keyed: partition given up',
+  'keyed: partition moved',
+  'keyed: point passed without its rows',
+  'keyed: read after a compaction',
+  'keyed: read after results were dropped',
+  'keyed: row skipped by option',
+  'keyed: row skipped by request',
+  'keyed: step BLOB_CONDEMNED',
+  'keyed: step refused for all partitions',
+  'keyed: step refused for some partitions',
+  'keyed: step undone',
+] as const;
+
 /** Changes of the access tokens (token-client.ts). */
 const TOKENS = [
   'applied put-token',
@@ -311,6 +343,7 @@ export function unfired(counts: ReadonlyMap<string, number>): string[] {
     ...OUTPUTS,
     ...MASTERS,
     ...STREAMS,
+    ...KEYED,
     ...TOKENS,
     ...AUDITED,
     ...ANNOTATIONS,

@@ -18,6 +18,8 @@ export interface DataModel {
   /** Stages that a pipeline runs over its whole range before the points begin; 0: no pipeline. */
   readonly stageCount: number;
   readonly stageMs: number;
+  /** Size of each output, if it is not the usual one. */
+  readonly outputBytes?: number;
 }
 
 /** Points that emitted, and the epoch that ran them. */

@@ -485,7 +485,8 @@ export class SimExecutor implements Executor {
     const next = (): void => {
       const piece = pieces[outputs.length];
       if (piece === undefined || data === undefined) return this.#published(running, event, outputs);
-      const handle = handleFor(order.job, piece, 'points', order.epoch, schemaOf(data, piece.start));
+      const usual = handleFor(order.job, piece, 'points', order.epoch, schemaOf(data, piece.start));
+      const handle = { ...usual, bytes: data.outputBytes ?? usual.bytes };
       this.#store(running, handle, (stamp) => {
         outputs.push({ ...piece, handle, stamp });
         next();

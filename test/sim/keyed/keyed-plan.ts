@@ -4,6 +4,7 @@
 import { v4 as uuidv4 } from 'uuid';
 import { createPrng, type Prng } from '../../../src/base/prng.ts';
 import type { Point } from '../../../src/base/types.ts';
+import { STEP_BYTES_MAX } from '../../../src/daemon/partitions/orders.ts';
 import type { JobSpec } from '../../../src/state/model/job-types.ts';
 import { fillOptions } from '../../../src/state/model/options.ts';
 import type { JobModel } from '../attempt.ts';
@@ -84,7 +85,9 @@ export function drawEmittingJob(prng: Prng, input: Input): DrawnJob {
     // Ahead of most other jobs, so that it runs during the faults.
     priority: prng.chance(0.7) ? 3 : 0,
   };
-  const data = blocksOf(Math.floor(spread(prng, 3, 300)));
+  const blocks = blocksOf(Math.floor(spread(prng, 3, 300)));
+  // So large that a step takes only some of them.
+  const data = prng.chance(0.3) ? { ...blocks, outputBytes: STEP_BYTES_MAX / 2 } : blocks;
   const model: JobModel = {
     pointMs: 2 ** prng.integer(1, 7),
     poison: drawFailing(prng, input),

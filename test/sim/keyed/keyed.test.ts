@@ -34,7 +34,7 @@ test.each([1, 2, 3, 5, 8])(
     const cluster = new WordCount({ seed: count, workerSlots: workers.map(() => 1), oneHost: true });
     const { world, client } = cluster;
     // Steps are under way most of the time.
-    world.partitionHosts = { ...FAIR_HOSTS, callMsMax: 300 };
+    world.partitionHosts = { ...FAIR_HOSTS, callMsMax: 600 };
     const anyOwner = (): string => {
       cluster.until('all partitions have an owner', () => cluster.partitions.list.every(({ owner }) => owner !== null));
       cluster.run(prng.integer(300, 600));
@@ -44,7 +44,7 @@ test.each([1, 2, 3, 5, 8])(
       cluster.until(`${id} owns nothing`, () => cluster.partitions.list.every(({ owner }) => owner !== id));
     };
     for (const id of workers) world.crash(id);
-    cluster.begin(rows, 250);
+    cluster.begin(rows, 600);
     for (const id of workers) {
       world.boot(id);
       cluster.run(prng.integer(100, 400));
@@ -71,7 +71,7 @@ test.each([1, 2, 3, 5, 8])(
 );
 
 const APPEND_EVERY_MS = 100;
-const RESTORE_MS = 500;
+const RESTORE_MS = 300;
 
 /** The longest time without a step while the workers change, of partitions that stay and of those that move. */
 function longestGaps(change: (cluster: WordCount) => void, after: string[]): { stayedMs: number; movedMs: number } {
@@ -80,7 +80,7 @@ function longestGaps(change: (cluster: WordCount) => void, after: string[]): { s
   world.crash('w4');
   cluster.begin(1_000, APPEND_EVERY_MS);
   cluster.untilSharedBy(['w1', 'w2', 'w3']);
-  cluster.run(500);
+  cluster.run(2 * APPEND_EVERY_MS);
   world.partitionHosts = { ...FAIR_HOSTS, restoreMs: RESTORE_MS };
   const seen = cluster.partitions.list.map(({ epoch, position }) => ({ epoch, position, at: world.now, gapMs: 0 }));
   world.auditor.onApplied(({ at }) => {
@@ -92,7 +92,7 @@ function longestGaps(change: (cluster: WordCount) => void, after: string[]): { s
   });
   change(cluster);
   cluster.untilSharedBy(after);
-  cluster.run(2_000);
+  cluster.run(RESTORE_MS + 2 * APPEND_EVERY_MS);
   const moved = seen.filter(({ epoch }, at) => epoch !== cluster.partitions.list[at]?.epoch);
   const longest = (some: typeof seen): number => Math.max(0, ...some.map(({ gapMs }) => gapMs));
   // No more than the share of one worker.
@@ -126,7 +126,7 @@ test('a worker of an older build gets neither partitions nor their tasks until i
   };
   cluster.untilJoined();
   for (const id of ['n1', 'n2', 'n3']) upgrade(id);
-  cluster.begin(rows, 500);
+  cluster.begin(rows, 1_000);
   cluster.run(1_000);
   expect(cluster.job.state).toBe('pending');
   upgrade('w1');

@@ -18,7 +18,7 @@ import { KEYED_TYPE, type KeyedModel } from './words.ts';
 
 export const WORDS: KeyedModel = { partitions: 12, wordCount: 30, badPoints: new Set() };
 
-const ROWS_PER_APPEND = 2;
+const ROWS_PER_APPEND = 5;
 const RETRY_MS = 100;
 const TRANSFER_MS_MAX = 5;
 
