@@ -41,7 +41,7 @@ interface Copy {
 }
 
 export interface SimBlobStoresOptions {
-  readonly world: Pick<World, 'nodes' | 'node' | 'scheduler' | 'trace' | 'links' | 'check'>;
+  readonly world: Pick<World, 'nodes' | 'node' | 'scheduler' | 'trace' | 'links' | 'check' | 'auditor'>;
   readonly prng: Prng;
   /** Puts back a bug: reconcilers delete every blob that was ever condemned, whatever the stamp of the copy. */
   readonly deletesByHash: boolean;
@@ -69,7 +69,10 @@ export class SimBlobStores {
 
   /** Whether a node has a copy, or can reach a node that has one. */
   isReadable(id: NodeId, hash: BlobHash): boolean {
-    return this.#stamps(id).has(hash) || this.#holders(id, hash).length > 0;
+    if (this.#stamps(id).has(hash) || this.#holders(id, hash).length > 0) return true;
+    // A real member is removed only when others have its blobs. Here it is removed at any time.
+    const { membership } = this.#options.world.auditor;
+    return [...this.#blobStores].some(([other, stamps]) => membership.wasRemoved(other) && stamps.has(hash));
   }
 
   wipe(id: NodeId): void {

@@ -404,7 +404,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: 'outputs are accepted though their copies may be deleted',
     seedsMax: 60,
-    firstSeed: 41,
+    firstSeed: 53,
     install: () => replaceMethod(Outputs.prototype, 'lost', () => () => null),
   },
   {

@@ -491,9 +491,12 @@ export class World {
 
   /** The nodes that run tasks, and whose build knows this protocol version. */
   workersSince(protocol: number): NodeId[] {
-    return [...this.#labelledWorkers().keys()].filter((id) => {
+    const reaching = this.#labelledWorkers();
+    return [...this.nodes.keys()].filter((id) => {
       const sim = this.node(id);
-      return (configOf(sim).protocolMax ?? PROTOCOL) >= protocol;
+      // A worker keeps its session when the members that it joined through are removed.
+      const isWorking = reaching.has(id) || (sim.process !== null && this.auditor.table.worker(id) !== undefined);
+      return isWorking && (configOf(sim).protocolMax ?? PROTOCOL) >= protocol;
     });
   }
 

@@ -38,7 +38,7 @@ export interface KeyedClientOptions {
 export class KeyedClient {
   readonly #options: KeyedClientOptions;
   readonly #submitted: JobId[] = [];
-  #recentSteps: Extract<Command, { kind: 'step' }>[] = [];
+  #recentSteps: Command[] = [];
   #on = false;
   #wasBalanced = false;
 
@@ -159,8 +159,9 @@ export class KeyedClient {
     const { client } = this.#options;
     const step = this.#any(this.#recentSteps);
     if (step === undefined) return;
-    client.call<unknown>(
-      (node, answer) => node.replica?.propose({ ...step, at: Math.floor(node.api.time()) }, answer),
+    // No request proposes a step. This one passes on any command, with the time of the leader.
+    client.call<void>(
+      (node, answer) => node.api.mergeRows(step as RowMerge, answer),
       () => {},
     );
   }
