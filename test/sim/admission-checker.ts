@@ -47,8 +47,10 @@ export class AdmissionChecker {
     expectThat(command.needsApproval === true, () => `job ${id} of type ${name} is submitted without an approval`);
   }
 
-  /** Whether no worker can have the labels that a job requires. */
-  isExcused({ spec: { options } }: JobView): boolean {
+  /** Whether no worker can have the labels that a job requires, or one that it waits for. */
+  isExcused({ spec: { options }, waitsFor }: JobView): boolean {
+    const before = waitsFor === null ? undefined : this.#table.job(waitsFor);
+    if (before !== undefined && this.isExcused(before)) return true;
     if (options.requires.length === 0) return false;
     return [...this.#options.workers()].every(([id, labels]) => {
       return !fits(labels, options.requires) || (this.#table.worker(id) !== undefined && this.#joinedEarly.has(id));
