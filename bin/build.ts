@@ -2,7 +2,7 @@
  * Builds dist with esbuild: the library with all processes that run job code, and the program `polaris`.
  *
  * Without bundling, a starting node or job host would open some 560 small files; bundled, it needs less than half of the
- * CPU time. All entries of the library are built as one graph, so a class exists only once: job code, its host and the
+ * CPU time. All entries of the library are built as one graph, so a class exists only once: job code, its thread and the
  * library share `Client`. No job code runs in the program, which has everything in its own files. Those are CommonJS,
  * because V8 can cache only that (bin/launcher.ts). Type declarations come from `tsc -p tsconfig.build.json`.
  */
@@ -12,18 +12,19 @@ import { type BuildOptions, build, type Metafile, type Plugin, transform } from 
 import { builtPath, PACKAGE_DIR } from '../src/base/package.ts';
 import { describeBundled } from '../src/jobhost/node/type-loader.ts';
 import { buildWeb } from './build-web.ts';
+import { withPlainExports } from './plain-exports.ts';
 
-/** Every module that is started as a process or thread, or that users import. */
+/** Processes that share no class with job code. Each is built alone: it loads fewer files, and starts a quarter sooner. */
+const ALONE = ['src/jobhost/process/host-main.ts', 'src/jobhost/process/describe-main.ts', 'src/query/engine-main.ts'];
+
+/** Every other module that is started as a process or thread, or that users import. */
 const ENTRIES = [
   'src/index.ts',
   'src/sinks/index.ts',
   'src/testing/index.ts',
   'src/testing/attempt-main.ts',
-  'src/jobhost/process/host-main.ts',
   'src/jobhost/thread/thread-main.ts',
   'src/jobhost/masters/master-main.ts',
-  'src/jobhost/process/describe-main.ts',
-  'src/query/engine-main.ts',
   'chaos/demo.ts',
   'chaos/hash-range.ts',
   ...jobTypes('jobs'),
@@ -57,10 +58,10 @@ function jobTypes(folder: string): string[] {
   return modules.filter((path) => existsSync(`${PACKAGE_DIR}/${path}`));
 }
 
-async function buildLibrary(): Promise<void> {
+async function buildLibrary(entryPoints: string[]): Promise<void> {
   await build({
     ...COMMON,
-    entryPoints: ENTRIES,
+    entryPoints,
     outdir: builtPath(''),
     outbase: '.',
     chunkNames: 'chunks/[name]-[hash]',
@@ -127,6 +128,7 @@ const withoutUnused: Plugin = {
 };
 
 const LINE_LENGTH = 120;
+const CLIENT = 'src/client/polaris-client.ts';
 
 async function buildProgram(): Promise<void> {
   await build({
@@ -160,7 +162,13 @@ async function buildProgram(): Promise<void> {
   };
   // What each command needs is one file, since to open another one costs half a millisecond.
   write(program, atOnce);
-  for (const path of bodies.keys()) if (!atOnce.has(path)) write(path, [path]);
+  for (const path of bodies.keys()) {
+    if (atOnce.has(path)) continue;
+    // So is the client. Its parts also have files of their own, for other importers.
+    const needed = metafile.outputs[path]?.entryPoint === CLIENT ? [...importsOf(path, metafile)] : [path];
+    const parts = needed.filter((part) => !atOnce.has(part));
+    write(path, parts);
+  }
 }
 
 /** A built file, and all that it imports when it is loaded. */
@@ -177,7 +185,7 @@ const SPREAD = /\b__spread(?:Values|Props)\(/g;
 
 /** A module as the function that bin/launcher.ts calls. */
 async function bodyOf(text: string): Promise<string> {
-  const { code } = await transform(text, {
+  const { code } = await transform(withPlainExports(text), {
     format: 'cjs',
     platform: 'node',
     target: COMMON.target,
@@ -192,5 +200,11 @@ async function bodyOf(text: string): Promise<string> {
 }
 
 rmSync(builtPath(''), { recursive: true, force: true });
-await Promise.all([buildLibrary(), buildProgram(), buildTesting(), buildWeb()]);
+await Promise.all([
+  buildLibrary(ENTRIES),
+  ...ALONE.map((entry) => buildLibrary([entry])),
+  buildProgram(),
+  buildTesting(),
+  buildWeb(),
+]);
 await describeBundled(builtPath('jobs'));

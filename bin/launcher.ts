@@ -55,20 +55,7 @@ function load(name: string): unknown {
   const module: Loaded = { exports: {} };
   loaded.set(name, module);
   bodies.get(name)?.(module.exports, load, module, FOLDER_URL, spread);
-  module.exports = withValues(module.exports);
   return module.exports;
-}
-
-/**
- * esbuild exports each binding as a getter of a getter, and each use in another module calls both: that takes longer than
- * most functions. Functions and classes do not change once their module has run, so they become plain properties.
- */
-function withValues(exports: object): object {
-  const properties: PropertyDescriptorMap = Object.getOwnPropertyDescriptors(exports);
-  for (const [name, value] of Object.entries(exports)) {
-    if (typeof value === 'function') properties[name] = { value, enumerable: true };
-  }
-  return Object.create(Object.prototype, properties) as object;
 }
 
 /**

@@ -4,6 +4,9 @@
 import { main } from '../src/cli/main.ts';
 import { processIo } from '../src/cli/terminal/io.ts';
 
+// When all is written, Node.js would still take its heap apart, for a tenth of the time of a command.
+process.once('beforeExit', () => process.exit());
+
 void main(process.argv.slice(2), processIo()).then((exit) => {
   // A running node keeps the process alive. After an error nothing may: an open handle must not delay the exit.
   if (exit === 0) process.exitCode = 0;

@@ -19,16 +19,16 @@ export function renderTable(header: readonly string[], rows: readonly (readonly 
 }
 
 const ASCII = /^[\x20-\x7e]*$/;
-/** Combining marks and format characters. */
-const NO_WIDTH = /\p{Mn}|\p{Me}|\p{Cf}/gu;
-const DOUBLE_WIDTH =
-  /[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Emoji_Presentation}/gu;
 
-/** Columns of a terminal that a text takes: two for East Asian characters and emoji. */
+/** Columns of a terminal that a text takes: two for East Asian characters and emoji, none for combining marks. */
 export function widthOf(text: string): number {
   if (ASCII.test(text)) return text.length;
-  const visible = text.replace(NO_WIDTH, '');
-  return [...visible].length + (visible.match(DOUBLE_WIDTH)?.length ?? 0);
+  // Not constants of the module: looking up Unicode properties would cost each command a millisecond.
+  const noWidth = /\p{Mn}|\p{Me}|\p{Cf}/gu;
+  const doubleWidth =
+    /[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Emoji_Presentation}/gu;
+  const visible = text.replace(noWidth, '');
+  return [...visible].length + (visible.match(doubleWidth)?.length ?? 0);
 }
 
 /** One `name  value` line per field, with aligned values. */

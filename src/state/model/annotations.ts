@@ -35,8 +35,6 @@ export const NO_ANNOTATIONS: Annotations = Object.freeze({ title: null, labels: 
 
 /** Also for arguments such as `team=growth` and `team-`, so a key has no `=` and does not end with `-`. */
 const KEY = /^[A-Za-z0-9](?:[A-Za-z0-9._/-]*[A-Za-z0-9])?$/;
-/** Would break a table or move the cursor of a terminal: controls and line separators. */
-const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}]/u;
 
 /** What is wrong with a title; null if nothing is. */
 export function titleComplaint(title: string): string | null {
@@ -92,6 +90,7 @@ export function withChanges(
   return Object.freeze({ title, labels: labelsOf(after) });
 }
 
+/** Controls and line separators would break a table or move the cursor of a terminal. */
 function isLine(text: string): boolean {
-  return !UNPRINTABLE.test(text) && isWellFormed(text);
+  return !/[\p{Cc}\p{Zl}\p{Zp}]/u.test(text) && isWellFormed(text);
 }

@@ -4,8 +4,9 @@
  */
 
 // With the `u` flag, only a surrogate outside a pair matches.
-const LONE_SURROGATE = /\p{Surrogate}/u;
-const LONE_SURROGATES = /\p{Surrogate}/gu;
+// With the flag `u` a pair is one character outside of this range. Unicode properties cost a millisecond at each start.
+const LONE_SURROGATE = /[\ud800-\udfff]/u;
+const LONE_SURROGATES = /[\ud800-\udfff]/gu;
 
 export function isWellFormed(text: string): boolean {
   return !LONE_SURROGATE.test(text);
