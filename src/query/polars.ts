@@ -5,6 +5,7 @@
  * change with any version, so package.json pins the exact one. Polars returns some errors as values; these functions
  * throw them.
  */
+import { createRequire } from 'node:module';
 import { PolarisError } from '../base/errors.ts';
 import { QUERY_ERROR_CHARACTERS_MAX } from '../base/limits.ts';
 
@@ -22,7 +23,8 @@ export type Frame = ReturnType<Polars['scanIPC']>;
 /** @throws PolarisError NO_QUERY_ENGINE */
 export async function loadPolars(): Promise<Polars> {
   try {
-    return await import('nodejs-polars');
+    // `import` would first scan its CommonJS files for exports, which takes longer than loading them.
+    return createRequire(import.meta.url)('nodejs-polars') as Polars;
   } catch (cause) {
     const platform = `${process.platform} on ${process.arch}`;
     throw new PolarisError('NO_QUERY_ENGINE', `the query engine cannot be loaded for ${platform}`, { cause });
