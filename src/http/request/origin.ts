@@ -38,6 +38,8 @@ type HostContext = Pick<HttpContext, 'allowedHosts'> & { readonly api: Pick<Http
 export function checkHost({ host }: PageHeaders, context: HostContext): void {
   // Every browser sends it.
   if (host === undefined) return;
+  // The usual one needs no parsing.
+  if (host === context.api.address) return;
   const url = `http://${host}`;
   const hostname = URL.canParse(url) ? new URL(url).hostname : host;
   if (isTrustedHost(hostname, context)) return;
