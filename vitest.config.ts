@@ -2,6 +2,7 @@ import './test/support/no-cloud.ts';
 import { relative } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { constantImports } from './test/support/constant-imports.ts';
 import { LostWorkers } from './test/support/lost-workers.ts';
 
 // To read the certificates costs every Node.js process 40 ms of CPU time, and no test leaves this machine.
@@ -35,6 +36,7 @@ const ALONE = ['test/**/{byte-limits,nemeses,nfs,syncs}.test.ts'];
 const BY_HAND = process.env['POLARIS_TEST_S3'] === undefined ? ['test/blobs/store/s3-any.test.ts'] : [];
 
 export default defineConfig({
+  plugins: [constantImports],
   test: {
     globalSetup: ['test/support/build.ts'],
     setupFiles: [
@@ -45,6 +47,8 @@ export default defineConfig({
     ],
     reporters: ['default', new LostWorkers()],
     pool: 'forks',
+    // Otherwise each use of a package or of a module of Node.js goes through a Proxy.
+    deps: { interopDefault: false },
     // Half of the tests compute and half wait for processes: four files at once keep two cores busy.
     maxWorkers: 4,
     sequence: { sequencer: LongestFirst },

@@ -4,17 +4,25 @@
  * A program writes V8's code cache when it ends. Most nodes of the tests are killed, so one is ended properly here: with
  * its cache the others start in half of the CPU time.
  */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { LocalCluster } from '../../chaos/cluster.ts';
+import { LocalCluster, PROGRAM } from '../../chaos/cluster.ts';
 
 const SOURCES = ['src', 'bin', 'jobs', 'chaos'];
 const SETTINGS = ['package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
 /** Not part of the package. */
 const BUILT_FROM = 'dist/test-programs/built-from';
+/** What most tests do with a cluster. */
+const WARM_UP = [
+  'job submit exec --start 0 --end 6 --wait -- echo',
+  'dataset put rows - --type csv',
+  'dataset get rows -',
+];
+/** Many times as long as one of them takes. */
+const COMMAND_MS = 10_000;
 
 export async function setup(): Promise<void> {
   if (process.env['DIST_IS_BUILT'] === '1') return;
@@ -42,9 +50,23 @@ function hashOfSources(): string {
 async function build(): Promise<void> {
   execFileSync('npm', ['run', 'build'], { stdio: 'inherit' });
   const dir = mkdtempSync(join(tmpdir(), 'polaris-build-'));
-  const cluster = await LocalCluster.create({ dir, nodes: [{ id: 'n1', role: 'voter', slots: 1 }] });
-  cluster.start();
-  await cluster.leader();
-  await cluster.stop('SIGTERM');
-  rmSync(dir, { recursive: true });
+  const nodes = ['n1', 'n2', 'n3'].map((id) => ({ id, role: 'voter', slots: 1 }) as const);
+  const cluster = await LocalCluster.create({ dir, nodes });
+  try {
+    cluster.start();
+    await warmUp(cluster);
+  } finally {
+    await cluster.stop();
+    rmSync(dir, { recursive: true });
+  }
+}
+
+/** A cache has only the functions that have run. Failures of the commands are left to the tests, which name them. */
+async function warmUp(cluster: LocalCluster): Promise<void> {
+  const leader = await cluster.leader();
+  const env = { ...process.env, POLARIS_URL: cluster.url(leader) };
+  for (const command of WARM_UP) {
+    spawnSync(process.execPath, [PROGRAM, ...command.split(' ')], { env, input: 'a\n1\n', timeout: COMMAND_MS });
+  }
+  if (cluster.running(leader)) await cluster.signal(leader, 'SIGTERM');
 }
