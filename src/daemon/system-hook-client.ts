@@ -59,12 +59,16 @@ function run(
   done: HookDone,
 ): void {
   const devNull = openSync('/dev/null', 'r+');
+  const covers = inheritedFiles(devNull);
+  // Free descriptors among them are taken meanwhile: a cover would replace the pipe by which libuv reports a failed exec.
+  const taken = [devNull];
+  while ((taken.at(-1) ?? 0) < STANDARD_STREAMS + covers.length) taken.push(openSync('/dev/null', 'r'));
   const child = spawn(program ?? '', args, {
     detached: true,
     env: { ...process.env, ...environment },
-    stdio: ['ignore', 'pipe', 'pipe', ...inheritedFiles(devNull)],
+    stdio: ['ignore', 'pipe', 'pipe', ...covers],
   });
-  closeSync(devNull);
+  for (const fd of taken) closeSync(fd);
   running.add(child);
   const output = new TextStart();
   child.stdout?.on('data', (part: Buffer) => output.add(part));

@@ -30,6 +30,15 @@ describe('a command', () => {
     expect(answer.kind === 'answered' ? answer.text.split('\n').sort() : []).toEqual(['', 'j', 'worse']);
   });
 
+  test('that does not exist is unreachable also with free descriptors below an open file', async () => {
+    const freed = Array.from({ length: 20 }, () => openSync(import.meta.filename, 'r'));
+    const file = openSync(import.meta.filename, 'r');
+    for (const fd of freed) closeSync(fd);
+    const answer = await run('/nonexistent/program');
+    closeSync(file);
+    expect(answer.kind).toBe('unreachable');
+  });
+
   test('that does not exist is unreachable', async () => {
     expect(await run('/nonexistent/program')).toMatchObject({ kind: 'unreachable', why: /ENOENT/ });
   });
