@@ -199,7 +199,7 @@ export const ERRORS = {
     status: 410,
     exit: 1,
     retry: false,
-    text: 'The stream no longer has these rows, or does not have them yet; the detail names the nearest one.',
+    text: 'The stream or result no longer has these rows, or does not have them yet; the detail names the nearest one.',
   },
   BLOB_CONDEMNED: {
     status: 503,

@@ -13,6 +13,8 @@ import { storeRows } from './task-blobs.ts';
 
 /** A stream gets some hundred chunks in this time, under the highest load. */
 const LOOK_EVERY_MS = 2_000;
+/** A blob that was deleted meanwhile looks like one on a node that is down, so its read would be repeated without end. */
+const READS_MS_MAX = 60_000;
 /** The chunks are others now, or in use. */
 const CHANGED: readonly PolarisError['code'][] = ['WRONG_STATE', 'NOT_FOUND', 'JOB_NOT_FOUND', 'BLOB_CONDEMNED'];
 
@@ -64,7 +66,14 @@ export class ChunkMerger {
   async #merge({ rows, propose }: Merge): Promise<boolean> {
     const { api, blobStore } = this.#options;
     const { joinBatches } = await import('../data/arrow/batch-joiner.ts');
-    const stored = await storeRows(blobStore, joinBatches(rows(blobStore, this.#stopping.signal)));
+    const reading = new AbortController();
+    const abort = (): void => reading.abort();
+    const timer = setTimeout(abort, READS_MS_MAX);
+    this.#stopping.signal.addEventListener('abort', abort);
+    const stored = await storeRows(blobStore, joinBatches(rows(blobStore, reading.signal))).finally(() => {
+      clearTimeout(timer);
+      this.#stopping.signal.removeEventListener('abort', abort);
+    });
     return new Promise((resolve, reject) => {
       propose(api, stored, (result) => {
         if (result.ok || CHANGED.includes(result.error.code)) resolve(result.ok);

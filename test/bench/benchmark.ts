@@ -25,6 +25,8 @@ export interface Benchmark {
   readonly goal: readonly ['at-least' | 'at-most', number] | null;
   readonly polaris: Contender;
   readonly peer: Contender | null;
+  /** What else the samples of Polaris have shown. */
+  readonly remark?: () => string;
 }
 
 export const always = async (): Promise<null> => null;

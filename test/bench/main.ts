@@ -60,14 +60,15 @@ async function measure({ polaris, peer }: Benchmark, runs: number): Promise<Resu
   }
 }
 
-function rowOf({ title, unit, goal, peer }: Benchmark, result: Result): string {
+function rowOf({ title, unit, goal, peer, remark }: Benchmark, result: Result): string {
   const isMeasured = typeof result.peer === 'number';
   const reached = typeof result.peer === 'number' ? result.polaris / result.peer : result.polaris;
   const peerCell =
     peer === null ? '–' : `${peer.name}: ${isMeasured ? figure(Number(result.peer), unit) : result.peer}`;
   const goalCell = goal === null ? '–' : verdictOn(goal, reached, { peer, unit, isMeasured });
   const ratio = isMeasured ? String(Number(reached.toPrecision(2))) : '–';
-  return tableRow([title, figure(result.polaris, unit), peerCell, ratio, goalCell, origin()]);
+  const ownCell = `${figure(result.polaris, unit)}${remark === undefined ? '' : `; ${remark()}`}`;
+  return tableRow([title, ownCell, peerCell, ratio, goalCell, origin()]);
 }
 
 function verdictOn(

@@ -59,7 +59,10 @@ export function polarisTotals(measure: (count: Count) => Promise<number>, memory
           memory.push(pids.reduce((sum, pid) => sum + residentMb(pid), 0));
           return figure;
         },
-        close: () => Promise.all([client.streams.seal('lines'), following]).then(() => {}).finally(() => cluster.stop()),
+        close: () =>
+          Promise.all([client.streams.seal('lines'), following])
+            .then(() => {})
+            .finally(() => cluster.stop()),
       };
     },
   };
@@ -93,8 +96,16 @@ export function redisTotals(measure: (count: Count) => Promise<number>): Contend
       let isOver = false;
       const consume = async (): Promise<void> => {
         while (!isOver) {
-          const found = (await consumer.xreadgroup('GROUP', 'counters', 'one', ...READ, 'lines', '>')) as [string, [string, string[]][]][] | null;
-          const words = (found?.[0]?.[1] ?? []).flatMap(([id, [, line = '']]) => [id, line.toLowerCase().match(/\p{L}+/gu)?.join(' ') ?? '']);
+          const found = (await consumer.xreadgroup('GROUP', 'counters', 'one', ...READ, 'lines', '>')) as
+            | [string, [string, string[]][]][]
+            | null;
+          const words = (found?.[0]?.[1] ?? []).flatMap(([id, [, line = '']]) => [
+            id,
+            line
+              .toLowerCase()
+              .match(/\p{L}+/gu)
+              ?.join(' ') ?? '',
+          ]);
           if (words.length > 0) await consumer.eval(COMMIT, 0, ...words);
         }
       };
@@ -106,7 +117,9 @@ export function redisTotals(measure: (count: Count) => Promise<number>): Contend
         }
       };
       const running = Promise.all([consume(), follow()]);
-      const count = totals.counting((lines) => producer.pipeline(lines.map((line) => ['xadd', 'lines', '*', 'line', line])).exec());
+      const count = totals.counting((lines) =>
+        producer.pipeline(lines.map((line) => ['xadd', 'lines', '*', 'line', line])).exec(),
+      );
       return {
         sample: () => measure(count),
         close: async () => {

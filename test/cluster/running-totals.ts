@@ -28,11 +28,18 @@ export async function ownersOf(client: PolarisClient, id: string): Promise<(stri
 }
 
 /** Checks each total and the keys, and resolves with the hash of the result in three formats. */
-export async function totalsUnderFaults(cluster: LocalCluster, workers: number, lines: readonly string[]): Promise<string> {
+export async function totalsUnderFaults(
+  cluster: LocalCluster,
+  workers: number,
+  lines: readonly string[],
+): Promise<string> {
   for (const { id } of nodesFor(workers)) if (id !== 'w0') cluster.start(id);
   const leader = await cluster.leader();
   // The leader first, so that the follower of the result has to resume elsewhere.
-  const client = new PolarisClient({ urls: [...new Set([leader, ...VOTERS])].map((id) => cluster.url(id)), timeoutMs: TIMEOUT_MS });
+  const client = new PolarisClient({
+    urls: [...new Set([leader, ...VOTERS])].map((id) => cluster.url(id)),
+    timeoutMs: TIMEOUT_MS,
+  });
   const input = `sentences-${workers}`;
   await cluster.until('streams', () => client.streams.set(input).catch(() => null));
   const { id } = await client.submit({ name: 'running-totals', input });

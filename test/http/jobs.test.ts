@@ -117,6 +117,7 @@ describe('submit', () => {
         dryRun: false,
         requires: [],
         skipFailed: false,
+        checkpoints: null,
         resultMaxAgeMs: null,
         resultMaxBytes: null,
       },

@@ -39,11 +39,14 @@ describe('a directory of job types', () => {
       'append',
       'csv-clean',
       'exec',
+      'fulfilment',
       'hash-files',
       'http',
       'query',
+      'running-totals',
       'sql',
       'trades',
+      'window-sums',
       'wordcount',
     ]);
     expect(types.get('append')?.info).toMatchObject({ name: 'append', exposure: 'window' });
@@ -102,12 +105,15 @@ describe('a directory of job types', () => {
       'append',
       'csv-clean',
       'exec',
+      'fulfilment',
       'hash-files',
       'http',
       'linked',
       'query',
+      'running-totals',
       'sql',
       'trades',
+      'window-sums',
       'wordcount',
     ]);
   });

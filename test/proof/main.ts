@@ -70,6 +70,12 @@ function measurements(seeds: string): readonly Measurement[] {
       command: ['npx', 'tsx', 'test/proof/large-data.ts', '5'],
     },
     {
+      title: 'Running totals',
+      description:
+        'Words are counted as they arrive, while a worker joins, one drains, and a worker and the leader are killed.',
+      command: ['npx', 'tsx', 'test/proof/running-totals.ts'],
+    },
+    {
       title: 'Jobs with data',
       description:
         'The words of 50 MB of text are counted and 4,000 files are hashed while a worker and the leader are killed, one worker joins and one drains. The results are compared with those of one process.',

@@ -30,7 +30,9 @@ const LARGE_KEYS = 400_000;
 const dir = mkdtempSync(join(tmpdir(), 'polaris-moves-'));
 const voters = ['n1', 'n2', 'n3'];
 const workers = Array.from({ length: RUNS }, (_, at) => `w${at}`);
-const nodes = [...voters, ...workers].map((id) => ({ id, role: voters.includes(id) ? 'voter' : 'worker', slots: 1 }) as const);
+const nodes = [...voters, ...workers].map(
+  (id) => ({ id, role: voters.includes(id) ? 'voter' : 'worker', slots: 1 }) as const,
+);
 const cluster = await LocalCluster.create({ dir, nodes });
 const lastCore = availableParallelism() - 1;
 
@@ -65,8 +67,15 @@ async function observe(client: PolarisClient, id: string, moves: number, happen:
   await Promise.all([happen(), sleep(WINDOW_MS)]);
   const found = gaps.map((gap, at) => Math.max(gap, performance.now() - seenAt[at]!));
   const hasMoved = (await ownersOf(client, id)).map((owner, at) => owner !== before[at]);
-  ok(hasMoved.filter(Boolean).length === moves && hasMoved[LARGE] === moves > 0, 'the expected partitions moved in time');
-  return { staying: Math.max(...found.filter((_, at) => !hasMoved[at])), large: found[LARGE]!, all: Math.max(...found) };
+  ok(
+    hasMoved.filter(Boolean).length === moves && hasMoved[LARGE] === moves > 0,
+    'the expected partitions moved in time',
+  );
+  return {
+    staying: Math.max(...found.filter((_, at) => !hasMoved[at])),
+    large: found[LARGE]!,
+    all: Math.max(...found),
+  };
 }
 
 async function measure(client: PolarisClient, id: string): Promise<string> {
@@ -78,11 +87,20 @@ async function measure(client: PolarisClient, id: string): Promise<string> {
     const drained = await observe(client, id, 6, () => client.drainWorker(worker));
     await observe(client, id, 6, () => client.drainWorker(worker, false));
     const killed = await observe(client, id, 6, () => cluster.signal(worker, 'SIGKILL'));
-    runs.push({ calm: calm.all, join: joined.staying, drain: drained.staying, large: Math.max(joined.large, drained.large), kill: killed.all });
-    process.stdout.write(`${JSON.stringify(runs.at(-1), (_, value) => (typeof value === 'number' ? Math.round(value) : value))}\n`);
+    runs.push({
+      calm: calm.all,
+      join: joined.staying,
+      drain: drained.staying,
+      large: Math.max(joined.large, drained.large),
+      kill: killed.all,
+    });
+    process.stdout.write(
+      `${JSON.stringify(runs.at(-1), (_, value) => (typeof value === 'number' ? Math.round(value) : value))}\n`,
+    );
   }
   const ms = (name: keyof (typeof runs)[number]): number => Math.round(median(runs.map((run) => run[name])));
-  const beside = (name: 'join' | 'drain'): string => `${ms(name)} ms in a ${name} (${(ms(name) / ms('calm')).toFixed(2)} ×)`;
+  const beside = (name: 'join' | 'drain'): string =>
+    `${ms(name)} ms in a ${name} (${(ms(name) / ms('calm')).toFixed(2)} ×)`;
   return `Partitions that stay: ${ms('calm')} ms without a change, ${beside('join')}, ${beside('drain')}. The partition of 10 MB that moves: ${ms('large')} ms. After kill -9 of its owner: ${ms('kill')} ms`;
 }
 

@@ -22,4 +22,6 @@ for (const workers of WORKERS) {
 }
 strictEqual(hashes.size, 1);
 const totals = (LINES * WORDS).toLocaleString('en-US');
-process.stdout.write(`${totals} totals grew by one to the plain count; the same bytes as Arrow, CSV and Parquet with ${WORKERS.join(', ')} workers\n`);
+process.stdout.write(
+  `${totals} totals grew by one to the plain count; the same bytes as Arrow, CSV and Parquet with ${WORKERS.join(', ')} workers\n`,
+);

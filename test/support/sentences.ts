@@ -3,7 +3,8 @@
 /** The word of a number: all first letters are about equally frequent. */
 export function wordOf(number: number): string {
   let word = '';
-  for (let rest = number + 26 ** 2; rest > 0; rest = Math.floor(rest / 26)) word += String.fromCharCode(97 + (rest % 26));
+  for (let rest = number + 26 ** 2; rest > 0; rest = Math.floor(rest / 26))
+    word += String.fromCharCode(97 + (rest % 26));
   return word;
 }
 
@@ -11,5 +12,7 @@ export function wordOf(number: number): string {
 export function sentences(count: number, words: number, vocabulary: number): string[] {
   const goldenRatio = (Math.sqrt(5) - 1) / 2;
   const wordAt = (at: number): string => wordOf(Math.floor(vocabulary ** ((at * goldenRatio) % 1)));
-  return Array.from({ length: count }, (_, line) => Array.from({ length: words }, (_, at) => wordAt(line * words + at)).join(' '));
+  return Array.from({ length: count }, (_, line) =>
+    Array.from({ length: words }, (_, at) => wordAt(line * words + at)).join(' '),
+  );
 }

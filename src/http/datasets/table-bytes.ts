@@ -171,8 +171,8 @@ export async function openFile(blobStore: Pick<DataPlane['blobStore'], 'open'>, 
   return file;
 }
 
-async function openTable(blobStore: Pick<DataPlane['blobStore'], 'open'>, { hash }: Part): Promise<OpenTable> {
-  const blob = await blobStore.open(hash);
+async function openTable(blobStore: Pick<DataPlane['blobStore'], 'open'>, { hash, bytes }: Part): Promise<OpenTable> {
+  const blob = await blobStore.open(hash, bytes);
   const reads = new AdjacentReads(blob);
   try {
     return { blob, reads, file: await readArrowFile((start, end) => reads.read(start, end), blob.bytes) };

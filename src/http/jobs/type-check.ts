@@ -54,7 +54,7 @@ async function checkDelivery(type: JobTypeInfo | undefined, { name, delivery, me
 
 /** A program runs as a process of its own, whose memory Polaris does not limit. */
 function checkMemory(type: JobTypeInfo | undefined, { name, memoryMb }: TypedJob): void {
-  if (memoryMb === null || type?.exposure !== 'task') return;
+  if (memoryMb === null || type?.exposure !== 'task' || type.isPipeline === true) return;
   throw new PolarisError(
     'BAD_OPTION',
     `memoryMb limits job threads, but "${name}" runs a program; limit it in its command, for example with ulimit -v`,

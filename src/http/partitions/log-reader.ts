@@ -170,7 +170,7 @@ export class LogReader {
 
 /** Without retries: while a node is down, a deleted blob looks like one that will be back. */
 async function* batchesFrom(blobStore: LogSource['blobStore'], { hash, bytes }: Handle, row: number): BatchSource {
-  const reads = new AdjacentReads(await blobStore.open(hash));
+  const reads = new AdjacentReads(await blobStore.open(hash, bytes));
   try {
     yield* (await readArrowFile((start, end) => reads.read(start, end), bytes)).batches(row);
   } finally {

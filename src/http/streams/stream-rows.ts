@@ -50,7 +50,7 @@ export async function* rowsOf(
     if (slices.length === 0) return;
     retained.replace(slices.map(({ handle }) => handle.hash));
     for (const { handle, offset, start, end } of slices) {
-      yield { hash: handle.hash, from: offset, to: offset + end - start };
+      yield { hash: handle.hash, bytes: handle.bytes, from: offset, to: offset + end - start };
       next = end;
     }
     isPaused = false;

@@ -506,8 +506,11 @@ export class Job implements JobView, JobImage {
       case 'partitions-failed':
         this.#lifecycle.transition('paused', clipText(`its partitions failed: ${command.error}`, ERROR_TEXT_MAX), emit);
         return OK;
-      case 'merge-partitions':
-        return table.merge(command);
+      case 'merge-partitions': {
+        const outcome = table.merge(command);
+        this.#resumeAfterOutputs(emit);
+        return outcome;
+      }
       default:
         return unreachable(command);
     }

@@ -186,7 +186,10 @@ export class PartitionTable {
     const before = this.#list;
     this.#list = before.map((known, partition) => {
       const { failure } = known;
-      const isMeant = failure !== null && (range === null || (range.start < failure.end && failure.start < range.end));
+      // A failure of `finish` has an empty range, and goes with the last point.
+      const isMeant =
+        failure !== null &&
+        (range === null || (range.start < failure.end && Math.min(failure.start, failure.end - 1) < range.end));
       return isMeant ? { ...change(known, failure, partition), failure: null } : known;
     });
     return this.#list.some((known, at) => known !== before[at]);
