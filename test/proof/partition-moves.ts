@@ -21,7 +21,7 @@ const [RUNS = 5, APPEND_MS = 100] = process.argv.slice(2).map(Number);
 /** Of each measurement: longer than a join takes. */
 const WINDOW_MS = 6_000;
 /** Until V8 has compiled what the nodes run. */
-const WARM_UP_MS = 30_000;
+const WARM_UP_MS = 20_000;
 const WORDS = [...'abcdefghijklmnopqrstuvwxyzé'];
 const LARGE = WORDS.length - 1;
 /** Of 25 bytes each. */

@@ -77,7 +77,7 @@ export function dataOf(type: DataType, values: Values): Data {
       return makeColumn({ ...base, data: decimals(bitsOf(type) / 32, values) });
     case 'utf8':
     case 'binary':
-      return makeColumn({ ...base, ...byteStrings(type, values) });
+      return makeColumn({ ...base, ...(shortTexts(type, values) ?? byteStrings(type, values)) });
     case 'fixed-binary':
       return makeColumn({ ...base, data: fixedBytes((type as FixedSizeBinary).byteWidth, values) });
     case 'list':
@@ -137,6 +137,31 @@ function offsetsFor(type: DataType, length: number): Int32Array | BigInt64Array 
 function setOffset(offsets: Int32Array | BigInt64Array, at: number, offset: number): void {
   if (offsets instanceof BigInt64Array) offsets[at] = BigInt(offset);
   else offsets[at] = offset;
+}
+
+/** Average length up to which a loop over the characters is faster than two calls for each text. */
+const SHORT_TEXT_LENGTH = 24;
+
+/** Null unless the values are short ASCII texts. */
+function shortTexts(type: DataType, values: Values): Pick<Parts, 'data' | 'valueOffsets'> | null {
+  let bytes = 0;
+  for (const value of values) {
+    if (typeof value !== 'string') return null;
+    bytes += value.length;
+  }
+  if (isLarge(type) || bytes > values.length * SHORT_TEXT_LENGTH) return null;
+  const data = new Uint8Array(bytes);
+  const valueOffsets = new Int32Array(values.length + 1);
+  for (let row = 0, end = 0; row < values.length; row++) {
+    const text = values[row] as string;
+    for (let at = 0; at < text.length; at++) {
+      const unit = text.charCodeAt(at);
+      if (unit > 0x7f) return null;
+      data[end++] = unit;
+    }
+    valueOffsets[row + 1] = end;
+  }
+  return { data, valueOffsets };
 }
 
 function byteStrings(type: DataType, values: Values): Pick<Parts, 'data' | 'valueOffsets'> {

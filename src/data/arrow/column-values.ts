@@ -7,6 +7,7 @@
  *
  * Invariant: `dataOf(type, valuesOf(data))` has the same values as `data`, for every supported type.
  */
+import { isAscii } from 'node:buffer';
 import type { Data, DataType, FixedSizeBinary, FixedSizeList, RecordBatch } from 'apache-arrow';
 import { isBitSet } from './bits.ts';
 import { bitsOf, elementOf, kindOf } from './column-type.ts';
@@ -17,6 +18,9 @@ export interface StructValue {
   readonly [name: string]: Value;
 }
 
+/** V8 copies a part of a text up to this length. A longer part would keep the whole text in memory. */
+const COPIED_LENGTH_MAX = 12;
+
 type ReadAt = (index: number) => Value;
 
 /** The values of each column. */
@@ -25,8 +29,25 @@ export function batchValues(batch: RecordBatch): Value[][] {
 }
 
 export function valuesOf(data: Data): Value[] {
-  const read = reader(data);
-  return Array.from({ length: data.length }, (_, index) => read(index));
+  const read = shortTextReader(data) ?? reader(data);
+  const values: Value[] = [];
+  for (let index = 0; index < data.length; index++) values.push(read(index));
+  return values;
+}
+
+/** For a column of short ASCII texts, such as words and ids: it is decoded at once, since a call costs more than one of them. */
+function shortTextReader(data: Data): ReadAt | null {
+  const { type, length, values, valueOffsets: offsets } = data;
+  if (kindOf(type) !== 'utf8' || !(offsets instanceof Int32Array) || length === 0 || data.nullCount > 0) return null;
+  const first = offsets[0]!;
+  const bytes = Buffer.from(values.buffer, values.byteOffset + first, offsets[length]! - first);
+  if (bytes.length > length * COPIED_LENGTH_MAX || !isAscii(bytes)) return null;
+  const all = bytes.toString('latin1');
+  return (index) => {
+    const start = offsets[index]! - first;
+    const end = offsets[index + 1]! - first;
+    return end - start <= COPIED_LENGTH_MAX ? all.slice(start, end) : bytes.toString('latin1', start, end);
+  };
 }
 
 /** Returns a function that reads the value at an index of this slice. */

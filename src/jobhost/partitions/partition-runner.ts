@@ -7,7 +7,7 @@ import type { Handle } from '../../base/handle.ts';
 import type { Json } from '../../base/types.ts';
 import type { Basis, LoadCall, StepCall } from '../../daemon/interfaces/partition-executor.ts';
 import type { ArrowFile } from '../../data/arrow/arrow-file.ts';
-import { changelogBatches, changesOf } from '../../data/keyed/changelog.ts';
+import { type Change, changelogBatches, changesOf } from '../../data/keyed/changelog.ts';
 import { rowsOfPartitions } from '../../data/keyed/routing.ts';
 import type { PartitionType } from '../../jobtype/partition-type.ts';
 import type { PartitionOutcome } from '../../state/model/partition-types.ts';
@@ -87,7 +87,7 @@ export class PartitionRunner {
     const ends = Array.from(steps.values(), (step) => step.end(to));
     return {
       outcomes: ends.map(({ outcome }) => outcome),
-      changes: [...changelogBatches(ends.flatMap(({ changes }) => changes))],
+      changes: [...changelogBatches(([] as Change[]).concat(...ends.map(({ changes }) => changes)))],
       results: [...steps.values()].flatMap(({ results }) => results),
     };
   }

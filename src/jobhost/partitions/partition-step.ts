@@ -116,7 +116,8 @@ export class PartitionStep {
   /** Ends the step, and returns its rows for the changelog. */
   end(to: Point): { readonly outcome: PartitionOutcome; readonly changes: readonly Change[] } {
     const { store, context, part } = this.#options;
-    const changed = this.#changes.flat();
+    // Much faster than flat().
+    const changed = ([] as Change[]).concat(...this.#changes);
     const position = this.#failure?.start ?? to;
     const compacted = changed.length === 0 ? null : store.compact(part.changes.end + changed.length, position);
     const changes = changed.concat(compacted?.changes ?? []);
