@@ -2,24 +2,26 @@
  * npx tsx test/proof/partition-moves.ts [RUNS [APPEND_MS]]: the gaps in the output of partitions while workers come and go.
  *
  * Three nodes count a line with a word for each of the 27 partitions at a steady rate. The last partition has 10 MB of keys, and is
- * the first that its owner gives away. The fourth worker has the last core to itself, as if it were another machine: the start of its
- * processes would otherwise take CPU time from the others.
+ * the first that its owner gives away. The fourth worker runs on the last core only, so that the start of its processes,
+ * which another machine would do, leaves a core to the others.
  */
+
 import { ok } from 'node:assert';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LocalCluster } from '../../chaos/cluster.ts';
+import { SESSION_TTL_MS } from '../../src/base/limits.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { valuesNamed } from '../../src/data/keyed/named-columns.ts';
 import { median } from '../bench/benchmark.ts';
 import { ownersOf } from '../cluster/running-totals.ts';
 import { wordOf } from '../support/sentences.ts';
 
-const [RUNS = 5, APPEND_MS = 100] = process.argv.slice(2).map(Number);
+const [RUNS = 5, APPEND_MS = 250] = process.argv.slice(2).map(Number);
 /** Of each measurement: longer than a join takes. */
-const WINDOW_MS = 6_000;
+const WINDOW_MS = 8_000;
 /** Until V8 has compiled what the nodes run. */
 const WARM_UP_MS = 20_000;
 const WORDS = [...'abcdefghijklmnopqrstuvwxyzé'];
@@ -61,10 +63,10 @@ async function produce({ streams }: PolarisClient): Promise<void> {
 }
 
 /** The longest gaps while something happens that moves so many partitions. */
-async function observe(client: PolarisClient, id: string, moves: number, happen: () => unknown) {
+async function observe(client: PolarisClient, id: string, moves: number, happen: () => unknown, ms = WINDOW_MS) {
   const before = await ownersOf(client, id);
   gaps.fill(0);
-  await Promise.all([happen(), sleep(WINDOW_MS)]);
+  await Promise.all([happen(), sleep(ms)]);
   const found = gaps.map((gap, at) => Math.max(gap, performance.now() - seenAt[at]!));
   const hasMoved = (await ownersOf(client, id)).map((owner, at) => owner !== before[at]);
   ok(
@@ -85,8 +87,12 @@ async function measure(client: PolarisClient, id: string): Promise<string> {
     const calm = await observe(client, id, 0, () => {});
     const joined = await observe(client, id, 6, () => cluster.start(worker, ['taskset', '-c', String(lastCore)]));
     const drained = await observe(client, id, 6, () => client.drainWorker(worker));
-    await observe(client, id, 6, () => client.drainWorker(worker, false));
-    const killed = await observe(client, id, 6, () => cluster.signal(worker, 'SIGKILL'));
+    await client.drainWorker(worker, false);
+    await cluster.until(
+      'its partitions',
+      async () => (await ownersOf(client, id)).filter((owner) => owner === worker).length === 6 || null,
+    );
+    const killed = await observe(client, id, 6, () => cluster.signal(worker, 'SIGKILL'), SESSION_TTL_MS);
     runs.push({
       calm: calm.all,
       join: joined.staying,
@@ -105,7 +111,7 @@ async function measure(client: PolarisClient, id: string): Promise<string> {
 }
 
 try {
-  for (const id of voters) cluster.start(id, ['taskset', '-c', `0-${Math.max(0, lastCore - 1)}`]);
+  for (const id of voters) cluster.start(id);
   const client = new PolarisClient({ urls: [cluster.url(await cluster.leader())] });
   const line = Array.from({ length: LARGE_KEYS }, (_, at) => `é${wordOf(at).padEnd(22, 'a')}a`);
   await cluster.until('streams', () => client.streams.set('lines').catch(() => null));

@@ -38,6 +38,8 @@ export class PartitionRunner {
   readonly #options: PartitionRunnerOptions;
   readonly #metadata: Readonly<Record<string, Json>>;
   readonly #stores = new Map<number, KeyStore>();
+  /** Settles when the last step has ended. A load waits for it, so that it does not delay the other partitions. */
+  #stepping: Promise<unknown> = Promise.resolve();
 
   constructor(options: PartitionRunnerOptions) {
     this.#options = options;
@@ -56,6 +58,7 @@ export class PartitionRunner {
           for (let row = 0; row < batch.numRows; row += RESTORE_ROWS) {
             store.restore(changesOf(batch.slice(row, row + RESTORE_ROWS)));
             await nextTurn();
+            await this.#stepping;
           }
           this.#options.progressed();
         }
@@ -64,7 +67,16 @@ export class PartitionRunner {
   }
 
   /** @throws as `load` */
-  async step({ parts, outputs, to, isLast, schema }: Omit<StepCall, 'job'>): Promise<StepRows> {
+  step(call: Omit<StepCall, 'job'>): Promise<StepRows> {
+    const rows = this.#step(call);
+    this.#stepping = rows.then(
+      () => {},
+      () => {},
+    );
+    return rows;
+  }
+
+  async #step({ parts, outputs, to, isLast, schema }: Omit<StepCall, 'job'>): Promise<StepRows> {
     const { job, type, progressed, log } = this.#options;
     const columns = new ResultColumns(schema);
     const steps = new Map<number, PartitionStep>();
