@@ -8,6 +8,7 @@
  * Invariant: a worker has at most one load and one step under way, a step until its entry is applied. So under load steps grow,
  * and their number does not.
  */
+
 import { must } from '../../base/assert.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
@@ -24,6 +25,7 @@ import { mayCollect } from '../masters/collection-planner.ts';
 import { loadOrder, stepOrder, type Unaddressed } from './orders.ts';
 import { randomId } from './partition-holder.ts';
 import { type Candidate, planMoves } from './placement.ts';
+import { TaskAffinity } from './task-affinity.ts';
 
 /** An order without an answer is sent again: as often as a keep-alive. */
 const REPEAT_MS = 500;
@@ -76,6 +78,7 @@ export interface JobCoordinatorOptions {
 
 export class JobCoordinator {
   readonly job: JobView;
+  readonly affinity = new TaskAffinity();
   readonly #options: JobCoordinatorOptions;
   readonly #holders = new Map<NodeId, Holder>();
   readonly #moves = new Map<number, Moving>();
@@ -116,7 +119,9 @@ export class JobCoordinator {
       : `its partitions have ${job.outputs.length} outputs to apply`;
   }
 
-  workerEnded(worker: NodeId): void {
+  /** The worker has ended, or has no partitions left. */
+  forget(worker: NodeId): void {
+    this.affinity.forget(worker);
     this.#holders.delete(worker);
   }
 
@@ -143,6 +148,7 @@ export class JobCoordinator {
 
   /** Proposes the moves that are prepared, and gives each worker its next orders. */
   drive(): void {
+    this.affinity.observe(this.job, this.#options.clock.now());
     this.#assignPrepared();
     const kept = new Map<NodeId, number[]>();
     for (const [partition, { owner }] of this.view.list.entries()) {
@@ -150,7 +156,7 @@ export class JobCoordinator {
       if (owner !== null) addTo(kept, owner, partition);
       if (receiver !== null && receiver !== owner) addTo(kept, receiver, partition);
     }
-    for (const worker of this.#holders.keys()) if (!kept.has(worker)) this.#holders.delete(worker);
+    for (const worker of this.#holders.keys()) if (!kept.has(worker)) this.forget(worker);
     for (const [worker, partitions] of kept) {
       const holder = this.#holderOf(worker);
       if (holder !== null) this.#driveHolder(holder, partitions);

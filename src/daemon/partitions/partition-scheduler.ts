@@ -44,10 +44,11 @@ export class PartitionScheduler {
     const { table, clock } = this.#options;
     if (event.kind === 'job-submitted') this.#follow(table.job(event.job));
     if (this.#coordinators.size === 0) return;
+    if (event.kind === 'task-progressed') this.#coordinators.get(event.job)?.affinity.completed(event.worker);
     if (event.kind === 'job-finished') this.#coordinators.delete(event.job);
     if (event.kind === 'worker-ended') {
       this.#endedAt.set(event.worker, clock.now());
-      for (const coordinator of this.#coordinators.values()) coordinator.workerEnded(event.worker);
+      for (const coordinator of this.#coordinators.values()) coordinator.forget(event.worker);
     }
     if (event.kind === 'worker-ended' || event.kind === 'partitions-assigned') this.#placeAt = Number.NEGATIVE_INFINITY;
     if ('job' in event && this.#coordinators.has(event.job)) this.#changed.add(event.job);
@@ -72,22 +73,20 @@ export class PartitionScheduler {
     return job.spec.partitions !== undefined && job.outputs.length >= PARTITION_BACKLOG_MAX;
   }
 
-  /**
-   * Whether a task of the job is better left to other workers. All partitions wait for each task, so the newest rows do not go to a
-   * worker that must start the job's code first. A backlog does.
-   */
+  /** Whether a task of the job is better left to other workers. */
   isCold(worker: NodeId, job: JobView): boolean {
-    const { table, standingOf } = this.#options;
-    const warm = this.#coordinators.get(job.spec.id)?.warmWorkers();
-    if (warm === undefined || warm.includes(worker) || !job.isOpenEnded) return false;
-    if (job.end - job.frontier >= job.spec.options.commitEvery) return false;
-    return warm.some((id) => {
+    const { table, standingOf, clock } = this.#options;
+    const coordinator = this.#coordinators.get(job.spec.id);
+    if (coordinator === undefined) return false;
+    const warm = coordinator.warmWorkers().filter((id) => {
       const other = table.worker(id);
       const isOfJob = (epoch: number) => job.tasks.some((task) => task.epoch === epoch);
       // One whose slots are all taken by other jobs may keep them for long.
       const hasSlot = other !== undefined && (other.leaseCount < other.slots || other.epochs.some(isOfJob));
       return hasSlot && standingOf(other) === 'ready';
     });
+    const preferred = coordinator.affinity.preferred(job, warm, clock.now());
+    return preferred.length > 0 && !preferred.includes(worker);
   }
 
   /** Partitions of all jobs. */

@@ -18,7 +18,7 @@ import { PartitionStep, type PartitionStepOptions, ResultColumns } from './parti
 /** Keys that a load restores before a step may run: about a millisecond. */
 const RESTORE_ROWS = 1_024;
 /** Blobs of a changelog that are fetched ahead. Most are small, and cost a round trip to another node. */
-const LOAD_AHEAD = 8;
+const LOAD_AHEAD = 2;
 
 export interface PartitionRunnerOptions extends Pick<PartitionStepOptions, 'progressed' | 'log'> {
   readonly job: Pick<KeyedJob, 'id' | 'metadata'>;
