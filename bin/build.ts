@@ -129,7 +129,7 @@ const withoutUnused: Plugin = {
 };
 
 const LINE_LENGTH = 120;
-const CLIENT = 'src/client/polaris-client.ts';
+const JOINED = ['src/client/polaris-client.ts', 'src/cli/commands.ts'];
 
 async function buildProgram(): Promise<void> {
   await build({
@@ -165,8 +165,8 @@ async function buildProgram(): Promise<void> {
   write(program, atOnce);
   for (const path of bodies.keys()) {
     if (atOnce.has(path)) continue;
-    // So is the client. Its parts also have files of their own, for other importers.
-    const needed = metafile.outputs[path]?.entryPoint === CLIENT ? [...importsOf(path, metafile)] : [path];
+    // So are the client and the other commands. Their parts also have files of their own, for other importers.
+    const needed = JOINED.includes(metafile.outputs[path]?.entryPoint ?? '') ? [...importsOf(path, metafile)] : [path];
     const parts = needed.filter((part) => !atOnce.has(part));
     write(path, parts);
   }

@@ -4,122 +4,24 @@
  */
 import { InvariantError } from '../base/assert.ts';
 import { ERRORS, errorText, PolarisError } from '../base/errors.ts';
-import { audit } from './access/audit.ts';
-import { namespaceList, namespaceSet } from './access/namespaces.ts';
-import { tokenCreate, tokenList, tokenRevoke } from './access/tokens.ts';
-import { chaos } from './chaos.ts';
-import { clusterBackup } from './cluster/cluster-backup.ts';
-import { clusterAdd, clusterPromote, clusterRemove, clusterTransfer } from './cluster/cluster-members.ts';
-import { clusterRestore } from './cluster/cluster-restore.ts';
-import { clusterSet } from './cluster/cluster-set.ts';
-import { clusterStatus } from './cluster/cluster-status.ts';
-import { doctor } from './cluster/doctor.ts';
-import { events } from './cluster/events.ts';
-import { workerDrain, workerList } from './cluster/workers.ts';
-import { datasetGet } from './dataset/dataset-get.ts';
-import { datasetList, datasetPin, datasetRemove, datasetShow, datasetUnpin } from './dataset/dataset-list.ts';
-import { datasetPut } from './dataset/dataset-put.ts';
-import { query } from './dataset/query.ts';
-import { jobApprove, jobCancel, jobPause, jobResume } from './job/job-control.ts';
-import { jobFailures } from './job/job-failures.ts';
-import { jobInit } from './job/job-init.ts';
-import { jobKeys } from './job/job-keys.ts';
-import { jobLabel } from './job/job-labels.ts';
 import { jobList } from './job/job-list.ts';
-import { jobLogs } from './job/job-logs.ts';
-import { jobReport } from './job/job-report.ts';
-import { jobResult } from './job/job-result.ts';
-import { jobRetry, jobSkip } from './job/job-retry.ts';
-import { jobSet } from './job/job-set.ts';
 import { jobShow } from './job/job-show.ts';
-import { jobSubmit } from './job/job-submit.ts';
-import { jobVerify } from './job/job-verify.ts';
-import { jobWait } from './job/job-wait.ts';
-import { jobWatch } from './job/job-watch.ts';
-import { scheduleList, schedulePut, scheduleRemove, scheduleShow } from './job/schedules.ts';
-import { dev } from './node/dev.ts';
-import { node } from './node/node.ts';
 import { plainCall } from './plain-call.ts';
-import { streamAppend } from './stream/stream-append.ts';
-import { streamGet } from './stream/stream-get.ts';
-import { streamList, streamRemove, streamSeal, streamSet, streamShow } from './stream/stream-list.ts';
-import { streamListen } from './stream/stream-listen.ts';
-import { type CliCommand, type CommandGroup, expandDashes } from './terminal/command.ts';
+import { type CommandGroup, expandDashes } from './terminal/command.ts';
 import type { CliIo } from './terminal/io.ts';
 import { plainText } from './terminal/render.ts';
 
-/** In the order of the help: first what a new user needs. */
-export const COMMANDS: readonly (CliCommand | CommandGroup)[] = [
-  dev,
-  {
-    noun: 'job',
-    describe: 'Submit, follow and control jobs',
-    verbs: [
-      jobSubmit,
-      jobList,
-      jobShow,
-      jobWatch,
-      jobWait,
-      jobPause,
-      jobResume,
-      jobApprove,
-      jobCancel,
-      jobRetry,
-      jobSkip,
-      jobSet,
-      jobLabel,
-      jobFailures,
-      jobLogs,
-      jobVerify,
-      jobResult,
-      jobKeys,
-      jobReport,
-      jobInit,
-    ],
-  },
-  {
-    noun: 'schedule',
-    describe: 'Submit jobs on a cron schedule',
-    verbs: [schedulePut, scheduleList, scheduleShow, scheduleRemove],
-  },
-  {
-    noun: 'dataset',
-    describe: 'Store, read and remove named tables',
-    verbs: [datasetPut, datasetGet, datasetList, datasetShow, datasetRemove, datasetPin, datasetUnpin],
-  },
-  {
-    noun: 'stream',
-    describe: 'Append, follow and seal rows that jobs work as they come',
-    verbs: [streamAppend, streamGet, streamListen, streamList, streamShow, streamSet, streamSeal, streamRemove],
-  },
-  query,
-  node,
-  { noun: 'worker', describe: 'List and drain workers', verbs: [workerList, workerDrain] },
-  {
-    noun: 'token',
-    describe: 'Create, list and revoke access tokens',
-    verbs: [tokenCreate, tokenList, tokenRevoke],
-  },
-  audit,
-  { noun: 'namespace', describe: 'List namespaces and set their quotas', verbs: [namespaceSet, namespaceList] },
-  {
-    noun: 'cluster',
-    describe: 'Show the cluster, change its members and limits, back it up and restore it',
-    verbs: [
-      ...[clusterStatus, clusterSet, clusterAdd, clusterRemove, clusterPromote, clusterTransfer],
-      ...[clusterBackup, clusterRestore],
-    ],
-  },
-  doctor,
-  events,
-  chaos,
-];
+/** Scripts call these in loops, so they run without loading all others, which takes a tenth of their time. */
+const FREQUENT: readonly CommandGroup[] = [{ noun: 'job', describe: '', verbs: [jobList, jobShow] }];
 
 /** Runs one command line and resolves with its exit code. Never rejects. */
 export async function main(argv: readonly string[], io: CliIo): Promise<number> {
   const parsed: { run: () => Promise<number> } = { run: async () => 0 };
   try {
     const words = expandDashes(argv);
+    const frequent = plainCall(FREQUENT, words);
+    if (frequent !== null) return await frequent.command.run(io, frequent.args);
+    const { COMMANDS } = await import('./commands.ts');
     const plain = plainCall(COMMANDS, words);
     if (plain !== null) return await plain.command.run(io, plain.args);
     const { createParser } = await import('./parser.ts');

@@ -2,7 +2,7 @@
  * Usual command lines are parsed without yargs, and have the same arguments as with it.
  */
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../../src/cli/main.ts';
+import { COMMANDS } from '../../src/cli/commands.ts';
 import { createParser } from '../../src/cli/parser.ts';
 import { plainCall } from '../../src/cli/plain-call.ts';
 import type { CliArguments } from '../../src/cli/terminal/command.ts';

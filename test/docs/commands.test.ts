@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { errorText } from '../../src/base/errors.ts';
-import { COMMANDS } from '../../src/cli/main.ts';
+import { COMMANDS } from '../../src/cli/commands.ts';
 import { createParser } from '../../src/cli/parser.ts';
 import { expandDashes } from '../../src/cli/terminal/command.ts';
 

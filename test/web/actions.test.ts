@@ -1,6 +1,6 @@
 /** What the page sends is also shown as a command and for curl. */
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../../src/cli/main.ts';
+import { COMMANDS } from '../../src/cli/commands.ts';
 import { createParser } from '../../src/cli/parser.ts';
 import { expandDashes } from '../../src/cli/terminal/command.ts';
 import {
