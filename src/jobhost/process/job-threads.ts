@@ -206,9 +206,10 @@ export class JobThreads {
   #withdraw(from: JobThread | null): void {
     const later = [...this.#waiting];
     this.#waiting.clear();
-    for (const [epoch, attempt] of [...this.#given]) {
-      if ((from === null || attempt.thread === from) && !this.isBegun(attempt)) this.#waiting.set(epoch, attempt);
-    }
-    for (const [epoch, attempt] of later) this.#waiting.set(epoch, attempt);
+    // The last one first: the thread goes on meanwhile, and would begin one behind those that are taken back.
+    const taken = [...this.#given]
+      .reverse()
+      .filter(([, attempt]) => (from === null || attempt.thread === from) && !this.isBegun(attempt));
+    for (const [epoch, attempt] of [...taken.reverse(), ...later]) this.#waiting.set(epoch, attempt);
   }
 }
