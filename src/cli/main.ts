@@ -11,7 +11,7 @@ import { type CommandGroup, expandDashes } from './terminal/command.ts';
 import type { CliIo } from './terminal/io.ts';
 import { plainText } from './terminal/render.ts';
 
-/** Scripts call these in loops, so they run without loading all others, which takes a tenth of their time. */
+/** Scripts call these in loops, so they run without loading all others. */
 const FREQUENT: readonly CommandGroup[] = [{ noun: 'job', describe: '', verbs: [jobList, jobShow] }];
 
 /** Runs one command line and resolves with its exit code. Never rejects. */
