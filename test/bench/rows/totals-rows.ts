@@ -4,27 +4,30 @@ import { type Benchmark, timed } from '../benchmark.ts';
 import { type Count, polarisTotals, redisTotals, WORDS_PER_LINE } from '../totals-ends.ts';
 
 const ROWS = 2_000_000;
+/** With as many rows, the peer alone would take a quarter of an hour. */
+const PEER_ROWS = ROWS / 10;
 const ROWS_PER_APPEND = 5_000;
 /** Appends whose totals have not arrived yet. */
 const PARALLEL = 20;
 const VOCABULARY = 50_000;
 
-async function rowsPerSecond(count: Count): Promise<number> {
+async function rowsPerSecond(count: Count, rows = ROWS): Promise<number> {
   const lines = sentences(PARALLEL * ROWS_PER_APPEND, WORDS_PER_LINE, VOCABULARY);
-  let left = ROWS / ROWS_PER_APPEND;
+  let left = rows / ROWS_PER_APPEND;
   const produce = async (_: unknown, at: number): Promise<void> => {
     while (left-- > 0) await count(lines.slice(at * ROWS_PER_APPEND, (at + 1) * ROWS_PER_APPEND));
   };
-  return (ROWS * 1_000) / (await timed(() => Promise.all(Array.from({ length: PARALLEL }, produce))));
+  return (rows * 1_000) / (await timed(() => Promise.all(Array.from({ length: PARALLEL }, produce))));
 }
 
 const memory: number[] = [];
+const redis = redisTotals((count) => rowsPerSecond(count, PEER_ROWS));
 
 export const benchmark: Benchmark = {
   title: 'Running totals of 10,000,000 sentences of five words, three nodes',
   unit: 'rows/s',
   goal: ['at-least', 1],
   polaris: polarisTotals(rowsPerSecond, memory),
-  peer: redisTotals(rowsPerSecond),
+  peer: { ...redis, name: `${redis.name}, a tenth of the rows` },
   remark: () => `memory of all nodes and their hosts after each 2,000,000: ${memory.map(Math.round).join(', ')} MB`,
 };
