@@ -41,10 +41,11 @@ function help(): string {
 }
 
 test('a cache is written by the first run, and not used for another source', () => {
-  const source = join(installation, 'dist/program/polaris.js');
+  const name = readdirSync(join(installation, 'dist/program')).find((file) => file.startsWith('commands-')) ?? '';
+  const source = join(installation, 'dist/program', name);
   const text = readFileSync(source, 'utf8');
   expect(help()).toContain('Runs jobs over ranges');
-  expect(readdirSync(join(installation, 'dist/program', CACHES))).toContain('polaris.js');
+  expect(readdirSync(join(installation, 'dist/program', CACHES))).toEqual(expect.arrayContaining(['polaris.js', name]));
   expect(help()).toContain('Runs jobs over ranges');
   // V8 itself compares only the length.
   writeFileSync(source, text.replaceAll('"Submit', '"Tender'));
