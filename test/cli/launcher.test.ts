@@ -48,7 +48,8 @@ test('a cache is written by the first run, and not used for another source', () 
   expect(readdirSync(join(installation, 'dist/program', CACHES))).toEqual(expect.arrayContaining(['polaris.js', name]));
   expect(help()).toContain('Runs jobs over ranges');
   // V8 itself compares only the length.
-  writeFileSync(source, text.replaceAll('"Submit', '"Tender'));
+  // The build may break a line anywhere within a text.
+  writeFileSync(source, text.replaceAll('\\\n', '').replaceAll('"Submit', '"Tender').padEnd(text.length));
   expect(help()).toContain('Tender jobs on a cron schedule');
 });
 
