@@ -3,7 +3,7 @@
  *
  *     polaris job submit window-sums --input sales --metadata '{"key":"shop","value":"amount","seconds":60}'
  *
- * A window is emitted with the first row of its partition that is `graceSeconds` behind its end, or when the input ends. A row that
+ * A window is emitted with the first row of its partition that is `graceSeconds` after its end, or when the input ends. A row that
  * comes after that is emitted by itself with `late`, so the sums of a window always add up to its rows.
  */
 import { Bool, Float64, Int64, type RecordBatch, TimestampMillisecond, Utf8 } from 'apache-arrow';

@@ -1,7 +1,7 @@
 /**
  * Copies rows into new batches: some rows of one batch, or all rows of several.
  *
- * Text, binary and number columns without nulls are copied as bytes, some ten times faster than by their values. Invariant: the
+ * Text, binary and number columns without nulls are copied as bytes, without decoding their values. Invariant: the
  * bytes of a copy depend on its values alone, not on the batches that they came from.
  */
 import type { Data, DataType, RecordBatch } from 'apache-arrow';

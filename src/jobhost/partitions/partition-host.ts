@@ -17,7 +17,7 @@ import { killHostGroups, writeRecord } from '../protocol/process-records.ts';
 import { residentMb } from '../protocol/processes.ts';
 import { PARTITION_HOST_REPORT, type PartitionHostOrder, type PartitionHostReport } from './partition-host-messages.ts';
 
-/** Heap for the keys of one job on one worker, unless the job sets `memoryMb`: some 20 million short keys. */
+/** Heap for the keys of one job on one worker, unless the job sets `memoryMb`. */
 export const PARTITION_HEAP_MB = 2_048;
 /** Resident memory beyond the heap: Node itself, and the rows of the largest step. */
 const BUFFERS_MB = 1_024;
