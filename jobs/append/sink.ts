@@ -70,7 +70,7 @@ async function prepareFile(file: FileHandle, path: string): Promise<boolean> {
   try {
     if (!(await file.stat()).isFile()) return false;
     await syncDirectory(dirname(path));
-    if (await hasIncompleteLine(path)) writeLine(file, path, '\n');
+    if (await hasIncompleteLine(file, path)) writeLine(file, path, '\n');
     return true;
   } catch (thrown) {
     await file.close();
@@ -87,13 +87,16 @@ async function syncDirectory(path: string): Promise<void> {
   }
 }
 
-async function hasIncompleteLine(path: string): Promise<boolean> {
+async function hasIncompleteLine(appending: FileHandle, path: string): Promise<boolean> {
   const file = await open(path, 'r');
   try {
     const { size } = await file.stat();
     if (size === 0) return false;
     const { buffer } = await file.read(Buffer.alloc(1), 0, 1, size - 1);
-    return buffer.toString() !== '\n';
+    if (buffer.toString() === '\n') return false;
+    // Half of another worker's line can be visible while it is written. An empty write waits for the end of that write.
+    writeSync(appending.fd, '');
+    return (await file.stat()).size === size;
   } finally {
     await file.close();
   }

@@ -1,10 +1,11 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Ajv } from 'ajv';
 import { Redis } from 'ioredis';
 import { Client } from 'pg';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import {
   type PostgresServer,
   postgresBinDir,
@@ -13,8 +14,9 @@ import {
   startPostgres,
   startRedis,
 } from '../../chaos/servers.ts';
+import { type AppendTask, openFile } from '../../jobs/append/sink.ts';
 import { must } from '../../src/base/assert.ts';
-import { type Bench, openBench, testTypes } from './harness.ts';
+import { type Bench, makeDataDir, openBench, testTypes } from './harness.ts';
 
 const POINTS = 10;
 
@@ -26,6 +28,15 @@ async function runTwice(bench: Bench, sink: string): Promise<void> {
   await bench.ending(lost);
   const second = bench.run('append', { end: POINTS, metadata: { sink } });
   expect(await bench.ending(second)).toMatchObject({ ending: 'complete', cursor: POINTS });
+}
+
+const NO_POINTS = { commitEvery: 1 } as AppendTask;
+
+function tempFile(text: string): string {
+  const dir = makeDataDir();
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  writeFileSync(join(dir, 'lines'), text);
+  return join(dir, 'lines');
 }
 
 function pointsOf(lines: readonly string[]): number[] {
@@ -45,6 +56,21 @@ describe('append to a file', () => {
     expect(lines.map((line) => Number(line[1]))).toEqual(Array.from({ length: 1_000 }, (_, point) => point));
     expect(new Set(lines.map(([, , ...rest]) => rest.join()))).toEqual(new Set([`${epoch},n1`]));
     expect(Number(lines[0]?.[0])).toBeGreaterThan(Date.UTC(2020));
+  });
+
+  it('ends the line that a power failure has cut', async () => {
+    const file = tempFile('whole\nhalf');
+    await (await openFile(NO_POINTS, { path: file, syncsEach: false })).close();
+    expect(readFileSync(file, 'utf8')).toBe('whole\nhalf\n');
+  });
+
+  it('takes no line that another process is writing for a cut one', async () => {
+    const file = tempFile('');
+    // Long lines, since a line is visible page by page.
+    const write = `for (let n = 0; n < 200; n++) fs.appendFileSync(process.argv[1], 'x'.repeat(100_000) + '\\n')`;
+    const writer = spawn(process.execPath, ['-e', write, file], { stdio: 'ignore' });
+    while (writer.exitCode === null) await (await openFile(NO_POINTS, { path: file, syncsEach: false })).close();
+    expect(statSync(file).size).toBe(200 * 100_001);
   });
 
   it('a release between two points acknowledges the line that was written', async () => {
