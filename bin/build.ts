@@ -11,6 +11,7 @@ import { basename, join, relative } from 'node:path';
 import { type BuildOptions, build, type Metafile, type Plugin, transform } from 'esbuild';
 import { builtPath, PACKAGE_DIR } from '../src/base/package.ts';
 import { describeBundled } from '../src/jobhost/node/type-loader.ts';
+import { BUNDLED_ENTRIES_DIR, CODE_ENTRIES } from '../src/jobhost/protocol/code-entries.ts';
 import { buildWeb } from './build-web.ts';
 import { withPlainExports } from './plain-exports.ts';
 
@@ -23,12 +24,9 @@ const ENTRIES = [
   'src/sinks/index.ts',
   'src/testing/index.ts',
   'src/testing/attempt-main.ts',
-  'src/jobhost/thread/thread-main.ts',
-  'src/jobhost/masters/master-main.ts',
-  'src/jobhost/partitions/partition-main.ts',
+  ...Object.values(CODE_ENTRIES).map((entry) => `${entry}.ts`),
   'chaos/demo.ts',
   'chaos/hash-range.ts',
-  ...jobTypes('jobs'),
   ...jobTypes('chaos/jobs'),
 ];
 
@@ -37,7 +35,7 @@ const ENTRIES = [
  * those would lose the names of their exports.
  */
 const UNBUNDLED = ['esbuild', 'nodejs-polars', 'level', 'msgpackr', 'ioredis', 'pg', 'mysql2'];
-/** Job code uses it too, and it rejects a RecordBatch of another copy of itself. */
+/** The code of users has it too, and `instanceof` fails for the data types of another copy. */
 const SHARED_WITH_JOBS = 'apache-arrow';
 
 /** Bundled CommonJS modules load Node's modules with `require`. */
@@ -59,7 +57,10 @@ function jobTypes(folder: string): string[] {
   return modules.filter((path) => existsSync(`${PACKAGE_DIR}/${path}`));
 }
 
-async function buildLibrary(entryPoints: string[]): Promise<void> {
+async function buildLibrary(
+  entryPoints: NonNullable<BuildOptions['entryPoints']>,
+  changes: BuildOptions = {},
+): Promise<void> {
   await build({
     ...COMMON,
     entryPoints,
@@ -73,7 +74,18 @@ async function buildLibrary(entryPoints: string[]): Promise<void> {
     external: [...UNBUNDLED, SHARED_WITH_JOBS],
     plugins: [withoutUnused],
     banner: { js: REQUIRE },
+    ...changes,
   });
+}
+
+/** The bundled job types and the mains that run them: a graph of its own, with Arrow in it. */
+function buildBundledTypes(): Promise<void> {
+  const mains = Object.entries(CODE_ENTRIES).map(([role, entry]) => ({
+    in: `${entry}.ts`,
+    out: `${BUNDLED_ENTRIES_DIR}/${role}-main`,
+  }));
+  const chunkNames = `${BUNDLED_ENTRIES_DIR}/[name]-[hash]`;
+  return buildLibrary([...jobTypes('jobs'), ...mains], { chunkNames, external: UNBUNDLED });
 }
 
 /** `polarisd/testing` for jest, which cannot load ES modules without a flag. */
@@ -204,6 +216,7 @@ rmSync(builtPath(''), { recursive: true, force: true });
 await Promise.all([
   buildLibrary(ENTRIES),
   ...ALONE.map((entry) => buildLibrary([entry])),
+  buildBundledTypes(),
   buildProgram(),
   buildTesting(),
   buildWeb(),

@@ -10,7 +10,7 @@ import { Worker } from 'node:worker_threads';
 import { must, unreachable } from '../../base/assert.ts';
 import { errorText } from '../../base/errors.ts';
 import { JOB_LOG_LINES_PER_SECOND, MASTER_CALL_MS } from '../../base/limits.ts';
-import { builtPath } from '../../base/package.ts';
+import { codeEntry } from '../protocol/code-entries.ts';
 import type {
   JobLine,
   MasterOrder,
@@ -34,8 +34,6 @@ interface QueuedOrder extends OrderEvents {
   readonly id: number;
   readonly order: MasterOrder;
 }
-
-const ENTRY = builtPath('src/jobhost/masters/master-main.js');
 
 export class MasterThread {
   readonly #setup: ThreadSetup;
@@ -89,7 +87,7 @@ export class MasterThread {
   }
 
   #spawn(): Worker {
-    const thread = new Worker(ENTRY, {
+    const thread = new Worker(codeEntry('master', this.#setup.module), {
       workerData: this.#setup,
       env: { ...process.env, [MARK_VARIABLE]: this.#mark },
       execArgv: [],

@@ -8,9 +8,9 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { errorText } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
 import { BLOB_PIECE_BYTES, MASTER_CALL_MS, PIPES_CLOSE_MS } from '../../base/limits.ts';
-import { builtPath } from '../../base/package.ts';
 import type { TaskBlobs } from '../../daemon/interfaces/env.ts';
 import type { KeyedJob } from '../../wire/partition-messages.ts';
+import { codeEntry } from '../protocol/code-entries.ts';
 import type { JobLine } from '../protocol/host-messages.ts';
 import { captureOutput } from '../protocol/log-lines.ts';
 import { killHostGroups, writeRecord } from '../protocol/process-records.ts';
@@ -55,7 +55,7 @@ export class PartitionHost {
     const { job, module, recordsDir } = options;
     this.#options = options;
     this.#heapMb = job.memoryMb ?? PARTITION_HEAP_MB;
-    this.#child = fork(builtPath('src/jobhost/partitions/partition-main.js'), [], {
+    this.#child = fork(codeEntry('partition', module), [], {
       detached: true,
       serialization: 'advanced',
       execArgv: [`--max-old-space-size=${this.#heapMb}`],

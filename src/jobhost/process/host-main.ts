@@ -15,10 +15,10 @@ import { setPriority } from 'node:os';
 import { assert, must, unreachable } from '../../base/assert.ts';
 import { errorText } from '../../base/errors.ts';
 import { HOST_MEMORY_CHECK_MS, HOST_NICE, PIPES_CLOSE_MS } from '../../base/limits.ts';
-import { builtPath } from '../../base/package.ts';
 import type { Epoch } from '../../base/types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import { MasterThread } from '../masters/master-thread.ts';
+import { codeEntry } from '../protocol/code-entries.ts';
 import { DeadlineTimer } from '../protocol/deadline-timer.ts';
 import type {
   AttemptEnding,
@@ -40,7 +40,6 @@ import { type StandingCommand, standingCommandOf } from './program-command.ts';
 import { StandingPrograms } from './standing-programs.ts';
 
 const HOST_MARK = must(process.env[MARK_VARIABLE], 'the node marks its hosts');
-const THREAD_ENTRY = builtPath('src/jobhost/thread/thread-main.js');
 
 class Host {
   readonly #setup: HostSetup;
@@ -68,7 +67,7 @@ class Host {
     this.#deadline = setup.deadline;
     const { module, worker, heapMb, codeHash, spoolDir, kind, reuse } = setup;
     this.#threads = new JobThreads({
-      entry: THREAD_ENTRY,
+      entry: codeEntry('task', module),
       setup: { module, worker, heapMb, codeHash, spoolDir, isWhole: kind === 'pipeline', reuse },
       nextMark: () => this.#nextMark(),
       deadline: () => this.#deadline,

@@ -1,0 +1,22 @@
+/**
+ * The mains of the threads and processes that run job code. Each is built twice (bin/build.ts).
+ *
+ * A user's job type shares its classes and the package apache-arrow with them, and Node.js needs 160 ms to load the 130 files of
+ * that. The bundled job types share them only with their own build, which has Arrow in one file.
+ */
+import { builtPath } from '../../base/package.ts';
+
+export const CODE_ENTRIES = {
+  task: 'src/jobhost/thread/thread-main',
+  master: 'src/jobhost/masters/master-main',
+  partition: 'src/jobhost/partitions/partition-main',
+} as const;
+
+/** In dist. */
+export const BUNDLED_ENTRIES_DIR = 'bundled';
+
+/** @param module absolute path of the module of a job type */
+export function codeEntry(role: keyof typeof CODE_ENTRIES, module: string): string {
+  const isBundled = module.startsWith(builtPath('jobs/'));
+  return builtPath(isBundled ? `${BUNDLED_ENTRIES_DIR}/${role}-main.js` : `${CODE_ENTRIES[role]}.js`);
+}
