@@ -1,8 +1,11 @@
 /**
  * Live events over HTTP, as a client sees them.
  */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import type { FastifyInstance } from 'fastify';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { LiveEvent } from '../../src/api/events.ts';
 import { EVENT_STREAMS_MAX } from '../../src/base/limits.ts';
 import { SILENT } from '../../src/base/logger.ts';
@@ -146,6 +149,26 @@ test('the events of one job, and of one namespace', async () => {
   expect((await other.next()).value).toMatchObject({ event: 'job-submitted', job: jobId(2), namespace: 'b' });
   await ofJob.events.return();
   await other.return();
+});
+
+test('a follower waits for a job that it has not applied yet', async () => {
+  const follower = new FakeNode('n2');
+  follower.leading = false;
+  const server = serve(follower).app;
+  others.push(server);
+  follower.pen.apply({ kind: 'set-protocol', protocol: 2 });
+  // The entry arrives while the follower asks the leader for its index.
+  const leader = createServer((_, response) => {
+    follower.pen.submit({ id: jobId(1) });
+    const answer = { job: jobId(1), index: follower.pen.table.appliedIndex };
+    response.writeHead(200, { 'content-type': 'application/json', connection: 'close' }).end(JSON.stringify(answer));
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => void leader.close());
+  await once(leader, 'listening');
+  follower.leader = `127.0.0.1:${(leader.address() as AddressInfo).port}`;
+  const { connected, events } = await follow({ job: jobId(1) }, [`http://${await listen(server)}`]);
+  expect(connected).toMatchObject({ event: 'connected', node: 'n2' });
+  await events.return();
 });
 
 test.each([

@@ -12,6 +12,7 @@ import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { mayUse } from '../access/route-roles.ts';
 import type { TokenFinder } from '../access/token-finder.ts';
+import { caughtUp } from '../request/caught-up.ts';
 import { findJob } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
@@ -53,9 +54,14 @@ async function follow(context: EventsContext, request: FastifyRequest, reply: Fa
   const since = last === undefined ? query.since : parse(index, last, 'Last-Event-ID');
   const { live } = context;
   if (live === undefined || context.api.status().protocol === null) return relay(context, request, reply);
-  const reader = await readTable(context.api, 'local', (table) =>
-    readerFor(live.events, table, { namespace: context.namespace ?? DEFAULT_NAMESPACE, job, topic, since }),
-  );
+  const wanted = { namespace: context.namespace ?? DEFAULT_NAMESPACE, job, topic, since };
+  const open = () => readTable(context.api, 'local', (table) => readerFor(live.events, table, wanted));
+  const reader = await open().catch(async (thrown: unknown) => {
+    if (job === undefined || !(thrown instanceof PolarisError) || thrown.code !== 'JOB_NOT_FOUND') throw thrown;
+    // The job may be newer than this replica.
+    await caughtUp(context, request, 'linearizable', job);
+    return open();
+  });
   reply.type('text/event-stream; charset=utf-8').header('cache-control', 'no-store');
   // nginx passes events on as they arrive, and does not collect them first.
   reply.header('x-accel-buffering', 'no');

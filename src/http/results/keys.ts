@@ -9,13 +9,13 @@ import { PolarisError } from '../../base/errors.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { smallestPosition } from '../../state/partitions/positions.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
+import { caughtUp, readJob } from '../request/caught-up.ts';
 import { partitionsOf } from '../request/find-job.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { readSchema } from '../request/query-parameters.ts';
 import { parse } from '../request/request-schema.ts';
 import type { HttpRoute } from '../request/route.ts';
 import { sendBytes } from '../request/send-bytes.ts';
-import { caughtUp, readJob } from './caught-up.ts';
 import { ResultRelays } from './result-relay.ts';
 
 /** Reads of all keys on one node: each may hold 70 MB for as long as its client likes. */

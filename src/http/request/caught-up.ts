@@ -9,10 +9,11 @@ import { READ_WAIT_MS } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
 import type { Consistency } from '../../daemon/interfaces/node-api.ts';
 import type { JobView } from '../../state/model/views.ts';
-import { findJob } from '../request/find-job.ts';
-import { atLeader } from '../request/forward.ts';
-import { readTable } from '../request/node-calls.ts';
-import { pathId, type ReadContext } from '../request/state-reads.ts';
+import { findJob } from './find-job.ts';
+import { atLeader } from './forward.ts';
+import { readTable } from './node-calls.ts';
+import type { HttpContext } from './route.ts';
+import { pathId, type ReadContext } from './state-reads.ts';
 
 /** Poll interval while this node's replica catches up. */
 const CATCH_UP_MS = 5;
@@ -22,11 +23,11 @@ const CATCH_UP_MS = 5;
  * index is requested from the leader: the list of outputs may be long, and both nodes have it.
  */
 export async function caughtUp(
-  context: ReadContext,
+  context: HttpContext,
   request: FastifyRequest,
   consistency: Consistency,
+  id = pathId(request),
 ): Promise<JobId> {
-  const id = pathId(request);
   const { api } = context;
   if (consistency === 'local') return readTable(api, 'local', (table) => findJob(table, id).spec.id);
   const question = { request, method: 'GET', path: `/v1/jobs/${encodeURIComponent(id)}/result/info`, write: false };
