@@ -18,7 +18,7 @@ import { BLOB_PIECE_BYTES } from '../base/limits.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Address, LogIndex, NodeId } from '../base/types.ts';
 import type { NodeApi } from '../daemon/interfaces/node-api.ts';
-import { sourceOf } from '../data/arrow/sources.ts';
+import { bytesOf, sourceOf } from '../data/arrow/sources.ts';
 import type { BlobPeers, StoredBlob } from './blob-peers.ts';
 import { BlobReplicator } from './blob-replicator.ts';
 import { forked } from './fork.ts';
@@ -152,11 +152,10 @@ export class ReplicatedBlobStore {
    * @throws PolarisError BLOB_MISSING when no node has a copy, UNREACHABLE when a node that may have one does not
    * answer.
    * @param size of the blob, if it is known: a small one then costs one round trip instead of four.
-   */ async open(hash: BlobHash, size?: number): Promise<OpenBlob> {
+   */
+  async open(hash: BlobHash, size?: number): Promise<OpenBlob> {
     const own = await this.#options.store.stat(hash).catch((cause: PolarisError) => cause);
-    const isSmall = own === null && size !== undefined && size > 0 && size <= SMALL_BLOB_BYTES_MAX;
-    // If that fails, the search for a holder finds the reason.
-    const content = isSmall ? await this.#fetchSmall(hash, size).catch(() => null) : null;
+    const content = own === null && size !== undefined ? await this.#fetchIfSmall(hash, size) : null;
     if (content !== null)
       return { bytes: content.length, read: (range) => sourceOf(content.subarray(range?.start, range?.end)) };
     const found =
@@ -167,7 +166,21 @@ export class ReplicatedBlobStore {
             throw own ?? cause;
           });
     const { bytes } = found;
+    if (bytes === size && isSmall(bytes)) return this.#openSmall(hash, bytes);
     return { bytes, read: (range = { start: 0, end: bytes }, lends) => this.#read(hash, bytes, range, lends) };
+  }
+
+  /** Reads and verifies all of it once, since each part of an Arrow file would cost as much. */
+  #openSmall(hash: BlobHash, bytes: number): OpenBlob {
+    const readAll = () => bytesOf(this.#read(hash, bytes, { start: 0, end: bytes }));
+    let content: Uint8Array | null = null;
+    return {
+      bytes,
+      async *read(range) {
+        content ??= await readAll();
+        yield content.subarray(range?.start, range?.end);
+      },
+    };
   }
 
   /**
@@ -222,11 +235,9 @@ export class ReplicatedBlobStore {
     const { store, api } = this.#options;
     const { bytes } = await this.#findHolder(hash);
     const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
-    await store.put(this.#readRemote(hash, bytes, { start: 0, end: bytes }), {
-      stamp,
-      maxBytes: bytes,
-      expected: hash,
-    });
+    const small = await this.#fetchIfSmall(hash, bytes);
+    const source = small === null ? this.#readRemote(hash, bytes, { start: 0, end: bytes }) : sourceOf(small);
+    await store.put(source, { stamp, maxBytes: bytes, expected: hash });
   }
 
   async #whileStoring<T>(hash: BlobHash, run: () => Promise<T>): Promise<T> {
@@ -289,8 +300,9 @@ export class ReplicatedBlobStore {
       .finally(() => this.#repairing.delete(hash));
   }
 
-  /** Asks all other nodes at once, and takes the first content that has the hash. */
-  #fetchSmall(hash: BlobHash, bytes: number): Promise<Uint8Array> {
+  /** Asks all other nodes at once, and takes the first content that has the hash. If that fails, the usual read finds the reason. */
+  async #fetchIfSmall(hash: BlobHash, bytes: number): Promise<Uint8Array | null> {
+    if (!isSmall(bytes)) return null;
     const { cache, peers } = this.#options;
     const fetchFrom = async ({ address }: Peer): Promise<Uint8Array> => {
       const { content, close } = await readHead(peers.read(address, hash, { start: 0, end: bytes }), bytes);
@@ -299,7 +311,7 @@ export class ReplicatedBlobStore {
       // A view would keep the buffer of the socket in the cache.
       return new Uint8Array(content);
     };
-    return cache.piece(hash, 0, () => Promise.any(this.#others().map(fetchFrom)));
+    return cache.piece(hash, 0, () => Promise.any(this.#others().map(fetchFrom))).catch(() => null);
   }
 
   /** Through the cache. */
@@ -405,4 +417,8 @@ type FailedHolders = Map<NodeId, 'unreachable' | 'unusable'>;
 /** Whether the error concerns this copy only, so that another copy may be readable. */
 function isAboutCopy(cause: unknown): cause is PolarisError {
   return cause instanceof PolarisError && (cause.code === 'BLOB_MISSING' || cause.code === 'BLOB_DAMAGED');
+}
+
+function isSmall(bytes: number): boolean {
+  return bytes > 0 && bytes <= SMALL_BLOB_BYTES_MAX;
 }
