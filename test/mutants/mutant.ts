@@ -15,6 +15,8 @@ export interface CatchingTest {
   readonly file: string;
   /** The title without those of the surrounding groups. */
   readonly title: string;
+  /** It starts processes of the program, so its tree is built first. */
+  readonly needsBuild?: boolean;
 }
 
 /** At least one of these seeds must fail. */
@@ -39,6 +41,10 @@ export interface Mutant {
 
 export function test(file: string, title: string): CatchingTest {
   return { kind: 'test', file, title };
+}
+
+export function builtTest(file: string, title: string): CatchingTest {
+  return { ...test(file, title), needsBuild: true };
 }
 
 /**

@@ -12,9 +12,10 @@ import { READS } from './reads.ts';
 import { REPLICATION } from './replication.ts';
 import { SNAPSHOTS } from './snapshots.ts';
 import { STREAMS } from './streams.ts';
+import { THROUGHPUT } from './throughput.ts';
 
-/** 35 classic bugs, and those of scheduling, streams, lists and keyed state. */
-export const ROW_COUNT = 51;
+/** 35 classic bugs, and those of scheduling, streams, lists, keyed state and job hosts. */
+export const ROW_COUNT = 56;
 
 export const MUTANTS: readonly Mutant[] = [
   ...ELECTIONS,
@@ -27,4 +28,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...STREAMS,
   ...POINTS,
   ...PARTITIONS,
+  ...THROUGHPUT,
 ].sort((left, right) => left.row - right.row);

@@ -18,6 +18,8 @@ export interface ProgramOptions {
   readonly tree: string;
   readonly args: readonly string[];
   readonly msMax: number;
+  /** Whether Vitest builds the tree, which takes longer than most catchers. */
+  readonly builds?: boolean;
   /** Receives each line of output; true ends the process. */
   readonly line?: (line: string) => boolean;
 }
@@ -26,14 +28,19 @@ const TAIL_LINES = 8;
 const running = new Set<ChildProcess>();
 
 /** Runs Node with these arguments. */
-export async function runNode({ tree, args, msMax, line = () => false }: ProgramOptions): Promise<Ended> {
+export async function runNode({
+  tree,
+  args,
+  msMax,
+  builds = false,
+  line = () => false,
+}: ProgramOptions): Promise<Ended> {
   const child = spawn(process.execPath, args, {
     cwd: tree,
     // As the leader of a process group, so that its own workers are killed with it.
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe'],
-    // No test that runs here needs the compiled program.
-    env: { ...process.env, DIST_IS_BUILT: '1', NO_COLOR: '1' },
+    env: { ...process.env, DIST_IS_BUILT: builds ? '0' : '1', NO_COLOR: '1' },
   });
   running.add(child);
   let isStuck = false;

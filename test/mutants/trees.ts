@@ -31,7 +31,7 @@ export class Trees {
     const tree = mkdtempSync(join(this.#directory, `row-${row}-`));
     cpSync(this.pristine, tree, {
       recursive: true,
-      filter: (source) => source !== join(this.pristine, 'node_modules'),
+      filter: (source) => !LEFT_OUT.some((name) => source === join(this.pristine, name)),
     });
     linkModules(tree);
     for (const edit of edits) {

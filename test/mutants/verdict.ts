@@ -87,6 +87,7 @@ async function runTests(tree: string, tests: readonly CatchingTest[]): Promise<R
       ...['--reporter=json', `--outputFile=${REPORT}`, '--cache=false'],
     ],
     msMax: MS_MAX,
+    builds: tests.some(({ needsBuild }) => needsBuild),
   });
   if (ended.isStuck) return `no end within ${MS_MAX / 1_000} s`;
   try {

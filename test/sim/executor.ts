@@ -42,8 +42,10 @@ import type { Trace } from './trace.ts';
 
 /** The longest call of a Master. */
 const MASTER_MS_MAX = 2_000;
-/** A host that dies after a split does so within this time, when the leader has just granted the other half. */
+/** A host dies within this time after a split, when the leader has just granted the other half, or after it was reused. */
 const DIES_MS_MAX = 500;
+/** One of so many reused hosts dies. Chosen by the epoch, so that the random numbers of a seed stay the same. */
+const REUSED_DIES_EVERY = 7;
 /** Retry interval when too few nodes could store a copy. */
 const STORE_AGAIN_MS = 250;
 /** Sums of many small times differ in the last bits. */
@@ -96,8 +98,8 @@ export interface SimExecutorOptions {
   readonly blobs: Blobs;
   readonly masterStates: MasterStates;
   readonly foldsInAnyOrder: boolean;
-  /** Whether some job hosts die soon after a split. */
-  readonly diesAfterKeeping: () => boolean;
+  /** Whether some job hosts die soon after a split, or after they took the next job. */
+  readonly hostsDie: () => boolean;
   /** Whether the service that job code needs is away. Programs and pipelines need none. */
   readonly isServiceAway: () => boolean;
   readonly outageError: (epoch: Epoch) => string;
@@ -139,6 +141,8 @@ export class SimExecutor implements Executor {
   readonly #running = new Map<Epoch, Running>();
   /** Tasks that it took ahead, in the order in which they begin. */
   readonly #waiting = new Map<Epoch, TaskOrder>();
+  /** By job type, the job of the host that began a task last. A host that has died is not here. */
+  readonly #hosted = new Map<string, JobId>();
   #handler: ExecutorHandler | null = null;
   /** By the clock of its machine. */
   #deadline = Number.POSITIVE_INFINITY;
@@ -196,6 +200,7 @@ export class SimExecutor implements Executor {
     const stage = order.checkpoint === null ? 0 : order.checkpoint.stage + 1;
     const running: Running = { attempt, event: null, pending: [], reported: order.cursor, stage, isOver: false };
     this.#running.set(order.epoch, running);
+    this.#takeHost(running);
     if (this.#leftMs <= 0 && this.#options.obeysDeadline) return this.#terminate(running);
     if (order.options.dryRun && !this.#isOld) return this.#describe(running);
     if (attempt.isWaiting) this.#nextStage(running);
@@ -203,6 +208,22 @@ export class SimExecutor implements Executor {
     if (!this.#missesService(attempt)) return;
     running.event?.cancel();
     running.event = scheduler.after(CONNECT_MS, () => this.#act(running));
+  }
+
+  /** An idle host takes the next job of its type, and may die of what the last one has left in it. */
+  #takeHost(running: Running): void {
+    const { scheduler, trace, hostsDie } = this.#options;
+    const { name, job, epoch } = running.attempt.order;
+    const last = this.#hosted.get(name) ?? job;
+    this.#hosted.set(name, job);
+    if (last === job || [...this.#running.values()].some(({ attempt }) => attempt.order.job === last)) return;
+    trace.count('host: reused');
+    if (!hostsDie() || epoch % REUSED_DIES_EVERY !== 0) return;
+    scheduler.after(epoch % (DIES_MS_MAX - 1), () => {
+      if (this.#running.get(epoch) !== running || running.isOver) return;
+      trace.count('host: dies after it took the next job');
+      this.#crashHostOf(job);
+    });
   }
 
   /** A dry run begins no point. If a point of the job would fail, so does the description. */
@@ -258,12 +279,12 @@ export class SimExecutor implements Executor {
     const running = this.#running.get(epoch);
     if (running === undefined || running.isOver) return;
     this.#record(running);
-    const { scheduler, prng, diesAfterKeeping } = this.#options;
+    const { scheduler, prng, hostsDie } = this.#options;
     const end = running.attempt.keepHalf(scheduler.now);
     this.#plan(running);
     this.#notify(() => answer(end));
     // Some hosts die after the far half of their task was granted to another worker.
-    if (diesAfterKeeping() && prng.chance(0.3))
+    if (hostsDie() && prng.chance(0.3))
       scheduler.after(prng.next() * DIES_MS_MAX, () => this.#crashAfterKeeping(running));
   }
 
@@ -370,7 +391,8 @@ export class SimExecutor implements Executor {
     for (const running of [...this.#running.values()]) {
       const { attempt } = running;
       if (attempt.order.job !== job) continue;
-      const { epoch } = attempt.order;
+      const { epoch, name } = attempt.order;
+      this.#hosted.delete(name);
       const cursor = attempt.model.data === undefined ? attempt.reportedCursor : running.reported;
       this.#cut(running, {
         epoch,

@@ -46,7 +46,7 @@ export class Faults {
   start(): void {
     this.#on = true;
     // Until the end, since most tasks are split when their jobs are almost finished.
-    this.#world.diesAfterKeeping = Number.isFinite(this.#plan.faults.hostCrash);
+    this.#world.hostsDie = Number.isFinite(this.#plan.faults.hostCrash);
     for (const kind of Object.keys(this.#plan.faults) as (keyof FaultRates)[]) this.#arm(kind);
   }
 

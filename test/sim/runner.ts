@@ -151,7 +151,7 @@ class RunnerProcess {
       blobs: world.blobs(() => this.#route.anyVoter()),
       masterStates,
       foldsInAnyOrder: false,
-      diesAfterKeeping: () => world.diesAfterKeeping,
+      hostsDie: () => world.hostsDie,
       isServiceAway: () => world.isServiceAway,
       outageError: (epoch) => world.outageError(epoch),
       // Its functions know no dry runs.

@@ -166,8 +166,8 @@ export class World {
   readonly outputs: OutputChecker;
   readonly partitions: PartitionChecker;
   readonly masterStates = new MasterStates();
-  /** A fault: some job hosts die soon after a split of their task. */
-  diesAfterKeeping = false;
+  /** A fault: some job hosts die soon after a split of their task, or after they took the next job. */
+  hostsDie = false;
   /** A fault: the service that job code needs is away (outages.ts). */
   isServiceAway = false;
   /** Why the code of a task then gives it back. */
@@ -591,7 +591,7 @@ export class World {
       blobs: this.blobs(() => sim.plan.config.id),
       masterStates: this.masterStates,
       foldsInAnyOrder: this.#options.bugs?.foldsInAnyOrder === true,
-      diesAfterKeeping: () => this.diesAfterKeeping,
+      hostsDie: () => this.hostsDie,
       isServiceAway: () => this.isServiceAway,
       outageError: (epoch) => this.outageError(epoch),
       protocol: configOf(sim).protocolMax ?? PROTOCOL,
