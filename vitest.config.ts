@@ -10,9 +10,18 @@ delete process.env['NODE_EXTRA_CA_CERTS'];
 
 /** What takes longest begins first, so that no core is left alone with it in the end. */
 const FIRST = [
-  ...['test/chaos/runs.', 'test/cluster/', 'test/jobtype/', 'test/store/', 'test/blobs/', 'test/sim/sim.'],
-  ...['test/sim/broken.', 'test/docs/examples.', 'test/query/', 'test/sim/', 'test/data/', 'test/golden/upgrade.'],
+  ...['test/sim/sim.', 'test/sim/broken.', 'test/testing/', 'test/sim/', 'test/chaos/runs.', 'test/cluster/'],
+  ...[
+    'test/docs/examples.',
+    'test/jobtype/',
+    'test/store/',
+    'test/blobs/',
+    'test/query/',
+    'test/data/',
+    'test/golden/upgrade.',
+  ],
 ];
+const PROJECTS = ['hot', 'alone', 'sharing'];
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -20,7 +29,7 @@ class LongestFirst extends BaseSequencer {
       const path = relative(import.meta.dirname, moduleId);
       const at = FIRST.findIndex((prefix) => path.startsWith(prefix));
       // A process is shared only by files that follow each other.
-      return (project.config.isolate ? 0 : 2 * FIRST.length) + (at < 0 ? FIRST.length : at);
+      return PROJECTS.indexOf(project.name) * (FIRST.length + 1) + (at < 0 ? FIRST.length : at);
     };
     return (await super.sort(files)).toSorted((one, other) => place(one) - place(other));
   }
@@ -31,6 +40,17 @@ class LongestFirst extends BaseSequencer {
  * long as half of the tests run. So a helper registers hooks in a function, not when it is loaded.
  */
 const ALONE = ['test/**/{byte-limits,nemeses,nfs,syncs}.test.ts'];
+
+/**
+ * With its defaults, V8 spends a third of the CPU time of a test process in the optimizing compiler and the garbage collector: most
+ * code is hot for one file only, and no core is free for their threads. Nodes and job hosts run with the defaults.
+ */
+const V8_FLAGS = [
+  ...['--interrupt-budget=300000', '--no-turbo-inlining', '--no-flush-bytecode', '--single-threaded-gc'],
+  ...['--min-semi-space-size=32', '--max-semi-space-size=32', '--initial-old-space-size=1024'],
+];
+/** The simulator stays hot. The other file starts hundreds of threads, and any flag disables the code cache of Node.js in each. */
+const WITHOUT_FLAGS = ['test/sim/**/*.test.ts', 'test/testing/check-delivery.test.ts'];
 
 /** It needs a server that someone has started, and names it. */
 const BY_HAND = process.env['POLARIS_TEST_S3'] === undefined ? ['test/blobs/store/s3-any.test.ts'] : [];
@@ -58,8 +78,18 @@ export default defineConfig({
     hookTimeout: 600_000,
     expect: { poll: { timeout: 120_000, interval: 20 } },
     projects: [
-      { extends: true, test: { name: 'alone', include: ALONE, exclude: BY_HAND } },
-      { extends: true, test: { name: 'sharing', include: ['test/**/*.test.ts'], exclude: ALONE, isolate: false } },
+      { extends: true, test: { name: 'hot', include: WITHOUT_FLAGS, isolate: false } },
+      { extends: true, test: { name: 'alone', include: ALONE } },
+      {
+        extends: true,
+        test: {
+          name: 'sharing',
+          include: ['test/**/*.test.ts'],
+          exclude: [...WITHOUT_FLAGS, ...ALONE, ...BY_HAND],
+          isolate: false,
+          execArgv: V8_FLAGS,
+        },
+      },
     ],
   },
 });
