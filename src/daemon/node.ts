@@ -414,6 +414,7 @@ export class Node {
       env: this.#env,
       table: replica.table,
       sessionTtlMs: this.#config.sessionTtlMs,
+      warmUpPieceRows: this.#config.warmUpPieceRows,
       propose: (command, done) => {
         const applied = this.#env.observer?.proposed();
         return replica.propose(command, (result) => {

@@ -72,7 +72,7 @@ interface Order<Part> {
   readonly parts: readonly Part[];
 }
 
-/** Brings the keys in memory up to date: those of an owner, or of a worker that is about to become one. */
+/** Brings the keys in memory up to date: those of an owner, or of a worker that is about to become one, which may get only the first rows. */
 export interface LoadOrder extends Order<LoadPart> {
   readonly type: 'load-partitions';
 }

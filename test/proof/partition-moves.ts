@@ -2,11 +2,15 @@
  * npx tsx test/proof/partition-moves.ts [RUNS [APPEND_MS]]: the gaps in the output of partitions while workers come and go.
  *
  * Three nodes count a line with a word for each of the 27 partitions at a steady rate. The last partition has 10 MB of keys, and is
- * the first that its owner gives away. The fourth worker runs on the last core only, so that the start of its processes,
- * which another machine would do, leaves a core to the others.
+ * the first that its owner gives away. Each event is compared with the time just before it.
+ *
+ * While the fourth worker joins, it has the last core to itself, as it would have a machine of its own: the start of its processes
+ * would take CPU time from the others, whether or not a partition moves.
  */
 
 import { ok } from 'node:assert';
+import { execFileSync } from 'node:child_process';
+import { EventEmitter, once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,14 +20,19 @@ import { SESSION_TTL_MS } from '../../src/base/limits.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { valuesNamed } from '../../src/data/keyed/named-columns.ts';
 import { median } from '../bench/benchmark.ts';
+import { childPids } from '../bench/cpu-time.ts';
 import { ownersOf } from '../cluster/running-totals.ts';
 import { wordOf } from '../support/sentences.ts';
 
 const [RUNS = 5, APPEND_MS = 250] = process.argv.slice(2).map(Number);
 /** Of each measurement: longer than a join takes. */
-const WINDOW_MS = 8_000;
-/** Until V8 has compiled what the nodes run. */
-const WARM_UP_MS = 20_000;
+const WINDOW_MS = 10_000;
+/** One after the other, until V8 has compiled what the nodes run. */
+const WARM_UP_ROWS = 1_500;
+/** For the merges of their blobs. */
+const SETTLE_MS = 10_000;
+/** Until the gap has passed that the change of cores causes. */
+const PINNING_MS = 1_000;
 const WORDS = [...'abcdefghijklmnopqrstuvwxyzé'];
 const LARGE = WORDS.length - 1;
 /** Of 25 bytes each. */
@@ -41,6 +50,7 @@ const lastCore = availableParallelism() - 1;
 /** By partition: when its last row came, and its longest gap in this window. */
 const seenAt = WORDS.map(() => 0);
 const gaps = WORDS.map(() => 0);
+const arrivals = new EventEmitter();
 let isOver = false;
 
 async function follow(client: PolarisClient, id: string): Promise<void> {
@@ -50,16 +60,29 @@ async function follow(client: PolarisClient, id: string): Promise<void> {
       if (partition < 0) continue;
       gaps[partition] = Math.max(gaps[partition]!, now - seenAt[partition]!);
       seenAt[partition] = now;
+      if (partition === 0) arrivals.emit('rows');
     }
   }
 }
 
-async function produce({ streams }: PolarisClient): Promise<void> {
+function appendLine({ streams }: PolarisClient): Promise<unknown> {
+  return streams.append('lines', { line: [WORDS.join(' ')] });
+}
+
+async function produce(client: PolarisClient): Promise<void> {
   while (!isOver) {
-    await streams.append('lines', { line: [WORDS.join(' ')] });
+    await appendLine(client);
     await sleep(APPEND_MS - (performance.now() % APPEND_MS) + 2);
   }
-  await streams.seal('lines');
+  await client.streams.seal('lines');
+}
+
+/** For this process, the voters and their hosts. */
+function useCoresUpTo(core: number): void {
+  const nodePids = voters.map((id) => cluster.pid(id));
+  for (const pid of [process.pid, ...nodePids, ...nodePids.flatMap((node) => childPids(node))]) {
+    execFileSync('taskset', ['--all-tasks', '--cpu-list', '--pid', `0-${core}`, String(pid)]);
+  }
 }
 
 /** The longest gaps while something happens that moves so many partitions. */
@@ -81,11 +104,16 @@ async function observe(client: PolarisClient, id: string, moves: number, happen:
 }
 
 async function measure(client: PolarisClient, id: string): Promise<string> {
-  await sleep(WARM_UP_MS);
-  const runs: Record<'calm' | 'join' | 'drain' | 'large' | 'kill', number>[] = [];
+  await sleep(SETTLE_MS);
+  const runs: Record<'beforeJoin' | 'join' | 'beforeDrain' | 'drain' | 'large' | 'kill', number>[] = [];
   for (const worker of workers) {
-    const calm = await observe(client, id, 0, () => {});
+    useCoresUpTo(lastCore - 1);
+    await sleep(PINNING_MS);
+    const beforeJoin = await observe(client, id, 0, () => {});
     const joined = await observe(client, id, 6, () => cluster.start(worker, ['taskset', '-c', String(lastCore)]));
+    useCoresUpTo(lastCore);
+    await sleep(PINNING_MS);
+    const beforeDrain = await observe(client, id, 0, () => {});
     const drained = await observe(client, id, 6, () => client.drainWorker(worker));
     await client.drainWorker(worker, false);
     await cluster.until(
@@ -94,8 +122,9 @@ async function measure(client: PolarisClient, id: string): Promise<string> {
     );
     const killed = await observe(client, id, 6, () => cluster.signal(worker, 'SIGKILL'), SESSION_TTL_MS);
     runs.push({
-      calm: calm.all,
+      beforeJoin: beforeJoin.all,
       join: joined.staying,
+      beforeDrain: beforeDrain.all,
       drain: drained.staying,
       large: Math.max(joined.large, drained.large),
       kill: killed.all,
@@ -105,9 +134,9 @@ async function measure(client: PolarisClient, id: string): Promise<string> {
     );
   }
   const ms = (name: keyof (typeof runs)[number]): number => Math.round(median(runs.map((run) => run[name])));
-  const beside = (name: 'join' | 'drain'): string =>
-    `${ms(name)} ms in a ${name} (${(ms(name) / ms('calm')).toFixed(2)} ×)`;
-  return `Partitions that stay: ${ms('calm')} ms without a change, ${beside('join')}, ${beside('drain')}. The partition of 10 MB that moves: ${ms('large')} ms. After kill -9 of its owner: ${ms('kill')} ms`;
+  const beside = (name: 'join' | 'drain', before: 'beforeJoin' | 'beforeDrain'): string =>
+    `${ms(name)} ms in a ${name} and ${ms(before)} ms before it (${(ms(name) / ms(before)).toFixed(2)} ×)`;
+  return `Partitions that stay: ${beside('join', 'beforeJoin')}, ${beside('drain', 'beforeDrain')}. The partition of 10 MB that moves: ${ms('large')} ms. After kill -9 of its owner: ${ms('kill')} ms`;
 }
 
 try {
@@ -117,10 +146,13 @@ try {
   await cluster.until('streams', () => client.streams.set('lines').catch(() => null));
   await client.streams.append('lines', { line });
   const { id } = await client.submit({ name: 'running-totals', input: 'lines' });
+  await client.wait(id, { row: LARGE_KEYS - 1 });
+  const following = follow(client, id);
+  for (let row = 0; row < WARM_UP_ROWS; row++) await Promise.all([appendLine(client), once(arrivals, 'rows')]);
   const measured = measure(client, id).finally(() => {
     isOver = true;
   });
-  const [text] = await Promise.all([measured, produce(client), follow(client, id)]);
+  const [text] = await Promise.all([measured, produce(client), following]);
   process.stdout.write(`${text}\n`);
 } finally {
   await cluster.stop();

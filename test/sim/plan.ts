@@ -2,12 +2,14 @@
  * Plan: the cluster, network, jobs and faults of one seed. Some seeds have no faults of some kinds, because the retries
  * after one fault may hide the bug that another would show (swarm testing).
  */
+
 import { v4 as uuidv4 } from 'uuid';
 import { must } from '../../src/base/assert.ts';
 import { PROTOCOL, PROTOCOL_MIN } from '../../src/base/limits.ts';
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import type { Address, JobId, NodeId, Point } from '../../src/base/types.ts';
 import type { NodeConfig } from '../../src/daemon/interfaces/env.ts';
+import { PIECE_ROWS } from '../../src/daemon/partitions/warm-up.ts';
 import type { JobSpec } from '../../src/state/model/job-types.ts';
 import { fillOptions, TOLERATE_DEFAULT } from '../../src/state/model/options.ts';
 import { encodeRuns, normalRuns } from '../../src/state/model/selection.ts';
@@ -246,7 +248,7 @@ function drawPoints(plan: SeedPlan): SeedPlan {
   return { ...plan, jobs };
 }
 
-/** Sizes and intervals of snapshots and state hashes. */
+/** Sizes and intervals of snapshots, state hashes and the loads of partitions that move. */
 function drawTransfers(plan: SeedPlan): SeedPlan {
   const prng = createPrng(plan.seed ^ 0xb01c);
   const often = prng.chance(0.6)
@@ -257,9 +259,10 @@ function drawTransfers(plan: SeedPlan): SeedPlan {
     snapshotChunkBytes: Math.floor(spread(prng, 20, 1_000)),
     stateHashEveryEntries: Math.floor(spread(prng, 10, 300)),
   };
+  const warmUpPieceRows = [1, 3, 10, PIECE_ROWS][plan.seed % 4]!;
   return {
     ...plan,
-    nodes: plan.nodes.map(({ config, host }) => ({ config: { ...config, ...rhythm }, host })),
+    nodes: plan.nodes.map(({ config, host }) => ({ config: { ...config, ...rhythm, warmUpPieceRows }, host })),
     // A snapshot here has some kilobytes, and its transfer takes up to many seconds.
     link: { ...plan.link, bulkMsPerKib: spread(prng, 20, 2_000) },
   };

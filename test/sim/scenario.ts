@@ -43,7 +43,7 @@ export interface ScenarioOptions {
 
 type Rhythm = Pick<
   NodeConfig,
-  'snapshotEveryEntries' | 'logTailEntries' | 'snapshotChunkBytes' | 'stateHashEveryEntries'
+  'snapshotEveryEntries' | 'logTailEntries' | 'snapshotChunkBytes' | 'stateHashEveryEntries' | 'warmUpPieceRows'
 >;
 
 export const TTL_MS = 5_000;

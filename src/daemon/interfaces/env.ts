@@ -235,6 +235,8 @@ export interface NodeConfig {
   readonly logTailEntries?: number;
   readonly snapshotChunkBytes?: number;
   readonly stateHashEveryEntries?: number;
+  /** Smaller in tests, so that partitions move in several pieces. The default is in partitions/warm-up.ts. */
+  readonly warmUpPieceRows?: number;
   /** Lower than PROTOCOL in tests of upgrades, where the node behaves like an older build. */
   readonly protocolMax?: number;
 }

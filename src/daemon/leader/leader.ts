@@ -48,6 +48,7 @@ export interface LeaderOptions {
   readonly env: Env;
   readonly table: StateView;
   readonly sessionTtlMs: number;
+  readonly warmUpPieceRows?: number | undefined;
   readonly propose: (command: Command, done: Done<Outcome>) => LogIndex | null;
   /** Whether a quorum answered heartbeats that were sent within the shortest election timeout. */
   readonly fresh: () => boolean;
@@ -148,6 +149,11 @@ export class Leader {
     for (const job of table.jobs()) this.#updateMasters(job);
     this.#partitions = new PartitionScheduler({
       ...{ table, clock, prng, log, stamp, propose, send, wake },
+      warmUpPieceRows: options.warmUpPieceRows,
+      isStopping: (worker) => {
+        const session = this.#sessions.get(worker);
+        return session?.draining === true && !session.drainRequested;
+      },
       standingOf: (worker) => this.#standingOf(worker),
       mayGrant: (job) => this.#dispatcher.jobRetried(job),
     });

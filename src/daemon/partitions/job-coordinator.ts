@@ -16,16 +16,17 @@ import type { Incarnation, NodeId } from '../../base/types.ts';
 import type { Command, Outcome } from '../../state/model/commands.ts';
 import type { PartitionsView, Step } from '../../state/model/partition-types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
-import { fullnessOf } from '../../state/partitions/partition-log.ts';
+import { fullnessOf, slicesOfPartition } from '../../state/partitions/partition-log.ts';
 import { failureText, PARTITION_BACKLOG_MAX } from '../../state/partitions/positions.ts';
 import type { LoadOrder, OrderAnswer, OrderFailure, PartitionOrder, StepOrder } from '../../wire/partition-messages.ts';
 import type { Clock } from '../interfaces/env.ts';
 import type { Done } from '../interfaces/node-api.ts';
 import { mayCollect } from '../masters/collection-planner.ts';
-import { loadOrder, stepOrder, type Unaddressed } from './orders.ts';
+import { loadOrder, pieceOrder, stepOrder, type Unaddressed } from './orders.ts';
 import { randomId } from './partition-holder.ts';
 import { type Candidate, planMoves } from './placement.ts';
 import { TaskAffinity } from './task-affinity.ts';
+import { WarmUp } from './warm-up.ts';
 
 /** An order without an answer is sent again: as often as a keep-alive. */
 const REPEAT_MS = 500;
@@ -34,12 +35,20 @@ const RETRY_MS_MIN = 50;
 const RETRY_MS_MAX = 5_000;
 /** Consecutive crashes of the job's process on one worker, without a step in between, after which the job pauses. */
 export const HOST_CRASHES_MAX = 5;
-/** Loads before a receiver becomes the owner: all keys, and then those that changed meanwhile. */
+/** Loads up to the end of the changelog before a receiver becomes the owner: the second has what changed during the first. */
 const WARM_UP_LOADS = 2;
 /** The part of all partitions that moves to one worker at a time, so that a drain takes about as long with any number. */
 const MOVING_SHARE = 1 / 32;
 
 type Order = LoadOrder | StepOrder;
+
+interface Sent {
+  readonly order: Order;
+  /** A load that does not reach the end of the changelog. */
+  readonly isPiece: boolean;
+  readonly orderedAt: number;
+  sentAt: number;
+}
 
 /** A worker that owns partitions of the job, or is about to. */
 interface Holder {
@@ -48,7 +57,7 @@ interface Holder {
   /** By partition: the epoch under which its keys were loaded. */
   readonly loaded: Map<number, number>;
   /** Unanswered orders. */
-  readonly orders: Map<Order['type'], { readonly order: Order; sentAt: number }>;
+  readonly orders: Map<Order['type'], Sent>;
   isCommitting: boolean;
   /** It has answered a load, so the code of the job is running there. */
   isWarm: boolean;
@@ -60,6 +69,7 @@ interface Holder {
 
 interface Moving {
   readonly to: NodeId | null;
+  readonly warmUp: WarmUp;
   loadsLeft: number;
   isProposed: boolean;
 }
@@ -69,6 +79,9 @@ export interface JobCoordinatorOptions {
   readonly clock: Clock;
   readonly prng: Prng;
   readonly log: Logger;
+  readonly warmUpPieceRows?: number | undefined;
+  /** Whether a worker is about to end, so that its partitions have only seconds to move. */
+  readonly isStopping: (worker: NodeId) => boolean;
   readonly stamp: () => number;
   readonly propose: (command: Command, done: Done<Outcome>) => void;
   readonly send: (to: NodeId, message: PartitionOrder) => void;
@@ -82,6 +95,7 @@ export class JobCoordinator {
   readonly #options: JobCoordinatorOptions;
   readonly #holders = new Map<NodeId, Holder>();
   readonly #moves = new Map<number, Moving>();
+  #idleAt = Number.NEGATIVE_INFINITY;
 
   constructor(job: JobView, options: JobCoordinatorOptions) {
     this.job = job;
@@ -142,13 +156,16 @@ export class JobCoordinator {
       Math.min(room, receiving.has(id) ? 0 : Math.ceil(list.length * MOVING_SHARE));
     const limited = candidates.map((candidate) => ({ ...candidate, room: roomOf(candidate) }));
     for (const { partition, to } of planMoves(placed, limited)) {
-      this.#moves.set(partition, { to, loadsLeft: to === null ? 0 : WARM_UP_LOADS, isProposed: false });
+      const warmUp = new WarmUp(this.#options.warmUpPieceRows);
+      this.#moves.set(partition, { to, warmUp, loadsLeft: to === null ? 0 : WARM_UP_LOADS, isProposed: false });
     }
   }
 
   /** Proposes the moves that are prepared, and gives each worker its next orders. */
   drive(): void {
-    this.affinity.observe(this.job, this.#options.clock.now());
+    const now = this.#options.clock.now();
+    this.affinity.observe(this.job, now);
+    if (this.#isIdle) this.#idleAt = now;
     this.#assignPrepared();
     const kept = new Map<NodeId, number[]>();
     for (const [partition, { owner }] of this.view.list.entries()) {
@@ -159,19 +176,19 @@ export class JobCoordinator {
     for (const worker of this.#holders.keys()) if (!kept.has(worker)) this.forget(worker);
     for (const [worker, partitions] of kept) {
       const holder = this.#holderOf(worker);
-      if (holder !== null) this.#driveHolder(holder, partitions);
+      if (holder !== null) this.#driveHolder(holder, partitions, now);
     }
   }
 
   answered(worker: NodeId, nonce: number, answer: OrderAnswer): void {
     const holder = this.#holders.get(worker);
-    const order = [...(holder?.orders.values() ?? [])].find((sent) => sent.order.nonce === nonce)?.order;
-    if (holder === undefined || order === undefined) return;
-    holder.orders.delete(order.type);
+    const sent = [...(holder?.orders.values() ?? [])].find(({ order }) => order.nonce === nonce);
+    if (holder === undefined || sent === undefined) return;
+    holder.orders.delete(sent.order.type);
     this.#options.changed();
     switch (answer.kind) {
       case 'loaded':
-        return this.#loaded(holder, order);
+        return this.#loaded(holder, sent);
       case 'stepped':
         return this.#commit(holder, answer.step);
       case 'missing':
@@ -190,6 +207,12 @@ export class JobCoordinator {
   /** Whether partitions are loaded: also before the first row, so that it finds them ready. */
   get #isActive(): boolean {
     return this.job.state === 'pending' || mayCollect(this.job);
+  }
+
+  /** All rows that exist are applied. */
+  get #isIdle(): boolean {
+    const { taskCount, outputs, frontier, end } = this.job;
+    return taskCount === 0 && outputs.length === 0 && frontier >= end;
   }
 
   #assignPrepared(): void {
@@ -223,10 +246,9 @@ export class JobCoordinator {
     return holder;
   }
 
-  #driveHolder(holder: Holder, partitions: readonly number[]): void {
+  #driveHolder(holder: Holder, partitions: readonly number[], now: number): void {
     const { job, view } = this;
-    const { clock, send } = this.#options;
-    const now = clock.now();
+    const { send } = this.#options;
     for (const sent of holder.orders.values()) {
       if (now - sent.sentAt < REPEAT_MS) continue;
       sent.sentAt = now;
@@ -239,28 +261,44 @@ export class JobCoordinator {
     if (!holder.orders.has('load-partitions')) {
       const stopped = owned.filter((partition) => !isLoaded(partition));
       const arriving = partitions.filter((one) => !isOwned(one) && this.#moves.get(one)?.isProposed === false);
-      const next = stopped.length > 0 ? stopped : arriving;
-      if (next.length > 0) this.#order(holder, loadOrder(job, view, next));
+      if (stopped.length > 0) this.#order(holder, loadOrder(job, view, stopped));
+      else if (arriving.length > 0) this.#warmUp(holder, arriving, now);
     }
     if (holder.orders.has('step-partitions') || holder.isCommitting || !mayCollect(job)) return;
     const step = stepOrder(job, view, owned.filter(isLoaded));
     if (step !== null && !this.#isFull) this.#order(holder, step);
   }
 
-  #order({ id, incarnation, orders }: Holder, body: Unaddressed<Order>): void {
+  #warmUp(holder: Holder, arriving: readonly number[], now: number): void {
+    const { job, view } = this;
+    for (const partition of arriving) {
+      const { owner } = view.list[partition]!;
+      if (owner === null || this.#options.isStopping(owner)) continue;
+      const { warmUp } = must(this.#moves.get(partition), 'a partition that arrives is moving');
+      const next = warmUp.next(slicesOfPartition(view.changes, partition), { now, idleAt: this.#idleAt });
+      if (next.kind === 'piece') this.#order(holder, pieceOrder(job, view, partition, next.end), true);
+      if (next.kind !== 'rest') return;
+    }
+    this.#order(holder, loadOrder(job, view, arriving));
+  }
+
+  #order({ id, incarnation, orders }: Holder, body: Unaddressed<Order>, isPiece = false): void {
     const { prng, clock, send } = this.#options;
     const order = { incarnation, nonce: randomId(prng), ...body };
-    orders.set(order.type, { order, sentAt: clock.now() });
+    const now = clock.now();
+    orders.set(order.type, { order, isPiece, orderedAt: now, sentAt: now });
     send(id, order);
   }
 
-  #loaded(holder: Holder, { parts }: Order): void {
+  #loaded(holder: Holder, { order, isPiece, orderedAt }: Sent): void {
     const { list } = this.view;
     holder.isWarm = true;
     holder.error = null;
-    for (const { partition, lastStep } of parts) {
+    for (const { partition, lastStep, changes } of order.parts) {
       const known = list[partition]!;
       const move = this.#moves.get(partition);
+      if (move?.to === holder.id) move.warmUp.loaded(changes.end, orderedAt, this.#options.clock.now());
+      if (isPiece) continue;
       const isCurrent = known.lastStep === lastStep;
       if (known.owner === holder.id && isCurrent) holder.loaded.set(partition, known.epoch);
       if (move?.to === holder.id) move.loadsLeft = isCurrent ? 0 : move.loadsLeft - 1;

@@ -8,6 +8,7 @@ import { OPEN_END } from '../../state/model/stream-types.ts';
 import type { JobView } from '../../state/model/views.ts';
 import { LOG_CHUNKS_MAX, slicesOfPartition } from '../../state/partitions/partition-log.ts';
 import { coveredEnd, hasAllOutputs } from '../../state/partitions/positions.ts';
+import { slicesOf } from '../../state/streams/slices.ts';
 import {
   type KeyedJob,
   type LoadOrder,
@@ -36,6 +37,14 @@ export function loadOrder(job: JobView, view: PartitionsView, numbers: readonly 
     parts.push({ partition, lastStep: view.list[partition]!.lastStep, changes: view.changes.rows[partition]!, slices });
   }
   return { type: 'load-partitions', job: keyedJob(job, view), parts };
+}
+
+/** The rows of one partition's changelog below `end`. It names all of them, since only the receiver knows which it has. */
+export function pieceOrder(job: JobView, view: PartitionsView, partition: number, end: number): Unaddressed<LoadOrder> {
+  const changes = { start: view.changes.rows[partition]!.start, end };
+  const slices = slicesOf(slicesOfPartition(view.changes, partition), changes);
+  const part = { partition, lastStep: view.list[partition]!.lastStep, changes, slices };
+  return { type: 'load-partitions', job: keyedJob(job, view), parts: [part] };
 }
 
 /** The next step of these partitions, for those that are furthest behind; null if they have nothing to do. */

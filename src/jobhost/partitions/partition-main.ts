@@ -28,14 +28,19 @@ const STEP_ROWS_BYTES_MAX = 256 * MIB;
 /** Much shorter than the time limit of a call. */
 const PROGRESSED_MS = 1_000;
 
+/** Longer than the leader pauses between the loads of a partition that moves. */
+const NEXT_LOAD_MS = 1_000;
+
 /** The node could not read a blob. */
 class Unreadable extends Error {}
 
 const reads = new Map<number, (bytes: Uint8Array | string) => void>();
-/** Partitions share the blobs of their changelog, and batches share pieces. Emptied whenever no call is under way. */
+/** Partitions share the blobs of their changelog, and batches share pieces. Emptied when no call is under way or expected. */
 const pieces = new LRUCache<string, Promise<Uint8Array>>({ maxSize: 32 * MIB });
 let readCount = 0;
 let callCount = 0;
+/** Runs while a further load is expected. */
+let nextLoad: NodeJS.Timeout | null = null;
 let progressedAt = 0;
 let runner: Promise<PartitionRunner> | null = null;
 
@@ -105,8 +110,22 @@ async function call(order: Extract<PartitionHostOrder, { type: 'load' | 'step' }
       error: errorText(thrown),
     };
   } finally {
-    if (--callCount === 0) pieces.clear();
+    callCount -= 1;
+    if (order.type === 'load') expectLoad();
+    freePieces();
   }
+}
+
+function expectLoad(): void {
+  if (nextLoad !== null) clearTimeout(nextLoad);
+  nextLoad = setTimeout(() => {
+    nextLoad = null;
+    freePieces();
+  }, NEXT_LOAD_MS);
+}
+
+function freePieces(): void {
+  if (callCount === 0 && nextLoad === null) pieces.clear();
 }
 
 function receive(order: PartitionHostOrder): void {

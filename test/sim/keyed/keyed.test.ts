@@ -28,7 +28,7 @@ function plainCount(rows: number): Change[] {
 test.each([1, 2, 3, 5, 8])(
   '%i workers that join, drain and are killed give the plain count, across leader changes',
   (count) => {
-    const rows = 100;
+    const rows = 150;
     const prng = createPrng(count);
     const workers = Array.from({ length: count }, (_, at) => `w${at + 1}`);
     const cluster = new WordCount({ seed: count, workerSlots: workers.map(() => 1), oneHost: true });
@@ -113,6 +113,29 @@ test('a join, a drain and a stop delay no partition that stays, and those that m
     expect(movedMs, change).toBeGreaterThan(0);
     expect(movedMs, change).toBeLessThan(RESTORE_MS / 2);
   }
+});
+
+test('a partition moves in pieces to a worker that joins and from one that drains, and at once from one that stops', () => {
+  const rows = 1_500;
+  const cluster = new WordCount({ seed: 1, workerSlots: [1, 1], rhythm: { warmUpPieceRows: 2 } });
+  const { world, client } = cluster;
+  const loadsPerMove = (change: () => void, after: string[]): number => {
+    const before = world.trace.counts.get('keyed: load') ?? 0;
+    change();
+    cluster.untilSharedBy(after);
+    return ((world.trace.counts.get('keyed: load') ?? 0) - before) / (WORDS.partitions / 2);
+  };
+  world.crash('w2');
+  cluster.begin(rows, APPEND_EVERY_MS);
+  cluster.untilSharedBy(['w1']);
+  cluster.run(2_000);
+  expect(loadsPerMove(() => world.boot('w2'), ['w1', 'w2'])).toBeGreaterThan(5);
+  expect(loadsPerMove(() => client.drainWorker('w1', true, () => {}), ['w2'])).toBeGreaterThan(5);
+  loadsPerMove(() => client.drainWorker('w1', false, () => {}), ['w1', 'w2']);
+  expect(loadsPerMove(() => world.drain('w1', () => {}), ['w2'])).toBeLessThanOrEqual(3);
+  expect(cluster.job.end).toBeLessThan(rows);
+  cluster.finish(rows);
+  expect(cluster.result).toEqual(plainCount(rows));
 });
 
 test('a worker of an older build gets neither partitions nor their tasks until it is upgraded', () => {

@@ -86,7 +86,8 @@ export class SimPartitionHosts implements PartitionExecutor {
   }
 
   load(call: LoadCall, done: (result: { readonly kind: 'loaded' } | OrderFailure) => void): void {
-    const { rowBlobs, behaviour } = this.#options;
+    const { rowBlobs, behaviour, trace } = this.#options;
+    trace.count('keyed: load');
     const extraMs = call.parts.some(({ basis }) => basis === 'empty') ? behaviour().restoreMs : 0;
     this.#call(call, extraMs, done, (stores, answer) => {
       for (const [at, { slices }] of call.parts.entries()) {
