@@ -50,7 +50,7 @@ export class Fulfilment extends Partition<Article> {
   }
 }
 
-/** `order` is null for a delivery of stock. @throws Error for a row that is neither */
+/** `order` is null for a delivery of stock. Empty rows are left out. @throws Error for a row that is neither */
 function* eventsOf(rows: RecordBatch): Generator<{ article: string; order: string | null; quantity: number }> {
   const [articles, orders, quantities] = [
     valuesNamed(rows, 'article'),
@@ -58,9 +58,12 @@ function* eventsOf(rows: RecordBatch): Generator<{ article: string; order: strin
     numbersNamed(rows, 'quantity'),
   ];
   for (const [at, given] of valuesNamed(rows, 'event').entries()) {
-    const event = String(given).trim().toLowerCase();
+    const event = String(given ?? '')
+      .trim()
+      .toLowerCase();
     const order = String(orders[at] ?? '').trim();
     const quantity = quantities[at] ?? 0;
+    if (event === '' && order === '' && quantities[at] === null && String(articles[at]).trim() === '') continue;
     if (event !== 'stock' && event !== 'order') throw new Error(`the event must be stock or order, not "${given}"`);
     if (event === 'order' && order === '') throw new Error('an order needs an id in the column "order"');
     if (!Number.isSafeInteger(quantity) || quantity < 1)

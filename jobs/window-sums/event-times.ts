@@ -1,7 +1,7 @@
 /**
  * Event times from a column of timestamps, dates, milliseconds since 1970, or text.
  */
-import { type Data, Vector } from 'apache-arrow';
+import { type Data, DataType, Vector } from 'apache-arrow';
 import { valuesOf } from '../../src/data/arrow/column-values.ts';
 import { excerpt } from '../../src/data/text/text-cells.ts';
 import { isTimeType, timeReader } from '../../src/data/windows/window-columns.ts';
@@ -15,13 +15,22 @@ const CLOCK = /^(?:[T ]+(\d\d?):(\d\d)(?::(\d\d(?:\.\d+)?))? ?(?:Z|UTC|([+-]\d\d
 /** Milliseconds since 1970 of each row. @throws Error for a row without a valid time */
 export function eventTimes(column: Data): (row: number) => number {
   const texts = isTimeType(column.type) ? null : valuesOf(column);
+  const numbers = DataType.isFloat(column.type) ? valuesOf(column) : [];
   const read =
     texts === null ? timeReader(new Vector([column])) : (row: number) => parseTime(String(texts[row] ?? '').trim());
   return (row) => {
     const time = read(row);
     if (Number.isNaN(time)) throw new Error('a row has no valid time');
+    const number = numbers[row];
+    if (typeof number === 'number' && isSerialDate(number))
+      throw new Error(`the time ${number} looks like the day number of a spreadsheet: format the column as dates`);
     return time;
   };
+}
+
+/** Days since 1900 with the time as their fraction, for the years 1954 to 2119. As milliseconds, all would be in one minute of 1970. */
+function isSerialDate(time: number): boolean {
+  return !Number.isInteger(time) && time > 20_000 && time < 80_000;
 }
 
 /** Without an offset, the time is UTC: the result must not depend on the time zone of a worker. */

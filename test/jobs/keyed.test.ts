@@ -30,6 +30,12 @@ describe('fulfilment', () => {
     expect(keys).toEqual({ pen: { stock: 0, waiting: [{ order: '3', quantity: 1 }] } });
   });
 
+  test('an empty row is left out', async () => {
+    const empty = { event: '', article: '', order: null, quantity: null };
+    const { result } = await runJobType(fulfilment, { input: [event('stock 5', 0), empty, event('order 3', 2)] });
+    expect(texts(result)).toEqual(['pen 2 3 shipped 2']);
+  });
+
   test('stock never falls below zero, and all that was delivered is shipped or in stock, however rows are batched', async () => {
     const events = fc.array(fc.tuple(fc.constantFrom('stock', 'order'), fc.integer({ min: 1, max: 9 })), {
       minLength: 15,
@@ -87,6 +93,7 @@ describe('window-sums', () => {
     ['2031-02-30', 'is not valid'],
     ['2031-05-07 9:30 PM', 'is not valid'],
     ['', 'is not valid'],
+    [47_985.375, 'the day number of a spreadsheet'],
   ])('the time "%s" is refused', async (time, error) => {
     await expect(sums([time])).rejects.toThrow(error);
   });
