@@ -24,6 +24,9 @@ const PASS_BYTES_MAX = 32 * MIB;
 /** Heap of an entry of a Map and its two strings, without their characters. */
 const ENTRY_BYTES = 80;
 
+/** Enough to find the last third of the keys within a few percent. */
+const SAMPLE_KEYS = 1_024;
+
 const KEYS_SCHEMA = new Schema([new Field('key', new Utf8()), new Field('value', new Utf8())]);
 
 export class KeyReader {
@@ -103,16 +106,18 @@ class KeyRange {
     else this.#values.set(key, value);
   }
 
-  /** If it is larger, it gives up its last keys until a third of these bytes is free. */
+  /** While it is larger, it gives up the last third of its keys. A sample says which, since to sort all takes far longer. */
   async shrinkTo(bytesMax: number): Promise<void> {
-    if (this.#bytes <= bytesMax) return;
-    const keys = await sortedKeys([...this.#values.keys()]);
-    // By index: each `pop` of such a long array took milliseconds on Node 20.
-    for (let at = keys.length - 1; at > 0 && this.#bytes > (bytesMax * 2) / 3; at--) {
-      const last = keys[at]!;
-      this.set(last, DELETED);
-      this.end = last;
-      if (at % BATCH_ROWS === 0) await nextTurn();
+    while (this.#bytes > bytesMax && this.#values.size > 1) {
+      const keys = [...this.#values.keys()];
+      const stride = Math.ceil(keys.length / SAMPLE_KEYS);
+      const sample = keys.filter((_, at) => at % stride === 0).sort();
+      const end = sample[Math.floor((sample.length * 2) / 3)]!;
+      for (const [at, key] of keys.entries()) {
+        if (key >= end) this.set(key, DELETED);
+        if (at % BATCH_ROWS === 0) await nextTurn();
+      }
+      this.end = end;
     }
   }
 
