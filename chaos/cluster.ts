@@ -22,8 +22,8 @@ const STATUS_MS = 15_000;
 /** Far longer than anything takes, also on a machine that is twenty times slower. */
 const UNTIL_MS = 240_000;
 /** Polls become rarer with the time waited, since each costs CPU time that the cluster needs. */
-const POLL_SHARE = 0.1;
-const POLL_MS_MIN = 25;
+const POLL_SHARE = 0.25;
+const POLL_MS_MIN = 40;
 const POLL_MS_MAX = 200;
 
 export interface ClusterStatus {
