@@ -5,7 +5,7 @@
  * the first that its owner gives away. Each event is compared with the time just before it.
  *
  * While the fourth worker joins, it has the last core to itself, as it would have a machine of its own: the start of its processes
- * would take CPU time from the others, whether or not a partition moves.
+ * would take CPU time from the others, whether or not a partition moves. The rate falls with their cores, so their load stays.
  */
 
 import { ok } from 'node:assert';
@@ -25,10 +25,10 @@ import { ownersOf } from '../cluster/running-totals.ts';
 import { wordOf } from '../support/sentences.ts';
 
 const [RUNS = 5, APPEND_MS = 250] = process.argv.slice(2).map(Number);
-/** Of each measurement: longer than a join takes. */
+/** Of each measurement, unless its moves take longer. */
 const WINDOW_MS = 10_000;
 /** One after the other, until V8 has compiled what the nodes run. */
-const WARM_UP_ROWS = 1_500;
+const WARM_UP_ROWS = 1_000;
 /** For the merges of their blobs. */
 const SETTLE_MS = 10_000;
 /** Until the gap has passed that the change of cores causes. */
@@ -51,6 +51,7 @@ const lastCore = availableParallelism() - 1;
 const seenAt = WORDS.map(() => 0);
 const gaps = WORDS.map(() => 0);
 const arrivals = new EventEmitter();
+let appendMs = APPEND_MS;
 let isOver = false;
 
 async function follow(client: PolarisClient, id: string): Promise<void> {
@@ -72,13 +73,14 @@ function appendLine({ streams }: PolarisClient): Promise<unknown> {
 async function produce(client: PolarisClient): Promise<void> {
   while (!isOver) {
     await appendLine(client);
-    await sleep(APPEND_MS - (performance.now() % APPEND_MS) + 2);
+    await sleep(appendMs - (performance.now() % appendMs) + 2);
   }
   await client.streams.seal('lines');
 }
 
 /** For this process, the voters and their hosts. */
 function useCoresUpTo(core: number): void {
+  appendMs = (APPEND_MS * (lastCore + 1)) / (core + 1);
   const nodePids = voters.map((id) => cluster.pid(id));
   for (const pid of [process.pid, ...nodePids, ...nodePids.flatMap((node) => childPids(node))]) {
     execFileSync('taskset', ['--all-tasks', '--cpu-list', '--pid', `0-${core}`, String(pid)]);
@@ -90,12 +92,12 @@ async function observe(client: PolarisClient, id: string, moves: number, happen:
   const before = await ownersOf(client, id);
   gaps.fill(0);
   await Promise.all([happen(), sleep(ms)]);
+  const hasMoved = await cluster.until(`${moves} moves`, async () => {
+    const moved = (await ownersOf(client, id)).map((owner, at) => owner !== before[at]);
+    return moved.filter(Boolean).length === moves ? moved : null;
+  });
   const found = gaps.map((gap, at) => Math.max(gap, performance.now() - seenAt[at]!));
-  const hasMoved = (await ownersOf(client, id)).map((owner, at) => owner !== before[at]);
-  ok(
-    hasMoved.filter(Boolean).length === moves && hasMoved[LARGE] === moves > 0,
-    'the expected partitions moved in time',
-  );
+  ok(hasMoved[LARGE] === moves > 0, 'the large partition is among those that moved');
   return {
     staying: Math.max(...found.filter((_, at) => !hasMoved[at])),
     large: found[LARGE]!,
@@ -115,18 +117,14 @@ async function measure(client: PolarisClient, id: string): Promise<string> {
     await sleep(PINNING_MS);
     const beforeDrain = await observe(client, id, 0, () => {});
     const drained = await observe(client, id, 6, () => client.drainWorker(worker));
-    await client.drainWorker(worker, false);
-    await cluster.until(
-      'its partitions',
-      async () => (await ownersOf(client, id)).filter((owner) => owner === worker).length === 6 || null,
-    );
+    const returned = await observe(client, id, 6, () => client.drainWorker(worker, false));
     const killed = await observe(client, id, 6, () => cluster.signal(worker, 'SIGKILL'), SESSION_TTL_MS);
     runs.push({
       beforeJoin: beforeJoin.all,
       join: joined.staying,
       beforeDrain: beforeDrain.all,
       drain: drained.staying,
-      large: Math.max(joined.large, drained.large),
+      large: Math.max(drained.large, returned.large),
       kill: killed.all,
     });
     process.stdout.write(
