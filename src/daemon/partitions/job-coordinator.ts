@@ -274,6 +274,9 @@ export class JobCoordinator {
     for (const partition of arriving) {
       const { owner } = view.list[partition]!;
       if (owner === null || this.#options.isStopping(owner)) continue;
+      // No rows yet: a piece that waited for the start of the worker's processes would be read at any moment.
+      if (!holder.isWarm)
+        return this.#order(holder, pieceOrder(job, view, partition, view.changes.rows[partition]!.start), true);
       const { warmUp } = must(this.#moves.get(partition), 'a partition that arrives is moving');
       const next = warmUp.next(slicesOfPartition(view.changes, partition), { now, idleAt: this.#idleAt });
       if (next.kind === 'piece') this.#order(holder, pieceOrder(job, view, partition, next.end), true);
@@ -292,8 +295,10 @@ export class JobCoordinator {
 
   #loaded(holder: Holder, { order, isPiece, orderedAt }: Sent): void {
     const { list } = this.view;
+    const isStart = isPiece && !holder.isWarm;
     holder.isWarm = true;
     holder.error = null;
+    if (isStart) return;
     for (const { partition, lastStep, changes } of order.parts) {
       const known = list[partition]!;
       const move = this.#moves.get(partition);
