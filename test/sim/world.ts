@@ -473,11 +473,12 @@ export class World {
     executor?.wake();
   }
 
-  /** A node outside the cluster finds no leader if it knows only addresses of removed members. */
+  /** A node outside the cluster finds no leader if it knows only addresses of members that are removed or never start again. */
   isUnreachable(id: NodeId): boolean {
     const { join } = this.node(id).plan.config;
     const { members } = this.auditor.membership;
-    const addresses = new Set([...members.values()].map(({ address }) => address));
+    const usable = [...members].filter(([member]) => this.nodes.get(member)?.refused !== true);
+    const addresses = new Set(usable.map(([, { address }]) => address));
     return join.length > 0 && !members.has(id) && !join.some((address) => addresses.has(address));
   }
 
