@@ -3,7 +3,8 @@
  *
  * Without bundling, a starting node or job host would open some 560 small files; bundled, it needs less than half of the
  * CPU time. All entries of the library are built as one graph, so a class exists only once: job code, its thread and the
- * library share `Client`. No job code runs in the program, which has everything in its own files. Those are CommonJS,
+ * library share `Client`. The bundled job types are a second graph (src/jobhost/protocol/code-entries.ts).
+ * No job code runs in the program, which has everything in its own files. Those are CommonJS,
  * because V8 can cache only that (bin/launcher.ts). Type declarations come from `tsc -p tsconfig.build.json`.
  */
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';

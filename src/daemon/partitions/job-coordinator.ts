@@ -274,7 +274,7 @@ export class JobCoordinator {
     for (const partition of arriving) {
       const { owner } = view.list[partition]!;
       if (owner === null || this.#options.isStopping(owner)) continue;
-      // No rows yet: a piece that waited for the start of the worker's processes would be read at any moment.
+      // An empty piece starts the worker's processes. One with rows would be read after that, when the job may be busy.
       if (!holder.isWarm)
         return this.#order(holder, pieceOrder(job, view, partition, view.changes.rows[partition]!.start), true);
       const { warmUp } = must(this.#moves.get(partition), 'a partition that arrives is moving');

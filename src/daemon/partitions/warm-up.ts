@@ -12,7 +12,7 @@ import { BATCH_ROWS } from '../../base/limits.ts';
 import type { Slice } from '../../state/model/stream-types.ts';
 import { slicesOf } from '../../state/streams/slices.ts';
 
-/** Either takes some 10 ms of CPU time, which is the most that a new row finds in its way. */
+/** Limits of a piece. Each takes some 10 ms of CPU time, by which it can delay a new row. */
 export const PIECE_ROWS = BATCH_ROWS / 2;
 export const PIECE_SLICES = 4;
 /** A job that was not idle for so long counts as never idle: far longer than a row is under way. */
