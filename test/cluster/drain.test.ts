@@ -17,11 +17,14 @@ test('a follower and a leader that get SIGTERM exit with 0, and no point runs tw
     await fixture.joined(...cluster.ids);
     const options = { commitEvery: 50, taskSize: TASK_SIZE, ...UNSPLIT };
     const metadata = fixture.sink(role, 15);
-    const { id } = await fixture.submit({ name: 'append', start: 0, end: POINTS, metadata, options });
     const leader = await cluster.leader();
     const follower = cluster.ids.find((other) => other !== leader);
     const node = role === 'leader' ? leader : must(follower, 'there are three nodes');
-    await fixture.untilRanges(id, `a task of ${node} in progress`, (ranges) => inProgress(ranges, node).length > 0);
+    const { id } = await fixture.submitUntil(
+      { name: 'append', start: 0, end: POINTS, metadata, options },
+      `a task of ${node} in progress`,
+      (ranges) => inProgress(ranges, node).length > 0,
+    );
     const signalledAt = Date.now();
     const ended = cluster.ended(node);
     await cluster.signal(node, 'SIGTERM');

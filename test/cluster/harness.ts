@@ -27,6 +27,8 @@ const TTL_FLAG = '--session-ttl-ms';
  * leader could prove it.
  */
 const TTL_MS = 60_000;
+/** The job hosts run after the first job, so the second one rarely misses a state. */
+const SUBMITS_MAX = 5;
 /**
  * A job with a rate limit has no task that is split for a free slot or that waits for one. This limit is never reached.
  */
@@ -49,6 +51,7 @@ export interface Submission {
 }
 
 export type Task = RangesJson['tasks'][number];
+type RangesTest = (ranges: RangesJson) => boolean;
 
 /** One record of a node's log. */
 export interface LogRecord {
@@ -178,11 +181,36 @@ export class ClusterFixture {
     });
   }
 
-  /** Waits until the ranges of a job match. */
-  async untilRanges(id: string, what: string, matches: (ranges: RangesJson) => boolean): Promise<RangesJson> {
+  /** Waits until the ranges of a job match. @throws Error if all its points are worked before */
+  async untilRanges(id: string, what: string, matches: RangesTest): Promise<RangesJson> {
+    const ranges = await this.#matchingOrLast(id, what, matches);
+    if (!matches(ranges)) throw new Error(`job ${id} ended without ${what}`);
+    return ranges;
+  }
+
+  /**
+   * Submits a job of `append` and waits until its ranges match. On a busy machine a short state can pass between two polls, or
+   * one task can end before another begins. Then the job ends, and is submitted again with an empty file.
+   */
+  async submitUntil(
+    submission: Submission & { readonly metadata: { readonly sink: string } },
+    what: string,
+    matches: RangesTest,
+  ): Promise<{ readonly id: string; readonly ranges: RangesJson }> {
+    for (let submits = 0; submits < SUBMITS_MAX; submits++) {
+      const { id } = await this.submit(submission);
+      const ranges = await this.#matchingOrLast(id, what, matches);
+      if (matches(ranges)) return { id, ranges };
+      rmSync(submission.metadata.sink.slice('file:'.length));
+    }
+    throw new Error(`${SUBMITS_MAX} jobs ended without ${what}`);
+  }
+
+  #matchingOrLast(id: string, what: string, matches: RangesTest): Promise<RangesJson> {
     return this.cluster.until(what, async () => {
       const ranges = await this.ranges(id);
-      return matches(ranges) ? ranges : null;
+      const isOver = ranges.done.length > 0 && ranges.pending.length + ranges.tasks.length === 0;
+      return isOver || matches(ranges) ? ranges : null;
     });
   }
 

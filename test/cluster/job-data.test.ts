@@ -2,12 +2,14 @@
  * Jobs with data: the output of each point is in the result once, although nodes are killed. A worker without blobs of its own
  * serves the result too.
  */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { tableFromIPC } from 'apache-arrow';
 import { expect, test } from 'vitest';
 import type { CacheJson } from '../../src/api/cluster.ts';
 import { must } from '../../src/base/assert.ts';
 import { ask, STREAM } from './dataset-clients.ts';
-import { type ClusterFixture, inProgress, jobsFor, startCluster, voters, worker } from './harness.ts';
+import { type ClusterFixture, inProgress, jobsFor, startCluster, UNSPLIT, voters, worker } from './harness.ts';
 
 const POINTS = 200;
 
@@ -50,19 +52,21 @@ test('the result is that of one process, although a worker and a voter are kille
     ['n1', 'n2', 'n3'].find((id) => id !== leader),
     'a follower',
   );
+  const gate = join(fixture.dir, 'gate');
   const { id } = await fixture.submit({
     name: 'squaring',
     input: 'numbers',
     start: 0,
     end: POINTS,
-    // One task for each slot, in progress for longer than a busy machine takes to look at it.
-    metadata: { intervalMs: 30 },
-    options: { commitEvery: 10, taskSize: POINTS / 5 },
+    // One task for each slot, which stays in progress until both nodes are killed.
+    metadata: { intervalMs: 30, gate },
+    options: { commitEvery: 10, taskSize: POINTS / 5, ...UNSPLIT },
   });
   for (const lost of ['w1', victim]) {
     await fixture.untilRanges(id, `a task in progress on ${lost}`, (ranges) => inProgress(ranges, lost).length > 0);
     await cluster.signal(lost, 'SIGKILL');
   }
+  writeFileSync(gate, '');
   expect((await fixture.finished(id)).state).toBe('done');
   expect(await fixture.verify(id)).toMatchObject({ covered: true, missing: [], failed: [] });
   const expected = Array.from({ length: POINTS }, (_, point) => ({ point, square: (3 * point) ** 2 }));

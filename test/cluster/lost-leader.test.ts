@@ -17,16 +17,11 @@ test('kill -9 of the leader does not interrupt tasks on other workers', async ()
   const leader = await cluster.leader();
   const survivors = cluster.ids.filter((id) => id !== leader);
   const options = { commitEvery: COMMIT_EVERY, taskSize: TASK_SIZE, ...UNSPLIT };
-  const { id } = await fixture.submit({
-    name: 'append',
-    start: 0,
-    end: POINTS,
-    metadata: fixture.sink('out', 10),
-    options,
-  });
-  const before = await fixture.untilRanges(id, 'tasks in progress on the leader and on another node', (ranges) => {
-    return [[leader], survivors].every((nodes) => nodes.some((node) => inProgress(ranges, node).length > 0));
-  });
+  const { id, ranges: before } = await fixture.submitUntil(
+    { name: 'append', start: 0, end: POINTS, metadata: fixture.sink('out', 10), options },
+    'tasks in progress on the leader and on another node',
+    (ranges) => [[leader], survivors].every((nodes) => nodes.some((node) => inProgress(ranges, node).length > 0)),
+  );
 
   const killedAt = Date.now();
   await cluster.signal(leader, 'SIGKILL');

@@ -19,15 +19,8 @@ test('after kill -9 of a worker its tasks are granted again at once, and only un
   const leader = await cluster.leader();
   const victim = cluster.ids.find((id) => id !== leader) ?? leader;
   const options = { commitEvery: COMMIT_EVERY, taskSize: TASK_SIZE, ...UNSPLIT };
-  const { id } = await fixture.submit({
-    name: 'append',
-    start: 0,
-    end: POINTS,
-    metadata: fixture.sink('out', 10),
-    options,
-  });
-  const before = await fixture.untilRanges(
-    id,
+  const { id, ranges: before } = await fixture.submitUntil(
+    { name: 'append', start: 0, end: POINTS, metadata: fixture.sink('out', 10), options },
     'a task of the victim in progress',
     (ranges) => inProgress(ranges, victim).length > 0,
   );
@@ -66,9 +59,8 @@ test('a broken connection to a running worker ends no lease', async () => {
     const options = { commitEvery: COMMIT_EVERY, taskSize: 200, ...UNSPLIT };
     const submission = { name: 'append', start: 0, end: 400, metadata: fixture.sink('out', 10), options };
     await fixture.cluster.leader();
-    const { id } = await fixture.submit(submission);
-    const before = await fixture.untilRanges(
-      id,
+    const { id, ranges: before } = await fixture.submitUntil(
+      submission,
       'two tasks, one of them in progress',
       (ranges) => ranges.tasks.length === 2 && inProgress(ranges, 'w1').length > 0,
     );
