@@ -33,7 +33,9 @@ export async function planExact(
   const wide: Record<string, Frame> = {};
   for (const [name, frame] of Object.entries(frames)) {
     const rows = await frame.limit(0).collect();
-    const small = rows.columns.filter((column) => isSmall(rows.schema[column]));
+    // Each read of `schema` makes an object for every column.
+    const { columns, schema } = rows;
+    const small = columns.filter((column) => isSmall(schema[column]));
     empty[name] = rows.lazy();
     wide[name] = frame.withColumns(...small.map((column) => polars.col(column).cast(polars.Int64)));
   }

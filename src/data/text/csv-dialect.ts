@@ -23,6 +23,8 @@ const CODE_FENCE = /^```\w*\r?\n/;
 
 /** Bytes from which the layout is detected. A header with COLUMNS_MAX names of common length fits. */
 export const LAYOUT_SAMPLE_BYTES = 64 * KIB;
+/** The first piece of a file can be far larger. More of it is read only if its rows are long. */
+const SAMPLE_ROWS_MIN = 100;
 
 export function detectLayout(sample: Buffer, isWhole: boolean): CsvLayout {
   const lineEnd = !sample.includes('\n') && sample.includes('\r') ? '\r' : '\n';
@@ -64,8 +66,13 @@ function firstRows(
   isWhole: boolean,
 ): { readonly rows: readonly Row<Cells>[]; readonly isBroken: boolean } {
   const rows: Row<Cells>[] = [];
+  let bytes = 0;
   try {
-    for (const row of recordsOf(sample, dialect, isWhole)) rows.push(row);
+    for (const row of recordsOf(sample, dialect, isWhole)) {
+      rows.push(row);
+      bytes += row.bytes;
+      if (bytes >= LAYOUT_SAMPLE_BYTES && rows.length >= SAMPLE_ROWS_MIN) break;
+    }
     return { rows, isBroken: false };
   } catch {
     return { rows, isBroken: true };
