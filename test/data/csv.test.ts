@@ -245,6 +245,29 @@ describe('reading CSV', () => {
     expect((await stored('csv', text, { x: 'utf8' })).values[0]).toEqual(['5', '1,234', '']);
   });
 
+  test.each([
+    ['beside integers', 'x;y\n750;a\n;a\n2.500;a\n', 4],
+    ['beside decimal commas', 'x;y\n2.500;0,5\n1.000;1\n', 2],
+    ['after many integers', `x;y\n${'750;a\n'.repeat(INFER_ROWS_MAX)}2.500;a\n`, INFER_ROWS_MAX + 2],
+  ])('with semicolons, points that may separate thousands are refused %s', async (_, text, line) => {
+    await expect(stored('csv', text)).rejects.toMatchObject({
+      code: 'BAD_DATA',
+      detail:
+        `Line ${line}, column "x": "2.500" may be 2.5 or 2500; save the file without points between thousands, ` +
+        'or for a decimal point set the type of the column with types, for example "x:float64".',
+    });
+    expect((await stored('csv', text, { x: 'float64' })).values[0]).toContain(2.5);
+  });
+
+  test.each([
+    ['x;y\n1.659;a\n1.720;a\n', [1.659, 1.72]],
+    ['x;y\n750;a\n2.500;a\n0.500;a\n', [750, 2.5, 0.5]],
+    ['x;y\n1000;a\n2.500;a\n', [1000, 2.5]],
+    ['x,y\n750,a\n2.500,a\n', [750, 2.5]],
+  ])('the points of %j are decimal ones', async (text, values) => {
+    expect((await stored('csv', text)).values[0]).toEqual(values);
+  });
+
   test('a column given as float64 may have decimal commas if other cells tell what they mean', async () => {
     const types = { x: 'float64' } as const;
     expect((await stored('csv', 'x,y\n"1,5",1\n"1,234",1\n', types)).values[0]).toEqual([1.5, 1.234]);

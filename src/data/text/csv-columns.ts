@@ -21,6 +21,7 @@ import {
   parseCommaFloat,
   typeOfKind,
 } from './text-cells.ts';
+import { ThousandsPoints } from './thousands-points.ts';
 
 /** Rows of a table, as positions in their bytes. Valid until the next ones are read. */
 export interface CsvRows {
@@ -74,6 +75,7 @@ interface CsvColumnOptions {
   /** Of the cells that were seen before. */
   readonly kind: CellKind;
   readonly hasCommas: boolean;
+  readonly hasSemicolons: boolean;
 }
 
 export class CsvColumn {
@@ -82,17 +84,23 @@ export class CsvColumn {
   readonly #at: number;
   readonly #isGiven: boolean;
   readonly #hasCommas: boolean;
+  readonly #thousands: ThousandsPoints | null;
   #kind: CellKind;
   /** The first cell whose comma may mean two things. */
   #doubtful: { readonly line: number; readonly cell: string } | null = null;
 
-  constructor({ name, at, given, kind, hasCommas }: CsvColumnOptions) {
+  constructor({ name, at, given, kind, hasCommas, hasSemicolons }: CsvColumnOptions) {
     this.name = name;
     this.type = given ?? typeOfKind(kind);
     this.#at = at;
     this.#isGiven = given !== undefined;
     this.#kind = kind;
     this.#hasCommas = hasCommas;
+    this.#thousands = hasSemicolons && !this.#isGiven && kind === 'float' ? new ThousandsPoints() : null;
+  }
+
+  get hasDecimalCommas(): boolean {
+    return this.#kind === 'comma-float';
   }
 
   /** @throws LateTypeError for a cell of another type than the earlier ones, PolarisError for one of another given type */
@@ -101,6 +109,7 @@ export class CsvColumn {
       case 'int64':
         return this.#integers(rows);
       case 'float64':
+        this.#lookForThousands(rows);
         return this.#floats(rows);
       case 'bool':
         return this.#booleans(rows);
@@ -110,10 +119,17 @@ export class CsvColumn {
     }
   }
 
-  /** After the last row. @throws PolarisError if no cell tells whether commas separate thousands */
-  requireMeaning(): void {
+  /** After the last row. @throws PolarisError if no cell tells whether commas or points separate thousands */
+  requireMeaning(fileHasDecimalCommas: boolean): void {
+    this.#thousands?.check(this.name, fileHasDecimalCommas);
     if (this.#kind !== 'comma-doubt' || this.#doubtful === null) return;
     throw cellError({ column: this.name, type: 'float64', ...this.#doubtful });
+  }
+
+  #lookForThousands({ bytes, bounds, width, count, lines }: CsvRows): void {
+    for (let row = 0, bound = 2 * this.#at; row < count && this.#thousands?.isPossible; row++, bound += 2 * width) {
+      this.#thousands.add(bytes.toString('utf8', bounds[bound], bounds[bound + 1]), lines[row]!);
+    }
   }
 
   #integers(rows: CsvRows): Data {

@@ -35,7 +35,8 @@ export async function* readCsv(source: ByteSource, types: GivenTypes = {}, infer
     yield read(rows);
   }
   if (read === null) yield emptyBatch(schemaOf(table.columns([])));
-  for (const column of columns) column.requireMeaning();
+  const hasDecimalCommas = columns.some((column) => column.hasDecimalCommas);
+  for (const column of columns) column.requireMeaning(hasDecimalCommas);
 }
 
 export async function inferCsv(source: ByteSource, types: GivenTypes = {}): Promise<CsvKinds> {
@@ -80,9 +81,11 @@ class CsvTable {
   }
 
   columns(kinds: CsvKinds): CsvColumn[] {
+    const hasSemicolons = this.#layout?.separator === ';';
     return this.#names.map((name, at) => {
       const given = givenType(this.#types, name);
-      return new CsvColumn({ name, at, given, kind: kinds[at] ?? 'empty', hasCommas: this.#hasCommas(name) });
+      const kind = kinds[at] ?? 'empty';
+      return new CsvColumn({ name, at, given, kind, hasCommas: this.#hasCommas(name), hasSemicolons });
     });
   }
 
