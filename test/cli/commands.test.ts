@@ -1,15 +1,15 @@
 /**
  * Commands: stdout has only data, stderr has errors, and scripts can rely on the exit code.
  */
-import { mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { PolarisError } from '../../src/base/errors.ts';
+import { testDirectory } from '../support/test-directory.ts';
 import { FakeClient, ID, jobOf, lineOf, run, scheduleOf, workerOf } from './fake-io.ts';
 
 function file(name: string, text: string): string {
-  const path = join(mkdtempSync(join(tmpdir(), 'polaris-cli-')), name);
+  const path = join(testDirectory(), name);
   writeFileSync(path, text);
   return path;
 }

@@ -1,23 +1,19 @@
 /**
  * Ports of `polaris dev`: different, free, and stored in the data directory.
  */
-import { mkdtempSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { nodeArguments } from '../../src/cli/node/dev-node.ts';
 import { choosePorts } from '../../src/cli/node/dev-ports.ts';
+import { testDirectory } from '../support/test-directory.ts';
 
 /** Not where `polaris dev` looks: one may be starting beside this test. */
 const FIRST_PORT = 17_070;
 
-function directory(): string {
-  return mkdtempSync(join(tmpdir(), 'polaris-ports-'));
-}
-
 test('ports are different and free', async () => {
-  const ports = await choosePorts(directory(), 5, FIRST_PORT);
+  const ports = await choosePorts(testDirectory(), 5, FIRST_PORT);
   expect(new Set(ports).size).toBe(5);
   const servers = await Promise.all(
     ports.map(
@@ -29,14 +25,14 @@ test('ports are different and free', async () => {
     ),
   );
   // While they are in use, others are chosen, outside of the range that the system assigns.
-  const others = await choosePorts(directory(), 2, FIRST_PORT);
+  const others = await choosePorts(testDirectory(), 2, FIRST_PORT);
   expect(others.filter((port) => ports.includes(port))).toEqual([]);
   expect(Math.max(...ports, ...others)).toBeLessThan(32_768);
   for (const server of servers) server.close();
 });
 
 test('an existing directory keeps its ports and its number of nodes', async () => {
-  const kept = directory();
+  const kept = testDirectory();
   const ports = await choosePorts(kept, 3, FIRST_PORT);
   expect(await choosePorts(kept, 3, FIRST_PORT)).toEqual(ports);
   await expect(choosePorts(kept, 5, FIRST_PORT)).rejects.toMatchObject({
@@ -46,7 +42,7 @@ test('an existing directory keeps its ports and its number of nodes', async () =
 });
 
 test.each(['{', '{}', '{"ports":["x"]}'])('a damaged record %s is rejected', async (text) => {
-  const kept = directory();
+  const kept = testDirectory();
   writeFileSync(join(kept, 'dev.json'), text);
   await expect(choosePorts(kept, 3, FIRST_PORT)).rejects.toMatchObject({ code: 'USAGE' });
 });

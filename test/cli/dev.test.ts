@@ -3,8 +3,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, test } from 'vitest';
@@ -12,9 +11,10 @@ import { PROGRAM } from '../../chaos/cluster.ts';
 import { takePorts } from '../../chaos/ports.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { NO_CLOUD } from '../support/no-cloud.ts';
+import { testDirectory } from '../support/test-directory.ts';
 
 test('a cluster starts, elects a leader, and ends with the command', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'polaris-dev-test-'));
+  const directory = testDirectory();
   // As if it had run before. It would look for ports where the examples of the docs do, which may run beside this test.
   const ports = await takePorts(3);
   writeFileSync(join(directory, 'dev.json'), JSON.stringify({ ports }));

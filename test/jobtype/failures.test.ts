@@ -1,10 +1,10 @@
 import { execFileSync } from 'node:child_process';
-import { closeSync, mkdtempSync, openSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { TERMINATE_GRACE_MS } from '../../src/base/limits.ts';
+import { testDirectory } from '../support/test-directory.ts';
 import { inMs, isRunning, openBench, processEnd, processStart, processStop } from './harness.ts';
 
 /** Runs job code that fails at point 4 of 10 in the given way. */
@@ -211,7 +211,7 @@ describe('job code that does not stop', () => {
 
   it('a throw costs no other task, however long a system call keeps the thread from exiting', async () => {
     const bench = await openBench({ commit: true });
-    const path = join(mkdtempSync(join(tmpdir(), 'polaris-pipe-')), 'pipe');
+    const path = join(testDirectory(), 'pipe');
     execFileSync('mkfifo', [path]);
     const waiting = bench.run('misbehave', { metadata: { at: 4, how: 'ignore-signal' } });
     await bench.progressed(waiting, 4);

@@ -8,8 +8,8 @@ import { tableFromArrays } from 'apache-arrow';
 import { expect, it } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { loadTypes } from '../../src/jobhost/node/type-loader.ts';
+import { testDirectory } from '../support/test-directory.ts';
 import { openCollectBench, stateOf } from './collect-bench.ts';
-import { makeDataDir } from './harness.ts';
 import { BUNDLED_DIR, DESCRIBER_ENTRY } from './paths.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -18,7 +18,7 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 function jobsOfPage(): string {
   const page = readFileSync(join(ROOT, 'docs/guides/masters.md'), 'utf8');
   const [, path, source] = must(/```js file=jobs\/(\S+)\n([\s\S]*?)```/.exec(page), 'the page has a job type');
-  const directory = makeDataDir();
+  const directory = testDirectory();
   const file = join(directory, must(path, 'the job type has a name'));
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(join(directory, 'package.json'), '{"type":"module"}');

@@ -1,7 +1,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, test } from 'vitest';
+import { afterAll, afterEach, expect, test } from 'vitest';
 import { JobOutput, type Printed, type Segment } from '../../src/output/job-output.ts';
 import { type OutputOrder, type OutputPage, readPage, readTail } from '../../src/output/reads.ts';
 
@@ -10,6 +10,7 @@ const MIB = 1024 * KIB;
 const directory = mkdtempSync(join(tmpdir(), 'polaris-output-'));
 let clock = 1_000_000;
 
+afterAll(() => rmSync(directory, { recursive: true }));
 afterEach(() => {
   for (const name of readdirSync(directory)) rmSync(join(directory, name));
 });

@@ -1,17 +1,15 @@
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { readdirSync } from 'node:fs';
+import { expect, test } from 'vitest';
 import { SILENT } from '../../src/base/logger.ts';
 import { OutputStore } from '../../src/output/output-store.ts';
 import { readPage } from '../../src/output/reads.ts';
+import { testDirectory } from '../support/test-directory.ts';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
 function open(limits = {}) {
-  const directory = mkdtempSync(join(tmpdir(), 'polaris-output-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = testDirectory();
   return { directory, store: new OutputStore({ directory, log: SILENT, ...limits }) };
 }
 
