@@ -5,9 +5,10 @@
  *
  * Both sides of a row run at the same time and are measured in alternation, so that a slow moment of the machine meets both.
  * The page has the medians. A peer that is not installed is named and skipped. `--only` takes the rows whose file name
- * contains a word, and leaves the others on the page as they are.
+ * contains a word, and leaves the others on the page as they are. `--row FILE` prints one row and writes nothing.
  */
 import '../support/no-cloud.ts';
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -105,22 +106,37 @@ function readPage(): string {
   }
 }
 
+async function benchmarkOf(file: string): Promise<Benchmark> {
+  return ((await import(join(ROWS, file))) as { readonly benchmark: Benchmark }).benchmark;
+}
+
+/** Memory that earlier rows have left would slow down every program that a row starts. */
+function rowInOwnProcess(file: string, runs: string): string {
+  const args = [...process.execArgv, fileURLToPath(import.meta.url), '--row', file, '--runs', runs];
+  return execFileSync(process.execPath, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] }).trimEnd();
+}
+
 async function main(): Promise<void> {
   const { values } = parseArgs({
-    options: { runs: { type: 'string', default: '5' }, only: { type: 'string', multiple: true } },
+    options: {
+      runs: { type: 'string', default: '5' },
+      only: { type: 'string', multiple: true },
+      row: { type: 'string' },
+    },
   });
-  const files = readdirSync(ROWS).toSorted();
-  const all = new Map<string, Benchmark>();
-  for (const file of files) {
-    all.set(file, ((await import(join(ROWS, file))) as { readonly benchmark: Benchmark }).benchmark);
+  if (values.row !== undefined) {
+    const benchmark = await benchmarkOf(values.row);
+    process.stdout.write(`${rowOf(benchmark, await measure(benchmark, Number(values.runs)))}\n`);
+    return;
   }
-  const order = [...all.values()].map(({ title }) => title);
-  for (const [file, benchmark] of all) {
+  const titles = new Map<string, string>();
+  for (const file of readdirSync(ROWS).toSorted()) titles.set(file, (await benchmarkOf(file)).title);
+  for (const [file, title] of titles) {
     if (values.only?.some((word) => file.includes(word)) === false) continue;
     try {
-      const row = rowOf(benchmark, await measure(benchmark, Number(values.runs)));
+      const row = rowInOwnProcess(file, values.runs);
       process.stdout.write(`${row}\n`);
-      writePage(new Map([[benchmark.title, row]]), order);
+      writePage(new Map([[title, row]]), [...titles.values()]);
     } catch (thrown) {
       // The other rows are still worth having.
       process.stderr.write(`${file}: ${errorText(thrown)}\n`);
