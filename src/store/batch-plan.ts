@@ -68,7 +68,6 @@ export function planBatch(before: LogBounds, batch: StoreBatch): BatchPlan {
   let bounds = before;
   planMeta(batch, changes);
   const { snapshot } = batch;
-  if (snapshot) changes.push({ key: cells.SNAPSHOT_KEY, value: cells.encodeSnapshot(snapshot) });
   if (snapshot && beginsLog(before, batch)) {
     truncates = before.last > 0;
     planDeletes(before.first, before.last, changes);
@@ -86,6 +85,8 @@ export function planBatch(before: LogBounds, batch: StoreBatch): BatchPlan {
   }
   if (batch.hardState) bounds = { ...bounds, ...voteOf(batch.hardState) };
   if (batch.keepFrom !== undefined) bounds = planCompaction(bounds, batch.keepFrom, changes);
+  // Last, because LevelDB copies all of a batch when it outgrows its buffer.
+  if (snapshot) changes.push({ key: cells.SNAPSHOT_KEY, value: cells.encodeSnapshot(snapshot) });
   assert(bounds.first <= bounds.snapshotIndex + 1, 'no gap between the snapshot and the log on disk');
   assert(bounds.snapshotIndex <= bounds.last, 'a snapshot does not go beyond the log on disk');
   return { changes, bounds, truncates };

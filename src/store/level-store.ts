@@ -10,11 +10,14 @@
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Level } from 'level';
 import { v4 as uuidv4 } from 'uuid';
 import { assert, InvariantError } from '../base/assert.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
+import { TICK_MS } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
+import { MIB } from '../base/units.ts';
 import { type BatchPlan, boundsOf, type LogBounds, markOf, planBatch } from './batch-plan.ts';
 import { readContents } from './recovery.ts';
 import { encodeIdentity, IDENTITY_KEY, logDamaged } from './store-records.ts';
@@ -22,6 +25,12 @@ import { SyncMarkFile, syncDirectory } from './sync-mark.ts';
 import type { Store, StoreBatch, StoreContents } from './types.ts';
 
 type Database = Level<string, Uint8Array>;
+
+/**
+ * A snapshot is copied twice for its record and twice into the batch, all in the main thread. With 100,000 jobs that can take
+ * as long as an election timeout. From this size on, a tick in between sends the heartbeats.
+ */
+const PAUSE_FROM_BYTES = 4 * MIB;
 
 /** @throws PolarisError LOG_DAMAGED, DATA_DIR_BUSY or DISK_FAILED. */
 export async function openLevelStore(
@@ -169,6 +178,7 @@ class LevelStore implements Store {
   /** Never rejects. A failure is stored and reported for this and all later writes. */
   async #commit(plan: BatchPlan | null): Promise<void> {
     if (plan === null) return;
+    if ((plan.changes.at(-1)?.value?.length ?? 0) >= PAUSE_FROM_BYTES) await sleep(TICK_MS);
     try {
       if (plan.truncates) this.#mark.lower();
       const chained = this.#database.batch();

@@ -26,6 +26,7 @@ const LOG_PREFIX = 'log/';
 /** 2^53 - 1 has fourteen hexadecimal digits. */
 const LOG_DIGITS = 14;
 const CRC_BYTES = 4;
+const NO_CRC = new Uint8Array(CRC_BYTES);
 const LENGTH_BYTES = 4;
 
 export function logKey(index: LogIndex): string {
@@ -110,11 +111,9 @@ export function decodeHardState(cell: Uint8Array): HardState {
 /** Layout after the CRC: length of the metadata, metadata as JSON, data. */
 export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
   const meta = Buffer.from(JSON.stringify(snapshot.meta));
-  const body = Buffer.allocUnsafe(LENGTH_BYTES + meta.length + snapshot.data.length);
-  body.writeUInt32BE(meta.length, 0);
-  body.set(meta, LENGTH_BYTES);
-  body.set(snapshot.data, LENGTH_BYTES + meta.length);
-  return seal(SNAPSHOT_KEY, body);
+  const length = Buffer.allocUnsafe(LENGTH_BYTES);
+  length.writeUInt32BE(meta.length, 0);
+  return seal(SNAPSHOT_KEY, length, meta, snapshot.data);
 }
 
 export function decodeSnapshot(cell: Uint8Array): Snapshot {
@@ -125,10 +124,9 @@ export function decodeSnapshot(cell: Uint8Array): Snapshot {
   return { meta, data: new Uint8Array(body.subarray(metaEnd)) };
 }
 
-function seal(key: string, body: Uint8Array): Uint8Array {
-  const cell = Buffer.allocUnsafe(CRC_BYTES + body.length);
-  cell.writeUInt32BE(crc32(body, crc32(key)), 0);
-  cell.set(body, CRC_BYTES);
+function seal(key: string, ...body: readonly Uint8Array[]): Uint8Array {
+  const cell = Buffer.concat([NO_CRC, ...body]);
+  cell.writeUInt32BE(crc32(cell.subarray(CRC_BYTES), crc32(key)), 0);
   return cell;
 }
 

@@ -60,6 +60,17 @@ describe('level store on a real disk', () => {
     await store.close();
   }
 
+  test('a large snapshot and its compaction are stored, also if the store is closed at once', async () => {
+    await fill();
+    const { store } = await openLevelStore(dir, { prng });
+    const large = snapshot(15, 1, 'x'.repeat(5 * 2 ** 20));
+    await Promise.all([write(store, { snapshot: large, resetLog: false, keepFrom: 11 }), store.close()]);
+    const again = await openLevelStore(dir, { prng });
+    await again.store.close();
+    expect(again.contents.snapshot).toEqual(large);
+    expect(again.contents.entries.map(({ index }) => index)).toEqual(entries(11, 20, 1).map(({ index }) => index));
+  });
+
   test('a directory of another format version is not marked as damaged', async () => {
     await fill();
     await editCells(join(dir, 'log'), (cells) => cells.set(IDENTITY_KEY, identityOfFormat(2)));
