@@ -29,6 +29,15 @@ const HEAD = `# Benchmarks
 | --- | --- | --- | --- | --- | --- |
 `;
 
+const LIMITS = `
+The speed of a shared virtual machine changes from hour to hour, and not alike for both sides. A row near its goal can fall on either side of it.
+
+## What limits a row
+
+- **No-op \`points()\`:** a crash repeats at most \`commitEvery\` points per slot, so each slot waits for a synced commit after 100 points. In a CPU profile a third of the time goes into writes to sockets, pipes and LevelDB, and no function of Polaris has more than 2 %. A larger \`commitEvery\` removes the limit.
+- **One command at a time:** a command costs one \`fdatasync\` per node, and one append and one reply per follower. Writes to sockets and LevelDB are a third of the profile.
+`;
+
 interface Result {
   readonly polaris: number;
   /** Absent if there is no peer, or with the reason why it did not run. */
@@ -95,7 +104,7 @@ function writePage(rows: ReadonlyMap<string, string>, order: readonly string[]):
     if (title !== undefined) known.set(title, line);
   }
   const lines = order.flatMap((title) => rows.get(title) ?? known.get(title) ?? []);
-  writeFileSync(PAGE, `${HEAD}${lines.join('\n')}\n`);
+  writeFileSync(PAGE, `${HEAD}${lines.join('\n')}\n${LIMITS}`);
 }
 
 function readPage(): string {

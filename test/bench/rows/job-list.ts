@@ -1,7 +1,7 @@
 /** The command line is started for each question, so its start is what its users wait for. */
 import { execFileSync } from 'node:child_process';
 import { PROGRAM } from '../../../chaos/cluster.ts';
-import { always, type Benchmark, type Session, timed } from '../benchmark.ts';
+import { always, type Benchmark, median, type Session, timed } from '../benchmark.ts';
 import { startNodes } from '../nodes.ts';
 
 async function startPolaris(dir: string): Promise<Session> {
@@ -15,8 +15,15 @@ async function startPolaris(dir: string): Promise<Session> {
 /** With it, each process of Node.js would read the machine's certificates first, for twice the time. */
 const { NODE_EXTRA_CA_CERTS: _, ...ENVIRONMENT } = process.env;
 
-function run(...args: readonly string[]): Promise<number> {
-  return timed(async () => execFileSync(process.execPath, args, { stdio: 'ignore', env: ENVIRONMENT }));
+/** One start differs from the next by as much as Polaris adds. */
+const STARTS = 15;
+
+async function run(...args: readonly string[]): Promise<number> {
+  const times: number[] = [];
+  for (let start = 0; start < STARTS; start++) {
+    times.push(await timed(async () => execFileSync(process.execPath, args, { stdio: 'ignore', env: ENVIRONMENT })));
+  }
+  return median(times);
 }
 
 export const benchmark: Benchmark = {
