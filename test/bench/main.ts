@@ -35,6 +35,9 @@ The speed of a shared virtual machine changes from hour to hour, and not alike f
 ## What limits a row
 
 - **No-op \`points()\`:** a crash repeats at most \`commitEvery\` points per slot, so each slot waits for a synced commit after 100 points. In a CPU profile a third of the time goes into writes to sockets, pipes and LevelDB, and no function of Polaris has more than 2 %. A larger \`commitEvery\` removes the limit.
+- **\`exec\`, one program per point:** the peer has both cores for its programs. Polaris shares them with three nodes, which commit a lease and its end for each program. In a profile of the machine the programs have a sixth of the time, and no function has more than 4 %.
+- **Put of a dataset:** each copy is hashed before it is acknowledged. In a profile of the machine new pages of memory take 23 %, garbage collection 14 % and SHA-256 12 %.
+- **CSV:** a node parses in one thread, hashes the result and stores it, while Polars parses on all cores. In a CPU profile finding the cells takes 18 %, and building the columns 22 %.
 - **One command at a time:** a command costs one \`fdatasync\` per node, and one append and one reply per follower. Writes to sockets and LevelDB are a third of the profile.
 `;
 

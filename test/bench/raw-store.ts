@@ -3,7 +3,7 @@
  * datasets and blobs.
  *
  *   raw-store.ts send FILE             sends the file to each connection
- *   raw-store.ts store FILE [PORT]     stores each connection in the file, and passes it on to the store at PORT meanwhile;
+ *   raw-store.ts store FILE [PORT]     stores each connection in a new file FILE.N, and passes it on to the store at PORT meanwhile;
  *                                      answers once all copies are synced
  */
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -74,8 +74,10 @@ async function takeFile(path: string, socket: Socket, next: number): Promise<voi
 }
 
 async function main([action, path = '', next = '0']: readonly string[]): Promise<void> {
+  // Like a node, it keeps earlier versions. To overwrite them would reuse their pages, which a virtual machine has at hand.
+  let versions = 0;
   const server = createServer({ allowHalfOpen: true }, (socket) => {
-    void (action === 'send' ? sendFile(path, socket) : takeFile(path, socket, Number(next)));
+    void (action === 'send' ? sendFile(path, socket) : takeFile(`${path}.${versions++}`, socket, Number(next)));
   });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
