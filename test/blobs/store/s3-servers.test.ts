@@ -97,12 +97,14 @@ test('an object that is too large for one copy is copied in parts, and a missing
     if (method === 'PUT' && !isThere) return answer(response, 404, refusal('NoSuchBucket'));
     return answer(response, method === 'DELETE' ? 204 : 200, '<R><ETag>"tag"</ETag></R>');
   };
+  // The parts are copied at the same time, and arrive in any order.
+  const ordered = () => [requests[0], ...requests.slice(1, -1).toSorted(), requests.at(-1)];
   expect(await bucket.copy('source', 'target', 201)).toBe(true);
-  expect(requests).toEqual(['POST', 'PUT 1 bytes=0-99', 'PUT 2 bytes=100-199', 'PUT 3 bytes=200-200', 'POST']);
+  expect(ordered()).toEqual(['POST', 'PUT 1 bytes=0-99', 'PUT 2 bytes=100-199', 'PUT 3 bytes=200-200', 'POST']);
   requests.length = 0;
   isThere = false;
   expect(await bucket.copy('source', 'target', 101)).toBe(false);
-  expect(requests).toEqual(['POST', 'PUT 1 bytes=0-99', 'PUT 2 bytes=100-100', 'DELETE']);
+  expect(ordered()).toEqual(['POST', 'PUT 1 bytes=0-99', 'PUT 2 bytes=100-100', 'DELETE']);
   expect(await bucket.copy('source', 'target', 100)).toBe(false);
 });
 
