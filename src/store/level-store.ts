@@ -178,7 +178,7 @@ class LevelStore implements Store {
   /** Never rejects. A failure is stored and reported for this and all later writes. */
   async #commit(plan: BatchPlan | null): Promise<void> {
     if (plan === null) return;
-    if ((plan.changes.at(-1)?.value?.length ?? 0) >= PAUSE_FROM_BYTES) await sleep(TICK_MS);
+    if (plan.changes.some(({ value }) => value !== null && value.length >= PAUSE_FROM_BYTES)) await sleep(TICK_MS);
     try {
       if (plan.truncates) this.#mark.lower();
       const chained = this.#database.batch();

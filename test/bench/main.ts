@@ -29,16 +29,16 @@ const HEAD = `# Benchmarks
 | --- | --- | --- | --- | --- | --- |
 `;
 
-const LIMITS = `
-The speed of a shared virtual machine changes from hour to hour, and not alike for both sides. A row near its goal can fall on either side of it.
+const FOOT = `
+The speed of a shared virtual machine varies, and affects Polaris and its peer differently. A row can meet its goal in one run and miss it in the next.
 
-## What limits a row
+## Where the time goes
 
-- **No-op \`points()\`:** a crash repeats at most \`commitEvery\` points per slot, so each slot waits for a synced commit after 100 points. In a CPU profile a third of the time goes into writes to sockets, pipes and LevelDB, and no function of Polaris has more than 2 %. A larger \`commitEvery\` removes the limit.
-- **\`exec\`, one program per point:** the peer has both cores for its programs. Polaris shares them with three nodes, which commit a lease and its end for each program. In a profile of the machine the programs have a sixth of the time, and no function has more than 4 %.
-- **Put of a dataset:** each copy is hashed before it is acknowledged. In a profile of the machine new pages of memory take 23 %, garbage collection 14 % and SHA-256 12 %.
-- **CSV:** a node parses in one thread, hashes the result and stores it, while Polars parses on all cores. In a CPU profile finding the cells takes 18 %, and building the columns 22 %.
-- **One command at a time:** a command costs one \`fdatasync\` per node, and one append and one reply per follower. Writes to sockets and LevelDB are a third of the profile.
+- **No-op \`points()\`:** a crash repeats at most \`commitEvery\` points per slot, so each slot waits for a synced commit after 100 points. A larger \`commitEvery\` needs fewer commits.
+- **\`exec\`, one program per point:** the peer has both cores for its programs. Polaris shares them with three nodes, which commit a lease and its end for each program.
+- **Put of a dataset:** a node also parses the batches, and each copy is hashed before it is acknowledged.
+- **CSV:** a node parses in one thread, hashes the result and stores it. Polars parses on all cores.
+- **One command at a time:** a command costs one \`fdatasync\` per node, and one append and one reply per follower.
 `;
 
 interface Result {
@@ -107,7 +107,7 @@ function writePage(rows: ReadonlyMap<string, string>, order: readonly string[]):
     if (title !== undefined) known.set(title, line);
   }
   const lines = order.flatMap((title) => rows.get(title) ?? known.get(title) ?? []);
-  writeFileSync(PAGE, `${HEAD}${lines.join('\n')}\n${LIMITS}`);
+  writeFileSync(PAGE, `${HEAD}${lines.join('\n')}\n${FOOT}`);
 }
 
 function readPage(): string {

@@ -74,7 +74,7 @@ async function takeFile(path: string, socket: Socket, next: number): Promise<voi
 }
 
 async function main([action, path = '', next = '0']: readonly string[]): Promise<void> {
-  // Like a node, it keeps earlier versions. To overwrite them would reuse their pages, which a virtual machine has at hand.
+  // Earlier versions are kept, as on a node, so that both sides write to new pages of the page cache.
   let versions = 0;
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     void (action === 'send' ? sendFile(path, socket) : takeFile(`${path}.${versions++}`, socket, Number(next)));

@@ -27,7 +27,7 @@ const TTL_FLAG = '--session-ttl-ms';
  * leader could prove it.
  */
 const TTL_MS = 60_000;
-/** The job hosts run after the first job, so the second one rarely misses a state. */
+/** The first job starts the job hosts, so the tasks of a later one begin together. */
 const SUBMITS_MAX = 5;
 /**
  * A job with a rate limit has no task that is split for a free slot or that waits for one. This limit is never reached.

@@ -262,6 +262,7 @@ describe('reading CSV', () => {
   test.each([
     ['x;y\n1.659;a\n1.720;a\n', [1.659, 1.72]],
     ['x;y\n750;a\n2.500;a\n0.500;a\n', [750, 2.5, 0.5]],
+    ['x;y\n5;a\n1.234;a\n', [5, 1.234]],
     ['x;y\n1000;a\n2.500;a\n', [1000, 2.5]],
     ['x,y\n750,a\n2.500,a\n', [750, 2.5]],
   ])('the points of %j are decimal ones', async (text, values) => {

@@ -23,7 +23,7 @@ const CODE_FENCE = /^```\w*\r?\n/;
 
 /** Bytes from which the layout is detected. A header with COLUMNS_MAX names of common length fits. */
 export const LAYOUT_SAMPLE_BYTES = 64 * KIB;
-/** The first piece of a file can be far larger. More of it is read only if its rows are long. */
+/** If the rows are long and the first piece of a file has more bytes, the sample grows to this many rows. */
 const SAMPLE_ROWS_MIN = 100;
 
 export function detectLayout(sample: Buffer, isWhole: boolean): CsvLayout {

@@ -2,7 +2,8 @@
  * ThousandsPoints: finds a column of floats whose points probably separate thousands.
  *
  * A spreadsheet that separates cells with semicolons usually writes 2500 as `2.500`. That can also be a price with three decimals,
- * so a column is refused only if no cell has a point elsewhere, and its integers or the file's decimal commas suggest thousands.
+ * so a column is refused only if a decimal point is implausible: the file has decimal commas, or the column has both `750` and
+ * `2.500`, which one number format would write as `750.000` or `2.5`.
  */
 import { PolarisError } from '../../base/errors.ts';
 import { excerpt, typesHint } from './text-cells.ts';
@@ -13,6 +14,7 @@ const BELOW_THOUSAND = /^-?\d{1,3}$/;
 export class ThousandsPoints {
   #first: { readonly line: number; readonly cell: string } | null = null;
   #hasIntegers = false;
+  #hasTrailingZero = false;
   #isPossible = true;
 
   /** False once a cell has shown that the points are decimal ones. */
@@ -21,14 +23,17 @@ export class ThousandsPoints {
   }
 
   add(cell: string, line: number): void {
-    if (GROUPED.test(cell)) this.#first ??= { line, cell };
-    else if (BELOW_THOUSAND.test(cell)) this.#hasIntegers = true;
+    if (GROUPED.test(cell)) {
+      this.#first ??= { line, cell };
+      this.#hasTrailingZero ||= cell.endsWith('0');
+    } else if (BELOW_THOUSAND.test(cell)) this.#hasIntegers = true;
     else if (cell !== '') this.#isPossible = false;
   }
 
   /** After the last row. @throws PolarisError BAD_DATA */
   check(column: string, fileHasDecimalCommas: boolean): void {
-    if (!this.#isPossible || this.#first === null || !(this.#hasIntegers || fileHasDecimalCommas)) return;
+    const isLikely = fileHasDecimalCommas || (this.#hasIntegers && this.#hasTrailingZero);
+    if (!this.#isPossible || this.#first === null || !isLikely) return;
     const { line, cell } = this.#first;
     throw new PolarisError(
       'BAD_DATA',

@@ -15,7 +15,7 @@ async function startPolaris(dir: string): Promise<Session> {
 /** With it, each process of Node.js would read the machine's certificates first, for twice the time. */
 const { NODE_EXTRA_CA_CERTS: _, ...ENVIRONMENT } = process.env;
 
-/** One start differs from the next by as much as Polaris adds. */
+/** Starts per sample: a single one varies too much. */
 const STARTS = 15;
 
 async function run(...args: readonly string[]): Promise<number> {
