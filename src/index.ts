@@ -88,10 +88,13 @@ export {
   type Batches,
   type CollectedTask,
   type CollectingJob,
+  type InspectedJob,
   Master,
   type OverseenJob,
   type Plan,
   type PlannedJob,
+  type SinkContents,
+  type StartingJob,
 } from './jobtype/master.ts';
 export { type KeyedState, Partition, type PartitionContext, type ResultRows } from './jobtype/partition.ts';
 export {

@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { userInfo } from 'node:os';
+import type { ConnectionMetadata } from './connection-fields.ts';
 import type { Dialect } from './statement.ts';
 
 export interface Address {
@@ -33,6 +34,11 @@ const SCHEMES: { readonly [scheme: string]: { readonly dialect: Dialect; readonl
   'mariadb:': { dialect: 'mysql', port: 3306 },
 };
 const PARAMETERS = ['sslmode', 'sslrootcert', 'host', 'socket'];
+
+/** @throws Error that names what is wrong */
+export function readAddress({ url }: ConnectionMetadata): Address {
+  return parseAddress(url);
+}
 
 /** @throws Error that names what is wrong, without the password */
 export function parseAddress(text: string): Address {

@@ -2,10 +2,11 @@
  * Guards: what must hold for the next batch. While one does not, the whole job waits, and `job show` has the reason.
  */
 import { errorText } from '../../src/base/errors.ts';
-import { type Address, placeOf } from './address.ts';
+import { type Address, parseAddress, placeOf } from './address.ts';
 import { connect } from './connect.ts';
+import type { GuardMetadata } from './guard-fields.ts';
 import { MARK, type Session } from './session.ts';
-import { secondsUntilOpen, type TimeWindow } from './time-window.ts';
+import { parseWindow, secondsUntilOpen, type TimeWindow } from './time-window.ts';
 
 export interface GuardSettings {
   readonly window: TimeWindow | null;
@@ -49,6 +50,21 @@ const NO_PRIVILEGE = 1227;
 /** A replica that has replayed everything does not lag, however long nothing was written. */
 const REPLICA_LAG = `SELECT CASE WHEN NOT pg_is_in_recovery() OR pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn() THEN 0
   ELSE coalesce(extract(epoch FROM now() - pg_last_xact_replay_timestamp()), 0) END AS found`;
+
+/** @throws Error that names what is wrong */
+export function readGuards(metadata: GuardMetadata, { dialect }: Address): GuardSettings {
+  const { window, timeZone = 'UTC', lagMax = null, replicas = [], lockWaitsMax = null, activeMax = null } = metadata;
+  if (lagMax !== null && dialect === 'mysql' && replicas.length === 0) {
+    throw new Error('lagMax needs "replicas", the URLs of the replicas to ask');
+  }
+  return {
+    window: window === undefined ? null : parseWindow(window, timeZone),
+    lagMax,
+    replicas: replicas.map(parseAddress),
+    lockWaitsMax,
+    activeMax,
+  };
+}
 
 export class Guards {
   readonly #settings: GuardSettings;

@@ -6,10 +6,11 @@
  */
 import { Client, type TaskContext } from '../../src/jobtype/client.ts';
 import { Master, type OverseenJob, type Plan, type PlannedJob } from '../../src/jobtype/master.ts';
+import { CONNECTION_FIELDS } from './connection-fields.ts';
+import { GUARD_FIELDS } from './guard-fields.ts';
+import { PREFLIGHT_FIELDS } from './preflight-fields.ts';
 import type { SqlMetadata } from './settings.ts';
 
-const URL = { type: 'string', pattern: '^(postgres(ql)?|mysql|mariadb)://' };
-const COUNT = { type: 'integer', minimum: 0, maximum: 100_000 };
 const NAME = { type: 'string', minLength: 1, maxLength: 256 };
 
 export class Sql extends Client<SqlMetadata> {
@@ -18,19 +19,15 @@ export class Sql extends Client<SqlMetadata> {
     required: ['url', 'table', 'statement'],
     additionalProperties: false,
     properties: {
-      url: URL,
+      ...CONNECTION_FIELDS,
       table: NAME,
       key: NAME,
       statement: { type: 'string', minLength: 1, maxLength: 32_768 },
       batchSeconds: { type: 'number', minimum: 0.01, maximum: 60 },
       batchRows: { type: 'integer', minimum: 1, maximum: 1_000_000 },
       lockSeconds: { type: 'number', minimum: 0.01, maximum: 60 },
-      window: { type: 'string', maxLength: 32 },
-      timeZone: { type: 'string', maxLength: 64 },
-      lagMax: { type: 'number', minimum: 0, maximum: 86_400 },
-      replicas: { type: 'array', maxItems: 16, items: URL },
-      lockWaitsMax: COUNT,
-      activeMax: COUNT,
+      ...GUARD_FIELDS,
+      ...PREFLIGHT_FIELDS,
     },
   };
 

@@ -14,8 +14,9 @@
  *   acknowledged completion.
  */
 import type { RecordBatch, Table } from 'apache-arrow';
-import type { JobId, Json, Point } from '../base/types.ts';
+import type { JobId, Json, Point, Range } from '../base/types.ts';
 import type { JobReport } from '../state/model/job-type.ts';
+import type { Delivery } from '../state/model/job-types.ts';
 
 /** State and progress of a job, as `onProgress` and `onComplete` get it. */
 export interface OverseenJob<M = Readonly<Record<string, Json>>> extends Omit<JobReport, 'job'> {
@@ -46,6 +47,21 @@ export interface PlannedJob<M = Readonly<Record<string, Json>>> {
   log(line: string): void;
 }
 
+/** A job that has had no effect yet. */
+export interface StartingJob<M = Readonly<Record<string, Json>>> {
+  /** Id that the job has, or will have. */
+  readonly id: JobId;
+  /** The metadata of the submit. */
+  readonly metadata: M;
+  readonly delivery: Delivery;
+  /** The range of the submit; null if `plan` chooses it. */
+  readonly range: Range | null;
+  /** Reports something that does not stop the job to its submitter. */
+  warn(text: string): void;
+  /** Writes one line to the log of the node, at most 100 per second. */
+  log(line: string): void;
+}
+
 /** The points of a job: all rows of a dataset, some of them, or a range without input. */
 export interface Plan {
   /** Name of a dataset. Row p becomes point p. */
@@ -56,6 +72,34 @@ export interface Plan {
   readonly start?: Point;
   /** The job ends before this point. Required without `input`; default: after the last row. */
   readonly end?: Point;
+  /** Fields that tasks and later calls of the Master find in the metadata, besides those of the submit. */
+  readonly metadata?: Readonly<Record<string, Json>>;
+}
+
+/** An exactly-once job whose sink is asked what it holds. */
+export interface InspectedJob<M = Readonly<Record<string, Json>>> {
+  /** Id of the job. */
+  readonly id: JobId;
+  /** The metadata of the job. */
+  readonly metadata: M;
+  /** The range of the job. */
+  readonly start: Point;
+  readonly end: Point;
+  /**
+   * Whether the job is confirmed by the answer. Then no task runs, and what the sink reports must be on its disk. Otherwise only
+   * `changed` is used, for display.
+   */
+  readonly isFinal: boolean;
+  /** Writes one line to the log of the node, at most 100 per second. */
+  log(line: string): void;
+}
+
+/** What a sink holds of one job. */
+export interface SinkContents {
+  /** The points that have taken effect, in any order. */
+  readonly held: readonly Range[];
+  /** Number of rows that the job has changed. Absent or null: the sink does not count them. */
+  readonly changed?: number | null;
 }
 
 /** The job whose outputs are being collected. */
@@ -120,6 +164,9 @@ export abstract class Master<M = Readonly<Record<string, Json>>> {
    */
   readonly ordered?: boolean;
 
+  /** Checks a job before its first effect, and before `plan`. Throwing rejects the submit, or pauses a job that starts later. */
+  preflight?(job: StartingJob<M>): Promise<void> | void;
+
   /**
    * Chooses the points of a job that was submitted without a range and without an input. Throwing rejects the submit.
    */
@@ -145,6 +192,13 @@ export abstract class Master<M = Readonly<Record<string, Json>>> {
    * batch.
    */
   finish?(job: CollectingJob<M>): Promise<Batches | null | undefined> | Batches | null | undefined;
+
+  /**
+   * Reads from the sink of an exactly-once job what it holds. The job ends only after that: points that workers have
+   * acknowledged and the sink lacks run again. So a sink that cannot tell must throw, and never answer with fewer points. An
+   * outage holds the job; any other error pauses it.
+   */
+  inspectSink?(job: InspectedJob<M>): Promise<SinkContents> | SinkContents;
 
   /**
    * The progress or the state of the job changed. Called at most once per second, and skipped while the last call runs
