@@ -44,11 +44,14 @@ export async function connectMysql(address: Address, password: string, connectMs
     );
     return { rows, count: rows.length };
   };
+  const sentAt = performance.now();
   const versions = await query('SELECT version() AS version');
   const isMaria = /mariadb/i.test(versions.rows[0]?.['version'] ?? '');
   return {
     dialect: 'mysql',
     query,
+    change: query,
+    roundTripMs: performance.now() - sentAt,
     async begin({ lockMs, statementMs }: Limits) {
       await connection.query(`SET innodb_lock_wait_timeout = ${Math.max(1, Math.round(lockMs / 1_000))}`);
       // MySQL has such a limit only for SELECT.
@@ -58,6 +61,17 @@ export async function connectMysql(address: Address, password: string, connectMs
     },
     async commit() {
       await connection.query('COMMIT');
+    },
+    async flush() {
+      const { rows } = await query('SELECT @@innodb_flush_log_at_trx_commit AS level');
+      if (rows[0]?.['level'] === '1') return null;
+      try {
+        await connection.query('FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS');
+        return null;
+      } catch (thrown) {
+        if (failureOf(thrown) !== 'wrong') throw thrown;
+        return 'innodb_flush_log_at_trx_commit is not 1, and this user may not flush the log: GRANT RELOAD ON *.* TO it';
+      }
     },
     async rollback() {
       await connection.query('ROLLBACK');

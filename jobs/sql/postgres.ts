@@ -15,6 +15,8 @@ const CHECK_CLIENT = `SELECT set_config('client_connection_check_interval', '${C
 /** SQLSTATE of syntax errors, missing tables, columns and rights; wrong passwords; missing databases; unsupported features. */
 const WRONG = /^(42...|28...|3D...|3F...|0A...|2D000|25001)$/;
 
+const DURABLE = `SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') IN ('off', 'local')`;
+
 const TEXTS = { getTypeParser: () => (value: unknown) => value };
 
 export async function connectPostgres(address: Address, password: string, connectMs: number): Promise<Session> {
@@ -41,10 +43,13 @@ export async function connectPostgres(address: Address, password: string, connec
     const { rows, rowCount } = await client.query<Record<string, string | null>>(text, [...values]);
     return { rows, count: rowCount ?? 0 };
   };
+  const sentAt = performance.now();
   await query(CHECK_CLIENT);
   return {
     dialect: 'postgres',
     query,
+    change: query,
+    roundTripMs: performance.now() - sentAt,
     async begin({ lockMs, statementMs }: Limits) {
       // One round trip. READ COMMITTED, so that a statement that waited for a lock sees what was committed meanwhile.
       await client.query(
@@ -53,11 +58,12 @@ export async function connectPostgres(address: Address, password: string, connec
     },
     async commit(synced) {
       // The end of its time would not stop a commit, but the wait for a synchronous replica.
-      const setting = synced === 'later' ? 'synchronous_commit = off' : 'statement_timeout = 0';
+      const setting = synced === 'later' ? 'synchronous_commit = off' : `statement_timeout = 0; ${DURABLE}`;
       const results = await client.query(`SET LOCAL ${setting}; COMMIT`);
       const { command } = (Array.isArray(results) ? results : [results]).at(-1);
       if (command !== 'COMMIT') throw new Error(`the server answered COMMIT with ${command}`);
     },
+    flush: async () => null,
     async rollback() {
       await client.query('ROLLBACK');
     },

@@ -39,13 +39,20 @@ export interface Session {
   readonly dialect: Dialect;
   /** Runs SQL with the placeholders of the dialect. */
   query(text: string, values?: readonly (string | null)[]): Promise<Answer>;
+  /** As `query`, for the statements of the user. A warning of the server that means a changed value throws, as failure `rows`. */
+  change(text: string, values?: readonly (string | null)[]): Promise<Answer>;
+  /** The shortest time in which the server has answered on this connection. */
+  readonly roundTripMs: number;
   begin(limits: Limits): Promise<void>;
   /**
+   * Without `later` the commit is durable, whatever the defaults of PostgreSQL are; MySQL may need `flush` in addition.
    * With `later` PostgreSQL answers before the commit is on disk. It is there, with all before it, after the next commit without.
    *
    * @throws Error if the server did not commit
    */
   commit(synced?: 'later'): Promise<void>;
+  /** Makes all earlier commits durable, outside of a transaction. @returns null, or why this session cannot */
+  flush(): Promise<string | null>;
   rollback(): Promise<void>;
   failureOf(thrown: unknown): Failure;
   /** Ends the connection, also while a statement runs. */
