@@ -1,71 +1,50 @@
 /**
- * Servers: starts a temporary Redis, PostgreSQL or MariaDB for a test or a chaos run.
+ * Servers: starts a temporary Redis, PostgreSQL, MariaDB, MySQL or PgBouncer for a test or a chaos run.
  *
- * Invariants: they listen on 127.0.0.1 only · they write only below the given directory · each is ended by its process id,
- * at the latest when this process exits.
+ * Invariants: they listen on 127.0.0.1 only · they write only below the given directory, which holds one server of each kind.
  */
-import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import {
-  accessSync,
-  chmodSync,
-  chownSync,
-  constants,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  writeFileSync,
-} from 'node:fs';
+import { execFile } from 'node:child_process';
+import { chmodSync, chownSync, mkdirSync, readdirSync, realpathSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
-import { delimiter, join } from 'node:path';
+import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { takePorts } from './ports.ts';
+import { executable, launch, runsAsRoot, type ServerProcess, searchPath, userNamed } from './server-process.ts';
 
-export interface RedisServer {
+export interface RedisServer extends ServerProcess {
   readonly port: number;
-  readonly pid: number;
-  /** Resolves when the process has ended. */
-  stop(): Promise<void>;
 }
 
-export interface PostgresServer {
-  /** `postgres://polaris@127.0.0.1:PORT/postgres` */
+export interface DatabaseServer extends ServerProcess {
+  readonly kind: 'postgres' | 'mariadb' | 'mysql';
+  /** `postgres://polaris@127.0.0.1:PORT/postgres` or `mysql://polaris@127.0.0.1:PORT/test` */
   readonly url: string;
-  readonly pid: number;
-  /** Resolves when the process has ended. */
-  stop(): Promise<void>;
+  readonly port: number;
+  /** The data directory. MariaDB and MySQL have their socket there, named `socket`. */
+  readonly data: string;
+  /** The settings that it was started with, beyond those of all. */
+  readonly more: readonly string[];
 }
 
-export interface MariadbServer {
-  /** `mysql://polaris@127.0.0.1:PORT/test` */
-  readonly url: string;
-  readonly pid: number;
-  /** Resolves when the process has ended. */
-  stop(): Promise<void>;
+export interface PostgresServer extends DatabaseServer {
+  readonly kind: 'postgres';
+  readonly binDir: string;
 }
 
-/** Recovery, or the first start on a busy machine, takes seconds. */
-const READY_MS = 60_000;
-/** Time for open sessions to end after SIGTERM. */
-const SESSIONS_MS = 2_000;
-/** Last output of a server that does not start, for the error text. */
-const OUTPUT_CHARACTERS = 2_000;
+export interface MysqlServer extends DatabaseServer {
+  readonly kind: 'mariadb' | 'mysql';
+}
+
 const DEBIAN_POSTGRES = '/usr/lib/postgresql';
-/** PostgreSQL refuses to run as root; the Debian package creates this user. */
+/** PostgreSQL and PgBouncer refuse to run as root; the Debian package creates this user. */
 const POSTGRES_USER = 'postgres';
 const POSTGRES_PROGRAMS = ['initdb', 'postgres'] as const;
 
+const run = promisify(execFile);
+
 /** Null if Redis is not installed. */
 export function redisServerPath(): string | null {
-  const candidates = searchPath().map((path) => join(path, 'redis-server'));
-  return candidates.find(executable) ?? null;
-}
-
-/** The directory of `initdb` and `postgres`, of the newest version; null if PostgreSQL cannot run here. */
-export function postgresBinDir(): string | null {
-  if (runsAsRoot() && userNamed(POSTGRES_USER) === null) return null;
-  const candidates = [...debianVersions(), ...searchPath()];
-  return candidates.find((path) => POSTGRES_PROGRAMS.every((program) => executable(join(path, program)))) ?? null;
+  return installed('redis-server')[0] ?? null;
 }
 
 /** An empty Redis without persistence. */
@@ -75,120 +54,182 @@ export async function startRedis(dir: string): Promise<RedisServer> {
   mkdirSync(dir, { recursive: true });
   const [port = 0] = await takePorts(1);
   const place = ['--bind', '127.0.0.1', '--port', String(port), '--dir', dir];
-  const child = spawn(program, [...place, '--save', '', '--appendonly', 'no', '--daemonize', 'no'], OUTPUT_ONLY);
-  await ready(child, 'Ready to accept connections');
-  return { port, ...handle(child) };
+  const args = [...place, '--save', '', '--appendonly', 'no', '--daemonize', 'no'];
+  return Object.assign(await launch({ program, args, sentence: 'Ready to accept connections' }), { port });
+}
+
+/** The directory of `initdb` and `postgres`, of the newest version; null if PostgreSQL cannot run here. */
+export function postgresBinDir(): string | null {
+  return [...debianVersions(), ...searchPath()].find(runsPostgres) ?? null;
+}
+
+/** The same for a second PostgreSQL, which the variable `PG_BIN` names; null without one. */
+export function otherPostgresBinDir(): string | null {
+  const binDir = process.env['PG_BIN'];
+  return binDir !== undefined && binDir !== postgresBinDir() && runsPostgres(binDir) ? binDir : null;
 }
 
 /**
  * An empty PostgreSQL with the superuser `polaris`, without a password.
  *
  * @param more settings, such as `fsync=on`
+ * @param primary makes it a streaming standby of that server
  */
-export async function startPostgres(dir: string, more: readonly string[] = []): Promise<PostgresServer> {
-  const binDir = postgresBinDir();
+export async function startPostgres(
+  dir: string,
+  more: readonly string[] = [],
+  binDir = postgresBinDir(),
+  primary: PostgresServer | null = null,
+): Promise<PostgresServer> {
   if (binDir === null) throw new Error('PostgreSQL is not installed, or cannot run here');
-  const user = runsAsRoot() ? userNamed(POSTGRES_USER) : null;
   const data = join(dir, 'postgres');
-  mkdirSync(data, { recursive: true, mode: 0o700 });
-  if (user !== null) {
-    chownSync(data, user.uid, user.gid);
-    // Temporary directories are private; this user must be able to enter, but not to list them.
-    chmodSync(dir, 0o711);
+  const options = postgresHome(dir, data);
+  if (primary === null) {
+    const args = ['-D', data, '-U', 'polaris', '--auth', 'trust', '--encoding', 'UTF8', '--locale', 'C', '--no-sync'];
+    await run(join(binDir, 'initdb'), args, options);
+  } else {
+    const args = ['-D', data, '-d', primary.url, '--write-recovery-conf', '--checkpoint=fast', '--no-sync'];
+    await run(join(binDir, 'pg_basebackup'), args, options);
   }
-  const as = { ...(user ?? {}), cwd: data };
-  const args = ['-D', data, '-U', 'polaris', '--auth', 'trust', '--encoding', 'UTF8', '--locale', 'C', '--no-sync'];
-  await promisify(execFile)(join(binDir, 'initdb'), args, as);
   const [port = 0] = await takePorts(1);
   // Only processes are killed, not the machine, so commits need no sync.
   const settings = ['listen_addresses=127.0.0.1', `port=${port}`, 'unix_socket_directories=', 'fsync=off', ...more];
-  const flags = settings.flatMap((setting) => ['-c', setting]);
-  const child = spawn(join(binDir, 'postgres'), ['-D', data, ...flags], { ...OUTPUT_ONLY, ...as });
-  await ready(child, 'database system is ready to accept connections');
-  return { url: `postgres://polaris@127.0.0.1:${port}/postgres`, ...handle(child) };
+  const server = await launch({
+    program: join(binDir, 'postgres'),
+    args: ['-D', data, ...settings.flatMap((setting) => ['-c', setting])],
+    sentence: 'database system is ready to accept',
+    options,
+    // All of its processes exit without writing. SIGKILL would end only the first.
+    crashSignal: 'SIGQUIT',
+  });
+  const url = `postgres://polaris@127.0.0.1:${port}/postgres`;
+  return Object.assign(server, { kind: 'postgres' as const, url, port, data, more, binDir });
+}
+
+/** Null if PgBouncer is not installed. */
+export function pgbouncerPath(): string | null {
+  return installed('pgbouncer')[0] ?? null;
+}
+
+/**
+ * A PgBouncer in transaction mode for the database `postgres` of a server.
+ *
+ * @param passwords of the users that may connect
+ * @param more settings, such as `default_pool_size=1`
+ */
+export async function startPgbouncer(
+  dir: string,
+  target: PostgresServer,
+  passwords: Readonly<Record<string, string>>,
+  more: readonly string[] = [],
+): Promise<ServerProcess & { readonly port: number }> {
+  const program = pgbouncerPath();
+  if (program === null) throw new Error('PgBouncer is not installed');
+  const home = join(dir, 'pgbouncer');
+  const options = postgresHome(dir, home);
+  const [port = 0] = await takePorts(1);
+  const users = Object.entries(passwords).map(([user, password]) => `"${user}" "${password}"\n`);
+  writeFileSync(join(home, 'users'), users.join(''));
+  const databases = ['[databases]', `postgres=host=127.0.0.1 port=${target.port}`];
+  const place = ['[pgbouncer]', 'listen_addr=127.0.0.1', `listen_port=${port}`, 'unix_socket_dir='];
+  const settings = [...databases, ...place, 'pool_mode=transaction', 'auth_type=md5', 'auth_file=users', ...more];
+  writeFileSync(join(home, 'settings.ini'), `${settings.join('\n')}\n`);
+  return Object.assign(await launch({ program, args: ['settings.ini'], sentence: 'process up', options }), { port });
 }
 
 /** Null if MariaDB is not installed. */
 export function mariadbPath(): string | null {
-  return [...searchPath(), '/usr/sbin'].map((path) => join(path, 'mariadbd')).find(executable) ?? null;
+  return installed('mariadbd')[0] ?? null;
 }
 
-/** An empty MariaDB with the database `test` and the user `polaris`, who may do everything, without a password. */
-export async function startMariadb(dir: string): Promise<MariadbServer> {
+/** The server of MySQL: the variable `MYSQLD`, or a `mysqld` that is no link to MariaDB. Null without one. */
+export function mysqlPath(): string | null {
+  const named = process.env['MYSQLD'];
+  const candidates = named === undefined ? installed('mysqld') : [named].filter(executable);
+  return candidates.find((path) => basename(realpathSync(path)) !== 'mariadbd') ?? null;
+}
+
+/**
+ * An empty MariaDB with the database `test` and the user `polaris`, who may do everything, without a password.
+ *
+ * @param more options, such as `--autocommit=0`; `--log-bin` if it is to have replicas
+ */
+export async function startMariadb(dir: string, more: readonly string[] = []): Promise<MysqlServer> {
   const program = mariadbPath();
   if (program === null) throw new Error('MariaDB is not installed');
   const data = join(dir, 'mariadb');
   mkdirSync(data, { recursive: true });
-  const owner = userInfo().username;
-  const install = ['--no-defaults', `--datadir=${data}`, `--user=${owner}`, '--auth-root-authentication-method=normal'];
-  await promisify(execFile)('mariadb-install-db', install);
+  await run('mariadb-install-db', [...mysqlPlace(data), '--auth-root-authentication-method=normal']);
+  return launchMysql('mariadb', program, data, more);
+}
+
+/** The same for MySQL, which always has a binary log. */
+export async function startMysql(dir: string, more: readonly string[] = []): Promise<MysqlServer> {
+  const program = mysqlPath();
+  if (program === null) throw new Error('MySQL is not installed');
+  const data = join(dir, 'mysql');
+  mkdirSync(data, { recursive: true });
+  await run(program, [...mysqlPlace(data), '--initialize-insecure', '--skip-log-bin', '--innodb-flush-method=nosync']);
+  return launchMysql('mysql', program, data, more);
+}
+
+async function launchMysql(
+  kind: MysqlServer['kind'],
+  program: string,
+  data: string,
+  more: readonly string[],
+): Promise<MysqlServer> {
   const users = join(data, 'users.sql');
-  // One statement per line.
+  // One statement per line. They run at each start, and replicas run their own.
   const setup = [
-    "CREATE USER 'polaris'@'%'",
-    "GRANT ALL ON *.* TO 'polaris'@'%'",
+    'SET sql_log_bin = 0',
+    "CREATE USER IF NOT EXISTS 'polaris'@'%'",
+    "GRANT ALL ON *.* TO 'polaris'@'%' WITH GRANT OPTION",
     'CREATE DATABASE IF NOT EXISTS test',
   ];
   writeFileSync(users, setup.map((statement) => `${statement};\n`).join(''));
   const [port = 0] = await takePorts(1);
-  const place = [
-    `--datadir=${data}`,
-    `--user=${owner}`,
+  const network = [
     `--port=${port}`,
     '--bind-address=127.0.0.1',
     '--skip-name-resolve',
+    `--socket=${join(data, 'socket')}`,
   ];
+  // A promoted replica has the whole history in its own log, for the next replica.
+  const own = kind === 'mysql' ? ['--mysqlx=OFF'] : ['--log-slave-updates'];
   // Only processes are killed, not the machine, so commits need no sync.
-  const rest = [`--socket=${join(data, 'socket')}`, `--init-file=${users}`, '--innodb-flush-log-at-trx-commit=2'];
-  const child = spawn(program, ['--no-defaults', ...place, ...rest], OUTPUT_ONLY);
-  await ready(child, 'ready for connections');
-  return { url: `mysql://polaris@127.0.0.1:${port}/test`, ...handle(child) };
+  const rest = [`--server-id=${port}`, `--init-file=${users}`, '--innodb-flush-log-at-trx-commit=2', '--sync-binlog=0'];
+  const args = [...mysqlPlace(data), ...network, ...own, ...rest, ...more];
+  const server = await launch({ program, args, sentence: 'ready for connections' });
+  return Object.assign(server, { kind, url: `mysql://polaris@127.0.0.1:${port}/test`, port, data, more });
 }
 
-const OUTPUT_ONLY: SpawnOptions = { stdio: ['ignore', 'pipe', 'pipe'] };
+function mysqlPlace(data: string): readonly string[] {
+  return ['--no-defaults', `--datadir=${data}`, `--user=${userInfo().username}`];
+}
 
-/** Waits until the server has printed the sentence on either stream. @throws Error after READY_MS, and ends the server */
-async function ready(child: ChildProcess, sentence: string): Promise<void> {
-  let output = '';
-  const timer = setTimeout(() => child.kill('SIGKILL'), READY_MS);
-  try {
-    await new Promise<void>((resolve, reject) => {
-      const listen = (text: string) => {
-        output = (output + text).slice(-OUTPUT_CHARACTERS);
-        if (output.includes(sentence)) resolve();
-      };
-      // Keeps reading later, because a full pipe would block the server.
-      child.stdout?.setEncoding('utf8').on('data', listen);
-      child.stderr?.setEncoding('utf8').on('data', listen);
-      child.once('error', reject);
-      child.once('close', () => reject(new Error(`${child.spawnfile} did not start: ${output.trim()}`)));
-    });
-  } finally {
-    clearTimeout(timer);
+/** Creates a directory below `dir` for a program of PostgreSQL. @returns the options to run it with */
+function postgresHome(
+  dir: string,
+  home: string,
+): { readonly cwd: string; readonly uid?: number; readonly gid?: number } {
+  const user = runsAsRoot() ? userNamed(POSTGRES_USER) : null;
+  mkdirSync(home, { recursive: true, mode: 0o700 });
+  if (user !== null) {
+    chownSync(home, user.uid, user.gid);
+    // Temporary directories are private; this user must be able to enter, but not to list them.
+    chmodSync(dir, 0o711);
   }
+  return { ...user, cwd: home };
 }
 
-function handle(child: ChildProcess): { readonly pid: number; stop(): Promise<void> } {
-  if (child.pid === undefined) throw new Error(`${child.spawnfile} was not started`);
-  const orphan = () => child.kill('SIGKILL');
-  process.once('exit', orphan);
-  child.once('exit', () => process.off('exit', orphan));
-  return {
-    pid: child.pid,
-    async stop() {
-      if (child.exitCode !== null || child.signalCode !== null) return;
-      const exited = once(child, 'exit');
-      child.kill('SIGTERM');
-      // PostgreSQL waits for open sessions after SIGTERM, and closes them after SIGINT.
-      const timer = setTimeout(() => child.kill('SIGINT'), SESSIONS_MS);
-      await exited;
-      clearTimeout(timer);
-    },
-  };
+function runsPostgres(binDir: string): boolean {
+  if (runsAsRoot() && userNamed(POSTGRES_USER) === null) return false;
+  return POSTGRES_PROGRAMS.every((program) => executable(join(binDir, program)));
 }
 
-function searchPath(): readonly string[] {
-  return (process.env['PATH'] ?? '').split(delimiter).filter((path) => path !== '');
+function installed(program: string): readonly string[] {
+  return [...searchPath(), '/usr/sbin'].map((path) => join(path, program)).filter(executable);
 }
 
 function debianVersions(): readonly string[] {
@@ -198,28 +239,4 @@ function debianVersions(): readonly string[] {
   } catch {
     return [];
   }
-}
-
-function executable(path: string): boolean {
-  try {
-    accessSync(path, constants.X_OK);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-function runsAsRoot(): boolean {
-  return process.getuid?.() === 0;
-}
-
-function userNamed(name: string): { readonly uid: number; readonly gid: number } | null {
-  let rows: readonly string[];
-  try {
-    rows = readFileSync('/etc/passwd', 'utf8').split('\n');
-  } catch {
-    return null;
-  }
-  const [, , uid, gid] = rows.find((row) => row.startsWith(`${name}:`))?.split(':') ?? [];
-  return uid === undefined || gid === undefined ? null : { uid: Number(uid), gid: Number(gid) };
 }
