@@ -4,10 +4,12 @@
  *
  * A line is `<epoch ms>\t<point>\t<epoch>\t<worker>\n`. It is written, and synced in files, before its point is
  * acknowledged: after a crash, also of the machine, lines can be duplicated but never missing. With a fenced sink there
- * are no duplicates.
+ * are no duplicates, and an exactly-once job writes again what its sink has lost.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, type TaskContext } from '../../src/jobtype/client.ts';
+import { type InspectedJob, Master, type SinkContents } from '../../src/jobtype/master.ts';
 import { type AppendSink, openFile } from './sink.ts';
 
 export interface AppendMetadata {
@@ -57,6 +59,14 @@ export class Append extends Client<AppendMetadata> {
     } finally {
       await sink.close();
     }
+  }
+}
+
+export class AppendProof extends Master<AppendMetadata> {
+  /** Only fenced sinks support exactly-once, so no other is asked. */
+  override async inspectSink({ id, metadata: { sink } }: InspectedJob<AppendMetadata>): Promise<SinkContents> {
+    if (sink.startsWith('postgres')) return (await import('./postgres.ts')).inspectTable(id, sink);
+    return (await import('./redis.ts')).inspectList(id, sink);
   }
 }
 

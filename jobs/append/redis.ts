@@ -4,10 +4,12 @@
  * Invariant: no command is sent twice. By default ioredis repeats commands after a lost connection, and a plain list
  * would contain the line twice.
  */
+
 import { Redis } from 'ioredis';
 import { SINK_REPLY_MS } from '../../src/base/limits.ts';
 import { RedisSink, redisFailure } from '../../src/sinks/redis.ts';
 import { fencedPoints } from '../../src/sinks/task.ts';
+import type { FenceContents } from '../../src/sinks/types.ts';
 import { unavailable } from '../../src/sinks/unavailable.ts';
 import type { AppendSink, AppendTask } from './sink.ts';
 
@@ -44,6 +46,17 @@ export async function openList(task: AppendTask, address: string): Promise<Appen
   } catch (thrown) {
     await close();
     throw thrown;
+  }
+}
+
+/** What the fence of `fenced-redis://HOST:PORT/DB?list=KEY` holds of a job. */
+export async function inspectList(job: string, address: string): Promise<FenceContents> {
+  const { url, list } = readAddress(address.slice(FENCED.length));
+  const redis = await connect(url);
+  try {
+    return await new RedisSink({ redis, job, command: 'RPUSH', key: list }).contents();
+  } finally {
+    redis.disconnect();
   }
 }
 

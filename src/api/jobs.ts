@@ -64,6 +64,8 @@ export interface JobJson {
   readonly stream?: { readonly name: string; readonly sealed: boolean };
   /** Present if the job has keyed state. */
   readonly partitions?: PartitionSummaryJson;
+  /** Present if the job ends only when its sink has confirmed it. */
+  readonly sink?: SinkJson;
   /** As submitted. */
   readonly options: JobOptions;
   /** The header `traceparent` of the submit (W3C Trace Context); null if it had none. */
@@ -89,6 +91,16 @@ export interface JobJson {
    * the other fields are those of a job without points, created in 1970.
    */
   readonly deleted?: true;
+}
+
+/** What the sink of an exactly-once job has said. */
+export interface SinkJson {
+  /** When it held all acknowledged points, as ISO 8601; null before that. */
+  readonly confirmedAt: string | null;
+  /** Rows that the job has changed: exact with a confirmation, and some seconds old before. Null without a count. */
+  readonly changed: number | null;
+  /** Acknowledged points that it lacked at some time. They ran again, or are failed. */
+  readonly lostPoints: number;
 }
 
 /** The input of a job. */
@@ -120,7 +132,7 @@ export interface RangesJson {
 }
 
 export interface VerifyJson {
-  /** Whether the acknowledged ranges cover the job's range exactly, without gaps or overlaps. With partitions, all rows are also applied. */
+  /** Whether the acknowledged ranges cover the job's range exactly, without gaps or overlaps. With partitions, all rows are also applied; with a sink, it has confirmed them. */
   readonly covered: boolean;
   /** Neither acknowledged nor failed. With partitions, also what not all of them have applied. */
   readonly missing: readonly RangeJson[];
@@ -131,6 +143,13 @@ export interface VerifyJson {
   readonly skipped?: readonly Skipped[];
   /** Present if the job works a stream that is not sealed: all of this is about the rows that there are. */
   readonly isOpenEnded?: true;
+  /**
+   * Whether the sink has confirmed the covered points, or workers have only acknowledged them, and when (ISO 8601; null while the
+   * job is open). Absent in the answers of older nodes.
+   */
+  readonly proof?: { readonly by: 'sink' | 'workers'; readonly at: string | null };
+  /** Present if a sink confirms the job. `lost` has the ranges of `lostPoints`. */
+  readonly sink?: SinkJson & { readonly lost: readonly RangeJson[] };
   /** What this proves about the job, as a sentence. */
   readonly claim: string;
 }

@@ -158,6 +158,12 @@ export const ERRORS = {
     retry: true,
     text: 'A service that job code uses is not available; the points run again, without losing an attempt, when it is back.',
   },
+  SINK_UNREADABLE: {
+    status: 424,
+    exit: 1,
+    retry: false,
+    text: 'The sink of the job could not say what it holds; the detail says why. The job is unchanged.',
+  },
   NO_RESULT: {
     status: 404,
     exit: 1,

@@ -422,9 +422,15 @@ export class PolarisClient {
    * ```ts
    * const { covered, missing } = await client.verify(id);
    * ```
+   *
+   * With `sink`, the sink of a finished exactly-once job is asked again. Points that it has lost become failed ones, for `retry`.
+   *
+   * @throws PolarisError with `sink`: WRONG_STATE if the job is open or no sink confirms it, SINK_UNREADABLE
    */
-  verify(id: string): Promise<VerifyJson> {
-    return this.#call({ method: 'GET', path: `${jobPath(id)}/verify` });
+  verify(id: string, { sink = false }: { readonly sink?: boolean } = {}): Promise<VerifyJson> {
+    const path = `${jobPath(id)}/verify`;
+    if (!sink) return this.#call({ method: 'GET', path });
+    return this.#call({ method: 'POST', path, isLong: true, timeoutMs: this.#timeoutMs + 2 * MASTER_CALL_MS });
   }
 
   /**

@@ -75,6 +75,10 @@ export class NamespaceApi implements NodeApi {
     this.#ofJob(id, done, () => this.#all.skip(id, range, done, by));
   }
 
+  inspectSink(id: JobId, done: Done<void>, by?: Requester): void {
+    this.#ofJob(id, done, () => this.#all.inspectSink(id, done, by));
+  }
+
   mergeRows(merge: RowMerge, done: Done<void>): void {
     this.#ofJob(merge.job, done, () => this.#all.mergeRows(merge, done));
   }

@@ -250,6 +250,10 @@ export class NodeRequests implements NodeApi {
     this.#change((at) => ({ kind: 'skip-rows', at, id, range }), done, by);
   }
 
+  inspectSink(id: JobId, done: Done<void>, by?: Requester): void {
+    this.#lead(done, ({ leader }) => leader.sinks.request(id, done, by));
+  }
+
   mergeRows(merge: RowMerge, done: Done<void>): void {
     this.#change((at) => ({ ...merge, at }), done, undefined);
   }

@@ -61,6 +61,7 @@ export interface Description {
   readonly metadataSchema: JsonSchema | null;
   readonly deliveries: readonly Delivery[];
   readonly overseen: boolean;
+  readonly inspectsSink: boolean;
   readonly plans: boolean;
   readonly collects: CollectMode | null;
   readonly deliveriesWhen: DeliveriesWhen;
@@ -125,7 +126,7 @@ function isPipeline(type: ClientClass): boolean {
 function isMaster(value: unknown): value is MasterClass {
   if (typeof value !== 'function') return false;
   const methods = isClient(value) ? MASTER_ONLY_METHODS : MASTER_METHODS;
-  return methods.some((method) => hasMethod(value, method));
+  return [...methods, 'inspectSink'].some((method) => hasMethod(value, method));
 }
 
 function hasMethod({ prototype }: { readonly prototype: unknown }, method: string): boolean {
@@ -154,7 +155,9 @@ export function describeExports(module: Readonly<Record<string, unknown>>): Desc
     partitions: partition?.count ?? null,
     dryRun: flagOf('dryRun', declared.dryRun),
     approval: flagOf('approval', declared.approval),
-    overseen: master !== null,
+    // A Master that only reads sinks is told nothing, so jobs without a fence never start it.
+    overseen: master !== null && MASTER_METHODS.some((method) => hasMethod(master, method)),
+    inspectsSink: master !== null && hasMethod(master, 'inspectSink'),
     plans: master !== null && hasMethod(master, 'plan'),
     collects: master === null ? null : collectModeOf(master),
   };

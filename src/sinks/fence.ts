@@ -73,6 +73,11 @@ export function doneWithin(segments: Segments, range: Range): readonly Range[] {
   return done;
 }
 
+/** All points that are done. */
+export function heldBy(segments: Segments): readonly Range[] {
+  return doneWithin(segments, { start: Number.NEGATIVE_INFINITY, end: Number.POSITIVE_INFINITY });
+}
+
 export interface PushedPoints {
   readonly segments: Segments;
   /** The points that must take effect now; the others were done before. Empty if all were. */
@@ -164,6 +169,11 @@ export function notOpened(point: Point, epoch: Epoch): PolarisError {
 
 export function jobDropped(epoch: Epoch, newest: Epoch): PolarisError {
   return new PolarisError('STALE_EPOCH', `the sink rejects epoch ${epoch}: the job was dropped after epoch ${newest}`);
+}
+
+/** A fence that was dropped says nothing about the effects, which must not be taken for lost ones. */
+export function noEvidence(): PolarisError {
+  return new PolarisError('SINK_UNREADABLE', 'the fence of the job was dropped, and with it the record of its points');
 }
 
 export function outOfOrder(point: Point, cursor: Point): PolarisError {

@@ -8,4 +8,4 @@ export { type MemoryEffect, MemorySink } from './memory.ts';
 export { type PointValue, PostgresSink, type PostgresSinkOptions } from './postgres.ts';
 export { type RedisScripting, RedisSink, type RedisSinkOptions } from './redis.ts';
 export { fencedPoints } from './task.ts';
-export type { FencedSink, FencedTask, Pushed } from './types.ts';
+export type { FenceContents, FencedSink, FencedTask, Pushed } from './types.ts';

@@ -2,9 +2,9 @@
  * MemorySink: a fenced sink in memory, for tests of job types.
  */
 import type { Epoch, Point, Range } from '../base/types.ts';
-import { doneWithin, jobDropped, openRange, pushPoints, type Segments } from './fence.ts';
+import { doneWithin, heldBy, jobDropped, noEvidence, openRange, pushPoints, type Segments } from './fence.ts';
 import { type FenceStore, openTask } from './task.ts';
-import type { FencedSink, FencedTask } from './types.ts';
+import type { FenceContents, FencedSink, FencedTask } from './types.ts';
 
 /** One effect of a `MemorySink`. */
 export interface MemoryEffect<V> {
@@ -39,6 +39,12 @@ export class MemorySink<V> implements FencedSink<V> {
 
   open(range: Range, epoch: Epoch): Promise<FencedTask<V>> {
     return openTask(this.#store, range, epoch);
+  }
+
+  /** For `inspectSink` of a Master. @throws PolarisError SINK_UNREADABLE after `drop`. */
+  async contents(): Promise<FenceContents> {
+    if (this.#floor > 0) throw noEvidence();
+    return { held: heldBy(this.#segments) };
   }
 
   async drop(): Promise<void> {

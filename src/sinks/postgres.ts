@@ -13,8 +13,10 @@ import { assert } from '../base/assert.ts';
 import type { Epoch, JobId, Point, Range } from '../base/types.ts';
 import {
   doneWithin,
+  heldBy,
   jobDropped,
   mergeSegments,
+  noEvidence,
   openRange,
   pushPoints,
   type Segments,
@@ -22,7 +24,7 @@ import {
 } from './fence.ts';
 import { TransactionConflict, transaction } from './postgres-transaction.ts';
 import { checkJob, type FenceStore, openTask } from './task.ts';
-import type { FencedSink, FencedTask } from './types.ts';
+import type { FenceContents, FencedSink, FencedTask } from './types.ts';
 
 /** A point and the value that was pushed for it. */
 export interface PointValue<V> {
@@ -63,7 +65,7 @@ export interface PostgresSinkOptions<V> {
  * ```
  */
 export class PostgresSink<V> implements FencedSink<V> {
-  readonly #store: FenceStore<V>;
+  readonly #store: PostgresFence<V>;
 
   /** @throws PolarisError BAD_OPTION for an invalid job id. */
   constructor(options: PostgresSinkOptions<V>) {
@@ -89,6 +91,15 @@ export class PostgresSink<V> implements FencedSink<V> {
     return openTask(this.#store, range, epoch);
   }
 
+  /**
+   * For `inspectSink` of a Master. What it reports is on the disk of a primary, also with `synchronous_commit = off`.
+   *
+   * @throws PolarisError SERVICE_UNAVAILABLE, also on a standby; SINK_UNREADABLE after `drop`.
+   */
+  contents(): Promise<FenceContents> {
+    return this.#store.contents();
+  }
+
   drop(): Promise<void> {
     return this.#store.drop();
   }
@@ -110,6 +121,10 @@ export const FENCE_TABLES = `
     PRIMARY KEY (job, end_point),
     CHECK (start_point <= cursor_point AND cursor_point <= end_point AND start_point < end_point)
   )`;
+
+/** `remote_apply` is the only setting that waits for more. */
+const DURABLE_COMMIT =
+  "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') <> 'remote_apply'";
 
 const COLUMNS = 'start_point, cursor_point, end_point, epoch';
 
@@ -202,6 +217,24 @@ class PostgresFence<V> implements FenceStore<V> {
     );
     if (taken.length > 0) await effect(client, taken);
     return taken.length;
+  }
+
+  async contents(): Promise<FenceContents> {
+    const { pool, job } = this.#options;
+    return transaction(pool, async (client) => {
+      // A standby refuses to assign a transaction id.
+      const { rows } = await client.query(
+        "SELECT txid_current(), to_regclass('polaris_fence_job') IS NULL AS is_missing",
+      );
+      if (rows[0]?.is_missing === true) return { held: [] };
+      await client.query(DURABLE_COMMIT);
+      // The commit of this write flushes all earlier ones.
+      const written = await client.query('UPDATE polaris_fence_job SET floor = floor WHERE job = $1 RETURNING floor', [
+        job,
+      ]);
+      if (Number(written.rows[0]?.floor ?? 0) > 0) throw noEvidence();
+      return { held: heldBy(await selectSegments(client, 'job = $1', '', [job])) };
+    });
   }
 
   async drop(): Promise<void> {

@@ -154,6 +154,22 @@ end
 return { 'pushed', text(count) }
 `;
 
+/**
+ * Returns 'held' and start and cursor of each segment, or 'dropped'. It writes, so that a replica refuses it, and so that there is a
+ * write of this connection to wait for.
+ */
+export const CONTENTS_SCRIPT = `${PRELUDE}
+if redis.call('HEXISTS', fields, 'floor') == 1 then return { 'dropped' } end
+local reply = { 'held' }
+for _, last in ipairs(redis.call('ZRANGE', ends, 0, -1)) do
+  local segment = read(last)
+  reply[#reply + 1] = text(segment.start)
+  reply[#reply + 1] = text(segment.cursor)
+end
+redis.call('HINCRBY', fields, 'inspections', 1)
+return reply
+`;
+
 /** Returns the limit and the use of memory. It gets the keys of the job, so that a cluster runs it where they are. */
 export const MEMORY_SCRIPT = "return { redis.call('INFO', 'memory') }";
 

@@ -9,10 +9,10 @@ import { createHash } from 'node:crypto';
 import { assert } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { Epoch, JobId, Point, Range } from '../base/types.ts';
-import { jobDropped, notOpened, outOfOrder, staleEpoch } from './fence.ts';
-import { DROP_SCRIPT, MEMORY_SCRIPT, OPEN_SCRIPT, PUSH_SCRIPT } from './redis-scripts.ts';
+import { heldBy, jobDropped, noEvidence, notOpened, outOfOrder, staleEpoch } from './fence.ts';
+import { CONTENTS_SCRIPT, DROP_SCRIPT, MEMORY_SCRIPT, OPEN_SCRIPT, PUSH_SCRIPT } from './redis-scripts.ts';
 import { checkJob, type FenceStore, openTask } from './task.ts';
-import type { FencedSink, FencedTask } from './types.ts';
+import type { FenceContents, FencedSink, FencedTask } from './types.ts';
 import { unavailable } from './unavailable.ts';
 
 /** The commands that the sink uses, as clients of all versions of ioredis have them. */
@@ -45,15 +45,17 @@ export interface RedisSinkOptions {
  * ```
  *
  * Exactly-once is as durable as the Redis server. Without `appendfsync always`, or after a failover to a replica that
- * lags, the last effects can be lost together with the progress, and Polaris does not repeat them. A server that may
- * evict any key is refused by `open`, because it would evict effects and progress separately.
+ * lags, the last effects can be lost together with the progress; Polaris repeats them if the Master of the job type
+ * returns `contents()`. A server that may evict any key is refused by `open`, because it would evict effects and progress separately.
  */
 export class RedisSink implements FencedSink<string> {
+  readonly #options: RedisSinkOptions;
   readonly #store: FenceStore<string>;
 
   /** @throws PolarisError BAD_OPTION for an invalid job id. */
   constructor(options: RedisSinkOptions) {
     checkJob(options.job);
+    this.#options = options;
     this.#store = createStore(options);
   }
 
@@ -61,23 +63,64 @@ export class RedisSink implements FencedSink<string> {
     return openTask(this.#store, range, epoch);
   }
 
+  /**
+   * For `inspectSink` of a Master. With `appendonly`, Redis 7.2 and later have what it reports on disk.
+   *
+   * @throws PolarisError SERVICE_UNAVAILABLE, also on a replica; SINK_UNREADABLE after `drop`.
+   */
+  async contents(): Promise<FenceContents> {
+    const { redis } = this.#options;
+    const [status, ...numbers] = await runScript(redis, CONTENTS, keysOf(this.#options), []);
+    if (status !== 'held') throw noEvidence();
+    await awaitSync(redis);
+    return { held: heldBy(rangesOf(numbers).map(({ start, end }) => ({ start, cursor: end, end, epoch: 0 }))) };
+  }
+
   drop(): Promise<void> {
     return this.#store.drop();
   }
 }
 
-function createStore({ redis, job, command, key, prefix = 'polaris' }: RedisSinkOptions): FenceStore<string> {
-  const keys = [`${prefix}:{${job}}:ends`, `${prefix}:{${job}}:fence`];
+function keysOf({ job, prefix = 'polaris' }: RedisSinkOptions): readonly string[] {
+  return [`${prefix}:{${job}}:ends`, `${prefix}:{${job}}:fence`];
+}
+
+function rangesOf(numbers: readonly string[]): readonly Range[] {
+  assert(numbers.length % 2 === 0, 'the script returns pairs');
+  return Array.from({ length: numbers.length / 2 }, (_, at) => {
+    return { start: Number(numbers[2 * at]), end: Number(numbers[2 * at + 1]) };
+  });
+}
+
+/** `appendfsync everysec` can postpone a sync for two seconds. */
+const SYNC_WAIT_MS = 3_000;
+
+/** Waits for the append-only file. A server without one, or without the command, refuses; a Cluster would ask any node. */
+async function awaitSync(redis: RedisScripting): Promise<void> {
+  if (!('call' in redis) || typeof redis.call !== 'function' || ('isCluster' in redis && redis.isCluster === true))
+    return;
+  let reply: unknown;
+  try {
+    reply = await redis.call('WAITAOF', 1, 0, SYNC_WAIT_MS);
+  } catch (thrown) {
+    const failure = redisFailure(thrown);
+    if (failure === thrown) return;
+    throw failure;
+  }
+  if (Array.isArray(reply) && Number(reply[0]) === 0) {
+    throw unavailable('Redis', new Error(`its append-only file was not synced within ${SYNC_WAIT_MS} ms`));
+  }
+}
+
+function createStore(options: RedisSinkOptions): FenceStore<string> {
+  const { redis, command, key } = options;
+  const keys = keysOf(options);
   return {
     async open(range: Range, epoch: Epoch) {
       await refuseEviction(redis, keys);
       const [status, ...numbers] = await runScript(redis, OPEN, keys, [range.start, range.end, epoch]);
       if (status !== 'done') throw errorOf(status, numbers, epoch);
-      const points = numbers.map(Number);
-      assert(points.length % 2 === 0, 'the script returns pairs');
-      return Array.from({ length: points.length / 2 }, (_, at) => {
-        return { start: points[2 * at] ?? 0, end: points[2 * at + 1] ?? 0 };
-      });
+      return rangesOf(numbers);
     },
     async push(first: Point, values: readonly string[], epoch: Epoch) {
       const [status, ...numbers] = await runScript(redis, PUSH, [...keys, key], [command, first, epoch, ...values]);
@@ -98,6 +141,7 @@ interface Script {
 const MEMORY = script(MEMORY_SCRIPT);
 const OPEN = script(OPEN_SCRIPT);
 const PUSH = script(PUSH_SCRIPT);
+const CONTENTS = script(CONTENTS_SCRIPT);
 const DROP = script(DROP_SCRIPT);
 
 function script(text: string): Script {

@@ -35,6 +35,12 @@ export interface FencedSink<V> {
   drop(): Promise<void>;
 }
 
+/** What a fenced sink holds of its job, as `inspectSink` of a Master returns it. */
+export interface FenceContents {
+  /** The points that have taken effect: ascending, disjoint and not adjacent. */
+  readonly held: readonly Range[];
+}
+
 /** Access to the sink under one lease. */
 export interface FencedTask<V> {
   /**

@@ -20,6 +20,7 @@ import type { Range } from '../base/types.ts';
 import { isLastingAdmin } from './access/token-registry.ts';
 import { handlesOf } from './job/checkpoints.ts';
 import { isFinished } from './job/job-lifecycle.ts';
+import { IntervalSet } from './model/interval-set.ts';
 import { type JobPoints, pointsOf } from './model/selection.ts';
 import type { JobView, StateView } from './model/views.ts';
 import { partsOf } from './namespaces/namespace.ts';
@@ -109,6 +110,7 @@ export function checkJob(job: JobView): void {
   checkReexecuted(job);
   checkOutputs(job);
   checkMaster(job);
+  checkSink(job);
   checkState(job);
 }
 
@@ -210,11 +212,13 @@ function checkOutputs(job: JobView): void {
   const { outputs, schema } = job;
   assert(outputs.length <= OUTPUTS_HELD_MAX, 'the outputs of a job are bounded');
   assert(outputs.length === 0 || schema !== null, 'a job with outputs has a schema');
+  const lost = job.sink?.lost ?? [];
+  const acknowledged = lost.length === 0 ? job.covered : IntervalSet.from([...job.covered, ...lost]).ranges;
   let before = job.spec.start;
   for (const output of outputs) {
     assert(before <= output.start && output.start < output.end, 'outputs are sorted and not empty');
     assert(output.handle.schema === schema?.schema, 'the outputs of a job have one schema');
-    assert(covers(job.covered, output), 'the points of an output are covered');
+    assert(covers(acknowledged, output), 'the points of an output are covered, or were lost by the sink');
     const isKnown = job.uncertain.every(({ start, end }) => end <= output.start || output.end <= start);
     assert(isKnown, 'uncertain points have no outputs');
     before = output.end;
@@ -232,6 +236,20 @@ function checkMaster(job: JobView): void {
   );
   const rows = spec.input?.rows ?? Number.POSITIVE_INFINITY;
   assert(spec.input === null || (spec.start >= 0 && spec.end <= rows), 'every point of a job with an input has a row');
+}
+
+function checkSink({ spec, sink, state, tasks, returned, frontier }: JobView): void {
+  assert((sink !== null) === (spec.confirms === true), 'exactly the jobs that a sink confirms have its record');
+  if (sink === null) return;
+  assert(state !== 'done' || sink.confirmedAt !== null, 'a done job is confirmed by its sink');
+  assert((sink.lost.at(-1)?.end ?? frontier) <= frontier, 'only granted points were lost');
+  if (state === 'cancelled') return;
+  const open = [...tasks, ...returned];
+  assert(sink.confirmedAt === null || open.length === 0, 'a confirmed job has no open points');
+  const lost = IntervalSet.from(sink.lost);
+  const isApart = ({ start, end }: Range): boolean =>
+    start === end || [0, end - start].includes(lost.pointsWithin(start, end));
+  assert(open.every(isApart), 'no open range has both lost points and others');
 }
 
 function checkState(job: JobView): void {
@@ -260,8 +278,9 @@ function checkState(job: JobView): void {
   const over = isBegun && !job.isOpenEnded && job.tasks.length === 0 && job.coveredPoints + job.failedPoints === total;
   // A cancel may leave all open points uncertain, and therefore covered.
   const isSettled = state === 'done' || state === 'failed' || (over && state === 'cancelled');
-  // If the job collects, it is done only when its Master has returned the result; partitions have to finish.
-  const isAwaited = (job.partitions !== null || (spec.collects && job.failedPoints === 0)) && !isFinished(state);
+  // If the job collects, it is done only when its Master has returned the result; partitions have to finish, a sink to confirm.
+  const lacksResult = job.partitions !== null || (spec.collects && job.failedPoints === 0);
+  const isAwaited = (lacksResult || job.sink?.confirmedAt === null) && !isFinished(state);
   assert(over === isSettled || (over && isAwaited), 'a job without open points is finished');
   assert(state !== 'pending' || job.startedAt === null, 'a pending job was never granted');
   assert(state !== 'running' || job.startedAt !== null, 'a running job was granted');

@@ -354,6 +354,12 @@ export class StateMachine implements ReplicatedState {
       case 'finish-master':
       case 'master-failed':
         return this.#collect(index, command);
+      case 'sink-answered':
+        return this.#sinkAnswered(command);
+      case 'sink-counted':
+        return this.#jobs.change(command.job)?.sinkCounted(command.changed) ?? this.#noJob(command.job);
+      case 'sink-failed':
+        return this.#jobs.change(command.job)?.sinkFailed(command.error, this.#emit) ?? this.#noJob(command.job);
       case 'worker-join':
         return this.#join(index, command);
       case 'worker-expire':
@@ -624,11 +630,27 @@ export class StateMachine implements ReplicatedState {
     const refusal = job.retry(range, uncertain, this.#emit);
     if (refusal !== null) return refused('WRONG_STATE', `job ${id} has nothing to retry: ${refusal}`);
     if (!finished) return OK;
-    this.#jobs.reopen(id);
-    stream?.jobOpened(job);
-    this.#namespaces.count(namespace, 'openJobs', 1);
+    this.#reopen(job);
     if (this.#protocol < 2) return OK;
     for (const waiting of this.#waitingFor(id)) waiting.dependencyRetried(this.#emit);
+    return OK;
+  }
+
+  /** A finished job starts its next run. */
+  #reopen(job: Job): void {
+    this.#jobs.reopen(job.spec.id);
+    this.#streamOf(job.spec)?.jobOpened(job);
+    this.#namespaces.count(job.spec.namespace, 'openJobs', 1);
+  }
+
+  #sinkAnswered({ job: id, answer, at }: CommandOf<'sink-answered'>): Outcome {
+    const job = this.#jobs.change(id);
+    if (job === undefined) return this.#noJob(id);
+    if (!job.finished) return job.sinkAnswered(answer, at, this.#emit);
+    const refusal = job.sinkRefusal(answer);
+    if (refusal !== null) return refusal;
+    if (answer.lost.length > 0 && job.state !== 'cancelled') this.#reopen(job);
+    job.sinkAnsweredLater(answer, at, this.#emit);
     return OK;
   }
 

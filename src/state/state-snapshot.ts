@@ -69,6 +69,7 @@ import {
   range,
   scheduleSpec,
   schemaHash,
+  sink,
   text,
   token,
   ttlMs,
@@ -88,6 +89,7 @@ import type { Dataset } from './model/dataset-registry.ts';
 import type { Controls, Output, OutputSchema, RunEnd, ScheduleSpec, StageCheckpoint } from './model/job-types.ts';
 import { PARTITIONS_SINCE } from './model/partition-types.ts';
 import type { Quotas } from './model/quotas.ts';
+import { SINKS_SINCE } from './model/sink-types.ts';
 import type { ClockView, FailedRange, MasterView, Reexecuted, Returned, Schedule, Uncertain } from './model/views.ts';
 import type { StreamsImage } from './streams/stream-registry.ts';
 import type { WorkerRecordImage } from './worker-registry.ts';
@@ -196,6 +198,7 @@ const storedJob = struct<StoredJob>({
   annotations: since(ANNOTATIONS_SINCE, annotations, NO_ANNOTATIONS),
   submitter: since(4, nullable(id), null),
   partitions: since(PARTITIONS_SINCE, nullable(partitions), null),
+  sink: since(SINKS_SINCE, nullable(sink), null),
 });
 
 const job = mapped<JobImage, StoredJob>(storedJob, {

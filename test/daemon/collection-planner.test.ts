@@ -33,6 +33,7 @@ function jobWith(starts: readonly number[], changes: Partial<CollectedJob> = {},
     failed: [],
     outputs: starts.map((start) => ({ start, end: start + 1, handle })),
     master: { epoch: 9, state: null, folded: 0 },
+    sink: null,
     ...changes,
   };
 }

@@ -210,6 +210,10 @@ export class FakeExecutor implements Executor {
     this.overseen.push({ call, done });
   }
 
+  inspect(): void {
+    this.calls.push('inspect');
+  }
+
   fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void {
     const fold = { order, done, givenUp: false };
     this.folds.push(fold);

@@ -164,12 +164,13 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
       ...(table.protocol >= 6 && { skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints }),
     };
     const spec = { ...named, options };
-    const { annotations, submitter, partitions, ...others } = stored;
+    const { annotations, submitter, partitions, sink, ...others } = stored;
     const known = {
       ...others,
       ...(isAnnotated(annotations) && { annotations }),
       ...(submitter !== null && { submitter }),
       ...(partitions !== null && { partitions }),
+      ...(sink !== null && { sink }),
     };
     return { ...known, spec: namespace === 'default' ? spec : { ...spec, namespace } };
   });

@@ -27,6 +27,7 @@ const JOB_1 = '10b00000-0000-4000-8000-000000000001';
 const JOB_3 = '10b00000-0000-4000-8000-000000000003';
 const JOB_2 = '10b00000-0000-4000-8000-000000000002';
 const JOB_4 = '10b00000-0000-4000-8000-000000000004';
+const JOB_5 = '10b00000-0000-4000-8000-000000000005';
 const PLACES = [
   { id: 'n1', address: '127.0.0.1:7071' },
   { id: 'n2', address: '[::1]:7072' },
@@ -371,6 +372,12 @@ export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
     handle: HANDLES.output,
     stamp: 27,
   },
+  'sink-answered': {
+    ...{ kind: 'sink-answered', at: AT + 47, job: JOB_5, by: BY },
+    answer: { coveredPoints: 1_000, losses: 0, lost: [{ start: 300, end: 400 }], changed: 70_000 },
+  },
+  'sink-counted': { kind: 'sink-counted', at: AT + 48, job: JOB_5, changed: 65_536 },
+  'sink-failed': { kind: 'sink-failed', at: AT + 49, job: JOB_5, error: 'permission denied' },
 };
 
 export const MEMBER_CHANGE: MemberChange = {
@@ -488,6 +495,22 @@ const KEYED_TAIL: Log = [
   COMMANDS['partitions-failed'],
 ];
 
+/** Index of the first entry of SINK_LOG. */
+const SINK_FROM = KEYED_FROM + KEYED_LOG.length + KEYED_TAIL.length;
+
+/** An exactly-once job whose sink loses points. */
+const SINK_LOG: Log = [
+  {
+    ...{ kind: 'submit-job', stamp: null, at: AT + 47 },
+    spec: spec(JOB_5, { start: 0, end: 1_000, confirms: true, options: { ...OPTIONS, delivery: 'exactly-once' } }),
+  },
+  { ...COMMANDS.grant, at: AT + 47, job: JOB_5, ...OWNERS.w2, size: 1_000 },
+  { kind: 'complete', at: AT + 47, epoch: epochOf(SINK_FROM + 1, 0, 7), cursor: 1_000, begun: 1_000, outputs: [] },
+  COMMANDS['sink-counted'],
+  COMMANDS['sink-failed'],
+  COMMANDS['sink-answered'],
+];
+
 /** Index of the snapshot in the data directory of a version. */
 export function snapshotIndexOf(version: number): number {
   return version < 6 ? 9 : KEYED_FROM + KEYED_LOG.length - 1;
@@ -497,7 +520,7 @@ export function snapshotIndexOf(version: number): number {
 export function logOf(version: number): Log {
   if (version === 1) return LOG;
   const log = LOG.slice(1).map((entry) => withEpochsOf(version, entry));
-  const keyed = version < 6 ? [] : [...KEYED_LOG, ...KEYED_TAIL];
+  const keyed = version < 6 ? [] : [...KEYED_LOG, ...KEYED_TAIL, ...(version < 7 ? [] : SINK_LOG)];
   return [{ kind: 'set-protocol', protocol: version }, ...log, ...(version < 5 ? [] : STREAM_LOG), ...keyed];
 }
 
@@ -574,6 +597,9 @@ const SINCE: { readonly [kind: string]: number } = {
   'merge-partitions': 6,
   'skip-rows': 6,
   'merge-outputs': 6,
+  'sink-answered': 7,
+  'sink-counted': 7,
+  'sink-failed': 7,
 };
 
 /** The commands that a version knows. */

@@ -11,7 +11,7 @@
 import { crc32 } from 'node:zlib';
 import { must } from '../../src/base/assert.ts';
 import { openRecord } from '../../src/base/log-record.ts';
-import type { Epoch, JobId, LogIndex, NodeId, Point, Term } from '../../src/base/types.ts';
+import type { Epoch, JobId, LogIndex, NodeId, Point, Range, Term } from '../../src/base/types.ts';
 import { commandIn, decodeMemberChange, type Roster } from '../../src/daemon/membership/roster.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { decodeCommand } from '../../src/state/codec/command-codec.ts';
@@ -76,6 +76,8 @@ export class Auditor {
   readonly pausedThemselves = new Set<JobId>();
   /** The last run of each job whose end was announced. */
   readonly #finishedRuns = new Map<JobId, number>();
+  /** Ranges that the sink of a job was found to lack, once for each time. */
+  readonly #lost = new Map<JobId, Range[]>();
   readonly #listeners: ((applied: AppliedCommand) => void)[] = [];
 
   constructor(scheduler: Scheduler, trace: Trace, membership: MembershipModel) {
@@ -106,6 +108,9 @@ export class Auditor {
     if (command?.kind === 'progress') for (const { epoch } of command.cursors) this.#claimed(epoch);
     if (command?.kind === 'retry-job') this.#retried(before, command);
     if (command?.kind === 'job-notified') this.#notified(command);
+    if (command?.kind === 'sink-answered' && events.some(({ kind }) => kind === 'points-lost')) {
+      this.#lost.set(command.job, [...(this.#lost.get(command.job) ?? []), ...command.answer.lost]);
+    }
     const touched = new Set<JobId>();
     for (const event of events) {
       if ('job' in event) touched.add(event.job);
@@ -165,6 +170,14 @@ export class Auditor {
       case 'range-failed':
         this.#trace.count(event.kind);
         return expectThat(!event.error.includes(SERVICE_AWAY), () => `an outage cost attempts of job ${event.job}`);
+      case 'points-lost':
+        // The histories of clients know no such change.
+        this.pausedThemselves.add(event.job);
+        return this.#trace.count(
+          this.table.job(event.job)?.finishedAt === null
+            ? 'sink: lost points run again'
+            : 'sink: lost points of a finished job fail',
+        );
       case 'job-finished':
         this.#trace.count(event.run > 1 ? 'a later run finished' : 'a first run finished');
         return this.#finished(event.job, event.run);
@@ -321,10 +334,17 @@ export class Auditor {
       if (listed.times < repeat.count - 1) break;
       point = listed.end;
     }
+    while (point < repeat.to && this.#timesListed(job, point) >= repeat.count - 1) point++;
     expectThat(
       point >= repeat.to,
       () => `${what()}, point ${point} for the ${repeat.count}th time, and does not list it as re-executed`,
     );
+  }
+
+  /** As re-executed, or as lost by the sink. */
+  #timesListed({ spec, reexecuted }: JobView, point: Point): number {
+    const has = ({ start, end }: Range): boolean => start <= point && point < end;
+    return (reexecuted.find(has)?.times ?? 0) + (this.#lost.get(spec.id)?.filter(has).length ?? 0);
   }
 
   // ---- acknowledgements ----------------------------------------------------------------------------------------------

@@ -4,6 +4,7 @@
  * Each rule replaces one method of the daemon, or changes the model around it; `install` returns the function that
  * undoes this.
  */
+
 import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import type { Incarnation, NodeId } from '../../src/base/types.ts';
@@ -32,6 +33,7 @@ import { Job } from '../../src/state/job/job.ts';
 import { copyOfJob } from '../../src/state/job/job-fields.ts';
 import { Outputs } from '../../src/state/job/outputs.ts';
 import { ReturnedRanges } from '../../src/state/job/returned-ranges.ts';
+import { SinkRecord } from '../../src/state/job/sink-record.ts';
 import { BlobReferences } from '../../src/state/model/blob-references.ts';
 import { DatasetRegistry } from '../../src/state/model/dataset-registry.ts';
 import type { Controls } from '../../src/state/model/job-types.ts';
@@ -69,6 +71,8 @@ export interface BrokenRule {
   readonly bugs?: ModelBugs;
   /** The part of its seeds that has jobs with keyed state; none by default, to save time. */
   readonly keyedChance?: number;
+  /** The same for sinks that lose commits. */
+  readonly sinkChance?: number;
   /** A scenario of its own, for a rule that is one of several defences and rarely the last one. */
   readonly provoke?: (seed: number) => string | null;
   readonly install?: () => () => void;
@@ -127,6 +131,29 @@ const EARLY_MS = 500;
 const HUGE = 2 ** 40;
 
 export const BROKEN_RULES: readonly BrokenRule[] = [
+  {
+    name: 'a job ends although its sink lacks points',
+    seedsMax: 20,
+    sinkChance: 1,
+    install: () =>
+      replaceMethod(Job.prototype, 'sinkAnswered', (original) => {
+        return function patched(this: Job, answer, at, emit) {
+          return original.call(this, { ...answer, lost: [] }, at, emit);
+        };
+      }),
+  },
+  {
+    name: 'a sink confirms commits that are not on its disk',
+    seedsMax: 20,
+    sinkChance: 1,
+    bugs: { confirmsUnsynced: true },
+  },
+  {
+    name: 'points that a sink has lost add their outputs again',
+    seedsMax: 40,
+    sinkChance: 1,
+    install: () => replaceMethod(SinkRecord.prototype, 'wasLost', () => () => false),
+  },
   {
     name: 'entries of an older term are committed by counting',
     seedsMax: 5,

@@ -122,6 +122,13 @@ export class Client {
     );
   }
 
+  inspectSink(id: JobId): void {
+    this.#change<void>(
+      (node, answer, by) => node.api.inspectSink(id, answer, by),
+      (result) => this.#world.trace.count(`verify --sink ${endingOf(result)}`),
+    );
+  }
+
   set(id: JobId, changes: Partial<Controls>): void {
     const startedAt = this.#world.now;
     this.#change<void>(

@@ -335,6 +335,16 @@ const EVENTS = [
   'hashes compared',
 ] as const;
 
+const SINKS = [
+  'sink: crashes',
+  'sink: fails over',
+  'sink: loses commits during a confirmation',
+  'sink: confirms a job',
+  'sink: lost points run again',
+  'sink: lost points of a finished job fail',
+  'applied sink-counted',
+] as const;
+
 /** Events that never occurred, in a fixed order. */
 export function unfired(counts: ReadonlyMap<string, number>): string[] {
   const all = [
@@ -352,6 +362,7 @@ export function unfired(counts: ReadonlyMap<string, number>): string[] {
     ...ANNOTATIONS,
     ...NAMESPACES,
     ...ADMISSION,
+    ...SINKS,
     ...EVENTS,
   ];
   return all.filter((kind) => (counts.get(kind) ?? 0) === 0);

@@ -65,6 +65,8 @@ export class ExecutionLog {
   readonly #written: (block: Block, repeats: readonly Repeat[]) => void;
   executions = 0;
   repetitions = 0;
+  /** Points were worked or skipped. */
+  onEffect: (job: JobId, range: Range) => void = () => {};
 
   constructor(written: (block: Block, repeats: readonly Repeat[]) => void) {
     this.#written = written;
@@ -87,6 +89,7 @@ export class ExecutionLog {
     }
     this.executions += block.to - block.from;
     this.#written(block, repeats);
+    this.onEffect(block.job, { start: block.from, end: block.to });
   }
 
   /** Job code skipped points that do not exist. */
@@ -94,6 +97,7 @@ export class ExecutionLog {
     const skipped = this.#skipped.get(job) ?? new IntervalSet();
     skipped.add(start, end);
     this.#skipped.set(job, skipped);
+    this.onEffect(job, { start, end });
   }
 
   /** A Master was notified of the end of a run. */

@@ -8,6 +8,7 @@
  * Invariants: no point is begun after the deadline, at or beyond the limit, or after `ended` · `ended` is called once
  * per start.
  */
+
 import { assert, must } from '../../src/base/assert.ts';
 import type { Handle } from '../../src/base/handle.ts';
 import type { Prng } from '../../src/base/prng.ts';
@@ -18,7 +19,9 @@ import type {
   Executor,
   ExecutorEnding,
   ExecutorHandler,
+  Inspection,
   MasterCall,
+  SinkQuestion,
 } from '../../src/daemon/interfaces/env.ts';
 import type { BrokenType, JobTypeInfo } from '../../src/state/model/job-type.ts';
 import type { StampedOutput } from '../../src/state/model/job-types.ts';
@@ -38,6 +41,7 @@ import { CONNECT_MS } from './outages.ts';
 import { traceOf } from './plan.ts';
 import type { Process } from './process.ts';
 import type { SimEvent } from './scheduler.ts';
+import type { SimSinks } from './sinks.ts';
 import type { Trace } from './trace.ts';
 
 /** The longest call of a Master. */
@@ -59,6 +63,7 @@ const TYPE = {
   hash: 'h1',
   exposure: 'window',
   overseen: true,
+  inspectsSink: true,
   deliveries: DELIVERIES,
   metadataSchema: null,
   dryRun: true,
@@ -97,6 +102,7 @@ export interface SimExecutorOptions {
   readonly obeysDeadline: boolean;
   readonly blobs: Blobs;
   readonly masterStates: MasterStates;
+  readonly sinks: Pick<SimSinks, 'inspect'>;
   readonly foldsInAnyOrder: boolean;
   /** Whether some job hosts die soon after a split, or after they took the next job. */
   readonly hostsDie: () => boolean;
@@ -309,6 +315,12 @@ export class SimExecutor implements Executor {
     const error = prng.chance(0.2) ? 'the Master threw' : null;
     if (error === null && kind === 'complete') executionLog.notified(job, run);
     scheduler.after(prng.next() * MASTER_MS_MAX, () => process.turn('input', () => done(error)));
+  }
+
+  inspect(question: SinkQuestion, done: (inspection: Inspection) => void): void {
+    if (this.#gone) return;
+    const { sinks, process } = this.#options;
+    sinks.inspect(question, (inspection) => process.turn('input', () => done(inspection)));
   }
 
   release(epoch: Epoch): void {

@@ -156,6 +156,10 @@ export class Oracle {
       this.#seenPoints.delete(command.id);
       this.#retries.set(command.id, (this.#retries.get(command.id) ?? 0) + 1);
     }
+    if (command?.kind === 'sink-answered' && command.answer.lost.length > 0) {
+      this.#seenPoints.delete(command.job);
+      this.#retries.set(command.job, (this.#retries.get(command.job) ?? 0) + 1);
+    }
     if (command?.kind !== 'submit-job') return;
     for (const event of events) {
       if (event.kind !== 'job-submitted') continue;

@@ -220,6 +220,9 @@ export class OutputChecker {
   #progressed(job: JobId, epoch: Epoch, { from, to }: { readonly from: Point; readonly to: Point }): boolean {
     const data = this.#dataOf(job);
     if (data === null) return false;
+    // Points that a sink has lost keep their first outputs.
+    const { sink } = must(this.#options.auditor.table.job(job), 'a job with a lease');
+    if (sink?.lost.some(({ start, end }) => start <= from && from < end)) return true;
     const made = emittingRanges(data, from, to).map((piece) => ({ ...piece, epoch }));
     this.#made.set(job, [...(this.#made.get(job) ?? []), ...made]);
     const { outputs } = must(this.#options.auditor.table.job(job), 'a job with a lease');

@@ -5,6 +5,7 @@
  * job that is not paused must finish, and all replicas must agree. This finds clusters that are safe only because they
  * make no progress.
  */
+
 import { must } from '../../src/base/assert.ts';
 import { TICK_MS } from '../../src/base/limits.ts';
 import { createPrng, type Prng } from '../../src/base/prng.ts';
@@ -24,6 +25,8 @@ import type { Action } from './oracle.ts';
 import { Outages } from './outages.ts';
 import { drawPlan, drawSmallJob, type JobPlan, type SeedPlan } from './plan.ts';
 import { SimRunner } from './runner.ts';
+import { SinkFaults } from './sink-faults.ts';
+import { drawSinks } from './sinks.ts';
 import { StreamClient } from './stream-client.ts';
 import { TokenClient } from './token-client.ts';
 import { World, type WorldOptions } from './world.ts';
@@ -49,6 +52,8 @@ export interface RunOptions {
   readonly livenessMs?: number;
   /** Probability that the seed has jobs with keyed state, in place of the usual one. */
   readonly keyedChance?: number;
+  /** The same for exactly-once jobs, whose sinks lose commits. */
+  readonly sinkChance?: number;
   /** Changes what the seed has drawn. */
   readonly adapt?: (plan: SeedPlan) => SeedPlan;
 }
@@ -68,7 +73,7 @@ export function replayLine(seed: number): string {
 }
 
 export function runSeed(seed: number, options: RunOptions = {}): RunResult {
-  const drawn = drawPlan(seed, options.keyedChance);
+  const drawn = drawSinks(drawPlan(seed, options.keyedChance), options.sinkChance);
   const plan = options.adapt?.(drawn) ?? drawn;
   const world = new World({
     seed,
@@ -141,11 +146,14 @@ function play(world: World, plan: SeedPlan, { bugs, livenessMs = LIVENESS_MS_MAX
   if (plan.hasReviews === true) new ApprovalClient(world, createPrng(plan.seed ^ 0xa44e)).start();
   const outages = new Outages(world, createPrng(plan.seed ^ 0xd0c6), plan.outageEveryMs);
   outages.start();
+  const sinkFaults = sinkFaultsOf(world, plan);
+  sinkFaults.start();
   const faults = new Faults(world, plan);
   world.scheduler.after(plan.faultsFromMs, () => faults.start());
   world.runTo(plan.faultsToMs);
   faults.stop();
   outages.stop();
+  sinkFaults.stop();
   traffic.stop();
   for (const one of runners) one.heal();
   world.hookServices.heal();
@@ -169,6 +177,12 @@ function datasetClientOf(
   const readsLocally = bugs?.readsLocally === true;
   const client = new Client({ world, prng: createPrng(seed ^ 0xca11), latencyMsMax: 2, readsLocally });
   return new DatasetClient({ world, plan: datasets, prng: createPrng(seed ^ 0x11b7), client });
+}
+
+function sinkFaultsOf(world: World, { seed, jobs }: SeedPlan): SinkFaults {
+  const client = new Client({ world, prng: createPrng(seed ^ 0x51c7), latencyMsMax: 2 });
+  const confirmed = jobs.filter(({ spec }) => spec.confirms === true).map(({ spec }) => spec.id);
+  return new SinkFaults(world, createPrng(seed ^ 0x51c8), client, confirmed);
 }
 
 function streamClientOf(

@@ -46,6 +46,7 @@ import { Host, Process, type TurnKind } from './process.ts';
 import { RaftChecker } from './raft-checker.ts';
 import { RegisterHistories } from './register-history.ts';
 import { Scheduler } from './scheduler.ts';
+import { SimSinks } from './sinks.ts';
 import { StreamChecker } from './stream-checker.ts';
 import { TimeChecker } from './time-checker.ts';
 import { Trace } from './trace.ts';
@@ -106,6 +107,8 @@ export interface ModelBugs {
   readonly foldsInAnyOrder?: boolean;
   /** Datasets are read from the state of any node. */
   readonly readsLocally?: boolean;
+  /** A confirmation reads commits that are not on disk. */
+  readonly confirmsUnsynced?: boolean;
 }
 
 /** Job hosts notice a closed pipe within this time, and end. */
@@ -165,6 +168,7 @@ export class World {
   readonly streams: StreamChecker;
   readonly outputs: OutputChecker;
   readonly partitions: PartitionChecker;
+  readonly sinks: SimSinks;
   readonly masterStates = new MasterStates();
   /** A fault: some job hosts die soon after a split of their task, or after they took the next job. */
   hostsDie = false;
@@ -232,6 +236,11 @@ export class World {
         blobStores: () => this.blobStores,
       },
       model: (job) => this.models.get(job),
+    });
+    this.sinks = new SimSinks({
+      ...{ auditor: this.auditor, scheduler: this.scheduler, trace: this.trace },
+      prng: createPrng(options.seed ^ 0x51c6),
+      syncs: options.bugs?.confirmsUnsynced !== true,
     });
     this.streams = new StreamChecker(this.auditor, this.trace);
     const isHeldByJobs = (hash: BlobHash): boolean => this.outputs.holds(hash) || this.streams.holds(hash);
@@ -591,6 +600,7 @@ export class World {
       obeysDeadline: this.#options.bugs?.ignoresDeadline !== true,
       blobs: this.blobs(() => sim.plan.config.id),
       masterStates: this.masterStates,
+      sinks: this.sinks,
       foldsInAnyOrder: this.#options.bugs?.foldsInAnyOrder === true,
       hostsDie: () => this.hostsDie,
       isServiceAway: () => this.isServiceAway,

@@ -269,6 +269,23 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
   }),
   'skip-rows': fc.record({ at: natural, id, range: fc.option(fc.record({ start: point, end: point })), by }),
   'merge-outputs': fc.record({ at: natural, job: id, start: point, end: point, handle, stamp: natural }),
+  'sink-answered': fc.record({
+    at: natural,
+    job: id,
+    answer: fc.record({
+      coveredPoints: natural,
+      losses: natural,
+      lost: fc.subarray([
+        { start: -5, end: 0 },
+        { start: 0, end: 7 },
+        { start: 2 ** 40, end: 2 ** 52 },
+      ]),
+      changed: fc.option(natural),
+    }),
+    by,
+  }),
+  'sink-counted': fc.record({ at: natural, job: id, changed: natural }),
+  'sink-failed': fc.record({ at: natural, job: id, error: fc.string() }),
 };
 
 const command: fc.Arbitrary<Command> = fc.oneof(

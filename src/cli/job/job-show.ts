@@ -4,6 +4,7 @@
 
 import type { InputJson, JobJson, RangesJson } from '../../api/jobs.ts';
 import type { PartitionJson, PartitionSummaryJson } from '../../api/partitions.ts';
+import { changedText, noChangeWarning } from '../../api/sink-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import {
   type CliCommand,
@@ -84,6 +85,17 @@ function partitionFields({ count, failed, position, keys, skippedRows }: Partiti
   ];
 }
 
+function sinkFields(job: JobJson): readonly (readonly [string, string])[] {
+  const { sink } = job;
+  if (sink === undefined) return [];
+  const effect = noChangeWarning(job) ?? changedText(sink);
+  const lost = sink.lostPoints === 0 ? '' : `; it had lost ${sink.lostPoints} points`;
+  return [
+    ...(effect === null ? [] : [['effect', effect] as const]),
+    ['sink', `${sink.confirmedAt === null ? 'not confirmed' : `confirmed at ${sink.confirmedAt}`}${lost}`],
+  ];
+}
+
 /** The last lines that its tasks printed. */
 async function showOutput(io: CliIo, client: CliClient, id: string): Promise<void> {
   const lines: string[] = [];
@@ -156,6 +168,7 @@ function fieldsOf(job: JobJson, coloured: boolean): readonly (readonly [string, 
     ['reexecuted', String(progress.reexecuted)],
     ...(progress.lagRows === undefined ? [] : [['lag', renderLag(progress)] as const]),
     ...(job.partitions === undefined ? [] : partitionFields(job.partitions)),
+    ...sinkFields(job),
     ['rate', renderRate(job)],
     ['eta', renderSeconds(progress.etaSeconds)],
     ['created', job.createdAt],

@@ -1,9 +1,10 @@
 /**
- * polaris job verify ID
+ * polaris job verify ID [--sink]
  */
 
 import type { VerifyJson } from '../../api/jobs.ts';
 import { skippedText } from '../../api/partitions.ts';
+import { changedText, proofText } from '../../api/sink-text.ts';
 import { ERRORS } from '../../base/errors.ts';
 import {
   type CliCommand,
@@ -26,12 +27,24 @@ export const jobVerify: CliCommand = {
   build: (parser) =>
     parser
       .positional('id', JOB_ID)
-      .options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) })
-      .epilogue('Exit codes: 0 every point is acknowledged, 3 points are missing, failed, uncertain or skipped.'),
+      .options({
+        sink: {
+          type: 'boolean',
+          describe: 'Ask the sink of a finished exactly-once job again; what it has lost becomes failed',
+        },
+        ...outputOption(),
+        ...settingOptions(CLIENT_KEYS),
+      })
+      .epilogue(
+        'Exit codes: 0 every point is acknowledged, 3 points are missing, failed, uncertain, skipped or not confirmed yet.',
+      ),
   async run(io, args) {
     const client = await clientOf(io, args);
-    const verified = await client.verify(positionalOf(args, 'id'));
+    const id = positionalOf(args, 'id');
+    const verified = await (args['sink'] === true ? client.verify(id, { sink: true }) : client.verify(id));
     io.stdout.write(wantsJson(args) ? renderJson(verified) : renderFields(fieldsOf(verified)));
+    const hasLost = verified.failed.length > 0 && (verified.sink?.lostPoints ?? 0) > 0;
+    if (hasLost) io.stderr.write(`The sink has lost points. To run the failed ones again: polaris job retry ${id}\n`);
     const sound = verified.covered && verified.failed.length === 0 && verified.uncertain.length === 0;
     return sound ? 0 : ERRORS.FAILED_RANGES.exit;
   },
@@ -50,8 +63,17 @@ function fieldsOf(verified: VerifyJson): readonly (readonly [string, string])[] 
     ...skippedLines(verified).map((line) => ['skipped', line] as const),
     ['reexecuted', again.length === 0 ? 'none' : `${again.slice(0, RANGES_SHOWN).join(' ')}${more}`],
     ...(verified.isOpenEnded === true ? [['end', 'open: more rows can come'] as const] : []),
+    ...sinkFields(verified),
+    ['proof', proofText(verified)],
     ['claim', verified.claim],
   ];
+}
+
+function sinkFields({ sink }: VerifyJson): readonly (readonly [string, string])[] {
+  if (sink === undefined) return [];
+  const changed = sink.changed === 0 ? 'NO ROW CHANGED' : changedText(sink);
+  const lost = ['lost by the sink', renderRanges(sink.lost, RANGES_SHOWN)] as const;
+  return changed === null ? [lost] : [lost, ['effect', changed]];
 }
 
 function skippedLines({ skipped }: VerifyJson): readonly string[] {

@@ -3,6 +3,7 @@
  */
 
 import type { JobJson } from '../../api/jobs.ts';
+import { noChangeWarning } from '../../api/sink-text.ts';
 import { ERRORS } from '../../base/errors.ts';
 import { isRowDone } from '../../client/row-wait.ts';
 import type { CliClient, CliIo } from './io.ts';
@@ -48,7 +49,7 @@ export async function waitForJob(
       ...(options.timeoutMs === null ? {} : { timeoutMs: options.timeoutMs }),
     });
     options.view.end();
-    io.stderr.write(skippedNote(job) + stalledText(job));
+    io.stderr.write(skippedNote(job) + noChangeNote(job) + stalledText(job));
     return { exit: options.row === undefined ? exitOf(job) : await exitAtRow(client, job, options.row), job };
   } catch (thrown) {
     options.view.end();
@@ -74,6 +75,11 @@ function hasSkipped({ partitions }: JobJson): boolean {
 
 function skippedNote(job: JobJson): string {
   return hasSkipped(job) ? `Failed rows were skipped. To list them: polaris job verify ${job.id}\n` : '';
+}
+
+function noChangeNote(job: JobJson): string {
+  const warning = noChangeWarning(job);
+  return warning === null ? '' : `WARNING: ${warning}\n`;
 }
 
 /** Of several jobs, the first of these that is the exit code of one of them: what needs a person comes first. */
@@ -107,7 +113,7 @@ export async function waitForJobs(
           continue;
         }
         ended.set(job.id, job);
-        io.stderr.write(`${plainText([job.id, job.state, job.title ?? ''].join(' ').trim())}\n`);
+        io.stderr.write(`${plainText([job.id, job.state, job.title ?? ''].join(' ').trim())}\n${noChangeNote(job)}`);
       }
       // Some of the others may have been resumed while one ended.
       isSettled = stalled.length === open.length;

@@ -1,7 +1,9 @@
 /**
  * Job progress: a bar on a terminal, and elsewhere one line per 5 % or change of state, so that CI logs stay short.
  */
+
 import type { JobJson } from '../../api/jobs.ts';
+import { changedText } from '../../api/sink-text.ts';
 import { COLUMNS_DEFAULT, type Output } from './io.ts';
 import { coveredShare, percentOf, plainText, renderLag, renderRate, renderSeconds, renderState } from './render.ts';
 
@@ -22,7 +24,10 @@ export function createProgressView(output: Output, coloured: boolean): ProgressV
 
 function progressText(job: JobJson, coloured: boolean): string {
   const { done, total, failed, uncertain, reexecuted, lagRows = 0 } = job.progress;
+  const lost = job.sink?.lostPoints ?? 0;
   const notes = [
+    changedText(job.sink) ?? '',
+    lost > 0 ? `${lost} were lost by the sink` : '',
     failed > 0 ? `${failed} failed` : '',
     uncertain > 0 ? `${uncertain} uncertain` : '',
     reexecuted > 0 ? `${reexecuted} may have run again` : '',

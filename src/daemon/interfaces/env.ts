@@ -117,6 +117,8 @@ export interface Executor {
    * function that cancels the order; otherwise `done` is called once, in a later turn, and never after `stop`.
    */
   fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void;
+  /** Has a Master read the sink of a job; its type must have one that does. Calls back as `oversee` does. */
+  inspect(question: SinkQuestion, done: (inspection: Inspection) => void): void;
   /** Keeps the keyed state of partitions, and applies rows to it. */
   readonly partitions: PartitionExecutor;
   /** Ends all job code, then calls back. */
@@ -153,6 +155,18 @@ export interface MasterCall {
   readonly memoryMb: number | null;
   readonly report: JobReport;
 }
+
+/** Asks a Master what the sink of a job with this range holds. */
+export interface SinkQuestion extends Range, Pick<MasterCall, 'name' | 'metadata' | 'memoryMb'> {
+  readonly job: JobId;
+  /** Whether the answer confirms the job. Otherwise only its count is used. */
+  readonly isFinal: boolean;
+}
+
+export type Inspection =
+  /** `held` is ascending, and within the range of the question. */
+  | { readonly kind: 'answered'; readonly held: readonly Range[]; readonly changed: number | null }
+  | { readonly kind: 'failed'; readonly isOutage: boolean; readonly error: string };
 
 /** Outputs for a Master to collect. */
 export interface CollectOrder {

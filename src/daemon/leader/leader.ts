@@ -30,6 +30,7 @@ import type { Done, JobPace, ScheduleError, WorkerStatus } from '../interfaces/n
 import { Collector } from '../masters/collector.ts';
 import { CompletionNotifier } from '../masters/completion-notifier.ts';
 import { ProgressNotifier } from '../masters/progress-notifier.ts';
+import { SinkInspector } from '../masters/sink-inspector.ts';
 import { PartitionScheduler } from '../partitions/partition-scheduler.ts';
 import type { Standing } from '../partitions/placement.ts';
 import { AppendBatcher } from './append-batcher.ts';
@@ -86,6 +87,8 @@ export class Leader {
   readonly #completionNotifier: CompletionNotifier;
   readonly #progressNotifier: ProgressNotifier;
   readonly #collector: Collector;
+  /** Sinks of exactly-once jobs. */
+  readonly sinks: SinkInspector;
   readonly #partitions: PartitionScheduler;
   readonly #schedules: ScheduleTrigger;
   readonly #crashDetector: CrashDetector;
@@ -131,6 +134,7 @@ export class Leader {
     this.#completionNotifier = new CompletionNotifier({ table, clock, prng, hooks, executor, log, stamp, propose });
     this.#progressNotifier = new ProgressNotifier({ table, clock, executor, log });
     this.#collector = new Collector({ table, clock, prng, executor, log, stamp, propose });
+    this.sinks = new SinkInspector({ table, clock, prng, executor, log, stamp, propose });
     this.#schedules = new ScheduleTrigger({
       ...{ table, log, stamp, propose },
       types: executor.types,
@@ -228,6 +232,7 @@ export class Leader {
   /** Why an open job gets no new tasks or makes no progress at the moment, if its state does not show it. */
   blockedReason(job: JobId): string | null {
     return (
+      this.sinks.blockedReason(job) ??
       this.#partitions.blockedReason(job) ??
       this.#dispatcher.blockedReason(job) ??
       this.#collector.blockedReason(job) ??
@@ -452,15 +457,23 @@ export class Leader {
       case 'task-ended':
         this.#leaseNotifier.ended(event.worker, event.epoch);
         this.#collector.changed(event.job);
+        this.sinks.changed(event.job);
         if (event.how === 'cancelled') this.#leaseNotifier.notifyLater(event.worker);
         return;
       case 'job-evicted':
         this.#progressNotifier.forget(event.job);
         this.#collector.forget(event.job);
+        this.sinks.forget(event.job);
         return this.#completionNotifier.forget(event.job);
       case 'task-progressed':
         this.#collector.changed(event.job);
+        this.sinks.changed(event.job);
         return this.#progressNotifier.progressed(event.job);
+      case 'sink-confirmed':
+        return this.#collector.changed(event.job);
+      case 'points-lost':
+        this.sinks.changed(event.job);
+        return this.#dispatcher.jobRetried(event.job);
       case 'job-submitted':
       case 'job-state':
       case 'job-finished':
@@ -477,6 +490,7 @@ export class Leader {
     for (const job of this.#options.table.stream(name)?.jobs ?? []) {
       this.#dispatcher.jobRetried(job);
       this.#collector.changed(job);
+      this.sinks.changed(job);
     }
   }
 
@@ -491,6 +505,7 @@ export class Leader {
     this.#completionNotifier.follow(job);
     this.#progressNotifier.follow(job);
     this.#collector.follow(job);
+    this.sinks.changed(job.spec.id);
   }
 
   // ---- Periodic work --------------------------------------------------------------------------------------------
@@ -513,6 +528,7 @@ export class Leader {
     this.#completionNotifier.tick();
     this.#progressNotifier.tick();
     this.#collector.tick();
+    this.sinks.tick();
     this.#partitions.tick();
     this.#schedules.tick();
     this.#streamRetention.tick(now);
@@ -538,6 +554,7 @@ export class Leader {
     this.#completionNotifier.close();
     this.#progressNotifier.close();
     this.#collector.close();
+    this.sinks.close();
     this.#drainRequests.close();
   }
 

@@ -6,7 +6,7 @@
  * for more unless the job is covered.
  *
  * Invariants: one order at a time, under this leader's epoch · in order, an output is folded only when all points
- * before it are covered · the Master finishes when everything is covered and all outputs are folded.
+ * before it are covered · the Master finishes when everything is covered and confirmed, and all outputs are folded.
  */
 import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
@@ -43,7 +43,17 @@ export type CollectionStep =
 
 export type CollectedJob = Pick<
   JobView,
-  'spec' | 'end' | 'isOpenEnded' | 'state' | 'reason' | 'covered' | 'coveredPoints' | 'failed' | 'outputs' | 'master'
+  | 'spec'
+  | 'end'
+  | 'isOpenEnded'
+  | 'state'
+  | 'reason'
+  | 'covered'
+  | 'coveredPoints'
+  | 'failed'
+  | 'outputs'
+  | 'master'
+  | 'sink'
 >;
 
 const WAIT: CollectionStep = { kind: 'wait', until: Number.POSITIVE_INFINITY };
@@ -78,7 +88,7 @@ export class CollectionPlanner {
   next(job: CollectedJob, now: number): CollectionStep {
     if (!mayCollect(job)) return WAIT;
     const points = pointsOf(job.spec).count(job.spec.start, job.end);
-    const isCovered = !job.isOpenEnded && job.coveredPoints === points;
+    const isCovered = !job.isOpenEnded && job.coveredPoints === points && job.sink?.confirmedAt !== null;
     const ready = this.#collecting === 'in-order' ? job.outputs.slice(0, countReady(job)) : job.outputs;
     if (ready.length === 0 && !(isCovered && job.outputs.length === 0)) return WAIT;
     if (now < this.#retryAt) return { kind: 'wait', until: this.#retryAt };

@@ -39,6 +39,7 @@ export const NEEDS: { readonly [route: string]: Need } = {
   'POST /v1/jobs/:id/cancel': 'operate',
   'POST /v1/jobs/:id/approve': 'operate',
   'POST /v1/jobs/:id/retry': 'operate',
+  'POST /v1/jobs/:id/verify': 'operate',
   'POST /v1/jobs/:id/skip': 'operate',
 
   'GET /v1/schedules': 'read',

@@ -1,17 +1,21 @@
 /**
  * Actions on jobs: POST /v1/jobs/:id/{pause,resume,cancel,approve,retry,skip} and PATCH /v1/jobs/:id. Each responds with the job after the
- * commit.
+ * commit. POST /v1/jobs/:id/verify asks the sink, and responds with the proof.
  */
 
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { JobId, Json } from '../../base/types.ts';
 import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
 import type { Requester } from '../../state/model/requester.ts';
+import { SINKS_SINCE } from '../../state/model/sink-types.ts';
 import { findJob, isFullId } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
+import { goneWith } from '../request/long-poll-limiter.ts';
 import {
   annotateJob,
   controlJob,
+  INSPECTION_WAIT_MS,
+  inspectSink,
   type JobAction,
   readTable,
   retryJob,
@@ -23,6 +27,7 @@ import { requesterOf } from '../request/requester.ts';
 import type { HttpContext, HttpRoute } from '../request/route.ts';
 import { pathId } from '../request/state-reads.ts';
 import { parseChanges } from './control-schema.ts';
+import { verifyJson } from './job-json.ts';
 import { viewJob } from './jobs.ts';
 
 const ACTIONS: readonly JobAction[] = ['pause', 'resume', 'cancel', 'approve'];
@@ -42,6 +47,7 @@ export function jobActionRoutes(context: HttpContext): readonly HttpRoute[] {
     ...routes,
     { method: 'POST', url: '/v1/jobs/:id/retry', handle: retry },
     { method: 'POST', url: '/v1/jobs/:id/skip', handle: skip },
+    { method: 'POST', url: '/v1/jobs/:id/verify', handle: verify },
     { method: 'PATCH', url: '/v1/jobs/:id', handle: set },
   ];
 
@@ -59,6 +65,20 @@ export function jobActionRoutes(context: HttpContext): readonly HttpRoute[] {
     const range = parseSkip(request.body);
     const body: Json = range === null ? {} : { range: [range.start, range.end] };
     return act(context, request, reply, body, (id, by) => skipRows(context.api, id, range, by));
+  }
+
+  async function verify(request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+    const refusal = context.api.refusalBefore(SINKS_SINCE);
+    if (refusal !== null) throw refusal;
+    expectNothing(request.query, 'the query');
+    expectNothing(request.body, 'the body');
+    const given = pathId(request);
+    const patient = { kind: 'plan', waitMs: INSPECTION_WAIT_MS, gone: goneWith(reply).signal } as const;
+    return onLeader(context, { request, reply, write: true, patient }, async () => {
+      const id = await readTable(context.api, 'linearizable', (table) => findJob(table, given).spec.id);
+      await inspectSink(context.api, id, requesterOf(context, request));
+      return reply.send(await readTable(context.api, 'local', (table) => verifyJson(findJob(table, id))));
+    });
   }
 
   async function set(request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {

@@ -11,6 +11,7 @@ import type {
   ProgressJson,
   RangeJson,
   RangesJson,
+  SinkJson,
   UncertainJson,
   VerifyJson,
 } from '../../api/jobs.ts';
@@ -22,6 +23,7 @@ import type { JobId, Range } from '../../base/types.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { controlsOf, fillOptions } from '../../state/model/options.ts';
 import { countPoints, pointsOf, selectionOf } from '../../state/model/selection.ts';
+import type { SinkView } from '../../state/model/sink-types.ts';
 import type { FailedRange, JobView, Uncertain } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { JobSpeed } from './job-speed.ts';
@@ -51,6 +53,7 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     input: input === null ? null : { dataset: inputName, handle: input },
     ...(stream !== undefined && { stream: { name: inputName ?? '', sealed: !job.isOpenEnded } }),
     ...(job.partitions !== null && { partitions: summaryJson(job.partitions) }),
+    ...(job.sink !== null && { sink: sinkJson(job, job.sink) }),
     options,
     traceparent,
     controls: job.controls,
@@ -137,19 +140,39 @@ export function rangesJson(job: JobView): RangesJson {
 export function verifyJson(job: JobView): VerifyJson {
   const whole = { start: job.spec.start, end: job.end };
   const failed = merged(job.failed);
-  const { partitions } = job;
+  const { partitions, sink } = job;
   const keyed = partitions === null ? null : summaryJson(partitions);
   const done = keyed === null ? job.covered : below(job.covered, keyed.position);
+  const isApplied = keyed === null || keyed.failed + keyed.skipped === 0;
+  // The sink of an open-ended job is not asked yet.
+  const isConfirmed = sink?.confirmedAt !== null || job.isOpenEnded;
   return {
-    covered: tilesExactly(done, whole) && (keyed === null || keyed.failed + keyed.skipped === 0),
+    covered: tilesExactly(done, whole) && isApplied && isConfirmed,
     missing: gaps(merged([...done, ...failed]), whole).map(pair),
     failed: failed.map(pair),
     uncertain: job.uncertain.map(pair),
     reexecuted: job.reexecuted.map(({ start, end, times, workers }) => ({ start, end, times, workers })),
     ...(job.isOpenEnded && { isOpenEnded: true as const }),
     ...(partitions !== null && { skipped: partitions.skipped }),
+    proof: proofOf(job),
+    ...(sink !== null && { sink: { ...sinkJson(job, sink), lost: sink.lost.map(pair) } }),
     claim: keyed === null ? claimOf(job) : `${keyedClaimOf(keyed)}; tasks: ${claimOf(job)}`,
   };
+}
+
+function sinkJson({ spec }: JobView, { confirmedAt, changed, lost }: SinkView): SinkJson {
+  const points = pointsOf(spec);
+  return {
+    confirmedAt: confirmedAt === null ? null : isoTime(confirmedAt),
+    changed,
+    lostPoints: lost.reduce((sum, { start, end }) => sum + points.count(start, end), 0),
+  };
+}
+
+function proofOf({ sink, finishedAt }: JobView): NonNullable<VerifyJson['proof']> {
+  const confirmedAt = sink?.confirmedAt ?? null;
+  if (confirmedAt !== null) return { by: 'sink', at: isoTime(confirmedAt) };
+  return { by: 'workers', at: finishedAt === null ? null : isoTime(finishedAt) };
 }
 
 /** "0 duplicates" is claimed only if the sink takes part in the delivery. */

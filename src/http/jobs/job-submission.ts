@@ -8,6 +8,7 @@
  * An Idempotency-Key is hashed into a job id. So there is no table of keys, and a key is remembered exactly as long as
  * the id of its job.
  */
+
 import type { FastifyRequest } from 'fastify';
 import { v4 } from 'uuid';
 import { derivedId } from '../../base/derived-id.ts';
@@ -25,6 +26,7 @@ import type { Delivery, ScheduledSpec } from '../../state/model/job-types.ts';
 import { fillOptions } from '../../state/model/options.ts';
 import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
 import { CHECKPOINTS_SINCE, notAPipeline, offersPipeline } from '../../state/model/pipelines.ts';
+import { SINKS_SINCE } from '../../state/model/sink-types.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { readTable, type SubmitOutcome, submitJob } from '../request/node-calls.ts';
@@ -173,6 +175,8 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   const collects = known.before?.collects ?? (type?.collects ?? null) !== null;
   const partitions = (known.before === undefined ? type?.partitions : known.before.partitions) ?? null;
   if (partitions === null) checkUnkeyed(spec);
+  const hasSink = delivery === 'exactly-once' && type?.inspectsSink === true && partitions === null;
+  const confirms = known.before === undefined ? hasSink && known.protocol >= SINKS_SINCE : known.before.confirms;
   const typeDefault = known.before?.options.commitEvery ?? type?.commitEvery ?? spec.options.commitEvery;
   const commitEvery = job.hasCommitEvery ? spec.options.commitEvery : typeDefault;
   const points = await resolvePoints(context, job, known.before);
@@ -189,6 +193,7 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
     collects,
     namespace,
     ...(partitions !== null && { partitions }),
+    ...(confirms && { confirms }),
   };
 }
 

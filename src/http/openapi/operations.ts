@@ -198,6 +198,13 @@ const JOBS: { readonly [route: string]: Operation } = {
     answers: answer('VerifyJson'),
     errors: JOB_ERRORS,
   },
+  'POST /v1/jobs/:id/verify': {
+    id: 'verifyJobWithSink',
+    tag: 'Jobs',
+    summary: 'Asks the sink of a finished job again; points that it has lost become failed ones',
+    answers: answer('VerifyJson'),
+    errors: [...JOB_ERRORS, 'WRONG_STATE', 'SINK_UNREADABLE'],
+  },
   'GET /v1/jobs/:id/failures': {
     id: 'listFailures',
     tag: 'Jobs',

@@ -2,9 +2,10 @@
  * Turns the callbacks of NodeApi into promises with a time limit. A leader that is cut off from its quorum never calls back,
  * and must not hold a request forever.
  */
+
 import type { RunnerAnswer, RunnerRequest } from '../../api/runner-api.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { COMMIT_WAIT_MS, READ_WAIT_MS } from '../../base/limits.ts';
+import { COMMIT_WAIT_MS, MASTER_CALL_MS, READ_WAIT_MS } from '../../base/limits.ts';
 import type { JobId, NodeId, Range } from '../../base/types.ts';
 import type {
   Consistency,
@@ -53,6 +54,13 @@ export function retryJob(
 
 export function skipRows(api: NodeApi, id: JobId, range: Range | null, by: Requester): Promise<void> {
   return settle((done) => api.skip(id, range, done, by), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
+}
+
+/** The call of the Master may wait for one other. */
+export const INSPECTION_WAIT_MS = 2 * MASTER_CALL_MS + COMMIT_WAIT_MS;
+
+export function inspectSink(api: NodeApi, id: JobId, by: Requester): Promise<void> {
+  return settle((done) => api.inspectSink(id, done, by), INSPECTION_WAIT_MS, 'OUTCOME_UNKNOWN');
 }
 
 export function setControls(api: NodeApi, id: JobId, changes: Partial<Controls>, by: Requester): Promise<void> {

@@ -4,12 +4,13 @@
  * Collecting needs an instance with a known state: `create` makes one and restores its state, and from then on all
  * calls go to it. An order for another instance fails as `lost`.
  */
+
 import { pathToFileURL } from 'node:url';
 import { parentPort, workerData } from 'node:worker_threads';
 import { must, unreachable } from '../../base/assert.ts';
 import { errorText, outageReason, PolarisError } from '../../base/errors.ts';
 import { JOB_LOG_LINES_PER_SECOND } from '../../base/limits.ts';
-import type { MasterCall } from '../../daemon/interfaces/env.ts';
+import type { Inspection, MasterCall, SinkQuestion } from '../../daemon/interfaces/env.ts';
 import { exportedType } from '../../jobtype/exported-type.ts';
 import type { Master, OverseenJob, PlannedJob } from '../../jobtype/master.ts';
 import type {
@@ -23,6 +24,7 @@ import type {
 } from '../protocol/host-messages.ts';
 import { LineLimiter } from '../protocol/log-lines.ts';
 import { showSourceLines } from '../protocol/source-lines.ts';
+import { readSinkContents } from './sink-contents.ts';
 
 /** Interval at which progress is reported: much shorter than MASTER_CALL_MS. */
 export const MASTER_PROGRESSED_MS = 1_000;
@@ -87,6 +89,8 @@ async function call(order: MasterOrder): Promise<Partial<MasterReturn>> {
       return {};
     case 'plan':
       return { value: await plan(order) };
+    case 'inspect':
+      return { value: await inspect(order.question) };
     case 'create':
       await create(order);
       return {};
@@ -114,6 +118,12 @@ async function notify(call: MasterCall): Promise<void> {
   const called = await master;
   if (call.kind === 'progress') await called.onProgress?.(overseenJob(call));
   else await called.onComplete?.(overseenJob(call));
+}
+
+async function inspect({ job: id, metadata, start, end, isFinal }: SinkQuestion): Promise<Inspection> {
+  master ??= load();
+  const contents = await (await master).inspectSink?.({ id, metadata: JSON.parse(metadata), start, end, isFinal, log });
+  return readSinkContents(contents, { start, end });
 }
 
 function overseenJob({ metadata, report: { job: id, ...more } }: MasterCall): OverseenJob {

@@ -28,7 +28,9 @@ import type {
   Executor,
   ExecutorEnding,
   ExecutorHandler,
+  Inspection,
   MasterCall,
+  SinkQuestion,
   TaskBlobs,
 } from '../../daemon/interfaces/env.ts';
 import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
@@ -38,6 +40,7 @@ import type { KeyedJob } from '../../wire/partition-messages.ts';
 import type { HostReference } from '../masters/collect-step.ts';
 import { MasterInstances } from '../masters/master-instances.ts';
 import { type MadePlan, MasterPlanner, type Planner, type PlanRequest } from '../masters/master-planner.ts';
+import { inspectionOf } from '../masters/sink-contents.ts';
 import { PartitionHosts } from '../partitions/partition-hosts.ts';
 import { DeadlineTimer } from '../protocol/deadline-timer.ts';
 import type { MasterReturn } from '../protocol/host-messages.ts';
@@ -173,6 +176,17 @@ class HostExecutor implements Executor, Planner {
       if (this.#stopped === null) done(error);
     };
     host.runMaster({ kind: 'notify', call }, { returned });
+  }
+
+  inspect(question: SinkQuestion, done: (inspection: Inspection) => void): void {
+    if (this.#stopped !== null) return;
+    const type = must(this.#options.types.get(question.name), 'only nodes with the job type call its Master');
+    const host = this.#hostFor(question, type);
+    this.#occupy(host);
+    const returned = (answer: MasterReturn) => {
+      if (this.#stopped === null) done(inspectionOf(answer));
+    };
+    host.runMaster({ kind: 'inspect', question }, { returned });
   }
 
   fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void {

@@ -8,9 +8,10 @@
  * position into shared memory (see shared-progress.ts), the host reports `progress`, the node answers `committed` once
  * the log has it, and `ended` is reported exactly once.
  */
+
 import type { ErrorCode } from '../../base/errors.ts';
 import type { Epoch, JobId, NodeId, Point, Range } from '../../base/types.ts';
-import type { ExecutorEnding, MasterCall } from '../../daemon/interfaces/env.ts';
+import type { ExecutorEnding, MasterCall, SinkQuestion } from '../../daemon/interfaces/env.ts';
 import type { JobTypeKind } from '../../jobtype/exported-type.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer, DataRequest } from './data-messages.ts';
@@ -162,6 +163,7 @@ export type ThreadReport =
 /** An order to a Master: a notification about its job, a plan, or a step of collecting its outputs. */
 export type MasterOrder =
   | { readonly kind: 'notify'; readonly call: MasterCall }
+  | { readonly kind: 'inspect'; readonly question: SinkQuestion }
   /** `path` is the Arrow file to write if the plan has rows. */
   | { readonly kind: 'plan'; readonly job: JobId; readonly metadata: string; readonly path: string }
   | {

@@ -135,6 +135,8 @@ function changeOf(command: Requested): { readonly action: AuditAction; readonly 
       return { action: 'job retry', object: command.id };
     case 'skip-rows':
       return { action: 'job skip', object: command.id };
+    case 'sink-answered':
+      return { action: 'job verify --sink', object: command.job };
     case 'set-job':
       return { action: 'job set', object: command.id };
     case 'annotate-job':

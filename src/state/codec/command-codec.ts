@@ -48,6 +48,7 @@ import type { Controls, StageCheckpoint } from '../model/job-types.ts';
 import { PARTITIONS_SINCE } from '../model/partition-types.ts';
 import type { Quotas } from '../model/quotas.ts';
 import { AUDIT_ACTIONS, type Requester } from '../model/requester.ts';
+import { SINKS_SINCE } from '../model/sink-types.ts';
 import type { Retention } from '../model/stream-types.ts';
 import {
   ANNOTATIONS_SINCE,
@@ -74,6 +75,7 @@ import {
   requester,
   scheduleKey,
   scheduleSpec,
+  sinkAnswer,
   stampedOutputs,
   text,
   title,
@@ -444,6 +446,9 @@ const command = union<Command, 'kind'>('kind', {
   },
   'skip-rows': { number: 58, since: PARTITIONS_SINCE, fields: { at, id, range: nullable(struct(range)), by } },
   'merge-outputs': { number: 59, since: PARTITIONS_SINCE, fields: { at, job: id, ...range, handle, stamp: natural } },
+  'sink-answered': { number: 60, since: SINKS_SINCE, fields: { at, job: id, answer: sinkAnswer, by } },
+  'sink-counted': { number: 61, since: SINKS_SINCE, fields: { at, job: id, changed: natural } },
+  'sink-failed': { number: 62, since: SINKS_SINCE, fields: { at, job: id, error: clippedErrorText } },
 });
 
 /**

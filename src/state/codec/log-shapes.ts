@@ -88,6 +88,7 @@ import { CHECKPOINTS_SINCE, isCheckpoints } from '../model/pipelines.ts';
 import type { Quotas } from '../model/quotas.ts';
 import type { Requester } from '../model/requester.ts';
 import { decodeRuns, POINTS_BYTES_MAX, selectionOf } from '../model/selection.ts';
+import { LOST_RANGES_MAX, SINKS_SINCE, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
 import { OPEN_END } from '../model/stream-types.ts';
 import { clipText, isWellFormed, utf8Length } from '../model/text.ts';
 import { isWorkerLabel, WORKER_LABEL_LENGTH_MAX, WORKER_LABELS_MAX } from '../model/worker-labels.ts';
@@ -324,8 +325,10 @@ export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<J
 
 export const partitionCount = since(PARTITIONS_SINCE, optional(integer(1, PARTITIONS_MAX)), undefined);
 
+const confirms = since(SINKS_SINCE, optional(bit), undefined);
+
 /** The first fields of the specifications of jobs and schedules. */
-const work: Fields<Omit<ScheduledSpec, 'partitions'>> = {
+const work: Fields<Omit<ScheduledSpec, 'partitions' | 'confirms'>> = {
   name: typeName,
   ...range,
   metadata: checked(text(1, METADATA_BYTES_MAX), (value) => {
@@ -365,6 +368,7 @@ export const jobSpec = checked(
     points: since(4, optional(points), undefined),
     stream: since(5, optional(natural), undefined),
     partitions: partitionCount,
+    confirms,
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );
@@ -388,6 +392,7 @@ function workComplaint(work: ScheduledSpec, _: string, version: number): string 
   if (start > end || !Number.isSafeInteger(end - start)) return 'the range is negative or has more than 2^53-1 points';
   if (start === end && version < EMPTY_JOBS_SINCE) return 'the range is empty';
   if (input !== null && (start < 0 || end > input.rows)) return 'the range has points without a row of the input';
+  if (work.confirms && work.partitions !== undefined) return 'partitions cannot take back the points that a sink loses';
   if (collects && !overseen) return 'collects is set without a Master';
   if (collects && work.partitions !== undefined) return 'outputs go to a Master or to partitions, not to both';
   return null;
@@ -399,7 +404,7 @@ export const scheduleSpec = checked(
     key: scheduleKey,
     cron: text(1, CRON_LENGTH_MAX),
     timeZone: text(1, TIME_ZONE_LENGTH_MAX),
-    spec: checked(struct<ScheduledSpec>({ ...work, partitions: partitionCount }), (spec, name, version) => {
+    spec: checked(struct<ScheduledSpec>({ ...work, partitions: partitionCount, confirms }), (spec, name, version) => {
       // Each run plans its own input.
       return spec.input === null && spec.inputName === null
         ? workComplaint(spec, name, version)
@@ -418,6 +423,30 @@ export const offers = list(
   }),
   OFFERS_MAX,
 );
+
+// ---- Sinks ----------------------------------------------------------------------------------------------------------
+
+function ascendingRanges(countMax: number): Shape<readonly Range[]> {
+  return checked(list(struct<Range>(range), countMax), (ranges, name) => {
+    const isValid = ({ start, end }: Range, at: number): boolean =>
+      start < end && Number.isSafeInteger(end - start) && start >= (ranges[at - 1]?.end ?? start);
+    return ranges.every(isValid) ? null : `${name} is not a list of disjoint, ascending ranges`;
+  });
+}
+
+export const sinkAnswer = struct<SinkAnswer>({
+  coveredPoints: natural,
+  losses: natural,
+  lost: ascendingRanges(LOST_RANGES_MAX + 1),
+  changed: nullable(natural),
+});
+
+export const sink = struct<SinkView>({
+  confirmedAt: nullable(natural),
+  changed: nullable(natural),
+  lost: ascendingRanges(LOST_RANGES_MAX),
+  losses: natural,
+});
 
 // ---- Access ---------------------------------------------------------------------------------------------------------
 

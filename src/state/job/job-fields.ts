@@ -37,6 +37,7 @@ const FIELDS: { readonly [K in keyof JobView]: true } = {
   master: true,
   result: true,
   partitions: true,
+  sink: true,
 };
 const NAMES = Object.keys(FIELDS) as (keyof JobView)[];
 

@@ -103,6 +103,11 @@ export class JobLifecycle {
     if (state !== 'paused' || (always && endsItself)) this.#enter('paused', PAUSED_BY_REQUEST, emit);
   }
 
+  /** Replaces the reason of a job that is paused already. */
+  pauseFor(reason: string, emit: Emit): void {
+    this.#enter('paused', reason, emit);
+  }
+
   /** The job that this one waits for has ended: it may start, or pauses for this reason. */
   dependencyEnded(reason: string | null, emit: Emit): void {
     if (this.#now.waitsFor === null || this.finished) return;

@@ -2,8 +2,8 @@
  * Job: the state of one job in the replicated state machine.
  *
  * Points below the frontier are covered, leased, returned (a lease ended without them) or failed; points from the
- * frontier on were never granted. The job is finished when all points are covered or failed. A retry of failed points
- * starts its next run. A job without points gets no grant: it is finished as soon as nothing holds it.
+ * frontier on were never granted. The job is finished when all points are covered or failed, and its sink, if it has
+ * one, has confirmed the covered ones. A retry of failed points starts its next run. A job without points gets no grant: it is finished as soon as nothing holds it.
  *
  * Reasons and errors are stored in the state, so their texts must not differ between versions that run side by side.
  *
@@ -11,11 +11,11 @@
  * points around them are.
  *
  * Invariants: covered, leased, returned and failed ranges and [frontier, end) tile [start, end) · coverage grows only
- * by [old cursor, reported cursor) of a live lease, for at-most-once jobs by uncertain points, and by gaps · a finished
- * job has no lease and changes only by a retry · outputs are added in the same step as the coverage of their points.
+ * by [old cursor, reported cursor) of a live lease, for at-most-once jobs by uncertain points, and by gaps; it shrinks
+ * by what a sink has lost · a finished job has no lease and changes only by a retry or such a loss · outputs are added in the same step as the coverage of their points.
  */
 
-import { assert, unreachable } from '../../base/assert.ts';
+import { assert, must, unreachable } from '../../base/assert.ts';
 import type { Handle } from '../../base/handle.ts';
 import {
   ERROR_TEXT_MAX,
@@ -34,6 +34,7 @@ import type { Controls, JobSpec, Output, OutputSchema, StampedOutput } from '../
 import { controlsOf, toleratedPoints } from '../model/options.ts';
 import type { PartitionFailure, PartitionsView } from '../model/partition-types.ts';
 import { type JobPoints, pointsOf } from '../model/selection.ts';
+import { LOST_BY_SINK, LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
 import { clipText } from '../model/text.ts';
 import type { JobView, MasterView, Returned } from '../model/views.ts';
 import { newPartitions, PartitionTable } from '../partitions/partition-table.ts';
@@ -49,6 +50,7 @@ import { begunEnd, type Emit, exposedEnd, type Lease, type LeaseEnd, Leases } fr
 import { mayMergeOutputs } from './output-merge-plan.ts';
 import { freshOutputs, isForOutputs, Outputs, TOO_MANY_IN_ALL, TOO_MANY_OUTPUTS } from './outputs.ts';
 import { ReturnedRanges, untried } from './returned-ranges.ts';
+import { awaitsSink, LOSSES_MAX, SinkRecord, sinkFailureReason } from './sink-record.ts';
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;
 
@@ -69,6 +71,7 @@ export interface JobImage extends JobFailuresImage, JobLifecycleImage {
   readonly master: MasterView | null;
   readonly result: Handle | null;
   readonly partitions: PartitionsView | null;
+  readonly sink: SinkView | null;
 }
 
 export interface GrantRequest {
@@ -82,7 +85,7 @@ export interface GrantRequest {
 }
 
 /** The rows that a job works as they come. */
-export type RowSource = Pick<Stream, 'end' | 'isSealed' | 'endOfChunks'>;
+export type RowSource = Pick<Stream, 'start' | 'end' | 'isSealed' | 'endOfChunks'>;
 
 /** `nonRetryable` is only set for failures. */
 type FailedEnding = Ending & Pick<TaskEnding, 'nonRetryable'>;
@@ -107,6 +110,8 @@ export class Job implements JobView, JobImage {
   readonly #collectedState: CollectedState;
   /** Null without keyed state. */
   #partitions: PartitionTable | null = null;
+  /** Null unless its sink confirms it. */
+  readonly #sink: SinkRecord | null;
   #controls: Controls;
   #annotations: Annotations;
   /** True while a cancel ends the leases, so that none of them finishes the job. */
@@ -132,7 +137,9 @@ export class Job implements JobView, JobImage {
     this.#controls = Object.freeze(controlsOf(spec.options));
     this.#frontier = spec.start;
     this.#points = pointsOf(spec);
-    this.#returned = new ReturnedRanges(this.#points);
+    const sink = spec.confirms === true ? new SinkRecord() : null;
+    this.#sink = sink;
+    this.#returned = new ReturnedRanges(this.#points, sink?.isBorder.bind(sink));
     this.#leases = new Leases(this.#points);
     this.#failures = new JobFailures(this.#points);
     this.#covered = IntervalSet.from(covered);
@@ -153,6 +160,7 @@ export class Job implements JobView, JobImage {
     job.#outputs.restore(image.outputs, image.schema);
     job.#collectedState.restore(image.master, image.result);
     job.#partitions = image.partitions && new PartitionTable(image.partitions, blobs);
+    if (image.sink !== null) job.#sink?.restore(image.sink);
     job.#controls = Object.freeze(image.controls);
     for (const { hash } of handlesOfWork(image)) blobs.hold(hash);
     job.#checkPointCount();
@@ -316,6 +324,10 @@ export class Job implements JobView, JobImage {
     return this.#partitions?.view ?? null;
   }
 
+  get sink(): JobView['sink'] {
+    return this.#sink?.view ?? null;
+  }
+
   get forgiven(): number {
     return this.#failures.forgiven;
   }
@@ -466,7 +478,7 @@ export class Job implements JobView, JobImage {
     const refusal = this.#rejectMaster(epoch, result, stamp);
     if (refusal !== null) return refusal;
     const isCovered = !this.isOpenEnded && this.#coveredPoints === this.#total;
-    if (this.#leases.count > 0 || !isCovered || this.#outputs.count > 0) {
+    if (this.#leases.count > 0 || !isCovered || this.#outputs.count > 0 || this.#isUnconfirmed) {
       return refused('WRONG_STATE', `job ${this.spec.id} is not covered, or has outputs that are not folded`);
     }
     this.#collectedState.setResult(result);
@@ -479,6 +491,90 @@ export class Job implements JobView, JobImage {
     const refusal = this.#rejectMaster(epoch, null, 0);
     if (refusal !== null) return refusal;
     if (this.#lifecycle.now.state !== 'paused') this.#lifecycle.transition('paused', masterFailureReason(error), emit);
+    return OK;
+  }
+
+  /** The sink has said what it holds of an open job: the job ends, or what is lost runs again. */
+  sinkAnswered(answer: SinkAnswer, at: number, emit: Emit): Outcome {
+    const sink = this.#sink;
+    if (sink === null || !awaitsSink(this)) return this.#wrongState('confirm');
+    const refusal = this.sinkRefusal(answer);
+    if (refusal?.code === 'OVERLOADED') return this.sinkFailed(refusal.detail, emit);
+    if (refusal !== null) return refusal;
+    const { lost, changed } = answer;
+    sink.set({ changed, confirmedAt: lost.length === 0 ? at : null });
+    if (lost.length === 0) {
+      this.#settle(at, emit);
+      emit({ kind: 'sink-confirmed', job: this.spec.id });
+      return OK;
+    }
+    const rowsFrom = this.#source?.start ?? this.spec.start;
+    const dropped = lost
+      .filter(({ start }) => start < rowsFrom)
+      .map(({ start, end }) => ({ start, end: Math.min(end, rowsFrom) }));
+    const again = lost
+      .filter(({ end }) => end > rowsFrom)
+      .map(({ start, end }) => ({ start: Math.max(start, rowsFrom), end }));
+    const failed = this.#failLost(dropped, `${LOST_BY_SINK}, and the stream has dropped these rows`, at, emit);
+    this.#uncover(sink, [...failed, ...again], emit);
+    for (const range of again) for (const part of sink.split(range)) this.#giveBack(untried(part, part.start));
+    this.#checkPointCount();
+    if (sink.view.losses % LOSSES_MAX === 0) {
+      this.#lifecycle.pauseFor(sinkFailureReason(`it has lost points ${sink.view.losses} times`), emit);
+    }
+    return OK;
+  }
+
+  /**
+   * The sink has said what it holds of a finished job. What is lost fails, in a run of its own unless the job was cancelled.
+   * `sinkRefusal` must be null.
+   */
+  sinkAnsweredLater({ lost, changed }: SinkAnswer, at: number, emit: Emit): void {
+    const sink = must(this.#sink, 'an answer that is not refused is of a sink');
+    const isNewRun = lost.length > 0 && this.state !== 'cancelled';
+    if (isNewRun) this.#collectedState.setResult(null);
+    if (isNewRun) this.#lifecycle.restart(emit);
+    const failed = this.#failLost(lost, LOST_BY_SINK, at, emit);
+    // What does not fit among the failed ranges is found when those are retried.
+    sink.set({ changed, confirmedAt: failed.length === lost.length ? at : null });
+    if (lost.length > 0) this.#uncover(sink, failed, emit);
+    this.#checkPointCount();
+    if (isNewRun)
+      this.#lifecycle.finish('failed', `${this.failedPoints} points failed or were ${LOST_BY_SINK}`, at, emit);
+  }
+
+  /** Why an answer of the sink cannot be applied; null if it can. */
+  sinkRefusal({ coveredPoints, losses, lost }: SinkAnswer): Refusal | null {
+    const sink = this.#sink;
+    if (sink === null) return this.#wrongState('confirm');
+    const isCurrent = coveredPoints === this.#coveredPoints && losses === sink.view.losses;
+    const isCovered = ({ start, end }: Range) =>
+      this.#covered.containsAll(start, end) && this.#points.count(start, end) > 0;
+    if (!isCurrent || !lost.every(isCovered)) {
+      return refused('WRONG_STATE', `job ${this.spec.id} has changed since its sink was asked; ask again`);
+    }
+    if (this.finished && lost.length > 0 && this.untold.length >= UNTOLD_RUNS_MAX) {
+      return refused(
+        'WRONG_STATE',
+        `the sink has lost points, and ${UNTOLD_RUNS_MAX} completion notices are undelivered`,
+      );
+    }
+    return sink.hasRoomFor(lost)
+      ? null
+      : refused('OVERLOADED', `the sink has lost more than ${LOST_RANGES_MAX} separate ranges`);
+  }
+
+  /** A count never replaces that of a confirmation. */
+  sinkCounted(changed: number): Outcome {
+    if (!this.#isUnconfirmed) return NOTHING;
+    this.#sink?.set({ changed });
+    return OK;
+  }
+
+  /** Pauses the job until the operator has looked at the error. */
+  sinkFailed(error: string, emit: Emit): Outcome {
+    if (!awaitsSink(this)) return this.#wrongState('confirm');
+    this.#lifecycle.pauseFor(sinkFailureReason(error), emit);
     return OK;
   }
 
@@ -635,7 +731,7 @@ export class Job implements JobView, JobImage {
     if (withUncertain && this.#partitions !== null) return 'its partitions have passed the uncertain points';
     if (untold.length >= UNTOLD_RUNS_MAX) return `${UNTOLD_RUNS_MAX} completion notices are undelivered`;
     const cut = this.#failures.select(range && this.#points.widen(range.start, range.end), withUncertain);
-    const back: readonly Range[] = [...cut.failed, ...cut.uncertain];
+    const back = [...cut.failed, ...cut.uncertain].flatMap((range) => this.#sink?.split(range) ?? [range]);
     const hasPoints = back.some(({ start, end }) => this.#points.count(start, end) > 0);
     if (!hasPoints && this.#partitions?.retry(range) !== true) {
       return withUncertain ? 'no points there failed or are uncertain' : 'no points there failed';
@@ -655,6 +751,7 @@ export class Job implements JobView, JobImage {
       emit({ kind: 'partitions-changed', job: this.spec.id });
     }
     if (this.finished) this.#collectedState.setResult(null);
+    this.#sink?.set({ confirmedAt: null });
     this.#lifecycle.restart(emit);
     return null;
   }
@@ -664,7 +761,7 @@ export class Job implements JobView, JobImage {
     if (this.#lifecycle.now.state === 'cancelled') return true;
     if (this.finished) return false;
     // Uncertain points count as covered, but must not make a cancelled job done.
-    this.#isCancelling = this.#leases.points > 0 || !this.#isWorked || this.#awaitsMaster || this.#partitions !== null;
+    this.#isCancelling = this.#leases.points > 0 || !this.#isWorked || this.#isAwaited || this.#partitions !== null;
     for (const lease of this.#leases.list) {
       this.#close(lease, { how: 'cancelled', touched: exposedEnd(lease, this.spec), error: '', at }, emit);
     }
@@ -705,6 +802,28 @@ export class Job implements JobView, JobImage {
     return this.#covered.add(start, end);
   }
 
+  /** Returns those of the ranges that fit among the failed ones. */
+  #failLost(lost: readonly Range[], error: string, at: number, emit: Emit): readonly Range[] {
+    const failed: Range[] = [];
+    for (const range of lost) {
+      if (!this.#failures.addFailed({ ...range, error, attempts: 0, worker: 'sink', at })) break;
+      emit({ kind: 'range-failed', job: this.spec.id, range, error });
+      failed.push(range);
+    }
+    return failed;
+  }
+
+  #uncover(sink: SinkRecord, lost: readonly Range[], emit: Emit): void {
+    let points = 0;
+    for (const { start, end } of lost) {
+      this.#covered.subtract(start, end);
+      points += this.#points.count(start, end);
+    }
+    this.#coveredPoints -= points;
+    sink.addLoss(lost);
+    emit({ kind: 'points-lost', job: this.spec.id, points });
+  }
+
   /** A range is waiting for a lease again, unless it is only a gap. */
   #giveBack(range: Returned): void {
     if (this.#points.count(range.start, range.end) === 0) this.#cover(range.start, range.end);
@@ -725,7 +844,9 @@ export class Job implements JobView, JobImage {
     const { epoch, outputs } = report;
     const lease = this.#leases.get(epoch);
     if (lease === undefined) return refused('STALE_EPOCH', `epoch ${epoch} has ended`);
-    const fresh = report.cursor > lease.end ? null : freshOutputs(outputs, lease, report.cursor);
+    // Points that a sink has lost keep the outputs of their first acknowledgement.
+    const emitted = this.#sink?.wasLost(lease.start) === true ? [] : outputs;
+    const fresh = report.cursor > lease.end ? null : freshOutputs(emitted, lease, report.cursor);
     if (fresh === null) {
       return refused('STALE_EPOCH', `epoch ${epoch} ends before ${report.cursor}, or its outputs are invalid`);
     }
@@ -909,14 +1030,18 @@ export class Job implements JobView, JobImage {
     return !this.isOpenEnded && this.#coveredPoints + this.#failures.failedPoints === this.#total;
   }
 
-  /** Whether only the Master's result is missing. */
-  get #awaitsMaster(): boolean {
-    return this.spec.collects && this.#failures.failedPoints === 0;
+  /** Whether a job that is worked still lacks the confirmation of its sink, or its Master's result. */
+  get #isAwaited(): boolean {
+    return this.#isUnconfirmed || (this.spec.collects && this.#failures.failedPoints === 0);
+  }
+
+  get #isUnconfirmed(): boolean {
+    return this.#sink?.view.confirmedAt === null;
   }
 
   #settle(at: number, emit: Emit): void {
     if (this.#partitions !== null) return this.#settlePartitions(this.#partitions.view, at, emit);
-    if (this.#isCancelling || this.#leases.count > 0 || !this.#isWorked || this.#awaitsMaster) return;
+    if (this.#isCancelling || this.#leases.count > 0 || !this.#isWorked || this.#isAwaited) return;
     const { failedPoints } = this.#failures;
     if (failedPoints === 0) this.#lifecycle.finish('done', null, at, emit);
     else this.#lifecycle.finish('failed', `${failedPoints} points failed`, at, emit);

@@ -17,9 +17,11 @@ import { ALL_POINTS, type JobPoints } from '../model/selection.ts';
 import type { Returned } from '../model/views.ts';
 
 const NONE: readonly Returned[] = Object.freeze([]);
+const NO_BORDER = (): boolean => false;
 
 export class ReturnedRanges {
   readonly #jobPoints: JobPoints;
+  readonly #isBorder: (point: Point) => boolean;
   readonly #fresh: Returned[] = [];
   readonly #tried: Returned[] = [];
   #points = 0;
@@ -28,8 +30,10 @@ export class ReturnedRanges {
   #list: readonly Returned[] | null = NONE;
   #triedList: readonly Returned[] | null = NONE;
 
-  constructor(points = ALL_POINTS) {
+  /** @param isBorder where adjacent ranges stay apart. */
+  constructor(points = ALL_POINTS, isBorder: (point: Point) => boolean = NO_BORDER) {
     this.#jobPoints = points;
+    this.#isBorder = isBorder;
   }
 
   get points(): number {
@@ -75,12 +79,12 @@ export class ReturnedRanges {
     let merged = range;
     let from = place;
     let count = 0;
-    if (before !== undefined && canMerge(before, merged)) {
+    if (before !== undefined && canMerge(before, merged) && !this.#isBorder(merged.start)) {
       merged = merge(before, merged);
       from -= 1;
       count += 1;
     }
-    if (after !== undefined && canMerge(merged, after)) {
+    if (after !== undefined && canMerge(merged, after) && !this.#isBorder(merged.end)) {
       merged = merge(merged, after);
       count += 1;
     }

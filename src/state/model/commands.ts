@@ -1,7 +1,7 @@
 /**
  * Commands of the replicated log, and what applying them gives: outcomes for the proposer, events for the other parts of the node.
  *
- * Invariants: epochs only grow · a covered point is never leased again · a job is done if and only if it is covered.
+ * Invariants: epochs only grow · a covered point is never leased again, unless its sink has lost it · a job is done if and only if it is covered.
  */
 
 import type { BlobHash, Handle } from '../../base/handle.ts';
@@ -33,6 +33,7 @@ import type {
 import type { LogMerge, LogName, Step } from './partition-types.ts';
 import type { Quotas } from './quotas.ts';
 import type { AuditAction, Requester } from './requester.ts';
+import type { SinkAnswer } from './sink-types.ts';
 import type { AppendGroup, AppendOutcome, Retention } from './stream-types.ts';
 
 /** The end of a task, reported by its worker. `begun` is the first point that was not started: `cursor <= begun <= end`. */
@@ -360,6 +361,18 @@ export type Command =
     } & LogMerge)
   /** One blob replaces the outputs from the one that starts at `start` to the one that ends at `end`. */
   | ({ readonly kind: 'merge-outputs'; readonly at: number; readonly job: JobId } & StampedOutput)
+  /** Confirms a job whose points are all worked, or returns what its sink has lost. In a finished job, that fails instead. */
+  | {
+      readonly kind: 'sink-answered';
+      readonly at: number;
+      readonly job: JobId;
+      readonly answer: SinkAnswer;
+      readonly by?: Requester;
+    }
+  /** The rows that a job has changed so far. */
+  | { readonly kind: 'sink-counted'; readonly at: number; readonly job: JobId; readonly changed: number }
+  /** The job pauses, because its sink cannot be read. */
+  | { readonly kind: 'sink-failed'; readonly at: number; readonly job: JobId; readonly error: string }
   /** The partitions of the job go on without the failed rows of the range, or of the job. */
   | {
       readonly kind: 'skip-rows';
@@ -506,6 +519,9 @@ export type StateEvent =
       /** Points of [cursor, end) that were returned or failed; null when there are none. */
       readonly rest: Range | null;
     }
+  | { readonly kind: 'sink-confirmed'; readonly job: JobId }
+  /** Covered points that the sink has lost are no longer covered. */
+  | { readonly kind: 'points-lost'; readonly job: JobId; readonly points: number }
   | { readonly kind: 'range-failed'; readonly job: JobId; readonly range: Range; readonly error: string }
   | { readonly kind: 'range-uncertain'; readonly job: JobId; readonly range: Range; readonly worker: NodeId };
 

@@ -39,6 +39,7 @@ export function sameSpec(left: JobSpec, right: JobSpec): boolean {
     left.inputName === right.inputName &&
     left.collects === right.collects &&
     left.partitions === right.partitions &&
+    left.confirms === right.confirms &&
     left.namespace === right.namespace &&
     samePoints(left.points, right.points) &&
     sameOptions(left.options, right.options)

@@ -9,8 +9,10 @@ export interface JobTypeInfo {
   readonly name: string;
   readonly hash: string;
   readonly exposure: 'window' | 'task';
-  /** Whether it has a Master. */
+  /** Whether it has a Master that is told of its jobs. */
   readonly overseen: boolean;
+  /** Its Master reads the sinks of exactly-once jobs. Absent: no. */
+  readonly inspectsSink?: boolean;
   /** Its Master plans jobs that are submitted without a range. */
   readonly plans?: boolean;
   /** How its Master collects outputs; null or absent when it does not. */

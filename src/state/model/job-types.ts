@@ -13,7 +13,7 @@ import type { Annotations } from './annotations.ts';
  * - at-least-once: the effect, then the commit.
  * - at-most-once: a committed claim, then the effect. Points that were claimed and not acknowledged are uncertain, and run
  *   again only on request.
- * - exactly-once: a fenced sink stores effect and cursor together. The state machine treats it as at-least-once.
+ * - exactly-once: a fenced sink stores effect and cursor together. Leases are those of at-least-once.
  */
 export type Delivery = 'at-least-once' | 'at-most-once' | 'exactly-once';
 
@@ -138,6 +138,8 @@ export interface JobSpec {
   readonly traceparent?: string;
   /** Number of partitions that apply its outputs to keyed state (partition-types.ts). Absent: it has no such state. */
   readonly partitions?: number;
+  /** It ends only when its sink has confirmed its points (sink-types.ts). Absent: no. */
+  readonly confirms?: boolean;
 }
 
 /** The job of a schedule: each run gets its own id. */

@@ -42,6 +42,7 @@ export const AUDIT_ACTIONS = [
   'stream seal',
   'stream rm',
   'job skip',
+  'job verify --sink',
 ] as const;
 export type AuditAction = (typeof AUDIT_ACTIONS)[number];
 

@@ -39,6 +39,7 @@ import type {
 import type { PartitionsView } from './partition-types.ts';
 import type { Namespace } from './quotas.ts';
 import type { AuditRecord } from './requester.ts';
+import type { SinkView } from './sink-types.ts';
 import type { StreamView } from './stream-types.ts';
 
 export interface Schedule extends ScheduleSpec {
@@ -179,6 +180,8 @@ export interface JobView {
   readonly result: Handle | null;
   /** Null for a job without keyed state. */
   readonly partitions: PartitionsView | null;
+  /** Null for a job that no sink confirms. */
+  readonly sink: SinkView | null;
 }
 
 export interface WorkerView {

@@ -1,8 +1,10 @@
 /**
  * What was submitted, and the proof that a finished job has worked every point.
  */
+
 import type { JSX } from 'preact';
 import type { JobJson, VerifyJson } from '../../api/jobs.ts';
+import { noChangeWarning } from '../../api/sink-text.ts';
 import { useFeed } from '../data/feeds.ts';
 import { How } from '../parts/act.tsx';
 import { Scrolls } from '../parts/scrolls.tsx';
@@ -14,9 +16,10 @@ export function Proof({ job }: { readonly job: JobJson }): JSX.Element | null {
   const path = `v1/jobs/${job.id}/verify`;
   const { data: proof } = useFeed<VerifyJson>(path);
   if (proof === null) return null;
-  const { covered, claim, uncertain } = proof;
+  const { covered, claim, uncertain, sink } = proof;
+  const warning = noChangeWarning(job);
   return (
-    <section class={`proof ${covered ? 'covered' : ''}`}>
+    <section class={`proof ${covered && warning === null ? 'covered' : ''}`}>
       <h2>
         {covered ? 'Every point was worked' : 'Some points are missing'}{' '}
         <How action={{ label: 'Proof', method: 'GET', path, command: ['job', 'verify', job.id] }} />
@@ -25,6 +28,13 @@ export function Proof({ job }: { readonly job: JobJson }): JSX.Element | null {
         The acknowledged ranges {covered ? 'fill' : 'do not fill'} {range(job.start, job.end)} without a gap: {claim}.
         {uncertain.length === 0 ? '' : ` ${plural(uncertain.length, 'range')} may not have taken effect.`}
       </p>
+      <p>
+        {sink?.confirmedAt
+          ? `The sink confirmed them at ${clock(sink.confirmedAt)}.`
+          : 'Workers acknowledged them; no sink confirmed them.'}
+        {sink?.lostPoints ? ` It had lost ${plural(sink.lostPoints, 'point')}, which ran again.` : ''}
+      </p>
+      {warning === null ? null : <p class="reason">{warning}</p>}
     </section>
   );
 }

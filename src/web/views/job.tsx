@@ -6,6 +6,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { JobMapJson } from '../../api/job-map.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { noChangeWarning } from '../../api/sink-text.ts';
 import { jobAction, retryAction } from '../data/actions.ts';
 import { useEvents } from '../data/events.ts';
 import { amend, refreshSoon, useFeed } from '../data/feeds.ts';
@@ -202,6 +203,7 @@ function Figures({ job }: { readonly job: JobJson }): JSX.Element {
       : (Date.parse(job.finishedAt) - Date.parse(job.startedAt)) / 1_000;
   const now = job.state === 'running' ? speed(job.progress) : null;
   const left = remaining(job);
+  const changed = job.sink?.changed ?? null;
   const [failures, unit] = failed > 0 ? [failed, 'point'] : [job.partitions?.failed ?? 0, 'partition'];
   return (
     <dl class="figures">
@@ -238,6 +240,13 @@ function Figures({ job }: { readonly job: JobJson }): JSX.Element {
           <dt>Took</dt>
           <dd>{duration(took)}</dd>
           <dd class="quiet">{took > 0 ? `${count(Math.round((done + uncertain) / took))} per second` : ''}</dd>
+        </div>
+      )}
+      {changed === null ? null : (
+        <div class={noChangeWarning(job) === null ? '' : 'bad'}>
+          <dt>Rows changed</dt>
+          <dd>{count(changed)}</dd>
+          <dd class="quiet">{job.sink?.confirmedAt === null ? 'so far' : 'confirmed by the sink'}</dd>
         </div>
       )}
       <div class={failures > 0 ? 'bad' : ''}>

@@ -263,13 +263,18 @@ class PolarisClient:
         """
         return self.request("PATCH", _job(id), {"labels": labels})
 
-    def verify(self, id: str) -> dict[str, Any]:
+    def verify(self, id: str, *, sink: bool = False) -> dict[str, Any]:
         """Proves whether every point was worked.
+
+        With `sink`, the sink of a finished exactly-once job is asked again. Points that it has lost become failed ones.
 
         >>> polaris.verify(id)["covered"]
         True
         """
-        return self.request("GET", f"{_job(id)}/verify")
+        path = f"{_job(id)}/verify"
+        if not sink:
+            return self.request("GET", path)
+        return self._nodes.call("POST", path, timeout=self._timeout + 2 * PLAN_SECONDS, long=True).json()
 
     def failures(self, id: str) -> dict[str, Any]:
         """Returns `failed` and `uncertain` ranges with error, worker and time."""

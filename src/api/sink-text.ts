@@ -1,0 +1,22 @@
+/**
+ * What the sink of a job has said, as sentences for the command line and the web page.
+ */
+import type { JobJson, SinkJson, VerifyJson } from './jobs.ts';
+
+/** `1,000 rows changed`; null without a count. */
+export function changedText(sink: Pick<SinkJson, 'changed'> | undefined): string | null {
+  const changed = sink?.changed ?? null;
+  return changed === null ? null : `${changed.toLocaleString('en-US')} ${changed === 1 ? 'row' : 'rows'} changed`;
+}
+
+/** A job that ran through without an effect most often has a wrong condition, or the wrong database. */
+export function noChangeWarning({ state, sink }: Pick<JobJson, 'state' | 'sink'>): string | null {
+  if (state !== 'done' || sink?.changed !== 0) return null;
+  return 'The job changed no row. If it should have, check its condition and its database.';
+}
+
+/** Which proof `verify` has. Older nodes do not say. */
+export function proofText({ proof }: Pick<VerifyJson, 'proof'>): string {
+  if (proof?.by === 'sink') return `confirmed by the sink at ${proof.at}`;
+  return `acknowledged by workers${proof?.at ? ` until ${proof.at}` : ''}, not confirmed by a sink`;
+}

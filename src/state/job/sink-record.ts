@@ -1,0 +1,78 @@
+/**
+ * SinkRecord: whether the sink of an exactly-once job has confirmed its points, and which it has lost.
+ *
+ * A sink can lose commits that it acknowledged, by a crash or a failover. Such points run again. Their outputs were committed with
+ * the first acknowledgement and stay, so those of the repetition are dropped. For that, no lease crosses a border of the lost ranges.
+ *
+ * Invariants: lost ranges only grow, up to LOST_RANGES_MAX · a confirmation ends when points are leased again.
+ */
+import { ERROR_TEXT_MAX } from '../../base/limits.ts';
+import type { Point, Range } from '../../base/types.ts';
+import { IntervalSet } from '../model/interval-set.ts';
+import { pointsOf } from '../model/selection.ts';
+import { LOST_RANGES_MAX, type SinkView } from '../model/sink-types.ts';
+import { clipText } from '../model/text.ts';
+import type { JobView } from '../model/views.ts';
+
+/** A job pauses after so many losses, and again after as many more: its sink keeps nothing, or its Master misreads it. */
+export const LOSSES_MAX = 10;
+
+const SINK_FAILED = 'its sink has not confirmed it';
+const NEW: SinkView = Object.freeze({ confirmedAt: null, changed: null, lost: Object.freeze([]), losses: 0 });
+
+export class SinkRecord {
+  #view = NEW;
+  #lost = new IntervalSet();
+
+  get view(): SinkView {
+    return this.#view;
+  }
+
+  restore(view: SinkView): void {
+    this.#view = view;
+    this.#lost = IntervalSet.from(view.lost);
+  }
+
+  set(changes: Partial<Pick<SinkView, 'confirmedAt' | 'changed'>>): void {
+    this.#view = Object.freeze({ ...this.#view, ...changes });
+  }
+
+  hasRoomFor(lost: readonly Range[]): boolean {
+    return IntervalSet.from([...this.#view.lost, ...lost]).count <= LOST_RANGES_MAX;
+  }
+
+  addLoss(lost: readonly Range[]): void {
+    for (const { start, end } of lost) this.#lost.add(start, end);
+    this.#view = Object.freeze({ ...this.#view, lost: this.#lost.ranges, losses: this.#view.losses + 1 });
+  }
+
+  wasLost(point: Point): boolean {
+    return this.#lost.contains(point);
+  }
+
+  isBorder(point: Point): boolean {
+    return this.wasLost(point - 1) !== this.wasLost(point);
+  }
+
+  /** The parts of a range between the borders. */
+  split({ start, end }: Range): readonly Range[] {
+    return [...this.#lost.within(start, end), ...this.#lost.gaps(start, end)];
+  }
+}
+
+/** Whether a job has nothing left to do before its sink is asked. */
+export function awaitsSink(job: JobView): boolean {
+  if (job.sink === null || job.sink.confirmedAt !== null || job.finishedAt !== null || job.startedAt === null)
+    return false;
+  const total = pointsOf(job.spec).count(job.spec.start, job.end);
+  return job.taskCount === 0 && !job.isOpenEnded && job.coveredPoints + job.failedPoints === total;
+}
+
+/** Why a job is paused until the operator has looked at its sink. */
+export function sinkFailureReason(error: string): string {
+  return clipText(`${SINK_FAILED}: ${error}`, ERROR_TEXT_MAX);
+}
+
+export function isForSink(reason: string | null): boolean {
+  return reason?.startsWith(SINK_FAILED) === true;
+}

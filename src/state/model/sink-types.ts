@@ -1,0 +1,35 @@
+/**
+ * What the state knows of the sink of an exactly-once job, and what the leader reports of it.
+ */
+import type { Range } from '../../base/types.ts';
+
+/** The protocol version that brought the confirmation of jobs by their sinks. */
+export const SINKS_SINCE = 7;
+/** Separate ranges that the sink of one job may lose. A failover loses about one per task, a total loss one per failed range. */
+export const LOST_RANGES_MAX = 10_000;
+
+/** The error of points that a finished job had covered. */
+export const LOST_BY_SINK = 'lost by the sink';
+
+export interface SinkView {
+  /** When the sink held all covered points. Null before the job is worked, and again after a retry. */
+  readonly confirmedAt: number | null;
+  /** Rows that the job has changed, as the sink last counted them; null without a count. */
+  readonly changed: number | null;
+  /** Acknowledged points that the sink lacked at some time: disjoint, ascending ranges that do not touch. */
+  readonly lost: readonly Range[];
+  /** Number of answers that lacked points. */
+  readonly losses: number;
+}
+
+/**
+ * The answer of a sink, compared with the coverage at the time of the question. Coverage only grows between two losses, so
+ * `coveredPoints` and `losses` identify that coverage.
+ */
+export interface SinkAnswer {
+  readonly coveredPoints: number;
+  readonly losses: number;
+  /** Covered points that the sink lacks, ascending. Of too many ranges, the first LOST_RANGES_MAX + 1. */
+  readonly lost: readonly Range[];
+  readonly changed: number | null;
+}
