@@ -150,6 +150,7 @@ class RunnerProcess {
       },
       blobs: world.blobs(() => this.#route.anyVoter()),
       masterStates,
+      sinks: world.sinks,
       foldsInAnyOrder: false,
       hostsDie: () => world.hostsDie,
       isServiceAway: () => world.isServiceAway,
