@@ -45,6 +45,17 @@ export function testSink(given: () => SinkHarness): void {
     ]);
   });
 
+  test('the contents are the pushed points, and unknown after a drop', async () => {
+    const { sink } = await given().make();
+    expect(await sink.contents?.()).toEqual({ held: [] });
+    await (await sink.open({ start: 0, end: 2 }, 5)).pushMany(0, ['0', '1']);
+    await (await sink.open({ start: 2, end: 9 }, 6)).pushMany(2, ['2']);
+    await sink.open({ start: 9, end: 12 }, 7);
+    expect(await sink.contents?.()).toEqual({ held: [{ start: 0, end: 3 }] });
+    await sink.drop();
+    await expect(sink.contents?.()).rejects.toMatchObject({ code: 'SINK_UNREADABLE' });
+  });
+
   test('a newer lease locks out the older one in its own range only', async () => {
     const { sink } = await given().make();
     const older = await sink.open({ start: 0, end: 10 }, 5);

@@ -16,7 +16,7 @@ export const POINTS = 24;
 const BATCH_MAX = 5;
 
 export interface SinkUnderTest {
-  readonly sink: FencedSink<string>;
+  readonly sink: FencedSink<string> & { contents?(): Promise<unknown> };
   /** The stored values in any order. Each value is the text of its point. */
   effects(): Promise<readonly string[]>;
   /** Number of stored segments. */

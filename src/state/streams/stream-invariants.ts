@@ -27,9 +27,9 @@ export function checkStreams(table: StateView): void {
   }
 }
 
-/** By its open parts, not by what it has covered. */
-function firstNeeded({ frontier, tasks, returned, failed }: JobView): Point {
-  const starts = [...tasks.map(({ cursor }) => cursor), ...[...returned, ...failed].map(({ start }) => start)];
+/** By its open parts. Failed rows may have been dropped while the job was finished, or before its sink lost them. */
+function firstNeeded({ frontier, tasks, returned }: JobView): Point {
+  const starts = [...tasks.map(({ cursor }) => cursor), ...returned.map(({ start }) => start)];
   return starts.reduce((first, start) => Math.min(first, start), frontier);
 }
 
