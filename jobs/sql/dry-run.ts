@@ -2,16 +2,18 @@
  * The dry run of a backfill: runs the first batches, rolls them back, and says what the job would do.
  */
 import { errorText } from '../../src/base/errors.ts';
-import type { Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
+import { runBatch } from './batch-run.ts';
 import { BatchSize } from './batch-size.ts';
 import { connect } from './connect.ts';
 import { Guards } from './guards.ts';
-import { keyRowsOf } from './key-rows.ts';
+import { estimatedRowsWithin } from './key-queries.ts';
+import { KeyWalk } from './key-walk.ts';
+import type { Bounds } from './keys.ts';
 import type { Session } from './session.ts';
 import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
-import { type BoundStatement, bind, shown } from './statement.ts';
-import { boundsOf, estimatedRowsWithin, findTable, rowsAhead, type Table } from './table.ts';
+import { bind, shown } from './statement.ts';
+import { findTable, type Table } from './table.ts';
 
 /** The estimate needs a batch that is not dominated by its first access to the table. */
 const TARGET_MS = 250;
@@ -29,24 +31,24 @@ export async function describeRun(task: TaskContext<SqlMetadata>): Promise<void>
   const session = await connect(settings.address);
   const guards = new Guards(settings.guards);
   try {
-    const found = await findTable(session, settings, { job: task.job, isFenced: true });
-    const table = { ...found, keyRows: found.kind.points === null ? keyRowsOf(task) : null };
+    const table = await findTable(session, settings);
+    const walk = new KeyWalk(table, task);
     const hold = await guards.holds(session);
     const size = new BatchSize({ targetMs: TARGET_MS, rowsMax: settings.rowsMax });
-    const first = await rowsAhead(session, table, task, size.rows);
+    const first = await walk.next(session, size.rows);
     if (first === null) return task.log(`${settings.table} has no rows in this range`);
     task.log('The first batch, which was rolled back:');
-    task.log(shown(settings.statement, table.kind.literal, await boundsOf(session, table, first)));
-    let [batch, trial] = [first, await tryBatch(session, settings, table, first)];
+    for (const statement of settings.statements) task.log(shown(statement, table, first.bounds));
+    let [batch, trial] = [first, await tryBatch(session, settings, table, first.bounds)];
     task.log(`It changes ${count(trial.changed, 'row')} in ${Math.ceil(trial.ms)} ms.`);
-    for (const line of await planOf(session, settings, table, first)) task.log(line);
+    for (const line of await planOf(session, settings, table, first.bounds)) task.log(line);
     for (let tries = 1; tries < BATCHES_MAX && trial.ms < TARGET_MS / 2 && !batch.isLast; tries++) {
       size.took(trial.ms, true);
-      batch = (await rowsAhead(session, table, task, size.rows)) ?? batch;
-      trial = await tryBatch(session, settings, table, batch);
+      batch = (await walk.next(session, size.rows)) ?? batch;
+      trial = await tryBatch(session, settings, table, batch.bounds);
     }
     if (!batch.isLast) {
-      const total = await estimatedRowsWithin(session, table, task);
+      const total = await estimatedRowsWithin(session, table, await walk.batches.boundsOf(session, task));
       const seconds = ((total ?? 0) / size.rows) * (trial.ms / 1_000);
       task.log(
         total === null
@@ -61,13 +63,10 @@ export async function describeRun(task: TaskContext<SqlMetadata>): Promise<void>
   }
 }
 
-async function tryBatch(session: Session, settings: Settings, table: Table, batch: Range): Promise<Trial> {
-  const { text, values } = await bindRange(session, settings, table, batch);
+async function tryBatch(session: Session, settings: Settings, table: Table, bounds: Bounds): Promise<Trial> {
   await session.begin(settings);
   try {
-    const begunAt = performance.now();
-    const { count: changed } = await session.query(text, values);
-    return { changed, ms: performance.now() - begunAt };
+    return await runBatch(session, settings, table, bounds);
   } catch (thrown) {
     throw new Error(`the first batches fail: ${errorText(thrown)}`, { cause: thrown });
   } finally {
@@ -75,8 +74,10 @@ async function tryBatch(session: Session, settings: Settings, table: Table, batc
   }
 }
 
-async function planOf(session: Session, settings: Settings, table: Table, batch: Range): Promise<readonly string[]> {
-  const { text, values } = await bindRange(session, settings, table, batch);
+async function planOf(session: Session, settings: Settings, table: Table, bounds: Bounds): Promise<readonly string[]> {
+  const [statement] = settings.statements;
+  if (statement === undefined) return [];
+  const { text, values } = bind(statement, table, bounds);
   const { rows } = await session.query(`EXPLAIN ${text}`, values);
   const lines = rows.map((row) =>
     session.dialect === 'postgres'
@@ -84,15 +85,6 @@ async function planOf(session: Session, settings: Settings, table: Table, batch:
       : `${row['table']}: ${row['type']}, key ${row['key']}, ${row['rows']} rows, ${row['Extra']}`,
   );
   return lines.slice(0, PLAN_LINES_MAX).map((line) => `  ${line}`);
-}
-
-async function bindRange(
-  session: Session,
-  { statement }: Settings,
-  table: Table,
-  range: Range,
-): Promise<BoundStatement> {
-  return bind(statement, session.dialect, table.kind.parameter, await boundsOf(session, table, range));
 }
 
 function count(value: number, what: string): string {

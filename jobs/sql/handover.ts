@@ -1,20 +1,53 @@
 /**
- * What a task hands over to the next one of its job in the same thread: the connection, the table, and the size of batches.
+ * What a task hands over to the next one of its job in the same thread: the connection, the table, and the pace of batches.
  *
  * The first tasks of a job are shorter than the time it takes to connect.
+ *
+ * Invariant: nothing is taken over by a task with other metadata, which `job set` can change.
  */
-import type { JobId } from '../../src/base/types.ts';
-import type { BatchSize } from './batch-size.ts';
-import type { Guards } from './guards.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { TaskContext } from '../../src/jobtype/client.ts';
+import { BatchSize } from './batch-size.ts';
+import { Guards } from './guards.ts';
+import type { Fence } from './range-fence.ts';
 import type { Session } from './session.ts';
+import type { Settings, SqlMetadata } from './settings.ts';
 import type { Table } from './table.ts';
 
+export interface Connected {
+  readonly session: Session;
+  readonly table: Table;
+  /** Null for at-least-once. */
+  readonly fence: Fence | null;
+}
+
 export interface Handover {
-  readonly job: JobId;
+  /** The job and its metadata. */
+  readonly owner: string;
   readonly size: BatchSize;
   readonly guards: Guards;
+  readonly pause: Pause;
   /** Null after a failure, which may have left a transaction open. */
-  readonly connected: { readonly session: Session; readonly table: Table } | null;
+  readonly connected: Connected | null;
+}
+
+/** The time between the end of a batch and the next one. */
+class Pause {
+  readonly #ms: number;
+  #endsAt = 0;
+
+  constructor(ms: number) {
+    this.#ms = ms;
+  }
+
+  begin(): void {
+    this.#endsAt = performance.now() + this.#ms;
+  }
+
+  async wait(signal: AbortSignal): Promise<void> {
+    const ms = this.#endsAt - performance.now();
+    if (ms > 0) await sleep(Math.ceil(ms), undefined, { signal });
+  }
 }
 
 /** The next task comes within milliseconds. Without one, the connection is closed. */
@@ -23,18 +56,17 @@ const IDLE_MS = 500;
 let kept: Handover | null = null;
 let timer: NodeJS.Timeout | undefined;
 
-/** Null for the first task of a job. */
-export function takeOver(job: JobId): Handover | null {
-  clearTimeout(timer);
-  const taken = kept;
-  kept = null;
-  if (taken === null || taken.job === job) return taken;
+export function takeOver({ job, metadata }: TaskContext<SqlMetadata>, settings: Settings): Handover {
+  const owner = JSON.stringify([job, metadata]);
+  const taken = take();
+  if (taken?.owner === owner) return taken;
   close(taken);
-  return null;
+  const size = new BatchSize({ targetMs: settings.batchMs, rowsMax: settings.rowsMax });
+  return { owner, size, guards: new Guards(settings.guards), pause: new Pause(settings.pauseMs), connected: null };
 }
 
 export function handOver(handover: Handover): void {
-  takeOver('');
+  close(take());
   kept = handover;
   timer = setTimeout(() => {
     close(handover);
@@ -42,7 +74,14 @@ export function handOver(handover: Handover): void {
   }, IDLE_MS).unref();
 }
 
-function close({ connected, guards }: Handover): void {
-  connected?.session.close();
-  guards.close();
+function take(): Handover | null {
+  clearTimeout(timer);
+  const taken = kept;
+  kept = null;
+  return taken;
+}
+
+function close(handover: Handover | null): void {
+  handover?.connected?.session.close();
+  handover?.guards.close();
 }

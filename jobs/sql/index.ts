@@ -1,17 +1,27 @@
 /**
  * Job type sql: runs a statement over a table in batches of existing rows, on PostgreSQL, MySQL and MariaDB.
  *
- * Points stand for values of the key (keys.ts). Effect and progress are in one transaction, so each row is changed exactly once.
+ * Points stand for values of the key (points.ts). Effect and progress are in one transaction, so each row is changed exactly once.
  * What needs a database client is imported with the first task, because every node loads this file when it starts.
  */
 import { Client, type TaskContext } from '../../src/jobtype/client.ts';
-import { Master, type OverseenJob, type Plan, type PlannedJob } from '../../src/jobtype/master.ts';
+import {
+  type InspectedJob,
+  Master,
+  type OverseenJob,
+  type Plan,
+  type PlannedJob,
+  type SinkContents,
+} from '../../src/jobtype/master.ts';
 import { CONNECTION_FIELDS } from './connection-fields.ts';
 import { GUARD_FIELDS } from './guard-fields.ts';
 import { PREFLIGHT_FIELDS } from './preflight-fields.ts';
 import type { SqlMetadata } from './settings.ts';
 
 const NAME = { type: 'string', minLength: 1, maxLength: 256 };
+const SQL = { type: 'string', minLength: 1, maxLength: 32_768 };
+
+const oneOrList = (item: object) => ({ anyOf: [item, { type: 'array', minItems: 1, maxItems: 16, items: item }] });
 
 export class Sql extends Client<SqlMetadata> {
   static override readonly metadata = {
@@ -21,11 +31,14 @@ export class Sql extends Client<SqlMetadata> {
     properties: {
       ...CONNECTION_FIELDS,
       table: NAME,
-      key: NAME,
-      statement: { type: 'string', minLength: 1, maxLength: 32_768 },
+      key: oneOrList(NAME),
+      statement: oneOrList(SQL),
+      check: SQL,
       batchSeconds: { type: 'number', minimum: 0.01, maximum: 60 },
       batchRows: { type: 'integer', minimum: 1, maximum: 1_000_000 },
       lockSeconds: { type: 'number', minimum: 0.01, maximum: 60 },
+      pauseSeconds: { type: 'number', minimum: 0, maximum: 60 },
+      fenceSchema: NAME,
       ...GUARD_FIELDS,
       ...PREFLIGHT_FIELDS,
     },
@@ -41,22 +54,27 @@ export class Sql extends Client<SqlMetadata> {
   static override readonly commitEvery = 1_000_000;
 
   override async work(task: TaskContext<SqlMetadata>): Promise<void> {
+    if (task.dryRun) return (await import('./dry-run.ts')).describeRun(task);
     const { work } = await import('./backfill.ts');
     await work(task);
   }
 }
 
 export class SqlPlan extends Master<SqlMetadata> {
-  override async plan({ id, metadata }: PlannedJob<SqlMetadata>): Promise<Plan> {
+  override async plan({ metadata }: PlannedJob<SqlMetadata>): Promise<Plan> {
     const { planRange } = await import('./plan.ts');
-    return planRange(metadata, id);
+    return planRange(metadata);
   }
 
-  /** A failed job keeps its fence for `job retry`. */
+  override async inspectSink(job: InspectedJob<SqlMetadata>): Promise<SinkContents> {
+    const { inspectFence } = await import('./proof.ts');
+    return inspectFence(job);
+  }
+
   override async onComplete(job: OverseenJob<SqlMetadata>): Promise<void> {
-    if (job.state !== 'done') return;
-    const { forget } = await import('./plan.ts');
-    const why = await forget(job.metadata, job.id);
-    if (why !== null) job.log(`the progress of the job stays in the tables polaris_fence_*: ${why}`);
+    if (job.state !== 'done' || job.metadata.statement === undefined) return;
+    const { compactFence } = await import('./proof.ts');
+    const why = await compactFence(job.metadata, job.id);
+    if (why !== null) job.log(`the progress of the job keeps several rows in polaris_fence_segment: ${why}`);
   }
 }

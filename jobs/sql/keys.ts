@@ -1,115 +1,162 @@
 /**
- * How the values of a key become points, and points become values again.
+ * The types of columns that a key can have: how their values are read, bound and counted.
  *
- * An integer is its own point. A UUID is larger than a point can be, so a point is its first bits: as many as give a point some
- * rows or none. Points count from 2^bits on, so that a range says by itself how many bits it has.
+ * Values are texts that mean the same in every session, whatever its time zone and date style.
  *
- * Invariant: a greater value never has a smaller point, in the order of the server.
+ * Invariant: a greater value never has a smaller ordinal, in the order of the server.
  */
-import type { Point, Range } from '../../src/base/types.ts';
 import type { Dialect } from './statement.ts';
 
+/** The values of the columns of a key. As a bound it may have only the first ones. */
+export type Key = readonly string[];
+
+/** The keys from `start` to before `end`. */
+export interface Bounds {
+  readonly start: Key;
+  readonly end: Key;
+  /** For the greatest key, if no value follows it. */
+  readonly isEndIncluded?: boolean;
+}
+
 export interface KeyKind {
+  readonly family: 'number' | 'uuid' | 'time' | 'text' | 'other';
   /** SQL for a parameter of this type; `?` is its place. */
   readonly parameter: string;
   /** SQL that makes a text of the value `?`. */
   readonly asText: string;
   /** For statements that are shown; `?` is the value. */
   readonly literal: string;
-  /** Any value of the type. */
-  readonly sample: string;
-  /** Null if only the server knows the order of the values (planned-keys.ts). */
-  readonly points: KeyPoints | null;
+  /** Null if only the server knows the order of the values. */
+  readonly ordinals: Ordinals | null;
 }
 
-export interface KeyPoints {
-  /** The point of a value in the jobs that have this range. Null if it has none. */
-  pointOf(text: string, range: Range): Point | null;
-  /** The smallest value of a point, or the one after the largest of the point before it. */
-  valueOf(point: Point, range: Range): string;
-  /** From the smallest to after the largest value of a table with about so many rows. */
-  wholeRange(least: string, greatest: string, rows: number): Range | null;
+/** Numbers the values of a type. */
+export interface Ordinals {
+  /** Null for a value without a number, such as `infinity`. Fractions are rounded down. */
+  of(text: string): bigint | null;
+  /** The smallest value with this number; null if the type has none. */
+  valueOf(ordinal: bigint): string | null;
 }
 
-/** Hexadecimal digits of a UUID, and those that fit into a point. */
-const [DIGITS, DIGITS_READ] = [32, 13];
-const ZERO = '0'.repeat(DIGITS);
-const BITS_READ = 4 * DIGITS_READ;
-const BITS_MIN = 16;
-/** One less than what is read, since points begin at 2^bits. */
-const BITS_MAX = BITS_READ - 1;
-/** Points per row, as a power of two: then a failing point has one row in most cases, and a million points have many. */
-const POINTS_PER_ROW_BITS = 5;
-
-/** The kind of a column; null if it cannot be the key of a job. */
-export function kindOf(type: string, dialect: Dialect): KeyKind | null {
-  return dialect === 'postgres' ? postgresKind(type) : mysqlKind(type);
+/** A column as the catalog describes it. */
+export interface ColumnType {
+  readonly type: string;
+  /** Digits after the point, of MySQL's decimals and times. */
+  readonly scale: number;
+  readonly isEnum: boolean;
 }
 
-function postgresKind(type: string): KeyKind | null {
-  const asText = '?::text';
-  const number = { asText, literal: '?', sample: '0', points: NUMBERS };
-  if (/^(smallint|integer|bigint)$/.test(type)) return { parameter: '?::bigint', ...number };
-  if (type === 'numeric') return { parameter: '?::numeric', ...number };
-  const literal = "'?'";
-  if (type === 'uuid') return { parameter: '?::uuid', asText, literal, sample: ZERO, points: UUIDS };
+/** The kind of a column; null if it cannot be part of a key. */
+export function kindOf(column: ColumnType, dialect: Dialect): KeyKind | null {
+  return dialect === 'postgres' ? postgresKind(column) : mysqlKind(column);
+}
+
+/** A value that is greater than this one, and close to it; null if there is none, or only the server knows it. */
+export function valueAfter({ family, ordinals }: KeyKind, text: string): string | null {
+  if (family === 'text') return `${text}0`;
+  const ordinal = ordinals?.of(text) ?? null;
+  return ordinal === null ? null : (ordinals?.valueOf(ordinal + 1n) ?? null);
+}
+
+const QUOTED = "'?'";
+
+function postgresKind({ type, isEnum }: ColumnType): KeyKind | null {
+  const kind = (family: KeyKind['family'], cast: string, ordinals: Ordinals | null): KeyKind => ({
+    family,
+    parameter: `?::${cast}`,
+    // JSON has ISO 8601, whatever DateStyle is.
+    asText: family === 'time' ? "(to_json(?) #>> '{}')" : '?::text',
+    literal: family === 'number' ? '?' : QUOTED,
+    ordinals,
+  });
+  if (/^(smallint|integer|bigint)$/.test(type)) return kind('number', 'bigint', numbers(2n ** 63n));
+  if (type === 'numeric') return kind('number', type, numbers(null));
+  if (type === 'uuid') return kind('uuid', type, UUIDS);
+  if (type === 'date') return kind('time', type, DAYS);
+  if (type === 'timestamp without time zone') return kind('time', 'timestamp', times(6, ''));
+  if (type === 'timestamp with time zone') return kind('time', 'timestamptz', times(6, '+00:00'));
   // With another type the server would convert each key, and use no index.
-  const parameter = type === 'character' ? '?::bpchar' : '?::text';
-  return /^(text|character( varying)?)$/.test(type) ? { parameter, asText, literal, sample: '', points: null } : null;
+  if (type === 'character') return kind('text', 'bpchar', null);
+  if (/^(text|character varying)$/.test(type)) return kind('text', 'text', null);
+  const isOrdered = isEnum || /^(boolean|bytea|time without time zone|(.+\.)?citext)$/.test(type);
+  return isOrdered ? kind('other', type, null) : null;
 }
 
-function mysqlKind(type: string): KeyKind | null {
+function mysqlKind({ type, scale }: ColumnType): KeyKind | null {
   const asText = 'CAST(? AS CHAR)';
-  if (/^((tiny|small|medium|big)?int|decimal)$/.test(type)) {
-    return { parameter: 'CAST(? AS SIGNED)', asText, literal: '?', sample: '0', points: NUMBERS };
-  }
-  if (type === 'binary(16)') {
-    return { parameter: 'UNHEX(?)', asText: 'HEX(?)', literal: "x'?'", sample: ZERO, points: UUIDS };
-  }
+  const cast = (family: KeyKind['family'], to: string, ordinals: Ordinals | null): KeyKind => {
+    return { family, parameter: `CAST(? AS ${to})`, asText, literal: family === 'number' ? '?' : QUOTED, ordinals };
+  };
+  const bytes = { parameter: 'UNHEX(?)', asText: 'HEX(?)', literal: "x'?'" };
+  // UNSIGNED would turn a negative --start into a large one.
+  if (type === 'bigint unsigned') return cast('number', 'DECIMAL(20, 0)', numbers(2n ** 64n));
+  if (/^(tiny|small|medium|big)?int$/.test(type)) return cast('number', 'SIGNED', numbers(2n ** 63n));
+  if (type === 'decimal') return cast('number', `DECIMAL(65, ${scale})`, numbers(10n ** BigInt(65 - scale)));
+  if (type === 'date') return cast('time', 'DATE', DAYS);
+  if (/^(datetime|timestamp)$/.test(type)) return cast('time', `DATETIME(${scale})`, times(scale, ''));
+  if (type === 'binary(16)') return { family: 'uuid', ...bytes, ordinals: UUIDS };
+  if (/^(varbinary|binary\(\d+\))$/.test(type)) return { family: 'other', ...bytes, ordinals: null };
+  // MariaDB orders some versions of UUIDs by their last group first.
+  if (type === 'uuid') return cast('other', 'UUID', null);
   // Without a cast, the collation is that of the column.
-  return /^(var)?char$/.test(type) ? { parameter: '?', asText, literal: "'?'", sample: '', points: null } : null;
+  return /^(var)?char$/.test(type) ? { family: 'text', parameter: '?', asText, literal: QUOTED, ordinals: null } : null;
 }
 
-const NUMBERS: KeyPoints = {
-  pointOf(text) {
-    const point = Math.floor(Number(text));
-    return Number.isSafeInteger(point) && Number.isSafeInteger(point + 1) ? point : null;
-  },
-  valueOf: String,
-  wholeRange(least, greatest) {
-    const [start, last] = [NUMBERS.pointOf(least, NO_RANGE), NUMBERS.pointOf(greatest, NO_RANGE)];
-    return start === null || last === null ? null : { start, end: last + 1 };
-  },
-};
-const NO_RANGE: Range = { start: 0, end: 0 };
+/** @param end the first number that a parameter cannot have */
+function numbers(end: bigint | null): Ordinals {
+  return {
+    of(text) {
+      const [, whole, fraction = ''] = /^(-?\d+)(?:\.(\d+))?$/.exec(text) ?? [];
+      if (whole === undefined) return null;
+      return BigInt(whole) - (whole.startsWith('-') && /[1-9]/.test(fraction) ? 1n : 0n);
+    },
+    valueOf: (ordinal) => (end !== null && ordinal >= end ? null : String(ordinal)),
+  };
+}
 
-const UUIDS: KeyPoints = {
-  pointOf: (text, range) => pointWith(text, bitsOf(range)),
-  valueOf(point, range) {
-    const bits = bitsOf(range);
-    const prefix = (point - 2 ** bits) * 2 ** (BITS_READ - bits);
-    // Behind the last point. Only a UUID that consists of ones would be left out.
-    if (prefix >= 2 ** BITS_READ) return 'f'.repeat(DIGITS);
-    return prefix.toString(16).padStart(DIGITS_READ, '0').padEnd(DIGITS, '0');
-  },
-  wholeRange(least, greatest, rows) {
-    const share = (firstBits(greatest) - firstBits(least) + 1) / 2 ** BITS_READ;
-    const wanted = Math.ceil(Math.log2(Math.max(rows, 1) / share)) + POINTS_PER_ROW_BITS;
-    const bits = Math.min(Math.max(wanted, BITS_MIN), BITS_MAX);
-    return { start: pointWith(least, bits), end: pointWith(greatest, bits) + 1 };
-  },
+const UUIDS: Ordinals = {
+  of: (text) => BigInt(`0x${text.replaceAll('-', '')}`),
+  valueOf: (ordinal) => (ordinal >= 2n ** 128n ? null : ordinal.toString(16).padStart(32, '0')),
 };
 
-function firstBits(uuid: string): number {
-  return Number.parseInt(uuid.replaceAll('-', '').slice(0, DIGITS_READ), 16);
+const TIME = /^([1-9]\d{3}-\d\d-\d\d)(?:[T ](\d\d:\d\d:\d\d)(?:\.(\d{1,6}))?)?(?:([+-])(\d\d):(\d\d)(?::(\d\d))?)?$/;
+const MICROS_PER_DAY = 86_400_000_000n;
+/** Microseconds count from the year 0, so that none is negative and division rounds down. */
+const FIRST_MS = Date.parse('0000-01-01T00:00:00Z');
+const END_MICROS = BigInt(Date.parse('+010000-01-01T00:00:00Z') - FIRST_MS) * 1_000n;
+
+function microsOf(text: string): bigint | null {
+  const [, day, time = '00:00:00', fraction = '', sign, hours = 0, minutes = 0, seconds = 0] = TIME.exec(text) ?? [];
+  const ms = Date.parse(`${day}T${time}Z`);
+  // MySQL can store February 31, which JavaScript takes for a day of March.
+  if (day === undefined || Number.isNaN(ms) || !new Date(ms).toISOString().startsWith(day)) return null;
+  const offsetMs = (sign === '-' ? -1_000 : 1_000) * (3_600 * Number(hours) + 60 * Number(minutes) + Number(seconds));
+  return BigInt(ms - offsetMs - FIRST_MS) * 1_000n + BigInt(fraction.padEnd(6, '0'));
 }
 
-function pointWith(uuid: string, bits: number): Point {
-  return 2 ** bits + Math.floor(firstBits(uuid) / 2 ** (BITS_READ - bits));
+/** `2026-01-31 12:00:00.000000` */
+function timeOf(micros: bigint): string | null {
+  if (micros >= END_MICROS) return null;
+  const seconds = new Date(Number(micros / 1_000n) + FIRST_MS).toISOString().slice(0, 19).replace('T', ' ');
+  return `${seconds}.${String(micros % 1_000_000n).padStart(6, '0')}`;
 }
 
-function bitsOf({ start }: Range): number {
-  const bits = Math.floor(Math.log2(start));
-  if (bits >= BITS_MIN && bits <= BITS_MAX) return bits;
-  throw new Error('the range of a job over UUIDs comes from the table; leave out --start and --end');
+function timeUnits(micros: bigint, format: (time: string) => string): Ordinals {
+  return {
+    of(text) {
+      const found = microsOf(text);
+      return found === null ? null : found / micros;
+    },
+    valueOf(ordinal) {
+      const time = timeOf(ordinal * micros);
+      return time === null ? null : format(time);
+    },
+  };
 }
+
+/** Counts in the unit of the column, since MySQL rounds a finer bound when it searches an index. */
+function times(scale: number, zone: string): Ordinals {
+  return timeUnits(10n ** BigInt(6 - scale), (time) => time + zone);
+}
+
+const DAYS = timeUnits(MICROS_PER_DAY, (time) => time.slice(0, 10));

@@ -1,66 +1,77 @@
 /**
- * What the submit of a backfill without a range learns from the database: from the smallest to after the largest key.
- *
- * The statement is parsed by the server too, so a misspelt column is an error of the submit and not of the first tasks.
+ * The points of a backfill that has no range: from the smallest to after the largest key of its table.
  */
 import type { RecordBatch } from 'apache-arrow';
-import { errorText } from '../../src/base/errors.ts';
-import type { JobId, Range } from '../../src/base/types.ts';
 import type { Plan } from '../../src/jobtype/master.ts';
 import { connect } from './connect.ts';
-import { Guards } from './guards.ts';
-import { forgetKeys } from './planned-keys.ts';
-import { dropFence } from './range-fence.ts';
-import type { Session } from './session.ts';
-import { readSettings, type SqlMetadata } from './settings.ts';
+import { crowdedError, crowdedKey, estimatedRows, outerKeys } from './key-queries.ts';
+import type { Reading } from './key-rows.ts';
+import { type Bounds, type Key, valueAfter } from './keys.ts';
+import { type Planned, planScale } from './points.ts';
+import { databaseAway, type Session } from './session.ts';
+import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
 import { bind } from './statement.ts';
-import { estimatedRows, findTable, type Table, wholeRange } from './table.ts';
+import { findTable, type Table } from './table.ts';
+import { transaction } from './task-progress.ts';
 
 /** Less than a call of a Master may take, so that the error names the cause. */
 const PLAN_MS = 20_000;
-const LIMITS = { lockMs: PLAN_MS, statementMs: PLAN_MS };
+/** For a list of keys. */
+const READ_MS = 10_000;
+/** For the search of a key with too many rows. One that is not found fails when its batch is cut. */
+const CROWD_MS = 3_000;
+
+/** What workers before format version 7 understand. They would ignore other fields. */
+const FIELDS_OF_VERSION_6 = [
+  ...['url', 'table', 'key', 'statement', 'batchSeconds', 'batchRows', 'lockSeconds'],
+  ...['window', 'timeZone', 'lagMax', 'replicas', 'lockWaitsMax', 'activeMax'],
+];
 
 /** @throws Error that names what is wrong with the metadata, the table or the statement */
-export async function planRange(metadata: SqlMetadata, job: JobId): Promise<Plan> {
+export async function planRange(metadata: SqlMetadata): Promise<Plan> {
   const settings = readSettings(metadata);
   const session = await connect(settings.address);
   let isReading = false;
   try {
-    await session.begin(LIMITS);
-    const table = await findTable(session, settings, { job, isFenced: false });
-    const { parameter, sample } = table.kind;
-    const { text, values } = bind(settings.statement, session.dialect, parameter, [sample, sample]);
-    await session.query(`EXPLAIN ${text}`, values);
-    await new Guards(settings.guards).checkRights(session);
-    if (table.kind.points === null && (await hasRows(session, table))) {
-      isReading = true;
-      return { inputRows: readAll(session, table) };
-    }
-    const range = table.kind.points === null ? null : await measure(session, table);
-    await session.rollback();
-    return range ?? { start: 0, end: 0 };
+    const table = await findTable(session, settings);
+    const found = await measure(session, table);
+    if (found === null) return { start: 0, end: 0 };
+    const { least, greatest, rows } = found;
+    const bounds = boundsOf(table, least, greatest);
+    // A statement that cannot take the bounds of the last batch is refused now.
+    for (const statement of [...settings.statements, settings.check])
+      if (statement !== null) bind(statement, table, bounds);
+    if (metadata.batchRows !== undefined || rows > settings.rowsMax) await checkCrowds(session, table, settings);
+    const carrying = (planned: Planned | undefined) => {
+      const needed = planned ?? (needsVersion7(metadata, settings, table) ? { points: 'plain' } : null);
+      return needed === null ? {} : { metadata: { planned: needed } };
+    };
+    const kind = table.columns.length === 1 ? table.columns[0]?.kind : undefined;
+    const scale = kind === undefined ? null : planScale(kind, [least.join(), greatest.join()], rows);
+    if (scale !== null) return { start: scale.start, end: scale.end, ...carrying(scale.planned) };
+    const isJson = kind?.family !== 'text';
+    isReading = true;
+    return {
+      inputRows: readAll(session, table, { bounds, rows, isJson }),
+      ...carrying(isJson ? { points: 'list' } : undefined),
+    };
+  } catch (thrown) {
+    throw session.failureOf(thrown) === 'away' ? databaseAway(settings.address, thrown) : thrown;
   } finally {
     if (!isReading) session.close();
   }
 }
 
-async function hasRows(session: Session, { name, key }: Table): Promise<boolean> {
-  return (await session.query(`SELECT 1 FROM ${name} WHERE ${key} IS NOT NULL LIMIT 1`)).rows.length > 0;
-}
-
-async function* readAll(session: Session, table: Table): AsyncGenerator<RecordBatch> {
+/** Null for an empty table. */
+async function measure(
+  session: Session,
+  table: Table,
+): Promise<{ readonly least: Key; readonly greatest: Key; readonly rows: number } | null> {
   try {
-    const { readKeys } = await import('./key-rows.ts');
-    const rows = await estimatedRows(session, table);
-    yield* readKeys(session, table, { rows, deadline: performance.now() + PLAN_MS });
-  } finally {
-    session.close();
-  }
-}
-
-async function measure(session: Session, table: Table): Promise<Range | null> {
-  try {
-    return await wholeRange(session, table);
+    return await transaction(session, { lockMs: PLAN_MS, statementMs: PLAN_MS }, async () => {
+      const outer = await outerKeys(session, table);
+      return outer === null ? null : { least: outer[0], greatest: outer[1], rows: await estimatedRows(session, table) };
+    });
   } catch (thrown) {
     if (session.failureOf(thrown) !== 'slow') throw thrown;
     const why = `the smallest and largest ${table.label} were not found within ${PLAN_MS / 1_000} s`;
@@ -68,20 +79,36 @@ async function measure(session: Session, table: Table): Promise<Range | null> {
   }
 }
 
-/** Removes the fence of a job that has nothing left to do. @returns why it could not, or null */
-export async function forget(metadata: SqlMetadata, job: JobId): Promise<string | null> {
+function boundsOf({ columns }: Table, least: Key, greatest: Key): Bounds {
+  const [only, ...others] = columns;
+  const after = only !== undefined && others.length === 0 ? valueAfter(only.kind, greatest.join()) : null;
+  return after === null ? { start: least, end: greatest, isEndIncluded: true } : { start: least, end: [after] };
+}
+
+async function checkCrowds(session: Session, table: Table, { rowsMax }: Settings): Promise<void> {
+  if (table.isUnique) return;
+  const limits = { lockMs: CROWD_MS, statementMs: CROWD_MS };
+  const key = await transaction(session, limits, () => crowdedKey(session, table, rowsMax)).catch((thrown) => {
+    if (session.failureOf(thrown) === 'slow') return null;
+    throw thrown;
+  });
+  if (key !== null) throw crowdedError(table, key, rowsMax);
+}
+
+function needsVersion7(metadata: SqlMetadata, { statements }: Settings, table: Table): boolean {
+  const hasLists = Array.isArray(metadata.key) || Array.isArray(metadata.statement) || statements.length > 1;
+  return hasLists || table.needsVersion7 || Object.keys(metadata).some((field) => !FIELDS_OF_VERSION_6.includes(field));
+}
+
+async function* readAll(
+  session: Session,
+  table: Table,
+  reading: Omit<Reading, 'deadline'>,
+): AsyncGenerator<RecordBatch> {
   try {
-    const session = await connect(readSettings(metadata).address);
-    try {
-      await session.begin(LIMITS);
-      await dropFence(session, job);
-      await session.commit();
-      await forgetKeys(session, job);
-    } finally {
-      session.close();
-    }
-    return null;
-  } catch (thrown) {
-    return errorText(thrown);
+    const { readKeys } = await import('./key-rows.ts');
+    yield* readKeys(session, table, { ...reading, deadline: performance.now() + READ_MS });
+  } finally {
+    session.close();
   }
 }

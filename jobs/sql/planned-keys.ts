@@ -1,75 +1,77 @@
 /**
- * What a job over texts keeps in its database: the rows that were done alone, because another row of their point fails.
+ * What older versions kept of a job over texts in `polaris_fence_key`. It is only read, for jobs that they began.
  *
- * Jobs that an earlier version planned also have there where each point begins, instead of in a dataset (key-rows.ts).
+ * One version kept where each point begins, instead of a dataset (key-rows.ts). Both kept the rows that were done alone, because
+ * another row of their point fails.
  */
 import type { JobId, Point, Range } from '../../src/base/types.ts';
-import { isMissingFence } from './range-fence.ts';
-import { ask, type Session } from './session.ts';
+import { isMissingFence } from './fence-tables.ts';
+import { keyOf, sliceOf, textsOf } from './key-queries.ts';
+import type { Bounds } from './keys.ts';
+import { unplanned } from './points.ts';
+import { ask, type Row, type Session } from './session.ts';
+import { Parameters } from './statement.ts';
+import type { Table } from './table.ts';
 
-/** Rows of each point, in a job that an earlier version planned. */
-export const ROWS_PER_POINT = 20;
+/** The rows of point p that were done alone have the numbers from p times this on. */
+const ROWS_ALONE_MAX = 1_000;
+const DONE_ROWS = 'SELECT point, first_key FROM polaris_fence_key WHERE job = ? AND point >= ? AND point < ?';
 
-/** The first key of a range, and the one behind it. */
-export async function plannedBounds(
+export async function plannedBounds(session: Session, job: JobId, { start, end }: Range): Promise<Bounds> {
+  const text = 'SELECT first_key FROM polaris_fence_key WHERE job = ? AND point IN (?, ?) ORDER BY point';
+  const [first, last] = (await read(session, text, [job, start, end])).map((row) => row['first_key']);
+  if (first == null || last == null) throw unplanned();
+  return { start: [first], end: [last] };
+}
+
+/** The points of a range that have rows that were done alone. */
+export async function pointsWithDoneRows(
   session: Session,
   job: JobId,
   { start, end }: Range,
-): Promise<readonly [start: string, end: string]> {
-  const text = 'SELECT first_key FROM polaris_fence_key WHERE job = ? AND point IN (?, ?) ORDER BY point';
-  const { rows } = await ask(session, text, [job, start, end]).catch((thrown) => {
-    if (isMissingFence(thrown)) return { rows: [] };
-    throw thrown;
-  });
-  const [first, last] = [rows[0]?.['first_key'], rows.at(-1)?.['first_key']];
-  if (first != null && last != null && rows.length === (start === end ? 1 : 2)) return [first, last];
-  throw new Error('the range of a job over texts comes from the table; leave out --start and --end');
+): Promise<readonly Point[]> {
+  const rows = await read(session, DONE_ROWS, [rowsOf(job), start * ROWS_ALONE_MAX, end * ROWS_ALONE_MAX]);
+  return [...new Set(rows.map((row) => Math.floor(Number(row['point']) / ROWS_ALONE_MAX)))];
 }
 
-/** Rows that a point can have when it is worked row by row. Some may have been added since the plan. */
-export const ROWS_ALONE_MAX = 1_000;
-
-/** A row of a point that was done alone, because another row of the point fails. */
-export interface DoneRow {
-  readonly place: number;
-  readonly key: string;
-}
-
-/** Whether a job has such rows. */
-export async function hasDoneRows(session: Session, job: JobId): Promise<boolean> {
-  try {
-    return (await ask(session, 'SELECT 1 FROM polaris_fence_key WHERE job = ? LIMIT 1', [rowsOf(job)])).rows.length > 0;
-  } catch (thrown) {
-    if (isMissingFence(thrown)) return false;
-    throw thrown;
-  }
-}
-
-/** The first point of a range that has such rows. */
-export async function firstSplitPoint(session: Session, job: JobId, { start, end }: Range): Promise<Point | null> {
-  const text = 'SELECT min(point) AS place FROM polaris_fence_key WHERE job = ? AND point >= ? AND point < ?';
-  const { rows } = await ask(session, text, [rowsOf(job), start * ROWS_ALONE_MAX, end * ROWS_ALONE_MAX]);
-  const place = rows[0]?.['place'] ?? null;
-  return place === null ? null : Math.floor(Number(place) / ROWS_ALONE_MAX);
-}
-
-export async function doneRows(session: Session, job: JobId, point: Point): Promise<readonly DoneRow[]> {
-  const text =
-    'SELECT point, first_key FROM polaris_fence_key WHERE job = ? AND point >= ? AND point < ? ORDER BY point';
+/** The bounds of a point without those rows. Each of them was done up to the next key. */
+export async function withoutDoneRows(
+  session: Session,
+  table: Table,
+  { job, point }: { readonly job: JobId; readonly point: Point },
+  bounds: Bounds,
+): Promise<readonly Bounds[]> {
   const first = point * ROWS_ALONE_MAX;
-  const { rows } = await ask(session, text, [rowsOf(job), first, first + ROWS_ALONE_MAX]);
-  return rows.map((row) => ({ place: Number(row['point']) - first, key: row['first_key'] ?? '' }));
-}
-
-/** In the transaction that changes the row. */
-export async function markRow(session: Session, job: JobId, point: Point, { place, key }: DoneRow): Promise<void> {
-  const text = 'INSERT INTO polaris_fence_key (job, point, first_key) VALUES (?, ?, ?)';
-  await ask(session, text, [rowsOf(job), point * ROWS_ALONE_MAX + place, key]);
+  const done = (await read(session, DONE_ROWS, [rowsOf(job), first, first + ROWS_ALONE_MAX])).map(
+    (row) => row['first_key'],
+  );
+  if (done.length === 0) return [bounds];
+  const parameters = new Parameters(table.dialect);
+  const slice = sliceOf(table, bounds, { limit: Number.MAX_SAFE_INTEGER }, parameters);
+  const text = `SELECT ${textsOf(table)} FROM (SELECT DISTINCT value_0 FROM (${slice}) AS all_keys) AS found ORDER BY value_0`;
+  const keys = (await session.query(text, parameters.values)).rows.map((row) => keyOf(table, row));
+  const rest: Bounds[] = [];
+  for (const [at, key] of keys.entries()) {
+    if (done.includes(key[0])) continue;
+    const start = rest.at(-1)?.end === key ? rest.pop()?.start : key;
+    rest.push({ start: start ?? key, end: keys[at + 1] ?? bounds.end });
+  }
+  return rest;
 }
 
 /** A job over other keys has none, and perhaps no table for them. */
 export async function forgetKeys(session: Session, job: JobId): Promise<void> {
   await ask(session, 'DELETE FROM polaris_fence_key WHERE job IN (?, ?)', [job, rowsOf(job)]).catch(() => {});
+}
+
+/** Outside of a transaction, which the error of a missing table would end. */
+async function read(session: Session, text: string, values: readonly (string | number)[]): Promise<readonly Row[]> {
+  try {
+    return (await ask(session, text, values)).rows;
+  } catch (thrown) {
+    if (isMissingFence(thrown)) return [];
+    throw thrown;
+  }
 }
 
 /** The name under which the table has the rows that were done alone. */

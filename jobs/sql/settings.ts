@@ -3,30 +3,44 @@
  */
 import { type Address, readAddress } from './address.ts';
 import type { ConnectionMetadata } from './connection-fields.ts';
+import { parseFenceSchema } from './fence-tables.ts';
 import type { GuardMetadata } from './guard-fields.ts';
 import { type GuardSettings, readGuards } from './guards.ts';
+import type { Planned } from './points.ts';
 import type { PreflightMetadata } from './preflight-fields.ts';
-import { parseStatement, type Statement } from './statement.ts';
+import { parseCheck, parseStatements, type Statement } from './statement.ts';
 
 export interface SqlMetadata extends ConnectionMetadata, GuardMetadata, PreflightMetadata {
   readonly table: string;
-  /** An indexed column. Default: the primary key. */
-  readonly key?: string;
-  /** One statement with `:start` and `:end`. */
-  readonly statement: string;
+  /** The columns with which an index begins. Default: the primary key. */
+  readonly key?: string | readonly string[];
+  /** Statements with `:start` and `:end`, which share the transaction of a batch. Without any, the job only checks. */
+  readonly statement?: string | readonly string[];
+  /** A query with `:start` and `:end` for the rows that are wrong after the statements. */
+  readonly check?: string;
   /** Time that a statement should take. Default: 0.05. */
   readonly batchSeconds?: number;
   /** Rows of one statement at most. Default: 1,000,000. */
   readonly batchRows?: number;
   /** How long a statement waits for a row that another transaction has locked. Default: 2. */
   readonly lockSeconds?: number;
+  /** Time between two batches of a task. Default: 0. */
+  readonly pauseSeconds?: number;
+  /** The schema of PostgreSQL, or the database of MySQL, that has the tables of the fence. */
+  readonly fenceSchema?: string;
+  /** Added by the plan. */
+  readonly planned?: Planned;
 }
 
 export interface Settings {
   readonly address: Address;
   readonly table: string;
-  readonly key: string | null;
-  readonly statement: Statement;
+  readonly key: readonly string[] | null;
+  /** None if the job only checks. */
+  readonly statements: readonly Statement[];
+  readonly check: Statement | null;
+  readonly fenceSchema: string | null;
+  readonly pauseMs: number;
   readonly batchMs: number;
   readonly rowsMax: number;
   readonly lockMs: number;
@@ -36,21 +50,26 @@ export interface Settings {
 }
 
 /** As many as a task can acknowledge at once. */
-const ROWS_MAX = 1_000_000;
+export const ROWS_MAX = 1_000_000;
 /** Ending a statement wastes its work, and a server that is busy for a moment may take a few times its target. */
 const STATEMENT_TARGETS = 4;
 const STATEMENT_MS_MIN = 2_000;
 
 /** @throws Error that names what is wrong */
 export function readSettings(metadata: SqlMetadata): Settings {
-  const { table, key = null, batchSeconds = 0.05, batchRows = ROWS_MAX, lockSeconds = 2 } = metadata;
+  const { table, key, statement, check, fenceSchema } = metadata;
+  const { batchSeconds = 0.05, batchRows = ROWS_MAX, lockSeconds = 2, pauseSeconds = 0 } = metadata;
+  if (statement === undefined && check === undefined) throw new Error('the metadata needs a "statement", or a "check"');
   const address = readAddress(metadata);
   const batchMs = batchSeconds * 1_000;
   return {
     address,
     table,
-    key,
-    statement: parseStatement(metadata.statement, address.dialect),
+    key: key === undefined ? null : [key].flat(),
+    statements: statement === undefined ? [] : parseStatements(statement, address.dialect),
+    check: check === undefined ? null : parseCheck(check, address.dialect),
+    fenceSchema: fenceSchema === undefined ? null : parseFenceSchema(fenceSchema, address.dialect),
+    pauseMs: pauseSeconds * 1_000,
     batchMs,
     rowsMax: batchRows,
     lockMs: Math.round(lockSeconds * 1_000),

@@ -1,58 +1,79 @@
 /**
- * The table of a backfill: its name as the server has it, its key, and which keys exist.
- *
- * Every question is an index look-up, whatever is missing between two keys.
+ * The table of a backfill as the catalog of the server has it: its name, and the columns and the index of its key.
  */
-import { assert } from '../../src/base/assert.ts';
-import type { JobId, Point, Range } from '../../src/base/types.ts';
-import type { KeyRows } from './key-rows.ts';
 import { type KeyKind, kindOf } from './keys.ts';
-import { type NamePart, parseName, quoted, spellings } from './names.ts';
-import { firstSplitPoint, plannedBounds, ROWS_PER_POINT } from './planned-keys.ts';
+import { parseName, quoted, spellings } from './names.ts';
 import { ask, type Row, type Session } from './session.ts';
 import type { Settings } from './settings.ts';
+import type { Dialect } from './statement.ts';
+
+export interface KeyColumn {
+  readonly name: string;
+  readonly quoted: string;
+  readonly type: string;
+  readonly kind: KeyKind;
+  readonly isNullable: boolean;
+}
 
 export interface Table {
+  readonly dialect: Dialect;
   /** Quoted, for SQL. */
   readonly name: string;
-  readonly key: string;
-  /** For texts. */
+  /** The parts of the name. */
+  readonly path: readonly string[];
+  /** Of the key: at least one. */
+  readonly columns: readonly KeyColumn[];
+  /** The key in messages: `users.id` or `orders.(tenant, id)`. */
   readonly label: string;
-  readonly kind: KeyKind;
-  readonly job: JobId;
-  /** Where the points of the task begin, if only the server knows the order of the keys. */
-  readonly keyRows: KeyRows | null;
-  /** Whether rows of such a point were done alone. */
-  readonly hasDoneRows: boolean;
+  /** Whether an index allows only one row per key. */
+  readonly isUnique: boolean;
+  /** The columns of the primary key; none if there is none. */
+  readonly primary: readonly string[];
+  /** Whether only the catalog queries of format version 7 find the key: INCLUDE, and indexes on partitions only. */
+  readonly needsVersion7: boolean;
 }
 
-/** The next rows of a range. */
-export interface Ahead {
-  readonly start: Point;
-  readonly end: Point;
-  /** There are no further rows in the range. */
-  readonly isLast: boolean;
-  /** It is one point over texts, whose rows are worked one by one because some of them fail. */
-  readonly isSplit?: boolean;
+interface Index {
+  /** Null for an expression. */
+  readonly columns: readonly (string | null)[];
+  readonly isPrimary: boolean;
+  readonly isUnique: boolean;
+  readonly hasIncluded: boolean;
+  readonly relation: string;
 }
 
-const POSTGRES_COLUMNS = `SELECT a.attname AS name, c.relkind AS kind,
-  format_type(coalesce(nullif(t.typbasetype, 0), t.oid), NULL) AS type,
-  EXISTS (SELECT 1 FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid JOIN pg_am m ON m.oid = x.relam
-    WHERE i.indrelid = c.oid AND i.indisvalid AND i.indpred IS NULL AND m.amname = 'btree' AND i.indkey[0] = a.attnum
-  )::int AS indexed,
-  EXISTS (SELECT 1 FROM pg_index i WHERE i.indrelid = c.oid AND i.indisprimary AND a.attnum = ANY (i.indkey))::int AS main
-  FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
-  JOIN pg_type t ON t.oid = a.atttypid WHERE c.oid = to_regclass(?) ORDER BY a.attnum`;
+const COLUMNS = {
+  postgres: `SELECT a.attname AS name, c.relkind AS kind, format_type(b.oid, NULL) AS type, (b.typtype = 'e')::int AS is_enum,
+    (NOT a.attnotnull AND NOT t.typnotnull)::int AS nullable
+    FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
+    JOIN pg_type t ON t.oid = a.atttypid JOIN pg_type b ON b.oid = coalesce(nullif(t.typbasetype, 0), t.oid)
+    WHERE c.oid = to_regclass(?) ORDER BY a.attnum`,
+  mysql: `SELECT c.column_name AS name, t.table_type AS kind, c.is_nullable = 'YES' AS nullable,
+    CASE WHEN c.data_type = 'binary' THEN c.column_type
+      WHEN c.data_type = 'bigint' AND c.column_type LIKE '%unsigned%' THEN 'bigint unsigned' ELSE c.data_type END AS type,
+    coalesce(c.datetime_precision, c.numeric_scale) AS scale
+    FROM information_schema.columns c JOIN information_schema.tables t
+    ON t.table_schema = c.table_schema AND t.table_name = c.table_name
+    WHERE c.table_schema = coalesce(?, database()) AND c.table_name = ? ORDER BY c.ordinal_position`,
+};
 
-const MYSQL_COLUMNS = `SELECT c.column_name AS name, t.table_type AS kind, t.engine AS engine,
-  CASE c.data_type WHEN 'binary' THEN c.column_type ELSE c.data_type END AS type,
-  EXISTS (SELECT 1 FROM information_schema.statistics s WHERE s.table_schema = c.table_schema
-    AND s.table_name = c.table_name AND s.column_name = c.column_name AND s.seq_in_index = 1
-    AND s.index_type = 'BTREE') AS indexed, c.column_key = 'PRI' AS main
-  FROM information_schema.columns c JOIN information_schema.tables t
-  ON t.table_schema = c.table_schema AND t.table_name = c.table_name
-  WHERE c.table_schema = coalesce(?, database()) AND c.table_name = ? ORDER BY c.ordinal_position`;
+/** One row per column of an index, and one for a relation without any. */
+const postgresIndexes = (relations: string) => `SELECT r.relation::text AS relation, i.indexrelid::text AS index_name,
+  a.attname AS name, i.indisprimary::int AS is_primary, i.indisunique::int AS is_unique,
+  (i.indnatts > i.indnkeyatts)::int AS has_included
+  FROM (${relations}) AS r (relation)
+  LEFT JOIN pg_index i ON i.indrelid = r.relation AND i.indisvalid AND i.indpred IS NULL AND EXISTS (
+    SELECT 1 FROM pg_class x JOIN pg_am m ON m.oid = x.relam WHERE x.oid = i.indexrelid AND m.amname = 'btree')
+  LEFT JOIN generate_series(0, i.indnkeyatts - 1) AS place ON true
+  LEFT JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[place] ORDER BY 1, 2, place`;
+
+const INDEXES = {
+  postgres: postgresIndexes('SELECT to_regclass(?)'),
+  mysql: `SELECT table_name AS relation, index_name AS index_name, column_name AS name, index_name = 'PRIMARY' AS is_primary,
+    non_unique = 0 AS is_unique FROM information_schema.statistics
+    WHERE table_schema = coalesce(?, database()) AND table_name = ? AND index_type = 'BTREE' ORDER BY index_name, seq_in_index`,
+};
+const PARTITION_INDEXES = postgresIndexes('SELECT relid FROM pg_partition_tree(to_regclass(?)) WHERE isleaf');
 
 /** Relations without indexes of their own: views and foreign tables. */
 const INDEXLESS = /^(v|f|VIEW)$/;
@@ -60,187 +81,113 @@ const INDEXLESS = /^(v|f|VIEW)$/;
 const LISTED_MAX = 20;
 
 /** @throws Error that names what is wrong with the table or its key */
-export async function findTable(
-  session: Session,
-  { table, key }: Settings,
-  { job, isFenced }: { readonly job: JobId; readonly isFenced: boolean },
-): Promise<Table> {
+export async function findTable(session: Session, { table, key }: Pick<Settings, 'table' | 'key'>): Promise<Table> {
   const { dialect } = session;
-  const { path, columns } = await columnsOf(session, table);
-  const column = keyOf(columns, table, key);
-  const name = column['name'] ?? '';
-  const type = column['type'] ?? '';
-  if (column['indexed'] !== '1' && !INDEXLESS.test(column['kind'] ?? '')) {
+  const { path, rows } = await columnsOf(session, table);
+  const kind = rows[0]?.['kind'] ?? '';
+  const own = await indexesOf(session, INDEXES[dialect], path);
+  const main = own.find(({ isPrimary }) => isPrimary);
+  const primary = namesOf(main);
+  const isOwn = key === null ? main !== undefined : own.some((index) => beginsWith(index, keyNames(rows, table, key)));
+  const partitions = kind === 'p' && !isOwn ? await indexesOf(session, PARTITION_INDEXES, path) : null;
+  const names =
+    key === null ? namesOf(main ?? partitions?.find(({ isPrimary }) => isPrimary)) : keyNames(rows, table, key);
+  if (names.length === 0) throw new Error(`${table} has no primary key; name indexed columns as "key"`);
+  // An index of InnoDB ends with the columns of the primary key.
+  const hidden = (index: Index) => (dialect === 'mysql' ? primary.filter((name) => !index.columns.includes(name)) : []);
+  const fits = (index: Index) => beginsWith({ ...index, columns: [...index.columns, ...hidden(index)] }, names);
+  const lacking = partitions?.find(({ relation }) => !partitions.some((one) => one.relation === relation && fits(one)));
+  if (partitions === null ? !own.some(fits) && !INDEXLESS.test(kind) : lacking !== undefined) {
+    const where = lacking === undefined ? table : `the partition ${lacking.relation} of ${table}`;
     throw new Error(
-      `no index of ${table} begins with ${name}, so each batch would read the whole table; create one, or choose another key`,
+      `no index of ${where} begins with ${names.join(', ')}, so each batch would read the whole table; create one, or choose another key`,
     );
   }
-  const engine = column['engine'] ?? null;
-  if (isFenced && engine !== null && !/^(InnoDB|ROCKSDB|TokuDB)$/i.test(engine)) {
-    throw new Error(`${table} has the engine ${engine}, which has no transactions; use --delivery at-least-once`);
-  }
-  const kind = kindOf(type, dialect);
-  if (kind === null) {
-    const allowed =
-      dialect === 'postgres' ? 'integer, numeric, uuid or text' : 'integer, decimal, binary(16) or varchar';
-    throw new Error(`the key ${name} of ${table} is of type ${type}; it must be ${allowed}`);
-  }
+  const columns = names.map((name) => keyColumn(rows.find((row) => row['name'] === name) ?? {}, table, dialect));
+  if (dialect === 'mysql' && columns.some(({ type }) => type === 'timestamp')) await checkTimeZone(session, table);
   return {
+    dialect,
     name: quoted(path, dialect),
-    key: quoted([name], dialect),
-    label: `${table}.${name}`,
-    kind,
-    job,
-    keyRows: null,
-    hasDoneRows: false,
+    path,
+    columns,
+    label: `${table}.${names.length === 1 ? names[0] : `(${names.join(', ')})`}`,
+    isUnique: own.some((index) => index.isUnique && index.columns.every((name) => names.includes(name ?? ''))),
+    primary,
+    needsVersion7: partitions !== null || (key === null && main?.hasIncluded === true),
   };
 }
 
 async function columnsOf(
   session: Session,
   table: string,
-): Promise<{ readonly path: readonly string[]; readonly columns: readonly Row[] }> {
-  const parts: readonly NamePart[] = parseName(table, 'table');
-  for (const path of spellings(parts)) {
-    const { rows } =
-      session.dialect === 'postgres'
-        ? await ask(session, POSTGRES_COLUMNS, [quoted(path, 'postgres')])
-        : await ask(session, MYSQL_COLUMNS, [path.at(-2) ?? null, path.at(-1) ?? '']);
-    if (rows.length > 0) return { path, columns: rows };
+): Promise<{ readonly path: readonly string[]; readonly rows: readonly Row[] }> {
+  for (const path of spellings(parseName(table, 'table'))) {
+    const rows = await askCatalog(session, COLUMNS[session.dialect], path);
+    if (rows.length > 0) return { path, rows };
   }
   throw new Error(`there is no table ${table} that this user can see`);
 }
 
-function keyOf(columns: readonly Row[], table: string, key: string | null): Row {
-  const named = (name: string) => columns.find((column) => column['name'] === name);
-  if (key === null) {
-    const main = columns.filter((column) => column['main'] === '1');
-    const [only] = main;
-    if (only !== undefined && main.length === 1) return only;
-    const why = main.length === 0 ? 'no primary key' : `a primary key of ${main.length} columns`;
-    throw new Error(`${table} has ${why}; name one indexed column as "key"`);
+async function askCatalog(session: Session, text: string, path: readonly string[]): Promise<readonly Row[]> {
+  const values = session.dialect === 'postgres' ? [quoted(path, 'postgres')] : [path.at(-2) ?? null, path.at(-1) ?? ''];
+  return (await ask(session, text, values)).rows;
+}
+
+async function indexesOf(session: Session, text: string, path: readonly string[]): Promise<readonly Index[]> {
+  const indexes = new Map<string, Index>();
+  for (const row of await askCatalog(session, text, path)) {
+    const id = `${row['relation']} ${row['index_name']}`;
+    indexes.set(id, {
+      columns: [...(indexes.get(id)?.columns ?? []), row['name'] ?? null],
+      isPrimary: row['is_primary'] === '1',
+      isUnique: row['is_unique'] === '1',
+      hasIncluded: row['has_included'] === '1',
+      relation: row['relation'] ?? '',
+    });
   }
-  const found =
-    named(key) ??
-    spellings(parseName(key, 'key'))
-      .map(([name = '']) => named(name))
-      .find(Boolean);
-  if (found !== undefined) return found;
-  if (key.includes(',')) throw new Error(`the key "${key}" has several columns; name one that an index begins with`);
-  const names = columns.slice(0, LISTED_MAX).map((column) => column['name']);
-  throw new Error(`${table} has no column "${key}"; it has ${names.join(', ')}`);
+  return [...indexes.values()];
 }
 
-/** From the smallest to after the largest key; null for an empty table. @throws Error for keys that are not points */
-export async function wholeRange(session: Session, table: Table): Promise<Range | null> {
-  const { name, key, kind, label } = table;
-  assert(kind.points !== null, 'other keys have a plan of their own');
-  const from = `FROM ${name} WHERE ${key} IS NOT NULL ORDER BY ${key}`;
-  const [least, greatest] = await valuesOf(session, table, [`${from} LIMIT 1`, `${from} DESC LIMIT 1`]);
-  if (least == null || greatest == null) return null;
-  const range = kind.points.wholeRange(least, greatest, await estimatedRows(session, table));
-  if (range !== null) return range;
-  throw new Error(`${label} goes from ${least} to ${greatest}, and points are integers within ±(2^53-1)`);
+function namesOf(index: Index | undefined): readonly string[] {
+  return index?.columns.filter((name) => name !== null) ?? [];
 }
 
-/** The next `rows` rows of a range; null if it has none. */
-export async function rowsAhead(session: Session, table: Table, range: Range, rows: number): Promise<Ahead | null> {
-  const { points } = table.kind;
-  if (points === null) {
-    const points = table.keyRows === null ? Math.ceil(rows / ROWS_PER_POINT) : rows;
-    const end = Math.min(range.end, range.start + points);
-    const split = table.hasDoneRows ? await firstSplitPoint(session, table.job, { start: range.start, end }) : null;
-    const isSplit = split === range.start;
-    return { start: range.start, end: isSplit ? split + 1 : (split ?? end), isLast: false, isSplit };
+function beginsWith({ columns }: Index, names: readonly string[]): boolean {
+  return names.every((name, at) => columns[at] === name);
+}
+
+/** The names as the server spells them. */
+function keyNames(rows: readonly Row[], table: string, key: readonly string[]): readonly string[] {
+  const all = rows.map((row) => row['name'] ?? '');
+  return key.map((written) => {
+    if (all.includes(written)) return written;
+    const found = spellings(parseName(written, 'key')).find(([name = '']) => all.includes(name))?.[0];
+    if (found !== undefined) return found;
+    if (written.includes(',')) {
+      const list = JSON.stringify(written.split(',').map((name) => name.trim()));
+      throw new Error(`the key "${written}" has several columns; write them as a list: ${list}`);
+    }
+    throw new Error(`${table} has no column "${written}"; it has ${all.slice(0, LISTED_MAX).join(', ')}`);
+  });
+}
+
+function keyColumn(row: Row, table: string, dialect: Dialect): KeyColumn {
+  const [name, type] = [row['name'] ?? '', row['type'] ?? ''];
+  const kind = kindOf({ type, scale: Number(row['scale'] ?? 0), isEnum: row['is_enum'] === '1' }, dialect);
+  if (kind === null) {
+    throw new Error(
+      `the key ${name} of ${table} is of type ${type}; it must be an integer, a decimal, a UUID, a text, bytes, a date or a timestamp`,
+    );
   }
-  const from = rowsWithin(table);
-  const values = await boundsOf(session, table, range);
-  const pointOf = (text: string): Point => {
-    const point = points.pointOf(text, range);
-    if (point === null) throw new Error(`${table.label} has the value ${text}, which is not within ±(2^53-1)`);
-    return point;
-  };
-  const batch = [`${from} LIMIT 1`, `${from} LIMIT 1 OFFSET ${rows - 1}`];
-  const [first, last] = await valuesOf(session, table, batch, values);
-  if (first == null) return null;
-  if (last != null) return { start: pointOf(first), end: pointOf(last) + 1, isLast: false };
-  // There are fewer rows.
-  const [greatest] = await valuesOf(session, table, [`${from} DESC LIMIT 1`], values);
-  return { start: pointOf(first), end: pointOf(greatest ?? first) + 1, isLast: true };
+  return { name, quoted: quoted([name], dialect), type, kind, isNullable: row['nullable'] === '1' };
 }
 
-/** The keys of a range, without repetitions. */
-export async function keysWithin(
-  session: Session,
-  table: Table,
-  range: Range,
-  max: number,
-): Promise<readonly string[]> {
-  const keys = `SELECT DISTINCT ${table.key} AS key_value ${rowsWithin(table)} LIMIT ${max}`;
-  const text = `SELECT ${table.kind.asText.replace('?', 'key_value')} AS key_text FROM (${keys}) AS found_keys`;
-  const { rows } = await ask(session, text, await boundsOf(session, table, range));
-  return rows.map((row) => row['key_text'] ?? '');
-}
-
-/** `users.id = 6`, or `users.id from 1 to 9`, with the keys that exist. */
-export async function rowsText(session: Session, table: Table, range: Range): Promise<string> {
-  const from = rowsWithin(table);
-  const bounds = await boundsOf(session, table, range);
-  const [first, last] = await valuesOf(session, table, [`${from} LIMIT 1`, `${from} DESC LIMIT 1`], bounds);
-  return first === last ? `${table.label} = ${first}` : `${table.label} from ${first} to ${last}`;
-}
-
-/** The planner's estimate for the whole table, which it makes without statistics too. */
-export async function estimatedRows(session: Session, { key, name }: Table): Promise<number> {
-  return plannedCount(session, `SELECT ${key} FROM ${name}`);
-}
-
-/** The planner's estimate for a range; null if that would be a guess. */
-export async function estimatedRowsWithin(session: Session, table: Table, range: Range): Promise<number | null> {
-  const { name, key, kind } = table;
-  // A plan has all keys.
-  if (kind.points === null) return estimatedRows(session, table);
-  const [start, end] = await boundsOf(session, table, range);
-  const outside = `SELECT ${key} FROM ${name} WHERE ${key}`;
-  const others = `(${outside} < ${kind.parameter} LIMIT 1) UNION ALL (${outside} >= ${kind.parameter} LIMIT 1)`;
-  if ((await ask(session, others, [start, end])).rows.length === 0) return estimatedRows(session, table);
-  if (session.dialect === 'postgres') {
-    const unknown = "SELECT 1 FROM pg_class WHERE oid = to_regclass(?) AND relkind = 'r' AND reltuples <= 0";
-    if ((await ask(session, unknown, [name])).rows.length > 0) return null;
-  }
-  return plannedCount(session, `SELECT ${key} ${rowsWithin(table)}`, [start, end]);
-}
-
-async function plannedCount(session: Session, query: string, values: readonly string[] = []): Promise<number> {
-  const [row] = (await ask(session, `EXPLAIN ${query}`, values)).rows;
-  return Number(row?.['rows'] ?? /rows=(\d+)/.exec(row?.['QUERY PLAN'] ?? '')?.[1] ?? 0);
-}
-
-/** The values of a range, for the parameters of a statement. */
-export async function boundsOf(
-  session: Session,
-  { kind: { points }, job, keyRows }: Table,
-  range: Range,
-): Promise<readonly [start: string, end: string]> {
-  if (points === null) return keyRows === null ? plannedBounds(session, job, range) : keyRows.boundsOf(range);
-  return [points.valueOf(range.start, range), points.valueOf(range.end, range)];
-}
-
-function rowsWithin({ name, key, kind: { parameter } }: Table): string {
-  return `FROM ${name} WHERE ${key} >= ${parameter} AND ${key} < ${parameter} ORDER BY ${key}`;
-}
-
-/** The key of one row for each source. ORDER BY stays in the subquery, since outside it would sort the texts. */
-async function valuesOf(
-  session: Session,
-  { key, kind }: Table,
-  sources: readonly string[],
-  values: readonly string[] = [],
-): Promise<readonly (string | null | undefined)[]> {
-  const columns = sources.map(
-    (source, at) => `${kind.asText.replace('?', () => `(SELECT ${key} ${source})`)} AS key_${at}`,
+/** MySQL compares a TIMESTAMP as local time, and its index as UTC. They disagree in the hour that is repeated in autumn. */
+async function checkTimeZone(session: Session, table: string): Promise<void> {
+  const text = "SELECT if(@@time_zone = 'SYSTEM', @@system_time_zone, @@time_zone) AS zone";
+  const zone = (await session.query(text)).rows[0]?.['zone'] ?? '';
+  if (/^([+-]\d\d:\d\d|(Etc\/)?UTC)$/.test(zone)) return;
+  throw new Error(
+    `the key of ${table} is a TIMESTAMP, whose values are ambiguous in the time zone ${zone} when clocks change; add "session": ["SET time_zone = '+00:00'"]`,
   );
-  const all = sources.flatMap(() => values);
-  const [row] = (await ask(session, `SELECT ${columns.join(', ')}`, all)).rows;
-  return sources.map((_, at) => row?.[`key_${at}`]);
 }

@@ -61,14 +61,14 @@ export interface LeaseOptions extends Range {
 
 /** The points of a job that is submitted without them. */
 export async function planLease(
-  metadata: SqlMetadata,
-  job = 'planned',
-): Promise<Range & { readonly input: readonly RecordBatch[] | null }> {
-  const { start = 0, end = 0, inputRows } = await planRange(metadata, job);
-  if (inputRows === undefined) return { start, end, input: null };
+  submitted: SqlMetadata,
+): Promise<Range & { readonly input: readonly RecordBatch[] | null; readonly metadata: SqlMetadata }> {
+  const { start = 0, end = 0, inputRows, metadata: planned } = await planRange(submitted);
+  const metadata = { ...submitted, ...planned };
+  if (inputRows === undefined) return { start, end, input: null, metadata };
   const input: RecordBatch[] = [];
   for await (const batch of inputRows as AsyncIterable<RecordBatch>) input.push(batch);
-  return { start, end: input.reduce((rows, batch) => rows + batch.numRows, 0), input };
+  return { start, end: input.reduce((rows, batch) => rows + batch.numRows, 0), input, metadata };
 }
 
 export interface Worked {

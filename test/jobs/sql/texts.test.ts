@@ -7,22 +7,31 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { parseAddress, placeOf, tlsOf } from '../../../jobs/sql/address.ts';
 import { BatchSize } from '../../../jobs/sql/batch-size.ts';
+import { kindOf } from '../../../jobs/sql/keys.ts';
 import { parseName, quoted, spellings } from '../../../jobs/sql/names.ts';
 import { findPassword, passwordFor } from '../../../jobs/sql/password-file.ts';
-import { bind, type Dialect, parseStatement } from '../../../jobs/sql/statement.ts';
+import { bind, type Dialect, parseStatements } from '../../../jobs/sql/statement.ts';
 import { parseWindow, secondsUntilOpen } from '../../../jobs/sql/time-window.ts';
+import { must } from '../../../src/base/assert.ts';
 
 const RANGE = 'id >= :start AND id < :end';
 
+function withValues(text: string, dialect: Dialect) {
+  const integer = must(kindOf({ type: 'bigint', scale: 0, isEnum: false }, dialect), 'an integer can be a key');
+  const kind = { ...integer, parameter: dialect === 'mysql' ? 'CAST(? AS T)' : '?::T' };
+  const statement = must(parseStatements(text, dialect)[0], 'there is a statement');
+  return bind(statement, { dialect, columns: [{ quoted: 'id', kind }] }, { start: ['1'], end: ['5'] });
+}
+
 function bound(text: string, dialect: Dialect = 'postgres'): string {
-  return bind(parseStatement(text, dialect), dialect, dialect === 'mysql' ? 'CAST(? AS T)' : '?::T', ['1', '5']).text;
+  return withValues(text, dialect).text;
 }
 
 describe('statement', () => {
   test('both parameters are bound, wherever and however often they occur', () => {
     const text = `UPDATE t SET n = :start WHERE ${RANGE}`;
     expect(bound(text)).toBe('UPDATE t SET n = $1::T WHERE id >= $1::T AND id < $2::T');
-    expect(bind(parseStatement(text, 'mysql'), 'mysql', 'CAST(? AS T)', ['1', '5'])).toEqual({
+    expect(withValues(text, 'mysql')).toEqual({
       text: 'UPDATE t SET n = CAST(? AS T) WHERE id >= CAST(? AS T) AND id < CAST(? AS T)',
       values: ['1', '1', '5'],
     });
@@ -60,17 +69,17 @@ describe('statement', () => {
     ['UPDATE t SET n = 1 WHERE id >= :start', 'has no :end'],
     [`UPDATE t SET n = :n WHERE ${RANGE}`, 'parameter :n'],
     [`UPDATE t SET n = $1 WHERE ${RANGE}`, 'parameter $1'],
-    [`UPDATE t SET n = 1 WHERE ${RANGE}; DELETE FROM t`, 'several statements'],
+    [`UPDATE t SET n = 1 WHERE ${RANGE}; DELETE FROM t`, 'statement 2 has no :start'],
     [`VACUUM t -- ${RANGE}`, 'begins with VACUUM cannot run in the transaction'],
     [`UPDATE t SET n = 'x WHERE ${RANGE}`, "a ' without its end"],
     ['/* empty', 'a comment without its end'],
     ['-- empty', 'an empty statement'],
   ])('%s is refused with the reason', (text, why) => {
-    expect(() => parseStatement(text, 'postgres')).toThrow(why);
+    expect(() => parseStatements(text, 'postgres')).toThrow(why);
   });
 
   test('comments before a statement and a semicolon after it are accepted', () => {
-    expect(bound(`-- why\n UPDATE t SET n = 1 WHERE ${RANGE}; -- done`)).toMatch(/\$2::T -- done$/);
+    expect(bound(`-- why\n UPDATE t SET n = 1 WHERE ${RANGE}; -- done`)).toMatch(/\$2::T$/);
   });
 });
 

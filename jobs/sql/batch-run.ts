@@ -1,0 +1,52 @@
+/**
+ * What runs in the transaction of one batch: the statements of the user, and then the check.
+ */
+import type { Bounds } from './keys.ts';
+import type { Session } from './session.ts';
+import type { Settings } from './settings.ts';
+import { bind } from './statement.ts';
+import type { Table } from './table.ts';
+
+export interface BatchRun {
+  /** As the server reports them for each statement. */
+  readonly changed: number;
+  /** The time of the server, without round trips. */
+  readonly ms: number;
+}
+
+/** The transaction must be rolled back. */
+export class WrongRows extends Error {
+  readonly count: number;
+
+  constructor(count: number) {
+    super(`the check selects ${count === 1 ? 'a row' : `${count} rows`} after the statement`);
+    this.count = count;
+  }
+}
+
+/** @throws WrongRows, and errors of the server */
+export async function runBatch(
+  session: Session,
+  { statements, check }: Pick<Settings, 'statements' | 'check'>,
+  table: Table,
+  bounds: Bounds,
+): Promise<BatchRun> {
+  const begunAt = performance.now();
+  // A SELECT beside other statements only locks their rows; alone, it calls a function for each row that it returns.
+  const countsSelects = statements.every(({ verb }) => verb === 'SELECT');
+  let changed = 0;
+  for (const statement of statements) {
+    const { text, values } = bind(statement, table, bounds);
+    const { count } = await session.change(text, values);
+    if (countsSelects || statement.verb !== 'SELECT') changed += count;
+  }
+  if (check !== null) {
+    const { text, values } = bind(check, table, bounds);
+    // The line break ends a comment.
+    const { rows } = await session.query(`SELECT count(*) AS wrong FROM (${text}\n) AS wrong_rows`, values);
+    const wrong = Number(rows[0]?.['wrong']);
+    if (wrong !== 0) throw new WrongRows(wrong);
+  }
+  const roundTrips = statements.length + (check === null ? 0 : 1);
+  return { changed, ms: performance.now() - begunAt - roundTrips * session.roundTripMs };
+}

@@ -1,0 +1,133 @@
+/**
+ * Cuts the points of a task into batches of existing rows.
+ *
+ * A batch has whole points. A point with more rows than a batch may have is cut between its keys.
+ *
+ * Invariant: no batch has more rows than `batchRows` when it is cut.
+ */
+import type { Point, Range } from '../../src/base/types.ts';
+import type { TaskContext } from '../../src/jobtype/client.ts';
+import { countWithin, crowdedError, FIRST, keysOf, keyText, LAST } from './key-queries.ts';
+import type { KeyRows } from './key-rows.ts';
+import type { Bounds, Key } from './keys.ts';
+import { plannedBounds } from './planned-keys.ts';
+import { type Scale, scaleOf } from './points.ts';
+import type { Session } from './session.ts';
+import type { SqlMetadata } from './settings.ts';
+import type { Table } from './table.ts';
+
+/** The next points of a range that have rows. */
+export interface Batch extends Range {
+  /** No point from `end` to before this one has rows. */
+  readonly next: Point;
+  /** It has about as many rows as were asked for. */
+  readonly isFull: boolean;
+  /** It is one point, which has more rows than were asked for. */
+  readonly isCrowded: boolean;
+}
+
+/** The first rows within some bounds. */
+export interface Cut {
+  readonly bounds: Bounds;
+  /** Null if no rows are left. */
+  readonly rest: Bounds | null;
+}
+
+export type BatchedTask = Pick<TaskContext<SqlMetadata>, 'job' | 'start' | 'end' | 'metadata' | 'input'>;
+
+export class Batches {
+  readonly #table: Table;
+  readonly #task: BatchedTask;
+  readonly #scale: Scale | null;
+  #list: Promise<KeyRows | null> | null = null;
+  /** Of the last batch, for points that are listed. */
+  #rowsPerPoint = 1;
+
+  /** @throws Error if the job has a range of its own, and its key allows none */
+  constructor(table: Table, task: BatchedTask) {
+    this.#table = table;
+    this.#task = task;
+    const kinds = table.columns.map(({ kind }) => kind);
+    this.#scale = scaleOf(kinds, task.metadata.planned ?? null, task);
+  }
+
+  /** The keys of some points, at least one. */
+  async boundsOf(session: Session, range: Range): Promise<Bounds> {
+    if (this.#scale !== null) return this.#scale.boundsOf(range);
+    this.#list ??= listOf(this.#task);
+    return (await this.#list)?.boundsOf(range) ?? plannedBounds(session, this.#task.job, range);
+  }
+
+  /** The first points of a range that have at most `rows` rows; null if it has no rows. */
+  next(session: Session, range: Range, rows: number): Promise<Batch | null> {
+    return this.#scale === null ? this.#count(session, range, rows) : this.#search(session, this.#scale, range, rows);
+  }
+
+  /**
+   * The first `rows` rows within bounds; or all with the first key, if they are more.
+   *
+   * @throws Error if those are more than `rowsMax`
+   */
+  async cut(session: Session, bounds: Bounds, rows: number, rowsMax: number): Promise<Cut> {
+    const table = this.#table;
+    const before = (end: Key | undefined): Cut =>
+      end === undefined
+        ? { bounds, rest: null }
+        : { bounds: { start: bounds.start, end }, rest: { ...bounds, start: end } };
+    const [[next] = []] = await keysOf(session, table, bounds, [{ offset: rows, limit: 1 }]);
+    const cut = before(next);
+    // Only the server knows which keys are equal.
+    if (next === undefined || table.isUnique || (await countWithin(session, table, cut.bounds, 1)) > 0) return cut;
+    const [[other] = []] = await keysOf(session, table, { ...bounds, start: next, isStartExcluded: true }, [FIRST]);
+    const whole = before(other);
+    if ((await countWithin(session, table, whole.bounds, rowsMax + 1)) > rowsMax)
+      throw crowdedError(table, next, rowsMax);
+    return whole;
+  }
+
+  /** Finds the last row of the batch and the one behind it, so a hole costs nothing. */
+  async #search(session: Session, scale: Scale, range: Range, rows: number): Promise<Batch | null> {
+    const table = this.#table;
+    const pointOf = (key: Key): Point => {
+      const point = scale.pointOf(key);
+      if (point !== null && point >= range.start && point < range.end) return point;
+      throw new Error(`${table.label} = ${keyText(key)} belongs to no point of the job; choose another key`);
+    };
+    const bounds = scale.boundsOf(range);
+    const [[first] = [], edge = []] = await keysOf(session, table, bounds, [FIRST, { offset: rows - 1, limit: 2 }]);
+    if (first === undefined) return null;
+    const start = pointOf(first);
+    const [last, next] = edge.map(pointOf).sort((left, right) => left - right);
+    if (last === undefined || next === undefined) {
+      const [[greatest = first] = []] = last === undefined ? await keysOf(session, table, bounds, [LAST]) : [edge];
+      const end = Math.max(start, pointOf(greatest)) + 1;
+      return { start, end, next: range.end, isFull: last !== undefined, isCrowded: false };
+    }
+    if (next === start) return { start, end: start + 1, next: start + 1, isFull: true, isCrowded: true };
+    return { start, end: Math.min(last + 1, next), next, isFull: true, isCrowded: false };
+  }
+
+  /** Expects as many rows per point as before, and halves the points while they have too many. */
+  async #count(session: Session, { start, end: limit }: Range, rows: number): Promise<Batch> {
+    for (let points = Math.max(1, Math.floor(rows / this.#rowsPerPoint)); ; ) {
+      const end = Math.min(start + points, limit);
+      const found = await countWithin(session, this.#table, await this.boundsOf(session, { start, end }), rows + 1);
+      if (found <= rows || end === start + 1) {
+        this.#rowsPerPoint = Math.max(found / (end - start), this.#rowsPerPoint / 2, 1);
+        return { start, end, next: end, isFull: 2 * found > rows, isCrowded: found > rows };
+      }
+      points = Math.floor((end - start) / 2);
+    }
+  }
+}
+
+/** Null for a job whose plan is in its database (planned-keys.ts), or that was submitted with a range. */
+async function listOf(task: BatchedTask): Promise<KeyRows | null> {
+  // Arrow takes longer to load than a small job takes.
+  const { KeyRows } = await import('./key-rows.ts');
+  try {
+    return new KeyRows(task.input(), task.metadata.planned?.points === 'list');
+  } catch {
+    return null;
+  }
+}
