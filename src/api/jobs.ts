@@ -54,7 +54,14 @@ export interface JobJson {
   readonly end: number;
   /** The selected points of the range, such as `1,5,9:100:10`; a long list is truncated. Absent: all points. */
   readonly points?: string;
+  /** Present until a job that starts later has been planned. Its range is [0, 0) until then. */
+  readonly awaitsPlan?: true;
+  /** As tasks get it: with the fields of its plan, and with later changes. */
   readonly metadata: Json;
+  /** Present if a plan or a change has replaced the metadata of the submit. */
+  readonly submittedMetadata?: Json;
+  /** Only in the answer to a submit: the warnings of its preflight. Absent: none. */
+  readonly warnings?: readonly string[];
   /** The input, of which point p is row p; null if there is none. */
   readonly input: InputJson | null;
   /**
@@ -181,6 +188,10 @@ export interface ScheduleJson {
     readonly title: string | null;
     readonly labels: Labels;
   };
+  /** Present if each of its jobs is planned when it starts. `start` and `end` of `job` are then 0. */
+  readonly plansEachRun?: true;
+  /** Only in the answer to a PUT: the warnings of the preflight of its job. Absent: none. */
+  readonly warnings?: readonly string[];
   /** ISO 8601; null if there is no next time. */
   readonly nextAt: string | null;
   /** Id of the last job that it submitted. */
@@ -227,4 +238,6 @@ export interface SubmitResultJson {
   readonly created: boolean;
   /** Why it was refused; else null. */
   readonly problem: Problem | null;
+  /** Of its preflight. Absent: none. */
+  readonly warnings?: readonly string[];
 }

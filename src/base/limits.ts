@@ -159,6 +159,8 @@ export const OUTPUT_BYTES_MAX = 4 * GIB;
 export const RUNNER_OUTPUT_BYTES_MAX = 1 * GIB;
 /** A Master whose call, or whose work on one batch, takes longer has failed; its thread is terminated. */
 export const MASTER_CALL_MS = 30_000;
+/** Warnings of one preflight, which a person reads; further ones are dropped. */
+export const WARNINGS_MAX = 20;
 /** Saved state of a Master, which is written and copied to a majority at each step. */
 export const MASTER_STATE_BYTES_MAX = 256 * MIB;
 /** A Redis or PostgreSQL that does not answer `append` within this time is not available. */

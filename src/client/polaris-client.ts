@@ -130,6 +130,8 @@ export interface SubmitResult {
   readonly created: boolean;
   /** Why it was refused; null if it was not. */
   readonly error: PolarisError | null;
+  /** Of its preflight. Absent: none. */
+  readonly warnings?: readonly string[];
 }
 
 /** A job that is submitted on a cron schedule. */
@@ -138,8 +140,8 @@ export interface ScheduleRequest {
   readonly cron: string;
   /** IANA time zone of `cron`, such as `Europe/Berlin`; `UTC` by default. */
   readonly timeZone?: string;
-  /** The job to submit each time. */
-  readonly job: JobRequest;
+  /** The job to submit each time. Without `start` and `end`, the Master of its job type plans each run. */
+  readonly job: Omit<JobRequest, 'start' | 'end'> & Partial<Pick<JobRequest, 'start' | 'end'>>;
 }
 
 export interface ListOptions {
@@ -278,7 +280,8 @@ export class PolarisClient {
   }
 
   /**
-   * Submits a job and returns it. If a job with this id exists and is the same, returns that one.
+   * Submits a job and returns it. If a job with this id exists and is the same, returns that one. `warnings` of the answer are
+   * those of the job type's preflight.
    *
    * ```ts
    * const { id } = await client.submit({ name: 'mail', start: 0, end: 1000, metadata: { template: 'welcome' } });
@@ -511,16 +514,20 @@ export class PolarisClient {
   }
 
   /**
-   * Changes options of an unfinished job, such as `{ maxConcurrency: 4 }`.
+   * Changes options of an unfinished job, such as `{ maxConcurrency: 4 }`, and fields of its metadata that its job type declares
+   * as settable. Null removes a field.
    *
    * ```ts
    * await client.set(id, { priority: 5, pointsPerSecond: 50 });
+   * await client.set(id, {}, { batchRows: 500, lagMax: null });
    * ```
    *
-   * @throws PolarisError WRONG_STATE, BAD_OPTION
+   * @throws PolarisError WRONG_STATE, BAD_OPTION, BAD_METADATA
    */
-  set(id: string, options: Partial<Controls>): Promise<JobJson> {
-    return this.#call({ method: 'PATCH', path: jobPath(id), body: { options } });
+  set(id: string, options: Partial<Controls>, metadata?: { readonly [field: string]: Json }): Promise<JobJson> {
+    const hasOptions = metadata === undefined || Object.keys(options).length > 0;
+    const body = { ...(hasOptions && { options }), ...(metadata && { metadata }) };
+    return this.#call({ method: 'PATCH', path: jobPath(id), body });
   }
 
   /**

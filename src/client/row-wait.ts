@@ -18,6 +18,7 @@ interface JobReads {
 export async function isRowDone(client: JobReads, job: JobJson, row: number): Promise<boolean> {
   const { id, start, partitions, stream } = job;
   if (job.deleted === true) return job.state === 'done';
+  if (job.awaitsPlan === true) return false;
   const end = stream?.sealed === false ? Number.POSITIVE_INFINITY : job.end;
   if (!Number.isSafeInteger(row) || row < start || row >= end) {
     throw new PolarisError('BAD_RANGE', `job ${id} has the rows [${start}, ${end}), and ${row} is not among them`);

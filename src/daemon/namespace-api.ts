@@ -29,6 +29,7 @@ import type {
   JobAction,
   JobPace,
   MemberRequest,
+  MetadataChange,
   NamespaceChange,
   NodeApi,
   RowMerge,
@@ -85,6 +86,10 @@ export class NamespaceApi implements NodeApi {
 
   set(id: JobId, changes: Partial<Controls>, done: Done<void>, by?: Requester): void {
     this.#ofJob(id, done, () => this.#all.set(id, changes, done, by));
+  }
+
+  setMetadata(change: MetadataChange, done: Done<void>, by?: Requester): void {
+    this.#ofJob(change.id, done, () => this.#all.setMetadata(change, done, by));
   }
 
   annotate(id: JobId, changes: AnnotationChanges, done: Done<void>, by?: Requester): void {

@@ -30,6 +30,7 @@ import type {
   JobAction,
   JobPace,
   MemberRequest,
+  MetadataChange,
   NamespaceChange,
   NodeApi,
   RowMerge,
@@ -260,6 +261,10 @@ export class NodeRequests implements NodeApi {
 
   set(id: JobId, changes: Partial<Controls>, done: Done<void>, by?: Requester): void {
     this.#change((at) => ({ kind: 'set-job', at, id, changes }), done, by);
+  }
+
+  setMetadata(change: MetadataChange, done: Done<void>, by?: Requester): void {
+    this.#change((at) => ({ ...change, at }), done, by);
   }
 
   annotate(id: JobId, changes: AnnotationChanges, done: Done<void>, by?: Requester): void {

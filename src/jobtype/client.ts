@@ -111,6 +111,17 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    */
   retryAfter(seconds: number, reason?: string): Error;
   /**
+   * An error to throw when no point of the job should run before an operator has looked at it:
+   *
+   * ```ts
+   * if (response.status === 401) throw task.pauseJob('the CRM refuses the API key');
+   * ```
+   *
+   * The job is paused with this reason until `job resume`, and loses no attempt. The point that threw runs again; with
+   * `at-most-once` it becomes uncertain.
+   */
+  pauseJob(reason: string): Error;
+  /**
    * An error to throw when no further attempt at the current point can succeed:
    *
    * ```ts
@@ -262,6 +273,12 @@ export abstract class Client<M = Readonly<Record<string, Json>>> {
 
   /** Whether another person must approve each job before it starts, where the cluster has access tokens. Default: no. */
   declare static readonly approval?: boolean;
+
+  /**
+   * Fields of the metadata that `job set` may change while a job is open. Live tasks are then released, and the next ones have the
+   * new `task.metadata`. Default: none.
+   */
+  declare static readonly settable?: readonly string[];
 
   /**
    * Works one task.

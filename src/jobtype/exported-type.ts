@@ -7,7 +7,7 @@
 
 import { pathToFileURL } from 'node:url';
 import { errorText } from '../base/errors.ts';
-import { COMMIT_EVERY_MAX, METADATA_BYTES_MAX } from '../base/limits.ts';
+import { COMMIT_EVERY_MAX, METADATA_BYTES_MAX, NAME_LENGTH_MAX } from '../base/limits.ts';
 import type { CollectMode, DeliveriesWhen, JsonSchema } from '../state/model/job-type.ts';
 import type { Delivery } from '../state/model/job-types.ts';
 import { DELIVERIES } from '../state/model/job-types.ts';
@@ -18,6 +18,9 @@ import { InputRows, KEYED_COMMIT_EVERY, type PartitionType, partitionTypeOf } fr
 /** What Polaris guarantees for any job code. */
 const DELIVERIES_DEFAULT: readonly Delivery[] = ['at-least-once', 'at-most-once'];
 
+/** An error lists all of them. */
+const SETTABLE_MAX = 64;
+
 /**
  * How tasks are run: `client` in a worker thread, point by point; `pipeline` in a worker thread, the whole range as a
  * unit; `program` as a process, with the command from the job's metadata.
@@ -26,7 +29,7 @@ export type JobTypeKind = 'client' | 'pipeline' | 'program';
 
 export type MasterClass = new () => Master;
 
-const MASTER_METHODS = ['plan', 'collect', 'onProgress', 'onComplete'];
+const MASTER_METHODS = ['preflight', 'plan', 'collect', 'onProgress', 'onComplete'];
 /**
  * Those that identify a Master even if it also has a `work` method, which may use helpers named `plan` or `collect`.
  */
@@ -40,6 +43,7 @@ interface Declared {
   readonly commitEvery?: unknown;
   readonly dryRun?: unknown;
   readonly approval?: unknown;
+  readonly settable?: unknown;
 }
 
 export type ClientClass = (new () => Client) & Declared;
@@ -63,6 +67,8 @@ export interface Description {
   readonly overseen: boolean;
   readonly inspectsSink: boolean;
   readonly plans: boolean;
+  readonly preflights: boolean;
+  readonly settable: readonly string[];
   readonly collects: CollectMode | null;
   readonly deliveriesWhen: DeliveriesWhen;
   /** Null: the default of all jobs. */
@@ -159,6 +165,8 @@ export function describeExports(module: Readonly<Record<string, unknown>>): Desc
     overseen: master !== null && MASTER_METHODS.some((method) => hasMethod(master, method)),
     inspectsSink: master !== null && hasMethod(master, 'inspectSink'),
     plans: master !== null && hasMethod(master, 'plan'),
+    preflights: master !== null && hasMethod(master, 'preflight'),
+    settable: settableOf(declared.settable),
     collects: master === null ? null : collectModeOf(master),
   };
 }
@@ -197,6 +205,14 @@ function commitEveryOf(declared: unknown): number | null {
     return declared;
   }
   throw new Error(`static commitEvery must be an integer from 1 to ${COMMIT_EVERY_MAX}`);
+}
+
+function settableOf(declared: unknown): readonly string[] {
+  if (declared === undefined) return [];
+  const isName = (field: unknown): boolean =>
+    typeof field === 'string' && field !== '' && field.length <= NAME_LENGTH_MAX;
+  if (Array.isArray(declared) && declared.length <= SETTABLE_MAX && declared.every(isName)) return [...declared];
+  throw new Error(`static settable must list at most ${SETTABLE_MAX} names of fields of the metadata`);
 }
 
 function flagOf(name: string, declared: unknown): boolean {

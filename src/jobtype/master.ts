@@ -1,7 +1,7 @@
 /**
  * Master: the class of a job type that plans a job, follows its progress and collects its outputs into one result.
  *
- * It runs on the leader (`plan` runs on the node that received the submit), in a worker thread of the job host like all
+ * It runs on the leader (at a submit, `preflight` and `plan` run on the node that received it), in a worker thread of the job host like all
  * job code. The thread or the leader can be lost between any two calls, so everything that must survive belongs in the
  * state: the log names each state together with the outputs that it contains, and the next leader restores it and
  * continues from there.
@@ -22,7 +22,7 @@ import type { Delivery } from '../state/model/job-types.ts';
 export interface OverseenJob<M = Readonly<Record<string, Json>>> extends Omit<JobReport, 'job'> {
   /** Id of the job. */
   readonly id: JobId;
-  /** The metadata that the job was submitted with. */
+  /** The metadata of the job, with planned and changed fields. */
   readonly metadata: M;
   /** `<job>/<run>`: the same in every call about one run. Use it as idempotency key for effects outside. */
   readonly key: string;
@@ -30,7 +30,7 @@ export interface OverseenJob<M = Readonly<Record<string, Json>>> extends Omit<Jo
   log(line: string): void;
 }
 
-/** A job that is being submitted and has no range yet. */
+/** A job that has no range yet: it is being submitted, or it starts later and its time has come. */
 export interface PlannedJob<M = Readonly<Record<string, Json>>> {
   /** Id that the job will have. */
   readonly id: JobId;
@@ -54,9 +54,9 @@ export interface StartingJob<M = Readonly<Record<string, Json>>> {
   /** The metadata of the submit. */
   readonly metadata: M;
   readonly delivery: Delivery;
-  /** The range of the submit; null if `plan` chooses it. */
+  /** The range of the submit; null if it has none, or if the job has an input. */
   readonly range: Range | null;
-  /** Reports something that does not stop the job to its submitter. */
+  /** Reports something that does not stop the job: to its submitter, or at a later start in the log of the leader. */
   warn(text: string): void;
   /** Writes one line to the log of the node, at most 100 per second. */
   log(line: string): void;
@@ -106,7 +106,7 @@ export interface SinkContents {
 export interface CollectingJob<M = Readonly<Record<string, Json>>> {
   /** Id of the job. */
   readonly job: JobId;
-  /** The metadata that the job was submitted with. */
+  /** The metadata of the job, with planned fields. */
   readonly metadata: M;
   /** Writes one line to the log of the node, at most 100 per second. */
   log(line: string): void;
@@ -123,8 +123,8 @@ export interface CollectedTask<M = Readonly<Record<string, Json>>> extends Colle
 export type Batches = RecordBatch | Table | Iterable<RecordBatch | Table> | AsyncIterable<RecordBatch | Table>;
 
 /**
- * Base class of the Master of a job type. All methods are optional; a class with at least one of `plan`, `collect`,
- * `onProgress` and `onComplete` counts as a Master, whether it extends this one or not. An `index.js` exports at most
+ * Base class of the Master of a job type. All methods are optional; a class with at least one of `preflight`, `plan`,
+ * `collect`, `onProgress` and `onComplete` counts as a Master, whether it extends this one or not. An `index.js` exports at most
  * one, next to its `Client`.
  *
  * ```ts
@@ -168,9 +168,13 @@ export abstract class Master<M = Readonly<Record<string, Json>>> {
   preflight?(job: StartingJob<M>): Promise<void> | void;
 
   /**
-   * Chooses the points of a job that was submitted without a range and without an input. Throwing rejects the submit.
+   * Chooses the points of a job that was submitted without a range and without an input. Throwing rejects the submit. A job that
+   * starts later is planned at its start, where an outage holds it and any other error pauses it.
    */
   plan?(job: PlannedJob<M>): Promise<Plan> | Plan;
+
+  /** Checks the metadata that a job would have after `job set`, beyond its schema. Throwing refuses the change. */
+  validate?(metadata: M): Promise<void> | void;
 
   /**
    * Adds one batch of outputs to the state. May change nothing but this instance: after a crash, batches that are not

@@ -19,6 +19,7 @@ import type { Emit } from './job/lease.ts';
 import { JobIndex } from './job-index.ts';
 import type { Annotations } from './model/annotations.ts';
 import { type ClusterLimits, DEFAULT_LIMITS } from './model/cluster-limits.ts';
+import type { JobSpec } from './model/job-types.ts';
 import { utf8Length } from './model/text.ts';
 import type { JobQuery } from './model/views.ts';
 import { encodeJob } from './state-snapshot.ts';
@@ -204,8 +205,8 @@ export class JobRegistry {
   }
 
   /** The texts whose length has only a high limit for each job. */
-  #sizeOf({ spec: { metadata, options, points }, annotations }: Sized): number {
-    const bytes = utf8Length(metadata) + (points?.length ?? 0);
+  #sizeOf({ spec: { metadata, submittedMetadata = '', options, points }, annotations }: Sized): number {
+    const bytes = utf8Length(metadata) + utf8Length(submittedMetadata) + (points?.length ?? 0);
     if (this.#protocol < 2) return bytes;
     const throttle = options.throttle === null ? 0 : utf8Length(JSON.stringify(options.throttle));
     return bytes + throttle + (options.onDone?.length ?? 0) + sizeOfAnnotations(annotations);
@@ -222,6 +223,17 @@ export class JobRegistry {
     this.#index.relabelled(job, labels);
     this.#specBytes += more;
     if (isOpen) this.#openSpecBytes += more;
+    return null;
+  }
+
+  /** Replaces the specification of an open job. The reason if that is refused, else null. */
+  replaceSpec(job: Job, spec: JobSpec): string | null {
+    const more = this.#sizeOf({ spec, annotations: job.annotations }) - this.#sizeOf(job);
+    const excess = more > 0 ? this.#excess(more) : null;
+    if (excess !== null) return excess;
+    this.changing(job).replaceSpec(spec);
+    this.#specBytes += more;
+    this.#openSpecBytes += more;
     return null;
   }
 

@@ -112,6 +112,13 @@ export function checkJob(job: JobView): void {
   checkMaster(job);
   checkSink(job);
   checkState(job);
+  checkStart(job);
+}
+
+function checkStart({ spec, startedAt, state }: JobView): void {
+  if (spec.awaits === undefined) return;
+  assert(startedAt === null, 'a job that awaits its Master has not started');
+  assert(state !== 'done' && state !== 'failed', 'a job that awaits its Master ends only by a cancel');
 }
 
 /** Every point of the job is either covered, leased, returned, failed or not yet granted. */

@@ -51,6 +51,7 @@ import { partsOf, qualified, servesNamespace } from './namespaces/namespace.ts';
 import { NamespaceRegistry } from './namespaces/namespace-registry.ts';
 import { KeyedJobs } from './partitions/keyed-jobs.ts';
 import { ScheduleRegistry } from './schedule-registry.ts';
+import { changeSpec, type SpecCommand } from './spec-commands.ts';
 import { checkInvariants } from './state-invariants.ts';
 import { decodeState, joinState, type StateImage } from './state-snapshot.ts';
 import type { Stream } from './streams/stream.ts';
@@ -58,6 +59,18 @@ import { droppedRefusal, type StreamCommand, StreamRegistry } from './streams/st
 import { type WorkerRecord, WorkerRegistry } from './worker-registry.ts';
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;
+
+type ClusterCommand = CommandOf<
+  | 'set-protocol'
+  | 'correct-clock'
+  | 'record-change'
+  | 'put-token'
+  | 'revoke-token'
+  | 'put-namespace'
+  | 'drop-namespace'
+  | 'set-limits'
+>;
+type RowCommand = StreamCommand | PartitionCommand | CommandOf<'skip-rows' | 'merge-outputs'>;
 
 const NO_HEAD = new Uint8Array(0);
 /** The submitter of a job that was submitted without an access token. */
@@ -337,6 +350,10 @@ export class StateMachine implements ReplicatedState {
       case 'annotate-job':
       case 'job-notified':
         return this.#changeJobs(command);
+      case 'start-job':
+      case 'start-failed':
+      case 'set-metadata':
+        return this.#changeSpec(command);
       case 'put-schedule':
       case 'drop-schedule':
       case 'retime-schedule':
@@ -377,6 +394,16 @@ export class StateMachine implements ReplicatedState {
       case 'release':
       case 'endings':
         return this.#changeLeases(index, command);
+      case 'task-paused':
+        return this.#pauseByTask(command);
+      default:
+        return this.#changeCluster(index, command);
+    }
+  }
+
+  /** Commands of the cluster as a whole, and those of rows. */
+  #changeCluster(index: LogIndex, command: ClusterCommand | RowCommand): Outcome {
+    switch (command.kind) {
       case 'set-protocol':
         return this.#setProtocol(command.protocol);
       case 'correct-clock':
@@ -397,10 +424,7 @@ export class StateMachine implements ReplicatedState {
   }
 
   /** Commands of streams and partitions. */
-  #changeRows(
-    index: LogIndex,
-    command: StreamCommand | PartitionCommand | CommandOf<'skip-rows' | 'merge-outputs'>,
-  ): Outcome {
+  #changeRows(index: LogIndex, command: RowCommand): Outcome {
     switch (command.kind) {
       case 'assign-partitions':
       case 'step':
@@ -520,7 +544,7 @@ export class StateMachine implements ReplicatedState {
     }
     // The specification cannot be compared any more, and the job must not run again.
     if (this.#endedJobs.stateOf(spec.id, spec.namespace) !== null) return { kind: 'exists', id: spec.id };
-    const lost = this.#lostInput(spec, stamp);
+    const lost = this.#blobs.refusalOfInput(spec.input, stamp);
     if (lost !== null) return refused('BLOB_CONDEMNED', lost);
     const refusal = this.#jobs.refusal({ spec, annotations }) ?? this.#keyedJobs.refusal(spec);
     if (refusal !== null) return refused('TOO_MANY_JOBS', refusal);
@@ -552,13 +576,6 @@ export class StateMachine implements ReplicatedState {
     const job = this.#jobs.get(id);
     if (job === undefined || job.spec.namespace !== namespace) return this.#endedJobs.stateOf(id, namespace);
     return job.view.state;
-  }
-
-  /** Why the input of a job may be lost; null if it is available. */
-  #lostInput({ input }: JobSpec, stamp: LogIndex | null): string | null {
-    if (input === null || this.#blobs.isHeld(input.hash)) return null;
-    if (stamp !== null) return this.#blobs.refusal(input.hash, stamp);
-    return `nothing refers to blob ${input.hash} any more; store it again`;
   }
 
   /** The stream that the job works; null if there is none, or if it was removed. */
@@ -679,6 +696,22 @@ export class StateMachine implements ReplicatedState {
     if (job === undefined) return this.#noJob(id);
     if (job.set(changes, this.#emit)) return OK;
     return refused('WRONG_STATE', `job ${id} is ${job.view.state}: there is nothing to set`);
+  }
+
+  #pauseByTask({ epoch, reason }: CommandOf<'task-paused'>): Outcome {
+    const job = this.#leased(epoch);
+    job?.pauseFor(reason, this.#emit);
+    return job === undefined ? refused('STALE_EPOCH', `epoch ${epoch} has ended`) : OK;
+  }
+
+  #changeSpec(command: SpecCommand): Outcome {
+    const job = this.#jobs.change(command.id);
+    if (job === undefined) return this.#noJob(command.id);
+    const context = { jobs: this.#jobs, blobs: this.#blobs, epochMax: this.epochMax, emit: this.#emit };
+    const outcome = changeSpec(job, command, context);
+    // The metadata of finished jobs may have to make room.
+    this.#jobs.evict(command.at, this.#emit);
+    return outcome;
   }
 
   #annotate({ id, changes, at }: CommandOf<'annotate-job'>): Outcome {

@@ -5,9 +5,10 @@
 import { PolarisError } from '../base/errors.ts';
 import type { Json, Point } from '../base/types.ts';
 import { describeExports, exportedType } from '../jobtype/exported-type.ts';
+import { mergeFields } from '../state/model/spec-changes.ts';
 import { attempt } from './attempt.ts';
-import { checkedOptions, orderOf, type Row, rowsIn, type TestedJob, tableOf } from './tested-job.ts';
-import { planOf, resultOf } from './tested-master.ts';
+import { checkedOptions, orderOf, type Row, rangeOf, rowsIn, type TestedJob, tableOf } from './tested-job.ts';
+import { planOf, preflightOf, resultOf } from './tested-master.ts';
 
 /** What a job type did with its points. */
 export interface JobTypeRun {
@@ -19,6 +20,8 @@ export interface JobTypeRun {
   readonly lines: readonly string[];
   /** What the Master returned from `finish`, or the rows of all partitions; null without either. */
   readonly result: readonly Row[] | null;
+  /** The warnings of the Master's `preflight`; absent without any. */
+  readonly warnings?: readonly string[];
   /** The keyed state at the end; absent without a Partition. */
   readonly keys?: Readonly<Record<string, Json>>;
 }
@@ -39,11 +42,11 @@ export type JobTypeExports = (new () => object) | Readonly<Record<string, unknow
  * });
  * ```
  *
- * The job is checked as at a submit. With a Master among the exports, its `plan` chooses the range or makes the rows if the job
+ * The job is checked as at a submit. With a Master among the exports, its `preflight` runs first. Its `plan` chooses the range or makes the rows if the job
  * names no end, and it collects what was emitted; after each output another instance continues from the saved state, as if the
  * leader had changed.
  *
- * With the option `dryRun`, the code only describes what it would do, in `lines`. Of a Master, only `plan` is called.
+ * With the option `dryRun`, the code only describes what it would do, in `lines`. Of a Master, only `preflight` and `plan` are called.
  *
  * @throws what `work`, the Master or the Partition throws.
  */
@@ -55,7 +58,18 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
   const options = checkedOptions(describeExports(module), job);
   const lines: string[] = [];
   const log = (line: string): void => void lines.push(String(line));
-  const { input, ...range } = await planOf(exported.master, job, { id, log, table: await tableOf(job.input) });
+  const given = job.end === undefined || job.input !== undefined ? null : rangeOf(job, null);
+  const { delivery } = checkedOptions(describeExports(module), { ...job, options: { ...job.options, dryRun: false } });
+  const warnings = await preflightOf(exported.master, {
+    id,
+    metadata: job.metadata ?? {},
+    delivery,
+    range: given,
+    log,
+  });
+  const table = await tableOf(job.input);
+  const { input, fields = {}, ...range } = await planOf(exported.master, job, { id, log, table });
+  const metadata = mergeFields(job.metadata ?? {}, fields);
   const points: Point[] = [];
   // Without points, there is no task.
   const ended =
@@ -70,7 +84,7 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
             cursor: range.start,
             epoch: 1,
             attempts: 0,
-            metadata: job.metadata,
+            metadata,
             options,
           }),
           input: input?.batches ?? null,
@@ -81,8 +95,14 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
         });
   if (ended?.ending === 'fail') throw new PolarisError('BAD_OPTION', ended.error);
   const emitted = ended?.data.emitted ?? [];
-  const run = { points, rows: rowsIn(emitted.map(({ batch }) => batch)), lines, result: null };
-  const context = { job: id, metadata: job.metadata ?? {}, log };
+  const run = {
+    points,
+    rows: rowsIn(emitted.map(({ batch }) => batch)),
+    lines,
+    result: null,
+    ...(warnings.length > 0 && { warnings }),
+  };
+  const context = { job: id, metadata, log };
   if (options.dryRun) return run;
   if (exported.partition === null) return { ...run, result: await resultOf(exported.master, emitted, context) };
   // Imported on demand: it needs Arrow.

@@ -4,16 +4,30 @@
 import type { RecordBatch, Table } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
 import type { Range } from '../base/types.ts';
+import { checkedPlan } from '../jobhost/masters/master-answers.ts';
 import { eachBatch } from '../jobhost/masters/master-files.ts';
-import { checkedPlan } from '../jobhost/masters/master-planner.ts';
 import type { MasterClass } from '../jobtype/exported-type.ts';
-import type { Batches, CollectingJob, Master } from '../jobtype/master.ts';
+import type { Batches, CollectingJob, Master, StartingJob } from '../jobtype/master.ts';
+import type { MetadataFields } from '../state/model/spec-changes.ts';
 import type { Emitted } from './memory-data.ts';
 import { type Row, rangeOf, rowsIn, type TestedJob } from './tested-job.ts';
 
 /** The points of a job, and the rows that its code can read. */
 export interface TestedPlan extends Range {
   readonly input: Table | null;
+  /** What the plan adds to the metadata. Absent: nothing. */
+  readonly fields?: MetadataFields | undefined;
+}
+
+/** Runs the `preflight` of the Master, if there is one. Resolves with its warnings. */
+export async function preflightOf(
+  type: MasterClass | null,
+  job: Omit<StartingJob, 'warn'>,
+): Promise<readonly string[]> {
+  const warnings: string[] = [];
+  if (typeof type?.prototype.preflight !== 'function') return warnings;
+  await new type().preflight?.({ ...job, warn: (text) => void warnings.push(String(text)) });
+  return warnings;
 }
 
 /** What the test names, or else what the Master plans. @throws PolarisError BAD_RANGE, BAD_PLAN, BAD_SCHEMA, NOT_FOUND */
@@ -37,7 +51,7 @@ export async function planOf(
   const start = plan.start ?? 0;
   const end = plan.end ?? input?.numRows ?? start;
   if (start > end) throw new PolarisError('BAD_PLAN', `the Master planned start ${start} and end ${end}`);
-  if (input === null || (start >= 0 && end <= input.numRows)) return { start, end, input };
+  if (input === null || (start >= 0 && end <= input.numRows)) return { start, end, input, fields: plan.metadata };
   throw new PolarisError('BAD_RANGE', `the Master planned [${start}, ${end}) of an input with ${input.numRows} rows`);
 }
 

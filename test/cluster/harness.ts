@@ -98,11 +98,11 @@ export async function prepareCluster(
 }
 
 /** Starts one cluster for all tests of a file, in their order: its start takes longer than most of them. */
-export function shareCluster(nodes: readonly NodeSpec[]): () => ClusterFixture {
+export function shareCluster(nodes: readonly NodeSpec[], flags: readonly string[] = []): () => ClusterFixture {
   let shared: ClusterFixture | null = null;
   let hasFailed = false;
   beforeAll(async () => {
-    shared = await createFixture(nodes, []);
+    shared = await createFixture(nodes, flags);
     shared.cluster.start();
     await shared.cluster.leader();
   });

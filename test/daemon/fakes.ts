@@ -14,6 +14,8 @@ import type {
   ExecutorEnding,
   ExecutorHandler,
   MasterCall,
+  StartOrder,
+  StartResult,
   Timers,
 } from '../../src/daemon/interfaces/env.ts';
 import type { HookAnswer, HookClient, HookDone, HookRequest } from '../../src/daemon/interfaces/hook-client.ts';
@@ -155,6 +157,7 @@ export class FakeExecutor implements Executor {
   /** Unanswered `keep` calls, by epoch. */
   readonly keeps = new Map<number, (end: number) => void>();
   /** Notifications of Masters, until the test answers them. */
+  readonly starts: { readonly order: StartOrder; readonly done: (result: StartResult) => void }[] = [];
   readonly overseen: { readonly call: MasterCall; readonly done: (error: string | null) => void }[] = [];
   /** Orders to Masters, until the test answers them. */
   readonly folds: PendingCollect[] = [];
@@ -212,6 +215,10 @@ export class FakeExecutor implements Executor {
 
   inspect(): void {
     this.calls.push('inspect');
+  }
+
+  prepare(order: StartOrder, done: (result: StartResult) => void): void {
+    this.starts.push({ order, done });
   }
 
   fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void {

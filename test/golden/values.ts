@@ -28,6 +28,7 @@ const JOB_3 = '10b00000-0000-4000-8000-000000000003';
 const JOB_2 = '10b00000-0000-4000-8000-000000000002';
 const JOB_4 = '10b00000-0000-4000-8000-000000000004';
 const JOB_5 = '10b00000-0000-4000-8000-000000000005';
+const JOB_6 = '10b00000-0000-4000-8000-000000000006';
 const PLACES = [
   { id: 'n1', address: '127.0.0.1:7071' },
   { id: 'n2', address: '[::1]:7072' },
@@ -378,6 +379,20 @@ export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
   },
   'sink-counted': { kind: 'sink-counted', at: AT + 48, job: JOB_5, changed: 65_536 },
   'sink-failed': { kind: 'sink-failed', at: AT + 49, job: JOB_5, error: 'permission denied' },
+  'start-job': {
+    ...{ kind: 'start-job', at: AT + 51, id: JOB_6 },
+    plan: { start: -5, end: 500, input: null, inputName: null, stamp: null, metadata: '{"key":["tenant","id"]}' },
+  },
+  'start-failed': { kind: 'start-failed', at: AT + 50, id: JOB_6, error: 'there is no such table' },
+  'set-metadata': {
+    kind: 'set-metadata',
+    at: AT + 52,
+    id: JOB_6,
+    fields: '{"batchRows":500}',
+    workerProtocol: 7,
+    by: BY,
+  },
+  'task-paused': { kind: 'task-paused', at: AT + 53, epoch: 77_000, reason: 'the check fails for all rows' },
 };
 
 export const MEMBER_CHANGE: MemberChange = {
@@ -511,6 +526,17 @@ const SINK_LOG: Log = [
   COMMANDS['sink-answered'],
 ];
 
+/** A job that is planned at its start, and whose metadata changes. */
+const START_LOG: Log = [
+  { kind: 'submit-job', stamp: null, at: AT + 50, spec: spec(JOB_6, { start: 0, end: 0, awaits: 'plan' }) },
+  COMMANDS['start-failed'],
+  { kind: 'control-job', at: AT + 51, id: JOB_6, action: 'resume' },
+  COMMANDS['start-job'],
+  COMMANDS['set-metadata'],
+  { ...COMMANDS.grant, at: AT + 52, job: JOB_6, ...OWNERS.w2, size: 100 },
+  { ...COMMANDS['task-paused'], epoch: epochOf(SINK_FROM + SINK_LOG.length + 5, 0, 7) },
+];
+
 /** Index of the snapshot in the data directory of a version. */
 export function snapshotIndexOf(version: number): number {
   return version < 6 ? 9 : KEYED_FROM + KEYED_LOG.length - 1;
@@ -520,7 +546,7 @@ export function snapshotIndexOf(version: number): number {
 export function logOf(version: number): Log {
   if (version === 1) return LOG;
   const log = LOG.slice(1).map((entry) => withEpochsOf(version, entry));
-  const keyed = version < 6 ? [] : [...KEYED_LOG, ...KEYED_TAIL, ...(version < 7 ? [] : SINK_LOG)];
+  const keyed = version < 6 ? [] : [...KEYED_LOG, ...KEYED_TAIL, ...(version < 7 ? [] : [...SINK_LOG, ...START_LOG])];
   return [{ kind: 'set-protocol', protocol: version }, ...log, ...(version < 5 ? [] : STREAM_LOG), ...keyed];
 }
 
@@ -600,6 +626,10 @@ const SINCE: { readonly [kind: string]: number } = {
   'sink-answered': 7,
   'sink-counted': 7,
   'sink-failed': 7,
+  'start-job': 7,
+  'start-failed': 7,
+  'set-metadata': 7,
+  'task-paused': 7,
 };
 
 /** The commands that a version knows. */

@@ -50,7 +50,7 @@ describe('set', () => {
     ['null as the tolerance', { options: { tolerate: null } }, 'BAD_OPTION', /^tolerate must not be null/],
     ['no options', { options: {} }, 'BAD_OPTION', /empty/],
     ['options that are a list', { options: [] }, 'BAD_OPTION', /object/],
-    ['nothing', {}, 'BAD_OPTION', /may have options, title and labels/],
+    ['nothing', {}, 'BAD_OPTION', /may have options, metadata, title and labels/],
     ['an unknown field', { options: { weight: 2 }, state: 'done' }, 'BAD_REQUEST', /"state"/],
     ['an empty body', '', 'BAD_JSON', /empty/],
   ])('%s is rejected by name and changes nothing', async (_what, payload, code, detail) => {

@@ -18,6 +18,7 @@ import type {
   JobAction,
   JobPace,
   MemberRequest,
+  MetadataChange,
   NamespaceChange,
   NodeApi,
   RowMerge,
@@ -161,6 +162,10 @@ export class FakeNode implements NodeApi {
 
   set(id: JobId, changes: Partial<Controls>, done: Done<void>): void {
     this.change({ kind: 'set-job', at: this.pen.at, id, changes }, done);
+  }
+
+  setMetadata(change: MetadataChange, done: Done<void>): void {
+    this.change({ ...change, at: this.pen.at }, done);
   }
 
   annotate(id: JobId, changes: AnnotationChanges, done: Done<void>, by?: Requester): void {

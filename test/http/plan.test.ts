@@ -6,7 +6,8 @@ import { SILENT } from '../../src/base/logger.ts';
 import { createPrng } from '../../src/base/prng.ts';
 import type { DataPlane } from '../../src/http/request/route.ts';
 import { createHttpServer } from '../../src/http/server.ts';
-import type { MadePlan, Planner, PlanRequest } from '../../src/jobhost/masters/master-planner.ts';
+import type { MadePlan } from '../../src/jobhost/masters/master-answers.ts';
+import type { Planner, PlanRequest } from '../../src/jobhost/masters/master-planner.ts';
 import { MAIL, Pen } from '../state/fixtures.ts';
 import { FakeNode, ID_1, ID_2, listen } from './fake-node.ts';
 
@@ -29,6 +30,12 @@ class PlanningNode extends FakeNode implements Planner {
     this.requests.push(request);
     return this.make(request);
   }
+
+  async preflight(): Promise<readonly string[]> {
+    return [];
+  }
+
+  async validate(): Promise<void> {}
 
   async ask(body: object = {}): Promise<{ readonly status: number; readonly body: Record<string, unknown> }> {
     const headers = { 'content-type': 'application/json' };

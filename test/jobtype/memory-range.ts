@@ -72,6 +72,7 @@ export class MemoryRange {
       checkpoint: store,
       headers: () => ({}),
       retryAfter: () => unused(),
+      pauseJob: () => unused(),
       nonRetryable: () => unused(),
       log: (line) => this.log.push(line),
       points: () => unused(),

@@ -22,6 +22,8 @@ import type {
   Inspection,
   MasterCall,
   SinkQuestion,
+  StartOrder,
+  StartResult,
 } from '../../src/daemon/interfaces/env.ts';
 import type { BrokenType, JobTypeInfo } from '../../src/state/model/job-type.ts';
 import type { StampedOutput } from '../../src/state/model/job-types.ts';
@@ -42,6 +44,7 @@ import { traceOf } from './plan.ts';
 import type { Process } from './process.ts';
 import type { SimEvent } from './scheduler.ts';
 import type { SimSinks } from './sinks.ts';
+import type { SimStarts } from './starts.ts';
 import type { Trace } from './trace.ts';
 
 /** The longest call of a Master. */
@@ -64,6 +67,8 @@ const TYPE = {
   exposure: 'window',
   overseen: true,
   inspectsSink: true,
+  plans: true,
+  preflights: true,
   deliveries: DELIVERIES,
   metadataSchema: null,
   dryRun: true,
@@ -103,6 +108,7 @@ export interface SimExecutorOptions {
   readonly blobs: Blobs;
   readonly masterStates: MasterStates;
   readonly sinks: Pick<SimSinks, 'inspect'>;
+  readonly starts: Pick<SimStarts, 'prepare'>;
   readonly foldsInAnyOrder: boolean;
   /** Whether some job hosts die soon after a split, or after they took the next job. */
   readonly hostsDie: () => boolean;
@@ -321,6 +327,14 @@ export class SimExecutor implements Executor {
     if (this.#gone) return;
     const { sinks, process } = this.#options;
     sinks.inspect(question, (inspection) => process.turn('input', () => done(inspection)));
+  }
+
+  prepare(order: StartOrder, done: (result: StartResult) => void): void {
+    const { process, starts, scheduler } = this.#options;
+    const { ms, result } = starts.prepare(order);
+    scheduler.after(ms, () => {
+      if (!this.#gone) process.turn('input', () => done(result));
+    });
   }
 
   release(epoch: Epoch): void {

@@ -151,6 +151,7 @@ class RunnerProcess {
       blobs: world.blobs(() => this.#route.anyVoter()),
       masterStates,
       sinks: world.sinks,
+      starts: world.starts,
       foldsInAnyOrder: false,
       hostsDie: () => world.hostsDie,
       isServiceAway: () => world.isServiceAway,

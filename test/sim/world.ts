@@ -47,6 +47,7 @@ import { RaftChecker } from './raft-checker.ts';
 import { RegisterHistories } from './register-history.ts';
 import { Scheduler } from './scheduler.ts';
 import { SimSinks } from './sinks.ts';
+import { SimStarts } from './starts.ts';
 import { StreamChecker } from './stream-checker.ts';
 import { TimeChecker } from './time-checker.ts';
 import { Trace } from './trace.ts';
@@ -169,6 +170,7 @@ export class World {
   readonly outputs: OutputChecker;
   readonly partitions: PartitionChecker;
   readonly sinks: SimSinks;
+  readonly starts: SimStarts;
   readonly masterStates = new MasterStates();
   /** A fault: some job hosts die soon after a split of their task, or after they took the next job. */
   hostsDie = false;
@@ -237,6 +239,7 @@ export class World {
       },
       model: (job) => this.models.get(job),
     });
+    this.starts = new SimStarts(createPrng(options.seed ^ 0x57a7));
     this.sinks = new SimSinks({
       ...{ auditor: this.auditor, scheduler: this.scheduler, trace: this.trace },
       prng: createPrng(options.seed ^ 0x51c6),
@@ -601,6 +604,7 @@ export class World {
       blobs: this.blobs(() => sim.plan.config.id),
       masterStates: this.masterStates,
       sinks: this.sinks,
+      starts: this.starts,
       foldsInAnyOrder: this.#options.bugs?.foldsInAnyOrder === true,
       hostsDie: () => this.hostsDie,
       isServiceAway: () => this.isServiceAway,

@@ -286,6 +286,23 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
   }),
   'sink-counted': fc.record({ at: natural, job: id, changed: natural }),
   'sink-failed': fc.record({ at: natural, job: id, error: fc.string() }),
+  'start-job': fc.record({
+    at: natural,
+    id,
+    plan: fc.option(
+      handle.map((input) => ({
+        start: 0,
+        end: input.rows,
+        input,
+        inputName: null,
+        stamp: 7,
+        metadata: '{"key":"id"}',
+      })),
+    ),
+  }),
+  'start-failed': fc.record({ at: natural, id, error: fc.string() }),
+  'set-metadata': fc.record({ at: natural, id, fields: fc.json(), workerProtocol: fc.option(natural) }),
+  'task-paused': fc.record({ at: natural, epoch: natural, reason: fc.string() }),
 };
 
 const command: fc.Arbitrary<Command> = fc.oneof(

@@ -6,6 +6,7 @@ import type { SubmitRequest } from '../../client/polaris-client.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { plainText } from '../terminal/render.ts';
+import { printWarnings } from './job-request.ts';
 
 const SILENT = { show: () => {}, end: () => {} };
 
@@ -16,7 +17,9 @@ export async function dryRun(
   request: SubmitRequest,
   timeoutMs: number | null,
 ): Promise<number> {
-  const { id } = await client.submit({ ...request, options: { ...request.options, dryRun: true } });
+  const submitted = await client.submit({ ...request, options: { ...request.options, dryRun: true } });
+  printWarnings(io, submitted);
+  const { id } = submitted;
   const { exit, job } = await waitForJob(io, client, id, { timeoutMs, view: SILENT });
   if (job === null) return exit;
   // The last lines may still be on their way to the disk of their node.

@@ -5,9 +5,11 @@ import type { Options } from 'yargs';
 import { readPointFile, readPointList } from '../../api/point-list.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { MIB } from '../../base/units.ts';
-import type { JobRequest, SubmitRequest } from '../../client/polaris-client.ts';
+import type { JobRequest, ScheduleRequest, SubmitRequest } from '../../client/polaris-client.ts';
 import { type Assigned, assign, parseAssignments } from '../terminal/assignments.ts';
 import { type CliArguments, pointOf, positionalOf, readText, textOf } from '../terminal/command.ts';
+import type { CliIo } from '../terminal/io.ts';
+import { plainText } from '../terminal/render.ts';
 import { startOf } from '../terminal/row-start.ts';
 import { parseMoment } from '../terminal/typed-values.ts';
 import { LABEL_OPTIONS, namingOf } from './job-labels.ts';
@@ -38,19 +40,28 @@ export const REQUEST_OPTIONS: { readonly [name: string]: Options } = {
   },
 };
 
-/** A job with an explicit range. @throws PolarisError USAGE, BAD_RANGE */
-export function requestOf(args: CliArguments): JobRequest & { readonly options: Assigned } {
-  return { ...typeOf(args), ...rangeOf(args), ...namingOf(args) };
+/** The job of a schedule, whose range may come from its Master. @throws PolarisError USAGE, BAD_RANGE */
+export function requestOf(args: CliArguments): ScheduleRequest['job'] {
+  return { ...typeOf(args), ...(hasRange(args) && rangeOf(args)), ...namingOf(args) };
+}
+
+/** Prints the warnings in the answer to a submit. */
+export function printWarnings(io: CliIo, { warnings = [] }: { readonly warnings?: readonly string[] }): void {
+  for (const warning of warnings) io.stderr.write(`polaris: warning: ${plainText(warning)}\n`);
+}
+
+function hasRange(args: CliArguments): boolean {
+  return args['start'] !== undefined || args['end'] !== undefined;
 }
 
 /** A job whose range may come from its input or its Master instead. @throws PolarisError USAGE, BAD_RANGE */
 export function submissionOf(args: CliArguments): SubmitRequest & { readonly options: Assigned } {
   const input = textOf(args, 'input');
   const from = startOf(args);
-  const hasRange = args['start'] !== undefined || args['end'] !== undefined;
   const points = pointsOf(args);
-  if (hasRange && points !== null) throw new PolarisError('USAGE', '--points stands in place of --start and --end');
-  const range = points !== null ? { points } : hasRange ? rangeOf(args) : {};
+  if (hasRange(args) && points !== null)
+    throw new PolarisError('USAGE', '--points stands in place of --start and --end');
+  const range = points !== null ? { points } : hasRange(args) ? rangeOf(args) : {};
   return {
     ...typeOf(args),
     ...range,

@@ -1,7 +1,7 @@
 /**
  * polaris job set ID key=value…
  */
-import type { Controls } from '../../state/model/job-types.ts';
+import { CONTROLS, type Controls } from '../../state/model/job-types.ts';
 import { parseAssignments } from '../terminal/assignments.ts';
 import {
   type CliCommand,
@@ -13,25 +13,32 @@ import {
   wantsJson,
 } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
-import { renderJson, renderSettings } from '../terminal/render.ts';
+import { plainText, renderJson, renderSettings } from '../terminal/render.ts';
 
 export const jobSet: CliCommand = {
   command: 'set <id> <change..>',
-  describe: 'Change priority, weight, maxConcurrency, pointsPerSecond or tolerate of an unfinished job',
+  describe: 'Change priority, weight, maxConcurrency, pointsPerSecond, tolerate or settable metadata of a job',
   build: (parser) =>
     parser
       .positional('id', JOB_ID)
       .positional('change', { type: 'string', array: true, describe: 'key=value', demandOption: true })
       .options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) })
       .example('$0 job set 3f maxConcurrency=4 pointsPerSecond=100', 'limit the load on an external service')
-      .example('$0 job set 3f pointsPerSecond=null tolerate=5%', 'no rate limit, and accept 5% failed points'),
+      .example('$0 job set 3f pointsPerSecond=null tolerate=5%', 'no rate limit, and accept 5% failed points')
+      .example('$0 job set 3f batchRows=500 lagMax=null', 'change a field of the metadata, and remove another'),
   async run(io, args) {
     const words = args['change'];
     const changes = parseAssignments(Array.isArray(words) ? words.map(String) : [], 'change');
     const client = await clientOf(io, args);
+    const isControl = ([name]: readonly [string, unknown]): boolean => CONTROLS.some((control) => control === name);
+    const controls: Partial<Controls> = Object.fromEntries(Object.entries(changes).filter(isControl));
+    const fields = Object.entries(changes).filter((change) => !isControl(change));
+    const metadata = Object.fromEntries(fields);
     // The server checks names and values.
-    const job = await client.set(positionalOf(args, 'id'), changes as Partial<Controls>);
-    io.stdout.write(wantsJson(args) ? renderJson(job) : `${job.id} ${renderSettings(job.controls)}\n`);
+    const job = await client.set(positionalOf(args, 'id'), controls, ...(fields.length === 0 ? [] : [metadata]));
+    const shown = fields.map(([name, value]) => ` ${name}=${JSON.stringify(value)}`).join('');
+    const line = `${job.id} ${renderSettings(job.controls)}${plainText(shown)}\n`;
+    io.stdout.write(wantsJson(args) ? renderJson(job) : line);
     return 0;
   },
 };

@@ -24,7 +24,7 @@ import { createProgressView } from '../terminal/job-progress.ts';
 import { renderJson } from '../terminal/render.ts';
 import { parseMoment } from '../terminal/typed-values.ts';
 import { dryRun } from './job-dry-run.ts';
-import { REQUEST_OPTIONS, requestOf, submissionOf } from './job-request.ts';
+import { printWarnings, REQUEST_OPTIONS, requestOf, submissionOf } from './job-request.ts';
 import { createOutputView } from './output-view.ts';
 
 export const jobSubmit: CliCommand = {
@@ -80,6 +80,7 @@ export const jobSubmit: CliCommand = {
     const traceparent = io.environment['TRACEPARENT'];
     const trace = traceparent === undefined ? [] : [{ traceparent }];
     const job = await client.submit(await submitRequest(io, client, args), ...trace);
+    printWarnings(io, job);
     io.stdout.write(wantsJson(args) ? renderJson(job) : `${job.id}\n`);
     if (args['wait'] !== true) return 0;
     const view = createProgressView(io.stderr, colours(io, io.stderr));
@@ -112,6 +113,7 @@ async function schedule(io: CliIo, args: CliArguments, cron: string): Promise<nu
   const timeZone = textOf(args, 'time-zone');
   const wanted = { cron, job: requestOf(args), ...(timeZone === null ? {} : { timeZone }) };
   const put = await (await clientOf(io, args)).putSchedule(textOf(args, 'key') ?? '', wanted);
+  printWarnings(io, put);
   io.stdout.write(wantsJson(args) ? renderJson(put) : `${put.key}\n`);
   return 0;
 }

@@ -23,7 +23,7 @@ import {
   renderUntil,
   shortId,
 } from '../terminal/render.ts';
-import { REQUEST_OPTIONS, requestOf } from './job-request.ts';
+import { printWarnings, REQUEST_OPTIONS, requestOf } from './job-request.ts';
 
 const KEY = requiredArgument('Name of the schedule');
 
@@ -52,6 +52,7 @@ export const schedulePut: CliCommand = {
     const cron = positionalOf(args, 'cron');
     const wanted = { cron, job: requestOf(args), ...(timeZone === null ? {} : { timeZone }) };
     const schedule = await (await clientOf(io, args)).putSchedule(positionalOf(args, 'key'), wanted);
+    printWarnings(io, schedule);
     io.stdout.write(wantsJson(args) ? renderJson(schedule) : `${schedule.key} ${schedule.nextAt ?? 'never'}\n`);
     return 0;
   },
@@ -105,7 +106,7 @@ function fieldsOf(schedule: ScheduleJson): readonly (readonly [string, string])[
     ['skipped', String(skipped)],
     ...(lastError === undefined ? [] : [['last error', plainText(errorOf(schedule))] as const]),
     ['job type', plainText(job.name)],
-    ['range', `[${job.start}, ${job.end})`],
+    ['range', schedule.plansEachRun ? 'planned for each run' : `[${job.start}, ${job.end})`],
     ...(job.title === null ? [] : [['title', plainText(job.title)] as const]),
     ...(Object.keys(job.labels).length === 0 ? [] : [['labels', plainText(renderLabels(job.labels))] as const]),
     ['options', plainText(renderSettings(shown))],
@@ -129,7 +130,11 @@ function columnsFor(schedules: readonly ScheduleJson[], now: number): readonly C
     { title: 'key', cell: ({ key }) => key, cutTo: 16 },
     { title: 'cron', cell: ({ cron }) => cron, cutTo: 11 },
     { title: 'time zone', cell: ({ timeZone }) => timeZone, rank: 1 },
-    { title: 'job', cell: ({ job }) => `${job.name} ${job.start}..${job.end}`, cutTo: 12 },
+    {
+      title: 'job',
+      cell: ({ job, plansEachRun }) => (plansEachRun ? job.name : `${job.name} ${job.start}..${job.end}`),
+      cutTo: 12,
+    },
     ...(schedules.some(({ job }) => job.title !== null) ? [title] : []),
     { title: 'next', cell: ({ nextAt }) => nextAt ?? 'never', short: ({ nextAt }) => renderUntil(nextAt, now) },
     { title: 'skipped', cell: ({ skipped }) => String(skipped), rank: 3 },

@@ -251,6 +251,14 @@ export class GrantPlanner {
     this.jobChanged(job);
   }
 
+  /** The job tries its services again at once. */
+  liftHolds(job: JobId, now: number): void {
+    // Its rate limiter would stay empty until the end of the hold. A new one is empty now.
+    if (this.holds.until(job) > now) this.#rateLimiters.delete(job);
+    this.outages.forget(job);
+    this.holds.forget(job);
+  }
+
   /** Updates the rate of a job. True if it was reduced. */
   updateRate(job: JobView, now: number): boolean {
     const before = this.#rateLimiters.get(job.spec.id)?.rate ?? Number.POSITIVE_INFINITY;
@@ -353,10 +361,10 @@ export class GrantPlanner {
     return taskCount + (this.#inFlightOfJob.get(spec.id)?.slots ?? 0);
   }
 
-  /** Whether the job waits for its start time, another job, a throttle, a service, or after an empty grant. */
+  /** Whether the job waits for its start time, another job, its Master, a throttle, a service, or after an empty grant. */
   #mustWait(candidate: Candidate, { now, at }: Moment): boolean {
     const { spec, waitsFor } = candidate.job;
-    if (waitsFor !== null || this.#options.isHeld(spec.id)) return true;
+    if (waitsFor !== null || spec.awaits !== undefined || this.#options.isHeld(spec.id)) return true;
     if (startOf(candidate) > at) {
       this.#starting.set(candidate);
       return true;

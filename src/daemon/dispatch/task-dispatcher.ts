@@ -9,9 +9,11 @@
  */
 import { BUCKET_BURST_MS } from '../../base/limits.ts';
 import { type RetryAfter, readRetryAfter } from '../../base/retry-after.ts';
+import { readPause, TASK_PAUSES_SINCE } from '../../base/task-pause.ts';
 import type { Epoch, JobId, LogIndex, NodeId, Point } from '../../base/types.ts';
 import type { Command, Outcome, StateEvent } from '../../state/model/commands.ts';
 import { countPoints, inPlaces, placeOf, pointsOf } from '../../state/model/selection.ts';
+import { isOutdated } from '../../state/model/spec-changes.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
 import type { LeaseOffer, TaskReport } from '../../wire/messages.ts';
 import type { Env } from '../interfaces/env.ts';
@@ -128,9 +130,17 @@ export class TaskDispatcher {
     return quotas.slots !== null && used.slots >= quotas.slots;
   }
 
-  /** A worker gives a task back, because its code cannot reach a service, or was asked by it to wait. */
+  /** A worker gives a task back, because its code cannot reach a service, was asked by it to wait, or pauses the job. */
   serviceUnavailable(task: Task, reason: string): void {
     const { env, stamp, table, leaseNotifier } = this.#options;
+    // The code may have waited because of metadata that the job no longer has.
+    if (isOutdated(table.job(task.job)?.spec ?? {}, task.epoch)) return;
+    const pause = table.protocol >= TASK_PAUSES_SINCE ? readPause(reason) : null;
+    if (pause !== null) {
+      // If the proposal is lost, the next task of the job asks again.
+      this.#options.propose({ kind: 'task-paused', at: stamp(), epoch: task.epoch, reason: pause }, () => {});
+      return;
+    }
     const retryAfter = readRetryAfter(reason);
     if (retryAfter !== null) return this.#hold(task.job, retryAfter);
     this.#grantPlanner.outages.reported(task, reason, env.clock.now(), stamp());
@@ -271,6 +281,9 @@ export class TaskDispatcher {
         // Too many outputs that were not collected may have held back the job.
         this.#needsPlan = true;
         return;
+      case 'metadata-set':
+        this.#needsPlan = true;
+        return this.#grantPlanner.liftHolds(event.job, now);
       case 'job-evicted':
         return this.#forgetJob(event.job);
       default:
@@ -360,10 +373,7 @@ export class TaskDispatcher {
       return this.#forgetJob(job.spec.id);
     }
     // A job that is resumed tries its services again at once.
-    if (job.state === 'paused') {
-      this.#grantPlanner.outages.forget(job.spec.id);
-      this.#grantPlanner.holds.forget(job.spec.id);
-    }
+    if (job.state === 'paused') this.#grantPlanner.liftHolds(job.spec.id, this.#options.env.clock.now());
     const { maxConcurrency, pointsPerSecond } = job.controls;
     if (maxConcurrency !== null) this.#recall(job, job.tasks.length - maxConcurrency);
     const isSlower = this.#grantPlanner.updateRate(job, this.#options.env.clock.now());
@@ -416,5 +426,5 @@ function epochIn(result: Result<Outcome>): Epoch | null {
 
 /** Whether the job cannot be granted anyway, so that its throttle need not be asked. */
 function isWaiting(job: JobView | undefined): boolean {
-  return job === undefined || job.waitsFor !== null;
+  return job === undefined || job.waitsFor !== null || job.spec.awaits !== undefined;
 }

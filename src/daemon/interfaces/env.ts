@@ -15,7 +15,14 @@ import type { Address, Epoch, JobId, LogIndex, NodeId, Point, Range, Term } from
 import type { TraceEvent } from '../../raft/types.ts';
 import type { StateEvent } from '../../state/model/commands.ts';
 import type { BrokenType, JobReport, JobTypeInfo } from '../../state/model/job-type.ts';
-import type { Output, ScheduledSpec, StampedCheckpoint, StampedOutput } from '../../state/model/job-types.ts';
+import type {
+  Delivery,
+  Output,
+  ScheduledSpec,
+  StampedCheckpoint,
+  StampedOutput,
+  StartPlan,
+} from '../../state/model/job-types.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { Store } from '../../store/types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
@@ -119,6 +126,8 @@ export interface Executor {
   fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void;
   /** Has a Master read the sink of a job; its type must have one that does. Calls back as `oversee` does. */
   inspect(question: SinkQuestion, done: (inspection: Inspection) => void): void;
+  /** Has a Master check and plan a job that is about to start. Calls back once, in a later turn; never after `stop`. */
+  prepare(order: StartOrder, done: (result: StartResult) => void): void;
   /** Keeps the keyed state of partitions, and applies rows to it. */
   readonly partitions: PartitionExecutor;
   /** Ends all job code, then calls back. */
@@ -167,6 +176,36 @@ export type Inspection =
   /** `held` is ascending, and within the range of the question. */
   | { readonly kind: 'answered'; readonly held: readonly Range[]; readonly changed: number | null }
   | { readonly kind: 'failed'; readonly isOutage: boolean; readonly error: string };
+
+/** A job, as far as a call of its Master needs it. */
+export interface MasterJob {
+  readonly job: JobId;
+  readonly name: string;
+  /** Canonical JSON of an object. */
+  readonly metadata: string;
+  readonly memoryMb: number | null;
+}
+
+export interface PreflightOrder extends MasterJob {
+  readonly delivery: Delivery;
+  /** Null if the job has none yet, or has an input. */
+  readonly range: Range | null;
+}
+
+/** A job that starts later, and whose time has come. */
+export interface StartOrder extends PreflightOrder {
+  /** Whether it needs a plan after its preflight. */
+  readonly plans: boolean;
+  /** The present version of a dataset in the namespace of the job; null if there is none. */
+  readonly dataset: (name: string) => Handle | null;
+}
+
+export type StartResult =
+  /** The input of the plan is durable. */
+  | { readonly kind: 'ready'; readonly plan: StartPlan | null; readonly warnings: readonly string[] }
+  /** A service, the job host or this node was not available. */
+  | { readonly kind: 'held'; readonly reason: string }
+  | { readonly kind: 'failed'; readonly error: string };
 
 /** Outputs for a Master to collect. */
 export interface CollectOrder {

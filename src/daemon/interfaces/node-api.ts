@@ -68,6 +68,9 @@ export type StreamChange = Unstamped<
 /** One blob in place of several with rows of a job. The leader adds the time. */
 export type RowMerge = Unstamped<Extract<Command, { readonly kind: 'merge-partitions' | 'merge-outputs' }>>;
 
+/** Fields to merge into the metadata of a job. The leader adds the time. */
+export type MetadataChange = Unstamped<Extract<Command, { readonly kind: 'set-metadata' }>>;
+
 /** A change of the access tokens. The leader adds the time. */
 export type TokenChange = Unstamped<Extract<Command, { readonly kind: 'put-token' | 'revoke-token' }>>;
 
@@ -114,6 +117,8 @@ export interface NodeApi {
   mergeRows(merge: RowMerge, done: Done<void>): void;
   /** Leader only. WRONG_STATE if the job is finished. */
   set(id: JobId, changes: Partial<Controls>, done: Done<void>, by?: Requester): void;
+  /** Leader only. WRONG_STATE if the job is finished, METADATA_TOO_LARGE, TOO_MANY_JOBS, NOT_UNDERSTOOD. */
+  setMetadata(change: MetadataChange, done: Done<void>, by?: Requester): void;
   /** Leader only: changes title and labels. BAD_LABEL, TOO_MANY_JOBS, and NOT_UNDERSTOOD while a member knows none. */
   annotate(id: JobId, changes: AnnotationChanges, done: Done<void>, by?: Requester): void;
   /** Leader only: creates a schedule, or replaces the one with the same key. */

@@ -22,6 +22,7 @@ import type { JobSpec } from '../../state/model/job-types.ts';
 import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
 import { CHECKPOINTS_SINCE, suitsRunner } from '../../state/model/pipelines.ts';
 import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
+import { hasLabels } from '../../state/model/worker-labels.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
 import type { LeaderMessage, WorkerMessage } from '../../wire/messages.ts';
 import { TaskDispatcher } from '../dispatch/task-dispatcher.ts';
@@ -29,6 +30,7 @@ import type { Env } from '../interfaces/env.ts';
 import type { Done, JobPace, ScheduleError, WorkerStatus } from '../interfaces/node-api.ts';
 import { Collector } from '../masters/collector.ts';
 import { CompletionNotifier } from '../masters/completion-notifier.ts';
+import { JobStarter } from '../masters/job-starter.ts';
 import { ProgressNotifier } from '../masters/progress-notifier.ts';
 import { SinkInspector } from '../masters/sink-inspector.ts';
 import { PartitionScheduler } from '../partitions/partition-scheduler.ts';
@@ -87,6 +89,7 @@ export class Leader {
   readonly #completionNotifier: CompletionNotifier;
   readonly #progressNotifier: ProgressNotifier;
   readonly #collector: Collector;
+  readonly #starter: JobStarter;
   /** Sinks of exactly-once jobs. */
   readonly sinks: SinkInspector;
   readonly #partitions: PartitionScheduler;
@@ -135,6 +138,7 @@ export class Leader {
     this.#progressNotifier = new ProgressNotifier({ table, clock, executor, log });
     this.#collector = new Collector({ table, clock, prng, executor, log, stamp, propose });
     this.sinks = new SinkInspector({ table, clock, prng, executor, log, stamp, propose });
+    this.#starter = new JobStarter({ table, clock, prng, executor, log, stamp, propose });
     this.#schedules = new ScheduleTrigger({
       ...{ table, log, stamp, propose },
       types: executor.types,
@@ -193,6 +197,7 @@ export class Leader {
     // Runners have functions without declarations, and read one blob as the input of their job.
     if (isRunner(worker)) return !options.dryRun && stream === undefined && partitions === undefined;
     const protocol = this.#options.protocolOf(worker) ?? 0;
+    if (protocol < (spec.workerProtocol ?? 0)) return false;
     if (partitions !== undefined) return protocol >= PARTITIONS_SINCE;
     if (options.checkpoints !== null) return protocol >= CHECKPOINTS_SINCE;
     return (!options.dryRun || protocol >= DRY_RUNS_SINCE) && (stream === undefined || protocol >= STREAMS_SINCE);
@@ -232,12 +237,27 @@ export class Leader {
   /** Why an open job gets no new tasks or makes no progress at the moment, if its state does not show it. */
   blockedReason(job: JobId): string | null {
     return (
+      this.#starter.blockedReason(job) ??
       this.sinks.blockedReason(job) ??
+      this.#versionReason(job) ??
       this.#partitions.blockedReason(job) ??
       this.#dispatcher.blockedReason(job) ??
       this.#collector.blockedReason(job) ??
       this.#dispatcher.stalledTask(job)
     );
+  }
+
+  /** Null unless all workers that could take the job are of an older build. */
+  #versionReason(id: JobId): string | null {
+    const { table, protocolOf } = this.#options;
+    const spec = table.job(id)?.spec;
+    if (spec?.workerProtocol === undefined) return null;
+    const { name, options, workerProtocol } = spec;
+    const versions = [...table.workers()]
+      .filter(({ slots, labels }) => slots > 0 && hasLabels(labels, options.requires))
+      .flatMap((worker) => (worker.offers.some((offer) => offer.name === name) ? (protocolOf(worker.id) ?? []) : []));
+    if (versions.length === 0 || versions.some((version) => version >= workerProtocol)) return null;
+    return `no worker that offers "${name}" has protocol version ${workerProtocol}: upgrade the workers`;
   }
 
   scheduleError(key: string): ScheduleError | null {
@@ -478,6 +498,8 @@ export class Leader {
       case 'job-state':
       case 'job-finished':
         return this.#jobChanged(event.job);
+      case 'metadata-set':
+        return this.#metadataSet(event.job);
       case 'rows-appended':
       case 'stream-changed':
         return this.#streamChanged(event.stream);
@@ -501,7 +523,15 @@ export class Leader {
     if (job.state === 'paused') for (const task of job.tasks) this.#leaseNotifier.notifyLater(task.worker);
   }
 
+  #metadataSet(id: JobId): void {
+    const job = this.#options.table.job(id);
+    if (job === undefined) return;
+    this.#starter.restart(job);
+    for (const task of job.tasks) this.#leaseNotifier.notifyLater(task.worker);
+  }
+
   #updateMasters(job: JobView): void {
+    this.#starter.follow(job);
     this.#completionNotifier.follow(job);
     this.#progressNotifier.follow(job);
     this.#collector.follow(job);
@@ -528,6 +558,7 @@ export class Leader {
     this.#completionNotifier.tick();
     this.#progressNotifier.tick();
     this.#collector.tick();
+    this.#starter.tick();
     this.sinks.tick();
     this.#partitions.tick();
     this.#schedules.tick();
@@ -554,6 +585,7 @@ export class Leader {
     this.#completionNotifier.close();
     this.#progressNotifier.close();
     this.#collector.close();
+    this.#starter.close();
     this.sinks.close();
     this.#drainRequests.close();
   }

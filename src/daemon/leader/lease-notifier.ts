@@ -3,13 +3,14 @@
  *
  * A worker is informed in the answer to a keep-alive, and at the end of a turn in which something changed for it. Each
  * message lists all its leases and the orders for new ones. It also asks for tasks to be released, because their job is
- * paused or over its limit, and for tasks to be shortened, so that other workers can take part of a job's last points.
+ * paused, over its limit or has other metadata, and for tasks to be shortened, so that other workers can take part of a job's last points.
  */
 import { ORDERS_PER_MESSAGE_MAX } from '../../base/limits.ts';
 import type { Epoch, NodeId } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import type { Controls, JobOptions } from '../../state/model/job-types.ts';
 import { encodeRuns, selectionOf } from '../../state/model/selection.ts';
+import { isOutdated } from '../../state/model/spec-changes.ts';
 import type { Slice } from '../../state/model/stream-types.ts';
 import type { JobView, StateView, Task } from '../../state/model/views.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
@@ -103,7 +104,7 @@ export class LeaseNotifier {
       const task = table.task(epoch);
       const job = task === undefined ? undefined : table.job(task.job);
       if (task === undefined || job === undefined) continue;
-      if (job.state === 'paused' || this.#recalled.has(epoch)) release.push(epoch);
+      if (mustRelease(job, epoch) || this.#recalled.has(epoch)) release.push(epoch);
       if (!session.knownLeases.has(epoch)) {
         if (orders.length >= ordersMax || bytes > ORDER_BYTES_MAX) {
           isIncomplete = true;
@@ -145,6 +146,11 @@ export class LeaseNotifier {
     this.#requestedEnds.delete(worker);
     return epochs === undefined ? [] : [...epochs];
   }
+}
+
+/** A program runs to its end with the metadata that it has, because stopping it would mean to repeat it. */
+function mustRelease({ state, spec }: JobView, epoch: Epoch): boolean {
+  return state === 'paused' || (spec.exposure === 'window' && isOutdated(spec, epoch));
 }
 
 /** What the metadata of an order takes at most: three bytes for each character. */

@@ -138,6 +138,7 @@ export class PartitionScheduler {
     };
     for (const [id, coordinator] of this.#coordinators) {
       const { spec, startedAt, waitsFor, submitter } = coordinator.job;
+      if (spec.awaits !== undefined) continue;
       const isHeld = waitsFor !== null || submitter !== null || (spec.options.at ?? 0) > stamp();
       // No process is started for a job that may wait for days.
       if (startedAt === null && isHeld && coordinator.view.list.every(({ owner }) => owner === null)) continue;

@@ -18,7 +18,7 @@
 import type { RunnerAnswer } from '../../api/runner-api.ts';
 import { unreachable } from '../../base/assert.ts';
 import { OUTPUTS_PER_REPORT_MAX, SLOTS_MAX } from '../../base/limits.ts';
-import type { Epoch, JobId, Point } from '../../base/types.ts';
+import type { Epoch, Point } from '../../base/types.ts';
 import { forward, windowEnd } from '../../state/job/lease.ts';
 import type { JobOptions, StampedCheckpoint, StampedOutput } from '../../state/model/job-types.ts';
 import type { ReportResult, TaskOrder, TaskReport } from '../../wire/messages.ts';
@@ -141,8 +141,8 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     return this.#leases.get(epoch)?.committed;
   }
 
-  jobOf(epoch: Epoch): JobId | undefined {
-    return this.#leases.get(epoch)?.order.job;
+  orderOf(epoch: Epoch): Order | undefined {
+    return this.#leases.get(epoch)?.order;
   }
 
   /** Further tasks that it would start now. */

@@ -279,8 +279,8 @@ export class Worker {
 
   #ended(ending: ExecutorEnding): void {
     const now = this.#options.env.clock.now();
-    const job = this.#leases.jobOf(ending.epoch);
-    if (job !== undefined && ending.ending === 'release') this.#holds.returned(job, ending.epoch, ending.error, now);
+    const order = this.#leases.orderOf(ending.epoch);
+    if (order !== undefined && ending.ending === 'release') this.#holds.returned(order, ending.error, now);
     this.#leases.ended(ending, now);
   }
 
@@ -294,12 +294,12 @@ export class Worker {
     return true;
   }
 
-  #refusalOf({ name, job }: TaskOrder): Pick<ExecutorEnding, 'ending' | 'error'> | null {
+  #refusalOf({ name, job, metadata }: TaskOrder): Pick<ExecutorEnding, 'ending' | 'error'> | null {
     if (!this.#mayRun(name)) {
       const error = `the leader runs an older build, which lets any access token submit "${name}": upgrade it first`;
       return { ending: 'fail', error };
     }
-    const error = this.#holds.errorFor(job, this.#options.env.clock.now());
+    const error = this.#holds.errorFor({ job, metadata }, this.#options.env.clock.now());
     return error === null ? null : { ending: 'release', error };
   }
 

@@ -4,7 +4,7 @@
 import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import { type AnnotationChanges, LABEL_CHANGES_MAX } from '../../state/model/annotations.ts';
-import type { Controls } from '../../state/model/job-types.ts';
+import { CONTROLS, type Controls } from '../../state/model/job-types.ts';
 import { fillOptions } from '../../state/model/options.ts';
 import {
   checkLabel,
@@ -17,26 +17,22 @@ import {
   TITLE,
 } from '../request/request-schema.ts';
 
-export const CONTROLS = [
-  'priority',
-  'weight',
-  'maxConcurrency',
-  'pointsPerSecond',
-  'tolerate',
-] as const satisfies readonly (keyof Controls)[];
 /** Null means unlimited for these. */
 const UNBOUNDED: readonly string[] = ['maxConcurrency', 'pointsPerSecond'];
 export const changesSchema = z.strictObject({
   options: jsonObject.optional(),
+  metadata: jsonObject.optional(),
   title: TITLE.optional(),
   labels: z
     .record(z.string(), z.string().nullable(), 'must be an object of texts, and of null for each label to remove')
     .optional(),
 });
 
-/** At least one of both. */
+/** At least one of them. */
 export interface JobChanges {
   readonly controls: Partial<Controls> | null;
+  /** A field that is null is removed. */
+  readonly metadata: JsonObject | null;
   readonly annotations: AnnotationChanges | null;
 }
 
@@ -44,14 +40,18 @@ export interface JobChanges {
 export function parseChanges(body: unknown): JobChanges {
   if (body === undefined)
     throw new PolarisError('BAD_JSON', 'the body is empty; send {"options": {…}} or {"labels": {…}}');
-  const { options, title, labels } = parse(changesSchema, body, 'the body');
+  const { options, metadata = null, title, labels } = parse(changesSchema, body, 'the body');
   if (title !== undefined) checkTitle(title);
   if (labels !== undefined) checkLabels(labels);
   const annotations = { ...(title !== undefined && { title }), ...(labels !== undefined && { labels }) };
   const isAnnotated = title !== undefined || labels !== undefined;
-  if (options !== undefined) return { controls: controlsIn(options), annotations: isAnnotated ? annotations : null };
-  if (isAnnotated) return { controls: null, annotations };
-  throw new PolarisError('BAD_OPTION', 'the body changes nothing; it may have options, title and labels');
+  if (metadata !== null && Object.keys(metadata).length === 0)
+    throw new PolarisError('BAD_METADATA', 'metadata is empty');
+  if (options === undefined && metadata === null && !isAnnotated) {
+    throw new PolarisError('BAD_OPTION', 'the body changes nothing; it may have options, metadata, title and labels');
+  }
+  const controls = options === undefined ? null : controlsIn(options);
+  return { controls, metadata, annotations: isAnnotated ? annotations : null };
 }
 
 /** @throws PolarisError BAD_LABEL */

@@ -8,6 +8,7 @@ import type { JobId, Json } from '../../base/types.ts';
 import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
 import type { Requester } from '../../state/model/requester.ts';
 import { SINKS_SINCE } from '../../state/model/sink-types.ts';
+import { SPEC_CHANGES_SINCE } from '../../state/model/spec-changes.ts';
 import { findJob, isFullId } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
@@ -20,6 +21,7 @@ import {
   readTable,
   retryJob,
   setControls,
+  setMetadata,
   skipRows,
 } from '../request/node-calls.ts';
 import { expectNothing, parseRetry, parseSkip } from '../request/request-schema.ts';
@@ -29,6 +31,7 @@ import { pathId } from '../request/state-reads.ts';
 import { parseChanges } from './control-schema.ts';
 import { verifyJson } from './job-json.ts';
 import { viewJob } from './jobs.ts';
+import { checkedChange } from './metadata-change.ts';
 
 const ACTIONS: readonly JobAction[] = ['pause', 'resume', 'cancel', 'approve'];
 
@@ -82,9 +85,14 @@ export function jobActionRoutes(context: HttpContext): readonly HttpRoute[] {
   }
 
   async function set(request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
-    const { controls, annotations } = parseChanges(request.body);
-    const body = { ...(controls && { options: { ...controls } }), ...annotations };
+    const { controls, metadata, annotations } = parseChanges(request.body);
+    // An older leader would answer that there is no such field.
+    const refusal = metadata === null ? null : context.api.refusalBefore(SPEC_CHANGES_SINCE);
+    if (refusal !== null) throw refusal;
+    const body = { ...(controls && { options: { ...controls } }), ...(metadata && { metadata }), ...annotations };
     return act(context, request, reply, body, async (id, by) => {
+      // First, because it is the most likely to be refused.
+      if (metadata !== null) await setMetadata(context.api, await checkedChange(context, id, metadata), by);
       if (controls !== null) await setControls(context.api, id, controls, by);
       if (annotations !== null) await annotateJob(context.api, id, annotations, by);
     });

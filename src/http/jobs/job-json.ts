@@ -40,6 +40,7 @@ interface JobContext {
 
 export function jobJson(job: JobView, context: JobContext): JobJson {
   const { id, name, start, metadata, input, inputName, stream, options, namespace, traceparent = null } = job.spec;
+  const { awaits, submittedMetadata } = job.spec;
   const selection = selectionOf(job.spec);
   return {
     id,
@@ -49,7 +50,9 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     start,
     end: job.end,
     ...(selection !== null && { points: shownPoints(selection) }),
+    ...(awaits === 'plan' && { awaitsPlan: true as const }),
     metadata: JSON.parse(metadata),
+    ...(submittedMetadata !== undefined && { submittedMetadata: JSON.parse(submittedMetadata) }),
     input: input === null ? null : { dataset: inputName, handle: input },
     ...(stream !== undefined && { stream: { name: inputName ?? '', sealed: !job.isOpenEnded } }),
     ...(job.partitions !== null && { partitions: summaryJson(job.partitions) }),
@@ -142,12 +145,13 @@ export function verifyJson(job: JobView): VerifyJson {
   const failed = merged(job.failed);
   const { partitions, sink } = job;
   const keyed = partitions === null ? null : summaryJson(partitions);
+  const isPlanned = job.spec.awaits !== 'plan';
   const done = keyed === null ? job.covered : below(job.covered, keyed.position);
   const isApplied = keyed === null || keyed.failed + keyed.skipped === 0;
   // The sink of an open-ended job is not asked yet.
   const isConfirmed = sink?.confirmedAt !== null || job.isOpenEnded;
   return {
-    covered: tilesExactly(done, whole) && isApplied && isConfirmed,
+    covered: isPlanned && tilesExactly(done, whole) && isApplied && isConfirmed,
     missing: gaps(merged([...done, ...failed]), whole).map(pair),
     failed: failed.map(pair),
     uncertain: job.uncertain.map(pair),
@@ -177,6 +181,7 @@ function proofOf({ sink, finishedAt }: JobView): NonNullable<VerifyJson['proof']
 
 /** "0 duplicates" is claimed only if the sink takes part in the delivery. */
 function claimOf({ spec, reexecutedPoints, uncertainPoints }: JobView): string {
+  if (spec.awaits === 'plan') return 'nothing: the job has not been planned';
   switch (spec.options.delivery) {
     case 'exactly-once':
       return '0 duplicates: the sink rejects points that it has, and writes with an old epoch';

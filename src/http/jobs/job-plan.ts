@@ -4,22 +4,27 @@
  * The node that receives the request runs the Master if it has the job type; otherwise the leader does. A plan reaches
  * the leader as the name and version of a dataset, and the leader looks the dataset up again. A job keeps the handle of
  * its input, so its points stay the same rows when another dataset is stored under that name. A request that is repeated
- * gets the points of the existing job.
+ * gets the points of the existing job. A job that starts later is planned by the leader at its start (daemon/masters/job-starter.ts).
  *
  * Invariants: the rows that a Master counted are the rows that its job gets; the range of a job with an input lies within
  * its rows.
  */
+import { rm } from 'node:fs/promises';
 import type { FastifyRequest } from 'fastify';
 import type { DatasetJson } from '../../api/datasets.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { Range } from '../../base/types.ts';
+import type { JobId } from '../../base/types.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
+import { mustBeApproved } from '../../state/model/named-types.ts';
+import { plannedRange, rangeWithin } from '../../state/model/planned-range.ts';
+import { SPEC_CHANGES_SINCE } from '../../state/model/spec-changes.ts';
 import { OPEN_END, type StreamView } from '../../state/model/stream-types.ts';
 import { atLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
 import type { CheckedJob, CheckedSubmission, JobPlan } from '../request/request-schema.ts';
 import type { DataPlane, HttpContext } from '../request/route.ts';
 import type { ReadContext } from '../request/state-reads.ts';
+import { checkTyped } from './type-check.ts';
 
 type JobPoints = Pick<JobSpec, 'start' | 'end' | 'input' | 'inputName' | 'stream'>;
 /** Without `data`, a Master cannot plan rows of its own. */
@@ -30,7 +35,7 @@ type DatasetVersion = Pick<DatasetJson, 'version' | 'handle'>;
  * Adds the Master's plan to a submission that names no points. Returns it unchanged if it needs no plan or if this node
  * cannot make one.
  *
- * @throws PolarisError BAD_METADATA, BAD_PLAN, OVERLOADED, NOT_FOUND for a dataset, NO_LEADER
+ * @throws PolarisError BAD_METADATA, BAD_PLAN, OVERLOADED, NOT_FOUND for a dataset, NO_LEADER, NOT_UNDERSTOOD
  */
 export async function withPlan(
   context: SubmitContext,
@@ -38,13 +43,11 @@ export async function withPlan(
   submission: CheckedSubmission,
 ): Promise<CheckedSubmission> {
   const { id, job, body } = submission;
-  const { planner } = context;
+  const { planner, api } = context;
   const { name, metadata, options } = job.spec;
-  const type = context.api.types.find((candidate) => candidate.name === name);
-  if (!needsPlan(submission) || planner === undefined || type?.plans !== true || (await isKnown(context, id)))
-    return submission;
-  const { checkMetadata } = await import('./metadata-check.ts');
-  checkMetadata(type, job.metadata);
+  const type = api.types.find((candidate) => candidate.name === name);
+  if (!needsPlan(submission) || planner === undefined || type?.plans !== true) return submission;
+  await checkTyped(api, type, job);
   const versions = new Map<string, number>();
   const rows = async (dataset: string): Promise<number> => {
     const { version, handle } = await datasetAtLeader(context, request, dataset);
@@ -54,6 +57,11 @@ export async function withPlan(
   const made = await planner.plan({ job: id, name, metadata, memoryMb: options.memoryMb, rows });
   const { start, end } = made;
   let { input } = made;
+  const refusal = made.metadata === undefined ? null : api.refusalBefore(SPEC_CHANGES_SINCE);
+  if (refusal !== null) {
+    if (made.rowsPath !== undefined) await rm(made.rowsPath, { force: true });
+    throw new PolarisError('NOT_UNDERSTOOD', `the plan of this job has metadata: ${refusal.detail}`);
+  }
   if (made.rowsPath !== undefined) {
     const { data } = context;
     if (data === undefined) throw new PolarisError('BAD_PLAN', 'this node stores no datasets; submit to another one');
@@ -64,20 +72,34 @@ export async function withPlan(
   }
   if (input !== null && !versions.has(input)) await rows(input);
   const version = input === null ? undefined : versions.get(input);
-  const planned = { input: input === null || version === undefined ? null : { name: input, version }, start, end };
+  const dataset = input === null || version === undefined ? null : { name: input, version };
+  const planned = { input: dataset, start, end, ...(made.metadata && { metadata: made.metadata }) };
   return { id, job: { ...job, planned }, body: { ...body, planned } };
 }
 
 /** Whether a Master has to choose the points. */
-export function needsPlan({ job }: CheckedSubmission): boolean {
+export function needsPlan({ job }: Pick<CheckedSubmission, 'job'>): boolean {
   return job.range === null && job.input === null && job.planned === null;
 }
 
-/** Whether this node's replica has the job. The leader decides in the end. */
-async function isKnown(context: HttpContext, id: string): Promise<boolean> {
-  return readTable(context.api, 'local', (table) => {
-    return table.job(id) !== undefined || table.endOfEvicted(id) !== null;
-  }).catch(() => false);
+/** Whether the job waits for another job, a time or an approval, as far as this node knows. A dry run waits for nothing. */
+export async function startsLater({ api }: HttpContext, { spec: { name, options } }: CheckedJob): Promise<boolean> {
+  if (options.dryRun || api.refusalBefore(SPEC_CHANGES_SINCE) !== null) return false;
+  if (options.after !== null || (options.at !== null && options.at > api.time())) return true;
+  const isDeclared = (): boolean => api.types.some((type) => type.name === name && type.approval === true);
+  return readTable(api, 'local', (table) => mustBeApproved(name, api.types, table)).catch(isDeclared);
+}
+
+/** Whether this node's replica has the job; a worker-role node asks the leader. The leader decides in the end. */
+export async function isKnown(context: HttpContext, request: FastifyRequest, id: JobId): Promise<boolean> {
+  const inReplica = (): Promise<boolean> =>
+    readTable(context.api, 'local', (table) => table.job(id) !== undefined || table.endOfEvicted(id) !== null);
+  try {
+    return await inReplica();
+  } catch {
+    const question = { request, method: 'GET', path: `/v1/jobs/${id}?consistency=local`, write: false };
+    return atLeader<unknown>(context, question, inReplica).then(Boolean, () => false);
+  }
 }
 
 async function datasetAtLeader(context: HttpContext, request: FastifyRequest, name: string): Promise<DatasetVersion> {
@@ -105,7 +127,7 @@ export async function resolvePoints(
     if (stream !== null) return pointsOfStream(stream, input, { from, range }, before);
     if (from !== null) throw new PolarisError('BAD_REQUEST', `from is for streams, and there is no stream "${input}"`);
     const { handle } = await findDataset(context, input, 'dataset or stream');
-    return { input: handle, inputName: input, ...rangeWithin(handle.rows, input, range) };
+    return { input: handle, inputName: input, ...rangeWithin({ name: input, rows: handle.rows }, range) };
   }
   if (range !== null) return { ...range, input: null, inputName: null };
   if (before !== undefined) {
@@ -118,16 +140,15 @@ export async function resolvePoints(
   );
 }
 
-async function pointsOfPlan(context: HttpContext, { input, start, end }: JobPlan): Promise<JobPoints> {
-  if (input === null) return { ...plannedRange(start, end), input: null, inputName: null };
+async function pointsOfPlan(context: HttpContext, { input, ...bounds }: JobPlan): Promise<JobPoints> {
+  if (input === null) return { ...plannedRange(bounds, null), input: null, inputName: null };
   const { name, version } = input;
   const dataset = await findDataset(context, name);
   if (dataset.version !== version) {
     throw new PolarisError('DATASET_CONFLICT', `dataset "${name}" changed while the job was planned; submit again`);
   }
   const { handle } = dataset;
-  const wanted = start === null && end === null ? null : plannedRange(start ?? 0, end ?? handle.rows);
-  return { input: handle, inputName: name, ...rangeWithin(handle.rows, name, wanted) };
+  return { input: handle, inputName: name, ...plannedRange(bounds, { name, rows: handle.rows }) };
 }
 
 type StreamRows = Pick<StreamView, 'id' | 'start' | 'end'>;
@@ -157,21 +178,4 @@ async function findDataset({ api }: HttpContext, name: string, what = 'dataset')
   const dataset = await readTable(api, 'linearizable', (table) => table.dataset(name));
   if (dataset === undefined) throw new PolarisError('NOT_FOUND', `there is no ${what} "${name}"`);
   return dataset;
-}
-
-function plannedRange(start: number | null, end: number | null): Range {
-  if (start === null || end === null || start > end || !Number.isSafeInteger(end - start)) {
-    throw new PolarisError('BAD_PLAN', `the Master planned start ${start} and end ${end}, which is not a valid range`);
-  }
-  return { start, end };
-}
-
-/** @throws PolarisError BAD_RANGE */
-function rangeWithin(rows: number, inputName: string, wanted: Range | null): Range {
-  const { start, end } = wanted ?? { start: 0, end: rows };
-  if (start >= 0 && end <= rows) return { start, end };
-  throw new PolarisError(
-    'BAD_RANGE',
-    `the points of this job are the rows [0, ${rows}) of dataset "${inputName}", not [${start}, ${end})`,
-  );
 }

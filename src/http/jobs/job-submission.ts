@@ -22,11 +22,12 @@ import { EMPTY_JOBS_SINCE } from '../../state/codec/log-shapes.ts';
 import { isAnnotated } from '../../state/model/annotations.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
-import type { Delivery, ScheduledSpec } from '../../state/model/job-types.ts';
+import type { ScheduledSpec, StartStep } from '../../state/model/job-types.ts';
 import { fillOptions } from '../../state/model/options.ts';
 import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
 import { CHECKPOINTS_SINCE, notAPipeline, offersPipeline } from '../../state/model/pipelines.ts';
 import { SINKS_SINCE } from '../../state/model/sink-types.ts';
+import { SPEC_CHANGES_SINCE, UNPLANNED, withFields } from '../../state/model/spec-changes.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { readTable, type SubmitOutcome, submitJob } from '../request/node-calls.ts';
@@ -39,9 +40,10 @@ import {
 } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import type { HttpContext } from '../request/route.ts';
-import { resolvePoints } from './job-plan.ts';
+import { workerProtocolOf } from './bundled-versions.ts';
+import { resolvePoints, startsLater } from './job-plan.ts';
 import { loadFailures } from './load-failures.ts';
-import { checkForType } from './type-check.ts';
+import { checkForType, deliveryOf } from './type-check.ts';
 
 const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 
@@ -66,14 +68,18 @@ export async function submitOnLeader(
   const traced = traceparent === undefined ? {} : { traceparent };
   const by = requesterOf(context, request);
   const submit = async () => {
-    const spec = { id, ...(await admitJob(context, job, id)), ...traced, ...(points && { points }) };
+    const admitted = { id, ...(await admitJob(context, job, id)), ...traced, ...(points && { points }) };
+    const spec =
+      admitted.awaits === 'plan' ? admitted : withFields(admitted, JSON.stringify(job.planned?.metadata ?? {}));
     return submitJob(context.api, spec, job.annotations, by);
   };
   try {
     return await submit();
   } catch (thrown) {
-    // Two copies of one request may have been planned at the same time. The second attempt finds the job that won, and its plan.
-    const mayBeRace = job.planned !== null && thrown instanceof PolarisError && thrown.code === 'SPEC_CONFLICT';
+    // Two copies of one request may have been planned at the same time, or the job was planned meanwhile at its start. The second
+    // attempt finds the job and its plan.
+    const mayBeRace =
+      job.range === null && job.input === null && thrown instanceof PolarisError && thrown.code === 'SPEC_CONFLICT';
     if (!mayBeRace) throw thrown;
     return submit();
   }
@@ -162,10 +168,11 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   if (type === undefined && !known.offered) throw unknownType(context.api, spec.name);
   if (known.before === undefined) checkMaster(context.api, spec.name);
   if (known.before === undefined) checkPipeline(spec, type, known.onRunners);
-  const delivery = job.hasDelivery ? spec.options.delivery : (known.before?.options.delivery ?? defaultDelivery(type));
+  const delivery = (job.hasDelivery ? undefined : known.before?.options.delivery) ?? deliveryOf(type, job);
   if (type !== undefined && known.before === undefined) {
-    const { checkUnderstood } = await import('./metadata-check.ts');
+    const { checkPlannedFields, checkUnderstood } = await import('./metadata-check.ts');
     checkUnderstood(type, metadata, known.protocol);
+    if (job.planned?.metadata !== undefined) checkPlannedFields(type, metadata, job.planned.metadata);
   }
   await checkForType(type, { name: spec.name, metadata, delivery, memoryMb: spec.options.memoryMb });
   // Offers do not carry the exposure. Functions of runners keep to the window; for other workers 'task' can only overstate
@@ -179,7 +186,10 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   const confirms = known.before === undefined ? hasSink && known.protocol >= SINKS_SINCE : known.before.confirms;
   const typeDefault = known.before?.options.commitEvery ?? type?.commitEvery ?? spec.options.commitEvery;
   const commitEvery = job.hasCommitEvery ? spec.options.commitEvery : typeDefault;
-  const points = await resolvePoints(context, job, known.before);
+  const mayAwait = known.before === undefined && known.protocol >= SPEC_CHANGES_SINCE;
+  const awaits = mayAwait ? await awaitedStep(context, type, job, id === null) : null;
+  const points = awaits === 'plan' ? UNPLANNED : await resolvePoints(context, job, known.before);
+  const workerProtocol = workerProtocolOf(type, known.protocol);
   if (points.start === points.end && known.protocol < EMPTY_JOBS_SINCE) {
     throw new PolarisError('BAD_RANGE', 'the range is empty; upgrade all members of the cluster to run such a job');
   }
@@ -194,7 +204,25 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
     namespace,
     ...(partitions !== null && { partitions }),
     ...(confirms && { confirms }),
+    ...(awaits !== null && { awaits }),
+    ...(workerProtocol !== null && { workerProtocol }),
   };
+}
+
+/** What the Master must do when the job starts; null for nothing, and if the leader does not have the Master. */
+async function awaitedStep(
+  context: HttpContext,
+  type: JobTypeInfo | undefined,
+  job: CheckedJob,
+  isScheduled: boolean,
+): Promise<StartStep | null> {
+  if (type?.plans !== true && type?.preflights !== true) return null;
+  const isLater = isScheduled || (await startsLater(context, job));
+  const hasNoPoints = job.range === null && job.input === null;
+  // Its start time may have come since the plan was left to its start.
+  const wasLater = job.planned === null && job.spec.options.at !== null;
+  if (type.plans === true && hasNoPoints && (isLater || wasLater)) return 'plan';
+  return type.preflights === true && (isLater || job.preflight?.isPostponed === true) ? 'preflight' : null;
 }
 
 function checkUnkeyed({ name, options }: CheckedJob['spec']): void {
@@ -243,10 +271,4 @@ function checkPipeline(
       `the pipeline "${name}" does not support ${options.delivery}, only at-least-once`,
     );
   }
-}
-
-/** At-least-once, unless the job type supports that only on request. */
-function defaultDelivery(type: JobTypeInfo | undefined): Delivery {
-  const [first = 'at-least-once', ...others] = type?.deliveries ?? [];
-  return others.includes('at-least-once') ? 'at-least-once' : first;
 }

@@ -3,28 +3,23 @@
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { JobJson } from '../../api/jobs.ts';
-import { MASTER_CALL_MS } from '../../base/limits.ts';
 import { lagOf } from '../../metrics/stream-lag.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { findJob } from '../request/find-job.ts';
-import { onLeader } from '../request/forward.ts';
-import { goneWith } from '../request/long-poll-limiter.ts';
-import { readTable } from '../request/node-calls.ts';
 import { parseConsistency } from '../request/query-parameters.ts';
-import { expectNothing } from '../request/request-schema.ts';
 import type { HttpContext, HttpRoute } from '../request/route.ts';
 import { answerSteps, answerText, pathId, type ReadContext } from '../request/state-reads.ts';
 import { evictedJson, jobJson, rangesJson, verifyJson } from './job-json.ts';
-import { needsPlan, type SubmitContext, withPlan } from './job-plan.ts';
+import type { SubmitContext } from './job-plan.ts';
 import { jobReasons } from './job-reasons.ts';
 import { parseSearch, SearchedPage } from './job-search.ts';
 import { jobSpeeds, logTime } from './job-speed.ts';
-import { readSubmission, submitOnLeader } from './job-submission.ts';
 import { partitionsJson } from './partition-json.ts';
+import { submitRoute } from './submit-route.ts';
 
 export function jobRoutes(context: SubmitContext): readonly HttpRoute[] {
   return [
-    { method: 'POST', url: '/v1/jobs', handle: (request, reply) => submit(context, request, reply) },
+    submitRoute(context, (id, table) => showJob(context, id, table)),
     { method: 'GET', url: '/v1/jobs', handle: (request, reply) => list(context, request, reply) },
     view(context, '/v1/jobs/:id', (id, table) => showJob(context, id, table)),
     view(context, '/v1/jobs/:id/ranges', (id, table) => rangesJson(findJob(table, id))),
@@ -51,27 +46,6 @@ function jobViewer({ api, live }: HttpContext, table: StateView): (job: JobView)
   const speedOf = jobSpeeds(api, table, live?.history ?? null);
   const now = logTime(api, table);
   return (job) => jobJson(job, { speed: speedOf(job), reason: reasonOf(job), lag: lagOf(job, table, now) });
-}
-
-async function submit(context: SubmitContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
-  expectNothing(request.query, 'the query');
-  const read = readSubmission(context, request.body, request.headers['idempotency-key']);
-  const submission = await withPlan(context, request, read);
-  // The leader runs the Master if this node does not have the job type.
-  const plan = () => ({ kind: 'plan', waitMs: MASTER_CALL_MS, gone: goneWith(reply).signal }) as const;
-  const patience = needsPlan(submission) ? { patient: plan() } : {};
-  const forward = { request, reply, write: true, body: submission.body, ...patience };
-  return onLeader(context, forward, async () => {
-    const show = () => readTable(context.api, 'local', (table) => showJob(context, submission.id, table));
-    // Its type and its input may be gone as well, so nothing else is checked.
-    const isEvicted = await readTable(context.api, 'local', (table) => table.endOfEvicted(submission.id) !== null);
-    if (isEvicted) return reply.send(await show());
-    const outcome = await submitOnLeader(context, request, await withPlan(context, request, submission));
-    // The leader has applied the submit, so a local read includes it.
-    const job = await show();
-    if (outcome.kind === 'created') reply.code(201).header('location', `/v1/jobs/${outcome.id}`);
-    return reply.send(job);
-  });
 }
 
 async function list(context: ReadContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {

@@ -12,7 +12,8 @@ import { readTable } from '../request/node-calls.ts';
 import { problemOf } from '../request/problem.ts';
 import { type CheckedSubmission, expectNothing, parseSubmissions } from '../request/request-schema.ts';
 import type { HttpContext, HttpRoute } from '../request/route.ts';
-import { needsPlan } from './job-plan.ts';
+import { isKnown, needsPlan } from './job-plan.ts';
+import { warningsOf, withPreflight } from './job-preflight.ts';
 import { readSubmission, submitOnLeader } from './job-submission.ts';
 
 export function manyJobsRoutes(context: HttpContext): readonly HttpRoute[] {
@@ -50,8 +51,10 @@ async function submitOne(
   const { id } = submission;
   try {
     const isEvicted = await readTable(context.api, 'local', (table) => table.endOfEvicted(id) !== null);
-    const isCreated = !isEvicted && (await submitOnLeader(context, request, submission)).kind === 'created';
-    return { id, created: isCreated, problem: null };
+    if (isEvicted) return { id, created: false, problem: null };
+    const job = (await isKnown(context, request, id)) ? submission.job : await withPreflight(context, submission, true);
+    const { kind } = await submitOnLeader(context, request, { ...submission, job });
+    return { id, created: kind === 'created', problem: null, ...warningsOf(job) };
   } catch (thrown) {
     if (thrown instanceof PolarisError && !thrown.row.retry) return { id, created: false, problem: problemOf(thrown) };
     throw thrown;

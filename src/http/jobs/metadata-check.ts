@@ -5,7 +5,9 @@ import type { ValidateFunction } from 'ajv/dist/2020.js';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { JobTypeInfo, JsonSchema } from '../../state/model/job-type.ts';
+import { mergeFields } from '../../state/model/spec-changes.ts';
 import type { JsonObject } from '../request/request-schema.ts';
+import { featuresOf } from './bundled-versions.ts';
 
 const ajv = new Ajv2020({ strict: false, validateSchema: false, logger: false, verbose: true });
 const validators = new WeakMap<object, ValidateFunction>();
@@ -17,8 +19,20 @@ export function checkMetadata({ name, metadataSchema }: JobTypeInfo, metadata: J
   throw new PolarisError('BAD_METADATA', `the job type "${name}" does not accept this metadata: ${violation}`);
 }
 
-/** Protocol versions whose workers know a field of the metadata of a bundled job type. */
-const FIELDS_SINCE: Readonly<Record<string, Readonly<Record<string, number>>>> = { exec: { shell: 4, stdin: 4 } };
+/**
+ * A plan comes with the request when another node has made it, so it must not replace a field by what the schema would refuse.
+ *
+ * @throws PolarisError BAD_PLAN, BAD_METADATA
+ */
+export function checkPlannedFields(type: JobTypeInfo, metadata: JsonObject, planned: JsonObject): void {
+  if (type.plans !== true) throw new PolarisError('BAD_PLAN', `the job type "${type.name}" has no Master that plans`);
+  const declared = type.metadataSchema?.['properties'] ?? {};
+  const isChecked = (field: string): boolean => Object.hasOwn(metadata, field) || Object.hasOwn(declared, field);
+  checkMetadata(
+    type,
+    mergeFields(metadata, Object.fromEntries(Object.entries(planned).filter(([name]) => isChecked(name)))),
+  );
+}
 
 /**
  * A worker of an older build ignores fields that it does not know, and would count points as done that it did not work. So
@@ -26,13 +40,12 @@ const FIELDS_SINCE: Readonly<Record<string, Readonly<Record<string, number>>>> =
  *
  * @throws PolarisError NOT_UNDERSTOOD
  */
-export function checkUnderstood({ name, isBundled }: JobTypeInfo, metadata: JsonObject, protocol: number): void {
-  const fields = Object.entries((isBundled === true ? FIELDS_SINCE[name] : null) ?? {});
-  const [field, since] = fields.find(([name, since]) => Object.hasOwn(metadata, name) && since > protocol) ?? [];
-  if (field === undefined) return;
+export function checkUnderstood(type: JobTypeInfo, metadata: JsonObject, protocol: number): void {
+  const feature = featuresOf(type, metadata).find(({ since }) => since > protocol);
+  if (feature === undefined) return;
   throw new PolarisError(
     'NOT_UNDERSTOOD',
-    `metadata.${field} of the job type "${name}" needs protocol version ${since}; upgrade all members of the cluster`,
+    `${feature.what} of the job type "${type.name}" needs protocol version ${feature.since}; upgrade all members of the cluster`,
   );
 }
 

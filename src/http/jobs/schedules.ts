@@ -5,11 +5,13 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { ScheduleJson } from '../../api/jobs.ts';
 import { parseCron } from '../../base/cron.ts';
+import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
 import { NO_ANNOTATIONS } from '../../state/model/annotations.ts';
 import type { JobOptions } from '../../state/model/job-types.ts';
+import { SPEC_CHANGES_SINCE } from '../../state/model/spec-changes.ts';
 import type { Schedule, StateView } from '../../state/model/views.ts';
 import { onLeader } from '../request/forward.ts';
 import { dropSchedule, putSchedule, readTable } from '../request/node-calls.ts';
@@ -20,6 +22,7 @@ import { requesterOf } from '../request/requester.ts';
 import type { HttpRoute } from '../request/route.ts';
 import { answerText, type ReadContext } from '../request/state-reads.ts';
 import { type ParsedSchedule, parseKey, parseSchedule } from './control-schema.ts';
+import { warningsOf, withPreflight } from './job-preflight.ts';
 import { admitJob, checkJob, checkProtocol, requestBody } from './job-submission.ts';
 
 const ONE = '/v1/schedules/:key';
@@ -57,15 +60,20 @@ async function put(context: ReadContext, request: FastifyRequest, reply: Fastify
   const { cron, timeZone, job } = parsed;
   const checked = checkJob(job);
   checkProtocol(context.api, checked);
+  const refusal = job.range === null ? context.api.refusalBefore(SPEC_CHANGES_SINCE) : null;
+  if (refusal !== null) throw new PolarisError(refusal.code, `a schedule without start and end: ${refusal.detail}`);
   checkTimes(parsed, checked.spec.options);
   const body = { cron, timeZone, job: requestBody(job) };
   return onLeader(context, { request, reply, write: true, body }, async () => {
     const isNew = await readTable(context.api, 'local', (table) => table.schedule(key) === undefined);
     const spec = await admitJob(context, checked, null);
+    const id = derivedId('polaris schedule preflight', key);
+    const warnings = warningsOf(await withPreflight(context, { id, job: checked }, true));
     const schedule = { key, cron, timeZone, spec, annotations: job.annotations };
     await putSchedule(context.api, schedule, requesterOf(context, request));
     if (isNew) reply.code(201).header('location', `/v1/schedules/${key}`);
-    return reply.send(await readTable(context.api, 'local', (table) => scheduleJson(find(table, key), context.api)));
+    const stored = await readTable(context.api, 'local', (table) => scheduleJson(find(table, key), context.api));
+    return reply.send({ ...stored, ...warnings });
   });
 }
 
@@ -116,6 +124,7 @@ function scheduleJson(
     cron,
     timeZone,
     job: { name, start, end, metadata: JSON.parse(metadata), options, ...(annotations ?? NO_ANNOTATIONS) },
+    ...(spec.awaits === 'plan' && { plansEachRun: true as const }),
     nextAt: nextAt === null ? null : isoTime(nextAt),
     lastJob,
     skipped,

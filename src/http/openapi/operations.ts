@@ -169,10 +169,10 @@ const JOBS: { readonly [route: string]: Operation } = {
   'PATCH /v1/jobs/:id': {
     id: 'changeJob',
     tag: 'Jobs',
-    summary: 'Changes the controls, the title or the labels of a job',
-    body: json(accepted(changesSchema, { options: ref('ChangedOptions') })),
+    summary: 'Changes the controls, settable fields of the metadata, the title or the labels of a job',
+    body: json(accepted(changesSchema, { options: ref('ChangedOptions'), metadata: METADATA })),
     answers: answer('JobJson'),
-    errors: [...JOB_ERRORS, 'BAD_OPTION', 'BAD_LABEL', 'WRONG_STATE'],
+    errors: [...JOB_ERRORS, 'BAD_OPTION', 'BAD_METADATA', 'BAD_LABEL', 'WRONG_STATE'],
   },
   'GET /v1/jobs/:id/ranges': {
     id: 'getRanges',
@@ -305,7 +305,7 @@ const JOBS: { readonly [route: string]: Operation } = {
     summary: 'Creates or replaces a schedule',
     body: json(accepted(scheduleSchema, { job: accepted(jobSchema, JOB_FIELDS) })),
     answers: { 200: json(ref('ScheduleJson')), 201: json(ref('ScheduleJson')) },
-    errors: [...SUBMIT_ERRORS, 'BAD_RANGE'],
+    errors: [...SUBMIT_ERRORS, 'BAD_RANGE', 'BAD_PLAN'],
   },
   'DELETE /v1/schedules/:key': {
     id: 'deleteSchedule',

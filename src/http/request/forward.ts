@@ -138,9 +138,35 @@ export async function atLeader<T>(
   const path = namespace === DEFAULT_NAMESPACE ? own.path : pathIn(namespace, own.path);
   const leaderRequest = { ...own, path, headers: { ...clientOf(request), ...headers } };
   const response = await requestLeader(context, leaderRequest, isForwarded(request));
-  if (response === null) return handle();
+  return response === null ? handle() : ((await answerIn(response)) as T);
+}
+
+/** A successful response in JSON. */
+export interface JsonAnswer<T> {
+  readonly status: number;
+  readonly body: T;
+}
+
+/**
+ * As `onLeader`, for a node that has done part of the request itself, tells the leader so in `headers`, and adds to the answer.
+ *
+ * @throws PolarisError with the leader's code, NO_LEADER, OUTCOME_UNKNOWN
+ */
+export async function answerOfLeader<T>(
+  context: HttpContext,
+  { request, headers, ...forward }: Omit<ForwardOptions, 'reply'> & Pick<LeaderRequest, 'headers'>,
+  handle: () => Promise<JsonAnswer<T>>,
+): Promise<JsonAnswer<T>> {
+  const { method, url: path } = request;
+  const forwarded = { ...forward, method, path, headers: { ...carriedHeaders(request), ...headers } };
+  const response = await requestLeader(context, forwarded, isForwarded(request));
+  return response === null ? handle() : { status: response.statusCode ?? 500, body: (await answerIn(response)) as T };
+}
+
+/** @throws PolarisError with the code of the response */
+async function answerIn(response: IncomingMessage): Promise<unknown> {
   const body = await readJson(response);
-  if ((response.statusCode ?? 500) < 300) return body as T;
+  if ((response.statusCode ?? 500) < 300) return body;
   const { code = '', detail = 'the leader gave no reason' } = body as {
     readonly code?: string;
     readonly detail?: string;

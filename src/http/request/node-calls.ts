@@ -13,6 +13,7 @@ import type {
   Done,
   JobAction,
   MemberRequest,
+  MetadataChange,
   NamespaceChange,
   NodeApi,
   StreamChange,
@@ -65,6 +66,10 @@ export function inspectSink(api: NodeApi, id: JobId, by: Requester): Promise<voi
 
 export function setControls(api: NodeApi, id: JobId, changes: Partial<Controls>, by: Requester): Promise<void> {
   return settle((done) => api.set(id, changes, done, by), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
+}
+
+export function setMetadata(api: NodeApi, change: MetadataChange, by: Requester): Promise<void> {
+  return settle((done) => api.setMetadata(change, done, by), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
 }
 
 export function annotateJob(api: NodeApi, id: JobId, changes: AnnotationChanges, by: Requester): Promise<void> {

@@ -64,6 +64,12 @@ export interface Submission extends ParsedJob {
   readonly points: PointList | null;
 }
 
+export interface PreflightOutcome {
+  /** The preflight gave no answer, so it must run when the job starts. */
+  readonly isPostponed: boolean;
+  readonly warnings: readonly string[];
+}
+
 /** A job that passed all checks that need no cluster state. The leader adds the rest of its spec. */
 export interface CheckedJob
   extends Pick<ParsedJob, 'range' | 'input' | 'from' | 'planned' | 'metadata' | 'annotations'> {
@@ -71,6 +77,8 @@ export interface CheckedJob
   readonly hasCommitEvery: boolean;
   readonly hasDelivery: boolean;
   readonly spec: Pick<JobSpec, 'name' | 'metadata' | 'options'>;
+  /** Absent: the job type has no `preflight`, or it has not run. */
+  readonly preflight?: PreflightOutcome;
 }
 
 export interface CheckedSubmission {
@@ -128,8 +136,9 @@ const planSchema = z.strictObject({
   input: z.strictObject({ name: z.string(), version: z.number() }).nullable(),
   start: POINT.nullable(),
   end: POINT.nullable(),
+  metadata: jsonObject.exactOptional(),
 });
-/** A Master's plan: rows of one version of a dataset, or a range. */
+/** A Master's plan: rows of one version of a dataset, or a range, and fields for the metadata. */
 export type JobPlan = z.infer<typeof planSchema>;
 
 export const submissionSchema = jobSchema.extend({
@@ -209,7 +218,7 @@ export function parseJob(value: unknown, what: string): ParsedJob {
   const annotations = annotationsOf(title, labels);
   return {
     name,
-    range: parseRange(start, end),
+    range: start === undefined && end === undefined ? null : parseRange(start, end),
     input: null,
     from: null,
     planned: null,

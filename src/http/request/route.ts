@@ -25,7 +25,7 @@ export interface HttpContext {
   readonly live?: LiveState;
   /** For the ids of jobs that are submitted without one. */
   readonly prng: Prng;
-  /** Runs Masters that plan jobs. Without it, the leader plans. */
+  /** Runs Masters that check and plan jobs. Without it, the leader plans. */
   readonly planner?: Planner;
   /** Null or absent: no TLS. */
   readonly tls?: PeerTls | null;

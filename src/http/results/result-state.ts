@@ -50,7 +50,7 @@ export function resultState(job: JobView, range: Range | null): ResultState {
   if (!collects) {
     const requested = range ?? { start, end };
     const ranges = clipped(job.covered, requested);
-    const isComplete = isWhole(ranges, clip({ start, end }, requested));
+    const isComplete = job.spec.awaits !== 'plan' && isWhole(ranges, clip({ start, end }, requested));
     return { ...base, isComplete, ranges, outputs: within(job, requested) };
   }
   if (range !== null) {
@@ -87,6 +87,7 @@ export interface FollowState {
 export function followState(job: JobView, range: Range | null, from: FollowPosition | null): FollowState {
   const { spec, state, covered, uncertain } = job;
   const over = state === 'failed' || state === 'cancelled' ? `the job is ${state}` : null;
+  if (spec.awaits === 'plan') return { position: null, parts: [], isOver: false, broken: over };
   if (spec.collects) {
     const { outputs, isComplete } = resultState(job, range);
     return {

@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { parentPort, workerData } from 'node:worker_threads';
 import { must, unreachable } from '../../base/assert.ts';
 import { errorText, outageReason, PolarisError } from '../../base/errors.ts';
-import { JOB_LOG_LINES_PER_SECOND } from '../../base/limits.ts';
+import { ERROR_TEXT_MAX, JOB_LOG_LINES_PER_SECOND, WARNINGS_MAX } from '../../base/limits.ts';
 import type { Inspection, MasterCall, SinkQuestion } from '../../daemon/interfaces/env.ts';
 import { exportedType } from '../../jobtype/exported-type.ts';
 import type { Master, OverseenJob, PlannedJob } from '../../jobtype/master.ts';
@@ -87,6 +87,12 @@ async function call(order: MasterOrder): Promise<Partial<MasterReturn>> {
     case 'notify':
       await notify(order.call);
       return {};
+    case 'preflight':
+      return { value: await preflight(order) };
+    case 'validate':
+      master ??= load();
+      await (await master).validate?.(JSON.parse(order.metadata));
+      return {};
     case 'plan':
       return { value: await plan(order) };
     case 'inspect':
@@ -102,6 +108,17 @@ async function call(order: MasterOrder): Promise<Partial<MasterReturn>> {
     default:
       return unreachable(order);
   }
+}
+
+async function preflight(order: Extract<MasterOrder, { kind: 'preflight' }>): Promise<readonly string[]> {
+  const { job: id, metadata, delivery, range } = order;
+  const warnings: string[] = [];
+  const warn = (text: string): void => {
+    if (warnings.length < WARNINGS_MAX) warnings.push(String(text).slice(0, ERROR_TEXT_MAX));
+  };
+  master ??= load();
+  await (await master).preflight?.({ id, metadata: JSON.parse(metadata), delivery, range, warn, log });
+  return warnings;
 }
 
 async function plan(order: Extract<MasterOrder, { kind: 'plan' }>): Promise<PlanReturn> {

@@ -1,52 +1,54 @@
 /**
- * MasterPlanner: lets the Master of a job type choose the points of a job that is being submitted.
+ * MasterPlanner: lets the Master of a job type check a job, and choose its points.
  *
- * No job exists yet, so an error only rejects the submit. The caller supplies `rows` and remembers the versions that it
- * answered with, so that the job gets the versions whose rows were counted.
+ * An error has no effect on any job; the caller decides what follows. The caller also supplies `rows` and remembers the versions
+ * that it answered with, so that the job gets the versions whose rows were counted.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ERRORS, type ErrorCode, PolarisError } from '../../base/errors.ts';
-import type { JobId, Point } from '../../base/types.ts';
-import type { MasterReturn, PlanReturn } from '../protocol/host-messages.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { MasterJob, PreflightOrder } from '../../daemon/interfaces/env.ts';
+import type { MasterOrder, MasterReturn, PlanReturn } from '../protocol/host-messages.ts';
+import { checkedPlan, checkedWarnings, type MadePlan, returnedValue } from './master-answers.ts';
 
 /** Jobs that a node plans at a time; each needs a job host. */
 export const PLANS_AT_ONCE_MAX = 4;
+/** The same for checks. Further ones wait, since submits with a range may come in bursts. */
+export const CHECKS_AT_ONCE_MAX = 4;
+/** More would not get their turn within the time of a submit. */
+export const CHECKS_WAITING_MAX = 256;
 
-/** A job that is being submitted and has no range yet. */
-export interface PlanRequest {
-  readonly job: JobId;
-  readonly name: string;
-  /** Canonical JSON of an object. */
-  readonly metadata: string;
-  readonly memoryMb: number | null;
+/** A job that has no range yet. */
+export interface PlanRequest extends MasterJob {
   /** Number of rows of a dataset. Rejects with a PolarisError when there is none. */
   readonly rows: (dataset: string) => Promise<number>;
-}
-
-/** The plan of the Master; null for what it left out. */
-export interface MadePlan {
-  readonly input: string | null;
-  readonly start: Point | null;
-  readonly end: Point | null;
-  /** An Arrow file with the rows that the Master made. The caller removes it. */
-  readonly rowsPath?: string;
 }
 
 export interface Planner {
   /** @throws PolarisError BAD_PLAN, OVERLOADED, and errors of `rows` that the Master did not catch */
   plan(request: PlanRequest): Promise<MadePlan>;
+  /**
+   * Resolves with the warnings.
+   * @param signal the result is no longer wanted: a check that still waits for its turn is dropped.
+   * @throws PolarisError BAD_PLAN, OVERLOADED
+   */
+  preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]>;
+  /** @throws PolarisError BAD_METADATA, OVERLOADED, SERVICE_UNAVAILABLE */
+  validate(job: MasterJob): Promise<void>;
 }
 
-const KEYS = ['input', 'start', 'end'];
+export type RunMaster = (job: MasterJob, order: MasterOrder, rows?: PlanRequest['rows']) => Promise<MasterReturn>;
 
 export class MasterPlanner implements Planner {
-  readonly #runMaster: (request: PlanRequest, path: string) => Promise<MasterReturn>;
+  readonly #runMaster: RunMaster;
   readonly #spoolDir: string;
   #files = 0;
   #planning = 0;
+  #checking = 0;
+  /** Each starts a check that waits, the oldest first. */
+  readonly #waiting: (() => void)[] = [];
 
-  constructor(runMaster: (request: PlanRequest, path: string) => Promise<MasterReturn>, spoolDir: string) {
+  constructor(runMaster: RunMaster, spoolDir: string) {
     this.#runMaster = runMaster;
     this.#spoolDir = spoolDir;
   }
@@ -56,9 +58,12 @@ export class MasterPlanner implements Planner {
       throw new PolarisError('OVERLOADED', `${PLANS_AT_ONCE_MAX} jobs are being planned; try again`);
     }
     this.#planning += 1;
+    const { job, name, metadata, rows } = request;
     const path = join(this.#spoolDir, `plan-${++this.#files}`);
     try {
-      return readPlan(request.name, await this.#runMaster(request, path), path);
+      const returned = await this.#runMaster(request, { kind: 'plan', job, metadata, path }, rows);
+      const { plan, hasRows = false } = (returnedValue(name, returned) ?? {}) as Partial<PlanReturn>;
+      return { ...checkedPlan(name, { plan, hasRows }), ...(hasRows ? { rowsPath: path } : {}) };
     } catch (thrown) {
       await rm(path, { force: true });
       throw thrown;
@@ -66,47 +71,34 @@ export class MasterPlanner implements Planner {
       this.#planning -= 1;
     }
   }
-}
 
-/** Validates the plan, which comes from job code. */
-function readPlan(name: string, { error, code, value: returned }: MasterReturn, path: string): MadePlan {
-  const reject = (reason: string): never => {
-    throw new PolarisError('BAD_PLAN', `the Master of "${name}": ${reason}`);
-  };
-  if (error !== null) {
-    // An error of `rows` is returned with its own code.
-    if (code !== null && isErrorCode(code) && ERRORS[code].status < 500) {
-      throw new PolarisError(code, error.replace(`${code}: `, ''));
-    }
-    return reject(error);
+  async preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]> {
+    const { job, name, metadata, delivery, range } = order;
+    const returned = await this.#check(order, { kind: 'preflight', job, metadata, delivery, range }, signal);
+    return checkedWarnings(returnedValue(name, returned));
   }
-  const { plan, hasRows = false } = (returned ?? {}) as Partial<PlanReturn>;
-  return { ...checkedPlan(name, { plan, hasRows }), ...(hasRows ? { rowsPath: path } : {}) };
-}
 
-/** @throws PolarisError BAD_PLAN */
-export function checkedPlan(name: string, { plan: value, hasRows }: PlanReturn): Omit<MadePlan, 'rowsPath'> {
-  const reject = (reason: string): never => {
-    throw new PolarisError('BAD_PLAN', `the Master of "${name}": ${reason}`);
-  };
-  if (typeof value !== 'object' || value === null) return reject('its plan is not an object');
-  const unknown = Object.keys(value).find((key) => !KEYS.includes(key));
-  if (unknown !== undefined)
-    return reject(`its plan has the field ${JSON.stringify(unknown)}; allowed are input, inputRows, start and end`);
-  const { input = null, start = null, end = null } = value as Readonly<Record<string, unknown>>;
-  if (input !== null && typeof input !== 'string') return reject('the input of its plan is not the name of a dataset');
-  if (!hasRows && input === null && (start === null || end === null))
-    return reject('its plan has neither an input nor a range');
-  return { input, start: pointOf(start, 'start', reject), end: pointOf(end, 'end', reject) };
-}
+  async validate(job: MasterJob): Promise<void> {
+    const { error, code, lost } = await this.#check(job, { kind: 'validate', metadata: job.metadata });
+    if (error === null) return;
+    const text = code === null ? error : error.replace(`${code}: `, '');
+    if (lost || code === 'SERVICE_UNAVAILABLE') throw new PolarisError('SERVICE_UNAVAILABLE', text);
+    throw new PolarisError('BAD_METADATA', `the job type "${job.name}" does not accept this metadata: ${text}`);
+  }
 
-function pointOf(value: unknown, field: string, reject: (reason: string) => never): Point | null {
-  if (value === null) return null;
-  return typeof value === 'number' && Number.isSafeInteger(value)
-    ? value
-    : reject(`${field} of its plan is not an integer`);
-}
-
-function isErrorCode(code: string): code is ErrorCode {
-  return Object.hasOwn(ERRORS, code);
+  async #check(job: MasterJob, order: MasterOrder, signal?: AbortSignal): Promise<MasterReturn> {
+    const overloaded = (): PolarisError => new PolarisError('OVERLOADED', 'too many jobs are being checked');
+    if (this.#checking < CHECKS_AT_ONCE_MAX) this.#checking += 1;
+    else if (this.#waiting.length >= CHECKS_WAITING_MAX) throw overloaded();
+    else await new Promise<void>((start) => this.#waiting.push(start));
+    try {
+      if (signal?.aborted === true) throw overloaded();
+      return await this.#runMaster(job, order);
+    } finally {
+      // The next check takes over the place of this one.
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#checking -= 1;
+      else next();
+    }
+  }
 }

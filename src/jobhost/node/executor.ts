@@ -30,7 +30,11 @@ import type {
   ExecutorHandler,
   Inspection,
   MasterCall,
+  MasterJob,
+  PreflightOrder,
   SinkQuestion,
+  StartOrder,
+  StartResult,
   TaskBlobs,
 } from '../../daemon/interfaces/env.ts';
 import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
@@ -38,12 +42,14 @@ import type { StampedCheckpoint, StampedOutput } from '../../state/model/job-typ
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { KeyedJob } from '../../wire/partition-messages.ts';
 import type { HostReference } from '../masters/collect-step.ts';
+import { prepareJob } from '../masters/job-preparation.ts';
+import type { MadePlan } from '../masters/master-answers.ts';
 import { MasterInstances } from '../masters/master-instances.ts';
-import { type MadePlan, MasterPlanner, type Planner, type PlanRequest } from '../masters/master-planner.ts';
+import { MasterPlanner, type Planner, type PlanRequest } from '../masters/master-planner.ts';
 import { inspectionOf } from '../masters/sink-contents.ts';
 import { PartitionHosts } from '../partitions/partition-hosts.ts';
 import { DeadlineTimer } from '../protocol/deadline-timer.ts';
-import type { MasterReturn } from '../protocol/host-messages.ts';
+import type { MasterOrder, MasterReturn } from '../protocol/host-messages.ts';
 import { recordsDirOf } from '../protocol/process-records.ts';
 import { emptySpool } from '../protocol/spool-files.ts';
 import { type HostedJob, HostProcess } from './host-process.ts';
@@ -128,7 +134,7 @@ class HostExecutor implements Executor, Planner {
       blobs: () => this.#blobs ?? NO_BLOBS,
       hostReference: (order) => this.#hostReference(order),
     });
-    this.#masterPlanner = new MasterPlanner((request, path) => this.#askPlan(request, path), this.#spoolDir);
+    this.#masterPlanner = new MasterPlanner((...call) => this.#askMaster(...call), this.#spoolDir);
     this.partitions = this.#makePartitionHosts();
   }
 
@@ -198,6 +204,20 @@ class HostExecutor implements Executor, Planner {
 
   plan(request: PlanRequest): Promise<MadePlan> {
     return this.#masterPlanner.plan(request);
+  }
+
+  preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]> {
+    return this.#masterPlanner.preflight(order, signal);
+  }
+
+  validate(job: MasterJob): Promise<void> {
+    return this.#masterPlanner.validate(job);
+  }
+
+  prepare(order: StartOrder, done: (result: StartResult) => void): void {
+    void prepareJob(this.#masterPlanner, this.#blobs ?? NO_BLOBS, order).then((result) => {
+      if (this.#stopped === null) done(result);
+    });
   }
 
   release(epoch: Epoch): void {
@@ -317,12 +337,16 @@ class HostExecutor implements Executor, Planner {
     };
   }
 
-  #askPlan({ job, name, metadata, memoryMb, rows }: PlanRequest, path: string): Promise<MasterReturn> {
+  #askMaster(
+    { job, name, memoryMb }: MasterJob,
+    order: MasterOrder,
+    rows?: PlanRequest['rows'],
+  ): Promise<MasterReturn> {
     const type = must(this.#options.types.get(name), 'only nodes with the job type plan its jobs');
     if (this.#stopped !== null) throw new PolarisError('STOPPING');
     const host = this.#hostFor({ job, name, memoryMb }, type);
     this.#occupy(host);
-    return new Promise((returned) => host.runMaster({ kind: 'plan', job, metadata, path }, { rows, returned }));
+    return new Promise((returned) => host.runMaster(order, { returned, ...(rows && { rows }) }));
   }
 
   #spawn(order: HostedJob, type: LoadedType): HostProcess {

@@ -69,6 +69,8 @@ const ANSWER = z.discriminatedUnion('ok', [
       overseen: z.boolean(),
       inspectsSink: z.boolean(),
       plans: z.boolean(),
+      preflights: z.boolean(),
+      settable: z.array(z.string()),
       collects: z.enum(['in-order', 'as-committed']).nullable(),
       deliveriesWhen: z.partialRecord(z.enum(DELIVERIES), SCHEMA),
       commitEvery: z.number().int().min(1).max(COMMIT_EVERY_MAX).nullable(),

@@ -11,7 +11,7 @@
 
 import type { ErrorCode } from '../../base/errors.ts';
 import type { Epoch, JobId, NodeId, Point, Range } from '../../base/types.ts';
-import type { ExecutorEnding, MasterCall, SinkQuestion } from '../../daemon/interfaces/env.ts';
+import type { ExecutorEnding, MasterCall, PreflightOrder, SinkQuestion } from '../../daemon/interfaces/env.ts';
 import type { JobTypeKind } from '../../jobtype/exported-type.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer, DataRequest } from './data-messages.ts';
@@ -160,10 +160,12 @@ export type ThreadReport =
 
 // ---- the Master -----------------------------------------------------------------------------------------------------
 
-/** An order to a Master: a notification about its job, a plan, or a step of collecting its outputs. */
+/** An order to a Master: a notification about its job, a check, a plan, or a step of collecting its outputs. */
 export type MasterOrder =
   | { readonly kind: 'notify'; readonly call: MasterCall }
   | { readonly kind: 'inspect'; readonly question: SinkQuestion }
+  | ({ readonly kind: 'preflight' } & Omit<PreflightOrder, 'name' | 'memoryMb'>)
+  | { readonly kind: 'validate'; readonly metadata: string }
   /** `path` is the Arrow file to write if the plan has rows. */
   | { readonly kind: 'plan'; readonly job: JobId; readonly metadata: string; readonly path: string }
   | {
@@ -196,7 +198,7 @@ export interface MasterReturn {
   readonly code: string | null;
   /** The instance is gone with its thread or host, which is not an error of the Master. */
   readonly lost: boolean;
-  /** A `PlanReturn`, or whether `state` or `finish` wrote a file. */
+  /** A `PlanReturn`, the warnings of a preflight, or whether `state` or `finish` wrote a file. */
   readonly value: unknown;
 }
 

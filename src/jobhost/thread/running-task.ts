@@ -16,6 +16,7 @@ import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { NonRetryableError } from '../../base/non-retryable.ts';
 import { retryAfterText } from '../../base/retry-after.ts';
+import { pauseText } from '../../base/task-pause.ts';
 import type { Epoch, JobId, Json, NodeId, Point, Range } from '../../base/types.ts';
 import type { CheckpointPolicy } from '../../jobtype/checkpoint-plan.ts';
 import type { BatchPiece, PointRow } from '../../jobtype/client.ts';
@@ -135,6 +136,10 @@ export class RunningTask implements BatchTask {
       return new PolarisError('BAD_OPTION', `retryAfter(${seconds}): the time must be a number of seconds`);
     }
     return new PolarisError('SERVICE_UNAVAILABLE', retryAfterText(1_000 * seconds, String(reason)));
+  }
+
+  pauseJob(reason: string): PolarisError {
+    return new PolarisError('SERVICE_UNAVAILABLE', pauseText(String(reason)));
   }
 
   nonRetryable(reason: string): Error {

@@ -138,6 +138,7 @@ function changeOf(command: Requested): { readonly action: AuditAction; readonly 
     case 'sink-answered':
       return { action: 'job verify --sink', object: command.job };
     case 'set-job':
+    case 'set-metadata':
       return { action: 'job set', object: command.id };
     case 'annotate-job':
       return { action: 'job label', object: command.id };

@@ -38,6 +38,7 @@ import {
   struct,
   union,
 } from '../../base/shapes.ts';
+import { TASK_PAUSES_SINCE } from '../../base/task-pause.ts';
 import type { Point } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
 import type { TokenSpec } from '../access/token.ts';
@@ -49,6 +50,7 @@ import { PARTITIONS_SINCE } from '../model/partition-types.ts';
 import type { Quotas } from '../model/quotas.ts';
 import { AUDIT_ACTIONS, type Requester } from '../model/requester.ts';
 import { SINKS_SINCE } from '../model/sink-types.ts';
+import { SPEC_CHANGES_SINCE } from '../model/spec-changes.ts';
 import type { Retention } from '../model/stream-types.ts';
 import {
   ANNOTATIONS_SINCE,
@@ -66,6 +68,7 @@ import {
   joiningWorker,
   labelChanges,
   limits,
+  metadata,
   movedMs,
   namespaceName,
   offers,
@@ -77,6 +80,7 @@ import {
   scheduleSpec,
   sinkAnswer,
   stampedOutputs,
+  startPlan,
   text,
   title,
   token,
@@ -449,6 +453,14 @@ const command = union<Command, 'kind'>('kind', {
   'sink-answered': { number: 60, since: SINKS_SINCE, fields: { at, job: id, answer: sinkAnswer, by } },
   'sink-counted': { number: 61, since: SINKS_SINCE, fields: { at, job: id, changed: natural } },
   'sink-failed': { number: 62, since: SINKS_SINCE, fields: { at, job: id, error: clippedErrorText } },
+  'start-job': { number: 63, since: SPEC_CHANGES_SINCE, fields: { at, id, plan: nullable(startPlan) } },
+  'start-failed': { number: 64, since: SPEC_CHANGES_SINCE, fields: { at, id, error: clippedErrorText } },
+  'set-metadata': {
+    number: 65,
+    since: SPEC_CHANGES_SINCE,
+    fields: { at, id, fields: metadata, workerProtocol: nullable(natural), by },
+  },
+  'task-paused': { number: 66, since: TASK_PAUSES_SINCE, fields: { at, epoch: natural, reason: clippedErrorText } },
 });
 
 /**

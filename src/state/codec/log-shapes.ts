@@ -78,6 +78,7 @@ import type {
   ScheduleSpec,
   StageCheckpoint,
   StampedOutput,
+  StartPlan,
   Throttle,
   Tolerance,
 } from '../model/job-types.ts';
@@ -89,6 +90,7 @@ import type { Quotas } from '../model/quotas.ts';
 import type { Requester } from '../model/requester.ts';
 import { decodeRuns, POINTS_BYTES_MAX, selectionOf } from '../model/selection.ts';
 import { LOST_RANGES_MAX, SINKS_SINCE, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
+import { SPEC_CHANGES_SINCE } from '../model/spec-changes.ts';
 import { OPEN_END } from '../model/stream-types.ts';
 import { clipText, isWellFormed, utf8Length } from '../model/text.ts';
 import { isWorkerLabel, WORKER_LABEL_LENGTH_MAX, WORKER_LABELS_MAX } from '../model/worker-labels.ts';
@@ -327,13 +329,21 @@ export const partitionCount = since(PARTITIONS_SINCE, optional(integer(1, PARTIT
 
 const confirms = since(SINKS_SINCE, optional(bit), undefined);
 
+export const metadata = checked(text(1, METADATA_BYTES_MAX), (value) => {
+  return utf8Length(value) <= METADATA_BYTES_MAX ? null : `metadata has more than ${METADATA_BYTES_MAX} bytes`;
+});
+
+/** What jobs and schedules say about the start of a job. */
+const starting: Fields<Pick<JobSpec, 'awaits' | 'workerProtocol'>> = {
+  awaits: since(SPEC_CHANGES_SINCE, optional(oneOf('preflight', 'plan')), undefined),
+  workerProtocol: since(SPEC_CHANGES_SINCE, optional(natural), undefined),
+};
+
 /** The first fields of the specifications of jobs and schedules. */
-const work: Fields<Omit<ScheduledSpec, 'partitions' | 'confirms'>> = {
+const work: Fields<Omit<ScheduledSpec, 'partitions' | 'confirms' | keyof typeof starting>> = {
   name: typeName,
   ...range,
-  metadata: checked(text(1, METADATA_BYTES_MAX), (value) => {
-    return utf8Length(value) <= METADATA_BYTES_MAX ? null : `metadata has more than ${METADATA_BYTES_MAX} bytes`;
-  }),
+  metadata,
   options: jobOptions(),
   exposure: oneOf('window', 'task'),
   overseen: bit,
@@ -369,9 +379,23 @@ export const jobSpec = checked(
     stream: since(5, optional(natural), undefined),
     partitions: partitionCount,
     confirms,
+    ...starting,
+    submittedMetadata: since(SPEC_CHANGES_SINCE, optional(metadata), undefined),
+    setAtEpoch: since(SPEC_CHANGES_SINCE, optional(natural), undefined),
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );
+
+export const startPlan = checked(
+  struct<StartPlan>({ ...range, input: work.input, inputName: work.inputName, stamp: nullable(natural), metadata }),
+  (plan) =>
+    plan.input === null && plan.inputName !== null ? 'inputName is set without an input' : rangeComplaint(plan),
+);
+
+function rangeComplaint({ start, end, input }: Pick<JobSpec, 'start' | 'end' | 'input'>): string | null {
+  if (start > end || !Number.isSafeInteger(end - start)) return 'the range is negative or has more than 2^53-1 points';
+  return input !== null && (start < 0 || end > input.rows) ? 'the range has points without a row of the input' : null;
+}
 
 function streamComplaint({ stream, start, end, input, inputName, points }: JobSpec): string | null {
   if (stream === undefined) return inputName !== null && input === null ? 'inputName is set without an input' : null;
@@ -389,9 +413,10 @@ function pointsComplaint(spec: JobSpec): string | null {
 
 function workComplaint(work: ScheduledSpec, _: string, version: number): string | null {
   const { start, end, input, collects, overseen } = work;
-  if (start > end || !Number.isSafeInteger(end - start)) return 'the range is negative or has more than 2^53-1 points';
+  const complaint = rangeComplaint(work);
+  if (complaint !== null) return complaint;
   if (start === end && version < EMPTY_JOBS_SINCE) return 'the range is empty';
-  if (input !== null && (start < 0 || end > input.rows)) return 'the range has points without a row of the input';
+  if (work.awaits === 'plan' && (start !== 0 || end !== 0 || input !== null)) return 'a job has points before its plan';
   if (work.confirms && work.partitions !== undefined) return 'partitions cannot take back the points that a sink loses';
   if (collects && !overseen) return 'collects is set without a Master';
   if (collects && work.partitions !== undefined) return 'outputs go to a Master or to partitions, not to both';
@@ -404,12 +429,15 @@ export const scheduleSpec = checked(
     key: scheduleKey,
     cron: text(1, CRON_LENGTH_MAX),
     timeZone: text(1, TIME_ZONE_LENGTH_MAX),
-    spec: checked(struct<ScheduledSpec>({ ...work, partitions: partitionCount, confirms }), (spec, name, version) => {
-      // Each run plans its own input.
-      return spec.input === null && spec.inputName === null
-        ? workComplaint(spec, name, version)
-        : 'the job of a schedule cannot have an input';
-    }),
+    spec: checked(
+      struct<ScheduledSpec>({ ...work, partitions: partitionCount, confirms, ...starting }),
+      (spec, name, version) => {
+        // Each run plans its own input.
+        return spec.input === null && spec.inputName === null
+          ? workComplaint(spec, name, version)
+          : 'the job of a schedule cannot have an input';
+      },
+    ),
     annotations: since(ANNOTATIONS_SINCE, optional(annotations), undefined),
   }),
   ({ key, spec }) => (partsOf(key).namespace === spec.namespace ? null : 'a schedule and its job differ in namespace'),

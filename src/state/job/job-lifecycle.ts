@@ -113,7 +113,11 @@ export class JobLifecycle {
     if (this.#now.waitsFor === null || this.finished) return;
     if (reason !== null) return this.transition('paused', reason, emit);
     this.#set({ waitsFor: null });
-    // The state stays the same, but the event announces that the job can be granted now.
+    this.announce(emit);
+  }
+
+  /** The state stays the same, but the event announces that the job can be granted now. */
+  announce(emit: Emit): void {
     this.#enter(this.#now.state, this.#now.reason, emit);
   }
 

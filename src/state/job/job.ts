@@ -3,7 +3,8 @@
  *
  * Points below the frontier are covered, leased, returned (a lease ended without them) or failed; points from the
  * frontier on were never granted. The job is finished when all points are covered or failed, and its sink, if it has
- * one, has confirmed the covered ones. A retry of failed points starts its next run. A job without points gets no grant: it is finished as soon as nothing holds it.
+ * one, has confirmed the covered ones. A retry of failed points starts its next run. A job without points gets no grant: it is finished as soon as nothing holds it. A job that awaits
+ * the preflight or plan of its Master gets no grant either, and ends only by a cancel.
  *
  * Reasons and errors are stored in the state, so their texts must not differ between versions that run side by side.
  *
@@ -91,7 +92,7 @@ export type RowSource = Pick<Stream, 'start' | 'end' | 'isSealed' | 'endOfChunks
 type FailedEnding = Ending & Pick<TaskEnding, 'nonRetryable'>;
 
 export class Job implements JobView, JobImage {
-  readonly spec: JobSpec;
+  #spec: JobSpec;
   readonly createdAt: number;
   /** Where the registry has the job in the order of submission. */
   place = 0;
@@ -126,7 +127,7 @@ export class Job implements JobView, JobImage {
     source: RowSource | null = null,
     covered: readonly Range[] = [],
   ) {
-    this.spec = spec;
+    this.#spec = spec;
     this.#source = source;
     this.#annotations = annotations;
     this.createdAt = createdAt;
@@ -204,6 +205,10 @@ export class Job implements JobView, JobImage {
   }
 
   // ---- The view: fields that always have the current values --------------------------------------------------------
+
+  get spec(): JobView['spec'] {
+    return this.#spec;
+  }
 
   get annotations(): JobView['annotations'] {
     return this.#annotations;
@@ -354,7 +359,7 @@ export class Job implements JobView, JobImage {
   grant(request: GrantRequest, emit: Emit): Lease | null {
     const { state, waitsFor } = this.#lifecycle.now;
     if ((state !== 'pending' && state !== 'running') || waitsFor !== null) return null;
-    if (request.at < (this.spec.options.at ?? 0)) return null;
+    if (request.at < (this.spec.options.at ?? 0) || this.spec.awaits !== undefined) return null;
     const picked = this.#pickRange(request);
     if (picked === null) return null;
     const { touched, attempts, error, checkpoint } = picked;
@@ -444,7 +449,7 @@ export class Job implements JobView, JobImage {
 
   /** The Master of the current leader takes over the job. */
   takeMaster(epoch: LogIndex, emit: Emit): Outcome {
-    if (this.finished || !this.spec.collects) return this.#wrongState('collect');
+    if (this.finished || !this.spec.collects || this.spec.awaits !== undefined) return this.#wrongState('collect');
     this.#collectedState.take(epoch);
     emit({ kind: 'master-taken', job: this.spec.id, epoch });
     return { kind: 'taken', epoch };
@@ -582,6 +587,7 @@ export class Job implements JobView, JobImage {
   changePartitions(command: PartitionCommand, { index, at, elapsedMs }: Moment, emit: Emit): Outcome {
     const table = this.#partitions;
     if (table === null || (this.finished && command.kind !== 'merge-partitions')) return this.#wrongState('apply');
+    if (this.spec.awaits !== undefined) return this.#wrongState('apply');
     const { id: job } = this.spec;
     switch (command.kind) {
       case 'assign-partitions': {
@@ -642,6 +648,29 @@ export class Job implements JobView, JobImage {
     return true;
   }
 
+  /** The points of `spec` may differ only for a job that awaits its plan. */
+  replaceSpec(spec: JobSpec): void {
+    const isPlanned = this.#spec.awaits === 'plan' && spec.awaits === undefined;
+    this.#spec = spec;
+    if (!isPlanned) return;
+    this.#frontier = spec.start;
+    if (spec.input !== null) this.#blobs.hold(spec.input.hash);
+    if (spec.partitions !== undefined) {
+      this.#partitions = new PartitionTable(newPartitions(spec.partitions, spec.start), this.#blobs);
+    }
+  }
+
+  /** The job no longer awaits its Master. */
+  mayStart(at: number, emit: Emit): void {
+    this.#lifecycle.announce(emit);
+    this.startIfEmpty(at, emit);
+  }
+
+  /** Its Master or its code has found something that the operator must look at. */
+  pauseFor(reason: string, emit: Emit): void {
+    this.#lifecycle.transition('paused', reason, emit);
+  }
+
   /** Also when the job is finished. */
   annotate(annotations: Annotations, emit: Emit): void {
     this.#annotations = annotations;
@@ -674,6 +703,7 @@ export class Job implements JobView, JobImage {
   startIfEmpty(at: number, emit: Emit): void {
     const { state, waitsFor } = this.#lifecycle.now;
     if (this.#total > 0 || this.isOpenEnded || state !== 'pending' || waitsFor !== null) return;
+    if (this.spec.awaits !== undefined) return;
     this.#lifecycle.started(at, emit);
     this.#settle(at, emit);
   }
@@ -1040,6 +1070,7 @@ export class Job implements JobView, JobImage {
   }
 
   #settle(at: number, emit: Emit): void {
+    if (this.spec.awaits !== undefined) return;
     if (this.#partitions !== null) return this.#settlePartitions(this.#partitions.view, at, emit);
     if (this.#isCancelling || this.#leases.count > 0 || !this.#isWorked || this.#isAwaited) return;
     const { failedPoints } = this.#failures;

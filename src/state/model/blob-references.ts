@@ -10,7 +10,7 @@
  * condemned at or below the floor · the list is in order of index.
  */
 import { assert } from '../../base/assert.ts';
-import type { BlobHash } from '../../base/handle.ts';
+import type { BlobHash, Handle } from '../../base/handle.ts';
 import { CONDEMNED_MAX } from '../../base/limits.ts';
 import type { LogIndex } from '../../base/types.ts';
 
@@ -49,6 +49,13 @@ export class BlobReferences {
     const condemned = this.#condemned.get(hash) ?? this.#floor;
     if (stamp >= condemned || this.isHeld(hash)) return null;
     return `blob ${hash} was stored at index ${stamp} and may have been deleted since ${condemned}; store it again`;
+  }
+
+  /** Why the input of a job may be lost; null if it is available. Without a stamp, something must refer to it. */
+  refusalOfInput(input: Handle | null, stamp: LogIndex | null): string | null {
+    if (input === null || this.isHeld(input.hash)) return null;
+    if (stamp !== null) return this.refusal(input.hash, stamp);
+    return `nothing refers to blob ${input.hash} any more; store it again`;
   }
 
   /** Whether a copy with this stamp can be deleted: nothing refers to it, and no later entry can. */

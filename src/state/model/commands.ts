@@ -29,6 +29,7 @@ import type {
   ScheduleSpec,
   StageCheckpoint,
   StampedOutput,
+  StartPlan,
 } from './job-types.ts';
 import type { LogMerge, LogName, Step } from './partition-types.ts';
 import type { Quotas } from './quotas.ts';
@@ -122,6 +123,19 @@ export type Command =
       readonly changes: Partial<Controls>;
       readonly by?: Requester;
     }
+  /** Merges `fields`, JSON text of an object, into the metadata of an open job. They may need newer workers. */
+  | {
+      readonly kind: 'set-metadata';
+      readonly at: number;
+      readonly id: JobId;
+      readonly fields: string;
+      readonly workerProtocol: number | null;
+      readonly by?: Requester;
+    }
+  /** The Master has done what the job awaits. `plan` is null if that was only its preflight. */
+  | { readonly kind: 'start-job'; readonly at: number; readonly id: JobId; readonly plan: StartPlan | null }
+  /** The job pauses, with the error of its preflight or plan as the reason, and still awaits both. */
+  | { readonly kind: 'start-failed'; readonly at: number; readonly id: JobId; readonly error: string }
   /** Changes title and labels of a job, also of a finished one. */
   | {
       readonly kind: 'annotate-job';
@@ -262,6 +276,8 @@ export type Command =
     }
   /** Copies of unreferenced blobs with a stamp below the index of this entry can be deleted. */
   | { readonly kind: 'condemn'; readonly hashes: readonly BlobHash[] }
+  /** The code of a live lease pauses its job. */
+  | { readonly kind: 'task-paused'; readonly at: number; readonly epoch: Epoch; readonly reason: string }
   /** The task ends at `end`, because its worker runs no point from there on. The points behind are returned. */
   | { readonly kind: 'shrink'; readonly at: number; readonly epoch: Epoch; readonly end: Point }
   /** With a `cursor` before the end of the task, progress and release. */
@@ -412,6 +428,8 @@ export type Outcome =
       readonly code:
         | 'SPEC_CONFLICT'
         | 'BAD_LABEL'
+        | 'BAD_METADATA'
+        | 'METADATA_TOO_LARGE'
         | 'JOB_NOT_FOUND'
         | 'WRONG_STATE'
         /** An approval without an access token, or with the one that submitted the job. */
@@ -446,6 +464,8 @@ export type StateEvent =
   /** Once per run of a job. */
   | { readonly kind: 'job-finished'; readonly job: JobId; readonly run: number; readonly state: JobState }
   | { readonly kind: 'job-set'; readonly job: JobId; readonly controls: Controls }
+  /** The live tasks of the job have outdated metadata. */
+  | { readonly kind: 'metadata-set'; readonly job: JobId }
   | { readonly kind: 'job-annotated'; readonly job: JobId }
   | { readonly kind: 'job-evicted'; readonly job: JobId; readonly state: RunEnd['state'] }
   | { readonly kind: 'dataset-put'; readonly name: string; readonly version: LogIndex; readonly hash: BlobHash }

@@ -25,14 +25,14 @@ export function canonicalJson(value: Json): string {
   return text;
 }
 
-/** Compares by value, and metadata byte by byte. */
+/** Compares by value, and the submitted metadata byte by byte. */
 export function sameSpec(left: JobSpec, right: JobSpec): boolean {
   return (
     left.id === right.id &&
     left.name === right.name &&
     left.start === right.start &&
     left.end === right.end &&
-    left.metadata === right.metadata &&
+    (left.submittedMetadata ?? left.metadata) === (right.submittedMetadata ?? right.metadata) &&
     left.exposure === right.exposure &&
     left.overseen === right.overseen &&
     sameInput(left.input, right.input) &&

@@ -15,6 +15,10 @@ export interface JobTypeInfo {
   readonly inspectsSink?: boolean;
   /** Its Master plans jobs that are submitted without a range. */
   readonly plans?: boolean;
+  /** Its Master checks jobs before their first effect. Absent: no. */
+  readonly preflights?: boolean;
+  /** Fields of the metadata that may change while a job is open. Absent: none. */
+  readonly settable?: readonly string[];
   /** How its Master collects outputs; null or absent when it does not. */
   readonly collects?: CollectMode | null;
   /** Deliveries that its jobs can have. */

@@ -4,7 +4,7 @@
  * Job threads load this module, so it imports types only.
  */
 import type { Handle, SchemaHash } from '../../base/handle.ts';
-import type { JobId, LogIndex, Point, Range } from '../../base/types.ts';
+import type { Epoch, JobId, LogIndex, Point, Range } from '../../base/types.ts';
 import type { Annotations } from './annotations.ts';
 
 /**
@@ -44,6 +44,14 @@ export interface Controls {
   /** The job pauses when it has more failed and uncertain points. */
   readonly tolerate: Tolerance;
 }
+
+export const CONTROLS = [
+  'priority',
+  'weight',
+  'maxConcurrency',
+  'pointsPerSecond',
+  'tolerate',
+] as const satisfies readonly (keyof Controls)[];
 
 /** An external check that can hold back new tasks of a job. */
 export type Throttle = { readonly intervalMs: number } & (
@@ -102,7 +110,13 @@ export interface JobOptions {
   readonly checkpoints: Checkpoints | null;
 }
 
-/** A job as it was submitted. A second submit with the same id must have an equal spec. */
+/** What the Master of a job must do when the job starts: `preflight` alone, or also `plan`. */
+export type StartStep = 'preflight' | 'plan';
+
+/**
+ * A job as it was submitted. A second submit with the same id must have an equal spec. A plan at the start of the job and a change
+ * of its metadata replace the spec (spec-changes.ts).
+ */
 export interface JobSpec {
   readonly id: JobId;
   /** Job type. */
@@ -138,12 +152,31 @@ export interface JobSpec {
   readonly traceparent?: string;
   /** Number of partitions that apply its outputs to keyed state (partition-types.ts). Absent: it has no such state. */
   readonly partitions?: number;
+  /** No task is granted before that step is committed. Until its plan, a job has the range [0, 0). Absent: none is left. */
+  readonly awaits?: StartStep;
+  /** The protocol version that a node needs to get its tasks. Absent: any. */
+  readonly workerProtocol?: number;
+  /** The metadata of the submit, by which a second submit is compared. Absent: `metadata` has not changed. */
+  readonly submittedMetadata?: string;
+  /** Leases up to this epoch were granted before the last `set-metadata`. Absent: there was none. */
+  readonly setAtEpoch?: Epoch;
   /** It ends only when its sink has confirmed its points (sink-types.ts). Absent: no. */
   readonly confirms?: boolean;
 }
 
 /** The job of a schedule: each run gets its own id. */
-export type ScheduledSpec = Omit<JobSpec, 'id' | 'traceparent' | 'points' | 'stream'>;
+export type ScheduledSpec = Omit<
+  JobSpec,
+  'id' | 'traceparent' | 'points' | 'stream' | 'submittedMetadata' | 'setAtEpoch'
+>;
+
+/** What a Master has planned at the start of its job. */
+export interface StartPlan extends Pick<JobSpec, 'start' | 'end' | 'input' | 'inputName'> {
+  /** Lowest stamp of the copies of its input; null without an input, or for the blob of a dataset. */
+  readonly stamp: LogIndex | null;
+  /** Fields to merge into the metadata, as JSON text of an object. */
+  readonly metadata: string;
+}
 
 /** Only the leader interprets `cron`; the state machine compares timestamps. */
 export interface ScheduleSpec {

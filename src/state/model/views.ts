@@ -128,6 +128,7 @@ export interface Reexecuted {
 
 /** Read-only view of a job. */
 export interface JobView {
+  /** Another object after a plan at the start of the job, and after each change of its metadata. */
   readonly spec: JobSpec;
   /** Another object after each change. */
   readonly annotations: Annotations;

@@ -249,12 +249,15 @@ class PolarisClient:
                 raise
             return self.show(id)
 
-    def set(self, id: str, **options: Any) -> Job:
-        """Changes options of a job that has not ended.
+    def set(self, id: str, metadata: Optional[Mapping[str, Any]] = None, **options: Any) -> Job:
+        """Changes options of a job that has not ended, and settable fields of its `metadata`, where None removes a field.
 
         >>> polaris.set(id, pointsPerSecond=1000, priority=5)
         """
-        return self.request("PATCH", _job(id), {"options": options})
+        body: dict[str, Any] = {} if metadata is None else {"metadata": metadata}
+        if options or metadata is None:
+            body["options"] = options
+        return self.request("PATCH", _job(id), body)
 
     def label(self, id: str, **labels: Optional[str]) -> Job:
         """Changes labels of a job; None removes one.

@@ -1,0 +1,57 @@
+/**
+ * Which protocol version a worker needs for a job of a bundled job type, whose code is part of its build.
+ */
+import type { JobTypeInfo } from '../../state/model/job-type.ts';
+import type { JsonObject } from '../request/request-schema.ts';
+
+/** Something in the metadata of a job, and the version that brought it. */
+export interface Feature {
+  readonly what: string;
+  readonly since: number;
+}
+
+const EXEC_FIELDS_SINCE: Readonly<Record<string, number>> = { shell: 4, stdin: 4 };
+
+/** From this version on, the progress of `sql` in its database has another form, which older workers would misread. */
+const SQL_SINCE = 7;
+/** The fields that `sql` had before. */
+const FIRST_SQL_FIELDS: readonly string[] = [
+  ...['url', 'table', 'key', 'statement', 'batchSeconds', 'batchRows', 'lockSeconds'],
+  ...['window', 'timeZone', 'lagMax', 'replicas', 'lockWaitsMax', 'activeMax'],
+];
+
+/** What not all builds know. */
+export function featuresOf({ name, isBundled }: JobTypeInfo, metadata: JsonObject): readonly Feature[] {
+  if (isBundled !== true) return [];
+  if (name === 'sql') return newInSql(metadata).map((what) => ({ what, since: SQL_SINCE }));
+  if (name !== 'exec') return [];
+  const fields = Object.entries(EXEC_FIELDS_SINCE).filter(([field]) => Object.hasOwn(metadata, field));
+  return fields.map(([field, since]) => ({ what: `metadata.${field}`, since }));
+}
+
+/** For a job that is submitted while `protocol` is in effect; null if any worker may run it. */
+export function workerProtocolOf(type: JobTypeInfo | undefined, protocol: number): number | null {
+  return type?.isBundled === true && type.name === 'sql' && protocol >= SQL_SINCE ? SQL_SINCE : null;
+}
+
+function newInSql(metadata: JsonObject): readonly string[] {
+  const { statement, key } = metadata;
+  const fields = Object.keys(metadata).filter((field) => !FIRST_SQL_FIELDS.includes(field));
+  return [
+    ...fields.map((field) => `metadata.${field}`),
+    ...(statement === undefined ? ['a job without metadata.statement'] : []),
+    ...(Array.isArray(statement) ? ['a list in metadata.statement'] : []),
+    ...(typeof statement === 'string' && hasSeveral(statement)
+      ? ['more than one statement in metadata.statement']
+      : []),
+    ...(Array.isArray(key) ? ['a list in metadata.key'] : []),
+  ];
+}
+
+/** Texts, quoted names and comments of both dialects. An unclosed one extends to the end, so that the text is read once. */
+const QUOTED = /'[^']*(?:'|$)|"[^"]*(?:"|$)|`[^`]*(?:`|$)|(\$\w*\$)[\s\S]*?(?:\1|$)|(--[^\n]*|\/\*[\s\S]*?(?:\*\/|$))/g;
+
+function hasSeveral(statement: string): boolean {
+  const bare = statement.replace(QUOTED, (_, __, comment: string | undefined) => (comment === undefined ? '?' : ' '));
+  return bare.split(';').filter((part) => part.trim() !== '').length > 1;
+}

@@ -1,0 +1,111 @@
+/**
+ * The `preflight` of a job's Master at its submit.
+ *
+ * The node that receives the request runs it if it has the job type, and tells the leader in a header; otherwise the leader runs
+ * it. A job that needs no plan at its submit must not depend on a service, so an outage or a slow check postpones the preflight
+ * to the start of the job.
+ */
+import type { FastifyRequest } from 'fastify';
+import { CLIENT_TIMEOUT_MS, CLIENT_TRY_MS } from '../../base/limits.ts';
+import type { JobId } from '../../base/types.ts';
+import type { PreflightOrder } from '../../daemon/interfaces/env.ts';
+import { passingCause } from '../../jobhost/masters/master-answers.ts';
+import type { Planner } from '../../jobhost/masters/master-planner.ts';
+import { SPEC_CHANGES_SINCE } from '../../state/model/spec-changes.ts';
+import { isForwarded } from '../request/forward.ts';
+import type { CheckedJob, PreflightOutcome } from '../request/request-schema.ts';
+import type { HttpContext } from '../request/route.ts';
+import { checkTyped, deliveryOf } from './type-check.ts';
+
+/** Less than two attempts of a client, so that its second one gets the answer. */
+export const PREFLIGHT_WAIT_MS = 2 * CLIENT_TRY_MS - 1_000;
+
+/** An older leader ignores a header, but would refuse a field of the body. */
+const HEADER = 'polaris-preflight';
+
+/** By node and order: checks that the next attempt of a client joins. Each is removed within PREFLIGHT_WAIT_MS and CLIENT_TIMEOUT_MS. */
+const recent = new WeakMap<Planner, Map<string, Promise<PreflightOutcome>>>();
+
+/**
+ * The job with the outcome of its preflight; unchanged if it has one, or if this node cannot run it.
+ *
+ * @param mayPostpone false if a plan follows, which needs the same services.
+ * @throws PolarisError BAD_PLAN, OVERLOADED, and as `checkTyped`
+ */
+export async function withPreflight(
+  { api, planner }: HttpContext,
+  { id, job }: { readonly id: JobId; readonly job: CheckedJob },
+  mayPostpone: boolean,
+): Promise<CheckedJob> {
+  const { name, metadata, options } = job.spec;
+  const type = api.types.find((candidate) => candidate.name === name);
+  if (job.preflight !== undefined || planner === undefined || type?.preflights !== true) return job;
+  await checkTyped(api, type, job);
+  const range = job.input === null ? job.range : null;
+  const order = { job: id, name, metadata, memoryMb: options.memoryMb, delivery: deliveryOf(type, job), range };
+  if (!mayPostpone) return { ...job, preflight: { isPostponed: false, warnings: await planner.preflight(order) } };
+  const isRepeated = api.refusalBefore(SPEC_CHANGES_SINCE) === null;
+  return { ...job, preflight: await joined(planner, order, () => checkInTime(planner, order, isRepeated)) };
+}
+
+/** What tells the leader that the preflight has run. */
+export function preflightHeaders({ preflight }: CheckedJob): Readonly<Record<string, string>> {
+  return preflight === undefined ? {} : { [HEADER]: preflight.isPostponed ? 'postponed' : 'passed' };
+}
+
+/** The job with the preflight of the node that forwarded it. That node keeps the warnings. */
+export function withForwardedPreflight(job: CheckedJob, request: FastifyRequest): CheckedJob {
+  const told = isForwarded(request) ? request.headers[HEADER] : undefined;
+  return told === undefined ? job : { ...job, preflight: { isPostponed: told !== 'passed', warnings: [] } };
+}
+
+/** The field of an answer. */
+export function warningsOf({ preflight }: CheckedJob): { readonly warnings?: readonly string[] } {
+  return preflight === undefined || preflight.warnings.length === 0 ? {} : { warnings: preflight.warnings };
+}
+
+/** A client repeats its request after CLIENT_TRY_MS, and would never get the answer of a slower check that starts again each time. */
+function joined(
+  planner: Planner,
+  order: PreflightOrder,
+  check: () => Promise<PreflightOutcome>,
+): Promise<PreflightOutcome> {
+  const checks = recent.get(planner) ?? new Map<string, Promise<PreflightOutcome>>();
+  recent.set(planner, checks);
+  const key = JSON.stringify(order);
+  const known = checks.get(key);
+  if (known !== undefined) return known;
+  const beganAt = performance.now();
+  const outcome = check().finally(() => {
+    if (performance.now() - beganAt < CLIENT_TRY_MS / 2) checks.delete(key);
+    else setTimeout(() => checks.delete(key), CLIENT_TIMEOUT_MS).unref();
+  });
+  checks.set(key, outcome);
+  return outcome;
+}
+
+/** @param isRepeated whether the cluster can run a postponed preflight. */
+function checkInTime(planner: Planner, order: PreflightOrder, isRepeated: boolean): Promise<PreflightOutcome> {
+  const postponed = (why: string): PreflightOutcome => {
+    const what = isRepeated ? 'the job is checked when it starts' : 'the job starts unchecked';
+    return { isPostponed: true, warnings: [`${what}, because its preflight could not run now: ${why}`] };
+  };
+  return new Promise((resolve, reject) => {
+    const late = new AbortController();
+    const timer = setTimeout(() => {
+      late.abort();
+      resolve(postponed(`no answer within ${PREFLIGHT_WAIT_MS / 1_000} s`));
+    }, PREFLIGHT_WAIT_MS);
+    void planner
+      .preflight(order, late.signal)
+      .then(
+        (warnings) => resolve({ isPostponed: false, warnings }),
+        (thrown: unknown) => {
+          const cause = passingCause(thrown);
+          if (cause === null) reject(thrown);
+          else resolve(postponed(cause));
+        },
+      )
+      .finally(() => clearTimeout(timer));
+  });
+}

@@ -1,0 +1,63 @@
+/**
+ * Checks a change of the metadata of an open job: a bad value would fail all its tasks.
+ */
+import { PolarisError } from '../../base/errors.ts';
+import type { JobId } from '../../base/types.ts';
+import type { MetadataChange } from '../../daemon/interfaces/node-api.ts';
+import { canonicalJson } from '../../state/model/job-spec.ts';
+import type { JobTypeInfo } from '../../state/model/job-type.ts';
+import { CONTROLS, type JobSpec } from '../../state/model/job-types.ts';
+import { withFields } from '../../state/model/spec-changes.ts';
+import { clipText } from '../../state/model/text.ts';
+import { findJob } from '../request/find-job.ts';
+import { readTable } from '../request/node-calls.ts';
+import type { JsonObject } from '../request/request-schema.ts';
+import type { HttpContext } from '../request/route.ts';
+import { featuresOf } from './bundled-versions.ts';
+import { checkForType } from './type-check.ts';
+
+/** Of a field's name in an error. */
+const SHOWN_LENGTH_MAX = 64;
+
+/** On the leader. @throws PolarisError JOB_NOT_FOUND, BAD_OPTION, BAD_METADATA, METADATA_TOO_LARGE */
+export async function checkedChange(
+  { api, planner }: HttpContext,
+  id: JobId,
+  changes: JsonObject,
+): Promise<MetadataChange> {
+  const spec = await readTable(api, 'local', (table) => findJob(table, id).spec);
+  const { name, options } = spec;
+  const type = api.types.find((candidate) => candidate.name === name);
+  const settable = type?.settable ?? [];
+  const fixed = Object.keys(changes).find((field) => !settable.includes(field));
+  if (fixed !== undefined) {
+    const others = [...CONTROLS, ...settable].join(', ');
+    const hint = type === undefined ? `; the leader does not have the job type "${name}"` : '';
+    const shown = clipText(fixed, SHOWN_LENGTH_MAX);
+    throw new PolarisError('BAD_OPTION', `${shown} cannot change after the submit; ${others} can${hint}`);
+  }
+  const fields = canonicalJson(changes);
+  const changed = withFields(spec, fields);
+  const metadata = withoutPlannedFields(changed, settable);
+  await checkForType(type, { name, metadata, delivery: options.delivery, memoryMb: options.memoryMb });
+  if (type?.overseen === true) {
+    await planner?.validate({ job: id, name, metadata: changed.metadata, memoryMb: options.memoryMb });
+  }
+  return { kind: 'set-metadata', id, fields, workerProtocol: newestFeature(type, metadata) };
+}
+
+/** What a submit with the present values of the settable fields would have said. */
+function withoutPlannedFields({ metadata, submittedMetadata }: JobSpec, settable: readonly string[]): JsonObject {
+  const present: JsonObject = JSON.parse(metadata);
+  const submitted = Object.entries<JsonObject[string]>(JSON.parse(submittedMetadata ?? metadata));
+  return Object.fromEntries([
+    ...submitted.filter(([field]) => !settable.includes(field)),
+    ...Object.entries(present).filter(([field]) => settable.includes(field)),
+  ]);
+}
+
+/** The version that workers need for this metadata; null for any. */
+function newestFeature(type: JobTypeInfo | undefined, metadata: JsonObject): number | null {
+  const versions = type === undefined ? [] : featuresOf(type, metadata).map(({ since }) => since);
+  return versions.length === 0 ? null : Math.max(...versions);
+}

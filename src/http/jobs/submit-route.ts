@@ -1,0 +1,100 @@
+/**
+ * POST /v1/jobs: the Master of the job type checks and plans the job, and the leader submits it.
+ *
+ * The node that receives the request does the Master's part if it has the job type, and the leader what is left of it. A job that
+ * exists is neither checked nor planned again.
+ */
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { JobJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { MASTER_CALL_MS } from '../../base/limits.ts';
+import type { JobId } from '../../base/types.ts';
+import type { StateView } from '../../state/model/views.ts';
+import { answerOfLeader, type ForwardOptions, type JsonAnswer, onLeader } from '../request/forward.ts';
+import { goneWith } from '../request/long-poll-limiter.ts';
+import { readTable } from '../request/node-calls.ts';
+import { type CheckedSubmission, expectNothing } from '../request/request-schema.ts';
+import type { HttpRoute } from '../request/route.ts';
+import { isKnown, needsPlan, type SubmitContext, startsLater, withPlan } from './job-plan.ts';
+import { preflightHeaders, warningsOf, withForwardedPreflight, withPreflight } from './job-preflight.ts';
+import { readSubmission, submitOnLeader } from './job-submission.ts';
+
+const PLANNED_EARLY = 'the job is planned now and not when it starts, because the leader does not have its Master';
+
+interface Submit {
+  readonly context: SubmitContext;
+  readonly request: FastifyRequest;
+  readonly reply: FastifyReply;
+  readonly show: (id: JobId, table: StateView) => JobJson;
+}
+
+export function submitRoute(context: SubmitContext, show: Submit['show']): HttpRoute {
+  return { method: 'POST', url: '/v1/jobs', handle: (request, reply) => handle({ context, request, reply, show }) };
+}
+
+async function handle(submit: Submit): Promise<FastifyReply> {
+  const { context, request, reply } = submit;
+  expectNothing(request.query, 'the query');
+  const read = readSubmission(context, request.body, request.headers['idempotency-key']);
+  const send = ({ status, body }: JsonAnswer<JobJson>): FastifyReply => {
+    if (status === 201) reply.code(201).header('location', `/v1/jobs/${read.id}`);
+    return reply.send(body);
+  };
+  if (!hasMaster(context, read)) {
+    return onLeader(context, { ...forwardOf(submit, read), reply }, async () => send(await commit(submit, read)));
+  }
+  const submission = await prepared(submit, { ...read, job: withForwardedPreflight(read.job, request) });
+  const { status, body } = await commitAtLeader(submit, submission);
+  const warnings = [...(warningsOf(submission.job).warnings ?? []), ...(body.warnings ?? [])];
+  return send({ status, body: warnings.length === 0 ? body : { ...body, warnings } });
+}
+
+/** Whether this node has a Master that checks or plans the job. */
+function hasMaster({ api, planner }: SubmitContext, { job }: CheckedSubmission): boolean {
+  const type = api.types.find(({ name }) => name === job.spec.name);
+  return planner !== undefined && (type?.preflights === true || (type?.plans === true && needsPlan({ job })));
+}
+
+/** With the preflight, and with the plan unless the job starts later. */
+async function prepared({ context, request }: Submit, submission: CheckedSubmission): Promise<CheckedSubmission> {
+  if (await isKnown(context, request, submission.id)) return submission;
+  const plansNow = needsPlan(submission) && !(await startsLater(context, submission.job));
+  const checked = { ...submission, job: await withPreflight(context, submission, !plansNow) };
+  return plansNow ? withPlan(context, request, checked) : checked;
+}
+
+/** The leader runs the Master if this node has not. */
+function forwardOf({ request, reply }: Submit, submission: CheckedSubmission): Omit<ForwardOptions, 'reply'> {
+  const forward = { request, write: true, body: submission.body };
+  if (!needsPlan(submission)) return forward;
+  return { ...forward, patient: { kind: 'plan', waitMs: MASTER_CALL_MS, gone: goneWith(reply).signal } };
+}
+
+async function commitAtLeader(submit: Submit, submission: CheckedSubmission): Promise<JsonAnswer<JobJson>> {
+  const { context, request } = submit;
+  const send = (sent: CheckedSubmission): Promise<JsonAnswer<JobJson>> => {
+    const forward = { ...forwardOf(submit, sent), headers: preflightHeaders(sent.job) };
+    return answerOfLeader(context, forward, () => commit(submit, sent));
+  };
+  try {
+    return await send(submission);
+  } catch (thrown) {
+    const lacksPlan = needsPlan(submission) && thrown instanceof PolarisError && thrown.code === 'BAD_RANGE';
+    const planned = lacksPlan ? await withPlan(context, request, submission) : submission;
+    if (planned === submission) throw thrown;
+    const { status, body } = await send(planned);
+    return { status, body: { ...body, warnings: [PLANNED_EARLY] } };
+  }
+}
+
+/** On the leader. */
+async function commit(submit: Submit, submission: CheckedSubmission): Promise<JsonAnswer<JobJson>> {
+  const { context, request, show } = submit;
+  const { api } = context;
+  // Its type and its input may be gone as well, so nothing else is checked.
+  const isEvicted = await readTable(api, 'local', (table) => table.endOfEvicted(submission.id) !== null);
+  const isCreated = !isEvicted && (await submitOnLeader(context, request, submission)).kind === 'created';
+  // The leader has applied the submit, so a local read includes it.
+  const body = await readTable(api, 'local', (table) => show(submission.id, table));
+  return { status: isCreated ? 201 : 200, body };
+}

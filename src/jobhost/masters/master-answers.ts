@@ -1,0 +1,90 @@
+/**
+ * Validates what the Master of a job type answers before a job starts. The answers come from job code.
+ */
+import { ERRORS, type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
+import { ERROR_TEXT_MAX, METADATA_BYTES_MAX, WARNINGS_MAX } from '../../base/limits.ts';
+import { withoutPasswords } from '../../base/secrets.ts';
+import type { Json, Point } from '../../base/types.ts';
+import { canonicalJson } from '../../state/model/job-spec.ts';
+import type { MetadataFields } from '../../state/model/spec-changes.ts';
+import { clipText } from '../../state/model/text.ts';
+import type { MasterReturn, PlanReturn } from '../protocol/host-messages.ts';
+
+/** The plan of the Master; null for what it left out. */
+export interface MadePlan {
+  readonly input: string | null;
+  readonly start: Point | null;
+  readonly end: Point | null;
+  /** Absent: no fields. */
+  readonly metadata?: MetadataFields;
+  /** An Arrow file with the rows that the Master made. The caller removes it. */
+  readonly rowsPath?: string;
+}
+
+const KEYS = ['input', 'start', 'end', 'metadata'];
+
+/** What the Master returned. @throws PolarisError BAD_PLAN, or the code of an error in the request */
+export function returnedValue(name: string, { error, code, lost, value }: MasterReturn): unknown {
+  if (error === null) return value;
+  const text = code === null ? error : error.replace(`${code}: `, '');
+  // An error of `rows` is returned with its own code.
+  if (code !== null && isErrorCode(code) && ERRORS[code].status < 500) throw new PolarisError(code, text);
+  const outage = lost || code === 'SERVICE_UNAVAILABLE' ? { cause: new PolarisError('SERVICE_UNAVAILABLE', text) } : {};
+  throw new PolarisError('BAD_PLAN', `the Master of "${name}": ${error}`, outage);
+}
+
+/** Why a call of a Master may succeed later: a service, its job host or this node was not available. Null for other errors. */
+export function passingCause(thrown: unknown): string | null {
+  if (!(thrown instanceof PolarisError)) return null;
+  const { cause } = thrown;
+  if (cause instanceof PolarisError && cause.code === 'SERVICE_UNAVAILABLE') return withoutPasswords(cause.detail);
+  return thrown.row.retry ? thrown.detail : null;
+}
+
+export function checkedWarnings(value: unknown): readonly string[] {
+  const warnings: readonly unknown[] = Array.isArray(value) ? value.slice(0, WARNINGS_MAX) : [];
+  return warnings.map((warning) => clipText(withoutPasswords(String(warning)), ERROR_TEXT_MAX));
+}
+
+/** @throws PolarisError BAD_PLAN */
+export function checkedPlan(name: string, { plan: value, hasRows }: PlanReturn): Omit<MadePlan, 'rowsPath'> {
+  const reject = (reason: string): never => {
+    throw new PolarisError('BAD_PLAN', `the Master of "${name}": ${reason}`);
+  };
+  if (typeof value !== 'object' || value === null) return reject('its plan is not an object');
+  const unknown = Object.keys(value).find((key) => !KEYS.includes(key));
+  if (unknown !== undefined) {
+    const allowed = 'input, inputRows, start, end and metadata';
+    return reject(`its plan has the field ${JSON.stringify(unknown)}; allowed are ${allowed}`);
+  }
+  const { input = null, start = null, end = null, metadata = null } = value as Readonly<Record<string, unknown>>;
+  if (input !== null && typeof input !== 'string') return reject('the input of its plan is not the name of a dataset');
+  if (!hasRows && input === null && (start === null || end === null))
+    return reject('its plan has neither an input nor a range');
+  const points = { input, start: pointOf(start, 'start', reject), end: pointOf(end, 'end', reject) };
+  const fields = metadata === null ? {} : fieldsOf(metadata, reject);
+  return Object.keys(fields).length === 0 ? points : { ...points, metadata: fields };
+}
+
+function pointOf(value: unknown, field: string, reject: (reason: string) => never): Point | null {
+  if (value === null) return null;
+  return typeof value === 'number' && Number.isSafeInteger(value)
+    ? value
+    : reject(`${field} of its plan is not an integer`);
+}
+
+function fieldsOf(value: unknown, reject: (reason: string) => never): MetadataFields {
+  let text: string;
+  try {
+    text = canonicalJson(value as Json);
+  } catch (thrown) {
+    return reject(`the metadata of its plan is not JSON: ${errorText(thrown)}`);
+  }
+  if (!text.startsWith('{')) return reject('the metadata of its plan is not an object');
+  if (Buffer.byteLength(text) <= METADATA_BYTES_MAX) return JSON.parse(text);
+  return reject(`the metadata of its plan has more than ${METADATA_BYTES_MAX} bytes`);
+}
+
+function isErrorCode(code: string): code is ErrorCode {
+  return Object.hasOwn(ERRORS, code);
+}

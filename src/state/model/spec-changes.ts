@@ -1,0 +1,68 @@
+/**
+ * Changes of a job's specification after its submit: the plan of a job that starts later, and fields of its metadata.
+ *
+ * The specification always has the values in effect, so tasks, Masters and views need no overlay of their own. It also keeps the
+ * metadata of the submit, because a repeated submit must still be the same job.
+ *
+ * Invariants: the range changes only while the job awaits its plan · `submittedMetadata` never changes once it is set.
+ */
+import { PolarisError } from '../../base/errors.ts';
+import { METADATA_BYTES_MAX } from '../../base/limits.ts';
+import type { Epoch, Json } from '../../base/types.ts';
+import { canonicalJson } from './job-spec.ts';
+import type { JobSpec, StartPlan } from './job-types.ts';
+import { utf8Length } from './text.ts';
+import type { JobView } from './views.ts';
+
+/** The protocol version that brought these changes, and jobs that are planned or checked at their start. */
+export const SPEC_CHANGES_SINCE = 7;
+
+/** The points of a job that awaits its plan. */
+export const UNPLANNED = { start: 0, end: 0, input: null, inputName: null } as const;
+
+export type MetadataFields = { readonly [field: string]: Json };
+
+type Described = Pick<JobSpec, 'metadata' | 'submittedMetadata'>;
+
+/** Replaces fields at the top level. A field that is null is removed. */
+export function mergeFields(metadata: MetadataFields, fields: MetadataFields): MetadataFields {
+  const kept = Object.entries(metadata).filter(([name]) => !Object.hasOwn(fields, name));
+  return Object.fromEntries([...kept, ...Object.entries(fields).filter(([, value]) => value !== null)]);
+}
+
+/** @param fields JSON text of an object. @throws PolarisError BAD_METADATA, METADATA_TOO_LARGE */
+export function withFields<S extends Described>(spec: S, fields: string): S & Described {
+  if (fields === '{}') return spec;
+  const metadata = canonicalJson(mergeFields(objectIn(spec.metadata), objectIn(fields)));
+  if (utf8Length(metadata) > METADATA_BYTES_MAX) {
+    throw new PolarisError('METADATA_TOO_LARGE', `the metadata would have more than ${METADATA_BYTES_MAX} bytes`);
+  }
+  return { ...spec, metadata, submittedMetadata: spec.submittedMetadata ?? spec.metadata };
+}
+
+/** The spec once its last step before the start is done. @throws PolarisError as `withFields` */
+export function startedSpec({ awaits: _, ...spec }: JobSpec, plan: StartPlan | null): JobSpec {
+  if (plan === null) return spec;
+  const { start, end, input, inputName, metadata } = plan;
+  return withFields({ ...spec, start, end, input, inputName }, metadata);
+}
+
+/** Whether only its Master and its start time keep a job from starting. */
+export function awaitsStart({ spec, state, waitsFor }: Pick<JobView, 'spec' | 'state' | 'waitsFor'>): boolean {
+  return spec.awaits !== undefined && state === 'pending' && waitsFor === null;
+}
+
+/** Whether a lease was granted with other metadata than its job has now. */
+export function isOutdated({ setAtEpoch = 0 }: Pick<JobSpec, 'setAtEpoch'>, epoch: Epoch): boolean {
+  return epoch <= setAtEpoch;
+}
+
+function objectIn(text: string): MetadataFields {
+  try {
+    const value: unknown = JSON.parse(text);
+    if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as MetadataFields;
+  } catch {
+    // The text of the parser differs between versions of Node, and all replicas must refuse alike.
+  }
+  throw new PolarisError('BAD_METADATA', 'the metadata is not a JSON object');
+}
