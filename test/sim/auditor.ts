@@ -77,7 +77,7 @@ export class Auditor {
   /** The last run of each job whose end was announced. */
   readonly #finishedRuns = new Map<JobId, number>();
   /** Ranges that the sink of a job was found to lack, once for each time. */
-  readonly #lost = new Map<JobId, Range[]>();
+  readonly lost = new Map<JobId, Range[]>();
   readonly #listeners: ((applied: AppliedCommand) => void)[] = [];
 
   constructor(scheduler: Scheduler, trace: Trace, membership: MembershipModel) {
@@ -109,7 +109,7 @@ export class Auditor {
     if (command?.kind === 'retry-job') this.#retried(before, command);
     if (command?.kind === 'job-notified') this.#notified(command);
     if (command?.kind === 'sink-answered' && events.some(({ kind }) => kind === 'points-lost')) {
-      this.#lost.set(command.job, [...(this.#lost.get(command.job) ?? []), ...command.answer.lost]);
+      this.lost.set(command.job, [...(this.lost.get(command.job) ?? []), ...command.answer.lost]);
     }
     const touched = new Set<JobId>();
     for (const event of events) {
@@ -171,8 +171,6 @@ export class Auditor {
         this.#trace.count(event.kind);
         return expectThat(!event.error.includes(SERVICE_AWAY), () => `an outage cost attempts of job ${event.job}`);
       case 'points-lost':
-        // The histories of clients know no such change.
-        this.pausedThemselves.add(event.job);
         return this.#trace.count(
           this.table.job(event.job)?.finishedAt === null
             ? 'sink: lost points run again'
@@ -344,7 +342,7 @@ export class Auditor {
   /** As re-executed, or as lost by the sink. */
   #timesListed({ spec, reexecuted }: JobView, point: Point): number {
     const has = ({ start, end }: Range): boolean => start <= point && point < end;
-    return (reexecuted.find(has)?.times ?? 0) + (this.#lost.get(spec.id)?.filter(has).length ?? 0);
+    return (reexecuted.find(has)?.times ?? 0) + (this.lost.get(spec.id)?.filter(has).length ?? 0);
   }
 
   // ---- acknowledgements ----------------------------------------------------------------------------------------------

@@ -321,6 +321,7 @@ export class GrantChecker {
     if (!servesNamespace(worker, spec.namespace) || !this.#hasRoom(watched, job)) return false;
     const { offers = [], labels = [] } = watched.replica.table.worker(worker) ?? {};
     if (!offers.some(({ name }) => name === spec.name) || !fits(labels, spec.options.requires)) return false;
+    if (isRunner(worker) && spec.options.delivery === 'exactly-once') return false;
     // Runners and workers of an older build get none.
     if (spec.options.dryRun || spec.stream !== undefined || spec.partitions !== undefined) return false;
     const back = returned.reduce(

@@ -49,10 +49,13 @@ export interface JobTraits {
   readonly pausesByItself?: boolean;
   /** It was submitted unapproved. */
   readonly needsApproval?: boolean;
+  /** Its sink lost points, also after the job was done. */
+  readonly losesPoints?: boolean;
 }
 
 /** Changes by the cluster itself: start, finish, pause after failures. Tasks of a paused job may still finish it. */
-function drifts(state: SeenState, { pausesByItself = false }: JobTraits): readonly SeenState[] {
+function drifts(state: SeenState, { pausesByItself = false, losesPoints = false }: JobTraits): readonly SeenState[] {
+  if (state === 'done' && losesPoints) return ['failed'];
   // A job that waits for another one is paused when that one fails, and waits again when that one is retried.
   if (state === 'pending') return pausesByItself ? ['running', 'paused'] : ['running'];
   if (state === 'paused' && pausesByItself) return ['pending', 'done', 'failed'];
@@ -219,15 +222,16 @@ export class Histories {
 
   /**
    * Returns the number of operations checked. @param pausedThemselves jobs that paused after failures, according to the
-   * log @param neededApproval jobs that were submitted unapproved
+   * log @param neededApproval jobs that were submitted unapproved @param lostPoints jobs whose sinks did
    */
-  checkAll(pausedThemselves: ReadonlySet<JobId>, neededApproval: ReadonlySet<JobId>): number {
+  checkAll(pausedThemselves: ReadonlySet<JobId>, neededApproval: ReadonlySet<JobId>, lostPoints: { has(id: JobId): boolean }): number {
     let count = 0;
     for (const [id, operations] of this.#jobs) {
       count += operations.length;
       const wrong = unexplained(operations, {
         pausesByItself: pausedThemselves.has(id),
         needsApproval: neededApproval.has(id),
+        losesPoints: lostPoints.has(id),
       });
       expectThat(wrong === null, () => `not linearizable: job ${id}: ${describe(wrong)}`);
     }

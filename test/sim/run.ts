@@ -241,7 +241,7 @@ function settle(world: World, options: SettleOptions): void {
   world.outputs.checkAll();
   world.trace.count(
     'operations in histories',
-    world.histories.checkAll(world.auditor.pausedThemselves, world.admission.reviewed),
+    world.histories.checkAll(world.auditor.pausedThemselves, world.admission.reviewed, world.auditor.lost),
   );
   world.trace.count('operations in histories of datasets', world.registers.checkAll());
   for (const [id, { node }] of world.nodes) {
