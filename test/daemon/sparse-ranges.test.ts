@@ -2,6 +2,8 @@
  * Ranges of ids with holes: the leader with workers that skip a hole at once, while a row takes some time.
  */
 import { describe, expect, test } from 'vitest';
+import { must } from '../../src/base/assert.ts';
+import type { JobPace } from '../../src/daemon/interfaces/node-api.ts';
 import type { Task } from '../../src/state/model/views.ts';
 import type { TaskReport } from '../../src/wire/messages.ts';
 import type { SpecChanges } from '../state/fixtures.ts';
@@ -10,6 +12,7 @@ import { LeaderBench } from './leader-bench.ts';
 const STEP_MS = 20;
 const WORKERS = ['w1', 'w2', 'w3', 'w4'];
 const SLOTS = 2;
+const LOOK_UP_US = 1_000;
 const IDS = 1e9;
 
 /** The ids that exist. */
@@ -24,13 +27,15 @@ interface Attempt {
   position: number;
   skipped: number;
   worked: number;
+  workedUs: number;
   readonly pointsMax: number;
 }
 
 /** Workers that report at each step, split their tasks when they are asked, and keep to their budgets. */
 class SparseCluster {
   readonly bench = new LeaderBench();
-  readonly rows: Rows;
+  /** Ascending. */
+  readonly rows: readonly Rows[];
   /** By worker: number of rows that it worked. */
   readonly worked = new Map<string, number>();
   /** By second: number of rows that all workers worked. */
@@ -38,8 +43,8 @@ class SparseCluster {
   readonly #attempts = new Map<number, Attempt>();
   #sequence = 0;
 
-  constructor(rows: Rows, job: SpecChanges) {
-    this.rows = rows;
+  constructor(rows: Rows | readonly Rows[], job: SpecChanges) {
+    this.rows = [rows].flat();
     this.bench.lead(WORKERS);
     for (const worker of WORKERS) {
       this.bench.join(1, { worker, slots: SLOTS });
@@ -50,8 +55,12 @@ class SparseCluster {
     this.bench.run();
   }
 
+  get taskCount(): number {
+    return this.#attempts.size;
+  }
+
   /** Returns the time until the job is done, in milliseconds. */
-  runToEnd(msMax: number): number {
+  runToEnd(msMax: number, look = (): void => {}): number {
     const { bench } = this;
     for (let ms = 0; ms < msMax; ms += STEP_MS) {
       if (bench.pen.job().state === 'done') return ms;
@@ -60,6 +69,7 @@ class SparseCluster {
       for (const task of bench.pen.job().tasks) this.#work(task, ms);
       bench.run();
       for (const { id, epochs } of bench.pen.table.workers()) bench.beat(this.#sequence, { worker: id, epochs });
+      look();
       bench.pass(STEP_MS);
       bench.run();
     }
@@ -71,7 +81,7 @@ class SparseCluster {
       for (const { epoch, cursor, pointsMax } of orders) {
         if (this.#attempts.has(epoch)) continue;
         const budget = pointsMax ?? Number.POSITIVE_INFINITY;
-        this.#attempts.set(epoch, { position: cursor, skipped: 0, worked: 0, pointsMax: budget });
+        this.#attempts.set(epoch, { position: cursor, skipped: 0, worked: 0, workedUs: 0, pointsMax: budget });
       }
       for (const epoch of shrink) this.#split(epoch);
     }
@@ -87,19 +97,27 @@ class SparseCluster {
   }
 
   #work({ epoch, end, worker }: Task, ms: number): void {
-    const { rows } = this;
     const attempt = this.#attempts.get(epoch);
     if (attempt === undefined) return;
+    const rowsAhead = (): Rows =>
+      this.rows.find((rows) => rows.end > attempt.position) ?? { start: end, end, rowMs: 1 };
+    const rows = rowsAhead();
     this.#skip(attempt, Math.min(end, Math.max(attempt.position, rows.start)));
     const left = Math.min(Math.min(end, rows.end) - attempt.position, attempt.pointsMax - attempt.worked);
     const worked = Math.max(0, Math.min(left, STEP_MS / rows.rowMs));
     attempt.position += worked;
     attempt.worked += worked;
+    attempt.workedUs += Math.round(LOOK_UP_US + 1_000 * worked * rows.rowMs);
     this.worked.set(worker, (this.worked.get(worker) ?? 0) + worked);
     const second = Math.floor(ms / 1_000);
     this.rates.set(second, (this.rates.get(second) ?? 0) + worked);
-    if (attempt.position >= rows.end) this.#skip(attempt, end);
-    const report = { epoch, cursor: Math.floor(attempt.position), skipped: attempt.skipped };
+    if (attempt.position >= rows.end) this.#skip(attempt, Math.min(end, rowsAhead().start));
+    const report = {
+      epoch,
+      cursor: Math.floor(attempt.position),
+      skipped: attempt.skipped,
+      workedUs: attempt.workedUs,
+    };
     this.bench.report({ ...report, ending: endingOf(attempt, end) }, { worker, sequence: this.#sequence });
   }
 
@@ -137,4 +155,48 @@ test('ids that do not exist do not count for the rate of a job', () => {
   const rows = { start: 7e8, end: 7e8 + 10, rowMs: 20 };
   const cluster = new SparseCluster(rows, { end: IDS, options: { pointsPerSecond: 10 } });
   expect(cluster.runToEnd(60_000)).toBeLessThan(20_000);
+});
+
+describe('holes of up to 2^53 ids', () => {
+  const end = Number.MAX_SAFE_INTEGER;
+  const islands = (starts: readonly number[], count: number, rowMs: number): Rows[] =>
+    starts.map((start) => ({ start, end: start + count, rowMs }));
+  const total = ({ worked }: SparseCluster): number => [...worked.values()].reduce((sum, rows) => sum + rows, 0);
+
+  test.each([
+    ['without a rate', {}],
+    ['with a rate', { pointsPerSecond: 1_000 }],
+  ])('cost as many tasks as small ones, %s', (_, options) => {
+    const [small, large] = [1e7, 2e15].map((hole) => {
+      const cluster = new SparseCluster(islands([0, hole, 2 * hole, 3 * hole], 100, 1), { end: 4 * hole, options });
+      expect(cluster.runToEnd(10_000)).toBeLessThan(3_000);
+      expect(total(cluster)).toBe(400);
+      return cluster.taskCount;
+    });
+    // Four holes, and at each at most one empty task per slot.
+    expect(large).toBeLessThanOrEqual(5 * WORKERS.length * SLOTS);
+    expect(large).toBe(small);
+  });
+
+  test('leave the rows behind them to all workers, with a rate and a remaining time of these rows', () => {
+    const cluster = new SparseCluster(islands([end - 1_000], 1_000, 20), { end });
+    const paces: JobPace[] = [];
+    const ms = cluster.runToEnd(60_000, () => paces.push(cluster.bench.leader.jobPace(cluster.bench.pen.job())));
+    // Eight slots need 2.5 seconds.
+    expect(ms).toBeLessThan(4_500);
+    for (const worker of WORKERS) expect(cluster.worked.get(worker)).toBeGreaterThan(125);
+    const { pointsPerSecond, etaSeconds } = must(paces[Math.floor(paces.length / 2)], 'the job ran');
+    expect(pointsPerSecond).toBeLessThan(1_000);
+    expect(etaSeconds).toBeGreaterThan(0.5);
+  });
+
+  test('between all rows lead to tasks with many rows, on all workers', () => {
+    const starts = Array.from({ length: 1_000 }, (_, row) => row * 4e12);
+    const cluster = new SparseCluster(islands(starts, 1, 20), { end });
+    // Eight slots need 2.5 seconds.
+    expect(cluster.runToEnd(60_000)).toBeLessThan(5_000);
+    expect(cluster.taskCount).toBeLessThan(400);
+    for (const worker of WORKERS) expect(cluster.worked.get(worker)).toBeGreaterThan(125);
+    expect(total(cluster)).toBe(1_000);
+  });
 });

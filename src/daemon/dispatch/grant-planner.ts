@@ -23,6 +23,7 @@ import type { Command } from '../../state/model/commands.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
 import type { FreeSlots } from './free-slots.ts';
+import { HoleTracker, PROBE_POINTS } from './hole-tracker.ts';
 import { IndexedHeap } from './indexed-heap.ts';
 import { JobHolds } from './job-holds.ts';
 import { JobRateLimiter } from './job-rate-limiter.ts';
@@ -56,6 +57,8 @@ interface InFlight {
 /** What a grant asks for, and how many points it takes from the rate limit of its job. */
 interface Piece extends Pick<GrantCommand, 'size' | 'retry'> {
   readonly charge: number;
+  /** It is to pass a hole (hole-tracker.ts). Absent: no. */
+  readonly isProbe?: boolean;
 }
 
 /** The time of a plan: monotonic, and as the timestamp of its commands. */
@@ -92,7 +95,10 @@ export class GrantPlanner {
   readonly outages: OutageTracker;
   /** Jobs that a service asked to wait. */
   readonly holds = new JobHolds();
+  readonly holes = new HoleTracker();
   readonly #options: GrantPlannerOptions;
+  /** Grants in flight that are probes. */
+  readonly #probes = new Set<GrantCommand>();
   readonly #inFlightOfWorker = new Map<NodeId, { count: number; ms: number }>();
   readonly #inFlightOfJob = new Map<JobId, InFlight>();
   #inFlight = 0;
@@ -191,6 +197,7 @@ export class GrantPlanner {
   settled(grant: GrantCommand, task: Pick<Task, 'epoch' | 'start' | 'end'> | null, now: number): void {
     this.#count(grant, -1);
     this.jobChanged(grant.job);
+    if (this.#probes.delete(grant)) this.holes.granted(grant.job, task?.epoch ?? null);
     if (task === null) {
       this.#heldUntil.set(grant.job, now + HOLD_MS);
       if (grant.retry !== null) this.#backoff.notGranted(grant.job, grant.retry);
@@ -214,8 +221,9 @@ export class GrantPlanner {
     this.jobChanged(job);
   }
 
-  /** How many points a task may work, because of the rate limit of its job; null for all. */
+  /** How many points a task may work, as a probe or because of the rate limit of its job; null for all. */
   pointsMax({ epoch, job, cursor, end }: Task): number | null {
+    if (this.holes.isProbe(job, epoch)) return PROBE_POINTS;
     const limiter = this.#rateLimiters.get(job);
     if (limiter === undefined) return null;
     const points = this.#options.budgets.of(epoch) ?? Math.ceil(limiter.capacity);
@@ -270,6 +278,7 @@ export class GrantPlanner {
     this.#backoff.forget(job);
     this.outages.forget(job);
     this.holds.forget(job);
+    this.holes.forgetJob(job);
     this.#heldUntil.delete(job);
     this.#rateLimiters.delete(job);
     this.#changed.delete(job);
@@ -427,12 +436,16 @@ export class GrantPlanner {
     if (best === null) return null;
     const { id: job, namespace } = best.job.spec;
     const limiter = this.#rateLimiters.get(job) ?? null;
-    const { size, retry, charge } = this.#pieceFor(best, limiter, worker.id, now);
+    const { size, retry, charge, isProbe = false } = this.#pieceFor(best, limiter, worker.id, now);
     if (this.freeSlots(worker) <= 0 && !this.#mayWait(best.job, worker, size)) return null;
     const { id, incarnation } = worker;
     const overGaps = this.#options.skipsGaps(worker, best.job) && { overGaps: true };
     const grant: GrantCommand = { kind: 'grant', at, job, worker: id, incarnation, size, retry, ...overGaps };
     this.outages.planned(job, id, now);
+    if (isProbe) {
+      this.holes.planned(job);
+      this.#probes.add(grant);
+    }
     const left = this.#room.get(namespace);
     if (left !== undefined) this.#room.set(namespace, left - 1);
     if (limiter !== null) {
@@ -465,6 +478,7 @@ export class GrantPlanner {
       const charge = limiter !== null && keepsBudget ? Math.min(points, Math.ceil(limiter.capacity)) : points;
       return { size: points, retry: start, charge };
     }
+    if (this.holes.wantsProbe(job, worker)) return { size: fresh, retry: null, charge: PROBE_POINTS, isProbe: true };
     const size = options.taskSize ?? rates.size(job.spec, worker, fresh, freeSlots.slots);
     const charge = limiter === null ? size : Math.min(size, limiter.offer(wanted(candidate), now));
     return { size: keepsBudget ? size : charge, retry: null, charge };

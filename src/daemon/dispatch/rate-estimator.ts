@@ -10,7 +10,7 @@
  *
  * Points may differ by orders of magnitude: a range of ids has holes that cost nothing. So the average is over the time
  * per point, in which one slow task outweighs many fast ones, and the remaining time of a task is computed from its
- * present speed.
+ * present speed. Tasks that lie in a hole are left out (hole-tracker.ts).
  *
  * Time is an argument, in monotonic milliseconds. Measurements are in the leader's memory; a new leader starts again.
  */
@@ -81,6 +81,8 @@ interface Worked {
   readonly size: number;
   readonly ms: number;
   readonly since: Since;
+  /** Points that do not exist. Absent: none. */
+  readonly skipped?: number;
 }
 
 interface WorkerSpeed {
@@ -88,6 +90,8 @@ interface WorkerSpeed {
   msPerPoint: number;
   readonly start: StartEstimate;
   lastSize: number;
+  /** TASK_SIZE_MAX, which limits only points that are not skipped. */
+  sizeMax: number;
   /** Consecutive tasks that were too small to measure the speed. */
   smallTasks: number;
   /** The best way in which it was measured. */
@@ -175,9 +179,9 @@ export class RateEstimator {
     this.#meters.set(job, meter);
   }
 
-  /** The worker reports the end of a task, whose code ran for this time. */
-  worked({ epoch, start, end }: Pick<Task, 'epoch' | 'start' | 'end'>, ms: number): void {
-    this.#worked.set(epoch, { size: end - start, ms, since: 'begun' });
+  /** The worker reports the end of a task, whose code ran for this time and skipped so many points. */
+  worked({ epoch, start, end }: Pick<Task, 'epoch' | 'start' | 'end'>, ms: number, skipped = 0): void {
+    this.#worked.set(epoch, { size: end - start, ms, since: 'begun', skipped });
   }
 
   /** A task ended. Only completed tasks are used to measure the speed. */
@@ -186,7 +190,7 @@ export class RateEstimator {
     this.#worked.delete(epoch);
     this.#begun.delete(epoch);
     if (task === null || task.size === 0 || !completed) return;
-    const { size, ms, since } = task;
+    const { size, ms, since, skipped = 0 } = task;
     const speeds = this.#workers.get(job) ?? new Map<NodeId, WorkerSpeed>();
     this.#workers.set(job, speeds);
     const known = speeds.get(worker);
@@ -200,6 +204,7 @@ export class RateEstimator {
       msPerPoint: isFirst ? msPerPoint : NEWEST * msPerPoint + (1 - NEWEST) * known.msPerPoint,
       start,
       lastSize: size,
+      sizeMax: Math.min(Number.MAX_SAFE_INTEGER, TASK_SIZE_MAX * (size / Math.max(1, size - skipped))),
       smallTasks: 0,
       since: isFirst ? since : known.since,
     });
@@ -252,8 +257,8 @@ export class RateEstimator {
   size(job: MeasuredJob, worker: NodeId, remaining: number, slots: number): number {
     const measured = this.#workers.get(job.id)?.get(worker);
     if (measured === undefined) return this.#firstSize(this.#similar(job, worker), remaining, slots);
-    const { msPerPoint, start, lastSize } = measured;
-    const wanted = Math.min(Math.max(TASK_TARGET_MS, start.ms) / msPerPoint, lastSize * TASK_GROWTH_MAX, TASK_SIZE_MAX);
+    const { msPerPoint, start, lastSize, sizeMax } = measured;
+    const wanted = Math.min(Math.max(TASK_TARGET_MS, start.ms) / msPerPoint, lastSize * TASK_GROWTH_MAX, sizeMax);
     const share = Math.ceil(remaining / (2 * Math.max(1, slots)));
     const fair = Math.max(share, Math.max(TASK_FLOOR_MS, start.ms) / msPerPoint);
     return Math.max(1, Math.floor(Math.min(wanted, fair)));

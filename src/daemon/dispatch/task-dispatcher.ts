@@ -20,6 +20,7 @@ import type { Env } from '../interfaces/env.ts';
 import type { Done, JobPace, Result } from '../interfaces/node-api.ts';
 import { FreeSlots } from './free-slots.ts';
 import { type GrantCommand, GrantPlanner } from './grant-planner.ts';
+import { mayProbe, PROBE_UNSPLIT_MS } from './hole-tracker.ts';
 import { PointBudgets } from './point-budgets.ts';
 import { RateEstimator, type Since } from './rate-estimator.ts';
 import { TaskSplitter } from './task-splitter.ts';
@@ -196,7 +197,7 @@ export class TaskDispatcher {
     this.#needsPlan = true;
   }
 
-  /** How many points a task may work, because of the rate limit of its job; null for all. */
+  /** How many points a task may work, as a probe or because of the rate limit of its job; null for all. */
   pointsMax(task: Task): number | null {
     return this.#grantPlanner.pointsMax(this.#inPlaces(task));
   }
@@ -218,6 +219,7 @@ export class TaskDispatcher {
     for (const report of reports) {
       const leased = table.task(report.epoch);
       if (leased === undefined || leased.worker !== worker) continue;
+      const job = table.job(leased.job);
       const task = this.#inPlaces(leased);
       const begun = this.#placeOf(task.job, report.begun);
       if (report.ending === null) {
@@ -227,7 +229,11 @@ export class TaskDispatcher {
         this.#needsPlan = true;
         continue;
       }
-      if (report.workedUs !== undefined) this.#rates.worked(task, report.workedUs / 1_000);
+      const { workedUs, skipped = 0 } = report;
+      if (workedUs !== undefined) this.#rates.worked(task, workedUs / 1_000, skipped);
+      if (job !== undefined && mayProbe(job)) {
+        this.#grantPlanner.holes.reported(task, this.#placeOf(task.job, report.cursor), skipped);
+      }
       this.#grantPlanner.refund(task.job, this.#budgets.skipped(task, { ...report, begun }), env.clock.now());
     }
   }
@@ -250,6 +256,7 @@ export class TaskDispatcher {
         if (event.kind === 'worker-ended') {
           this.#rates.forgetWorker(event.worker);
           this.#budgets.forgetWorker(event.worker);
+          this.#grantPlanner.holes.forgetWorker(event.worker);
           this.#queues.forget(event.worker);
         }
         return this.workerReady(event.worker, true);
@@ -260,6 +267,8 @@ export class TaskDispatcher {
         return this.#taskSplitter.granted(event.job);
       case 'task-progressed':
         this.#rates.progressed(event.epoch, now, this.#placeOf(event.job, event.to));
+        // A hole says nothing about the speed behind it.
+        if (this.#grantPlanner.holes.isProbe(event.job, event.epoch)) return;
         return this.#rates.moved(event.job, event.points, now);
       case 'task-checkpointed':
         return this.#rates.progressed(event.epoch, now);
@@ -269,7 +278,7 @@ export class TaskDispatcher {
         this.#needsPlan = true;
         return;
       case 'task-ended':
-        this.#rates.ended(event.job, event.worker, event.epoch, event.how === 'completed', now);
+        this.#measure(event, now);
         this.#budgets.forgetTask(event.epoch);
         this.#taskEnded(event.worker, event.epoch, now);
         return this.workerReady(event.worker, true);
@@ -301,6 +310,12 @@ export class TaskDispatcher {
     const task = inPlaces(job.spec, leased);
     const expectedMs = this.#rates.expectedMs(job.spec, worker.id, task.end - task.cursor);
     if (this.#queues.granted(worker, epoch, expectedMs, now)) this.#rates.granted(task, now, since);
+  }
+
+  #measure({ job, worker, epoch, how }: Extract<StateEvent, { kind: 'task-ended' }>, now: number): void {
+    const completed = how === 'completed';
+    const isTypical = this.#grantPlanner.holes.ended(job, epoch, completed);
+    this.#rates.ended(job, worker, epoch, completed && isTypical, now);
   }
 
   /** The next waiting task starts in its slot. */
@@ -409,6 +424,8 @@ export class TaskDispatcher {
     if (this.#throttleMonitor.hold(spec.id) !== null || this.#grantPlanner.isGranting(spec.id)) return false;
     if (this.#grantPlanner.outages.has(spec.id) || this.#isHeld(spec.id) || spec.options.dryRun) return false;
     if (tasks.length >= (controls.maxConcurrency ?? Number.POSITIVE_INFINITY)) return false;
+    const probe = tasks.find(({ epoch }) => this.#grantPlanner.holes.isProbe(spec.id, epoch));
+    if (probe && this.#rates.idleMs(probe.epoch, this.#options.env.clock.now()) < PROBE_UNSPLIT_MS) return false;
     return !this.#isAtQuota(job) && this.#freeSlots.hasFor(spec);
   }
 
