@@ -1,97 +1,96 @@
 /**
- * The address of a database: `postgres://USER@HOST:PORT/DATABASE?sslmode=require`, the same for `mysql://`.
+ * The address of a database: where it is, how to connect, and which settings its sessions get.
  *
- * `sslmode` and `sslrootcert` mean what they mean for libpq, for both kinds of servers.
+ * A URL means what it means to the clients of its server; `connection/` has a reader for each kind.
  */
-import { readFileSync } from 'node:fs';
-import { isIP } from 'node:net';
-import { userInfo } from 'node:os';
+import { mysqlAddress } from './connection/mysql-address.ts';
+import { postgresAddress } from './connection/postgres-address.ts';
+import { readSessionSettings, type Setting } from './connection/session-settings.ts';
+import type { TlsSettings } from './connection/tls.ts';
 import type { ConnectionMetadata } from './connection-fields.ts';
 import type { Dialect } from './statement.ts';
 
-export interface Address {
-  readonly dialect: Dialect;
-  /** A name, or the directory of the socket of PostgreSQL. */
+/** One of the servers of a URL. */
+export interface Endpoint {
+  /** What the certificate and the password file call it: a name, an IP address, or the directory of a socket of PostgreSQL. */
   readonly host: string;
+  /** Connected to in place of `host`. */
+  readonly ip: string | null;
   readonly port: number;
-  /** Path of the socket of a MySQL server; null for TCP. */
+  /** Path of a Unix socket; null for TCP. */
   readonly socket: string | null;
+}
+
+export type Target = 'any' | 'read-write' | 'read-only' | 'primary' | 'standby' | 'prefer-standby';
+
+interface CommonAddress {
+  readonly dialect: Dialect;
+  readonly endpoints: readonly Endpoint[];
+  /** Which of the servers is wanted; null if the URL does not say. */
+  readonly target: Target | null;
+  readonly isShuffled: boolean;
   readonly user: string;
   /** Null if the URL has none, as it should. */
   readonly password: string | null;
+  /** From the variables or the service file of this process. */
+  readonly localPassword: string | null;
+  readonly passwordFile: string;
   readonly database: string;
-  readonly sslmode: SslMode;
-  readonly sslrootcert: string | null;
+  readonly tls: TlsSettings;
+  /** For each server. */
+  readonly connectMs: number;
+  readonly settings: readonly Setting[];
 }
 
-const SSL_MODES = ['disable', 'require', 'verify-ca', 'verify-full'] as const;
-type SslMode = (typeof SSL_MODES)[number];
+export interface PostgresAddress extends CommonAddress {
+  readonly dialect: 'postgres';
+  readonly options: string | null;
+  readonly applicationName: string;
+  readonly isDirectTls: boolean;
+  readonly channelBinding: 'disable' | 'prefer' | 'require';
+  /** Methods of authentication that the server may ask for. */
+  readonly authMethods: readonly string[];
+  /** Whether policies may hide rows. Otherwise a statement that they would affect is an error. */
+  readonly allowsRowSecurity: boolean;
+}
 
-const SCHEMES: { readonly [scheme: string]: { readonly dialect: Dialect; readonly port: number } } = {
-  'postgres:': { dialect: 'postgres', port: 5432 },
-  'postgresql:': { dialect: 'postgres', port: 5432 },
-  'mysql:': { dialect: 'mysql', port: 3306 },
-  'mariadb:': { dialect: 'mysql', port: 3306 },
-};
-const PARAMETERS = ['sslmode', 'sslrootcert', 'host', 'socket'];
+export interface MysqlAddress extends CommonAddress {
+  readonly dialect: 'mysql';
+  readonly isCompressed: boolean;
+  readonly allowsCleartext: boolean;
+  /** A password without TLS is encrypted with the RSA key of the server: from this file, or from the server if it may be asked. */
+  readonly publicKeyFile: string | null;
+  readonly asksForPublicKey: boolean;
+  /** Whether the session keeps the `sql_mode` of the server, and warnings pass. */
+  readonly allowsWarnings: boolean;
+}
+
+export type Address = PostgresAddress | MysqlAddress;
 
 /** @throws Error that names what is wrong */
-export function readAddress({ url }: ConnectionMetadata): Address {
-  return parseAddress(url);
+export function readAddress(metadata: ConnectionMetadata & { readonly allow?: readonly string[] }): Address {
+  const { url, session = {}, allow = [] } = metadata;
+  const address = parseAddress(url);
+  const settings = [...address.settings, ...readSessionSettings(session, address.dialect)];
+  return address.dialect === 'postgres'
+    ? { ...address, settings, allowsRowSecurity: allow.includes('row-security') }
+    : { ...address, settings, allowsWarnings: allow.includes('warnings') };
 }
 
 /** @throws Error that names what is wrong, without the password */
-export function parseAddress(text: string): Address {
-  let url: URL;
-  try {
-    url = new URL(text);
-  } catch {
-    throw new Error('url is not a URL such as postgres://USER@HOST:PORT/DATABASE');
-  }
-  const scheme = SCHEMES[url.protocol];
-  if (scheme === undefined) throw new Error(`url begins with ${url.protocol}//; there are postgres:// and mysql://`);
-  const unknown = [...url.searchParams.keys()].find((key) => !PARAMETERS.includes(key));
-  if (unknown !== undefined) throw new Error(`url has the parameter ${unknown}; there are ${PARAMETERS.join(', ')}`);
-  const database = decodeURIComponent(url.pathname.slice(1));
-  if (database === '') throw new Error('url has no database; write postgres://USER@HOST:PORT/DATABASE');
-  const sslmode = url.searchParams.get('sslmode') ?? 'disable';
-  const mode = SSL_MODES.find((known) => known === sslmode);
-  if (mode === undefined) throw new Error(`url has sslmode=${sslmode}; there are ${SSL_MODES.join(', ')}`);
-  // URLs have IPv6 addresses in brackets, sockets do not.
-  const host = url.searchParams.get('host') ?? (url.hostname.replace(/^\[|\]$/g, '') || 'localhost');
-  // mysql2 would check the certificate for `localhost`.
-  if (mode === 'verify-full' && scheme.dialect === 'mysql' && isIP(host) !== 0) {
-    throw new Error('sslmode=verify-full of a MySQL server needs its name in the url, not its IP address');
-  }
-  return {
-    dialect: scheme.dialect,
-    host,
-    port: Number(url.port || scheme.port),
-    socket: url.searchParams.get('socket'),
-    user: decodeURIComponent(url.username) || userInfo().username,
-    password: url.password === '' ? null : decodeURIComponent(url.password),
-    database,
-    sslmode: mode,
-    sslrootcert: url.searchParams.get('sslrootcert'),
-  };
+export function parseAddress(url: string, environment: NodeJS.ProcessEnv = process.env): Address {
+  const [, scheme, rest = ''] = /^([a-z][a-z\d+.-]*):\/\/(.*)$/is.exec(url) ?? [];
+  if (scheme === undefined) throw new Error('url is not a URL such as postgres://USER@HOST:PORT/DATABASE');
+  if (scheme === 'postgres' || scheme === 'postgresql') return postgresAddress(rest, environment);
+  if (scheme === 'mysql' || scheme === 'mariadb') return mysqlAddress(rest, environment);
+  throw new Error(`url begins with ${scheme}://; there are postgres:// and mysql://`);
 }
 
 /** `db:5432/shop`, for texts. */
-export function placeOf({ host, port, socket, database }: Address): string {
-  return `${socket ?? `${host}:${port}`}/${database}`;
+export function placeOf({ endpoints, database }: Address): string {
+  return `${endpoints.map(endpointText).join(',')}/${database}`;
 }
 
-/** The part of the options of `node:tls` that both drivers take. */
-export interface Tls {
-  /** Whether the certificate must come from a known authority. */
-  readonly rejectUnauthorized: boolean;
-  readonly ca?: string;
-}
-
-/** Null for a connection without TLS. */
-export function tlsOf({ sslmode, sslrootcert }: Address): Tls | null {
-  if (sslmode === 'disable') return null;
-  // As in libpq, a root certificate turns the encryption into a check.
-  const rejectUnauthorized = sslmode !== 'require' || sslrootcert !== null;
-  return { rejectUnauthorized, ...(sslrootcert === null ? {} : { ca: readFileSync(sslrootcert, 'utf8') }) };
+export function endpointText({ host, port, socket }: Endpoint): string {
+  return socket ?? `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }

@@ -1,45 +1,87 @@
 /**
- * Connects to the database of a job, with the password of the worker.
+ * Connects to the database of a job: to the first of its servers that has the wanted role, with the password of the worker.
  */
 import { errorText } from '../../src/base/errors.ts';
-import { SINK_REPLY_MS } from '../../src/base/limits.ts';
-import { type Address, placeOf } from './address.ts';
-import { findPassword } from './password-file.ts';
-import { databaseAway, type Session } from './session.ts';
+import { type Address, type Endpoint, endpointText, placeOf, type Target } from './address.ts';
+import { failureOf } from './connection/failures.ts';
+import { findPassword } from './connection/password-file.ts';
+import { databaseAway, type Opened, type Session } from './session.ts';
 
-/**
- * The drivers are imported on demand, because every node imports the job type to read its schema.
- *
- * @throws PolarisError SERVICE_UNAVAILABLE; Error if the server refuses the user or the database
- */
+/** Why a server was passed over. */
+interface Miss {
+  readonly endpoint: Endpoint;
+  readonly why: string;
+  /** A wrong password, user, database or certificate: waiting would not help. */
+  readonly isRefused: boolean;
+  readonly cause?: unknown;
+}
+
+/** @throws PolarisError SERVICE_UNAVAILABLE; Error if all servers refuse the user or the database, or one refuses a setting */
 export async function connect(address: Address): Promise<Session> {
-  const { dialect } = address;
-  const preset = address.password ?? (dialect === 'postgres' ? process.env['PGPASSWORD'] : undefined);
-  const found = preset === undefined ? findPassword(address, process.env) : { password: preset, hint: '' };
-  const password = found.password ?? '';
-  const open =
-    dialect === 'postgres'
-      ? (await import('./postgres.ts')).connectPostgres
-      : (await import('./mysql.ts')).connectMysql;
+  const endpoints = address.isShuffled ? shuffled(address.endpoints) : address.endpoints;
+  const target = address.target ?? (endpoints.length > 1 ? 'read-write' : 'any');
+  let misses: Miss[] = [];
+  for (const wanted of target === 'prefer-standby' ? (['standby', 'any'] as const) : [target]) {
+    misses = [];
+    for (const endpoint of endpoints) {
+      const found = await tryEndpoint(address, endpoint, wanted);
+      if ('session' in found) return prepared(address, found);
+      misses.push(found);
+    }
+  }
+  const why = misses.map((miss) => (misses.length > 1 ? `${endpointText(miss.endpoint)}: ` : '') + miss.why).join('; ');
+  const cause = misses[0]?.cause;
+  if (!misses.every(({ isRefused }) => isRefused)) throw databaseAway(address, new Error(why, { cause }));
+  throw new Error(`${placeOf(address)} refuses ${address.user}: ${why}`, { cause });
+}
+
+/** The drivers are imported on demand, because a job needs only one. */
+async function tryEndpoint(address: Address, endpoint: Endpoint, wanted: Target): Promise<Opened | Miss> {
+  const { password, hint } = findPassword(address, endpoint);
   try {
-    return await open(address, password, SINK_REPLY_MS);
-  } catch (thrown) {
-    if (isRefused(thrown)) throw refused(address, thrown, found.hint);
-    throw databaseAway(address, thrown);
+    const opened =
+      address.dialect === 'postgres'
+        ? await (await import('./connection/postgres.ts')).openPostgres(address, endpoint, password ?? '')
+        : await (await import('./connection/mysql.ts')).openMysql(address, endpoint, password ?? '');
+    const why = mismatch(opened, wanted);
+    if (why === null) return opened;
+    opened.session.close();
+    return { endpoint, why, isRefused: false };
+  } catch (cause) {
+    const isRefused = failureOf(cause) !== 'away';
+    const why = errorText(cause);
+    return { endpoint, why: isRefused ? why + adviceFor(why, address, hint) : why, isRefused, cause };
   }
 }
 
-/** Wrong password, unknown user or database: waiting would not help. */
-function isRefused(thrown: unknown): boolean {
-  if (!(thrown instanceof Error)) return false;
-  const code = 'code' in thrown ? String(thrown.code) : '';
-  const isRefusal = /^(28...|3D...|ER_ACCESS_DENIED.*|ER_DBACCESS_DENIED.*|ER_BAD_DB_ERROR|HANDSHAKE_NO_SSL_SUPPORT)$/;
-  return isRefusal.test(code) || /^SASL|does not support SSL|certificate/i.test(thrown.message);
+function mismatch({ isStandby, isReadOnly }: Opened, wanted: Target): string | null {
+  if (wanted === 'read-write' && isReadOnly) return 'the server is read-only';
+  if (wanted === 'read-only' && !isReadOnly) return 'the server is not read-only';
+  if (wanted === 'primary' && isStandby) return 'the server is a standby';
+  if (wanted === 'standby' && !isStandby) return 'the server is no standby';
+  return null;
 }
 
-function refused(address: Address, cause: unknown, hint: string): Error {
-  const why = errorText(cause);
-  const tls = /no encryption|secure transport/i.test(why) ? '; add ?sslmode=require to the url' : '';
-  const advice = hint !== '' && /password|access denied/i.test(why) ? `; ${hint}` : tls;
-  return new Error(`${placeOf(address)} refuses ${address.user}: ${why}${advice}`, { cause });
+async function prepared(address: Address, { session, prepare }: Opened): Promise<Session> {
+  try {
+    await prepare();
+    return session;
+  } catch (cause) {
+    session.close();
+    if (!['wrong', 'rows'].includes(failureOf(cause))) throw databaseAway(address, cause);
+    throw new Error(`${placeOf(address)} refuses a setting of "session": ${errorText(cause)}`, { cause });
+  }
+}
+
+function adviceFor(why: string, { tls }: Address, passwordHint: string): string {
+  if (/unsupported startup parameter/.test(why)) return '; behind a pooler, put the settings into "session"';
+  if (tls.mode === 'disable' && /no encryption|secure transport|SSL required/i.test(why)) {
+    return '; write sslmode=require in the url';
+  }
+  return passwordHint !== '' && /password|access denied|SASL/i.test(why) ? `; ${passwordHint}` : '';
+}
+
+function shuffled(endpoints: readonly Endpoint[]): readonly Endpoint[] {
+  const ranked = endpoints.map((endpoint) => ({ endpoint, rank: Math.random() }));
+  return ranked.toSorted((one, other) => one.rank - other.rank).map(({ endpoint }) => endpoint);
 }

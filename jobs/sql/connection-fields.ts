@@ -5,8 +5,17 @@
 export interface ConnectionMetadata {
   /** `postgres://USER@HOST:PORT/DATABASE` or `mysql://…`. Metadata is public: the password belongs into PGPASSFILE on the workers. */
   readonly url: string;
+  /** Settings of the server for the sessions of the job, such as `role` or `search_path`. */
+  readonly session?: Readonly<Record<string, string | number | boolean>>;
 }
 
 export const URL_SCHEMA = { type: 'string', pattern: '^(postgres(ql)?|mysql|mariadb)://' };
 
-export const CONNECTION_FIELDS = { url: URL_SCHEMA };
+export const CONNECTION_FIELDS = {
+  url: URL_SCHEMA,
+  session: {
+    type: 'object',
+    maxProperties: 32,
+    additionalProperties: { anyOf: [{ type: 'string', maxLength: 1_024 }, { type: 'number' }, { type: 'boolean' }] },
+  },
+};

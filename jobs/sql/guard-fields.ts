@@ -16,6 +16,10 @@ export interface GuardMetadata {
   readonly lockWaitsMax?: number;
   /** The job waits while more statements than this run, without its own. */
   readonly activeMax?: number;
+  /** The job waits while PostgreSQL vacuums the table or one of its partitions. */
+  readonly waitForVacuum?: boolean;
+  /** A query with one value. The job waits while it is true, or a number other than 0. */
+  readonly waitWhile?: string;
 }
 
 const COUNT = { type: 'integer', minimum: 0, maximum: 100_000 };
@@ -27,4 +31,6 @@ export const GUARD_FIELDS = {
   replicas: { type: 'array', maxItems: 16, items: URL_SCHEMA },
   lockWaitsMax: COUNT,
   activeMax: COUNT,
+  waitForVacuum: { type: 'boolean' },
+  waitWhile: { type: 'string', minLength: 1, maxLength: 8_192 },
 };

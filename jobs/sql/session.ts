@@ -15,21 +15,33 @@ export interface Answer {
   readonly count: number;
 }
 
-/** Ends the statements of this job type on MySQL, which does not show the names of programs. */
+/** Marks the statements of this job type where the server does not show the name of the program. */
 export const MARK = '/* polaris */';
 
 /** Bounds of one transaction. */
 export interface Limits {
   readonly lockMs: number;
   readonly statementMs: number;
+  /** The server ends the session when it gets no statement for so long. Default: `IDLE_MS`. */
+  readonly idleMs?: number;
+  /** How many statements may each take `statementMs`, besides those of the fence. Default: 1. */
+  readonly statementCount?: number;
+  /** A statement that writes is then failure `wrong`. */
+  readonly readOnly?: boolean;
 }
+
+/** So long the rows of a lost worker stay locked after its statement. A worker that is only busy needs far less. */
+export const IDLE_MS = 10_000;
+
+/** Bounds of a query outside of a transaction, which locks no rows. */
+export const OUTSIDE: Limits = { lockMs: 60_000, statementMs: 600_000 };
 
 /**
  * Why a statement failed, as far as it decides what happens next:
- * - `conflict`: a deadlock or a serialization failure; the same transaction can succeed at once.
+ * - `conflict`: a deadlock, a serialization failure, or a lack of memory; a smaller transaction can succeed at once.
  * - `locked`: another transaction held a row for longer than `lockMs`.
  * - `slow`: the statement took longer than `statementMs`.
- * - `away`: the connection was lost, or the server does not serve: it starts, is full, or is a replica.
+ * - `away`: the connection is lost or silent, an operator ended the statement, or the server starts, is full, or is a replica.
  * - `wrong`: the text of the statement or the rights of the user; all rows would fail.
  * - `rows`: anything else, such as a violated constraint. It may be due to one row.
  */
@@ -57,6 +69,15 @@ export interface Session {
   failureOf(thrown: unknown): Failure;
   /** Ends the connection, also while a statement runs. */
   close(): void;
+}
+
+/** A connection to one server, whose role decides whether it is used. */
+export interface Opened {
+  readonly session: Session;
+  readonly isStandby: boolean;
+  readonly isReadOnly: boolean;
+  /** Applies the settings of the session, before its first use. */
+  prepare(): Promise<void>;
 }
 
 /** Runs SQL of this job type: `?` is a placeholder for either dialect. */

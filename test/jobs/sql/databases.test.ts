@@ -9,7 +9,7 @@ import { Client } from 'pg';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseAddress } from '../../../jobs/sql/address.ts';
 import { connect } from '../../../jobs/sql/connect.ts';
-import { LOCK_WAITS } from '../../../jobs/sql/guards.ts';
+import { LOCK_WAITS } from '../../../jobs/sql/guards/load.ts';
 import { readKeys } from '../../../jobs/sql/key-rows.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { findTable } from '../../../jobs/sql/table.ts';

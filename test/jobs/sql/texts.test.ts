@@ -1,15 +1,10 @@
 /**
- * What users write: statements, names, addresses and password files.
+ * What users write: statements, names and time windows.
  */
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { parseAddress, placeOf, tlsOf } from '../../../jobs/sql/address.ts';
 import { BatchSize } from '../../../jobs/sql/batch-size.ts';
 import { kindOf } from '../../../jobs/sql/keys.ts';
 import { parseName, quoted, spellings } from '../../../jobs/sql/names.ts';
-import { findPassword, passwordFor } from '../../../jobs/sql/password-file.ts';
 import { bind, type Dialect, parseStatements } from '../../../jobs/sql/statement.ts';
 import { parseWindow, secondsUntilOpen } from '../../../jobs/sql/time-window.ts';
 import { must } from '../../../src/base/assert.ts';
@@ -92,73 +87,6 @@ test('a name is looked for as it is written, and then in lower case unless it is
   expect(quoted(['Shop', 'a"b'], 'postgres')).toBe('"Shop"."a""b"');
   expect(quoted(['order', 'a`b'], 'mysql')).toBe('`order`.`a``b`');
   for (const wrong of ['', 'a.', '.a', '"a', '"a"b']) expect(() => parseName(wrong, 'table')).toThrow('is not a name');
-});
-
-describe('address', () => {
-  test('has the defaults of its kind of server', () => {
-    expect(parseAddress('postgresql://app@db/shop')).toMatchObject({
-      dialect: 'postgres',
-      host: 'db',
-      port: 5432,
-      user: 'app',
-      password: null,
-      database: 'shop',
-    });
-    expect(parseAddress('mariadb://a%40b:p%3Aq@[::1]:13306/my%20shop')).toMatchObject({
-      dialect: 'mysql',
-      host: '::1',
-      port: 13306,
-      user: 'a@b',
-      password: 'p:q',
-      database: 'my shop',
-    });
-    expect(placeOf(parseAddress('postgres://app:secret@db/shop'))).toBe('db:5432/shop');
-  });
-
-  test.each([
-    ['postgres://app@db', 'no database'],
-    ['postgres://app@db/shop?pool=5', 'the parameter pool'],
-    ['postgres://app@db/shop?sslmode=on', 'sslmode=on'],
-    ['mysql://app@10.0.0.7/shop?sslmode=verify-full', 'needs its name in the url'],
-    ['redis://db/0', 'there are postgres:// and mysql://'],
-    ['postgres://a:secret@b:c/d', 'not a URL'],
-  ])('%s is refused with the reason, and without a password', (url, why) => {
-    expect(() => parseAddress(url)).toThrow(why);
-    expect(() => parseAddress(url)).not.toThrow('secret');
-  });
-
-  test('sslmode decides whether the certificate is checked', () => {
-    const tls = (mode: string) => tlsOf(parseAddress(`postgres://db/shop?sslmode=${mode}`));
-    expect(tls('disable')).toBe(null);
-    expect(tls('require')).toEqual({ rejectUnauthorized: false });
-    expect(tls('verify-full')).toEqual({ rejectUnauthorized: true });
-  });
-});
-
-describe('password file', () => {
-  const address = parseAddress('postgres://app@db/shop');
-
-  test('the first line that matches counts, and a backslash escapes colons', () => {
-    const text = '# db:5432:shop:app:no\ndb:5433:shop:app:no\ndb:*:shop:app:a\\:b\\\\c\r\n*:*:*:*:late\n';
-    expect(passwordFor(text, address)).toBe('a:b\\c');
-    expect(passwordFor(text, parseAddress('mysql://app@other/shop'))).toBe('late');
-    expect(passwordFor('localhost:5432:shop:app:local', { ...address, host: '/run/postgresql' })).toBe('local');
-    expect(passwordFor('db:5432:shop:other:no', address)).toBe(null);
-  });
-
-  test('a file that others may read is ignored, and the hint says so', () => {
-    const dir = mkdtempSync(join(tmpdir(), 'polaris-pgpass-'));
-    const path = join(dir, 'pgpass');
-    writeFileSync(path, '*:*:*:*:secret\n', { mode: 0o600 });
-    expect(findPassword(address, { PGPASSFILE: path })).toEqual({ password: 'secret', hint: '' });
-    chmodSync(path, 0o640);
-    expect(findPassword(address, { PGPASSFILE: path })).toEqual({
-      password: null,
-      hint: expect.stringContaining(`chmod 600 ${path}`),
-    });
-    rmSync(dir, { recursive: true });
-    expect(findPassword(address, { PGPASSFILE: path }).hint).toContain('ENOENT');
-  });
 });
 
 test('batches grow until a statement takes its time, and shrink at once when it takes longer', () => {

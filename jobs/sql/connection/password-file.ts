@@ -7,7 +7,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import type { Address } from './address.ts';
+import type { Address, Endpoint } from '../address.ts';
 
 export interface FoundPassword {
   readonly password: string | null;
@@ -17,8 +17,15 @@ export interface FoundPassword {
 
 const OTHERS_MASK = 0o077;
 
-export function findPassword(address: Address, environment: NodeJS.ProcessEnv): FoundPassword {
-  const path = environment['PGPASSFILE'] ?? join(homedir(), '.pgpass');
+export function passwordFileOf(environment: NodeJS.ProcessEnv): string {
+  return environment['PGPASSFILE'] || join(environment['HOME'] ?? homedir(), '.pgpass');
+}
+
+/** That of the URL or of this process comes before the file. */
+export function findPassword(address: Address, endpoint: Endpoint): FoundPassword {
+  const preset = address.password ?? address.localPassword;
+  if (preset !== null) return { password: preset, hint: '' };
+  const path = address.passwordFile;
   const none = (hint: string): FoundPassword => ({ password: null, hint });
   let text: string;
   try {
@@ -32,22 +39,25 @@ export function findPassword(address: Address, environment: NodeJS.ProcessEnv): 
     const code = thrown instanceof Error && 'code' in thrown ? thrown.code : thrown;
     return none(`there is no password file ${path} on this worker (${code})`);
   }
-  const password = passwordFor(text, address);
+  const password = passwordFor(text, address, endpoint);
   return password === null ? none(`no line of the password file ${path} matches`) : { password, hint: '' };
 }
 
 /** The password of the first line that matches; null if none does. */
-export function passwordFor(text: string, { host, port, socket, database, user }: Address): string | null {
-  // A socket counts as localhost, as in libpq.
-  const place = socket !== null || host.startsWith('/') ? 'localhost' : host;
-  const wanted = [place, String(port), database, user];
+export function passwordFor(
+  text: string,
+  { database, user }: Address,
+  { host, port, socket }: Endpoint,
+): string | null {
+  // libpq calls a socket by its directory, or localhost if that is the default one, which depends on how it was built.
+  const wanted = [socket === null ? [host] : [host, socket, 'localhost'], [String(port)], [database], [user]];
   for (const line of text.split(/\r?\n/)) {
     if (line.startsWith('#')) continue;
     const fields = [...line.matchAll(/((?:\\.|[^:\\])*)(?::|$)/g)].map(([, field = '']) =>
       field.replaceAll(/\\(.)/g, '$1'),
     );
     if (fields.length < 5) continue;
-    if (wanted.every((value, at) => fields[at] === '*' || fields[at] === value)) return fields[4] ?? null;
+    if (wanted.every((values, at) => ['*', ...values].includes(fields[at] ?? ''))) return fields[4] ?? null;
   }
   return null;
 }

@@ -1,0 +1,48 @@
+/**
+ * Makes commits durable on MySQL and MariaDB, where a session cannot choose `innodb_flush_log_at_trx_commit`.
+ *
+ * `FLUSH ENGINE LOGS` needs a privilege, and on MariaDB it follows that setting too. But both servers sync their log by
+ * themselves, by default once per second, and show every user how far they are.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Session } from '../session.ts';
+
+/** Several periods of the default `innodb_flush_log_at_timeout`. */
+const WAIT_MS = 5_000;
+const POLL_MS = 25;
+
+const WRITTEN = ['Innodb_lsn_current', 'Innodb_redo_log_current_lsn'];
+const SYNCED = ['Innodb_lsn_flushed', 'Innodb_redo_log_flushed_to_disk_lsn'];
+const POSITIONS = `SHOW GLOBAL STATUS WHERE Variable_name IN ('${[...WRITTEN, ...SYNCED].join("', '")}')`;
+
+/** @returns null, or why the commits may not be durable */
+export async function flushLog(session: Session, isMaria: boolean): Promise<string | null> {
+  const { rows } = await session.query('SELECT @@innodb_flush_log_at_trx_commit AS level');
+  const level = rows[0]?.['level'];
+  if (level === '1' || level === '3') return null;
+  if (!isMaria) {
+    try {
+      await session.query('FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS');
+      return null;
+    } catch (thrown) {
+      if (session.failureOf(thrown) !== 'wrong') throw thrown;
+    }
+  }
+  const lazy = `innodb_flush_log_at_trx_commit is ${level}`;
+  const first = await positionsOf(session);
+  if (first === null) return `${lazy}, and the server does not show how much of its log is on disk`;
+  const deadline = performance.now() + WAIT_MS;
+  for (let { synced } = first; synced < first.written; synced = (await positionsOf(session))?.synced ?? synced) {
+    if (performance.now() > deadline) return `${lazy}, and the server did not sync its log within ${WAIT_MS / 1_000} s`;
+    await sleep(POLL_MS);
+  }
+  return null;
+}
+
+async function positionsOf(session: Session): Promise<{ readonly written: bigint; readonly synced: bigint } | null> {
+  const { rows } = await session.query(POSITIONS);
+  const [written, synced] = [WRITTEN, SYNCED].map(
+    (names) => rows.find((row) => names.includes(row['Variable_name'] ?? ''))?.['Value'],
+  );
+  return written && synced ? { written: BigInt(written), synced: BigInt(synced) } : null;
+}

@@ -1,0 +1,229 @@
+/**
+ * A session of MySQL or MariaDB.
+ *
+ * Their settings last for the session, so `begin` sets the limits and the end of the transaction resets them, each in its one
+ * round trip. MySQL has no time limit for statements that change rows: they are ended over a second connection.
+ */
+import type { Endpoint, MysqlAddress } from '../address.ts';
+import { type Answer, IDLE_MS, type Limits, type Opened, OUTSIDE, type Row, type Session } from '../session.ts';
+import { failureOf, mysqlFailure, type ServerError, withFailure } from './failures.ts';
+import { flushLog } from './mysql-flush.ts';
+import { dialMysql, type MysqlAnswer, type MysqlLink } from './mysql-link.ts';
+import { checkWarnings } from './mysql-warnings.ts';
+import type { Setting } from './session-settings.ts';
+import { PROBE_MS, Watchdog, within } from './watchdog.ts';
+
+/** Defaults of a server that would hide rows from the job, refuse its statements, or keep its transactions open. */
+const OWN_SETTINGS = `SET SESSION autocommit = 1, completion_type = 0, sql_safe_updates = 0, sql_big_selects = 1,
+  sql_select_limit = 18446744073709551615, sql_notes = 0`;
+const FACTS = `SELECT @@read_only OR @@innodb_read_only AS read_only, @@wait_timeout AS idle_seconds,
+  @@collation_database AS collation_name, connection_id() AS id,
+  (SELECT host FROM information_schema.processlist WHERE id = connection_id()) AS client`;
+const STRICT = "SET SESSION sql_mode = concat_ws(',', nullif(@@sql_mode, ''), 'STRICT_ALL_TABLES')";
+/** The maximum. MySQL lets only administrators set it. */
+const ALL_WARNINGS = 'SET SESSION max_error_count = 65535';
+
+const READ_ONLY_TRANSACTION = 1792;
+/** By the number of the error. */
+const ADVICE: Readonly<Record<number, string>> = {
+  1665: 'The job needs binlog_format MIXED or ROW: set it on the server, or add "session": {"binlog_format": "ROW"}',
+  [READ_ONLY_TRANSACTION]:
+    'If this default is not meant for the job, add "session": {"transaction_read_only": 0}; MariaDB 10 calls it tx_read_only',
+};
+
+export async function openMysql(address: MysqlAddress, endpoint: Endpoint, password: string): Promise<Opened> {
+  const link = await dialMysql(address, endpoint, password, address.connectMs);
+  try {
+    const sentAt = performance.now();
+    // A statement that waited for a lock has to see what was committed meanwhile. `init_connect` may have begun a transaction.
+    const first = [OWN_SETTINGS, 'COMMIT', 'SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED', FACTS];
+    const facts = (await within(address.connectMs, link.send(first))).at(-1)?.rows[0] ?? {};
+    const dial = () => dialMysql(address, endpoint, password, PROBE_MS);
+    const session = new MysqlSession(address, link, dial, facts, performance.now() - sentAt);
+    const isReadOnly = facts['read_only'] === '1';
+    return { session, isStandby: isReadOnly, isReadOnly, prepare: () => session.prepare() };
+  } catch (thrown) {
+    link.close();
+    throw withFailure(thrown, mysqlFailure(thrown as ServerError, link.isMaria) === 'wrong' ? 'wrong' : 'away');
+  }
+}
+
+class MysqlSession implements Session {
+  readonly dialect = 'mysql';
+  readonly failureOf = failureOf;
+  readonly #address: MysqlAddress;
+  readonly #link: MysqlLink;
+  readonly #dial: () => Promise<MysqlLink>;
+  readonly #facts: Row;
+  readonly #watchdog: Watchdog;
+  /** Those outside of a transaction. */
+  readonly #outside: Limits;
+  #limits: Limits;
+
+  constructor(address: MysqlAddress, link: MysqlLink, dial: () => Promise<MysqlLink>, facts: Row, ms: number) {
+    this.#address = address;
+    this.#link = link;
+    this.#dial = dial;
+    this.#facts = facts;
+    this.#outside = { ...OUTSIDE, idleMs: Number(facts['idle_seconds']) * 1_000 };
+    this.#limits = this.#outside;
+    const watched = {
+      bytesRead: link.bytesRead,
+      close: link.close,
+      mayBeWorking: () => this.#mayBeWorking(),
+      terminate: () => this.#kill('CONNECTION'),
+    };
+    this.#watchdog = new Watchdog(watched, ms);
+  }
+
+  get roundTripMs(): number {
+    return this.#watchdog.roundTripMs;
+  }
+
+  /** Applies the settings. */
+  async prepare(): Promise<void> {
+    const { settings, allowsWarnings } = this.#address;
+    // The driver has chosen a collation of its own, which cannot be compared with that of most columns.
+    const collation = /^utf8mb4_\w+$/.exec(this.#facts['collation_name'] ?? '')?.[0];
+    const names = `SET NAMES utf8mb4${collation === undefined ? '' : ` COLLATE ${collation}`}`;
+    // A role comes first here, because it adds the rights to set the others.
+    const chosen = settings.toSorted((one, other) => Number(other.name === 'role') - Number(one.name === 'role'));
+    await this.#send(0, [names, ...chosen.map(settingText), this.#limitsText(this.#outside)]);
+    if (allowsWarnings) return;
+    await this.#send(0, [STRICT, ALL_WARNINGS]).catch((thrown) => {
+      if (failureOf(thrown) !== 'wrong') throw thrown;
+    });
+  }
+
+  async query(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
+    const { rows, count } = await this.#run(this.#limits.statementMs, () => this.#execute(text, values));
+    return { rows, count };
+  }
+
+  change(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
+    return this.#run(this.#limits.statementMs, async () => {
+      const { rows, count, warnings } = await this.#execute(text, values);
+      if (warnings !== 0 && !this.#address.allowsWarnings) {
+        const [listed, all] = await this.#link.send(['SHOW WARNINGS', 'SHOW COUNT(*) WARNINGS']);
+        checkWarnings(listed?.rows ?? [], Number(Object.values(all?.rows[0] ?? {})[0]));
+      }
+      return { rows, count };
+    });
+  }
+
+  async begin(limits: Limits): Promise<void> {
+    await this.#send(0, [this.#limitsText(limits), `START TRANSACTION${limits.readOnly ? ' READ ONLY' : ''}`]);
+    this.#limits = limits;
+  }
+
+  commit(): Promise<void> {
+    return this.#end('COMMIT');
+  }
+
+  flush(): Promise<string | null> {
+    return flushLog(this, this.#link.isMaria);
+  }
+
+  rollback(): Promise<void> {
+    return this.#end('ROLLBACK');
+  }
+
+  close(): void {
+    this.#watchdog.close();
+  }
+
+  async #end(text: 'COMMIT' | 'ROLLBACK'): Promise<void> {
+    // The end of its time would not stop a commit, but the wait for a semi-synchronous replica.
+    const unlimited = this.#link.isMaria ? ['SET SESSION max_statement_time = 0'] : [];
+    const { statementMs, statementCount = 1 } = this.#limits;
+    await this.#send(statementCount * statementMs, [...unlimited, text, this.#limitsText(this.#outside)]);
+    this.#limits = this.#outside;
+  }
+
+  #limitsText({ lockMs, statementMs, idleMs = IDLE_MS }: Limits): string {
+    const seconds = (ms: number): number => Math.max(1, Math.round(ms / 1_000));
+    const time = this.#link.isMaria
+      ? `max_statement_time = ${statementMs / 1_000}`
+      : `max_execution_time = ${Math.ceil(statementMs)}`;
+    const locks = `innodb_lock_wait_timeout = ${seconds(lockMs)}, lock_wait_timeout = ${seconds(lockMs)}`;
+    return `SET SESSION ${locks}, wait_timeout = ${seconds(idleMs)}, ${time}`;
+  }
+
+  #send(statementMs: number, statements: readonly string[]): Promise<readonly Answer[]> {
+    return this.#run(statementMs, () => this.#link.send(statements));
+  }
+
+  #run<T>(statementMs: number, call: () => Promise<T>): Promise<T> {
+    return this.#watchdog.run(statementMs, () =>
+      call().catch((error: ServerError) => {
+        if (error.errno === READ_ONLY_TRANSACTION && this.#limits.readOnly) throw withFailure(error, 'wrong');
+        const advice = ADVICE[error.errno ?? 0];
+        if (advice !== undefined) error.message += ` ${advice}`;
+        throw withFailure(error, mysqlFailure(error, this.#link.isMaria));
+      }),
+    );
+  }
+
+  async #execute(text: string, values: readonly (string | null)[]): Promise<MysqlAnswer> {
+    if (this.#link.isMaria) return this.#link.execute(text, values);
+    const { statementMs } = this.#limits;
+    let killing: Promise<void> | undefined;
+    const timer = setTimeout(() => {
+      // Without a second connection the statement runs on, until the deadline of the watchdog.
+      killing = this.#kill('QUERY').catch(() => {});
+    }, statementMs);
+    const running = this.#link.execute(text, values);
+    await running.catch(() => {});
+    clearTimeout(timer);
+    if (killing === undefined) return running;
+    // The KILL must not hit the next statement. And a function that it interrupts may return a value, as if it had finished.
+    await killing;
+    const cause: unknown = await running.then(
+      () => undefined,
+      (thrown) => thrown,
+    );
+    if ((cause as ServerError | undefined)?.fatal) throw cause;
+    throw withFailure(new Error(`the statement was cancelled after ${statementMs / 1_000} s`, { cause }), 'slow');
+  }
+
+  /** What the server does for this session; null if it does not know it. After a failover the id alone may be another client's. */
+  async #commandOn(link: MysqlLink): Promise<string | null> {
+    const text = 'SELECT command AS found FROM information_schema.processlist WHERE id = ? AND host = ?';
+    const { rows } = await link.execute(text, [this.#facts['id'] ?? null, this.#facts['client'] ?? null]);
+    return rows[0]?.['found'] ?? null;
+  }
+
+  async #mayBeWorking(): Promise<boolean> {
+    const deadline = performance.now() + PROBE_MS;
+    let link: MysqlLink | null = null;
+    try {
+      link = await this.#dial();
+      const command = await within(deadline - performance.now(), this.#commandOn(link));
+      return this.#facts['client'] === null || (command !== null && command !== 'Sleep');
+    } catch (thrown) {
+      // A server that refuses is alive.
+      return ((thrown as ServerError).errno ?? 0) >= 1_000;
+    } finally {
+      link?.close();
+    }
+  }
+
+  async #kill(what: 'QUERY' | 'CONNECTION'): Promise<void> {
+    const link = await this.#dial();
+    const kill = async (): Promise<void> => {
+      if ((await this.#commandOn(link)) !== null) await link.send([`KILL ${what} ${Number(this.#facts['id'])}`]);
+    };
+    await within(PROBE_MS, kill()).finally(link.close);
+  }
+}
+
+function settingText({ name, value }: Setting): string {
+  const text = String(value);
+  if (name === 'role') {
+    const roles = text.split(',').map((role) => `\`${role.trim().replaceAll('`', '``')}\``);
+    return `SET ROLE ${/^(ALL|NONE|DEFAULT)$/.test(text) ? text : roles.join(', ')}`;
+  }
+  // In hexadecimal a text means the same in every `sql_mode`.
+  const literal = /^(-?\d+(\.\d+)?|true|false)$/.test(text) ? text : `_utf8mb4 x'${Buffer.from(text).toString('hex')}'`;
+  return `SET SESSION ${name} = ${literal}`;
+}

@@ -1,0 +1,262 @@
+/**
+ * A session of PostgreSQL.
+ *
+ * Behind a pooler each transaction may run in another process of the server, which other clients use too. So there nothing is set
+ * beyond a transaction, and a query outside of one gets its own.
+ */
+import { escapeLiteral } from 'pg';
+import type { Endpoint, PostgresAddress } from '../address.ts';
+import { type Answer, IDLE_MS, type Limits, MARK, type Opened, OUTSIDE, type Row, type Session } from '../session.ts';
+
+import { failureOf, postgresFailure, type ServerError, withFailure } from './failures.ts';
+import { APPLICATION_NAME } from './postgres-address.ts';
+import { dialPostgres, isRefusal, type PostgresLink } from './postgres-link.ts';
+import type { Setting } from './session-settings.ts';
+import { PROBE_MS, Watchdog, within } from './watchdog.ts';
+
+/** A client that has closed its connection is noticed during a statement after so long, which frees its locks. */
+const CLIENT_CHECK_MS = 1_000;
+
+/** Tells a process, and its transaction, from all later ones and from those of other servers. */
+const IDENTITY = `pg_backend_pid() AS pid, extract(epoch FROM now()) AS since,
+  extract(epoch FROM pg_postmaster_start_time()) AS started`;
+const FACTS = `SELECT ${IDENTITY}, current_setting('server_version_num') AS version, version() AS build,
+  pg_is_in_recovery() AS standby, current_setting('transaction_read_only') AS read_only`;
+
+const READ_ONLY_ADVICE =
+  '; default_transaction_read_only is on. If that is not meant for this job, add "session": {"default_transaction_read_only": "off"}';
+
+export async function openPostgres(address: PostgresAddress, endpoint: Endpoint, password: string): Promise<Opened> {
+  const link = await dialPostgres(address, endpoint, password, address.connectMs);
+  try {
+    const sentAt = performance.now();
+    const { rows } = await within(address.connectMs, link.send(FACTS));
+    const facts = rows[0] ?? {};
+    const dial = () => dialPostgres(address, endpoint, password, PROBE_MS);
+    const session = new PostgresSession(address, link, dial, facts, performance.now() - sentAt);
+    const isStandby = facts['standby'] === 't';
+    const isReadOnly = isStandby || (facts['read_only'] === 'on' && !overridesReadOnly(address));
+    return { session, isStandby, isReadOnly, prepare: () => session.prepare() };
+  } catch (thrown) {
+    link.close();
+    // A pooler logs in to the server only for the first query.
+    throw withFailure(thrown, isRefusal(thrown as ServerError) ? 'wrong' : 'away');
+  }
+}
+
+class PostgresSession implements Session {
+  readonly dialect = 'postgres';
+  readonly failureOf = failureOf;
+  readonly #address: PostgresAddress;
+  readonly #link: PostgresLink;
+  readonly #dial: () => Promise<PostgresLink>;
+  readonly #facts: Row;
+  readonly #watchdog: Watchdog;
+  readonly #isPooled: boolean;
+  /** Begins each statement if the name of the application does not show whose it is. */
+  readonly #mark: string;
+  /** The process that serves this session; behind a pooler it is known only within a transaction. */
+  #identity: Row | null;
+  /** Null outside of a transaction. */
+  #limits: Limits | null = null;
+
+  constructor(address: PostgresAddress, link: PostgresLink, dial: () => Promise<PostgresLink>, facts: Row, ms: number) {
+    this.#address = address;
+    this.#link = link;
+    this.#dial = dial;
+    this.#facts = facts;
+    this.#isPooled = Number(facts['pid']) !== link.processId;
+    this.#identity = this.#isPooled ? null : facts;
+    const isNamed = address.applicationName === APPLICATION_NAME && !hasSetting(address, 'application_name');
+    this.#mark = isNamed ? '' : `${MARK} `;
+    const watched = {
+      bytesRead: link.bytesRead,
+      close: link.close,
+      mayBeWorking: () => this.#mayBeWorking(),
+      terminate: () => this.#terminate(),
+    };
+    this.#watchdog = new Watchdog(watched, ms);
+  }
+
+  get roundTripMs(): number {
+    return this.#watchdog.roundTripMs;
+  }
+
+  /** Applies the settings; behind a pooler it only tries them. */
+  async prepare(): Promise<void> {
+    const defaults = [
+      { name: 'default_transaction_isolation', value: 'read committed' },
+      { name: 'lock_timeout', value: OUTSIDE.lockMs },
+      { name: 'statement_timeout', value: OUTSIDE.statementMs },
+    ];
+    const text = this.#isPooled ? this.#setAll([], true) : this.#setAll(defaults, false);
+    await this.#watchdog.run(0, () => this.#send(text));
+  }
+
+  query(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
+    return this.#watchdog.run((this.#limits ?? OUTSIDE).statementMs, async () => {
+      if (this.#limits !== null || !this.#isPooled) return this.#send(text, values);
+      await this.#begin(OUTSIDE);
+      try {
+        const answer = await this.#send(text, values);
+        await this.#end('COMMIT');
+        return answer;
+      } catch (thrown) {
+        await this.#end('ROLLBACK').catch(() => {});
+        throw thrown;
+      }
+    });
+  }
+
+  /** PostgreSQL changes no value with only a warning. */
+  change(text: string, values?: readonly (string | null)[]): Promise<Answer> {
+    return this.query(text, values);
+  }
+
+  begin(limits: Limits): Promise<void> {
+    return this.#watchdog.run(0, () => this.#begin(limits));
+  }
+
+  commit(synced?: 'later'): Promise<void> {
+    // A user who chose `local` for this job does not want to wait for a synchronous standby.
+    const lazy = hasSetting(this.#address, 'synchronous_commit', /^local$/i) ? "'off'" : "'off', 'local'";
+    // The end of its time would not stop a commit, but the wait for a synchronous standby.
+    const durable = `SET LOCAL statement_timeout = 0;
+      SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') IN (${lazy})`;
+    // In a transaction that has failed, SET is an error, where COMMIT would roll back without one.
+    const text = `${synced === 'later' ? 'SET LOCAL synchronous_commit = off' : durable}; COMMIT`;
+    return this.#watchdog.run(this.#limits?.statementMs ?? 0, () => this.#end(text));
+  }
+
+  /** A commit without `later` has done it. */
+  async flush(): Promise<null> {
+    return null;
+  }
+
+  rollback(): Promise<void> {
+    return this.#watchdog.run(0, () => this.#end('ROLLBACK'));
+  }
+
+  close(): void {
+    this.#watchdog.close();
+  }
+
+  async #begin(limits: Limits): Promise<void> {
+    const { lockMs, statementMs, idleMs = IDLE_MS, statementCount = 1, readOnly = false } = limits;
+    const access = readOnly ? ' READ ONLY' : overridesReadOnly(this.#address) ? ' READ WRITE' : '';
+    const timeouts: (readonly [string, number])[] = [
+      ['lock_timeout', lockMs],
+      ['statement_timeout', statementMs],
+      ['idle_in_transaction_session_timeout', idleMs],
+    ];
+    if (this.#version >= 170_000 && !readOnly) {
+      // Only zero stops the timer that a default of the server has started. The fence counts as one more statement.
+      timeouts.push(['transaction_timeout', 0], ['transaction_timeout', (statementCount + 1) * statementMs + idleMs]);
+    }
+    const text = [
+      // So that a statement that waited for a lock sees what was committed meanwhile.
+      `BEGIN ISOLATION LEVEL READ COMMITTED${access}`,
+      ...timeouts.map(([name, ms]) => `SET LOCAL ${name} = ${Math.ceil(ms)}`),
+      ...(this.#isPooled ? [this.#setAll([], true), `SELECT ${IDENTITY}`] : []),
+    ].join('; ');
+    try {
+      const { rows } = await this.#send(text);
+      if (this.#isPooled) this.#identity = rows[0] ?? null;
+      this.#limits = limits;
+    } catch (thrown) {
+      await this.#end('ROLLBACK').catch(() => {});
+      throw thrown;
+    }
+  }
+
+  async #end(text: string): Promise<void> {
+    try {
+      await this.#send(text);
+    } finally {
+      this.#limits = null;
+      if (this.#isPooled) this.#identity = null;
+    }
+  }
+
+  get #version(): number {
+    return Number(this.#facts['version']);
+  }
+
+  /** One statement that applies these settings, those of every session, and those of the user. */
+  #setAll(first: readonly Setting[], isLocal: boolean): string {
+    const checksClient = this.#version >= 140_000 && !/windows|mingw|visual c/i.test(this.#facts['build'] ?? '');
+    const calls = [
+      ...first,
+      ...(checksClient ? [{ name: 'client_connection_check_interval', value: CLIENT_CHECK_MS }] : []),
+      ...(this.#address.allowsRowSecurity ? [] : [{ name: 'row_security', value: 'off' }]),
+      ...this.#address.settings,
+    ].map(({ name, value }) => `set_config('${name}', ${escapeLiteral(String(value))}, ${isLocal})`);
+    return `SELECT ${calls.join(', ')}`;
+  }
+
+  async #send(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
+    const sentAt = performance.now();
+    try {
+      const { rows, rowCount } = await this.#link.send(this.#mark + text, values);
+      return { rows, count: rowCount ?? 0 };
+    } catch (thrown) {
+      throw this.#classified(thrown as ServerError, performance.now() - sentAt);
+    }
+  }
+
+  #classified(error: ServerError, ms: number): Error {
+    const { statementMs, readOnly = false } = this.#limits ?? OUTSIDE;
+    // An operator cancels with the same code, and the text may be in any language.
+    const isLate = ms >= statementMs || /statement timeout/.test(error.message);
+    if (error.code === '57014' && isLate) return withFailure(error, 'slow');
+    if (error.code === '25006') {
+      if (readOnly) return withFailure(error, 'wrong');
+      if (this.#facts['read_only'] === 'on' && this.#facts['standby'] === 'f') error.message += READ_ONLY_ADVICE;
+    }
+    return withFailure(error, postgresFailure(error));
+  }
+
+  /** SQL that selects the process of this session in `pg_stat_activity`. */
+  #process({ pid, since, started }: Row): { readonly same: string; readonly hidden: string } {
+    const begin = this.#isPooled ? 'xact_start' : 'backend_start';
+    const server = `pid = ${Number(pid)} AND extract(epoch FROM pg_postmaster_start_time()) = ${escapeLiteral(started ?? '')}`;
+    return {
+      same: `${server} AND extract(epoch FROM ${begin}) <= ${escapeLiteral(since ?? '')}`,
+      hidden: `${server} AND coalesce(state, 'disabled') = 'disabled'`,
+    };
+  }
+
+  async #mayBeWorking(): Promise<boolean> {
+    const identity = this.#identity;
+    const deadline = performance.now() + PROBE_MS;
+    let link: PostgresLink | null = null;
+    try {
+      link = await this.#dial();
+      if (identity === null) return true;
+      const { same, hidden } = this.#process(identity);
+      const text = `SELECT 1 FROM pg_stat_activity WHERE ${same} AND state NOT LIKE 'idle%' OR ${hidden}`;
+      return (await within(deadline - performance.now(), link.send(text))).rows.length > 0;
+    } catch (thrown) {
+      // A server that refuses is alive, and a pooler may have no second process free.
+      return (thrown as ServerError).severity !== undefined || (link !== null && this.#isPooled);
+    } finally {
+      link?.close();
+    }
+  }
+
+  async #terminate(): Promise<void> {
+    if (this.#identity === null) return;
+    const text = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${this.#process(this.#identity).same}`;
+    const link = await this.#dial();
+    await within(PROBE_MS, link.send(text)).finally(link.close);
+  }
+}
+
+function hasSetting({ settings }: PostgresAddress, wanted: string, values = /^/): boolean {
+  return settings.some(({ name, value }) => name === wanted && values.test(String(value)));
+}
+
+/** The default is also how operators and cloud providers stop all writes, so only the user may override it. */
+function overridesReadOnly(address: PostgresAddress): boolean {
+  return hasSetting(address, 'default_transaction_read_only', /^(off|false|no|0)$/i);
+}

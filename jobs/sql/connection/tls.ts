@@ -1,0 +1,81 @@
+/**
+ * TLS towards a database, in the terms of libpq, for both kinds of servers.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import { createSecureContext } from 'node:tls';
+import { errorText } from '../../../src/base/errors.ts';
+import { withFailure } from './failures.ts';
+
+/** From the weakest to the strictest. */
+export const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'] as const;
+export type SslMode = (typeof SSL_MODES)[number];
+
+export const TLS_VERSIONS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3'] as const;
+type TlsVersion = (typeof TLS_VERSIONS)[number];
+
+/** In place of a file: the authorities that the operating system trusts. */
+export const SYSTEM_ROOTS = 'system';
+/** Where Debian, Red Hat and the BSDs have them. */
+const SYSTEM_FILES = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt', '/etc/ssl/cert.pem'];
+
+export interface TlsSettings {
+  readonly mode: SslMode;
+  /** Without it, the modes that verify trust the authorities of Node.js. */
+  readonly rootFile: string | null;
+  readonly revocationFile: string | null;
+  readonly certificateFile: string | null;
+  readonly keyFile: string | null;
+  readonly passphrase: string | null;
+  readonly versionMin: TlsVersion | null;
+  readonly versionMax: TlsVersion | null;
+  readonly ciphers: string | null;
+}
+
+/** The options of `node:tls` that both drivers pass on. */
+export interface TlsOptions {
+  /** Whether the certificate must come from a known authority. */
+  readonly rejectUnauthorized: boolean;
+  readonly ca?: string;
+  readonly crl?: string[];
+  readonly cert?: string;
+  readonly key?: string;
+  readonly passphrase?: string;
+  readonly minVersion?: TlsVersion;
+  readonly maxVersion?: TlsVersion;
+  readonly ciphers?: string;
+}
+
+/** For each attempt to connect, in order, whether it uses TLS. */
+export function attemptsOf(mode: SslMode): readonly boolean[] {
+  if (mode === 'allow') return [false, true];
+  if (mode === 'prefer') return [true, false];
+  return [mode !== 'disable'];
+}
+
+/** Reads the files. @throws Error, as failure `wrong`, if one cannot be used */
+export function tlsOptionsOf(settings: TlsSettings): TlsOptions {
+  const { mode, rootFile, revocationFile, certificateFile, keyFile, passphrase, versionMin, versionMax, ciphers } =
+    settings;
+  const roots = rootFile === SYSTEM_ROOTS ? (process.env['SSL_CERT_FILE'] ?? SYSTEM_FILES.find(existsSync)) : rootFile;
+  const read = (path: string): string => readFileSync(path, 'utf8');
+  try {
+    const options = {
+      // As in libpq, a root certificate turns the encryption into a check.
+      rejectUnauthorized: mode.startsWith('verify') || rootFile !== null,
+      ...(roots ? { ca: read(roots) } : {}),
+      // Node.js reads only the first list of a text.
+      ...(revocationFile === null ? {} : { crl: read(revocationFile).split(/(?=-----BEGIN X509 CRL)/) }),
+      ...(certificateFile === null ? {} : { cert: read(certificateFile), key: read(keyFile ?? certificateFile) }),
+      ...(passphrase === null ? {} : { passphrase }),
+      ...(versionMin === null ? {} : { minVersion: versionMin }),
+      ...(versionMax === null ? {} : { maxVersion: versionMax }),
+      ...(ciphers === null ? {} : { ciphers }),
+    };
+    // The drivers would throw for a wrong key in the handler of a socket.
+    createSecureContext(options);
+    return options;
+  } catch (thrown) {
+    const why = `the certificates, key or ciphers of the url cannot be used on this worker: ${errorText(thrown)}`;
+    throw withFailure(new Error(why, { cause: thrown }), 'wrong');
+  }
+}

@@ -1,0 +1,41 @@
+/**
+ * The guard `waitWhile`: a query of the user, which runs read-only and bounded in time and rows.
+ */
+import { errorText } from '../../../src/base/errors.ts';
+import type { Answer, Limits, Session } from '../session.ts';
+
+/** It runs about once per second in each task, between two batches. */
+const LIMITS: Limits = { lockMs: 2_000, statementMs: 5_000, readOnly: true };
+/** Of a value in a reason. */
+const SHOWN_CHARACTERS = 40;
+
+/** Has the server parse the query. @throws Error that names what is wrong */
+export async function explainQuery(session: Session, query: string): Promise<void> {
+  await run(session, 'EXPLAIN ', query).catch((cause) => {
+    if (session.failureOf(cause) === 'away') throw cause;
+    throw new Error(`waitWhile is not a SELECT that this user can run: ${errorText(cause)}`, { cause });
+  });
+}
+
+/** Why the job has to wait, or null. @throws Error if the query fails, or its answer is neither yes nor no */
+export async function answerOfQuery(session: Session, query: string): Promise<string | null> {
+  await session.begin(LIMITS);
+  const { rows } = await run(session, '', query).finally(() => session.rollback());
+  if (rows.length === 0) return null;
+  const values = rows.flatMap((row) => Object.values(row));
+  if (values.length !== 1) throw new Error('the query must return one column, and at most one row');
+  const [value = null] = values;
+  if (value === 't') return 'waitWhile is true';
+  if (value === 'f') return null;
+  const shown = value?.slice(0, SHOWN_CHARACTERS) ?? 'NULL';
+  if (!value?.trim() || Number.isNaN(Number(value)))
+    throw new Error(`the query returns ${shown}, not a boolean or number`);
+  return Number(value) === 0 ? null : `waitWhile is ${shown}`;
+}
+
+function run(session: Session, prefix: string, query: string): Promise<Answer> {
+  // On lines of its own, because it may end with a comment.
+  const text = `${prefix}SELECT * FROM (\n${query.trimEnd().replace(/;$/, '')}\n) AS guard LIMIT`;
+  // With a parameter, PostgreSQL takes only one statement.
+  return session.dialect === 'postgres' ? session.query(`${text} $1`, ['2']) : session.query(`${text} 2`);
+}
