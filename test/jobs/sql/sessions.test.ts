@@ -316,7 +316,7 @@ describe.for(SERVERS)('$name', (entry) => {
           "SELECT current_user AS name, count(*) AS settings FROM pg_settings WHERE source = 'session' AND name <> 'application_name'";
         expect(await runSql({ kind: 'postgres', url }, changed)).toEqual([{ name: 'polaris', settings: '0' }]);
         expect(await attempt(url.replace('right', 'wrong'))).toMatch(/^error: .*authentication failed/);
-        expect(await attempt(url.replace('polaris', 'nobody'))).toMatch(/^error: /);
+        expect(await attempt(url.replace('polaris', 'unknown'))).toMatch(/^error: /);
         expect(await attempt(`${url}?dbname=none`)).toMatch(/^error: .*no such database/);
       },
     );
