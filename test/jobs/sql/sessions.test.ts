@@ -115,7 +115,7 @@ describe.for(SERVERS)('$name', (entry) => {
     await create('awkward');
     const statement = 'UPDATE awkward SET n = n + 1 WHERE id >= :start AND id < :end';
     const metadata = { url: server.url, table: 'awkward', statement };
-    expect(await runLease({ job: 'awkward', metadata, ...(await planLease(metadata)) })).toMatchObject({ error: null });
+    expect(await runLease({ job: 'awkward', ...(await planLease(metadata)) })).toMatchObject({ error: null });
     expect((await (await open(server.url)).query('SELECT n FROM awkward')).rows).toEqual(Array(3).fill({ n: '1' }));
   });
 
@@ -306,7 +306,7 @@ describe.for(SERVERS)('$name', (entry) => {
         const session = { role: 'plain', search_path: 'own' };
         const statement = "UPDATE pooled SET n = n + 1 WHERE id >= :start AND id < :end AND current_user = 'plain'";
         const metadata = { url, session, table: 'pooled', statement };
-        expect(await runLease({ job: 'pooled', metadata, ...(await planLease(metadata)) })).toMatchObject({
+        expect(await runLease({ job: 'pooled', ...(await planLease(metadata)) })).toMatchObject({
           error: null,
         });
         const own = await open(url, { session });
