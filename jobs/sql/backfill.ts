@@ -36,7 +36,7 @@ const CONFLICT_PAUSE_MS = 10;
 const STOP_GRACE_MS = 700;
 /** Time between commits that wait for the disk, and so the work that a crash of the server can undo. */
 const SYNC_MS = 500;
-/** So many wrong rows that are most of their batch blame the statement or the check. A first task has 16 points. */
+/** So many wrong rows in a row blame the statement or the check. A first task has 16 points. */
 const WRONG_EVERYWHERE_MIN = 10;
 
 /** The last job of this thread whose log has the warning. */
@@ -72,7 +72,7 @@ interface Ready extends Connected {
 class Backfill {
   readonly #task: TaskContext<SqlMetadata>;
   readonly #settings: Settings;
-  readonly #pace: Pick<Handover, 'size' | 'guards' | 'pause'>;
+  readonly #pace: Omit<Handover, 'connected'>;
   #session: Session | null;
   #connected: Connected | null;
   #ready: Ready | null = null;
@@ -181,8 +181,9 @@ class Backfill {
   }
 
   get #limits(): Limits {
-    const { lockMs, statementMs } = this.#settings;
-    return { lockMs, statementMs: this.#pace.size.rows === 1 ? ROW_MS_MAX : statementMs };
+    const { lockMs, statementMs, statements, check } = this.#settings;
+    const statementCount = statements.length + (check === null ? 0 : 1);
+    return { lockMs, statementCount, statementMs: this.#pace.size.rows === 1 ? ROW_MS_MAX : statementMs };
   }
 
   async #awaitTurn(session: Session): Promise<void> {
@@ -224,8 +225,8 @@ class Backfill {
     } catch (thrown) {
       const isOfRows = this.#isOfRows(session, thrown);
       if (!isOfRows && !this.#isFinal(session, thrown)) throw thrown;
-      await this.#checkExtent(ready, bounds, thrown);
       if (isOfRows && batch.end - batch.start === 1) return this.#enter(progress, batch.start, bounds);
+      await this.#checkExtent(ready, bounds, thrown);
       throw new Error(`${await rowsText(session, table, bounds)}: ${errorText(thrown)}`);
     } finally {
       this.#pace.pause.begin();
@@ -267,6 +268,7 @@ class Backfill {
   async #run({ session, table }: Ready, bounds: Bounds, isFull: boolean): Promise<number> {
     const { changed, ms } = await runBatch(session, this.#settings, table, bounds);
     this.#pace.size.took(ms, isFull);
+    if (changed > 0) this.#pace.streak.wrongRows = 0;
     return changed;
   }
 
@@ -297,16 +299,17 @@ class Backfill {
     }
   }
 
-  /** @throws Error that pauses the job, if the check selects most rows of a batch that was not narrowed down to bad ones */
+  /** @throws Error that pauses the job, if the check selects most rows of batches that were not narrowed down to bad ones */
   async #checkExtent({ session, table }: Ready, bounds: Bounds, thrown: unknown): Promise<void> {
-    if (!(thrown instanceof WrongRows) || thrown.count < WRONG_EVERYWHERE_MIN || this.#task.attempts > 0) return;
+    if (!(thrown instanceof WrongRows) || this.#task.attempts > 0) return;
+    const { streak } = this.#pace;
     const rows = await countWithin(session, table, bounds, 2 * thrown.count);
-    if (rows === 2 * thrown.count) return;
+    streak.wrongRows = rows < 2 * thrown.count ? streak.wrongRows + thrown.count : 0;
+    if (streak.wrongRows < WRONG_EVERYWHERE_MIN) return;
+    const why = `the check selects most rows after the statement, last ${thrown.count} of ${rows}`;
     const where = await rowsText(session, table, bounds);
-    throw this.#task.retryAfter(
-      86_400,
-      `the check selects ${thrown.count} of the ${rows} rows with ${where} after the statement, so one of the two is wrong; these rows are unchanged`,
-    );
+    streak.wrongRows = 0;
+    throw this.#task.pauseJob(`${why} with ${where}; they are unchanged. The statement or the check is wrong`);
   }
 
   /** Whether one row may be the cause. */

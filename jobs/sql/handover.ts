@@ -27,6 +27,8 @@ export interface Handover {
   readonly size: BatchSize;
   readonly guards: Guards;
   readonly pause: Pause;
+  /** Rows that the check has selected since a batch was right. The first tasks over UUIDs have hardly one row each. */
+  readonly streak: { wrongRows: number };
   /** Null after a failure, which may have left a transaction open. */
   readonly connected: Connected | null;
 }
@@ -62,7 +64,14 @@ export function takeOver({ job, metadata }: TaskContext<SqlMetadata>, settings: 
   if (taken?.owner === owner) return taken;
   close(taken);
   const size = new BatchSize({ targetMs: settings.batchMs, rowsMax: settings.rowsMax });
-  return { owner, size, guards: new Guards(settings.guards), pause: new Pause(settings.pauseMs), connected: null };
+  return {
+    owner,
+    size,
+    guards: new Guards(settings.guards),
+    pause: new Pause(settings.pauseMs),
+    streak: { wrongRows: 0 },
+    connected: null,
+  };
 }
 
 export function handOver(handover: Handover): void {

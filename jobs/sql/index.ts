@@ -50,6 +50,14 @@ export class Sql extends Client<SqlMetadata> {
 
   static override readonly dryRun = true;
 
+  static override readonly settable = [
+    'batchSeconds',
+    'batchRows',
+    'lockSeconds',
+    'pauseSeconds',
+    ...Object.keys(GUARD_FIELDS),
+  ];
+
   /** Batches are as large as their time allows, and nothing runs twice. */
   static override readonly commitEvery = 1_000_000;
 
@@ -64,6 +72,12 @@ export class SqlPlan extends Master<SqlMetadata> {
   override async plan({ metadata }: PlannedJob<SqlMetadata>): Promise<Plan> {
     const { planRange } = await import('./plan.ts');
     return planRange(metadata);
+  }
+
+  override async validate(metadata: SqlMetadata): Promise<void> {
+    const { readSettings } = await import('./settings.ts');
+    const { problem } = readSettings(metadata).guards;
+    if (problem !== null) throw new Error(problem);
   }
 
   override async inspectSink(job: InspectedJob<SqlMetadata>): Promise<SinkContents> {

@@ -21,12 +21,6 @@ const READ_MS = 10_000;
 /** For the search of a key with too many rows. One that is not found fails when its batch is cut. */
 const CROWD_MS = 3_000;
 
-/** What workers before format version 7 understand. They would ignore other fields. */
-const FIELDS_OF_VERSION_6 = [
-  ...['url', 'table', 'key', 'statement', 'batchSeconds', 'batchRows', 'lockSeconds'],
-  ...['window', 'timeZone', 'lagMax', 'replicas', 'lockWaitsMax', 'activeMax'],
-];
-
 /** @throws Error that names what is wrong with the metadata, the table or the statement */
 export async function planRange(metadata: SqlMetadata): Promise<Plan> {
   const settings = readSettings(metadata);
@@ -43,7 +37,7 @@ export async function planRange(metadata: SqlMetadata): Promise<Plan> {
       if (statement !== null) bind(statement, table, bounds);
     if (metadata.batchRows !== undefined || rows > settings.rowsMax) await checkCrowds(session, table, settings);
     const carrying = (planned: Planned | undefined) => {
-      const needed = planned ?? (needsVersion7(metadata, settings, table) ? { points: 'plain' } : null);
+      const needed = planned ?? (table.needsVersion7 ? { points: 'plain' } : null);
       return needed === null ? {} : { metadata: { planned: needed } };
     };
     const kind = table.columns.length === 1 ? table.columns[0]?.kind : undefined;
@@ -93,11 +87,6 @@ async function checkCrowds(session: Session, table: Table, { rowsMax }: Settings
     throw thrown;
   });
   if (key !== null) throw crowdedError(table, key, rowsMax);
-}
-
-function needsVersion7(metadata: SqlMetadata, { statements }: Settings, table: Table): boolean {
-  const hasLists = Array.isArray(metadata.key) || Array.isArray(metadata.statement) || statements.length > 1;
-  return hasLists || table.needsVersion7 || Object.keys(metadata).some((field) => !FIELDS_OF_VERSION_6.includes(field));
 }
 
 async function* readAll(

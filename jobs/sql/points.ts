@@ -68,7 +68,8 @@ export function scaleOf(kinds: readonly KeyKind[], planned: Planned | null, { st
     return steps(ordinals, BigInt(planned.first), BigInt(planned.step), BigInt(planned.last) + 1n);
   }
   if (ordinals !== null && family === 'number') return steps(ordinals, 0n, 1n, SAFE);
-  const bits = Math.floor(Math.log2(start));
+  // A logarithm is rounded up just below a power of two.
+  const bits = Math.max(start, 0).toString(2).length - 1;
   if (ordinals === null || family !== 'uuid' || !(bits >= BITS_MIN && bits <= BITS_MAX)) throw unplanned();
   return steps(ordinals, -(UUID_MAX + 1n), 2n ** BigInt(UUID_BITS - bits), UUID_MAX);
 }

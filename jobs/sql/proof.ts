@@ -5,12 +5,12 @@
  */
 import { errorText } from '../../src/base/errors.ts';
 import type { JobId } from '../../src/base/types.ts';
-import type { InspectedJob, SinkContents } from '../../src/jobtype/master.ts';
+import type { InspectedJob, SinkContents, StartingJob } from '../../src/jobtype/master.ts';
 import { connect } from './connect.ts';
-import { fenceState, isMissingFence } from './fence-tables.ts';
+import { fenceNames, fenceState, isMissingFence } from './fence-tables.ts';
 import { forgetKeys } from './planned-keys.ts';
 import { Fence } from './range-fence.ts';
-import { databaseAway, type Session } from './session.ts';
+import { ask, databaseAway, type Session } from './session.ts';
 import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
 import { transaction } from './task-progress.ts';
 
@@ -45,6 +45,23 @@ export async function inspectFence({ id, metadata, isFinal, log }: InspectedJob<
   });
 }
 
+/**
+ * The fence outlives the job in the cluster, and an idempotency key always gives the same id.
+ *
+ * @throws Error if the fence has the progress of an earlier job with this id, which would count as that of the new one
+ */
+export async function checkUnused({ id, metadata, delivery }: StartingJob<SqlMetadata>): Promise<void> {
+  if (delivery !== 'exactly-once') return;
+  const settings = readSettings(metadata);
+  const { job, segment } = fenceNames(settings);
+  const isUsed = await withSession(settings, async (session) => {
+    const { missing } = await fenceState(session, settings);
+    return !missing.includes('job') && (await ask(session, `SELECT 1 FROM ${job} WHERE job = ?`, [id])).rows.length > 0;
+  });
+  if (!isUsed) return;
+  throw new Error(`${segment} has the progress of an earlier job with the id ${id}; submit with another id or key`);
+}
+
 /** Merges the segments of a job that is done into one. @returns why it could not, or null */
 export async function compactFence(metadata: SqlMetadata, job: JobId): Promise<string | null> {
   try {
@@ -62,7 +79,7 @@ export async function compactFence(metadata: SqlMetadata, job: JobId): Promise<s
 }
 
 /** A server that is busy or lost is an outage, so that the Master is asked again. */
-export async function withSession<T>(settings: Settings, body: (session: Session) => Promise<T>): Promise<T> {
+async function withSession<T>(settings: Settings, body: (session: Session) => Promise<T>): Promise<T> {
   const session = await connect(settings.address);
   try {
     return await body(session);

@@ -188,6 +188,6 @@ async function checkTimeZone(session: Session, table: string): Promise<void> {
   const zone = (await session.query(text)).rows[0]?.['zone'] ?? '';
   if (/^([+-]\d\d:\d\d|(Etc\/)?UTC)$/.test(zone)) return;
   throw new Error(
-    `the key of ${table} is a TIMESTAMP, whose values are ambiguous in the time zone ${zone} when clocks change; add "session": ["SET time_zone = '+00:00'"]`,
+    `the key of ${table} is a TIMESTAMP, whose values are ambiguous in the time zone ${zone} when clocks change; add "session": {"time_zone": "+00:00"}`,
   );
 }

@@ -5,7 +5,15 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { RecordBatch } from 'apache-arrow';
-import { mariadbPath, postgresBinDir, startMariadb, startPostgres } from '../../../chaos/servers.ts';
+import {
+  mariadbPath,
+  mysqlPath,
+  otherPostgresBinDir,
+  postgresBinDir,
+  startMariadb,
+  startMysql,
+  startPostgres,
+} from '../../../chaos/servers.ts';
 import { parseAddress } from '../../../jobs/sql/address.ts';
 import { connect } from '../../../jobs/sql/connect.ts';
 import { Sql } from '../../../jobs/sql/index.ts';
@@ -31,7 +39,18 @@ export const SERVERS = [
   { name: 'MariaDB', isAbsent: mariadbPath() === null, start: startMariadb },
 ] as const;
 
-export async function startDatabase({ start }: (typeof SERVERS)[number]): Promise<Database> {
+/** With the servers that PG_BIN and MYSQLD name. */
+export const ALL_SERVERS = [
+  ...SERVERS,
+  {
+    name: 'PostgreSQL of PG_BIN',
+    isAbsent: otherPostgresBinDir() === null,
+    start: (dir: string) => startPostgres(dir, [], otherPostgresBinDir()),
+  },
+  { name: 'MySQL', isAbsent: mysqlPath() === null, start: startMysql },
+] as const;
+
+export async function startDatabase({ start }: (typeof ALL_SERVERS)[number]): Promise<Database> {
   const dir = mkdtempSync(join(tmpdir(), 'polaris-sql-'));
   const server = await start(dir);
   const session = () => connect(parseAddress(server.url));

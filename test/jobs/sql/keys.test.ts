@@ -1,0 +1,291 @@
+/**
+ * Every kind of key on real servers: each row is changed once, no batch exceeds `batchRows`, and a bad row fails alone.
+ */
+import type { RecordBatch } from 'apache-arrow';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { readKeys } from '../../../jobs/sql/key-rows.ts';
+import { KeyWalk } from '../../../jobs/sql/key-walk.ts';
+import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
+import { bind } from '../../../jobs/sql/statement.ts';
+import { findTable } from '../../../jobs/sql/table.ts';
+import { must } from '../../../src/base/assert.ts';
+import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
+
+const BATCH_ROWS = 4;
+
+interface Kind {
+  /** Of the columns `a` and `b`. */
+  readonly types: readonly string[];
+  /** SQL. The row in the middle is the bad one. */
+  readonly keys: readonly string[];
+  readonly on?: RegExp;
+}
+
+const some = (count: number, key: (at: number) => string | bigint) =>
+  Array.from({ length: count }, (_, at) => `${key(at)}`);
+const two = (at: number) => String(at).padStart(2, '0');
+const POSTGRES = /^PostgreSQL/;
+const MYSQL = /^M/;
+const ONES = 'f'.repeat(32);
+
+const KINDS: Readonly<Record<string, Kind>> = {
+  'all signed integers': {
+    types: ['bigint'],
+    keys: [`${-(2n ** 63n)}`, '-1', ...some(12, (at) => 2n ** 60n + BigInt(at)), `${2n ** 63n - 1n}`],
+  },
+  'integers just beyond 2^53': { types: ['bigint'], keys: some(12, (at) => 2n ** 53n - 6n + BigInt(at)) },
+  'unsigned integers': {
+    types: ['bigint unsigned'],
+    keys: ['0', ...some(12, (at) => 2n ** 63n - 6n + BigInt(at)), `${2n ** 64n - 1n}`],
+    on: MYSQL,
+  },
+  fractions: { types: ['decimal(30, 20)'], keys: ['-0.5', ...some(12, (at) => `0.999999999999999999${two(at)}`), '1'] },
+  'decimals of 30 digits': { types: ['decimal(30, 0)'], keys: some(12, (at) => 10n ** 29n + BigInt(at) ** 9n) },
+  'numerics with NaN': { types: ['numeric'], keys: [...some(12, String), "'NaN'"], on: POSTGRES },
+  'UUIDs with the same first bits, and all ones': {
+    types: ['uuid'],
+    keys: [...some(12, (at) => `'${'1'.repeat(30)}${two(at)}'`), `'${ONES}'`],
+    on: /PostgreSQL|MariaDB/,
+  },
+  'binary UUIDs with the same first bits': {
+    types: ['binary(16)'],
+    keys: some(12, (at) => `x'${'1'.repeat(30)}${two(at)}'`),
+    on: MYSQL,
+  },
+  'binary UUIDs up to all ones': { types: ['binary(16)'], keys: ["x'00'", "x'80'", `x'${ONES}'`], on: MYSQL },
+  'UUIDs of versions 1 and 4': {
+    types: ['uuid'],
+    keys: some(12, (at) => `'${two(at)}000000-0000-${at % 2 === 0 ? 1 : 4}000-8000-${two(50 - at)}0000000000'`),
+    on: /MariaDB/,
+  },
+  'microseconds in the hour that is repeated': {
+    types: ['timestamptz'],
+    keys: ["'1890-01-01Z'", ...some(12, (at) => `'2025-10-26 02:30:00.0000${two(at)}+0${1 + (at % 2)}'`)],
+    on: POSTGRES,
+  },
+  'timestamps from -infinity to infinity': {
+    types: ['timestamp'],
+    keys: ["'-infinity'", "'0044-03-15 BC'", ...some(9, (at) => `'2025-01-02 00:00:00.0000${two(at)}'`), "'infinity'"],
+    on: POSTGRES,
+  },
+  microseconds: {
+    types: ['datetime(6)'],
+    keys: [...some(12, (at) => `'2025-01-02 00:00:00.0000${two(at)}'`), "'9999-12-31 23:59:59.999999'"],
+    on: MYSQL,
+  },
+  seconds: { types: ['timestamp'], keys: some(12, (at) => `'2025-01-02 00:00:${two(at)}'`) },
+  dates: { types: ['date'], keys: ["'1969-12-31'", ...some(12, (at) => `'2025-01-${two(at + 1)}'`), "'9999-12-31'"] },
+  'two integers': {
+    types: ['int', 'bigint'],
+    keys: ['0, 7', ...some(12, (at) => `1, ${at}`), '2, -1', `2, ${2n ** 63n - 1n}`],
+  },
+  'a text and a date': {
+    types: ['varchar(9)', 'date'],
+    keys: some(12, (at) => `'${['a', "o''c", 'Ä?'][at % 3]}', '2025-02-${two(at + 1)}'`),
+  },
+};
+
+describe.each(ALL_SERVERS)('$name', (server) => {
+  const isPostgres = POSTGRES.test(server.name);
+  const it = test.skipIf(server.isAbsent);
+  let started: Database | null = null;
+  let tables = 0;
+
+  beforeAll(async () => {
+    if (server.isAbsent) return;
+    started = await startDatabase(server);
+    await started.query('CREATE TABLE sizes (name varchar(9), found int)');
+    if (!isPostgres) return void (await started.query("SET GLOBAL time_zone = '+01:00'"));
+    await started.query("ALTER DATABASE postgres SET timezone = 'Europe/Berlin'");
+    await started.query("ALTER DATABASE postgres SET datestyle = 'German'");
+  });
+  afterAll(() => started?.stop());
+
+  const db = () => must(started, 'the server runs');
+  const value = async (text: string) => Object.values((await db().query(text))[0] ?? {})[0];
+  const tally = async (table: string) =>
+    Object.fromEntries(
+      (await db().query(`SELECT n, count(*) AS found FROM ${table} GROUP BY n`)).map(({ n, found }) => [
+        n,
+        Number(found),
+      ]),
+    );
+
+  /** Counts the changes of each row, and records the size of each batch. */
+  function bump(table: string, key: string, more: Partial<SqlMetadata> = {}): SqlMetadata {
+    const where = `WHERE ${key} >= :start AND ${key} < :end`;
+    const statement = [
+      `UPDATE ${table} SET n = n + 1 ${where}`,
+      `INSERT INTO sizes SELECT '${table}', count(*) FROM ${table} ${where}`,
+    ];
+    return { url: db().url, table, statement, batchRows: BATCH_ROWS, ...more };
+  }
+
+  async function create({ types, keys }: Kind): Promise<{ readonly table: string; readonly key: string }> {
+    const table = `t${++tables}`;
+    const names = ['a', 'b'].slice(0, types.length);
+    const columns = names.map((name, at) => `${name} ${types[at]} NOT NULL`);
+    await db().query(
+      `CREATE TABLE ${table} (${columns}, is_bad int, n int DEFAULT 0, PRIMARY KEY (${names}), CHECK (n * is_bad = 0))`,
+    );
+    const rows = keys.map((key, at) => `(${key}, ${at === keys.length >> 1 ? 1 : 0})`);
+    await db().query(`INSERT INTO ${table} (${names}, is_bad) VALUES ${rows}`);
+    return { table, key: names.length === 1 ? 'a' : '(a, b)' };
+  }
+
+  /** Runs leases until the range is done, and leaves out each point that fails alone. */
+  async function runAll(lease: LeaseOptions): Promise<readonly { readonly point: number; readonly error: string }[]> {
+    const failed = [];
+    for (let [start, epoch] = [lease.start, 1]; start < lease.end; epoch++) {
+      const { cursor, begun, error } = await runLease({ ...lease, start, epoch, attempts: epoch === 1 ? 0 : 1 });
+      if (epoch > 20) throw error;
+      const isAlone = error !== null && begun === cursor + 1;
+      if (isAlone) failed.push({ point: cursor, error: String(error) });
+      start = isAlone ? begun : cursor;
+    }
+    return failed;
+  }
+
+  it.each(Object.entries(KINDS).filter(([, { on }]) => on?.test(server.name) ?? true))('%s', async (_, kind) => {
+    const { table, key } = await create(kind);
+    const lease = { job: table, ...(await planLease(bump(table, key))) };
+    const failed = await runAll(lease);
+    expect(failed).toEqual([{ point: expect.any(Number), error: expect.stringMatching(/\.(a|\(a, b\)) = /) }]);
+    expect(await tally(table)).toEqual({ 0: 1, 1: kind.keys.length - 1 });
+    await db().query(`UPDATE ${table} SET is_bad = 0`);
+    expect(await runLease({ ...lease, epoch: 100 })).toMatchObject({ error: null, cursor: lease.end });
+    expect(await tally(table)).toEqual({ 1: kind.keys.length });
+    expect(Number(await value(`SELECT max(found) FROM sizes WHERE name = '${table}'`))).toBeLessThanOrEqual(BATCH_ROWS);
+  });
+
+  it('rows that were added to a point since the plan are cut into batches too, also by a walk', async () => {
+    const { table, key } = await create({ types: ['int', 'int'], keys: ['1, 0', '2, 0'] });
+    const lease = { job: table, ...(await planLease(bump(table, key))) };
+    await db().query(`INSERT INTO ${table} (a, b) VALUES ${some(13, (at) => `(1, ${at + 1})`)}`);
+    await db().query(`UPDATE ${table} SET is_bad = 0`);
+    expect(await runAll(lease)).toEqual([]);
+    expect(await tally(table)).toEqual({ 1: 15 });
+    const sizes = await db().query(`SELECT found FROM sizes WHERE name = '${table}' ORDER BY found`);
+    expect(sizes.map(({ found }) => Number(found))).toEqual([1, 2, 4, 4, 4]);
+    const session = await db().session();
+    async function* input() {
+      yield* lease.input ?? [];
+    }
+    const walk = new KeyWalk(await findTable(session, readSettings(lease.metadata)), { ...lease, input });
+    const reached = [];
+    for (let step = await walk.next(session, 4); step !== null; step = await walk.next(session, 4))
+      reached.push(step.reached);
+    session.close();
+    expect(reached).toEqual([0, 0, 0, 1, 2]);
+  });
+
+  it('the keys that a plan has no time to read are divided by their first column', async () => {
+    const { table, key } = await create({ types: ['int', 'int'], keys: some(30, (at) => `${at % 5}, ${at}`) });
+    await db().query(`UPDATE ${table} SET is_bad = 0`);
+    const { metadata } = await planLease(bump(table, key));
+    const session = await db().session();
+    const bounds = { start: ['0', '0'], end: ['4', '29'], isEndIncluded: true };
+    const found = await findTable(session, readSettings(metadata));
+    const input: RecordBatch[] = [];
+    for await (const batch of readKeys(session, found, { bounds, rows: 30, deadline: 0, isJson: true }))
+      input.push(batch);
+    session.close();
+    expect(input.map(({ numRows }) => numRows)).toEqual([4]);
+    expect(await runAll({ job: table, start: 0, end: 4, input, metadata })).toEqual([]);
+    expect(await tally(table)).toEqual({ 1: 30 });
+  });
+
+  it('a batch within one tenant reads only its own part of the index', async () => {
+    await db().query('CREATE TABLE tenants (a int, b int, n int, PRIMARY KEY (a, b))');
+    await db().query(`INSERT INTO tenants VALUES ${some(5_000, (at) => `(${at < 4_000 ? 1 : at}, ${at}, 0)`)}`);
+    await db().query(`ANALYZE ${isPostgres ? '' : 'TABLE '}tenants`);
+    const settings = readSettings(bump('tenants', 'ROW(tenants.a, /* then */ b)'));
+    const session = await db().session();
+    const table = await findTable(session, settings);
+    const explain = async (start: readonly string[], end: readonly string[]) => {
+      const { text, values } = bind(must(settings.statements[0], 'there is one'), table, { start, end });
+      return (await session.query(`EXPLAIN ${isPostgres ? '' : 'FORMAT=TRADITIONAL '}${text}`, values)).rows;
+    };
+    const [within, across] = [await explain(['1', '10'], ['1', '20']), await explain(['1', '3995'], ['4005', '0'])];
+    session.close();
+    if (isPostgres)
+      expect(JSON.stringify(within)).toMatch(
+        /Index Cond: \(\(a = '1'::bigint\) AND \(b >= '10'::bigint\) AND \(b < '20'/,
+      );
+    else
+      for (const [plan] of [within, across])
+        expect([plan?.['type'], Number(plan?.['rows']) < 20]).toEqual(['range', true]);
+  });
+
+  it('a value of a key that is not unique is one batch, and is refused if it has more rows than batchRows', async () => {
+    await db().query('CREATE TABLE crowds (id int PRIMARY KEY, a int NOT NULL, n int DEFAULT 0)');
+    await db().query('CREATE INDEX crowds_a ON crowds (a, id)');
+    await db().query(`INSERT INTO crowds (id, a) VALUES ${some(17, (at) => `(${at}, ${at < 12 ? at >> 2 : 3})`)}`);
+    const metadata = bump('crowds', 'a', { key: 'a' });
+    const why =
+      'crowds.a = 3 has more rows than batchRows (4), and a statement cannot take a part of them; use "key": ["a","id"]';
+    await expect(planLease(metadata)).rejects.toThrow(why);
+    expect(await runAll({ job: 'crowds', start: 0, end: 4, metadata })).toEqual([
+      { point: 3, error: expect.stringContaining(why) },
+    ]);
+    expect(await tally('crowds')).toEqual({ 0: 5, 1: 12 });
+    expect(
+      await runAll({ job: 'crowds-2', ...(await planLease(bump('crowds', '(a, id)', { key: ['a', 'id'] }))) }),
+    ).toEqual([]);
+    expect(await tally('crowds')).toEqual({ 1: 5, 2: 12 });
+  });
+
+  it('a plan says so exactly if an older worker would misread it', async () => {
+    const plannedOf = async (kind: Kind) => {
+      const { table } = await create(kind);
+      const statement = `DELETE FROM ${table} WHERE a >= :start AND a < :end`;
+      return (await planLease({ url: db().url, table, statement })).metadata.planned?.points;
+    };
+    const integers = { types: ['bigint'], keys: ['-9007199254740991', '9007199254740990'] };
+    expect(await plannedOf(integers)).toBe(undefined);
+    expect(await plannedOf({ types: ['varchar(9)'], keys: ["'a'"] })).toBe(undefined);
+    expect(await plannedOf({ types: ['bigint'], keys: ['9007199254740991'] })).toBe('steps');
+  });
+
+  it('a statement that cannot include the greatest value of a type is refused, and so is a range over times', async () => {
+    const { table } = await create({ types: ['bigint'], keys: [`${2n ** 63n - 1n}`] });
+    const statement = `DELETE FROM ${table} WHERE a BETWEEN :start AND :end - 1`;
+    await expect(planLease({ url: db().url, table, statement })).rejects.toThrow('no value follows the greatest key');
+    const dated = await create({ types: ['date'], keys: ["'2025-01-01'"] });
+    const { error } = await runLease({ job: dated.table, start: 0, end: 9, metadata: bump(dated.table, 'a') });
+    expect(String(error)).toContain('leave out --start and --end');
+  });
+
+  test.skipIf(server.isAbsent || !isPostgres)(
+    'a primary key may include columns, and partitions may have the only indexes',
+    async () => {
+      await db().query('CREATE TABLE covering (a int, x int, n int DEFAULT 0, PRIMARY KEY (a) INCLUDE (x))');
+      await db().query('CREATE TABLE parted (a int, x int, n int DEFAULT 0) PARTITION BY LIST (x)');
+      await db().query('CREATE TABLE parted_0 PARTITION OF parted (PRIMARY KEY (a)) FOR VALUES IN (0)');
+      await db().query('CREATE TABLE parted_1 PARTITION OF parted FOR VALUES IN (1)');
+      await expect(planLease(bump('parted', 'a'))).rejects.toThrow(
+        'no index of the partition parted_1 of parted begins with a',
+      );
+      await db().query('CREATE INDEX ON parted_1 (a)');
+      for (const table of ['covering', 'parted']) {
+        await db().query(`INSERT INTO ${table} SELECT i, i % 2 FROM generate_series(1, 9) i`);
+        const planned = await planLease(bump(table, 'a'));
+        expect(planned.metadata.planned).toEqual({ points: 'plain' });
+        expect(await runAll({ job: table, ...planned })).toEqual([]);
+        expect(await tally(table)).toEqual({ 1: 9 });
+      }
+    },
+  );
+
+  test.skipIf(server.isAbsent || isPostgres)('times that MySQL cannot compare are refused', async () => {
+    await db().query("SET SESSION sql_mode = ''");
+    const { table } = await create({ types: ['date'], keys: ["'0000-00-00'", "'2025-01-01'"] });
+    await expect(planLease(bump(table, 'a'))).rejects.toThrow('has the invalid date 0000-00-00');
+    const stamped = await create({ types: ['timestamp'], keys: ["'2025-01-01'"] });
+    await db().query("INSERT INTO mysql.time_zone VALUES (9999, 'N')");
+    await db().query("INSERT INTO mysql.time_zone_name VALUES ('Test/Zone', 9999)");
+    await db().query("INSERT INTO mysql.time_zone_transition_type VALUES (9999, 0, 3600, 0, 'T')");
+    await db().query("SET GLOBAL time_zone = 'Test/Zone'");
+    await expect(planLease(bump(stamped.table, 'a'))).rejects.toThrow('ambiguous in the time zone Test/Zone');
+  });
+});
