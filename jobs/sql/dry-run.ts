@@ -7,55 +7,43 @@ import { runBatch } from './batch-run.ts';
 import { BatchSize } from './batch-size.ts';
 import { connect } from './connect.ts';
 import { Guards } from './guards.ts';
-import { estimatedRowsWithin } from './key-queries.ts';
-import { KeyWalk } from './key-walk.ts';
+import { countWithin, estimatedRowsWithin } from './key-queries.ts';
+import { KeyWalk, type Step } from './key-walk.ts';
 import type { Bounds } from './keys.ts';
-import type { Session } from './session.ts';
-import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
-import { bind, shown } from './statement.ts';
-import { findTable, type Table } from './table.ts';
+import { checkTransactions } from './preflight-statements.ts';
+import { fromCheck, reading, type Subject, subjectOf } from './preflight-subject.ts';
+import type { Row } from './session.ts';
+import { readSettings, type SqlMetadata } from './settings.ts';
+import { bind, type Statement, shown } from './statement.ts';
+import { findTable } from './table.ts';
 
 /** The estimate needs a batch that is not dominated by its first access to the table. */
 const TARGET_MS = 250;
 const BATCHES_MAX = 4;
-/** Lines of the plan of the server. */
+/** Lines of the plan of one statement. */
 const PLAN_LINES_MAX = 12;
 
 interface Trial {
   readonly changed: number;
+  /** Of the statements and one check, as in the job. */
   readonly ms: number;
+  /** Rows that the check selects. */
+  readonly wrongBefore: number;
+  readonly wrongAfter: number;
 }
 
-export async function describeRun(task: TaskContext<SqlMetadata>): Promise<void> {
+type Task = TaskContext<SqlMetadata>;
+
+export async function describeRun(task: Task): Promise<void> {
   const settings = readSettings(task.metadata);
   const session = await connect(settings.address);
   const guards = new Guards(settings.guards);
   try {
     const table = await findTable(session, settings);
-    const walk = new KeyWalk(table, task);
+    // The preflight has given its warnings.
+    const job = { metadata: task.metadata, delivery: task.delivery, range: null, warn: () => {} };
     const hold = await guards.holds(session);
-    const size = new BatchSize({ targetMs: TARGET_MS, rowsMax: settings.rowsMax });
-    const first = await walk.next(session, size.rows);
-    if (first === null) return task.log(`${settings.table} has no rows in this range`);
-    task.log('The first batch, which was rolled back:');
-    for (const statement of settings.statements) task.log(shown(statement, table, first.bounds));
-    let [batch, trial] = [first, await tryBatch(session, settings, table, first.bounds)];
-    task.log(`It changes ${count(trial.changed, 'row')} in ${Math.ceil(trial.ms)} ms.`);
-    for (const line of await planOf(session, settings, table, first.bounds)) task.log(line);
-    for (let tries = 1; tries < BATCHES_MAX && trial.ms < TARGET_MS / 2 && !batch.isLast; tries++) {
-      size.took(trial.ms, true);
-      batch = (await walk.next(session, size.rows)) ?? batch;
-      trial = await tryBatch(session, settings, table, batch.bounds);
-    }
-    if (!batch.isLast) {
-      const total = await estimatedRowsWithin(session, table, await walk.batches.boundsOf(session, task));
-      const seconds = ((total ?? 0) / size.rows) * (trial.ms / 1_000);
-      task.log(
-        total === null
-          ? `Run ANALYZE ${settings.table} for an estimate of all rows.`
-          : `There are about ${count(total, 'row')}: ${duration(seconds)} for one worker.`,
-      );
-    }
+    await describeBatches(task, subjectOf(session, settings, table, job));
     if (hold !== null) task.log(`The job would wait now: ${hold.reason}.`);
   } finally {
     guards.close();
@@ -63,28 +51,97 @@ export async function describeRun(task: TaskContext<SqlMetadata>): Promise<void>
   }
 }
 
-async function tryBatch(session: Session, settings: Settings, table: Table, bounds: Bounds): Promise<Trial> {
-  await session.begin(settings);
+async function describeBatches(task: Task, subject: Subject): Promise<void> {
+  const { session, settings, table } = subject;
+  const canRollBack = await reading(session, () => checkTransactions(subject));
+  const walk = new KeyWalk(table, task);
+  const size = new BatchSize({ targetMs: TARGET_MS, rowsMax: settings.rowsMax });
+  const first = await walk.next(session, size.rows);
+  if (first === null) return task.log(`${settings.table} has no rows in this range`);
+  const fate = canRollBack ? 'was rolled back' : 'was not run, because a rollback would not undo it';
+  task.log(settings.statements.length === 0 ? 'The first batch:' : `The first batch, which ${fate}:`);
+  const queries = settings.statements.length === 0 ? subject.queries : subject.statements;
+  for (const { statement } of queries) task.log(shown(statement, table, first.bounds).trim());
+  if (!canRollBack) return;
+  let batch: Step = first;
+  let trial = await tryBatch(subject, first.bounds);
+  for (const line of outcomeOf(subject, trial)) task.log(line);
+  for (const { label, statement } of queries) {
+    if (queries.length > 1) task.log(`The plan of ${label}:`);
+    for (const line of await planOf(subject, statement, first.bounds)) task.log(`  ${line}`);
+  }
+  if (first.isLast) return;
+  for (let tries = 1; tries < BATCHES_MAX && trial.ms < TARGET_MS / 2; tries++) {
+    size.took(trial.ms, true);
+    const next = await walk.next(session, size.rows);
+    // The last one can have a few rows only.
+    if (next === null || next.isLast) break;
+    [batch, trial] = [next, await tryBatch(subject, next.bounds)];
+  }
+  const total = await estimatedRowsWithin(session, table, await walk.batches.boundsOf(session, task));
+  if (total === null) return task.log(`Run ANALYZE ${settings.table} for an estimate of all rows.`);
+  const rows = Math.max(1, await countWithin(session, table, batch.bounds, settings.rowsMax));
+  task.log(`There are about ${count(total, 'row')}: ${duration(((total / rows) * trial.ms) / 1_000)} for one worker.`);
+}
+
+async function tryBatch(subject: Subject, bounds: Bounds): Promise<Trial> {
+  const { session, settings, table } = subject;
+  const { statements, lockMs, statementMs } = settings;
+  const run = async (): Promise<Trial> => {
+    const wrongBefore = statements.length === 0 ? 0 : await countWrong(subject, bounds);
+    const { changed, ms } = await runBatch(session, { statements, check: null }, table, bounds);
+    const checkedAt = performance.now();
+    const wrongAfter = await countWrong(subject, bounds);
+    return { changed, ms: Math.max(0, ms) + performance.now() - checkedAt, wrongBefore, wrongAfter };
+  };
+  const limits = { lockMs, statementMs, statementCount: statements.length + 2, readOnly: statements.length === 0 };
   try {
-    return await runBatch(session, settings, table, bounds);
+    return await reading(session, run, limits);
   } catch (thrown) {
     throw new Error(`the first batches fail: ${errorText(thrown)}`, { cause: thrown });
-  } finally {
-    await session.rollback();
   }
 }
 
-async function planOf(session: Session, settings: Settings, table: Table, bounds: Bounds): Promise<readonly string[]> {
-  const [statement] = settings.statements;
-  if (statement === undefined) return [];
+async function countWrong({ session, settings: { check }, table }: Subject, bounds: Bounds): Promise<number> {
+  if (check === null) return 0;
+  const { text, values } = bind(check, table, bounds);
+  const { rows } = await session.query(fromCheck('count(*) AS wrong', text), values);
+  return Number(rows[0]?.['wrong']);
+}
+
+function outcomeOf({ settings }: Subject, { changed, ms, wrongBefore, wrongAfter }: Trial): readonly string[] {
+  if (settings.statements.length === 0) return [`It selects ${count(wrongAfter, 'row')} in ${Math.ceil(ms)} ms.`];
+  const lines = [`It changes ${count(changed, 'row')} in ${Math.ceil(ms)} ms.`];
+  if (settings.check === null) return lines;
+  lines.push(`The check selects ${count(wrongBefore, 'row')} before it, and ${count(wrongAfter, 'row')} after it.`);
+  if (wrongBefore === 0) {
+    lines.push(
+      'Warning: a check that selects no row before the statement may never select any; <> is not true for NULL.',
+    );
+  }
+  if (wrongAfter > 0)
+    lines.push('Warning: the job would not commit the rows that the check selects after the statement.');
+  return lines;
+}
+
+async function planOf({ session, table }: Subject, statement: Statement, bounds: Bounds): Promise<readonly string[]> {
   const { text, values } = bind(statement, table, bounds);
-  const { rows } = await session.query(`EXPLAIN ${text}`, values);
-  const lines = rows.map((row) =>
-    session.dialect === 'postgres'
-      ? (row['QUERY PLAN'] ?? '')
-      : `${row['table']}: ${row['type']}, key ${row['key']}, ${row['rows']} rows, ${row['Extra']}`,
-  );
-  return lines.slice(0, PLAN_LINES_MAX).map((line) => `  ${line}`);
+  // Since MySQL 9.5 the default is a tree, which it cannot make for every statement.
+  const explain = session.dialect === 'mysql' ? 'EXPLAIN FORMAT=TRADITIONAL' : 'EXPLAIN';
+  try {
+    const { rows } = await reading(session, () => session.query(`${explain} ${text}`, values));
+    return rows.slice(0, PLAN_LINES_MAX).map((row) => row['QUERY PLAN'] ?? accessOf(row));
+  } catch (thrown) {
+    // The statement has run, so this is a right that only EXPLAIN needs.
+    if (session.failureOf(thrown) === 'away') throw thrown;
+    return [`no plan: ${errorText(thrown)}`];
+  }
+}
+
+/** One row of MySQL's plan, in which any column can be NULL. */
+function accessOf({ table, type, key, rows, Extra: extra }: Row): string {
+  const parts = [type, key && `key ${key}`, rows && `${rows} rows`, extra].filter(Boolean).join(', ');
+  return table ? `${table}: ${parts}` : parts;
 }
 
 function count(value: number, what: string): string {

@@ -12,6 +12,7 @@ import {
   type Plan,
   type PlannedJob,
   type SinkContents,
+  type StartingJob,
 } from '../../src/jobtype/master.ts';
 import { CONNECTION_FIELDS } from './connection-fields.ts';
 import { GUARD_FIELDS } from './guard-fields.ts';
@@ -26,7 +27,7 @@ const oneOrList = (item: object) => ({ anyOf: [item, { type: 'array', minItems: 
 export class Sql extends Client<SqlMetadata> {
   static override readonly metadata = {
     type: 'object',
-    required: ['url', 'table', 'statement'],
+    required: ['url', 'table'],
     additionalProperties: false,
     properties: {
       ...CONNECTION_FIELDS,
@@ -63,12 +64,18 @@ export class Sql extends Client<SqlMetadata> {
 
   override async work(task: TaskContext<SqlMetadata>): Promise<void> {
     if (task.dryRun) return (await import('./dry-run.ts')).describeRun(task);
+    if (task.metadata.statement === undefined) return (await import('./check-job.ts')).checkRows(task);
     const { work } = await import('./backfill.ts');
     await work(task);
   }
 }
 
 export class SqlPlan extends Master<SqlMetadata> {
+  override async preflight(job: StartingJob<SqlMetadata>): Promise<void> {
+    const { preflight } = await import('./preflight.ts');
+    await preflight(job);
+  }
+
   override async plan({ metadata }: PlannedJob<SqlMetadata>): Promise<Plan> {
     const { planRange } = await import('./plan.ts');
     return planRange(metadata);

@@ -2,9 +2,21 @@
  * The fields of the metadata that override checks of the preflight. Every node loads this file, so it imports nothing.
  */
 
+const CHECKS = [
+  'range',
+  'moving-key',
+  'null-keys',
+  'row-security',
+  'no-transactions',
+  'publication',
+  'warnings',
+] as const;
+
+export type CheckName = (typeof CHECKS)[number];
+
 export interface PreflightMetadata {
   /** Names of checks whose findings are accepted. */
-  readonly allow?: readonly string[];
+  readonly allow?: readonly CheckName[];
 }
 
-export const PREFLIGHT_FIELDS = { allow: { type: 'array', maxItems: 16, items: { type: 'string' } } };
+export const PREFLIGHT_FIELDS = { allow: { type: 'array', maxItems: 16, items: { type: 'string', enum: CHECKS } } };

@@ -17,6 +17,7 @@ import { datasetGet } from './dataset/dataset-get.ts';
 import { datasetList, datasetPin, datasetRemove, datasetShow, datasetUnpin } from './dataset/dataset-list.ts';
 import { datasetPut } from './dataset/dataset-put.ts';
 import { query } from './dataset/query.ts';
+import { jobCheck } from './job/job-check.ts';
 import { jobApprove, jobCancel, jobPause, jobResume } from './job/job-control.ts';
 import { jobFailures } from './job/job-failures.ts';
 import { jobInit } from './job/job-init.ts';
@@ -65,6 +66,7 @@ export const COMMANDS: readonly (CliCommand | CommandGroup)[] = [
       jobFailures,
       jobLogs,
       jobVerify,
+      jobCheck,
       jobResult,
       jobKeys,
       jobReport,

@@ -1,0 +1,297 @@
+/**
+ * The trials of the preflight: runs the statements for a few small ranges, looks at what they did, and rolls back.
+ *
+ * The application writes meanwhile, so a difference counts only if the rollback undoes it, or if a second trial has it too. A
+ * trial that meets a bad or a locked row shows nothing.
+ *
+ * Invariant: no statement runs for rows before it has changed none for an empty range; that one ends at its first row where
+ * the syntax allows it.
+ */
+import { errorText } from '../../src/base/errors.ts';
+import { countWithin, keysOf, keyText, outerKeys } from './key-queries.ts';
+import type { Bounds, Key } from './keys.ts';
+import { movesKey, ownWrites, refusalOf } from './preflight-statements.ts';
+import { type Query, reading, rightRange, type Subject } from './preflight-subject.ts';
+import { type Answer, ask, type Limits } from './session.ts';
+import { bind } from './statement.ts';
+import { writesOf } from './syntax-writes.ts';
+
+/** Three keys that exist, ascending, and the keys from the first on that are watched. */
+interface Sample {
+  readonly first: Key;
+  readonly middle: Key;
+  readonly last: Key;
+  readonly watched: Bounds;
+}
+
+/** Rows of the table of the job. */
+interface Written {
+  readonly inserted: number;
+  readonly updated: number;
+  readonly deleted: number;
+}
+
+const TRIAL: Limits = { lockMs: 100, statementMs: 500 };
+/** No further trial begins after this time. */
+const TRIALS_MS = 6_000;
+/** Rows of half a sample. */
+const HALF_ROWS = 100;
+/** Samples are among the first rows, which an OFFSET reaches at once, and the last. */
+const REACH_ROWS = 10_000;
+const WATCHED_ROWS = 1_000;
+
+/** Ends a statement at its first row. PostgreSQL has no LIMIT for that, so the row raises an error with this word. */
+const FIRST_ROW = 'polaris_first_row';
+const STOP = { postgres: `RETURNING ('${FIRST_ROW}' || random())::int`, mysql: 'LIMIT 1' };
+
+const POSTGRES_WRITTEN = `WITH RECURSIVE family (oid) AS (SELECT to_regclass(?)::oid
+  UNION SELECT i.inhrelid FROM pg_inherits i JOIN family f ON f.oid = i.inhparent)
+  SELECT sum(pg_stat_get_xact_tuples_inserted(oid)) AS inserted, sum(pg_stat_get_xact_tuples_updated(oid)) AS updated,
+  sum(pg_stat_get_xact_tuples_deleted(oid)) AS deleted FROM family`;
+const MYSQL_IS_VIEW = `SELECT 1 FROM information_schema.tables
+  WHERE table_schema = coalesce(?, database()) AND table_name = ? AND table_type = 'VIEW'`;
+/** The warning of MySQL after a ROLLBACK that has left changes. */
+const INCOMPLETE_ROLLBACK = /^warning 1196:/;
+
+/** A trial has met a bad or a locked row, or took too long. */
+class Inconclusive extends Error {}
+
+/** An error that all rows would have. */
+class Refusal extends Error {}
+
+export async function tryStatements(subject: Subject): Promise<void> {
+  const deadline = performance.now() + TRIALS_MS;
+  const samples = await reading(subject.session, () => samplesOf(subject));
+  const trials = new Trials(subject, deadline);
+  let doubt: string | null = null;
+  let isTried = false;
+  for (const [at, sample] of samples.entries()) {
+    try {
+      if (await trials.reachesOut(sample.middle)) return;
+      const hasChanged = await trials.watch(sample);
+      isTried = true;
+      // The first sample has a single row.
+      if (hasChanged && at > 0) return await trials.divide(sample);
+    } catch (thrown) {
+      if (!(thrown instanceof Inconclusive)) throw thrown;
+      doubt ??= thrown.message;
+    }
+  }
+  if (!isTried && doubt !== null)
+    subject.warn(`no trial of the job was complete, so its range is not tested: ${doubt}`);
+}
+
+/** One row; then the first rows, later ones and the last, since a statement often changes only old or only new rows. */
+async function samplesOf({ session, settings, table, bounds }: Subject): Promise<readonly Sample[]> {
+  const outer = await outerKeys(session, table, bounds);
+  if (outer === null) return [];
+  const all: Bounds = { start: outer[0], end: outer[1], isEndIncluded: true };
+  const rows = await countWithin(session, table, all, REACH_ROWS);
+  const half = Math.max(1, Math.min(HALF_ROWS, Math.floor(settings.rowsMax / 2), Math.floor((rows - 1) / 2)));
+  const from = (offset: number) => [offset, offset + half, offset + 2 * half, offset + WATCHED_ROWS];
+  const places = [[0, 0, 1, WATCHED_ROWS], from(0), from(Math.floor(rows / 2))].map((offsets) =>
+    offsets.map((offset) => ({ offset, limit: 1 })),
+  );
+  const lastRows = [2 * half, half, 0].map((offset) => ({ offset, limit: 1, isDescending: true }));
+  const samples: Sample[] = [];
+  for (const slices of [...places, lastRows]) {
+    const [first, middle, last = outer[1], far] = (await keysOf(session, table, all, slices)).map(([key]) => key);
+    if (first === undefined || middle === undefined) continue;
+    const watched = far === undefined ? { ...all, start: first } : { start: first, end: far };
+    // A value of a key that is not unique can have any number of rows.
+    const isSmall = table.isUnique || (await countWithin(session, table, watched, 2 * WATCHED_ROWS)) < 2 * WATCHED_ROWS;
+    samples.push({ first, middle, last: isSmall ? last : first, watched });
+  }
+  return samples;
+}
+
+class Trials {
+  readonly #subject: Subject;
+  #deadline: number;
+  /** Statements whose syntax does not allow `STOP`. */
+  readonly #unstoppable = new Set<Query>();
+
+  constructor(subject: Subject, deadline: number) {
+    this.#subject = subject;
+    this.#deadline = deadline;
+  }
+
+  /** Whether a statement changes rows for the empty range at a key. A key that exists is needed to show an included end. */
+  async reachesOut(key: Key): Promise<boolean> {
+    const { statements, table, repeats } = this.#subject;
+    for (const query of statements) {
+      if (!(await this.#changesAny(query, { start: key, end: key }))) continue;
+      const why = `${query.label} changes rows for the empty range from ${keyText(key)} to ${keyText(key)}, so batches change rows that are not theirs`;
+      repeats('range', `${why}; write ${rightRange(table)}`);
+      return true;
+    }
+    return false;
+  }
+
+  /** Looks for keys that the statements move or add. @returns whether they changed any row */
+  async watch({ first, last, watched }: Sample): Promise<boolean> {
+    const subject = this.#subject;
+    const { session, table, bounds } = subject;
+    if (keyText(first) === keyText(last)) return false;
+    const look = async () => {
+      const [keys = []] = await keysOf(session, table, watched, [{ limit: 3 * WATCHED_ROWS }]);
+      return { keys: tally(keys), ends: JSON.stringify(await outerKeys(session, table, bounds)) };
+    };
+    const before = await reading(session, look);
+    const { counts, written, during } = await this.#trial(async () => {
+      const done = await this.#runAll({ start: first, end: last });
+      return { ...done, during: await look() };
+    });
+    const after = await reading(session, look);
+    const rowsOf = (key: string) => [before, during, after].map(({ keys }) => keys.get(key) ?? 0) as Counts;
+    const added = [...during.keys.keys()].find((key) => isAdded(rowsOf(key)));
+    const gone = [...before.keys.keys()].find((key) => isGone(rowsOf(key)));
+    // A planned job ends behind the greatest key that there is now; a given range may go further.
+    const isWithin = (before.ends === during.ends) === (bounds === null);
+    if (gone !== undefined && written.updated > 0 && written.deleted === 0) {
+      movesKey(subject, `in a trial the job changed the key ${gone}`);
+    } else if (added !== undefined || (written.inserted > 0 && isWithin)) {
+      const why = `in a trial the job added rows within its own range of ${table.label}, and a later batch would work on them too`;
+      subject.repeats('moving-key', `${why}; write them to another table, or beyond the greatest key`);
+    }
+    return counts.some((count) => count > 0);
+  }
+
+  /** Two adjacent ranges must change as many rows as both together. */
+  async divide({ first, middle, last }: Sample): Promise<void> {
+    const { statements, table, refuse, isOpen } = this.#subject;
+    if (!isOpen('range')) return;
+    const countsOf = async (start: Key, end: Key) => (await this.#trial(() => this.#runAll({ start, end }))).counts;
+    const measure = async () => {
+      const [whole, left, right] = [
+        await countsOf(first, last),
+        await countsOf(first, middle),
+        await countsOf(middle, last),
+      ];
+      return whole.map((count, at) => [count, (left[at] ?? 0) + (right[at] ?? 0)] as const);
+    };
+    const once = await measure();
+    // An upsert counts a row differently when it meets it again.
+    const isCounted = ({ terms }: Query) => writesOf(terms).every(({ verb }) => verb !== 'upsert');
+    const at = statements.findIndex((query, index) => isCounted(query) && once[index]![1] < once[index]![0]);
+    if (at < 0 || String((await measure())[at]) !== String(once[at])) return;
+    const [whole, parts] = once[at]!;
+    const why = `${statements[at]?.label} changes ${whole} rows from ${keyText(first)} to ${keyText(last)} in one batch, and ${parts} in two, so rows would be left out`;
+    refuse('range', `${why}; write ${rightRange(table)}`);
+  }
+
+  async #changesAny(query: Query, bounds: Bounds): Promise<boolean> {
+    const { session, table } = this.#subject;
+    if (query.statement.verb !== 'SELECT' && !this.#unstoppable.has(query)) {
+      const { text, values } = bind(query.statement, table, bounds);
+      const found = await this.#trial(() =>
+        session.query(`${text}\n${STOP[session.dialect]}`, values).then(
+          (answer) => changedBy(query, answer) > 0,
+          (thrown) => {
+            if (errorText(thrown).includes(FIRST_ROW)) return true;
+            if (/^(wrong|rows)$/.test(session.failureOf(thrown))) return null;
+            throw thrown;
+          },
+        ),
+      );
+      // The parts of a WITH that come before its last are not stopped.
+      if (found === true || (found === false && query.statement.verb !== 'WITH')) return found;
+      this.#unstoppable.add(query);
+    }
+    const { counts, written } = await this.#trial(() => this.#runAll(bounds, [query]));
+    return counts.some((count) => count > 0) || written.inserted + written.updated + written.deleted > 0;
+  }
+
+  /** Inside of a trial. */
+  async #runAll(bounds: Bounds, queries = this.#subject.statements): Promise<{ counts: number[]; written: Written }> {
+    const subject = this.#subject;
+    const { session, table } = subject;
+    const before = session.dialect === 'postgres' ? await postgresWritten(subject) : null;
+    const counts: number[] = [];
+    for (const query of queries) {
+      const { text, values } = bind(query.statement, table, bounds);
+      const answer = await session.query(text, values).catch((thrown) => {
+        throw session.failureOf(thrown) === 'wrong'
+          ? new Refusal(errorText(refusalOf(subject, query, thrown)))
+          : thrown;
+      });
+      counts.push(changedBy(query, answer));
+    }
+    if (before === null) return { counts, written: await mysqlWritten(subject, queries, counts) };
+    const after = await postgresWritten(subject);
+    const since = (what: keyof Written) => after[what] - before[what];
+    return { counts, written: { inserted: since('inserted'), updated: since('updated'), deleted: since('deleted') } };
+  }
+
+  /** @throws Inconclusive; Refusal; an error of an outage */
+  async #trial<T>(body: () => Promise<T>): Promise<T> {
+    const { session, statements } = this.#subject;
+    if (performance.now() > this.#deadline) throw new Inconclusive('the trials took too long');
+    const checked = async (): Promise<T> => {
+      try {
+        return await body();
+      } catch (thrown) {
+        const isFinal = thrown instanceof Refusal || session.failureOf(thrown) === 'away';
+        throw isFinal ? thrown : new Inconclusive(errorText(thrown));
+      } finally {
+        if (session.dialect === 'mysql') await this.#checkRollback();
+      }
+    };
+    return reading(session, checked, { ...TRIAL, statementCount: statements.length + 1 });
+  }
+
+  /** MySQL hides triggers from a user without the right TRIGGER, and only warns of what a rollback has left. */
+  async #checkRollback(): Promise<void> {
+    const { session, refuse } = this.#subject;
+    const warning = await session.change('ROLLBACK').then(() => '', errorText);
+    if (!INCOMPLETE_ROLLBACK.test(warning)) return;
+    const why =
+      'a trigger, routine or view that this user cannot see writes to a table without transactions, and a trial has left its rows there';
+    refuse('no-transactions', `${why}; change its engine to InnoDB`);
+    this.#deadline = 0;
+    throw new Inconclusive(why);
+  }
+}
+
+/** Rows of one key before a trial, in it, and after its rollback. */
+type Counts = [before: number, during: number, after: number];
+
+function isAdded([before, during, after]: Counts): boolean {
+  return during > Math.max(before, after);
+}
+
+function isGone([before, during, after]: Counts): boolean {
+  return during < Math.min(before, after);
+}
+
+function tally(keys: readonly Key[]): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>();
+  for (const key of keys.map(keyText)) counts.set(key, (counts.get(key) ?? 0) + 1);
+  return counts;
+}
+
+/** The rows that a query returns are not changes. */
+function changedBy({ statement: { verb } }: Query, { rows, count }: Answer): number {
+  return verb === 'SELECT' || (verb === 'WITH' && rows.length > 0) ? 0 : count;
+}
+
+/** Counters of the session, which include what triggers and functions write. */
+async function postgresWritten({ session, table }: Subject): Promise<Written> {
+  const [row] = (await ask(session, POSTGRES_WRITTEN, [table.name])).rows;
+  return { inserted: Number(row?.['inserted']), updated: Number(row?.['updated']), deleted: Number(row?.['deleted']) };
+}
+
+/** From the text, since a trigger of MySQL cannot write other rows of its table. */
+async function mysqlWritten(subject: Subject, queries: readonly Query[], counts: readonly number[]): Promise<Written> {
+  const { session, table } = subject;
+  const rowsOf = (verbs: RegExp) =>
+    queries.reduce(
+      (sum, query, at) =>
+        sum + (ownWrites(subject, query).some(({ verb }) => verbs.test(verb)) ? (counts[at] ?? 0) : 0),
+      0,
+    );
+  // A row can leave a view, and keep its key.
+  const isView =
+    (await ask(session, MYSQL_IS_VIEW, [table.path.at(-2) ?? null, table.path.at(-1) ?? ''])).rows.length > 0;
+  return { inserted: rowsOf(/insert/), updated: isView ? 0 : rowsOf(/update/), deleted: rowsOf(/delete|upsert/) };
+}

@@ -1,0 +1,75 @@
+/**
+ * The preflight of a backfill: what is checked before the first write, at the submit and when a job starts later.
+ *
+ * It refuses only what would give a wrong result or do harm. The catalog and the text of the statements come first; only if all
+ * written tables have transactions are the statements tried.
+ *
+ * Invariants: it commits nothing; it ends within PREFLIGHT_MS; no bad or locked row makes it refuse a job.
+ */
+import { PolarisError } from '../../src/base/errors.ts';
+import type { StartingJob } from '../../src/jobtype/master.ts';
+import { connect } from './connect.ts';
+import { Guards } from './guards.ts';
+import { checkDurability, checkFence } from './preflight-fence.ts';
+import { checkNullKeys, checkRepeatedKeys } from './preflight-keys.ts';
+import { checkRowSecurity, checkSyntax, checkTexts, checkTransactions } from './preflight-statements.ts';
+import { reading, type Subject, subjectOf } from './preflight-subject.ts';
+import { tryStatements } from './preflight-trial.ts';
+import { databaseAway, type Session } from './session.ts';
+import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
+import { findTable } from './table.ts';
+
+/** Less than a call of a Master may take, so that the error names the cause. */
+const PREFLIGHT_MS = 19_000;
+
+/** @throws Error with the cause and the fix; PolarisError SERVICE_UNAVAILABLE if the database cannot answer now */
+export async function preflight(job: StartingJob<SqlMetadata>): Promise<void> {
+  const settings = readSettings(job.metadata);
+  if (settings.statements.length === 0 && job.delivery === 'exactly-once') {
+    throw new Error(
+      'a job without "statement" only checks, and keeps no progress in the database; add --delivery at-least-once',
+    );
+  }
+  const connecting = connect(settings.address);
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<never>((_, reject) => {
+    const why = new Error(`the checks before the job did not end within ${PREFLIGHT_MS / 1_000} s`);
+    timer = setTimeout(() => reject(databaseAway(settings.address, why)), PREFLIGHT_MS);
+  });
+  try {
+    await Promise.race([connecting.then((session) => inspect(session, settings, job)), late]);
+  } finally {
+    clearTimeout(timer);
+    // This also rolls back a trial that is late.
+    connecting.then((session) => session.close()).catch(() => {});
+  }
+}
+
+async function inspect(session: Session, settings: Settings, job: StartingJob<SqlMetadata>): Promise<void> {
+  try {
+    const table = await reading(session, () => findTable(session, settings));
+    await checkAll(subjectOf(session, settings, table, job));
+  } catch (thrown) {
+    const isPassing =
+      !(thrown instanceof PolarisError) && /^(away|locked|slow|conflict)$/.test(session.failureOf(thrown));
+    throw isPassing ? databaseAway(settings.address, thrown) : thrown;
+  }
+}
+
+async function checkAll(subject: Subject): Promise<void> {
+  const { session, settings } = subject;
+  const canRollBack = await reading(session, async () => {
+    await checkRowSecurity(subject);
+    return checkTransactions(subject);
+  });
+  await checkSyntax(subject);
+  await reading(session, () => checkTexts(subject));
+  const guards = new Guards(settings.guards);
+  await guards.checkRights(session).finally(() => guards.close());
+  await checkNullKeys(subject);
+  await checkRepeatedKeys(subject);
+  if (settings.statements.length === 0) return;
+  if (subject.isExactlyOnce) await checkFence(subject);
+  if (canRollBack) await tryStatements(subject);
+  await checkDurability(subject);
+}

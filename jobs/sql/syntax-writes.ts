@@ -1,0 +1,125 @@
+/**
+ * Which tables a text of SQL writes, and which routines it calls. The names are as written; the catalog says what they mean.
+ */
+import { isSameName, levelsOf, splitAt, type Term } from './syntax.ts';
+
+export interface Write {
+  /** `upsert` inserts rows, or changes or replaces existing ones. */
+  readonly verb: 'insert' | 'upsert' | 'update' | 'delete';
+  readonly path: readonly string[];
+  /** Columns of existing rows that get another value. */
+  readonly columns: readonly string[];
+  /** False for a table of a multi-table UPDATE that is written only if it has one of the columns. */
+  readonly isCertain: boolean;
+}
+
+interface Source {
+  readonly path: readonly string[];
+  /** Its alias, or the last part of its name. */
+  readonly alias: string;
+}
+
+const MODIFIER = /^(LOW_PRIORITY|HIGH_PRIORITY|DELAYED|QUICK|IGNORE|INTO|ONLY|TABLE)$/;
+const JOIN = /^(,|JOIN|STRAIGHT_JOIN)$/;
+const NOT_ALIAS = /^(ON|USING|INNER|LEFT|RIGHT|CROSS|NATURAL|FULL|USE|FORCE|IGNORE|PARTITION)$/;
+const CLAUSE = /^(WHERE|ORDER|LIMIT|RETURNING|WHEN)$/;
+/** Before an UPDATE that does not begin a statement. */
+const NOT_STATEMENT = /^(FOR|KEY|DO)$/;
+
+export function writesOf(terms: readonly Term[]): readonly Write[] {
+  return levelsOf(terms)
+    .flatMap((level) => splitAt(level, /^;$/))
+    .flatMap((statement) => statement.flatMap((_, at) => writesAt(statement, at)));
+}
+
+/** Names before brackets, or behind CALL. Most are built-in functions and keywords. */
+export function callsOf(terms: readonly Term[]): readonly (readonly string[])[] {
+  const isCall = (level: readonly Term[], at: number) => level[at + 1]?.word === '(' || level[at - 1]?.word === 'CALL';
+  return levelsOf(terms).flatMap((level) =>
+    level.filter(({ path }, at) => path.length > 0 && isCall(level, at)).map(({ path }) => path),
+  );
+}
+
+/** The tables in the FROM of the definition of a view. */
+export function viewedTables(terms: readonly Term[]): readonly (readonly string[])[] {
+  const [query = []] = splitAt(terms, CLAUSE);
+  const [, ...from] = splitAt(query, /^FROM$/);
+  return sourcesOf(from.at(-1) ?? []).map(({ path }) => path);
+}
+
+function writesAt(terms: readonly Term[], at: number): readonly Write[] {
+  const word = terms[at]?.word ?? '';
+  if (!/^(INSERT|REPLACE|MERGE|UPDATE|DELETE|TRUNCATE)$/.test(word)) return [];
+  const rest = withoutModifiers(terms.slice(at + 1));
+  const [{ path } = { path: [] }] = rest;
+  // A function of the same name, or an action of MERGE.
+  if (path.length === 0 || /^(SET|VALUES|WHEN|DEFAULT)$/.test(rest[0]?.word ?? '')) return [];
+  if (word === 'UPDATE') return NOT_STATEMENT.test(terms[at - 1]?.word ?? '') ? [] : updatesOf(rest);
+  if (word === 'DELETE') return deletesOf(rest);
+  if (word === 'TRUNCATE') return [{ verb: 'delete', path, columns: [], isCertain: true }];
+  const before = (from: number) => `${rest[from - 2]?.word} ${rest[from - 1]?.word}`;
+  const updates = rest.flatMap((term, from) =>
+    term.word === 'UPDATE' && /^(DUPLICATE KEY|.* DO|.* THEN)$/.test(before(from)) ? [rest.slice(from + 1)] : [],
+  );
+  const assigned = updates.flatMap((tail) => assignedIn(tail[0]?.word === 'SET' ? tail.slice(1) : tail));
+  const verb = word === 'INSERT' && updates.length === 0 ? 'insert' : 'upsert';
+  return [{ verb, path, columns: assigned.flatMap((column) => column.slice(-1)), isCertain: true }];
+}
+
+function updatesOf(terms: readonly Term[]): readonly Write[] {
+  const setAt = terms.findIndex(({ word }) => word === 'SET');
+  if (setAt < 0) return [];
+  const sources = sourcesOf(terms.slice(0, setAt));
+  const assigned = assignedIn(terms.slice(setAt + 1));
+  const isSingle = splitAt(terms.slice(0, setAt), JOIN).length === 1 && sources.length === 1;
+  return sources.flatMap(({ path, alias }) => {
+    const own = assigned.filter((column) => isSingle || isSameName(column.at(-2), alias));
+    const all = isSingle ? own : [...own, ...assigned.filter((column) => column.length === 1)];
+    const columns = all.flatMap((column) => column.slice(-1));
+    const isCertain = isSingle || own.length > 0;
+    return isCertain || columns.length > 0 ? [{ verb: 'update', path, columns, isCertain }] : [];
+  });
+}
+
+/** `FROM t`, `FROM a, b USING …` or `a, b FROM …`; the last two name aliases. */
+function deletesOf(terms: readonly Term[]): readonly Write[] {
+  const [head = []] = splitAt(terms, CLAUSE);
+  const [targets = [], ...rest] =
+    head[0]?.word === 'FROM' ? splitAt(head.slice(1), /^USING$/) : splitAt(head, /^FROM$/);
+  const sources = sourcesOf(rest.flat());
+  return sourcesOf(targets).map((target) => {
+    const named = target.path.length === 1 ? sources.find(({ alias }) => isSameName(alias, target.path[0])) : undefined;
+    return { verb: 'delete', path: (named ?? target).path, columns: [], isCertain: true };
+  });
+}
+
+/** The tables of a list with joins, without subqueries. */
+function sourcesOf(terms: readonly Term[]): readonly Source[] {
+  return splitAt(terms, JOIN).flatMap((run) => {
+    const [first, ...rest] = withoutModifiers(run);
+    if (first?.word === '(') return /^(SELECT|WITH)$/.test(first.inner[0]?.word ?? '') ? [] : sourcesOf(first.inner);
+    if (first === undefined || first.path.length === 0) return [];
+    const behind = rest[0]?.word === 'PARTITION' ? rest.slice(2) : rest;
+    const next = behind[0]?.word === 'AS' ? behind[1] : behind[0];
+    const alias = next === undefined || NOT_ALIAS.test(next.word) ? undefined : next.path[0];
+    return [{ path: first.path, alias: alias ?? first.path.at(-1) ?? '' }];
+  });
+}
+
+/** The columns on the left of `a = …, (b, c) = …`, unless they are assigned to themselves. */
+function assignedIn(terms: readonly Term[]): readonly (readonly string[])[] {
+  const end = terms.findIndex(
+    ({ word }, at) => /^(WHERE|ORDER|RETURNING)$/.test(word) || (word === 'FROM' && terms[at - 1]?.word !== 'DISTINCT'),
+  );
+  return splitAt(end < 0 ? terms : terms.slice(0, end), /^,$/).flatMap(([left, , right, ...more]) => {
+    if (left === undefined) return [];
+    if (left.word === '(') return left.inner.filter(({ path }) => path.length > 0).map(({ path }) => path);
+    const isKept = more.length === 0 && isSameName(left.path.join('.'), right?.path.join('.'));
+    return isKept || left.path.length === 0 ? [] : [left.path];
+  });
+}
+
+function withoutModifiers(terms: readonly Term[]): readonly Term[] {
+  const first = terms.findIndex(({ word }) => !MODIFIER.test(word));
+  return first < 0 ? [] : terms.slice(first);
+}

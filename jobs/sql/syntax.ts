@@ -1,0 +1,80 @@
+/**
+ * SQL as a tree of brackets, which is as much of its syntax as the preflight needs: for statements of the user, and for the
+ * bodies of triggers, routines and views.
+ */
+import { type Dialect, tokensOf } from './statement.ts';
+
+/** A name with its qualifiers, a pair of brackets, or any other token. */
+export interface Term {
+  /** A word without quotes in capitals, an operator, a parameter, or `(` for brackets. Empty for other names. */
+  readonly word: string;
+  /** The parts of a name, without quotes. Keywords count as names. */
+  readonly path: readonly string[];
+  /** What is in the brackets. */
+  readonly inner: readonly Term[];
+}
+
+const IS_SPACE: { readonly [dialect in Dialect]: RegExp } = { postgres: /^(\s|--|\/\*)/, mysql: /^(\s|--|\/\*|#)/ };
+const WORD = /^[A-Za-z_\u0080-\uffff][\w$\u0080-\uffff]*$/;
+const COMPARISON = /^[<>=!]+$/;
+
+/** @throws Error for a quote or a comment without its end */
+export function termsOf(source: string, dialect: Dialect): readonly Term[] {
+  const outer: Term[][] = [];
+  let terms: Term[] = [];
+  for (const token of tokensOf(source, dialect)) {
+    if (IS_SPACE[dialect].test(token)) continue;
+    if (token === '(') {
+      const inner: Term[] = [];
+      terms.push({ word: '(', path: [], inner });
+      outer.push(terms);
+      terms = inner;
+    } else if (token === ')') terms = outer.pop() ?? terms;
+    else append(terms, token, dialect);
+  }
+  return outer[0] ?? terms;
+}
+
+function append(terms: Term[], token: string, dialect: Dialect): void {
+  const mark = dialect === 'postgres' ? '"' : '`';
+  const isWord = WORD.test(token);
+  const name = token.startsWith(mark) ? token.slice(1, -1).replaceAll(mark + mark, mark) : isWord ? token : null;
+  const last = terms.at(-1)?.word ?? '';
+  const qualifier = last === '.' ? (terms.at(-2)?.path ?? []) : [];
+  if (name !== null && qualifier.length > 0) terms.splice(-2, 2, { word: '', path: [...qualifier, name], inner: [] });
+  else if (name !== null) terms.push({ word: isWord ? token.toUpperCase() : '', path: [name], inner: [] });
+  else if (COMPARISON.test(token) && COMPARISON.test(last)) terms.splice(-1, 1, symbol(last + token));
+  else terms.push(symbol(token));
+}
+
+function symbol(word: string): Term {
+  return { word, path: [], inner: [] };
+}
+
+/** The terms themselves, and the contents of all their brackets. */
+export function levelsOf(terms: readonly Term[]): readonly (readonly Term[])[] {
+  const levels = [terms];
+  for (const level of levels) for (const { word, inner } of level) if (word === '(') levels.push(inner);
+  return levels;
+}
+
+/** The runs of terms between those whose word matches. */
+export function splitAt(terms: readonly Term[], separator: RegExp): readonly (readonly Term[])[] {
+  const runs: Term[][] = [[]];
+  for (const term of terms) {
+    if (separator.test(term.word)) runs.push([]);
+    else runs.at(-1)?.push(term);
+  }
+  return runs;
+}
+
+/** The last part of each name, in lower case and without repetitions. */
+export function namesIn(terms: readonly Term[]): readonly string[] {
+  const names = levelsOf(terms).flatMap((level) => level.flatMap(({ path }) => path.slice(-1)));
+  return [...new Set(names.map((name) => name.toLowerCase()))];
+}
+
+/** Whether two names are the same, as far as that can be said without the server's rules for capitals. */
+export function isSameName(left: string | undefined, right: string | undefined): boolean {
+  return left !== undefined && left.toLowerCase() === right?.toLowerCase();
+}

@@ -1,0 +1,108 @@
+/**
+ * polaris job check ID: runs the `check` of a backfill over its table as it is now, as a job of its own that only reads.
+ */
+import type { JobJson } from '../../api/jobs.ts';
+import { ERRORS, PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
+import type { SubmitRequest } from '../../client/polaris-client.ts';
+import {
+  type CliCommand,
+  clientOf,
+  durationOf,
+  JOB_ID,
+  outputOption,
+  positionalOf,
+  settingOptions,
+  wantsJson,
+} from '../terminal/command.ts';
+import { CLIENT_KEYS } from '../terminal/config.ts';
+import { type CliClient, colours } from '../terminal/io.ts';
+import { waitForJob } from '../terminal/job-exit.ts';
+import { createProgressView } from '../terminal/job-progress.ts';
+import { plainText, renderJson, renderTable, shortId } from '../terminal/render.ts';
+import { printWarnings } from './job-request.ts';
+
+type Fields = Readonly<Record<string, Json>>;
+type Key = Readonly<Record<string, string | null>>;
+
+/** All of them, which can be millions, are the result of the job. */
+const KEYS_SHOWN = 1_000;
+/** Not 3, which says that rows are wrong. */
+const EXIT_INCOMPLETE = 1;
+/** What `withoutPasswords` leaves in a text, or in place of the value of a field. */
+const HIDDEN = /:\*\*\*@|(password|passwd|pwd|secret)\\*["']?\s*[=:]\s*\\*["']?\*\*\*/i;
+
+export const jobCheck: CliCommand = {
+  command: 'check <id>',
+  describe: 'Run the check of a backfill over its table, and print the keys of wrong rows',
+  build: (parser) =>
+    parser
+      .positional('id', JOB_ID)
+      .options({
+        timeout: { type: 'string', requiresArg: true, describe: 'Stop waiting after 30s, 10m or 2h (exit code 6)' },
+        ...outputOption(),
+        ...settingOptions(CLIENT_KEYS),
+      })
+      .epilogue('Exit codes: 0 no row is wrong, 3 rows are wrong, 1 or 7 not all rows were checked.'),
+  async run(io, args) {
+    const timeoutMs = durationOf(args, 'timeout');
+    const client = await clientOf(io, args);
+    const checked = await client.show(positionalOf(args, 'id'));
+    const submitted = await client.submit(checkOf(checked));
+    printWarnings(io, submitted);
+    const { id } = submitted;
+    const view = createProgressView(io.stderr, colours(io, io.stderr));
+    const { exit, job } = await waitForJob(io, client, id, { timeoutMs, view });
+    if (job?.state === 'failed') io.stderr.write(`Not all rows were checked: polaris job failures ${id}\n`);
+    if (job?.state !== 'done') return job?.state === 'failed' ? EXIT_INCOMPLETE : exit;
+    const { rows: wrong } = await client.results.info(id);
+    const keys = wrong === 0 ? [] : await firstKeys(client, id);
+    io.stdout.write(wantsJson(args) ? renderJson({ job: checked.id, checkJob: id, wrong, keys }) : tableOf(keys));
+    const all = wrong > keys.length ? ` To list all: polaris job result ${id} -o csv` : '';
+    const rows = wrong === 0 ? 'No row is' : wrong === 1 ? '1 row is' : `${wrong.toLocaleString('en-US')} rows are`;
+    io.stderr.write(`${rows} wrong.${all}\n`);
+    return wrong === 0 ? 0 : ERRORS.FAILED_RANGES.exit;
+  },
+};
+
+/** The same database, guards and workers. Without a range, so that it is planned anew. @throws PolarisError USAGE, FORBIDDEN */
+function checkOf({ id, name, metadata, options, controls, deleted }: JobJson): SubmitRequest {
+  if (deleted === true) throw new PolarisError('JOB_NOT_FOUND', `the record of job ${id} was deleted, with its check`);
+  if (name !== 'sql') throw new PolarisError('USAGE', `job ${id} is of type ${plainText(name)}; only sql has a check`);
+  const { statement: _, planned: __, ...kept } = metadata as Fields;
+  if (kept['check'] === undefined) {
+    const fix = 'submit a job of type sql with "url", "table" and "check", and without "statement"';
+    throw new PolarisError('USAGE', `job ${id} has no "check" in its metadata; ${fix}`);
+  }
+  if (HIDDEN.test(JSON.stringify(kept))) {
+    const why = `the metadata of job ${id} has a password, which is hidden from this access token`;
+    throw new PolarisError('FORBIDDEN', `${why}; use one with the role operate`);
+  }
+  const { priority, weight, maxConcurrency } = controls;
+  const { requires, throttle } = options;
+  return {
+    name,
+    metadata: kept,
+    options: { delivery: 'at-least-once', priority, weight, maxConcurrency, requires, throttle },
+    title: `check of ${shortId(id)}`,
+    labels: { 'check-of': id },
+  };
+}
+
+async function firstKeys(client: CliClient, id: string): Promise<readonly Key[]> {
+  const keys: Key[] = [];
+  for await (const batch of client.results.loadStream(id)) {
+    for (const row of batch.slice(0, KEYS_SHOWN - keys.length)) keys.push(row.toJSON());
+    if (keys.length === KEYS_SHOWN) break;
+  }
+  return keys;
+}
+
+function tableOf(keys: readonly Key[]): string {
+  const [first] = keys;
+  if (first === undefined) return '';
+  return renderTable(
+    Object.keys(first).map(plainText),
+    keys.map((key) => Object.values(key).map((value) => value ?? 'NULL')),
+  );
+}

@@ -1,0 +1,328 @@
+/**
+ * The preflight, the dry run and a job that only checks, on real servers: what would give a wrong result is refused with its fix,
+ * everything else is accepted, and nothing stays behind.
+ */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { runSql } from '../../../chaos/replicas.ts';
+import { preflight } from '../../../jobs/sql/preflight.ts';
+import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
+import { must } from '../../../src/base/assert.ts';
+import { errorText } from '../../../src/base/errors.ts';
+import type { StartingJob } from '../../../src/jobtype/master.ts';
+import { ALL_SERVERS, type Database, planLease, runLease, startDatabase } from './leases.ts';
+
+const RANGE = 'id >= :start AND id < :end';
+const BUMP = 'UPDATE t SET n = n + 1 WHERE';
+const ROWS = 1_500;
+/** The keys have gaps, so that an empty range at a missing key would show nothing. */
+const VALUES = Array.from({ length: ROWS }, (_, at) => `(${7 * (at + 1)}, ${at + 1}, 0)`).join(', ');
+
+type More = Partial<SqlMetadata> & Partial<Pick<StartingJob, 'delivery' | 'range'>>;
+
+describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server) => {
+  const isPostgres = server.name.startsWith('PostgreSQL');
+  let started: Database | null = null;
+  const db = () => must(started, 'the server runs');
+  const sql = async (...texts: readonly string[]) => {
+    for (const text of texts) await runSql({ kind: isPostgres ? 'postgres' : 'mysql', url: db().url }, text);
+  };
+  const numberOf = async (query: string) => Number(Object.values((await db().query(query))[0] ?? {})[0]);
+  const create = (table: string) =>
+    sql(
+      `CREATE TABLE ${table} (id bigint PRIMARY KEY, place bigint, n int NOT NULL, CHECK (n < 5))`,
+      `CREATE INDEX ${table}_place ON ${table} (place)`,
+      `INSERT INTO ${table} VALUES ${VALUES}`,
+    );
+  const urlOf = (user: string) => db().url.replace('polaris@', `${user}@`);
+
+  beforeAll(async () => {
+    started = await startDatabase(server);
+    await create('t');
+    await sql('CREATE TABLE copies (id bigint, place bigint)');
+  });
+  afterAll(() => started?.stop());
+
+  /** `refused: …`, `warned: …` or `accepted` */
+  async function verdict(statement: string | readonly string[], more: More = {}): Promise<string> {
+    const { delivery = 'exactly-once', range = null, ...fields } = more;
+    const metadata = { url: db().url, table: 't', statement, ...fields };
+    const warnings: string[] = [];
+    try {
+      await preflight({ id: 'job', metadata, delivery, range, warn: (text) => warnings.push(text), log: () => {} });
+    } catch (thrown) {
+      return `refused: ${errorText(thrown)}`;
+    }
+    // The test servers do not sync.
+    const others = warnings.filter((text) => !/^a crash of the server/.test(text));
+    return others.length === 0 ? 'accepted' : `warned: ${others.join('; ')}`;
+  }
+
+  test.each([
+    `${BUMP} ${RANGE}`,
+    `${BUMP} id BETWEEN :start AND :end - 1 -- a comment`,
+    `${BUMP} ${RANGE} AND (n = 0 OR n = 1)`,
+    `UPDATE t SET id = id, place = place + 1 WHERE :start <= id AND :end > id`,
+    `DELETE FROM t WHERE ${RANGE} AND place % 2 = 0`,
+    `INSERT INTO copies SELECT id, place FROM t WHERE ${RANGE}; DELETE FROM t WHERE ${RANGE}`,
+    `INSERT INTO t SELECT id + 1000000, place, n FROM t WHERE ${RANGE}`,
+    'UPDATE copies SET place = 0 WHERE place >= :start AND place < :end',
+    `SELECT count(*) FROM t WHERE ${RANGE}`,
+  ])('%s is accepted, and leaves nothing', async (statement) => {
+    expect(await verdict(statement)).toBe('accepted');
+    expect(await numberOf('SELECT sum(n) + count(*) + (SELECT count(*) FROM copies) FROM t')).toBe(ROWS);
+    expect(await numberOf("SELECT count(*) FROM information_schema.tables WHERE table_name LIKE 'polaris%'")).toBe(0);
+  });
+
+  test.each([
+    [`${BUMP} id BETWEEN :start AND :end`, /BETWEEN includes :end.*WHERE id >= :start AND id < :end/],
+    [`${BUMP} place = 1400 OR ${RANGE}`, /an OR without brackets/],
+    [`${BUMP} id >= :start AND id < :end + 1`, /changes rows for the empty range from 7 to 7/],
+    [`${BUMP} id >= :start AND id - 1 < :end AND place > 1390`, /changes rows for the empty range/],
+    [`${BUMP} NOT (NOT (${RANGE}) AND place <> 3)`, /changes rows for the empty range/],
+    [`INSERT INTO copies SELECT id, place FROM t WHERE id + 1 > :start AND id - 1 < :end`, /empty range/],
+    [`UPDATE t SET id = id + 1 WHERE ${RANGE}`, /the job assigns id.*choose a "key"/],
+    [`INSERT INTO t SELECT id + 1, place, n FROM t WHERE ${RANGE}`, /added rows within its own range/],
+    [`INSERT INTO t SELECT id + 9001, place, n FROM t WHERE ${RANGE} AND id < 99`, /added rows within its own range/],
+  ])('%s repeats rows: refused, with at-least-once a warning, and accepted if allowed', async (statement, why) => {
+    const refusal = await verdict(statement);
+    expect(refusal).toMatch(/^refused/);
+    expect(refusal).toMatch(why);
+    expect(await verdict(statement, { delivery: 'at-least-once' })).toMatch(new RegExp(`^warned.*${why.source}`));
+    const allow = JSON.parse(/"allow": (\[.*\])$/.exec(refusal)?.[1] ?? '');
+    expect(await verdict(statement, { allow })).toBe('accepted');
+  });
+
+  test.each([
+    [`${BUMP} id > :start AND id < :end`, /leaves out the first row/],
+    [`${BUMP} id >= :start + 1 AND id < :end`, /changes 199 rows from 7 to 1407 in one batch, and 198 in two/],
+    [`${BUMP} place >= :start AND place < :end`, /has the range on place, but the batches go by t.id.*"key": "place"/],
+    [`INSERT INTO copies SELECT id, place FROM t WHERE ${RANGE} LIMIT 1000`, /LIMIT 1000 leaves out rows/],
+    [`UPDATE t SET m = 1 WHERE ${RANGE}`, /the statement fails: .*\bm\b/],
+  ])('%s is refused with any delivery', async (statement, why) => {
+    expect(await verdict(statement, { delivery: 'at-least-once' })).toMatch(new RegExp(`^refused.*${why.source}`));
+  });
+
+  test('each statement and the check are looked at, also of an empty table and with a range', async () => {
+    const range = { start: 700, end: 1_400 };
+    expect(await verdict([`${BUMP} ${RANGE}`, `${BUMP} id >= :start AND id < :end + 1`], { range })).toMatch(
+      /^refused: statement 2 changes rows for the empty range from 700/,
+    );
+    await sql('CREATE TABLE nothing_yet (id int PRIMARY KEY, n int)');
+    const statement = `UPDATE nothing_yet SET n = 1 WHERE ${RANGE}`;
+    expect(await verdict(statement, { table: 'nothing_yet' })).toBe('accepted');
+    const check = `SELECT id FROM nothing_yet WHERE ${RANGE} AND m = 0`;
+    expect(await verdict(statement, { table: 'nothing_yet', check })).toMatch(/^refused: the check fails/);
+  });
+
+  test('a key that a trigger or the server changes is refused', async () => {
+    await create('moved');
+    await sql(
+      ...(isPostgres
+        ? [
+            'CREATE FUNCTION move() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN NEW.place = NEW.place + 1e6; RETURN NEW; END$$',
+            'CREATE TRIGGER move BEFORE UPDATE ON moved FOR EACH ROW EXECUTE FUNCTION move()',
+          ]
+        : ['CREATE TRIGGER move BEFORE UPDATE ON moved FOR EACH ROW SET NEW.place = NEW.place + 1000000']),
+      'CREATE TABLE derived (n int, place int GENERATED ALWAYS AS (n * 2) STORED, UNIQUE (place))',
+    );
+    const run = (table: string) =>
+      verdict(`UPDATE ${table} SET n = n + 1 WHERE place >= :start AND place < :end`, { table, key: 'place' });
+    expect(await run('moved')).toMatch(/^refused: in a trial the job changed the key 1,/);
+    expect(await run('derived')).toMatch(/^refused: the job assigns n, from which place is generated/);
+  });
+
+  test('a bad row and a locked row refuse nothing', async () => {
+    await create('rough');
+    await sql('UPDATE rough SET n = 4 WHERE id = 7');
+    const statement = `UPDATE rough SET n = n + 1 WHERE ${RANGE}`;
+    const other = await db().session();
+    await other.begin({ lockMs: 1_000, statementMs: 60_000, idleMs: 60_000 });
+    await other.query('UPDATE rough SET n = 1 WHERE place = 800');
+    expect(await verdict(statement, { table: 'rough' }).finally(() => other.close())).toBe('accepted');
+    const allBad = `UPDATE rough SET n = 9 WHERE ${RANGE}`;
+    expect(await verdict(allBad, { table: 'rough' })).toMatch(/^warned: no trial of the job was complete/);
+  });
+
+  test('a statement that reaches all rows is ended at its first', async () => {
+    await create('counted');
+    // A sequence is not rolled back, and so counts the rows that trials have written.
+    await sql(
+      ...(isPostgres
+        ? ['CREATE SEQUENCE writes']
+        : [
+            'CREATE TABLE writes (id int AUTO_INCREMENT PRIMARY KEY)',
+            'CREATE TRIGGER counter BEFORE UPDATE ON counted FOR EACH ROW INSERT INTO writes VALUES ()',
+          ]),
+    );
+    const value = isPostgres ? "nextval('writes')" : '1';
+    const statement = `UPDATE counted SET place = ${value} WHERE id >= :start - 1e6 AND id < :end + 1e6`;
+    expect(await verdict(statement, { table: 'counted' })).toMatch(/^refused.*empty range/);
+    if (!isPostgres) await sql('INSERT INTO writes VALUES ()');
+    expect(await numberOf(isPostgres ? "SELECT nextval('writes')" : 'SELECT max(id) FROM writes')).toBe(2);
+  });
+
+  test('NULL keys are refused if there are any, and so is a value with more rows than a batch', async () => {
+    await create('loose');
+    const run = (more: More = {}) =>
+      verdict('UPDATE loose SET n = 1 WHERE place >= :start AND place < :end', {
+        table: 'loose',
+        key: 'place',
+        ...more,
+      });
+    expect(await run()).toBe('accepted');
+    await sql('UPDATE loose SET place = 1 WHERE place < 600');
+    expect(await run({ batchRows: 500 })).toMatch(/^refused: loose.place = 1 has more rows than batchRows/);
+    await sql('UPDATE loose SET place = NULL WHERE id = 7');
+    expect(await run()).toMatch(/^refused: there are rows of loose whose place is NULL/);
+    expect(await run({ range: { start: 700, end: 800 } })).toMatch(/^warned.*NULL/);
+    expect(await run({ allow: ['null-keys'] })).toBe('accepted');
+  });
+
+  test('a key of two columns is tried, and its columns must be in order', async () => {
+    await sql('CREATE TABLE pairs (a int, b varchar(9), n int, PRIMARY KEY (a, b))');
+    await sql("INSERT INTO pairs SELECT place % 3, concat('k', id), 0 FROM t");
+    const run = (row: string) =>
+      verdict(`UPDATE pairs SET n = 1 WHERE ${row} >= :start AND ${row} < :end`, { table: 'pairs' });
+    expect(await run('(a, b)')).toBe('accepted');
+    expect(await run('(b, a)')).toMatch(/^refused/);
+  });
+
+  test.runIf(!isPostgres)('a table without transactions is found before anything is written to it', async () => {
+    await create('audited');
+    await sql(
+      'CREATE TABLE archive (id bigint, note int) ENGINE = MyISAM',
+      'INSERT INTO archive VALUES (7, 0)',
+      'CREATE VIEW archived AS SELECT id, note FROM archive',
+      'CREATE PROCEDURE keep (kept bigint) INSERT INTO archive VALUES (kept, 1)',
+      'CREATE TRIGGER keeper AFTER DELETE ON audited FOR EACH ROW CALL keep(OLD.id)',
+    );
+    const joined = (set: string) =>
+      `UPDATE t JOIN archive a ON a.id = t.id SET ${set} WHERE t.id >= :start AND t.id < :end`;
+    const copy = `INSERT INTO archive SELECT id, 1 FROM t WHERE ${RANGE}`;
+    for (const statement of [
+      copy,
+      `INSERT INTO archived SELECT id, 1 FROM t WHERE ${RANGE}`,
+      joined('note = 1'),
+      'DELETE a FROM t JOIN archive AS a ON a.id = t.id WHERE t.id >= :start AND t.id < :end',
+      `DELETE FROM audited WHERE ${RANGE}`,
+    ]) {
+      expect(await verdict(statement, { delivery: 'at-least-once' }), statement).toMatch(
+        /^refused: test.archive, which the job writes.*MyISAM.*ALTER TABLE test.archive ENGINE = InnoDB/,
+      );
+    }
+    expect(await verdict(joined('n = note + 1'))).toBe('accepted');
+    expect(await verdict(`UPDATE audited SET n = 1 WHERE ${RANGE}`, { table: 'audited' })).toBe('accepted');
+    expect(await verdict(copy, { allow: ['no-transactions'] })).toBe('accepted');
+    expect(String((await dryRun({ statement: copy })).error)).toContain('MyISAM');
+    expect((await dryRun({ statement: copy, allow: ['no-transactions'] })).lines[0]).toContain('was not run');
+    expect(await numberOf('SELECT count(*) + sum(note) FROM archive')).toBe(1);
+    await sql("CREATE USER 'blind'@'%'", "GRANT SELECT, DELETE ON test.audited TO 'blind'@'%'");
+    const blind = { url: urlOf('blind'), table: 'audited', delivery: 'at-least-once' } as const;
+    expect(await verdict(`DELETE FROM audited WHERE ${RANGE}`, blind)).toMatch(
+      /^refused: (a trigger.*has left its rows|.*violates GTID consistency)/,
+    );
+    expect(await numberOf('SELECT count(*) FROM archive')).toBeLessThanOrEqual(2);
+  });
+
+  test.runIf(isPostgres)('a foreign table is found behind a trigger, and an unlogged one gets a warning', async () => {
+    await create('audited');
+    await sql(
+      'CREATE FOREIGN DATA WRAPPER wrapper; CREATE SERVER far FOREIGN DATA WRAPPER wrapper',
+      'CREATE FOREIGN TABLE archive (id bigint) SERVER far; CREATE UNLOGGED TABLE scratch (id bigint)',
+      'CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN INSERT INTO archive VALUES (OLD.id); RETURN OLD; END$$',
+      'CREATE TRIGGER keeper AFTER DELETE ON audited FOR EACH ROW EXECUTE FUNCTION keep()',
+    );
+    expect(await verdict(`WITH gone AS (DELETE FROM audited WHERE ${RANGE}) SELECT 1`, { table: 'audited' })).toMatch(
+      /^refused: archive, which the job writes through the trigger keeper, is a foreign table/,
+    );
+    expect(await verdict(`UPDATE audited SET n = 1 WHERE ${RANGE}`, { table: 'audited' })).toBe('accepted');
+    expect(await verdict(`INSERT INTO scratch SELECT id FROM t WHERE ${RANGE}`)).toMatch(
+      /^warned: scratch is UNLOGGED/,
+    );
+  });
+
+  test.runIf(isPostgres)('what a WITH or a function changes for an empty range is counted', async () => {
+    await sql(`CREATE FUNCTION bump(a bigint, b bigint) RETURNS void LANGUAGE sql AS '${BUMP} id BETWEEN a AND b'`);
+    expect(await verdict('SELECT bump(:start, :end)')).toMatch(/^refused.*empty range/);
+    expect(await verdict('SELECT bump(:start, :end - 1)')).toBe('accepted');
+    const counted = (end: string) =>
+      `WITH x AS (${BUMP} id >= :start AND id < ${end} RETURNING 1) SELECT count(*) FROM x`;
+    expect(await verdict(counted(':end + 1'))).toMatch(/^refused.*empty range/);
+    expect(await verdict(counted(':end'))).toBe('accepted');
+  });
+
+  test.runIf(isPostgres)('row security is refused, on the table and on any other', async () => {
+    await create('tenants');
+    await sql(
+      'CREATE ROLE tenant LOGIN; GRANT ALL ON tenants, t TO tenant; ALTER TABLE tenants ENABLE ROW LEVEL SECURITY',
+      'CREATE POLICY own ON tenants USING (place > 1000)',
+    );
+    const as = { url: urlOf('tenant'), delivery: 'at-least-once' } as const;
+    const statement = `UPDATE tenants SET n = 1 WHERE ${RANGE}`;
+    expect(await verdict(statement, { ...as, table: 'tenants' })).toMatch(/^refused: row security.*BYPASSRLS/);
+    expect(await verdict(statement, { ...as, table: 'tenants', allow: ['row-security'] })).toBe('accepted');
+    expect(await verdict(`${BUMP} ${RANGE} AND id IN (SELECT id FROM tenants)`, as)).toMatch(/^refused.*BYPASSRLS/);
+    expect(await verdict(statement, { table: 'tenants' })).toBe('accepted');
+  });
+
+  test.runIf(isPostgres)('a publication of the fence is refused with SQL that settles it', async () => {
+    const statement = `${BUMP} ${RANGE}`;
+    await sql('CREATE SCHEMA sent; CREATE SCHEMA kept; CREATE PUBLICATION some_tables FOR TABLES IN SCHEMA sent');
+    expect(await verdict(statement, { fenceSchema: 'sent' })).toMatch(/^refused: the publication some_tables/);
+    expect(await verdict(statement, { fenceSchema: 'kept' })).toBe('accepted');
+    await sql('CREATE PUBLICATION all_tables FOR ALL TABLES');
+    expect(await verdict(statement, { delivery: 'at-least-once' })).toBe('accepted');
+    const refusal = await verdict(statement, { fenceSchema: 'kept' });
+    await sql(/and then here: (.*)\. To run/.exec(refusal)?.[1] ?? refusal);
+    expect(await verdict(statement, { fenceSchema: 'kept' })).toBe('accepted');
+    await sql('DROP PUBLICATION all_tables');
+  });
+
+  test('a user without rights on the fence is refused with the GRANT, after which the job works', async () => {
+    await create('shared');
+    const statement = `UPDATE shared SET n = n + 1 WHERE ${RANGE}`;
+    await sql('CREATE SCHEMA progress', ...(isPostgres ? ['GRANT USAGE ON SCHEMA progress TO PUBLIC'] : []));
+    for (const user of ['first_user', 'second_user']) {
+      await sql(isPostgres ? `CREATE ROLE ${user} LOGIN` : `CREATE USER ${user}`, `GRANT ALL ON shared TO ${user}`);
+      const metadata = { url: urlOf(user), table: 'shared', statement, fenceSchema: 'progress' };
+      const refusal = await verdict(statement, metadata);
+      await sql(...(/^refused.*polaris_fence.*?: (GRANT .*); or name/.exec(refusal)?.[1] ?? refusal).split('; '));
+      expect(await verdict(statement, metadata)).toBe('accepted');
+      expect(await runLease({ job: user, ...(await planLease(metadata)) })).toMatchObject({ error: null });
+    }
+    expect(await numberOf('SELECT count(*) FROM shared WHERE n = 2')).toBe(ROWS);
+    expect(await verdict(statement, { table: 'shared', fenceSchema: 'absent' })).toMatch(
+      /^refused.*CREATE (SCHEMA|DATABASE)/,
+    );
+  });
+
+  async function dryRun(more: Partial<SqlMetadata>) {
+    return runLease({ job: 'dry', dryRun: true, ...(await planLease({ url: db().url, table: 't', ...more })) });
+  }
+
+  test('the dry run has each statement with its plan, and what the check selects before and after', async () => {
+    await sql(isPostgres ? 'ANALYZE t' : 'ANALYZE TABLE t');
+    const statement = [`INSERT INTO copies SELECT id, place FROM t WHERE ${RANGE}`, `${BUMP} ${RANGE} AND place > 2`];
+    const { error, lines } = await dryRun({
+      statement,
+      check: `SELECT id FROM t WHERE ${RANGE} AND n = 0`,
+      batchRows: 100,
+    });
+    expect(error).toBeNull();
+    expect(lines.slice(0, 7)).toEqual([
+      'The first batch, which was rolled back:',
+      'INSERT INTO copies SELECT id, place FROM t WHERE id >= 7 AND id < 701',
+      `${BUMP} id >= 7 AND id < 701 AND place > 2`,
+      expect.stringMatching(/^It changes 198 rows in \d+ ms/),
+      'The check selects 100 rows before it, and 2 rows after it.',
+      expect.stringContaining('would not commit'),
+      'The plan of statement 1:',
+    ]);
+    expect(lines.join('\n')).toMatch(/The plan of statement 2:\n {2}\S/);
+    expect(lines.join('\n')).not.toMatch(/undefined|null/);
+    expect(lines.at(-1)).toMatch(/^There are about 1,\d\d\d rows/);
+    const blind = await dryRun({ statement, check: `SELECT id FROM t WHERE ${RANGE} AND n <> NULL` });
+    expect(blind.lines).toContainEqual(expect.stringContaining('selects no row before'));
+    expect(await numberOf('SELECT sum(n) + (SELECT count(*) FROM copies) FROM t')).toBe(0);
+  });
+});

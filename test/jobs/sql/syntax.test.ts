@@ -1,0 +1,70 @@
+/**
+ * What the text of a statement says about its range and its writes.
+ */
+import { expect, test } from 'vitest';
+import type { Dialect } from '../../../jobs/sql/statement.ts';
+import { termsOf } from '../../../jobs/sql/syntax.ts';
+import { rangeColumns, rangeMistakes } from '../../../jobs/sql/syntax-range.ts';
+import { viewedTables, writesOf } from '../../../jobs/sql/syntax-writes.ts';
+
+const RANGE = 'id >= :start AND id < :end';
+const where = (condition: string) => termsOf(`UPDATE t SET n = 1 WHERE ${condition}`, 'postgres');
+
+test.each([
+  RANGE,
+  'id > :start - 1 AND id <= :end - 1',
+  'id + 1 > :start AND id + 1 <= :end',
+  'NOT id < :start AND NOT id >= :end',
+  'id BETWEEN :start AND :end - 1',
+  'id >= :start AND id <= :end AND id <> :end',
+  `(a OR b) AND ${RANGE} AND CASE WHEN c OR d THEN 1 END = 1`,
+  `a AND ${RANGE} OR b AND (${RANGE})`,
+  `${RANGE} AND x IN (SELECT x FROM u WHERE a OR id <= :end LIMIT 1)`,
+  `${RANGE} AND note <> ' OR id <= :end LIMIT 5' -- OR`,
+  `id IN (SELECT id FROM t WHERE ${RANGE} LIMIT 500)`,
+])('%s has no mistake', (condition) => {
+  expect(rangeMistakes(where(condition), 500)).toEqual([]);
+});
+
+test.each([
+  ['t.id BETWEEN :start AND :end AND a', ['repeats']],
+  ['id >= :start AND :end::int >= "id"', ['repeats']],
+  ['(a, b) > :start AND (a, b) <= :end', ['repeats', 'omits']],
+  [':start < id AND id < :end', ['omits']],
+  [`${RANGE} AND a OR b`, ['repeats']],
+  ['id >= :start OR id < :end', ['repeats']],
+  [`x AND (a OR (${RANGE}))`, ['repeats']],
+  [`id IN (SELECT id FROM t WHERE ${RANGE} LIMIT 499)`, ['omits']],
+  [`id IN (SELECT id FROM t WHERE ${RANGE} FOR UPDATE SKIP LOCKED)`, ['omits']],
+])('%s is a mistake', (condition, effects) => {
+  expect(rangeMistakes(where(condition), 500).map(({ effect }) => effect)).toEqual(effects);
+});
+
+test('the columns of the range are known only if each use is a plain comparison', () => {
+  expect(rangeColumns(where('t."A b" >= :start AND (x, t.y) < :end'))).toEqual([['A b'], ['x', 'y']]);
+  expect(rangeColumns(where('lower(a) >= :start AND a < :end'))).toBeNull();
+});
+
+test.each<[Dialect, string, readonly string[]]>([
+  ['postgres', 'UPDATE ONLY s.t x SET (a, b) = (1, 2), c = a IS DISTINCT FROM b, d = d FROM u', ['update s.t a,b,c']],
+  ['postgres', 'WITH g AS (DELETE FROM t USING u RETURNING *) INSERT INTO "A" TABLE g', ['insert A ', 'delete t ']],
+  ['postgres', 'INSERT INTO t SELECT 1 FOR NO KEY UPDATE ON CONFLICT (a) DO UPDATE SET b = 1', ['upsert t b']],
+  ['postgres', 'MERGE INTO t USING u ON a WHEN MATCHED THEN UPDATE SET b = 1 WHEN MATCHED THEN DELETE', ['upsert t b']],
+  ['postgres', "SELECT replace(a, 'UPDATE t SET a = 1', '') FROM t FOR UPDATE OF t", []],
+  ['mysql', 'UPDATE IGNORE t JOIN `d`.`u` AS x ON a = b SET x.n = 1', ['update d.u n']],
+  ['mysql', 'UPDATE t, u SET n = 1', ['update t n?', 'update u n?']],
+  ['mysql', 'DELETE x.* FROM t JOIN u x ON a WHERE b', ['delete u ']],
+  ['mysql', 'DELETE FROM x, t USING t JOIN u x USING (id)', ['delete u ', 'delete t ']],
+  ['mysql', 'BEGIN IF a THEN UPDATE t SET n = 1; END IF; REPLACE u VALUES (1); END', ['update t n', 'upsert u ']],
+  ['mysql', 'INSERT t SELECT 1 ON DUPLICATE KEY UPDATE n = 2', ['upsert t n']],
+])('%s: the writes of %s', (dialect, text, writes) => {
+  const found = writesOf(termsOf(text, dialect));
+  expect(found.map((one) => `${one.verb} ${one.path.join('.')} ${one.columns}${one.isCertain ? '' : '?'}`)).toEqual(
+    writes,
+  );
+});
+
+test('a view has the tables of its FROM, and not those of its subqueries', () => {
+  const text = 'select (select 1 from `x`) AS `a` from (`d`.`t` join `d`.`u` on((1))) where exists(select 1 from `y`)';
+  expect(viewedTables(termsOf(text, 'mysql')).map(String)).toEqual(['d,t', 'd,u']);
+});
