@@ -84,7 +84,7 @@ function measurements(seeds: string): readonly Measurement[] {
     {
       title: 'Backfill',
       description:
-        'A column of 5,000,000 rows with gaps is changed on PostgreSQL and on MariaDB, while a worker, the leader and all connections to the database are killed three times each. A counter per row says how often it was changed.',
+        'A column of 1,000,000 rows with gaps is changed while a worker and the leader are killed twice each, all connections are cut, a lagging replica is promoted twice, and the database crashes with lazy commits. A counter per row says how often it was changed. `PG_BIN` names a second PostgreSQL, and `MYSQLD` the server of MySQL.',
       command: ['npx', 'tsx', 'test/proof/backfill.ts'],
     },
     {

@@ -1,143 +1,244 @@
 /**
- * A backfill on three nodes while workers, leaders and connections of the database are killed. Each row has a counter, which
- * says how often it was changed.
+ * A backfill on three nodes while workers, the leader and connections are killed, lagging replicas are promoted, and the database
+ * crashes with lazy commits. Each row has a counter, which says how often it was changed.
+ *
+ * A fault often takes longer than the whole job would. So the traffic to the database is held during each, and the job goes on
+ * for a share of the rows between two of them.
  */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import type { LocalCluster } from '../../../chaos/cluster.ts';
-import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
+import { type Primary, type Replica, runSql, startReplica } from '../../../chaos/replicas.ts';
+import {
+  mariadbPath,
+  mysqlPath,
+  otherPostgresBinDir,
+  postgresBinDir,
+  startMariadb,
+  startMysql,
+  startPostgres,
+} from '../../../chaos/servers.ts';
 import type { JobJson, RangesJson } from '../../../src/api/jobs.ts';
-import type { Database } from './leases.ts';
+import { type Front, startFront } from './faults-front.ts';
+
+/** Commits stay in memory for as long as the servers allow. */
+const LAZY_POSTGRES = [
+  'synchronous_commit=off',
+  'wal_writer_delay=10s',
+  'wal_writer_flush_after=1GB',
+  'wal_buffers=64MB',
+];
+const LAZY_INNODB = ['--innodb-flush-log-at-trx-commit=0', '--innodb-flush-log-at-timeout=2700'];
+const LAZY_MARIADB = [...LAZY_INNODB, '--log-bin', '--binlog-format=ROW'];
+const LAZY_MYSQL = [...LAZY_INNODB, '--innodb-log-writer-threads=OFF'];
+
+export interface LazyServer {
+  readonly name: string;
+  readonly isAbsent: boolean;
+  start(dir: string): Promise<Primary>;
+}
+
+export const LAZY_SERVERS: readonly LazyServer[] = [
+  { name: 'PostgreSQL', isAbsent: postgresBinDir() === null, start: (dir) => startPostgres(dir, LAZY_POSTGRES) },
+  {
+    name: 'PostgreSQL of PG_BIN',
+    isAbsent: otherPostgresBinDir() === null,
+    start: (dir) => startPostgres(dir, LAZY_POSTGRES, otherPostgresBinDir()),
+  },
+  { name: 'MariaDB', isAbsent: mariadbPath() === null, start: (dir) => startMariadb(dir, LAZY_MARIADB) },
+  { name: 'MySQL', isAbsent: mysqlPath() === null, start: (dir) => startMysql(dir, LAZY_MYSQL) },
+];
+
+/** After a `crash` the binary log of MySQL has commits that its tables lack, so no `failover` may follow. */
+export type Fault = 'worker' | 'leader' | 'connections' | 'failover' | 'crash';
 
 export interface FaultyRun {
   /** Running nodes of the cluster, each with a slot. */
   readonly cluster: LocalCluster;
-  readonly database: Database;
-  readonly isPostgres: boolean;
+  readonly server: LazyServer;
   readonly rows: number;
-  /** Keys that are missing in the middle of the table. Between all others some are missing too. */
-  readonly hole: number;
-  /** How often a worker, the leader and all connections are killed, in turn. */
-  readonly rounds: number;
-  readonly metadata?: Partial<SqlMetadata>;
+  /** Far fewer than `rows`, so that each fault comes during the job. */
+  readonly batchRows: number;
+  readonly faults: readonly Fault[];
+}
+
+export interface Injected {
+  readonly fault: Fault;
+  /** Rows that were changed and committed at that moment. */
+  readonly changed: number;
+  /** Those of them that the database no longer had afterwards. */
+  readonly lost: number;
 }
 
 export interface FaultyResult {
-  readonly state: string;
+  readonly version: string;
+  readonly job: JobJson;
   /** Number of rows by how often they were changed. */
   readonly changes: Readonly<Record<string, number>>;
-  /** The longest transaction that was seen. */
-  readonly longestMs: number;
-  readonly tookMs: number;
+  readonly injected: readonly Injected[];
 }
 
 const TABLE = 'backfilled';
-/** Of ten keys that follow each other, so many exist on average. */
-const KEYS_PER_TEN = 13;
+/** Keys that are missing in the middle of the table. Between all others some are missing too. */
+const HOLE = 1e9;
+/** A crash right after a durable commit loses nothing, and is repeated. */
+const CRASHES_MAX = 8;
+/** Shares of the rows that are left for repeated crashes, and for what the job does before a share is noticed. */
+const SPARE_SHARES = 6;
 
 export async function runUnderFaults(run: FaultyRun): Promise<FaultyResult> {
-  const { cluster, database, isPostgres, rows, hole, rounds, metadata } = run;
-  await fillTable(run);
-  const body = {
-    name: 'sql',
-    metadata: {
-      url: database.url,
+  const dir = mkdtempSync(join(tmpdir(), 'polaris-sql-'));
+  const servers = [await run.server.start(dir)];
+  const [primary] = servers as [Primary];
+  const front = await startFront(primary.port);
+  const replicate = async (of: Primary): Promise<Replica> => {
+    const replica = await startReplica(dir, of);
+    servers.push(replica);
+    return replica;
+  };
+  try {
+    await fillTable(primary, run.rows);
+    return await new Experiment(run, front, primary, replicate).run();
+  } finally {
+    front.stop();
+    await Promise.all(servers.map((server) => server.crash()));
+    rmSync(dir, { recursive: true, force: true });
+  }
+}
+
+async function fillTable(server: Primary, rows: number): Promise<void> {
+  await runSql(server, `CREATE TABLE ${TABLE} (id bigint PRIMARY KEY, n int NOT NULL, text varchar(40))`);
+  const digits = `(${Array.from({ length: 10 }, (_, digit) => `SELECT ${digit} AS d`).join(' UNION ALL ')})`;
+  const places = Array.from({ length: Math.ceil(Math.log10(rows)) }, (_, place) => place);
+  const number = places.map((place) => `p${place}.d * ${10 ** place}`).join(' + ');
+  const series = `(SELECT 1 + ${number} AS i FROM ${places.map((place) => `${digits} p${place}`).join(', ')}) s`;
+  const key = `floor(i * 13 / 10) + CASE WHEN i > ${rows / 2} THEN ${HOLE} ELSE 0 END`;
+  const values = `${key}, 0, concat('Some Text ', i)`;
+  await runSql(server, `INSERT INTO ${TABLE} SELECT ${values} FROM ${series} WHERE i <= ${rows} ORDER BY i`);
+  await runSql(server, server.kind === 'postgres' ? 'CHECKPOINT' : 'FLUSH ENGINE LOGS');
+}
+
+class Experiment {
+  readonly #run: FaultyRun;
+  readonly #front: Front;
+  readonly #replicate: (primary: Primary) => Promise<Replica>;
+  /** Rows between two faults. */
+  readonly #share: number;
+  #primary: Primary;
+  #id = '';
+
+  constructor(run: FaultyRun, front: Front, primary: Primary, replicate: (primary: Primary) => Promise<Replica>) {
+    this.#run = run;
+    this.#front = front;
+    this.#primary = primary;
+    this.#replicate = replicate;
+    this.#share = Math.floor(run.rows / (run.faults.length + SPARE_SHARES));
+  }
+
+  async run(): Promise<FaultyResult> {
+    const metadata = {
+      url: this.#primary.url.replace(`:${this.#primary.port}/`, `:${this.#front.port}/`),
       table: TABLE,
       statement: `UPDATE ${TABLE} SET n = n + 1, text = lower(text) WHERE id >= :start AND id < :end`,
-      ...metadata,
-    },
-  };
-  const begunAt = performance.now();
-  const { id } = await ask<JobJson>(cluster, 'POST', '/v1/jobs', body);
-  const watch = watchTransactions(database, isPostgres);
-  const faults = [killWorker, killLeader, () => killConnections(database, isPostgres)];
-  const count = rounds * faults.length;
-  for (let at = 0; at < count; at++) {
-    const row = Math.floor((rows * (at + 1)) / (count + 1));
-    const goal = (row * KEYS_PER_TEN) / 10 + (row > rows / 2 ? hole : 0);
-    await cluster.until(`row ${row} to be changed`, async () => {
-      const job = await ask<JobJson>(cluster, 'GET', `/v1/jobs/${id}`);
-      return job.progress.done >= goal || null;
+      batchRows: this.#run.batchRows,
+    };
+    this.#id = (await this.#ask<JobJson>('POST', '/v1/jobs', { name: 'sql', metadata })).id;
+    const injected: Injected[] = [];
+    for (const fault of this.#run.faults) injected.push(await this.#inject(fault));
+    this.#front.release();
+    let job = await this.#job();
+    while (job.state === 'running') {
+      const { done } = job.progress;
+      job = await this.#run.cluster.until('progress of the job', async () => {
+        const now = await this.#job();
+        return now.state !== 'running' || now.progress.done !== done ? now : null;
+      });
+    }
+    const found = await runSql(this.#primary, `SELECT n, count(*) AS row_count FROM ${TABLE} GROUP BY n`);
+    const changes = Object.fromEntries(found.map((row) => [row['n'], Number(row['row_count'])]));
+    const [about] = await runSql(this.#primary, 'SELECT version() AS version');
+    return { version: /[\d.]+/.exec(String(about?.['version']))?.[0] ?? '', job, changes, injected };
+  }
+
+  async #inject(fault: Fault): Promise<Injected> {
+    if (fault === 'failover') return this.#failOver();
+    if (fault === 'crash') return this.#crash();
+    const changed = await this.#advance(this.#share);
+    const { cluster } = this.#run;
+    if (fault === 'connections') {
+      if (this.#front.switchTo(this.#primary.port) === 0) throw new Error('the job had no connection to kill');
+    } else {
+      const victim = fault === 'leader' ? await cluster.leader() : await this.#busyWorker();
+      await cluster.signal(victim, 'SIGKILL');
+      cluster.start(victim);
+    }
+    return { fault, changed, lost: 0 };
+  }
+
+  async #failOver(): Promise<Injected> {
+    const replica = await this.#replicate(this.#primary);
+    await replica.cutOff();
+    const changed = await this.#advance(this.#share);
+    await this.#primary.crash();
+    await replica.promote();
+    this.#primary = replica;
+    this.#front.switchTo(replica.port);
+    return { fault: 'failover', changed, lost: changed - (await this.#changed()) };
+  }
+
+  async #crash(): Promise<Injected> {
+    for (let crashes = 1; ; crashes++) {
+      const changed = await this.#advance(crashes === 1 ? this.#share : this.#run.batchRows);
+      await this.#primary.crash();
+      await this.#primary.restart();
+      this.#front.switchTo(this.#primary.port);
+      const lost = Math.max(0, changed - (await this.#changed()));
+      if (lost > 0 || crashes === CRASHES_MAX) return { fault: 'crash', changed, lost };
+    }
+  }
+
+  /** Lets the job change so many more rows, and holds it. @returns all that are changed */
+  async #advance(rows: number): Promise<number> {
+    const goal = (await this.#changed()) + rows;
+    this.#front.release();
+    await this.#run.cluster.until(`${goal} changed rows`, async () => (await this.#changed()) >= goal || null);
+    this.#front.hold();
+    const { state, reason } = await this.#job();
+    if (state !== 'running') throw new Error(`the job is ${state} before a fault: ${reason}`);
+    return this.#changed();
+  }
+
+  async #changed(): Promise<number> {
+    const [row] = await runSql(this.#primary, `SELECT count(*) AS row_count FROM ${TABLE} WHERE n > 0`);
+    return Number(row?.['row_count']);
+  }
+
+  /** One that holds a task, and if possible not the leader. */
+  async #busyWorker(): Promise<string> {
+    const { cluster } = this.#run;
+    const leader = await cluster.leader();
+    return cluster.until('a worker with a task', async () => {
+      const { tasks } = await this.#ask<RangesJson>('GET', `/v1/jobs/${this.#id}/ranges`);
+      return (tasks.find(({ worker }) => worker !== leader) ?? tasks[0])?.worker ?? null;
     });
-    await faults[at % faults.length]?.(cluster, id);
   }
-  let job = await ask<JobJson>(cluster, 'GET', `/v1/jobs/${id}`);
-  while (!['done', 'failed', 'paused'].includes(job.state)) job = await ask(cluster, 'GET', `/v1/jobs/${id}`);
-  const tookMs = performance.now() - begunAt;
-  const found = await database.query(`SELECT concat(n, '') AS n, count(*) AS row_count FROM ${TABLE} GROUP BY n`);
-  const changes = Object.fromEntries(found.map((row) => [row['n'], Number(row['row_count'])]));
-  return { state: job.state, changes, longestMs: await watch.stop(), tookMs };
-}
 
-async function fillTable({ database, isPostgres, rows, hole }: FaultyRun): Promise<void> {
-  await database.query(`DROP TABLE IF EXISTS ${TABLE}`);
-  await database.query(`CREATE TABLE ${TABLE} (id bigint PRIMARY KEY, n int NOT NULL, text varchar(40))`);
-  const series = isPostgres ? `generate_series(1, ${rows}) AS s(i)` : `(SELECT seq AS i FROM seq_1_to_${rows}) s`;
-  const key = `floor(i * ${KEYS_PER_TEN} / 10) + CASE WHEN i > ${rows / 2} THEN ${hole} ELSE 0 END`;
-  await database.query(`INSERT INTO ${TABLE} SELECT ${key}, 0, concat('Some Text ', i) FROM ${series}`);
-}
-
-/** Asks the nodes in turn until one has a leader. */
-async function ask<T>(cluster: LocalCluster, method: string, path: string, body?: object): Promise<T> {
-  return cluster.until(`${method} ${path}`, async () => {
-    for (const id of cluster.ids) {
-      const answer = await cluster.request(id, method, path, body).catch(() => null);
-      if (answer === null || answer.status >= 500) continue;
-      if (answer.status >= 300) throw new Error(JSON.stringify(answer.body));
-      return answer.body as T;
-    }
-    return null;
-  });
-}
-
-async function killWorker(cluster: LocalCluster, job: string): Promise<void> {
-  const leader = await cluster.leader();
-  const victim = await cluster.until('a worker with a task', async () => {
-    const { tasks } = await ask<RangesJson>(cluster, 'GET', `/v1/jobs/${job}/ranges`);
-    const { state } = await ask<JobJson>(cluster, 'GET', `/v1/jobs/${job}`);
-    return tasks.find(({ worker }) => worker !== leader)?.worker ?? (state === 'running' ? null : leader);
-  });
-  await restart(cluster, victim);
-}
-
-async function killLeader(cluster: LocalCluster): Promise<void> {
-  await restart(cluster, await cluster.leader());
-}
-
-async function restart(cluster: LocalCluster, id: string): Promise<void> {
-  await cluster.signal(id, 'SIGKILL');
-  cluster.start(id);
-}
-
-const CONNECTIONS = {
-  postgres: `SELECT pid AS id, extract(epoch FROM now() - xact_start) * 1000 AS ms FROM pg_stat_activity
-    WHERE application_name = 'polaris' AND pid <> pg_backend_pid()`,
-  mysql: `SELECT p.id AS id, timestampdiff(MICROSECOND, t.trx_started, now(6)) / 1000 AS ms
-    FROM information_schema.processlist p LEFT JOIN information_schema.innodb_trx t ON t.trx_mysql_thread_id = p.id
-    WHERE p.user = 'polaris' AND p.id <> connection_id()`,
-};
-
-async function killConnections(database: Database, isPostgres: boolean): Promise<void> {
-  for (const { id } of await database.query(isPostgres ? CONNECTIONS.postgres : CONNECTIONS.mysql)) {
-    // A connection may have ended since.
-    await database.query(isPostgres ? `SELECT pg_terminate_backend(${id})` : `KILL ${id}`).catch(() => {});
+  #job(): Promise<JobJson> {
+    return this.#ask('GET', `/v1/jobs/${this.#id}`);
   }
-}
 
-/** Looks at the running transactions a few times per second. */
-function watchTransactions(database: Database, isPostgres: boolean): { stop(): Promise<number> } {
-  let longestMs = 0;
-  let isOver = false;
-  const watching = (async () => {
-    while (!isOver) {
-      const rows = await database.query(isPostgres ? CONNECTIONS.postgres : CONNECTIONS.mysql);
-      for (const { ms } of rows) longestMs = Math.max(longestMs, Number(ms ?? 0));
-      await new Promise((resolve) => setTimeout(resolve, 100));
-    }
-  })();
-  return {
-    async stop() {
-      isOver = true;
-      await watching;
-      return longestMs;
-    },
-  };
+  /** Asks the nodes in turn until one has a leader. */
+  #ask<T>(method: string, path: string, body?: object): Promise<T> {
+    const { cluster } = this.#run;
+    return cluster.until(`${method} ${path}`, async () => {
+      for (const id of cluster.ids) {
+        const answer = await cluster.request(id, method, path, body).catch(() => null);
+        if (answer === null || answer.status >= 500) continue;
+        if (answer.status >= 300) throw new Error(JSON.stringify(answer.body));
+        return answer.body as T;
+      }
+      return null;
+    });
+  }
 }
