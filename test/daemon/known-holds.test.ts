@@ -62,3 +62,10 @@ test('other jobs run', () => {
   bench.leases([orderOf(102, { job: jobId(2) })]);
   expect(bench.executor.take()).toEqual(['run 102 at 0']);
 });
+
+test('a task with other metadata runs, also for a new leader', () => {
+  const bench = asked();
+  bench.worker.leaderChanged();
+  bench.leases([orderOf(102, { metadata: '{"lagMax":60}' })]);
+  expect(bench.executor.take()).toEqual(['run 102 at 0']);
+});

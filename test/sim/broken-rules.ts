@@ -16,6 +16,7 @@ import { RunnerGateway } from '../../src/daemon/leader/runner-gateway.ts';
 import { SessionTable } from '../../src/daemon/leader/session-table.ts';
 import { VoterClocks } from '../../src/daemon/leader/voter-clocks.ts';
 import { CompletionNotifier } from '../../src/daemon/masters/completion-notifier.ts';
+import { JobStarter } from '../../src/daemon/masters/job-starter.ts';
 import { Roster } from '../../src/daemon/membership/roster.ts';
 import { NodeRequests } from '../../src/daemon/node-requests.ts';
 import { Replica } from '../../src/daemon/replica/replica.ts';
@@ -73,6 +74,8 @@ export interface BrokenRule {
   readonly keyedChance?: number;
   /** The same for sinks that lose commits. */
   readonly sinkChance?: number;
+  /** The same for jobs that are planned at their start. */
+  readonly startChance?: number;
   /** A scenario of its own, for a rule that is one of several defences and rarely the last one. */
   readonly provoke?: (seed: number) => string | null;
   readonly install?: () => () => void;
@@ -131,6 +134,20 @@ const EARLY_MS = 500;
 const HUGE = 2 ** 40;
 
 export const BROKEN_RULES: readonly BrokenRule[] = [
+  {
+    name: 'a job is planned while it still waits for another one',
+    seedsMax: 20,
+    startChance: 1,
+    install: () =>
+      replaceMethod(JobStarter.prototype, 'follow', (original) => {
+        return function patched(this: JobStarter, job) {
+          const hasty = new Proxy(job, {
+            get: (target, key) => (key === 'waitsFor' ? null : Reflect.get(target, key, target)),
+          });
+          original.call(this, hasty);
+        };
+      }),
+  },
   {
     name: 'a job ends although its sink lacks points',
     seedsMax: 20,

@@ -7,11 +7,12 @@ import { runSeed } from './run.ts';
 
 /** The finding, and after how many seeds; null when nothing was found. */
 function find(rule: BrokenRule): { finding: string; seedCount: number } | null {
-  const { firstSeed = 1, seedsMax, livenessMs, keyedChance = 0, sinkChance = 0 } = rule;
+  const { firstSeed = 1, seedsMax, livenessMs, keyedChance = 0, sinkChance = 0, startChance = 0 } = rule;
+  const chances = { keyedChance, sinkChance, startChance };
   for (let seedCount = 1; seedCount <= seedsMax; seedCount++) {
     const seed = firstSeed + seedCount - 1;
     // A seed shows a lack of progress only if a correct cluster ends in that time.
-    if (livenessMs !== undefined && runSeed(seed, { livenessMs, keyedChance, sinkChance }).failure !== null) continue;
+    if (livenessMs !== undefined && runSeed(seed, { livenessMs, ...chances }).failure !== null) continue;
     const restore = rule.install?.();
     try {
       const failure = provoke(rule, seed);
@@ -25,8 +26,14 @@ function find(rule: BrokenRule): { finding: string; seedCount: number } | null {
 
 function provoke(rule: BrokenRule, seed: number): string | null {
   if (rule.provoke !== undefined) return rule.provoke(seed);
-  const { bugs, livenessMs, keyedChance = 0, sinkChance = 0 } = rule;
-  return runSeed(seed, { keyedChance, sinkChance, ...(bugs && { bugs }), ...(livenessMs && { livenessMs }) }).failure;
+  const { bugs, livenessMs, keyedChance = 0, sinkChance = 0, startChance = 0 } = rule;
+  return runSeed(seed, {
+    keyedChance,
+    sinkChance,
+    startChance,
+    ...(bugs && { bugs }),
+    ...(livenessMs && { livenessMs }),
+  }).failure;
 }
 
 describe('broken rules are caught', () => {

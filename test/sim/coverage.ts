@@ -335,6 +335,13 @@ const EVENTS = [
   'hashes compared',
 ] as const;
 
+const STARTS = [
+  'start: at the first attempt',
+  'start: after a lost attempt',
+  'applied start-failed',
+  'applied set-metadata',
+] as const;
+
 const SINKS = [
   'sink: crashes',
   'sink: fails over',
@@ -363,6 +370,7 @@ export function unfired(counts: ReadonlyMap<string, number>): string[] {
     ...NAMESPACES,
     ...ADMISSION,
     ...SINKS,
+    ...STARTS,
     ...EVENTS,
   ];
   return all.filter((kind) => (counts.get(kind) ?? 0) === 0);

@@ -224,7 +224,11 @@ export class Histories {
    * Returns the number of operations checked. @param pausedThemselves jobs that paused after failures, according to the
    * log @param neededApproval jobs that were submitted unapproved @param lostPoints jobs whose sinks did
    */
-  checkAll(pausedThemselves: ReadonlySet<JobId>, neededApproval: ReadonlySet<JobId>, lostPoints: { has(id: JobId): boolean }): number {
+  checkAll(
+    pausedThemselves: ReadonlySet<JobId>,
+    neededApproval: ReadonlySet<JobId>,
+    lostPoints: { has(id: JobId): boolean },
+  ): number {
     let count = 0;
     for (const [id, operations] of this.#jobs) {
       count += operations.length;

@@ -27,6 +27,7 @@ import { drawPlan, drawSmallJob, type JobPlan, type SeedPlan } from './plan.ts';
 import { SimRunner } from './runner.ts';
 import { SinkFaults } from './sink-faults.ts';
 import { drawSinks } from './sinks.ts';
+import { START_CHANCE, StartClient } from './start-client.ts';
 import { StreamClient } from './stream-client.ts';
 import { TokenClient } from './token-client.ts';
 import { World, type WorldOptions } from './world.ts';
@@ -54,6 +55,8 @@ export interface RunOptions {
   readonly keyedChance?: number;
   /** The same for exactly-once jobs, whose sinks lose commits. */
   readonly sinkChance?: number;
+  /** The same for jobs that are planned at their start. */
+  readonly startChance?: number;
   /** Changes what the seed has drawn. */
   readonly adapt?: (plan: SeedPlan) => SeedPlan;
 }
@@ -100,7 +103,7 @@ export function runSeed(seed: number, options: RunOptions = {}): RunResult {
   };
 }
 
-function play(world: World, plan: SeedPlan, { bugs, livenessMs = LIVENESS_MS_MAX }: RunOptions): void {
+function play(world: World, plan: SeedPlan, { bugs, livenessMs = LIVENESS_MS_MAX, startChance }: RunOptions): void {
   for (const { spec, model } of plan.jobs) world.models.set(spec.id, model);
   const prng = world.prng.fork();
   for (const id of world.nodes.keys()) world.scheduler.after(prng.next() * 500, () => world.boot(id));
@@ -148,12 +151,15 @@ function play(world: World, plan: SeedPlan, { bugs, livenessMs = LIVENESS_MS_MAX
   outages.start();
   const sinkFaults = sinkFaultsOf(world, plan);
   sinkFaults.start();
+  const startClient = startClientOf(world, plan, startChance);
+  startClient?.start();
   const faults = new Faults(world, plan);
   world.scheduler.after(plan.faultsFromMs, () => faults.start());
   world.runTo(plan.faultsToMs);
   faults.stop();
   outages.stop();
   sinkFaults.stop();
+  startClient?.stop();
   traffic.stop();
   for (const one of runners) one.heal();
   world.hookServices.heal();
@@ -183,6 +189,12 @@ function sinkFaultsOf(world: World, { seed, jobs }: SeedPlan): SinkFaults {
   const client = new Client({ world, prng: createPrng(seed ^ 0x51c7), latencyMsMax: 2 });
   const confirmed = jobs.filter(({ spec }) => spec.confirms === true).map(({ spec }) => spec.id);
   return new SinkFaults(world, createPrng(seed ^ 0x51c8), client, confirmed);
+}
+
+function startClientOf(world: World, { seed }: SeedPlan, chance = START_CHANCE): StartClient | null {
+  const prng = createPrng(seed ^ 0x57a8);
+  if (!prng.chance(chance)) return null;
+  return new StartClient(world, prng, new Client({ world, prng: createPrng(seed ^ 0x57a9), latencyMsMax: 2 }));
 }
 
 function streamClientOf(

@@ -1,31 +1,95 @@
 /**
- * SimStarts: the `preflight` and `plan` of simulated Masters. They take a random time, and during the faults some find an outage or
- * throw. Each plan has another range, and its number in the metadata, so that a checker can tell which one a job got.
+ * SimStarts: the `preflight` and `plan` of simulated Masters, and the checker of jobs that await them. They take a random time, and
+ * during the faults some find an outage or throw. Each plan has another range, and its number in the metadata.
+ *
+ * Invariants: a job is neither worked nor done before its start is committed · it starts once, by an attempt that began when nothing
+ * else held it · it has the points of that attempt · its metadata is that of its submit, its plan and its changes, in log order.
  */
+import { must } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';
+import type { JobId } from '../../src/base/types.ts';
 import type { StartOrder, StartResult } from '../../src/daemon/interfaces/env.ts';
+import { canonicalJson } from '../../src/state/model/job-spec.ts';
+import type { StartPlan } from '../../src/state/model/job-types.ts';
+import type { StateView } from '../../src/state/model/views.ts';
+import type { AppliedCommand, Auditor } from './auditor.ts';
+import type { Trace } from './trace.ts';
+import { expectThat } from './violation.ts';
 
 const PREPARE_MS_MAX = 2_000;
 const POINTS_MAX = 60;
 
+interface LateJob {
+  isStarted: boolean;
+  metadata: object;
+  /** Results of attempts that began when no other job held it, as JSON. */
+  readonly plans: Set<string>;
+}
+
 export class SimStarts {
   isFaulty = false;
+  readonly #table: StateView;
+  readonly #trace: Trace;
   readonly #prng: Prng;
+  readonly #jobs = new Map<JobId, LateJob>();
   #count = 0;
 
-  constructor(prng: Prng) {
+  constructor(auditor: Auditor, trace: Trace, prng: Prng) {
+    this.#table = auditor.table;
+    this.#trace = trace;
     this.#prng = prng;
+    auditor.onApplied((applied) => this.#applied(applied));
   }
 
   /** The result, and after how long it is there. */
-  prepare({ plans }: StartOrder): { readonly ms: number; readonly result: StartResult } {
+  prepare({ job, plans }: StartOrder): { readonly ms: number; readonly result: StartResult } {
     const prng = this.#prng;
     const ms = prng.next() * PREPARE_MS_MAX;
     if (this.isFaulty && prng.chance(0.3)) return { ms, result: { kind: 'held', reason: 'the service is away' } };
     if (this.isFaulty && prng.chance(0.2)) return { ms, result: { kind: 'failed', error: 'the Master threw' } };
     const start = prng.integer(-POINTS_MAX, POINTS_MAX);
     const end = start + (prng.chance(0.2) ? 0 : prng.integer(1, POINTS_MAX));
-    const plan = { start, end, input: null, inputName: null, stamp: null, metadata: `{"plan":${++this.#count}}` };
-    return { ms, result: { kind: 'ready', plan: plans ? plan : null, warnings: [] } };
+    const metadata = `{"plan":${++this.#count}}`;
+    const plan = plans ? { start, end, input: null, inputName: null, stamp: null, metadata } : null;
+    if (this.#table.job(job)?.waitsFor === null) this.#jobs.get(job)?.plans.add(JSON.stringify(plan));
+    return { ms, result: { kind: 'ready', plan, warnings: [] } };
+  }
+
+  #applied({ command, outcome, events }: AppliedCommand): void {
+    if (command?.kind === 'submit-job' && outcome.kind === 'created' && command.spec.awaits !== undefined) {
+      this.#jobs.set(command.spec.id, {
+        isStarted: false,
+        metadata: JSON.parse(command.spec.metadata),
+        plans: new Set(),
+      });
+    }
+    if (command?.kind === 'start-job' && outcome.kind === 'ok') this.#started(command.id, command.plan);
+    if (command?.kind === 'set-metadata' && outcome.kind === 'ok') this.#changed(command.id, command.fields);
+    for (const event of events) {
+      const hasEffect = event.kind === 'task-granted' || (event.kind === 'job-finished' && event.state !== 'cancelled');
+      if (!hasEffect) continue;
+      const isEarly = this.#jobs.get(event.job)?.isStarted === false;
+      expectThat(!isEarly, () => `job ${event.job} has ${event.kind} before its Master has let it start`);
+    }
+  }
+
+  #started(id: JobId, plan: StartPlan | null): void {
+    const job = must(this.#jobs.get(id), 'a job that starts awaited its Master');
+    expectThat(!job.isStarted, () => `job ${id} starts twice`);
+    expectThat(job.plans.has(JSON.stringify(plan)), () => `job ${id} starts with a plan that was made too early`);
+    job.isStarted = true;
+    this.#trace.count(job.plans.size > 1 ? 'start: after a lost attempt' : 'start: at the first attempt');
+    if (plan === null) return;
+    const { start, end } = must(this.#table.job(id), 'a job that has just started').spec;
+    expectThat(start === plan.start && end === plan.end, () => `job ${id} has other points than its plan`);
+    this.#changed(id, plan.metadata);
+  }
+
+  #changed(id: JobId, fields: string): void {
+    const job = must(this.#jobs.get(id), 'only these jobs change their metadata');
+    job.metadata = { ...job.metadata, ...JSON.parse(fields) };
+    const expected = canonicalJson(JSON.parse(JSON.stringify(job.metadata)));
+    const found = this.#table.job(id)?.spec.metadata;
+    expectThat(found === expected, () => `job ${id} has the metadata ${found}, not ${expected}`);
   }
 }

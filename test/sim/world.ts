@@ -239,7 +239,7 @@ export class World {
       },
       model: (job) => this.models.get(job),
     });
-    this.starts = new SimStarts(createPrng(options.seed ^ 0x57a7));
+    this.starts = new SimStarts(this.auditor, this.trace, createPrng(options.seed ^ 0x57a7));
     this.sinks = new SimSinks({
       ...{ auditor: this.auditor, scheduler: this.scheduler, trace: this.trace },
       prng: createPrng(options.seed ^ 0x51c6),

@@ -3,9 +3,7 @@
  *
  * The result is one entry, which the state machine applies only to a job that still waits for it. So an attempt may break off
  * anywhere, and the next leader makes another. An outage holds the job, with growing pauses between the attempts; any other error
- * pauses it.
- *
- * Invariant: the plan of a job was begun after the job was last paused.
+ * pauses it. An attempt is dropped when its job is paused meanwhile, since the resume may come much later.
  */
 import { unreachable } from '../../base/assert.ts';
 import { isoTime } from '../../base/iso-time.ts';

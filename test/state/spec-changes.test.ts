@@ -1,0 +1,99 @@
+/**
+ * Jobs that await their Master, and changes of the metadata.
+ */
+import { describe, expect, test } from 'vitest';
+import { METADATA_BYTES_MAX } from '../../src/base/limits.ts';
+import { encodeCommand } from '../../src/state/codec/command-codec.ts';
+import type { Outcome } from '../../src/state/model/commands.ts';
+import type { StartPlan } from '../../src/state/model/job-types.ts';
+import { handleOf, jobId, Pen, type SpecChanges, specOf } from './fixtures.ts';
+
+const id = jobId(1);
+const UNPLANNED = { start: 0, end: 0, awaits: 'plan', overseen: true, metadata: '{"a":1}' } as const;
+
+function penWith(changes: SpecChanges): Pen {
+  const pen = new Pen();
+  pen.apply({ kind: 'set-protocol', protocol: 7 });
+  pen.join();
+  pen.submit(changes);
+  return pen;
+}
+
+function start(pen: Pen, plan: Partial<StartPlan> = {}): Outcome {
+  const whole = { start: 5, end: 9, input: null, inputName: null, stamp: null, metadata: '{"key":"id"}', ...plan };
+  return pen.apply({ kind: 'start-job', id, plan: whole });
+}
+
+function set(pen: Pen, fields: object): Outcome {
+  return pen.apply({ kind: 'set-metadata', id, fields: JSON.stringify(fields), workerProtocol: null });
+}
+
+describe('a job that awaits its plan', () => {
+  test.each([{}, { collects: true }, { partitions: 2 }, { confirms: true, options: { delivery: 'exactly-once' } }])(
+    'is not an empty job that is done, also in a snapshot: %j',
+    (kind) => {
+      const pen = penWith({ ...UNPLANNED, ...kind });
+      pen.control('pause');
+      pen.control('resume');
+      expect(pen.apply({ kind: 'take-master', job: id }).kind).toBe('refused');
+      expect(pen.restored().job(id)).toMatchObject({ state: 'pending', spec: { awaits: 'plan' } });
+      start(pen);
+      expect(pen.table.task(pen.grant(10))).toMatchObject({ start: 5, end: 9 });
+      expect(pen.restored().snapshot()).toEqual(pen.table.snapshot());
+    },
+  );
+
+  test('takes one plan, and is the same job for its submit afterwards', () => {
+    const pen = penWith(UNPLANNED);
+    expect([start(pen).kind, start(pen, { end: 20 }).kind]).toEqual(['ok', 'refused']);
+    expect(pen.job().spec).toMatchObject({ end: 9, metadata: '{"a":1,"key":"id"}' });
+    expect(pen.submit({ ...UNPLANNED, start: 5, end: 9 }).kind).toBe('exists');
+    expect(pen.submit({ ...UNPLANNED, start: 5, end: 9, metadata: '{"a":2}' }).kind).toBe('refused');
+  });
+
+  test('takes none while it is paused, follows another job, or after a cancel', () => {
+    const pen = penWith({ id: jobId(2) });
+    pen.submit({ ...UNPLANNED, options: { after: jobId(2) } });
+    expect(start(pen).kind).toBe('refused');
+    pen.complete(pen.grant(100, { job: jobId(2) }));
+    pen.apply({ kind: 'start-failed', id, error: 'no such table' });
+    expect(pen.job()).toMatchObject({ state: 'paused', reason: 'it cannot start: no such table' });
+    expect(start(pen).kind).toBe('refused');
+    pen.control('cancel');
+    expect([start(pen).kind, pen.job().state]).toEqual(['refused', 'cancelled']);
+  });
+
+  test('holds the input of its plan, unless that may have been deleted', () => {
+    const pen = penWith(UNPLANNED);
+    const input = handleOf(9);
+    pen.apply({ kind: 'condemn', hashes: [input.hash] });
+    expect(start(pen, { input, stamp: 1 })).toMatchObject({ code: 'BLOB_CONDEMNED' });
+    start(pen, { input, stamp: pen.table.appliedIndex });
+    expect(pen.table.referencesTo(input.hash)).toBe(1);
+  });
+});
+
+test('a job with a range gets no task before its preflight', () => {
+  const pen = penWith({ awaits: 'preflight' });
+  expect([pen.tryGrant(10).kind, start(pen).kind]).toEqual(['nothing', 'refused']);
+  pen.apply({ kind: 'start-job', id, plan: null });
+  expect(pen.tryGrant(10).kind).toBe('granted');
+});
+
+test('fields of the metadata are replaced and removed, within its limit', () => {
+  const pen = penWith({ metadata: '{"a":1,"b":null,"c":3}' });
+  set(pen, { a: null, d: 'x'.repeat(METADATA_BYTES_MAX / 2) });
+  expect(set(pen, { e: 'x'.repeat(METADATA_BYTES_MAX / 2) })).toMatchObject({ code: 'METADATA_TOO_LARGE' });
+  set(pen, { d: [4] });
+  expect(pen.restored().job(id)?.spec).toMatchObject({
+    metadata: '{"b":null,"c":3,"d":[4]}',
+    submittedMetadata: '{"a":1,"b":null,"c":3}',
+  });
+});
+
+test('protocol version 6 has none of this', () => {
+  for (const changes of [UNPLANNED, { submittedMetadata: '{}' }, { workerProtocol: 7 }]) {
+    const submit = { kind: 'submit-job', at: 1, stamp: null, spec: specOf(changes) } as const;
+    expect(() => encodeCommand(submit, 6)).toThrow('NOT_UNDERSTOOD');
+  }
+});
