@@ -45,7 +45,7 @@ export const ERRORS = {
     status: 400,
     exit: 2,
     retry: false,
-    text: 'The Master of the job type failed to plan the job; the detail says why.',
+    text: 'The Master of the job type refused the job, or failed to plan it; the detail says why.',
   },
   UNKNOWN_JOB_TYPE: {
     status: 400,

@@ -136,7 +136,7 @@ describe('roles', () => {
 });
 
 describe('job types', () => {
-  const post = async (name: string, url: string, payload: object, method: 'POST' | 'PUT' = 'POST') => {
+  const post = async (name: string, url: string, payload: object, method: 'POST' | 'PUT' | 'PATCH' = 'POST') => {
     const answer = await app.inject({ method, url, headers: bearer(name), payload });
     return { status: answer.statusCode, ...(answer.json() as { code?: string; detail?: string }) };
   };
@@ -162,6 +162,15 @@ describe('job types', () => {
       expect(await post('report', url, body, method)).toMatchObject({ ...refused, detail });
       expect((await post('mail', url, body, method)).status).toBeLessThan(300);
     }
+  });
+
+  test('a token changes the metadata of jobs of its types only', async () => {
+    node.types = node.types.map((type) => ({ ...type, settable: ['size'] }));
+    node.pen.submit();
+    const change = (name: string) =>
+      post(name, `/v1/jobs/${node.pen.job().spec.id}`, { metadata: { size: 2 } }, 'PATCH');
+    expect(await change('report')).toMatchObject({ status: 403, code: 'FORBIDDEN' });
+    expect((await change('mail')).status).toBe(200);
   });
 
   test('a job type of your own may have the name sql, and needs no token that names it', async () => {

@@ -149,15 +149,16 @@ export interface PendingCollect {
 
 /** Records its calls. */
 export class FakeExecutor implements Executor {
-  readonly types;
+  types;
   brokenTypes: readonly BrokenType[] = [];
   handler: ExecutorHandler | null = null;
   readonly calls: string[] = [];
   readonly deadlines: number[] = [];
   /** Unanswered `keep` calls, by epoch. */
   readonly keeps = new Map<number, (end: number) => void>();
-  /** Notifications of Masters, until the test answers them. */
+  /** Attempts at the start of a job, until the test answers them. */
   readonly starts: { readonly order: StartOrder; readonly done: (result: StartResult) => void }[] = [];
+  /** Notifications of Masters, until the test answers them. */
   readonly overseen: { readonly call: MasterCall; readonly done: (error: string | null) => void }[] = [];
   /** Orders to Masters, until the test answers them. */
   readonly folds: PendingCollect[] = [];

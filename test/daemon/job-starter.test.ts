@@ -57,7 +57,9 @@ describe('a job that awaits its plan', () => {
     expect(bench.leader.blockedReason(JOB)).toMatch(/^its start is held since .*: the database is away$/);
     bench.pass(OUTAGE_PAUSE_MS_MAX / 10);
     answer(bench, planOf(5));
-    expect(bench.pen.job()).toMatchObject({ state: 'running', end: 5 });
+    bench.beat(1);
+    bench.run();
+    expect([bench.pen.job().state, bench.pen.job().end]).toEqual(['running', 5]);
   });
 
   test('does not get a plan that was begun before a pause, a change of its metadata, or under another leader', () => {

@@ -97,7 +97,7 @@ export class FakeNode implements NodeApi {
       term: 3,
       commitIndex: 7,
       appliedIndex: 7,
-      protocol: 1,
+      protocol: this.pen.table.protocol,
       members: [{ id: this.id, address: this.address, role: 'leader', matchIndex: 7 }],
       workers: [],
     };

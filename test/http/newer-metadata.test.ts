@@ -20,3 +20,34 @@ test('a field that is newer than a member of the cluster is refused until all ar
   expect((await submit(job)).statusCode).toBe(201);
   await app.close();
 });
+
+test('what only workers of version 7 know of sql waits for that version, and then gets only such workers', async () => {
+  const node = new FakeNode();
+  node.types = [{ ...node.types[0]!, name: 'sql', isBundled: true, metadataSchema: null }];
+  const app = serverOf(node);
+  const submit = async (fields: object) => {
+    const metadata = { url: 'postgres://db', table: 't', statement: 'DELETE FROM t', ...fields };
+    return (
+      await app.inject({ method: 'POST', url: '/v1/jobs', payload: { name: 'sql', start: 0, end: 1, metadata } })
+    ).json();
+  };
+  const neededBy = async (fields: object) => node.pen.job((await submit(fields)).id).spec.workerProtocol;
+  const newer = [
+    { check: 'SELECT 1' },
+    { statement: ['DELETE FROM t'] },
+    { statement: 'SELECT 1; SELECT 2' },
+    { statement: undefined },
+  ];
+
+  node.pen.apply({ kind: 'set-protocol', protocol: 6 });
+  for (const fields of newer) expect(await submit(fields)).toMatchObject({ code: 'NOT_UNDERSTOOD' });
+  for (const statement of [
+    "UPDATE t SET a = ';' /* ; a */, b = $x$;b$x$; -- end; now",
+    "UPDATE t SET a = 'it\\'s; it'",
+  ]) {
+    expect(await neededBy({ statement, lagMax: 5 })).toBeUndefined();
+  }
+  node.pen.apply({ kind: 'set-protocol', protocol: 7 });
+  for (const fields of [{}, ...newer]) expect(await neededBy(fields)).toBe(7);
+  await app.close();
+});

@@ -47,8 +47,8 @@ describe('a job that awaits its plan', () => {
     const pen = penWith(UNPLANNED);
     expect([start(pen).kind, start(pen, { end: 20 }).kind]).toEqual(['ok', 'refused']);
     expect(pen.job().spec).toMatchObject({ end: 9, metadata: '{"a":1,"key":"id"}' });
-    expect(pen.submit({ ...UNPLANNED, start: 5, end: 9 }).kind).toBe('exists');
-    expect(pen.submit({ ...UNPLANNED, start: 5, end: 9, metadata: '{"a":2}' }).kind).toBe('refused');
+    const again = (metadata: string): Outcome => pen.submit({ start: 5, end: 9, overseen: true, metadata });
+    expect([again('{"a":1}').kind, again('{"a":2}').kind]).toEqual(['exists', 'refused']);
   });
 
   test('takes none while it is paused, follows another job, or after a cancel', () => {

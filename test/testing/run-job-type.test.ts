@@ -3,7 +3,7 @@
  */
 import { tableFromArrays } from 'apache-arrow';
 import { expect, test } from 'vitest';
-import { Client, Master, type Plan, type TaskContext } from '../../src/index.ts';
+import { Client, Master, type Plan, type StartingJob, type TaskContext } from '../../src/index.ts';
 import { runJobType } from '../../src/testing/index.ts';
 
 class Doubled extends Client<{ factor: number }> {
@@ -131,4 +131,24 @@ test('what a submit would refuse is refused', async () => {
 test('the option checkpoints is refused for a job type that is not a pipeline', async () => {
   const job = { input: [{ value: 1 }], metadata: { factor: 2 }, options: { checkpoints: 2 } };
   await expect(runJobType(Doubled, job)).rejects.toThrow('checkpoints is for pipelines');
+});
+
+test('the preflight runs before the plan, whose fields the code gets', async () => {
+  class Keyed extends Client<{ key: string }> {
+    async work(task: TaskContext<{ key: string }>): Promise<void> {
+      for await (const _ of task.points()) task.log(task.metadata.key);
+    }
+  }
+  class Checking extends Master {
+    override preflight({ metadata, range, warn }: StartingJob): void {
+      if (metadata['isBroken'] === true) throw new Error('the key is nullable');
+      warn(`range ${JSON.stringify(range)}`);
+    }
+
+    override plan(): Plan {
+      return { start: 0, end: 1, metadata: { key: 'id' } };
+    }
+  }
+  expect(await runJobType({ Keyed, Checking })).toMatchObject({ lines: ['id'], warnings: ['range null'] });
+  await expect(runJobType({ Keyed, Checking }, { end: 1, metadata: { isBroken: true } })).rejects.toThrow('nullable');
 });

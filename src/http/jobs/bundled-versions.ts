@@ -48,10 +48,15 @@ function newInSql(metadata: JsonObject): readonly string[] {
   ];
 }
 
-/** Texts, quoted names and comments of both dialects. An unclosed one extends to the end, so that the text is read once. */
-const QUOTED = /'[^']*(?:'|$)|"[^"]*(?:"|$)|`[^`]*(?:`|$)|(\$\w*\$)[\s\S]*?(?:\1|$)|(--[^\n]*|\/\*[\s\S]*?(?:\*\/|$))/g;
+/** Quoted names, dollar quotes and comments of both dialects. An unclosed one extends to the end, so that the text is read once. */
+const QUOTED = String.raw`"[^"]*"?|\x60[^\x60]*\x60?|(\$\w*\$)[^]*?(?:\1|$)|(--[^\n]*|/\*[^]*?(?:\*/|$))`;
+/** With texts in which a backslash is a character, and in which it escapes one. */
+const DIALECTS = ["'[^']*'?", String.raw`'(?:\\[^]|[^'\\])*'?`].map((text) => new RegExp(`${text}|${QUOTED}`, 'g'));
 
+/** In doubt false: an older worker refuses such a statement, and does not misread it. */
 function hasSeveral(statement: string): boolean {
-  const bare = statement.replace(QUOTED, (_, __, comment: string | undefined) => (comment === undefined ? '?' : ' '));
-  return bare.split(';').filter((part) => part.trim() !== '').length > 1;
+  return DIALECTS.every((quoted) => {
+    const bare = statement.replace(quoted, (_, __, comment: string | undefined) => (comment === undefined ? '?' : ' '));
+    return bare.split(';').filter((part) => part.trim() !== '').length > 1;
+  });
 }

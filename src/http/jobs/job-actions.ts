@@ -92,7 +92,7 @@ export function jobActionRoutes(context: HttpContext): readonly HttpRoute[] {
     const body = { ...(controls && { options: { ...controls } }), ...(metadata && { metadata }), ...annotations };
     return act(context, request, reply, body, async (id, by) => {
       // First, because it is the most likely to be refused.
-      if (metadata !== null) await setMetadata(context.api, await checkedChange(context, id, metadata), by);
+      if (metadata !== null) await setMetadata(context.api, await checkedChange(context, request, id, metadata), by);
       if (controls !== null) await setControls(context.api, id, controls, by);
       if (annotations !== null) await annotateJob(context.api, id, annotations, by);
     });

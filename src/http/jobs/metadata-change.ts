@@ -1,17 +1,21 @@
 /**
  * Checks a change of the metadata of an open job: a bad value would fail all its tasks.
  */
+import type { FastifyRequest } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import type { JobId } from '../../base/types.ts';
 import type { MetadataChange } from '../../daemon/interfaces/node-api.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import { CONTROLS, type JobSpec } from '../../state/model/job-types.ts';
+import { mustBeNamed } from '../../state/model/named-types.ts';
 import { withFields } from '../../state/model/spec-changes.ts';
 import { clipText } from '../../state/model/text.ts';
+import { checkJobTypes } from '../access/job-types.ts';
 import { findJob } from '../request/find-job.ts';
 import { readTable } from '../request/node-calls.ts';
 import type { JsonObject } from '../request/request-schema.ts';
+import { tokenOf } from '../request/requester.ts';
 import type { HttpContext } from '../request/route.ts';
 import { featuresOf } from './bundled-versions.ts';
 import { checkForType } from './type-check.ts';
@@ -19,14 +23,19 @@ import { checkForType } from './type-check.ts';
 /** Of a field's name in an error. */
 const SHOWN_LENGTH_MAX = 64;
 
-/** On the leader. @throws PolarisError JOB_NOT_FOUND, BAD_OPTION, BAD_METADATA, METADATA_TOO_LARGE */
+/** On the leader. @throws PolarisError JOB_NOT_FOUND, FORBIDDEN, BAD_OPTION, BAD_METADATA, METADATA_TOO_LARGE */
 export async function checkedChange(
   { api, planner }: HttpContext,
+  request: FastifyRequest,
   id: JobId,
   changes: JsonObject,
 ): Promise<MetadataChange> {
   const spec = await readTable(api, 'local', (table) => findJob(table, id).spec);
   const { name, options } = spec;
+  const token = tokenOf(request);
+  const isNamed = await readTable(api, 'local', (table) => mustBeNamed(name, table.workers()));
+  // Metadata can say what the job runs, as it does in a submit.
+  if (token !== undefined) checkJobTypes(token, { name }, () => isNamed);
   const type = api.types.find((candidate) => candidate.name === name);
   const settable = type?.settable ?? [];
   const fixed = Object.keys(changes).find((field) => !settable.includes(field));

@@ -23,6 +23,11 @@ export function noteToken(request: FastifyRequest, token: TokenJson): void {
   tokens.set(request, token);
 }
 
+/** Undefined for a request without one. */
+export function tokenOf(request: FastifyRequest): TokenJson | undefined {
+  return tokens.get(request);
+}
+
 export function requesterOf({ tls }: Pick<HttpContext, 'tls'>, request: FastifyRequest): Requester {
   const token = tokens.get(request);
   const told = request.headers[CLIENT_HEADER];
