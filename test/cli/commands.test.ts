@@ -247,8 +247,9 @@ describe('job verify as a table', () => {
     client.verified = { ...client.verified, reexecuted: [again(0, 2, 'w1'), again(50, 2, 'w1', 'w2')], claim };
     const ran = await run(['job', 'verify', ID], { client });
     expect(ran).toMatchObject({ exit: 0, stderr: '' });
-    expect(ran.stdout.split('\n').slice(-3)).toEqual([
+    expect(ran.stdout.split('\n').slice(-4)).toEqual([
       'reexecuted  [0, 5)x2 by w1 [50, 55)x2 by w1,w2',
+      'proof       acknowledged by workers, not confirmed by a sink',
       'claim       re-executed at most 20 times in all',
       '',
     ]);
