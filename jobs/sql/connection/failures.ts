@@ -117,5 +117,6 @@ export function mysqlFailure({ errno = 0, sqlState = '' }: ServerError, isMaria:
 
 /** Whether a handshake of TLS failed in a way that waiting does not change: certificates, versions or ciphers. */
 export function isTlsRefusal(thrown: ServerError): boolean {
+  if (thrown.code === 'EPROTO') return true;
   return !isSocketError(thrown) && /certificate|altnames|SSL routines|\bCRL\b/i.test(thrown.message);
 }

@@ -136,15 +136,20 @@ function publicKeyOf(path: string): string {
 }
 
 function linkOf(connection: Connection, socket: Socket, isMaria: boolean): MysqlLink {
-  // The statement that runs reports the loss, or the next one.
-  connection.on('error', () => {});
+  // Why the server ended a connection that was idle; the next statement reports it.
+  let lost: Error | null = null;
+  connection.on('error', (error) => {
+    lost ??= withFailure(error, 'away');
+  });
   return {
     isMaria,
     async execute(text, values = []) {
+      if (lost !== null) throw lost;
       const [result] = await connection.execute(`${text} ${MARK}`, [...values]);
       return answerOf(result);
     },
     async send(statements) {
+      if (lost !== null) throw lost;
       const [result] = await connection.query(statements.map((text) => `${text} ${MARK}`).join('; '));
       return (statements.length === 1 ? [result] : (result as QueryResult[])).map(answerOf);
     },

@@ -22,6 +22,8 @@ const FACTS = `SELECT @@read_only OR @@innodb_read_only AS read_only, @@wait_tim
 const STRICT = "SET SESSION sql_mode = concat_ws(',', nullif(@@sql_mode, ''), 'STRICT_ALL_TABLES')";
 /** The maximum. MySQL lets only administrators set it. */
 const ALL_WARNINGS = 'SET SESSION max_error_count = 65535';
+/** MariaDB lists earlier warnings and errors until a statement reads a table, which `SELECT work(:start, :end)` does not. */
+const FORGET_WARNINGS = 'DO (SELECT 1 FROM (SELECT 1) AS any_table)';
 
 const READ_ONLY_TRANSACTION = 1792;
 /** By the number of the error. */
@@ -112,7 +114,8 @@ class MysqlSession implements Session {
   }
 
   async begin(limits: Limits): Promise<void> {
-    await this.#send(0, [this.#limitsText(limits), `START TRANSACTION${limits.readOnly ? ' READ ONLY' : ''}`]);
+    const start = `START TRANSACTION${limits.readOnly ? ' READ ONLY' : ''}`;
+    await this.#send(0, [...(this.#link.isMaria ? [FORGET_WARNINGS] : []), this.#limitsText(limits), start]);
     this.#limits = limits;
   }
 
@@ -158,7 +161,7 @@ class MysqlSession implements Session {
       call().catch((error: ServerError) => {
         if (error.errno === READ_ONLY_TRANSACTION && this.#limits.readOnly) throw withFailure(error, 'wrong');
         const advice = ADVICE[error.errno ?? 0];
-        if (advice !== undefined) error.message += ` ${advice}`;
+        if (advice !== undefined) error.message = `${error.message.replace(/\.$/, '')}. ${advice}`;
         throw withFailure(error, mysqlFailure(error, this.#link.isMaria));
       }),
     );

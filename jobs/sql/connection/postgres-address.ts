@@ -153,8 +153,8 @@ function endpointsOf(parameters: Parameters): readonly Endpoint[] {
     if (ip !== null && isIP(ip) === 0) throw new Error(`url has hostaddr=${ip}, which is no IP address`);
     const socketIn = (directory: string): string => `${directory}/.s.PGSQL.${port}`;
     const host = hosts[at] || ip || SOCKET_DIRECTORIES.find((path) => existsSync(socketIn(path))) || 'localhost';
-    // `@` begins a name in the abstract namespace of Linux.
-    return { host, ip, port, socket: ip === null && /^[/@]/.test(host) ? socketIn(host) : null };
+    if (host.startsWith('@')) throw new Error(`url has the abstract socket ${host}, which Polaris does not support`);
+    return { host, ip, port, socket: ip === null && host.startsWith('/') ? socketIn(host) : null };
   });
 }
 

@@ -63,17 +63,12 @@ export function isRefusal(error: ServerError): boolean {
 
 async function logIn(
   address: PostgresAddress,
-  { host, ip, port, socket: path }: Endpoint,
+  { host, ip, port }: Endpoint,
   password: string,
   isSecure: boolean,
   limitMs: number,
 ): Promise<PostgresLink> {
   const socket = new Socket();
-  if (path !== null) {
-    // `pg` knows no sockets in the abstract namespace.
-    const connect = socket.connect.bind(socket);
-    socket.connect = () => connect(path.replace(/^@/, '\0'));
-  }
   const checkName = (_: string, certificate: PeerCertificate): Error | undefined =>
     address.tls.mode === 'verify-full' ? checkServerIdentity(host, certificate) : undefined;
   const client = new Client({

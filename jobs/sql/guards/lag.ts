@@ -38,8 +38,9 @@ const SENDERS = `SELECT concat_ws(' at ', application_name, host(client_addr)) A
     WHEN state = 'streaming' THEN extract(epoch FROM replay_lag + greatest(clock_timestamp() - reply_time, '0')) END AS seconds
   FROM pg_stat_replication LEFT JOIN pg_replication_slots ON active_pid = pid
   WHERE replay_lsn IS NOT NULL AND state <> 'backup' ORDER BY seconds DESC NULLS FIRST LIMIT 1`;
-const IDLE_SLOT = `SELECT slot_name FROM pg_replication_slots
-  WHERE slot_type = 'physical' AND NOT active AND (restart_lsn IS NOT NULL OR wal_status = 'lost') LIMIT 1`;
+/** A slot that was never used has no position, nor has one that fell too far behind. Its status is new in version 13. */
+const IDLE_SLOT = `SELECT slot_name FROM pg_replication_slots slot
+  WHERE slot_type = 'physical' AND NOT active AND (restart_lsn IS NOT NULL OR to_jsonb(slot) ->> 'wal_status' = 'lost') LIMIT 1`;
 
 /** For all channels: MariaDB, MySQL, and MySQL before 8.0.22. */
 const CHANNELS = ['SHOW ALL SLAVES STATUS', 'SHOW REPLICA STATUS', 'SHOW SLAVE STATUS'];

@@ -243,6 +243,9 @@ describe.for(SERVERS)('$name', (entry) => {
     expect(await isEncrypted(as('plain'))).toBe(false);
     expect(await isEncrypted(`${server.url}?sslmode=allow`)).toBe(false);
     expect(await isEncrypted(`${as('secure')}?sslmode=allow`)).toBe(true);
+    const outdated = `${server.url}?ssl_min_protocol_version=TLSv1&ssl_max_protocol_version=TLSv1.1`;
+    expect(await isEncrypted(outdated)).toBe(false);
+    expect(await attempt(`${outdated}&sslmode=require`)).toMatch(/^error: /);
     expect(await attempt(`${as('plain')}?sslmode=require`)).toMatch(/^error: /);
   });
 
@@ -355,6 +358,10 @@ describe.for(SERVERS)('$name', (entry) => {
     const duplicates = Array(2_000).fill("(1, 'a', 0)").join(', ');
     expect(await outcome(`INSERT IGNORE INTO cut VALUES ${duplicates}`)).toBe('done');
     expect(await outcome(`INSERT IGNORE INTO cut VALUES ${duplicates}, (2, 'long', 0)`)).toMatch(/^rows: warning 1265/);
+    await strict.rollback();
+    await strict.query('SELECT word + 1 FROM cut');
+    await strict.begin(LIMITS);
+    expect(await outcome('SELECT 1')).toBe('done');
     await strict.rollback();
     await lax.change("UPDATE cut SET word = 'long'");
     expect(await firstValue(strict, 'SELECT word FROM cut')).toBe('lon');
