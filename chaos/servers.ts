@@ -158,7 +158,7 @@ export async function startMariadb(dir: string, more: readonly string[] = []): P
   const program = mariadbPath();
   if (program === null) throw new Error('MariaDB is not installed');
   const data = join(dir, 'mariadb');
-  mkdirSync(data, { recursive: true });
+  for (const path of [data, `${data}-tmp`]) mkdirSync(path, { recursive: true });
   await run('mariadb-install-db', [...mysqlPlace(data), '--auth-root-authentication-method=normal']);
   return launchMysql('mariadb', program, data, more);
 }
@@ -168,7 +168,7 @@ export async function startMysql(dir: string, more: readonly string[] = []): Pro
   const program = mysqlPath();
   if (program === null) throw new Error('MySQL is not installed');
   const data = join(dir, 'mysql');
-  mkdirSync(data, { recursive: true });
+  for (const path of [data, `${data}-tmp`]) mkdirSync(path, { recursive: true });
   await run(program, [...mysqlPlace(data), '--initialize-insecure', '--skip-log-bin', '--innodb-flush-method=nosync']);
   return launchMysql('mysql', program, data, more);
 }
@@ -205,7 +205,8 @@ async function launchMysql(
 }
 
 function mysqlPlace(data: string): readonly string[] {
-  return ['--no-defaults', `--datadir=${data}`, `--user=${userInfo().username}`];
+  // A server that starts deletes the temporary tables in its directory for them, also those of other servers.
+  return ['--no-defaults', `--datadir=${data}`, `--tmpdir=${data}-tmp`, `--user=${userInfo().username}`];
 }
 
 /** Creates a directory below `dir` for a program of PostgreSQL. @returns the options to run it with */
