@@ -50,7 +50,10 @@ export async function work(task: TaskContext<SqlMetadata>): Promise<void> {
   }
   const handover = takeOver(task, settings);
   const backfill = new Backfill(task, settings, handover);
-  const stop = () => setTimeout(() => backfill.disconnect(), STOP_GRACE_MS).unref();
+  let grace: NodeJS.Timeout | undefined;
+  const stop = () => {
+    grace = setTimeout(() => backfill.disconnect(), STOP_GRACE_MS).unref();
+  };
   task.signal.addEventListener('abort', stop);
   let isDone = false;
   try {
@@ -58,6 +61,7 @@ export async function work(task: TaskContext<SqlMetadata>): Promise<void> {
     isDone = !task.signal.aborted;
   } finally {
     task.signal.removeEventListener('abort', stop);
+    clearTimeout(grace);
     if (!isDone) backfill.disconnect();
     handOver({ ...handover, connected: backfill.connected });
   }

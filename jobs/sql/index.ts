@@ -74,6 +74,8 @@ export class SqlPlan extends Master<SqlMetadata> {
   override async preflight(job: StartingJob<SqlMetadata>): Promise<void> {
     const { preflight } = await import('./preflight.ts');
     await preflight(job);
+    const { checkUnused } = await import('./proof.ts');
+    await checkUnused(job);
   }
 
   override async plan({ metadata }: PlannedJob<SqlMetadata>): Promise<Plan> {

@@ -4,10 +4,12 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { runBatch } from '../../../jobs/sql/batch-run.ts';
 import { fenceDdl } from '../../../jobs/sql/fence-tables.ts';
 import { SqlPlan } from '../../../jobs/sql/index.ts';
-import { checkUnused, compactFence } from '../../../jobs/sql/proof.ts';
+import { compactFence } from '../../../jobs/sql/proof.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
+import { findTable } from '../../../jobs/sql/table.ts';
 import { must } from '../../../src/base/assert.ts';
 import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
 
@@ -108,10 +110,10 @@ describe.each(ALL_SERVERS)('$name', (server) => {
     expect(await inspect(lease)).toEqual({ held: [{ start: 0, end: 500 }], changed: ROWS });
     expect(await tally(lease)).toEqual({ 1: ROWS });
     const again = { metadata: lease.metadata, delivery: 'exactly-once', range: null, warn() {}, log() {} } as const;
-    await expect(checkUnused({ ...again, id: lease.job })).rejects.toThrow(
+    await expect(new SqlPlan().preflight({ ...again, id: lease.job })).rejects.toThrow(
       'the progress of an earlier job with the id',
     );
-    await checkUnused({ ...again, id: 'another' });
+    await new SqlPlan().preflight({ ...again, id: 'another' });
   });
 
   it('a hole before a bad row is in the fence when it is acknowledged', async () => {
@@ -233,6 +235,19 @@ describe.each(ALL_SERVERS)('$name', (server) => {
       isPaused.push(/pause/.test(String(error)));
     }
     expect(isPaused.indexOf(true)).toBe(9);
+  });
+
+  it('the time of a batch leaves out one round trip for each statement and for the check', async () => {
+    const { metadata } = await create((table) => ({ check: `SELECT id FROM ${table} ${WHERE} AND n = 0` }));
+    const [session, settings] = [await db().session(), readSettings(metadata)];
+    const hourMs = 3_600_000;
+    const far = new Proxy(session, {
+      get: (_, name: 'query' | 'change' | 'roundTripMs') =>
+        name === 'roundTripMs' ? hourMs : session[name].bind(session),
+    });
+    const { ms } = await runBatch(far, settings, await findTable(session, settings), { start: ['0'], end: ['50'] });
+    session.close();
+    expect(Math.round(ms / hourMs)).toBe(-2);
   });
 
   it('the next task has the sizes and the pause of its own metadata', async () => {
