@@ -63,6 +63,8 @@ async function describeBatches(task: Task, subject: Subject): Promise<void> {
   const queries = settings.statements.length === 0 ? subject.queries : subject.statements;
   for (const { statement } of queries) task.log(shown(statement, table, first.bounds).trim());
   if (!canRollBack) return;
+  // Before the trials, whose dead rows PostgreSQL would count.
+  const total = await estimatedRowsWithin(session, table, await walk.batches.boundsOf(session, task));
   let batch: Step = first;
   let trial = await tryBatch(subject, first.bounds);
   for (const line of outcomeOf(subject, trial)) task.log(line);
@@ -78,7 +80,6 @@ async function describeBatches(task: Task, subject: Subject): Promise<void> {
     if (next === null || next.isLast) break;
     [batch, trial] = [next, await tryBatch(subject, next.bounds)];
   }
-  const total = await estimatedRowsWithin(session, table, await walk.batches.boundsOf(session, task));
   if (total === null) return task.log(`Run ANALYZE ${settings.table} for an estimate of all rows.`);
   const rows = Math.max(1, await countWithin(session, table, batch.bounds, settings.rowsMax));
   task.log(`There are about ${count(total, 'row')}: ${duration(((total / rows) * trial.ms) / 1_000)} for one worker.`);

@@ -1,7 +1,7 @@
 /**
  * The trials of the preflight: runs the statements for a few small ranges, looks at what they did, and rolls back.
  *
- * The application writes meanwhile, so a difference counts only if the rollback undoes it, or if a second trial has it too. A
+ * The application writes meanwhile, so a difference counts only if a second trial has it too. A
  * trial that meets a bad or a locked row shows nothing.
  *
  * Invariant: no statement runs for rows before it has changed none for an empty range; that one ends at its first row where
@@ -10,10 +10,12 @@
 import { errorText } from '../../src/base/errors.ts';
 import { countWithin, keysOf, keyText, outerKeys } from './key-queries.ts';
 import type { Bounds, Key } from './keys.ts';
-import { movesKey, ownWrites, refusalOf } from './preflight-statements.ts';
+import { changedBy, mysqlWritten, postgresWritten, rowsWritten, type Written } from './preflight-counts.ts';
+import { movesKey, refusalOf } from './preflight-statements.ts';
 import { type Query, reading, rightRange, type Subject } from './preflight-subject.ts';
-import { type Answer, ask, type Limits } from './session.ts';
+import type { Limits } from './session.ts';
 import { bind } from './statement.ts';
+import { namesIn } from './syntax.ts';
 import { writesOf } from './syntax-writes.ts';
 
 /** Three keys that exist, ascending, and the keys from the first on that are watched. */
@@ -24,11 +26,11 @@ interface Sample {
   readonly watched: Bounds;
 }
 
-/** Rows of the table of the job. */
-interface Written {
-  readonly inserted: number;
-  readonly updated: number;
-  readonly deleted: number;
+/** The keys that a trial has moved away, and those that it has added within the range of the job. */
+interface Observed {
+  readonly hasChanged: boolean;
+  readonly moved: readonly string[];
+  readonly added: readonly string[];
 }
 
 const TRIAL: Limits = { lockMs: 100, statementMs: 500 };
@@ -39,17 +41,16 @@ const HALF_ROWS = 100;
 /** Samples are among the first rows, which an OFFSET reaches at once, and the last. */
 const REACH_ROWS = 10_000;
 const WATCHED_ROWS = 1_000;
+/** Stands for added rows that only the counters show. */
+const UNWATCHED = '\0';
+
+/** What triggers may write once per statement. A cancelled statement that has written more has changed rows itself. */
+const TRIGGERED_ROWS_MAX = 100;
 
 /** Ends a statement at its first row. PostgreSQL has no LIMIT for that, so the row raises an error with this word. */
 const FIRST_ROW = 'polaris_first_row';
 const STOP = { postgres: `RETURNING ('${FIRST_ROW}' || random())::int`, mysql: 'LIMIT 1' };
 
-const POSTGRES_WRITTEN = `WITH RECURSIVE family (oid) AS (SELECT to_regclass(?)::oid
-  UNION SELECT i.inhrelid FROM pg_inherits i JOIN family f ON f.oid = i.inhparent)
-  SELECT sum(pg_stat_get_xact_tuples_inserted(oid)) AS inserted, sum(pg_stat_get_xact_tuples_updated(oid)) AS updated,
-  sum(pg_stat_get_xact_tuples_deleted(oid)) AS deleted FROM family`;
-const MYSQL_IS_VIEW = `SELECT 1 FROM information_schema.tables
-  WHERE table_schema = coalesce(?, database()) AND table_name = ? AND table_type = 'VIEW'`;
 /** The warning of MySQL after a ROLLBACK that has left changes. */
 const INCOMPLETE_ROLLBACK = /^warning 1196:/;
 
@@ -129,10 +130,24 @@ class Trials {
   }
 
   /** Looks for keys that the statements move or add. @returns whether they changed any row */
-  async watch({ first, last, watched }: Sample): Promise<boolean> {
+  async watch(sample: Sample): Promise<boolean> {
     const subject = this.#subject;
-    const { session, table, bounds } = subject;
-    if (keyText(first) === keyText(last)) return false;
+    if (keyText(sample.first) === keyText(sample.last)) return false;
+    const once = await this.#observe(sample);
+    if (once.moved.length + once.added.length === 0 || !subject.isOpen('moving-key')) return once.hasChanged;
+    // The application may have deleted a row and put it back, or the reverse.
+    const twice = await this.#observe(sample);
+    const moved = once.moved.find((key) => twice.moved.includes(key));
+    if (moved !== undefined) movesKey(subject, `in a trial the job changed the key ${moved}`);
+    else if (once.added.some((key) => twice.added.includes(key))) {
+      const why = `in a trial the job added rows within its own range of ${subject.table.label}, and a later batch would work on them too`;
+      subject.repeats('moving-key', `${why}; write them to another table, or beyond the greatest key`);
+    }
+    return once.hasChanged;
+  }
+
+  async #observe({ first, last, watched }: Sample): Promise<Observed> {
+    const { session, table, bounds } = this.#subject;
     const look = async () => {
       const [keys = []] = await keysOf(session, table, watched, [{ limit: 3 * WATCHED_ROWS }]);
       return { keys: tally(keys), ends: JSON.stringify(await outerKeys(session, table, bounds)) };
@@ -144,17 +159,17 @@ class Trials {
     });
     const after = await reading(session, look);
     const rowsOf = (key: string) => [before, during, after].map(({ keys }) => keys.get(key) ?? 0) as Counts;
-    const added = [...during.keys.keys()].find((key) => isAdded(rowsOf(key)));
-    const gone = [...before.keys.keys()].find((key) => isGone(rowsOf(key)));
+    const added = [...during.keys.keys()].filter((key) => isAdded(rowsOf(key)));
+    const gone = [...before.keys.keys()].filter((key) => isGone(rowsOf(key)));
+    // A row that goes to another partition is deleted and inserted.
+    const growth = written.inserted - written.deleted;
     // A planned job ends behind the greatest key that there is now; a given range may go further.
     const isWithin = (before.ends === during.ends) === (bounds === null);
-    if (gone !== undefined && written.updated > 0 && written.deleted === 0) {
-      movesKey(subject, `in a trial the job changed the key ${gone}`);
-    } else if (added !== undefined || (written.inserted > 0 && isWithin)) {
-      const why = `in a trial the job added rows within its own range of ${table.label}, and a later batch would work on them too`;
-      subject.repeats('moving-key', `${why}; write them to another table, or beyond the greatest key`);
-    }
-    return counts.some((count) => count > 0);
+    return {
+      hasChanged: counts.some((count) => count > 0),
+      moved: written.updated + written.inserted > 0 && growth >= 0 ? gone : [],
+      added: growth > 0 && isWithin ? [...added, UNWATCHED] : added,
+    };
   }
 
   /** Two adjacent ranges must change as many rows as both together. */
@@ -198,8 +213,21 @@ class Trials {
       if (found === true || (found === false && query.statement.verb !== 'WITH')) return found;
       this.#unstoppable.add(query);
     }
-    const { counts, written } = await this.#trial(() => this.#runAll(bounds, [query]));
-    return counts.some((count) => count > 0) || written.inserted + written.updated + written.deleted > 0;
+    return this.#trial(async () => {
+      const before = await rowsWritten(session);
+      if (session.dialect === 'postgres') await session.query('SAVEPOINT trial');
+      try {
+        const { counts, written } = await this.#runAll(bounds, [query]);
+        return counts.some((count) => count > 0) || written.inserted + written.updated + written.deleted > 0;
+      } catch (thrown) {
+        // MySQL counts the rows of a GROUP BY as updates too.
+        const isCounted = session.dialect === 'postgres' || !namesIn(query.terms).includes('group');
+        if (session.failureOf(thrown) !== 'slow' || !isCounted) throw thrown;
+        if (session.dialect === 'postgres') await session.query('ROLLBACK TO trial');
+        if ((await rowsWritten(session)) - before > TRIGGERED_ROWS_MAX) return true;
+        throw thrown;
+      }
+    });
   }
 
   /** Inside of a trial. */
@@ -268,30 +296,4 @@ function tally(keys: readonly Key[]): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
   for (const key of keys.map(keyText)) counts.set(key, (counts.get(key) ?? 0) + 1);
   return counts;
-}
-
-/** The rows that a query returns are not changes. */
-function changedBy({ statement: { verb } }: Query, { rows, count }: Answer): number {
-  return verb === 'SELECT' || (verb === 'WITH' && rows.length > 0) ? 0 : count;
-}
-
-/** Counters of the session, which include what triggers and functions write. */
-async function postgresWritten({ session, table }: Subject): Promise<Written> {
-  const [row] = (await ask(session, POSTGRES_WRITTEN, [table.name])).rows;
-  return { inserted: Number(row?.['inserted']), updated: Number(row?.['updated']), deleted: Number(row?.['deleted']) };
-}
-
-/** From the text, since a trigger of MySQL cannot write other rows of its table. */
-async function mysqlWritten(subject: Subject, queries: readonly Query[], counts: readonly number[]): Promise<Written> {
-  const { session, table } = subject;
-  const rowsOf = (verbs: RegExp) =>
-    queries.reduce(
-      (sum, query, at) =>
-        sum + (ownWrites(subject, query).some(({ verb }) => verbs.test(verb)) ? (counts[at] ?? 0) : 0),
-      0,
-    );
-  // A row can leave a view, and keep its key.
-  const isView =
-    (await ask(session, MYSQL_IS_VIEW, [table.path.at(-2) ?? null, table.path.at(-1) ?? ''])).rows.length > 0;
-  return { inserted: rowsOf(/insert/), updated: isView ? 0 : rowsOf(/update/), deleted: rowsOf(/delete|upsert/) };
 }

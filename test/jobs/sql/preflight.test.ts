@@ -65,6 +65,7 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
     `DELETE FROM t WHERE ${RANGE} AND place % 2 = 0`,
     `INSERT INTO copies SELECT id, place FROM t WHERE ${RANGE}; DELETE FROM t WHERE ${RANGE}`,
     `INSERT INTO t SELECT id + 1000000, place, n FROM t WHERE ${RANGE}`,
+    `INSERT INTO copies SELECT id, place FROM t WHERE ${RANGE}; DELETE FROM t WHERE ${RANGE}; INSERT INTO t SELECT id, place, 1 FROM copies WHERE ${RANGE}`,
     'UPDATE copies SET place = 0 WHERE place >= :start AND place < :end',
     `SELECT count(*) FROM t WHERE ${RANGE}`,
   ])('%s is accepted, and leaves nothing', async (statement) => {
@@ -159,6 +160,33 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
     expect(await verdict(statement, { table: 'counted' })).toMatch(/^refused.*empty range/);
     if (!isPostgres) await sql('INSERT INTO writes VALUES ()');
     expect(await numberOf(isPostgres ? "SELECT nextval('writes')" : 'SELECT max(id) FROM writes')).toBe(2);
+  });
+
+  test('a statement that is cancelled in the empty range is refused if it had changed rows by then', async () => {
+    await create('slow');
+    const all = 'id >= :start - 1e6 AND id < :end + 1e6';
+    const statement = isPostgres
+      ? `WITH x AS (UPDATE slow SET n = 1 WHERE ${all} AND (place < 200 OR pg_sleep(9) IS NULL)) SELECT 1`
+      : `UPDATE slow SET n = 1 WHERE ${all} AND (place < 200 OR sleep(9)) LIMIT 1000000`;
+    expect(await verdict(statement, { table: 'slow' })).toMatch(/^refused.*empty range/);
+  });
+
+  test('rows that the application deletes and puts back are not taken for moved ones', async () => {
+    await create('busy');
+    const app = await db().session();
+    let isOver = false;
+    const writing = (async () => {
+      for (let place = 1; !isOver; place = (place % 900) + 1) {
+        await app.query(`DELETE FROM busy WHERE id = ${7 * place}`);
+        await app.query(`INSERT INTO busy VALUES (${7 * place}, ${place}, 0)`);
+      }
+    })();
+    const verdicts: string[] = [];
+    for (let run = 0; run < 3; run++)
+      verdicts.push(await verdict(`UPDATE busy SET n = 1 WHERE ${RANGE}`, { table: 'busy' }));
+    isOver = true;
+    await writing.finally(() => app.close());
+    expect(verdicts.filter((one) => one.startsWith('refused'))).toEqual([]);
   });
 
   test('NULL keys are refused if there are any, and so is a value with more rows than a batch', async () => {
