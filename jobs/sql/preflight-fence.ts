@@ -71,9 +71,12 @@ async function checkPublications(
       ? await ask(session, `${PUBLICATIONS} (puballtables OR ${OF_SCHEMA})`, [schemaId])
       : await session.query(`${PUBLICATIONS} puballtables`);
   if (rows.length === 0) return;
-  const ddl = Object.values(fenceDdl(settings)).join('; ');
-  const sql = `CREATE SCHEMA IF NOT EXISTS ${schema}; SET search_path = ${schema}; ${ddl}`;
-  const why = `the publication ${rows[0]?.['name']} would publish the tables polaris_fence_*, which the job creates, and a subscriber that lacks them stops replicating all tables`;
+  // An error is cut after 1,024 characters, so the names of the tables have no schema.
+  const ddl = Object.values(fenceDdl({ ...settings, fenceSchema: null })).map((one) =>
+    one.replace('IF NOT EXISTS ', ''),
+  );
+  const sql = `CREATE SCHEMA IF NOT EXISTS ${schema}; SET search_path = ${schema}; ${ddl.join('; ')}`;
+  const why = `the publication ${rows[0]?.['name']} would get the tables that the job creates, and a subscriber without them stops`;
   refuse('publication', `${why}. Run this on each subscriber, and then here: ${sql}`);
 }
 

@@ -8,6 +8,7 @@ import { preflight } from '../../../jobs/sql/preflight.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
 import { errorText } from '../../../src/base/errors.ts';
+import { ERROR_TEXT_MAX } from '../../../src/base/limits.ts';
 import type { StartingJob } from '../../../src/jobtype/master.ts';
 import { ALL_SERVERS, type Database, planLease, runLease, startDatabase } from './leases.ts';
 
@@ -301,6 +302,8 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
     await sql('CREATE PUBLICATION all_tables FOR ALL TABLES');
     expect(await verdict(statement, { delivery: 'at-least-once' })).toBe('accepted');
     const refusal = await verdict(statement, { fenceSchema: 'kept' });
+    // With room for long names of the publication and the schema.
+    expect(refusal.length + 100).toBeLessThan(ERROR_TEXT_MAX);
     await sql(/and then here: (.*)\. To run/.exec(refusal)?.[1] ?? refusal);
     expect(await verdict(statement, { fenceSchema: 'kept' })).toBe('accepted');
     await sql('DROP PUBLICATION all_tables');
