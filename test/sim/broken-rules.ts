@@ -518,7 +518,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: 'pending grants are not counted',
     seedsMax: 20,
-    firstSeed: 24,
+    firstSeed: 47,
     install: () => {
       const settle = GrantPlanner.prototype.settled;
       return replaceMethod(GrantPlanner.prototype, 'plan', (original) => {
