@@ -25,9 +25,10 @@ import { type Front, startFront } from './faults-front.ts';
 /** Commits stay in memory for as long as the servers allow. */
 const LAZY_POSTGRES = [
   'synchronous_commit=off',
-  'wal_writer_delay=10s',
-  'wal_writer_flush_after=1GB',
   'wal_buffers=64MB',
+  'shared_buffers=512MB',
+  'bgwriter_lru_maxpages=0',
+  'wal_writer_delay=10s',
 ];
 const LAZY_INNODB = ['--innodb-flush-log-at-trx-commit=0', '--innodb-flush-log-at-timeout=2700'];
 const LAZY_MARIADB = [...LAZY_INNODB, '--log-bin', '--binlog-format=ROW'];
@@ -189,13 +190,26 @@ class Experiment {
 
   async #crash(): Promise<Injected> {
     for (let crashes = 1; ; crashes++) {
+      const writer = this.#primary.kind === 'postgres' ? await this.#stallWalWriter() : null;
       const changed = await this.#advance(crashes === 1 ? this.#share : this.#run.batchRows);
-      await this.#primary.crash();
+      const crashing = this.#primary.crash();
+      if (writer !== null) process.kill(writer, 'SIGKILL');
+      await crashing;
       await this.#primary.restart();
       this.#front.switchTo(this.#primary.port);
       const lost = Math.max(0, changed - (await this.#changed()));
       if (lost > 0 || crashes === CRASHES_MAX) return { fault: 'crash', changed, lost };
     }
+  }
+
+  /** It hands lazy commits to the kernel at once, where a crash of the server alone would not lose them. @returns its pid */
+  async #stallWalWriter(): Promise<number> {
+    const idle = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'WalWriterMain'";
+    const { pid } = await this.#run.cluster.until('an idle WAL writer', async () => {
+      return (await runSql(this.#primary, idle))[0] ?? null;
+    });
+    process.kill(Number(pid), 'SIGSTOP');
+    return Number(pid);
   }
 
   /** Lets the job change so many more rows, and holds it. @returns all that are changed */
