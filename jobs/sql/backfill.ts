@@ -7,6 +7,7 @@
  *
  * Invariants: a point is acknowledged after the fence has it on disk · a batch has only rows of points that the task got.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../src/base/errors.ts';
 import type { Point, Range } from '../../src/base/types.ts';
@@ -15,6 +16,7 @@ import { runBatch, WrongRows } from './batch-run.ts';
 import { type Batch, Batches } from './batches.ts';
 import { connect } from './connect.ts';
 import { type Connected, type Handover, handOver, takeOver } from './handover.ts';
+import { needsRepeatableRead } from './isolation.ts';
 import { countWithin, rowsText } from './key-queries.ts';
 import type { Bounds } from './keys.ts';
 import type { PointRest } from './point-rest.ts';
@@ -76,6 +78,7 @@ interface Ready extends Connected {
 class Backfill {
   readonly #task: TaskContext<SqlMetadata>;
   readonly #settings: Settings;
+  readonly #isRepeatable: boolean;
   readonly #pace: Omit<Handover, 'connected'>;
   #session: Session | null;
   #connected: Connected | null;
@@ -90,6 +93,7 @@ class Backfill {
   constructor(task: TaskContext<SqlMetadata>, settings: Settings, handover: Handover) {
     this.#task = task;
     this.#settings = settings;
+    this.#isRepeatable = needsRepeatableRead(settings.statements, settings.address.dialect);
     this.#pace = handover;
     this.#connected = handover.connected;
     this.#session = handover.connected?.session ?? null;
@@ -187,7 +191,12 @@ class Backfill {
   get #limits(): Limits {
     const { lockMs, statementMs, statements, check } = this.#settings;
     const statementCount = statements.length + (check === null ? 0 : 1);
-    return { lockMs, statementCount, statementMs: this.#pace.size.rows === 1 ? ROW_MS_MAX : statementMs };
+    return {
+      lockMs,
+      statementCount,
+      isRepeatable: this.#isRepeatable,
+      statementMs: this.#pace.size.rows === 1 ? ROW_MS_MAX : statementMs,
+    };
   }
 
   async #awaitTurn(session: Session): Promise<void> {

@@ -77,7 +77,8 @@ export class Batches {
     const [[next] = []] = await keysOf(session, table, bounds, [{ offset: rows, limit: 1 }]);
     const cut = before(next);
     // Only the server knows which keys are equal.
-    if (next === undefined || table.isUnique || (await countWithin(session, table, cut.bounds, 1)) > 0) return cut;
+    const isAhead = table.isUnique && keyText(next ?? []) !== keyText(bounds.start);
+    if (next === undefined || isAhead || (await countWithin(session, table, cut.bounds, 1)) > 0) return cut;
     const [[other] = []] = await keysOf(session, table, { ...bounds, start: next, isStartExcluded: true }, [FIRST]);
     const whole = before(other);
     if ((await countWithin(session, table, whole.bounds, rowsMax + 1)) > rowsMax)

@@ -128,7 +128,7 @@ class Checker {
     const { lockMs, statementMs } = this.#settings;
     const limits = { lockMs, statementMs: isSingle ? ROW_MS_MAX : statementMs, readOnly: true };
     const read = async (text: string) => (await reading(session, () => session.query(text, check.values), limits)).rows;
-    const texts = columns.map(({ kind, quoted }) => `${kind.asText.replace('?', () => quoted)} AS ${quoted}`);
+    const texts = columns.map(({ kind, quoted }) => `${kind.asText.replaceAll('?', () => quoted)} AS ${quoted}`);
     const order = columns.map(({ quoted }) => `wrong_rows.${quoted}`);
     const keys = `${fromCheck(texts.join(', '), check.text)} ORDER BY ${order.join(', ')}`;
     this.#hasKey ??= await read(`${keys} LIMIT 0`).then(

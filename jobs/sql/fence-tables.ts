@@ -104,6 +104,32 @@ export async function fenceState(session: Session, place: FencePlace): Promise<F
   };
 }
 
+const POSTGRES_PLACES = `SELECT n.nspname AS name, (c.oid = to_regclass('polaris_fence_job'))::int AS is_default
+  FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relname = 'polaris_fence_job' AND c.relkind = 'r'
+  AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') ORDER BY 2 DESC NULLS LAST, 1`;
+/** Schemas that one query searches. There may be one per tenant. */
+const SEARCHED_MAX = 200;
+
+/**
+ * Where the progress of a job is. The search path of PostgreSQL can lead to other tables than when the job began, and the job must
+ * not look lost for that.
+ */
+export async function locateFence(session: Session, place: FencePlace, job: string): Promise<FencePlace> {
+  if (session.dialect !== 'postgres' || place.fenceSchema !== null) return place;
+  const { rows } = await session.query(POSTGRES_PLACES);
+  if (rows.every((row) => row['is_default'] === '1')) return place;
+  const places = rows.map((row) => ({ address: place.address, fenceSchema: row['name'] ?? '' }));
+  for (let from = 0, to = 1; from < places.length; from = to, to += SEARCHED_MAX) {
+    const queries = places
+      .slice(from, to)
+      .map((one, at) => `SELECT ${from + at} AS place FROM ${fenceNames(one).job} WHERE job = $1`);
+    const [found] = (await session.query(queries.join(' UNION ALL '), [job])).rows;
+    const at = found === undefined ? null : Number(found['place']);
+    if (at !== null) return rows[at]?.['is_default'] === '1' ? place : (places[at] ?? place);
+  }
+  return place;
+}
+
 /** Whether an error says that a table of the fence or its column `changed` does not exist. */
 export function isMissingFence(thrown: unknown): boolean {
   const isMissing = /^(42P01|42703|ER_NO_SUCH_TABLE|ER_BAD_FIELD_ERROR)$/.test(String(codeOf(thrown)));

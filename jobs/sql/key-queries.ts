@@ -46,13 +46,16 @@ export function sliceOf(table: Table, bounds: Search | null, slice: Slice, param
 
 /** The columns of `sliceOf` as texts, for `keyOf`. */
 export function textsOf({ columns }: Table): string {
-  return columns.map(({ kind }, at) => `${kind.asText.replace('?', `value_${at}`)} AS key_${at}`).join(', ');
+  return columns.map(({ kind }, at) => `${kind.asText.replaceAll('?', `value_${at}`)} AS key_${at}`).join(', ');
 }
 
-/** @throws Error for a date that MySQL stores and does not accept as a bound, so that a batch would match no row */
+/** @throws Error for a value that MySQL stores and that cannot be a bound, so that a batch would match no row */
 export function keyOf({ dialect, columns, label }: Table, row: Row): Key {
   return columns.map(({ kind }, at) => {
-    const text = row[`key_${at}`] ?? '';
+    const text = row[`key_${at}`] ?? null;
+    if (text === null) {
+      throw new Error(`${label} has a value that changes when it is converted to Unicode and back; choose another key`);
+    }
     if (dialect === 'postgres' || kind.family !== 'time' || isDate(text.slice(0, 10))) return text;
     throw new Error(`${label} has the invalid date ${text}; correct it, or choose another key`);
   });

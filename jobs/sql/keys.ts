@@ -22,7 +22,7 @@ export interface KeyKind {
   readonly family: 'number' | 'uuid' | 'time' | 'text' | 'other';
   /** SQL for a parameter of this type; `?` is its place. */
   readonly parameter: string;
-  /** SQL that makes a text of the value `?`. */
+  /** SQL that makes a text of the value `?`, or NULL if no text stands for it. */
   readonly asText: string;
   /** For statements that are shown; `?` is the value. */
   readonly literal: string;
@@ -44,6 +44,8 @@ export interface ColumnType {
   /** Digits after the point, of MySQL's decimals and times. */
   readonly scale: number;
   readonly isEnum: boolean;
+  /** Of a text of MySQL. */
+  readonly charset?: string | null;
 }
 
 /** The kind of a column; null if it cannot be part of a key. */
@@ -82,7 +84,7 @@ function postgresKind({ type, isEnum }: ColumnType): KeyKind | null {
   return isOrdered ? kind('other', type, null) : null;
 }
 
-function mysqlKind({ type, scale }: ColumnType): KeyKind | null {
+function mysqlKind({ type, scale, charset }: ColumnType): KeyKind | null {
   const asText = 'CAST(? AS CHAR)';
   const cast = (family: KeyKind['family'], to: string, ordinals: Ordinals | null): KeyKind => {
     return { family, parameter: `CAST(? AS ${to})`, asText, literal: family === 'number' ? '?' : QUOTED, ordinals };
@@ -98,8 +100,12 @@ function mysqlKind({ type, scale }: ColumnType): KeyKind | null {
   if (/^(varbinary|binary\(\d+\))$/.test(type)) return { family: 'other', ...bytes, ordinals: null };
   // MariaDB orders some versions of UUIDs by their last group first.
   if (type === 'uuid') return cast('other', 'UUID', null);
+  if (!/^(var)?char$/.test(type)) return null;
+  // Older character sets have bytes without a character of Unicode, and characters with two codes.
+  const isKept = `HEX(CONVERT(${asText} USING ${charset})) = HEX(?)`;
+  const checked = /^utf/.test(charset ?? 'utf') ? asText : `IF(${isKept}, ${asText}, NULL)`;
   // Without a cast, the collation is that of the column.
-  return /^(var)?char$/.test(type) ? { family: 'text', parameter: '?', asText, literal: QUOTED, ordinals: null } : null;
+  return { family: 'text', parameter: '?', asText: checked, literal: QUOTED, ordinals: null };
 }
 
 /** @param end the first number that a parameter cannot have */

@@ -21,6 +21,7 @@ export async function checkNullKeys(subject: Subject): Promise<void> {
     else if (found.rows.length === 0) continue;
     // A range is a choice of rows already.
     else if (bounds !== null) warn(`there are ${rows}; no range has them`);
+    else if (subject.startsLater) warn(`there are ${rows}; the job pauses if they are still there when it starts`);
     else refuse('null-keys', `there are ${rows}, and no batch would have them; choose a "key" without NULL`);
   }
 }
@@ -28,11 +29,23 @@ export async function checkNullKeys(subject: Subject): Promise<void> {
 export async function checkRepeatedKeys(subject: Subject): Promise<void> {
   const { session, settings, table, bounds } = subject;
   // Of a range, the value may be outside.
-  if (table.isUnique || bounds !== null) return;
+  if (table.isUnique || bounds !== null || subject.startsLater) return;
   const key = await search(subject, async () =>
     (await estimatedRows(session, table)) > GROUPED_ROWS_MAX ? null : crowdedKey(session, table, settings.rowsMax),
   );
   if (key !== null) throw crowdedError(table, key, settings.rowsMax);
+}
+
+/** InnoDB orders a CHAR as if it were padded with spaces, and a NO PAD collation compares it without them. */
+export async function checkPaddedKeys(subject: Subject): Promise<void> {
+  const { session, settings, table } = subject;
+  for (const { name, quoted } of table.columns.filter(({ isOrderedPadded }) => isOrderedPadded)) {
+    const text = `SELECT 1 FROM ${table.name} WHERE ${quoted} REGEXP '[[:cntrl:]]' LIMIT 1`;
+    if (!(await search(subject, () => session.query(text)))?.rows.length) continue;
+    throw new Error(
+      `${settings.table}.${name} is a CHAR with a NO PAD collation and has control characters, which its index and its comparisons order differently, so rows would be left out; choose another key`,
+    );
+  }
 }
 
 /** Null if it takes too long. */

@@ -121,7 +121,7 @@ async function checkRangeColumn({ session, table, refuse }: Subject, { label, te
 export function ownWrites({ table }: Subject, { terms }: Query): readonly Write[] {
   const isOwn = ({ path }: Write) =>
     isSameName(path.at(-1), table.path.at(-1)) &&
-    (path.length === 1 || table.path.length === 1 || isSameName(path.at(-2), table.path.at(-2)));
+    (path.length === 1 ? table.isVisible : isSameName(path.at(-2), table.schema));
   return writesOf(terms).filter(isOwn);
 }
 

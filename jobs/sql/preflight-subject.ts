@@ -29,6 +29,8 @@ export interface Subject {
   /** The keys of the range of the submit; null for the whole table. */
   readonly bounds: Bounds | null;
   readonly isExactlyOnce: boolean;
+  /** The rows may be others when the job starts, and it is checked again then. */
+  readonly startsLater: boolean;
   /** Whether a finding of this check would still be reported. */
   isOpen(check: CheckName): boolean;
   /** @throws Error unless the metadata allows it */
@@ -46,7 +48,7 @@ export function subjectOf(
   session: Session,
   settings: Settings,
   table: Table,
-  job: Pick<StartingJob<SqlMetadata>, 'metadata' | 'delivery' | 'range' | 'warn'>,
+  job: Pick<StartingJob<SqlMetadata>, 'metadata' | 'delivery' | 'range' | 'startsLater' | 'warn'>,
 ): Subject {
   const { metadata, range } = job;
   const queryOf = (statement: Statement, label: string): Query => {
@@ -73,6 +75,7 @@ export function subjectOf(
         ? null
         : (scaleOf(kinds, metadata.planned ?? null, range)?.boundsOf(range) ?? null),
     isExactlyOnce,
+    startsLater: job.startsLater === true,
     isOpen: (check) => !allowed.has(check),
     refuse,
     repeats(check, text) {

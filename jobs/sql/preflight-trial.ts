@@ -7,6 +7,7 @@
  * Invariant: no statement runs for rows before it has changed none for an empty range; that one ends at its first row where
  * the syntax allows it.
  */
+
 import { errorText } from '../../src/base/errors.ts';
 import { countWithin, keysOf, keyText, outerKeys } from './key-queries.ts';
 import type { Bounds, Key } from './keys.ts';
@@ -16,6 +17,7 @@ import { type Query, reading, rightRange, type Subject } from './preflight-subje
 import type { Limits } from './session.ts';
 import { bind } from './statement.ts';
 import { namesIn } from './syntax.ts';
+import { rangeColumns } from './syntax-range.ts';
 import { writesOf } from './syntax-writes.ts';
 
 /** Three keys that exist, ascending, and the keys from the first on that are watched. */
@@ -44,6 +46,9 @@ const WATCHED_ROWS = 1_000;
 /** Stands for added rows that only the counters show. */
 const UNWATCHED = '\0';
 
+/** The greatest bound that the parameters of all numeric keys can have. */
+const FAR = 2n ** 63n - 1n;
+
 /** What triggers may write once per statement. A cancelled statement that has written more has changed rows itself. */
 const TRIGGERED_ROWS_MAX = 100;
 
@@ -68,7 +73,8 @@ export async function tryStatements(subject: Subject): Promise<void> {
   let isTried = false;
   for (const [at, sample] of samples.entries()) {
     try {
-      if (await trials.reachesOut(sample.middle)) return;
+      if (await trials.reachesOut(sample)) return;
+      if (at === 0) await trials.looksOutside();
       const hasChanged = await trials.watch(sample);
       isTried = true;
       // The first sample has a single row.
@@ -118,15 +124,42 @@ class Trials {
   }
 
   /** Whether a statement changes rows for the empty range at a key. A key that exists is needed to show an included end. */
-  async reachesOut(key: Key): Promise<boolean> {
+  async reachesOut({ middle: key, last }: Sample): Promise<boolean> {
     const { statements, table, repeats } = this.#subject;
     for (const query of statements) {
-      if (!(await this.#changesAny(query, { start: key, end: key }))) continue;
+      const empty = { start: key, end: key };
+      if (!(await this.#changesAny(query, empty)) && !(await this.#writesMore(query, empty, last))) continue;
       const why = `${query.label} changes rows for the empty range from ${keyText(key)} to ${keyText(key)}, so batches change rows that are not theirs`;
       repeats('range', `${why}; write ${rightRange(table)}`);
       return true;
     }
     return false;
+  }
+
+  /** A range on a column of another table, or of another alias, may have rows below the least key or above the greatest. */
+  async looksOutside(): Promise<void> {
+    const { session, statements, table, bounds, startsLater, isOpen, refuse } = this.#subject;
+    const [column, ...others] = table.columns;
+    const ordinals = column?.kind.family === 'number' && others.length === 0 ? column.kind.ordinals : null;
+    if (ordinals === null || bounds !== null || startsLater || !isOpen('range')) return;
+    const outer = () => reading(session, () => outerKeys(session, table));
+    const before = await outer();
+    const [least = null, greatest = null] = (before ?? []).map(([text = '']) => ordinals.of(text));
+    if (least === null || greatest === null) return;
+    const sides = [
+      { where: `below ${least}`, from: -FAR, to: least },
+      { where: `above ${greatest}`, from: greatest + 1n, to: FAR },
+    ].filter(({ from, to }) => from < to);
+    for (const query of statements.filter(({ terms }) => rangeColumns(terms) !== null)) {
+      for (const { where, from, to } of sides) {
+        const outside = { start: [String(from)], end: [String(to)] };
+        // The application may have added rows meanwhile, and may even have deleted them again.
+        const finds = async () => (await this.#changesAny(query, outside)) && String(await outer()) === String(before);
+        if (!(await finds()) || !(await finds())) continue;
+        const why = `${query.label} changes rows for a range ${where}, where ${table.label} has no keys, so the job would leave them out`;
+        refuse('range', `${why}; compare :start and :end with the key of "table"`);
+      }
+    }
   }
 
   /** Looks for keys that the statements move or add. @returns whether they changed any row */
@@ -228,6 +261,26 @@ class Trials {
         throw thrown;
       }
     });
+  }
+
+  /**
+   * A function or a WITH can write other tables without saying so. It may also write a row per batch, so the empty range is compared
+   * with one that ends before its start.
+   */
+  async #writesMore(query: Query, empty: Bounds, later: Key): Promise<boolean> {
+    const { session } = this.#subject;
+    // MySQL counts the rows of a GROUP BY as updates too.
+    const isCounted = session.dialect === 'postgres' || !namesIn(query.terms).includes('group');
+    if (!/^(SELECT|WITH)$/.test(query.statement.verb) || !isCounted || keyText(later) === keyText(empty.end))
+      return false;
+    const written = (bounds: Bounds) =>
+      this.#trial(async () => {
+        const before = await rowsWritten(session);
+        await this.#runAll(bounds, [query]);
+        return (await rowsWritten(session)) - before;
+      });
+    const rows = await written(empty);
+    return rows > 0 && (rows > TRIGGERED_ROWS_MAX || rows > (await written({ start: later, end: empty.end })));
   }
 
   /** Inside of a trial. */

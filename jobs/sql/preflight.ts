@@ -6,18 +6,18 @@
  *
  * Invariants: it commits nothing; it ends within PREFLIGHT_MS; no bad or locked row makes it refuse a job.
  */
-import { PolarisError } from '../../src/base/errors.ts';
+import { errorText, PolarisError } from '../../src/base/errors.ts';
 import type { StartingJob } from '../../src/jobtype/master.ts';
 import { connect } from './connect.ts';
 import { Guards } from './guards.ts';
 import { checkDurability, checkFence } from './preflight-fence.ts';
-import { checkNullKeys, checkRepeatedKeys } from './preflight-keys.ts';
+import { checkNullKeys, checkPaddedKeys, checkRepeatedKeys } from './preflight-keys.ts';
 import { checkRowSecurity, checkSyntax, checkTexts, checkTransactions } from './preflight-statements.ts';
 import { reading, type Subject, subjectOf } from './preflight-subject.ts';
 import { tryStatements } from './preflight-trial.ts';
-import { databaseAway, type Session } from './session.ts';
+import { codeOf, databaseAway, type Session } from './session.ts';
 import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
-import { findTable } from './table.ts';
+import { findTable, MissingName } from './table.ts';
 
 /** Less than a call of a Master may take, so that the error names the cause. */
 const PREFLIGHT_MS = 19_000;
@@ -50,10 +50,21 @@ async function inspect(session: Session, settings: Settings, job: StartingJob<Sq
     const table = await reading(session, () => findTable(session, settings));
     await checkAll(subjectOf(session, settings, table, job));
   } catch (thrown) {
+    // With a range of its own, a job needs nothing of its table before it starts.
+    if (job.startsLater === true && job.range !== null && isMissingName(thrown)) {
+      return job.warn(`${errorText(thrown)}; the job pauses if that is still so when it starts`);
+    }
     const isPassing =
       !(thrown instanceof PolarisError) && /^(away|locked|slow|conflict)$/.test(session.failureOf(thrown));
     throw isPassing ? databaseAway(settings.address, thrown) : thrown;
   }
+}
+
+function isMissingName(thrown: unknown): boolean {
+  const code = thrown instanceof Error ? codeOf(thrown.cause) : undefined;
+  return (
+    thrown instanceof MissingName || /^(42P01|42703|42883|ER_NO_SUCH_TABLE|ER_BAD_FIELD_ERROR)$/.test(String(code))
+  );
 }
 
 async function checkAll(subject: Subject): Promise<void> {
@@ -68,6 +79,7 @@ async function checkAll(subject: Subject): Promise<void> {
   await guards.checkRights(session).finally(() => guards.close());
   await checkNullKeys(subject);
   await checkRepeatedKeys(subject);
+  await checkPaddedKeys(subject);
   if (settings.statements.length === 0) return;
   if (subject.isExactlyOnce) await checkFence(subject);
   if (canRollBack) await tryStatements(subject);

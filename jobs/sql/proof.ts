@@ -7,7 +7,7 @@ import { errorText } from '../../src/base/errors.ts';
 import type { JobId } from '../../src/base/types.ts';
 import type { InspectedJob, SinkContents, StartingJob } from '../../src/jobtype/master.ts';
 import { connect } from './connect.ts';
-import { fenceNames, fenceState, isMissingFence } from './fence-tables.ts';
+import { fenceNames, fenceState, isMissingFence, locateFence } from './fence-tables.ts';
 import { forgetKeys } from './planned-keys.ts';
 import { Fence } from './range-fence.ts';
 import { ask, databaseAway, type Session } from './session.ts';
@@ -25,8 +25,8 @@ const IS_REPLICA = {
 /** @throws PolarisError SERVICE_UNAVAILABLE; Error if the fence cannot tell */
 export async function inspectFence({ id, metadata, isFinal, log }: InspectedJob<SqlMetadata>): Promise<SinkContents> {
   const settings = readSettings(metadata);
-  const fence = new Fence(settings, id, false);
   return withSession(settings, async (session) => {
+    const fence = new Fence(await locateFence(session, settings, id), id, false);
     const read = async () => {
       if ((await session.query(IS_REPLICA[session.dialect])).rows.length > 0) {
         throw databaseAway(settings.address, new Error('the server is read-only'));
@@ -67,10 +67,11 @@ export async function compactFence(metadata: SqlMetadata, job: JobId): Promise<s
   try {
     const settings = readSettings(metadata);
     await withSession(settings, async (session) => {
-      const { missing, hasCount } = await fenceState(session, settings);
+      const place = await locateFence(session, settings, job);
+      const { missing, hasCount } = await fenceState(session, place);
       if (missing.includes('segment')) return;
-      await transaction(session, LIMITS, () => new Fence(settings, job, hasCount).compact(session));
-      if (settings.fenceSchema === null && !missing.includes('key')) await forgetKeys(session, job);
+      await transaction(session, LIMITS, () => new Fence(place, job, hasCount).compact(session));
+      if (place.fenceSchema === null && !missing.includes('key')) await forgetKeys(session, job);
     });
     return null;
   } catch (thrown) {

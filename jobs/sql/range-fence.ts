@@ -50,11 +50,13 @@ export interface Opened {
 
 /** The methods run in the transaction of their session. */
 export class Fence {
+  readonly place: FencePlace;
   readonly #names: FenceNames;
   readonly #job: JobId;
   readonly #hasCount: boolean;
 
   constructor(place: FencePlace, job: JobId, hasCount: boolean) {
+    this.place = place;
     this.#names = fenceNames(place);
     this.#job = job;
     this.#hasCount = hasCount;
@@ -121,7 +123,8 @@ export class Fence {
 
   /** What is not done of a point; null if it is not partly done. */
   async restOf(session: Session, point: Point): Promise<readonly Bounds[] | null> {
-    const text = `SELECT first_key FROM ${this.#names.key} WHERE job = ? AND point = ?`;
+    // With the lock, it is not the value of an earlier snapshot.
+    const text = `SELECT first_key FROM ${this.#names.key} WHERE job = ? AND point = ? FOR UPDATE`;
     return JSON.parse((await this.#ask(session, text, [this.#partsId, point])).rows[0]?.['first_key'] ?? 'null');
   }
 

@@ -26,6 +26,8 @@ export interface Limits {
   readonly idleMs?: number;
   /** How many statements may each take `statementMs`, besides those of the fence. Default: 1. */
   readonly statementCount?: number;
+  /** REPEATABLE READ in place of READ COMMITTED. */
+  readonly isRepeatable?: boolean;
   /** A statement that writes is then failure `wrong`. */
   readonly readOnly?: boolean;
 }

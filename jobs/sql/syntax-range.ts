@@ -4,7 +4,9 @@
  * A trial finds a mistake only if the rows that it tries meet the other conditions of the statement; the text shows it whatever
  * the rows are. A use that is not understood, such as an argument of a function, counts as right.
  */
+
 import { levelsOf, splitAt, type Term } from './syntax.ts';
+import { writesOf } from './syntax-writes.ts';
 
 export interface RangeMistake {
   /** Whether rows are changed by several batches, or by none. */
@@ -47,7 +49,7 @@ export function rangeMistakes(terms: readonly Term[], rowsMax: number): readonly
       text: 'an OR without brackets selects rows outside of the range in each batch',
     });
   }
-  const cut = cutOf(terms, rowsMax);
+  const cut = cutOf(terms, rowsMax) ?? null;
   if (cut !== null) mistakes.push({ effect: 'omits', text: `${cut} leaves out rows of a batch, which runs only once` });
   return mistakes;
 }
@@ -93,16 +95,31 @@ function isBounded(terms: readonly Term[], parameter: Parameter): boolean {
   return splitAt(terms, CLAUSE).some((clause) => splitAt(clause, /^X?OR$/).every((part) => part.some(bounds)));
 }
 
-/** `LIMIT 100` or `SKIP LOCKED`, if each query with the range has one. */
-function cutOf(terms: readonly Term[], rowsMax: number): string | null {
-  const cuts = levelsOf(terms)
-    .filter((level) => level.some(({ word }) => word === ':start'))
-    .map((level) => {
-      const words = level.map(({ word }) => (word.startsWith("'") ? "'" : word)).join(' ');
-      if (/ SKIP LOCKED\b/.test(words)) return 'SKIP LOCKED';
-      // Each digit is a token.
-      const limit = / (?:LIMIT|FETCH FIRST)((?: \d)+)(?! ,)/.exec(words)?.[1]?.replaceAll(' ', '');
-      return limit !== undefined && Number(limit) < rowsMax ? `LIMIT ${limit}` : null;
-    });
-  return cuts.includes(null) ? null : (cuts[0] ?? null);
+/** Which cut the rows of the range have passed: null if some have passed none, undefined if a query has no such rows. */
+type Cut = string | null | undefined;
+
+/** `LIMIT 100` or `SKIP LOCKED`, if the range passes one on each of its ways through subqueries and named queries. */
+function cutOf(terms: readonly Term[], rowsMax: number, named = new Map<string, Cut>()): Cut {
+  const cuts = terms.map(({ word, path, inner }, at): Cut => {
+    if (word === ':start') return null;
+    if (word !== '(') return named.get(path[0]?.toLowerCase() ?? '');
+    const cut = cutOf(inner, rowsMax, named);
+    if (!/^(AS|MATERIALIZED)$/.test(terms[at - 1]?.word ?? '')) return cut;
+    const name = terms.slice(0, at).findLast((term) => !/^(AS|NOT|MATERIALIZED|\()$/.test(term.word));
+    named.set(name?.path[0]?.toLowerCase() ?? '', cut);
+    // A named query that writes runs whether or not it is used.
+    return writesOf(inner).length > 0 ? cut : undefined;
+  });
+  const found = cuts.filter((cut) => cut !== undefined);
+  if (found.length === 0) return undefined;
+  return ownCut(terms, rowsMax) ?? (found.includes(null) ? null : found[0]);
+}
+
+function ownCut(terms: readonly Term[], rowsMax: number): string | null {
+  const words = terms.map(({ word }) => (word.startsWith("'") ? "'" : word)).join(' ');
+  if (/ SKIP LOCKED\b/.test(words)) return 'SKIP LOCKED';
+  if (/ FETCH (FIRST|NEXT) ROWS? /.test(words)) return 'LIMIT 1';
+  // Each digit is a token.
+  const limit = / (?:LIMIT(?:(?: \d)+ ,)?|FETCH FIRST|FETCH NEXT)((?: \d)+)/.exec(words)?.[1]?.replaceAll(' ', '');
+  return limit !== undefined && Number(limit) < rowsMax ? `LIMIT ${limit}` : null;
 }

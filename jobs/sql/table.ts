@@ -13,6 +13,8 @@ export interface KeyColumn {
   readonly type: string;
   readonly kind: KeyKind;
   readonly isNullable: boolean;
+  /** A CHAR of MySQL with a NO PAD collation. */
+  readonly isOrderedPadded: boolean;
 }
 
 export interface Table {
@@ -21,6 +23,10 @@ export interface Table {
   readonly name: string;
   /** The parts of the name. */
   readonly path: readonly string[];
+  /** On MySQL its database. */
+  readonly schema: string;
+  /** Whether its name without a schema means this table. */
+  readonly isVisible: boolean;
   /** Of the key: at least one. */
   readonly columns: readonly KeyColumn[];
   /** The key in messages: `users.id` or `orders.(tenant, id)`. */
@@ -33,6 +39,8 @@ export interface Table {
   readonly needsVersion7: boolean;
 }
 
+export class MissingName extends Error {}
+
 interface Index {
   /** Null for an expression. */
   readonly columns: readonly (string | null)[];
@@ -44,14 +52,16 @@ interface Index {
 
 const COLUMNS = {
   postgres: `SELECT a.attname AS name, c.relkind AS kind, format_type(b.oid, NULL) AS type, (b.typtype = 'e')::int AS is_enum,
-    (NOT a.attnotnull AND NOT t.typnotnull)::int AS nullable
-    FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
+    (NOT a.attnotnull AND NOT t.typnotnull)::int AS nullable, n.nspname AS place,
+    pg_table_is_visible(c.oid)::int AS is_visible, (c.relkind = 'r' AND c.relhassubclass)::int AS has_heirs
+    FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
     JOIN pg_type t ON t.oid = a.atttypid JOIN pg_type b ON b.oid = coalesce(nullif(t.typbasetype, 0), t.oid)
     WHERE c.oid = to_regclass(?) ORDER BY a.attnum`,
   mysql: `SELECT c.column_name AS name, t.table_type AS kind, c.is_nullable = 'YES' AS nullable,
     CASE WHEN c.data_type = 'binary' THEN c.column_type
       WHEN c.data_type = 'bigint' AND c.column_type LIKE '%unsigned%' THEN 'bigint unsigned' ELSE c.data_type END AS type,
-    coalesce(c.datetime_precision, c.numeric_scale) AS scale
+    coalesce(c.datetime_precision, c.numeric_scale) AS scale, c.character_set_name AS charset,
+    c.collation_name AS collation_name, c.table_schema AS place, c.table_schema = database() AS is_visible
     FROM information_schema.columns c JOIN information_schema.tables t
     ON t.table_schema = c.table_schema AND t.table_name = c.table_name
     WHERE c.table_schema = coalesce(?, database()) AND c.table_name = ? ORDER BY c.ordinal_position`,
@@ -109,9 +119,14 @@ export async function findTable(session: Session, { table, key }: Pick<Settings,
     dialect,
     name: quoted(path, dialect),
     path,
+    schema: rows[0]?.['place'] ?? '',
+    isVisible: rows[0]?.['is_visible'] === '1',
     columns,
     label: `${table}.${names.length === 1 ? names[0] : `(${names.join(', ')})`}`,
-    isUnique: own.some((index) => index.isUnique && index.columns.every((name) => names.includes(name ?? ''))),
+    // An index does not cover the tables that inherit from its own.
+    isUnique:
+      rows[0]?.['has_heirs'] !== '1' &&
+      own.some((index) => index.isUnique && index.columns.every((name) => names.includes(name ?? ''))),
     primary,
     needsVersion7: partitions !== null || (key === null && main?.hasIncluded === true),
   };
@@ -125,7 +140,7 @@ async function columnsOf(
     const rows = await askCatalog(session, COLUMNS[session.dialect], path);
     if (rows.length > 0) return { path, rows };
   }
-  throw new Error(`there is no table ${table} that this user can see`);
+  throw new MissingName(`there is no table ${table} that this user can see`);
 }
 
 async function askCatalog(session: Session, text: string, path: readonly string[]): Promise<readonly Row[]> {
@@ -167,19 +182,23 @@ function keyNames(rows: readonly Row[], table: string, key: readonly string[]): 
       const list = JSON.stringify(written.split(',').map((name) => name.trim()));
       throw new Error(`the key "${written}" has several columns; write them as a list: ${list}`);
     }
-    throw new Error(`${table} has no column "${written}"; it has ${all.slice(0, LISTED_MAX).join(', ')}`);
+    throw new MissingName(`${table} has no column "${written}"; it has ${all.slice(0, LISTED_MAX).join(', ')}`);
   });
 }
 
 function keyColumn(row: Row, table: string, dialect: Dialect): KeyColumn {
   const [name, type] = [row['name'] ?? '', row['type'] ?? ''];
-  const kind = kindOf({ type, scale: Number(row['scale'] ?? 0), isEnum: row['is_enum'] === '1' }, dialect);
+  const kind = kindOf(
+    { type, scale: Number(row['scale'] ?? 0), isEnum: row['is_enum'] === '1', charset: row['charset'] ?? null },
+    dialect,
+  );
   if (kind === null) {
     throw new Error(
       `the key ${name} of ${table} is of type ${type}; it must be an integer, a decimal, a UUID, a text, bytes, a date or a timestamp`,
     );
   }
-  return { name, quoted: quoted([name], dialect), type, kind, isNullable: row['nullable'] === '1' };
+  const isOrderedPadded = type === 'char' && /nopad|_0900_/.test(row['collation_name'] ?? '');
+  return { name, quoted: quoted([name], dialect), type, kind, isNullable: row['nullable'] === '1', isOrderedPadded };
 }
 
 /** MySQL compares a TIMESTAMP as local time, and its index as UTC. They disagree in the hour that is repeated in autumn. */

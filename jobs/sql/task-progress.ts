@@ -7,7 +7,7 @@
 import type { Point, Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { staleEpoch } from '../../src/sinks/fence.ts';
-import { prepareFence, prepareKeyTable } from './fence-tables.ts';
+import { locateFence, prepareFence, prepareKeyTable } from './fence-tables.ts';
 import type { Bounds } from './keys.ts';
 import { pointsWithDoneRows, withoutDoneRows } from './planned-keys.ts';
 import { PointRest } from './point-rest.ts';
@@ -112,11 +112,11 @@ export class TaskProgress {
 
   /** Commits a batch within the first point, of which `left` is not done afterwards. @throws FenceMoved */
   async commitWithin(rest: PointRest, left: readonly Bounds[], limits: Limits, effect: Effect): Promise<void> {
-    const { task, settings, session, fence } = this.#options;
+    const { task, session, fence } = this.#options;
     const { point, stored } = rest;
     const points = { start: point, end: left.length === 0 ? point + 1 : point };
     const isFirst = stored === null && left.length > 0;
-    if (fence !== null && isFirst) await prepareKeyTable(session, settings);
+    if (fence !== null && isFirst) await prepareKeyTable(session, fence.place);
     const body = async () => {
       const changed = await effect();
       if (isFirst) await fence?.allowParts(session);
@@ -142,7 +142,8 @@ export class TaskProgress {
 
 /** Makes the tables of the fence ready. */
 export async function fenceOf(session: Session, settings: Settings, job: string): Promise<Fence> {
-  return new Fence(settings, job, (await prepareFence(session, settings)).hasCount);
+  const place = await locateFence(session, settings, job);
+  return new Fence(place, job, (await prepareFence(session, place)).hasCount);
 }
 
 export async function transaction<T>(

@@ -56,6 +56,8 @@ export interface StartingJob<M = Readonly<Record<string, Json>>> {
   readonly delivery: Delivery;
   /** The range of the submit; null if it has none, or if the job has an input. */
   readonly range: Range | null;
+  /** The job waits for another job or for its time, and is checked again then. Absent: no. */
+  readonly startsLater?: boolean;
   /** Reports something that does not stop the job: to its submitter, or at a later start in the log of the leader. */
   warn(text: string): void;
   /** Writes one line to the log of the node, at most 100 per second. */

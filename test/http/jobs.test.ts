@@ -301,6 +301,7 @@ describe('ranges and verify', () => {
       failed: [],
       uncertain: [],
       reexecuted: [],
+      proof: { by: 'workers', at: null },
       claim: 're-executed at most 0 times in all',
       missing: [
         [4, 10],
@@ -322,6 +323,7 @@ describe('ranges and verify', () => {
       failed: [],
       uncertain: [],
       reexecuted: [],
+      proof: { by: 'workers', at: '1970-01-01T00:00:01.000Z' },
       claim: 're-executed at most 0 times in all',
     });
   });
@@ -364,6 +366,7 @@ describe('ranges and verify', () => {
       failed: [],
       uncertain: [[90, 100]],
       reexecuted: [],
+      proof: { by: 'workers', at: '1970-01-01T00:00:01.000Z' },
       claim: 'no point ran twice, unless it was retried; 10 points ran once or not at all',
     });
   });

@@ -115,7 +115,8 @@ class MysqlSession implements Session {
 
   async begin(limits: Limits): Promise<void> {
     const start = `START TRANSACTION${limits.readOnly ? ' READ ONLY' : ''}`;
-    await this.#send(0, [...(this.#link.isMaria ? [FORGET_WARNINGS] : []), this.#limitsText(limits), start]);
+    const level = limits.isRepeatable ? ['SET TRANSACTION ISOLATION LEVEL REPEATABLE READ'] : [];
+    await this.#send(0, [...(this.#link.isMaria ? [FORGET_WARNINGS] : []), this.#limitsText(limits), ...level, start]);
     this.#limits = limits;
   }
 

@@ -155,7 +155,7 @@ class PostgresSession implements Session {
     }
     const text = [
       // So that a statement that waited for a lock sees what was committed meanwhile.
-      `BEGIN ISOLATION LEVEL READ COMMITTED${access}`,
+      `BEGIN ISOLATION LEVEL ${limits.isRepeatable ? 'REPEATABLE READ' : 'READ COMMITTED'}${access}`,
       ...timeouts.map(([name, ms]) => `SET LOCAL ${name} = ${Math.ceil(ms)}`),
       ...(this.#isPooled ? [this.#setAll([], true), `SELECT ${IDENTITY}`] : []),
     ].join('; ');

@@ -190,6 +190,8 @@ export interface PreflightOrder extends MasterJob {
   readonly delivery: Delivery;
   /** Null if the job has none yet, or has an input. */
   readonly range: Range | null;
+  /** It is checked again when it starts. Absent: no. */
+  readonly startsLater?: boolean;
 }
 
 /** A job that starts later, and whose time has come. */

@@ -42,9 +42,19 @@ export async function withPreflight(
   if (job.preflight !== undefined || planner === undefined || type?.preflights !== true) return job;
   await checkTyped(api, type, job);
   const range = job.input === null ? job.range : null;
-  const order = { job: id, name, metadata, memoryMb: options.memoryMb, delivery: deliveryOf(type, job), range };
-  if (!mayPostpone) return { ...job, preflight: { isPostponed: false, warnings: await planner.preflight(order) } };
   const isRepeated = api.refusalBefore(SPEC_CHANGES_SINCE) === null;
+  const startsLater = isRepeated && !options.dryRun && (options.after !== null || options.at !== null);
+  const delivery = deliveryOf(type, job);
+  const order = {
+    job: id,
+    name,
+    metadata,
+    memoryMb: options.memoryMb,
+    delivery,
+    range,
+    ...(startsLater && { startsLater }),
+  };
+  if (!mayPostpone) return { ...job, preflight: { isPostponed: false, warnings: await planner.preflight(order) } };
   return { ...job, preflight: await joined(planner, order, () => checkInTime(planner, order, isRepeated)) };
 }
 

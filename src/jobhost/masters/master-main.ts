@@ -111,13 +111,13 @@ async function call(order: MasterOrder): Promise<Partial<MasterReturn>> {
 }
 
 async function preflight(order: Extract<MasterOrder, { kind: 'preflight' }>): Promise<readonly string[]> {
-  const { job: id, metadata, delivery, range } = order;
+  const { job: id, metadata, delivery, range, startsLater = false } = order;
   const warnings: string[] = [];
   const warn = (text: string): void => {
     if (warnings.length < WARNINGS_MAX) warnings.push(String(text).slice(0, ERROR_TEXT_MAX));
   };
   master ??= load();
-  await (await master).preflight?.({ id, metadata: JSON.parse(metadata), delivery, range, warn, log });
+  await (await master).preflight?.({ id, metadata: JSON.parse(metadata), delivery, range, startsLater, warn, log });
   return warnings;
 }
 
