@@ -38,8 +38,8 @@ const CONFLICT_PAUSE_MS = 10;
 const STOP_GRACE_MS = 700;
 /** Time between commits that wait for the disk, and so the work that a crash of the server can undo. */
 const SYNC_MS = 500;
-/** So many wrong rows in a row blame the statement or the check. A first task has 16 points. */
-const WRONG_EVERYWHERE_MIN = 10;
+/** More wrong rows in a row blame the statement or the check. A first task has 16 points. */
+const WRONG_ROWS_MAX = 9;
 
 /** The last job of this thread whose log has the warning. */
 let warnedJob: string | null = null;
@@ -318,11 +318,12 @@ class Backfill {
     const { streak } = this.#pace;
     const rows = await countWithin(session, table, bounds, 2 * thrown.count);
     streak.wrongRows = rows < 2 * thrown.count ? streak.wrongRows + thrown.count : 0;
-    if (streak.wrongRows < WRONG_EVERYWHERE_MIN) return;
+    if (streak.wrongRows <= (this.#task.metadata.wrongRowsMax ?? WRONG_ROWS_MAX)) return;
     const why = `the check selects most rows after the statement, last ${thrown.count} of ${rows}`;
     const where = await rowsText(session, table, bounds);
+    const fix = 'The statement or the check is wrong; if the rows are, raise wrongRowsMax with polaris job set';
     streak.wrongRows = 0;
-    throw this.#task.pauseJob(`${why} with ${where}; they are unchanged. The statement or the check is wrong`);
+    throw this.#task.pauseJob(`${why} with ${where}; they are unchanged. ${fix}`);
   }
 
   /** Whether one row may be the cause. */

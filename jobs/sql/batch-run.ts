@@ -45,8 +45,26 @@ export async function runBatch(
     // The line break ends a comment.
     const { rows } = await session.query(`SELECT count(*) AS wrong FROM (${text}\n) AS wrong_rows`, values);
     const wrong = Number(rows[0]?.['wrong']);
-    if (wrong !== 0) throw new WrongRows(wrong);
+    if (wrong !== 0)
+      throw new WrongRows(wrong === 1 ? 1 : ((await distinctKeys(session, table, text, values)) ?? wrong));
   }
   const roundTrips = statements.length + (check === null ? 0 : 1);
   return { changed, ms: performance.now() - begunAt - roundTrips * session.roundTripMs };
+}
+
+/** A check with a join can select a row many times. Null if it does not return the columns of the key. */
+async function distinctKeys(
+  session: Session,
+  table: Table,
+  check: string,
+  values: readonly string[],
+): Promise<number | null> {
+  const key = table.columns.map(({ quoted }) => quoted).join(', ');
+  const text = `SELECT count(*) AS wrong FROM (SELECT DISTINCT ${key} FROM (${check}\n) AS wrong_rows) AS wrong_keys`;
+  try {
+    return Math.max(1, Number((await session.query(text, values)).rows[0]?.['wrong']));
+  } catch (thrown) {
+    if (session.failureOf(thrown) === 'wrong') return null;
+    throw thrown;
+  }
 }

@@ -56,6 +56,7 @@ export class Sql extends Client<SqlMetadata> {
     'batchRows',
     'lockSeconds',
     'pauseSeconds',
+    'wrongRowsMax',
     ...Object.keys(GUARD_FIELDS),
   ];
 
@@ -84,9 +85,8 @@ export class SqlPlan extends Master<SqlMetadata> {
   }
 
   override async validate(metadata: SqlMetadata): Promise<void> {
-    const { readSettings } = await import('./settings.ts');
-    const { problem } = readSettings(metadata).guards;
-    if (problem !== null) throw new Error(problem);
+    const { checkChange } = await import('./preflight.ts');
+    checkChange(metadata);
   }
 
   override async inspectSink(job: InspectedJob<SqlMetadata>): Promise<SinkContents> {

@@ -1,5 +1,5 @@
 /**
- * The fields of the metadata that override checks of the preflight. Every node loads this file, so it imports nothing.
+ * The fields of the metadata that override checks. Every node loads this file, so it imports nothing.
  */
 
 const CHECKS = [
@@ -17,6 +17,11 @@ export type CheckName = (typeof CHECKS)[number];
 export interface PreflightMetadata {
   /** Names of checks whose findings are accepted. */
   readonly allow?: readonly CheckName[];
+  /** With more rows in a row that `check` selects, the job pauses. */
+  readonly wrongRowsMax?: number;
 }
 
-export const PREFLIGHT_FIELDS = { allow: { type: 'array', maxItems: 16, items: { type: 'string', enum: CHECKS } } };
+export const PREFLIGHT_FIELDS = {
+  allow: { type: 'array', maxItems: 16, items: { type: 'string', enum: CHECKS } },
+  wrongRowsMax: { type: 'integer', minimum: 0 },
+};

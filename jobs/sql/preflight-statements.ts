@@ -6,9 +6,9 @@ import { outerKeys } from './key-queries.ts';
 import { fromCheck, type Query, reading, rightRange, type Subject } from './preflight-subject.ts';
 import { ask, codeOf } from './session.ts';
 import { bind } from './statement.ts';
-import { isSameName, namesIn, termsOf } from './syntax.ts';
-import { rangeColumns, rangeMistakes } from './syntax-range.ts';
-import { type Write, writesOf } from './syntax-writes.ts';
+import { isSameName, levelsOf, namesIn, type Term, termsOf } from './syntax.ts';
+import { cutMistake, rangeColumns, rangeMistakes } from './syntax-range.ts';
+import { keepsColumn, type Write, writesOf } from './syntax-writes.ts';
 import { writtenTables } from './written-tables.ts';
 
 /** Names in one query of the catalog. */
@@ -30,6 +30,12 @@ const COMPUTED = {
     WHERE table_schema = coalesce(?, database()) AND table_name = ?
     AND (generation_expression <> '' OR lower(extra) LIKE '%on update%')`,
 };
+
+const VIEWED = `WITH RECURSIVE viewed (oid) AS (SELECT to_regclass(?)::oid UNION
+  SELECT d.refobjid FROM viewed v JOIN pg_class c ON c.oid = v.oid AND c.relkind = 'v' JOIN pg_rewrite r ON r.ev_class = v.oid
+  JOIN pg_depend d ON d.classid = 'pg_rewrite'::regclass AND d.objid = r.oid AND d.refclassid = 'pg_class'::regclass
+  JOIN pg_attribute a ON a.attrelid = d.refobjid AND a.attnum = d.refobjsubid AND a.attname = ?)
+  SELECT relname AS name FROM viewed JOIN pg_class USING (oid) WHERE (SELECT count(*) FROM viewed) > 1`;
 
 export async function checkRowSecurity({ session, settings, table, refuse }: Subject): Promise<void> {
   if (session.dialect !== 'postgres') return;
@@ -78,16 +84,25 @@ export function refusalOf({ session }: Subject, { label }: Query, thrown: unknow
   if (!/^(wrong|rows)$/.test(session.failureOf(thrown))) return thrown;
   const isHidden = thrown instanceof Error && 'routine' in thrown && thrown.routine === 'check_enable_rls';
   const fix = isHidden ? `; ${SEE_ALL_ROWS}. To run it anyway, add "allow": ["row-security"]` : '';
-  return new Error(`${label} fails: ${errorText(thrown)}${fix}`, { cause: thrown });
+  const isDoubled = label === 'the check' && codeOf(thrown) === 'ER_DUP_FIELDNAME';
+  return new Error(`${label} fails: ${errorText(thrown)}${isDoubled ? '; select only the key' : fix}`, {
+    cause: thrown,
+  });
 }
 
 export async function checkTexts(subject: Subject): Promise<void> {
-  const { settings, table, refuse, repeats } = subject;
+  const { settings, table, refuse, repeats, warn } = subject;
   for (const query of subject.queries) {
-    for (const { effect, text } of rangeMistakes(query.terms, settings.rowsMax)) {
+    for (const { effect, text } of rangeMistakes(query.terms)) {
       const fix = text.includes(' OR ') ? `${rightRange(table)} AND (… OR …)` : rightRange(table);
       (effect === 'omits' ? refuse : repeats)('range', `in ${query.label}, ${text}; write ${fix}`);
     }
+    const cut = cutMistake(query.terms, settings.rowsMax);
+    if (cut !== null && query.statement !== settings.check) {
+      refuse('range', `in ${query.label}, ${cut}; write ${rightRange(table)}`);
+    }
+    // One wrong row is enough to roll back a batch.
+    if (cut !== null && settings.statements.length === 0) warn(`in the check, ${cut}; not all wrong rows are listed`);
     await checkRangeColumn(subject, query);
   }
   await checkAssignments(subject);
@@ -103,6 +118,9 @@ async function checkRangeColumn({ session, table, refuse }: Subject, { label, te
   const isRead = (name: string) => name === own || !targets.some(({ path }) => isSameName(path.at(-1), name));
   const names = namesIn(terms).filter(isRead);
   if (!names.includes(own) || names.length > NAMES_MAX) return;
+  // Of a table that is joined with itself, it may be the column that refers to the key.
+  const mentions = levelsOf(terms).flatMap((level) => level.filter(({ path }) => isSameName(path.at(-1), own)));
+  if (mentions.length > 1 && levelsOf(terms).some((level) => isJoinedOn(level, compared.flat(), key))) return;
   const schema = session.dialect === 'mysql' ? [table.path.at(-2) ?? null] : [];
   const text = `${COLUMNS[session.dialect]} (${names.map(() => '?').join(', ')})`;
   const { rows } = await ask(session, text, [...schema, ...names]);
@@ -117,6 +135,15 @@ async function checkRangeColumn({ session, table, refuse }: Subject, { label, te
   refuse('range', `${why}; write ${rightRange(table)}, or set "key": ${named}`);
 }
 
+/** Whether the terms have `column = key` for one of the columns, or the reverse. */
+function isJoinedOn(terms: readonly Term[], columns: readonly string[], key: string): boolean {
+  return terms.some(({ word }, at) => {
+    const sides = word === '=' ? [terms[at - 1], terms[at + 1]].map((term) => term?.path.at(-1)) : [];
+    const has = (name: string) => sides.some((side) => isSameName(side, name));
+    return has(key) && columns.some(has);
+  });
+}
+
 /** What the statements write to the table of the job. */
 export function ownWrites({ table }: Subject, { terms }: Query): readonly Write[] {
   const isOwn = ({ path }: Write) =>
@@ -127,7 +154,12 @@ export function ownWrites({ table }: Subject, { terms }: Query): readonly Write[
 
 async function checkAssignments(subject: Subject): Promise<void> {
   const { session, table } = subject;
-  const assigned = subject.statements.flatMap((query) => ownWrites(subject, query)).flatMap(({ columns }) => columns);
+  const viewed = await viewedNames(subject);
+  const writes = subject.statements.flatMap((query) => [
+    ...ownWrites(subject, query),
+    ...writesOf(query.terms).filter(({ path }) => viewed.some((name) => isSameName(name, path.at(-1)))),
+  ]);
+  const assigned = writes.flatMap(({ columns }) => columns);
   if (assigned.length === 0) return;
   const isAssigned = (name: string) => assigned.some((column) => isSameName(column, name));
   const place = session.dialect === 'postgres' ? [table.name] : [table.path.at(-2) ?? null, table.path.at(-1) ?? ''];
@@ -135,12 +167,24 @@ async function checkAssignments(subject: Subject): Promise<void> {
   for (const { name } of table.columns) {
     if (isAssigned(name)) return movesKey(subject, `the job assigns ${name}`);
     const expression = rows.find((row) => row['name'] === name)?.['expression'];
-    if (expression === null) return movesKey(subject, `the server sets ${name} at each update`);
+    if (expression === null && !subject.statements.some(({ terms }) => keepsColumn(terms, name))) {
+      return movesKey(
+        subject,
+        `the server sets ${name} at each update, unless the statement has SET ${name} = ${name}`,
+      );
+    }
     // MySQL escapes the quotes of texts there.
     const sources = namesIn(termsOf(expression?.replaceAll("\\'", "'") ?? '', session.dialect));
     const source = sources.find(isAssigned);
     if (source !== undefined) return movesKey(subject, `the job assigns ${source}, from which ${name} is generated`);
   }
+}
+
+/** The tables from which a view of PostgreSQL has a column with the name of the first one of the key. */
+async function viewedNames({ session, table }: Subject): Promise<readonly string[]> {
+  if (session.dialect !== 'postgres') return [];
+  const { rows } = await ask(session, VIEWED, [table.name, table.columns[0]?.name ?? '']);
+  return rows.map((row) => row['name'] ?? '');
 }
 
 export function movesKey({ table, repeats }: Subject, how: string): void {

@@ -43,6 +43,8 @@ const HALF_ROWS = 100;
 /** Samples are among the first rows, which an OFFSET reaches at once, and the last. */
 const REACH_ROWS = 10_000;
 const WATCHED_ROWS = 1_000;
+/** Gaps between the first keys that are tried; each takes a transaction. */
+const GAPS_MAX = 4;
 /** Stands for added rows that only the counters show. */
 const UNWATCHED = '\0';
 
@@ -74,7 +76,7 @@ export async function tryStatements(subject: Subject): Promise<void> {
   for (const [at, sample] of samples.entries()) {
     try {
       if (await trials.reachesOut(sample)) return;
-      if (at === 0) await trials.looksOutside();
+      if (at === 0) await trials.looksOutside(sample);
       const hasChanged = await trials.watch(sample);
       isTried = true;
       // The first sample has a single row.
@@ -136,28 +138,41 @@ class Trials {
     return false;
   }
 
-  /** A range on a column of another table, or of another alias, may have rows below the least key or above the greatest. */
-  async looksOutside(): Promise<void> {
+  /** A range on a column of another table, or of another alias, may have rows below the least key, above the greatest or in a gap. */
+  async looksOutside({ watched }: Sample): Promise<void> {
     const { session, statements, table, bounds, startsLater, isOpen, refuse } = this.#subject;
     const [column, ...others] = table.columns;
     const ordinals = column?.kind.family === 'number' && others.length === 0 ? column.kind.ordinals : null;
     if (ordinals === null || bounds !== null || startsLater || !isOpen('range')) return;
-    const outer = () => reading(session, () => outerKeys(session, table));
-    const before = await outer();
-    const [least = null, greatest = null] = (before ?? []).map(([text = '']) => ordinals.of(text));
-    if (least === null || greatest === null) return;
+    const keys = await reading(session, async () => [
+      ...(await keysOf(session, table, watched, [{ limit: WATCHED_ROWS }])).flat(),
+      ...((await outerKeys(session, table)) ?? []),
+    ]);
+    const numbers = keys.flatMap(([text = '']) => ordinals.of(text) ?? []).sort((left, right) => Number(left - right));
+    const [least, greatest] = [numbers[0], numbers.at(-1)];
+    if (least === undefined || greatest === undefined) return;
+    const gaps = numbers.slice(0, -1).map((to, at) => {
+      const before = numbers[at - 1] ?? to;
+      return { where: `between ${before} and ${to}`, from: before + 1n, to };
+    });
+    const isWide = ({ from, to }: { from: bigint; to: bigint }) => from < to;
     const sides = [
       { where: `below ${least}`, from: -FAR, to: least },
       { where: `above ${greatest}`, from: greatest + 1n, to: FAR },
-    ].filter(({ from, to }) => from < to);
+      ...gaps.filter(isWide).slice(0, GAPS_MAX),
+    ].filter(isWide);
     for (const query of statements.filter(({ terms }) => rangeColumns(terms) !== null)) {
       for (const { where, from, to } of sides) {
         const outside = { start: [String(from)], end: [String(to)] };
         // The application may have added rows meanwhile, and may even have deleted them again.
-        const finds = async () => (await this.#changesAny(query, outside)) && String(await outer()) === String(before);
+        const isEmpty = async () => (await reading(session, () => countWithin(session, table, outside, 1))) === 0;
+        const finds = async () => (await this.#changesAny(query, outside)) && (await isEmpty());
         if (!(await finds()) || !(await finds())) continue;
-        const why = `${query.label} changes rows for a range ${where}, where ${table.label} has no keys, so the job would leave them out`;
-        refuse('range', `${why}; compare :start and :end with the key of "table"`);
+        const why = `${query.label} changes rows for a range ${where}, where ${table.label} has no keys, so the job would leave such rows out`;
+        refuse(
+          'range',
+          `${why}; compare :start and :end with the key of "table", or name the table that has the compared column`,
+        );
       }
     }
   }
@@ -207,7 +222,7 @@ class Trials {
 
   /** Two adjacent ranges must change as many rows as both together. */
   async divide({ first, middle, last }: Sample): Promise<void> {
-    const { statements, table, refuse, isOpen } = this.#subject;
+    const { statements, table, refuse, warn, isOpen } = this.#subject;
     if (!isOpen('range')) return;
     const countsOf = async (start: Key, end: Key) => (await this.#trial(() => this.#runAll({ start, end }))).counts;
     const measure = async () => {
@@ -221,11 +236,17 @@ class Trials {
     const once = await measure();
     // An upsert counts a row differently when it meets it again.
     const isCounted = ({ terms }: Query) => writesOf(terms).every(({ verb }) => verb !== 'upsert');
-    const at = statements.findIndex((query, index) => isCounted(query) && once[index]![1] < once[index]![0]);
+    const updates = ({ terms }: Query) => writesOf(terms).some(({ verb }) => verb === 'update');
+    const at = statements.findIndex((query, index) => {
+      const [whole, parts] = once[index]!;
+      return isCounted(query) && (parts < whole || (parts > whole && updates(query)));
+    });
     if (at < 0 || String((await measure())[at]) !== String(once[at])) return;
     const [whole, parts] = once[at]!;
-    const why = `${statements[at]?.label} changes ${whole} rows from ${keyText(first)} to ${keyText(last)} in one batch, and ${parts} in two, so rows would be left out`;
-    refuse('range', `${why}; write ${rightRange(table)}`);
+    const why = `${statements[at]?.label} changes ${whole} rows from ${keyText(first)} to ${keyText(last)} in one batch, and ${parts} in two`;
+    if (parts < whole) return refuse('range', `${why}, so rows would be left out; write ${rightRange(table)}`);
+    // That is right for a sum, to which each batch adds its part.
+    warn(`${why}, so several batches change the same row; to change it once, name its table as "table"`);
   }
 
   async #changesAny(query: Query, bounds: Bounds): Promise<boolean> {
@@ -251,7 +272,7 @@ class Trials {
       if (session.dialect === 'postgres') await session.query('SAVEPOINT trial');
       try {
         const { counts, written } = await this.#runAll(bounds, [query]);
-        return counts.some((count) => count > 0) || written.inserted + written.updated + written.deleted > 0;
+        return counts.some((count) => count > 0) || totalOf(written) > 0;
       } catch (thrown) {
         // MySQL counts the rows of a GROUP BY as updates too.
         const isCounted = session.dialect === 'postgres' || !namesIn(query.terms).includes('group');
@@ -291,12 +312,15 @@ class Trials {
     const counts: number[] = [];
     for (const query of queries) {
       const { text, values } = bind(query.statement, table, bounds);
+      const isHidden = before !== null && /^(SELECT|WITH)$/.test(query.statement.verb);
+      const earlier = isHidden ? await postgresWritten(subject) : null;
       const answer = await session.query(text, values).catch((thrown) => {
         throw session.failureOf(thrown) === 'wrong'
           ? new Refusal(errorText(refusalOf(subject, query, thrown)))
           : thrown;
       });
-      counts.push(changedBy(query, answer));
+      const hidden = earlier === null ? 0 : totalOf(await postgresWritten(subject)) - totalOf(earlier);
+      counts.push(changedBy(query, answer) || hidden);
     }
     if (before === null) return { counts, written: await mysqlWritten(subject, queries, counts) };
     const after = await postgresWritten(subject);
@@ -336,6 +360,10 @@ class Trials {
 
 /** Rows of one key before a trial, in it, and after its rollback. */
 type Counts = [before: number, during: number, after: number];
+
+function totalOf({ inserted, updated, deleted }: Written): number {
+  return inserted + updated + deleted;
+}
 
 function isAdded([before, during, after]: Counts): boolean {
   return during > Math.max(before, after);

@@ -17,6 +17,8 @@ import { reading, type Subject, subjectOf } from './preflight-subject.ts';
 import { tryStatements } from './preflight-trial.ts';
 import { codeOf, databaseAway, type Session } from './session.ts';
 import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
+import { termsOf } from './syntax.ts';
+import { cutMistake } from './syntax-range.ts';
 import { findTable, MissingName } from './table.ts';
 
 /** Less than a call of a Master may take, so that the error names the cause. */
@@ -42,6 +44,17 @@ export async function preflight(job: StartingJob<SqlMetadata>): Promise<void> {
     clearTimeout(timer);
     // This also rolls back a trial that is late.
     connecting.then((session) => session.close()).catch(() => {});
+  }
+}
+
+/** What can be checked without the database, for `job set`. @throws Error with the cause */
+export function checkChange(metadata: SqlMetadata): void {
+  const { guards, statements, rowsMax, address } = readSettings(metadata);
+  if (guards.problem !== null) throw new Error(guards.problem);
+  if (metadata.allow?.includes('range')) return;
+  for (const { source } of statements) {
+    const cut = cutMistake(termsOf(source, address.dialect), rowsMax);
+    if (cut !== null) throw new Error(`with batchRows ${rowsMax}, ${cut}`);
   }
 }
 

@@ -44,7 +44,7 @@ const TOKENS: { readonly [dialect in Dialect]: RegExp } = {
   postgres:
     /--[^\n]*|[eE]'(?:[^'\\]|''|\\.)*'|'(?:[^']|'')*'|"(?:[^"]|"")*"|(\$(?:[A-Za-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$).*?\1|\$\d+|::|:=|:[A-Za-z_]\w*|[A-Za-z_\u0080-\uffff][\w$\u0080-\uffff]*|\s+/sy,
   mysql:
-    /#[^\n]*|--(?=\s|$)[^\n]*|\/\*.*?\*\/|'(?:[^'\\]|''|\\.)*'|"(?:[^"\\]|""|\\.)*"|`(?:[^`]|``)*`|:=|:[A-Za-z_]\w*|[A-Za-z_$\u0080-\uffff][\w$\u0080-\uffff]*|\s+/sy,
+    /#[^\n]*|--(?=\s|$)[^\n]*|\/\*.*?\*\/|'(?:[^'\\]|''|\\.)*'|"(?:[^"\\]|""|\\.)*"|`(?:[^`]|``)*`|:=|:[A-Za-z_]\w*|\d*[A-Za-z_$\u0080-\uffff][\w$\u0080-\uffff]*|\s+/sy,
 };
 
 /** Each text may have several statements, separated by semicolons. @throws Error that names what is wrong */
@@ -231,7 +231,13 @@ export function* tokensOf(source: string, dialect: Dialect): Generator<string> {
     pattern.lastIndex = at;
     const isNested = dialect === 'postgres' && source.startsWith('/*', at);
     const token = isNested ? nestedComment(source, at) : (pattern.exec(source)?.[0] ?? source.charAt(at));
-    if (/^['"`]$/.test(token)) throw new Error(`the statement has a ${token} without its end`);
+    if (/^['"`]$/.test(token)) {
+      const isEscaped = dialect === 'mysql' && source.includes(`\\${token}`);
+      const fix = isEscaped
+        ? '; a backslash escapes it in every sql_mode, so write CHAR(92) for one at the end of a text'
+        : '';
+      throw new Error(`the statement has a ${token} without its end${fix}`);
+    }
     yield token;
     at += token.length;
   }

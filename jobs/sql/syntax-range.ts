@@ -28,8 +28,7 @@ const MIRRORED: Readonly<Record<string, string>> = { '<': '>', '<=': '>=', '>': 
 const BOUNDARY = /^([A-Z_]+|,|;)$/;
 const CLAUSE = /^(SELECT|SET|FROM|JOIN|ON|WHERE|GROUP|HAVING|ORDER|LIMIT|RETURNING|WHEN|THEN|ELSE|END|,)$/;
 
-/** @param rowsMax of one batch */
-export function rangeMistakes(terms: readonly Term[], rowsMax: number): readonly RangeMistake[] {
+export function rangeMistakes(terms: readonly Term[]): readonly RangeMistake[] {
   const mistakes: RangeMistake[] = [];
   const isAlways = (parameter: Parameter, operator: RegExp): boolean => {
     const uses = usesOf(terms, parameter);
@@ -49,9 +48,13 @@ export function rangeMistakes(terms: readonly Term[], rowsMax: number): readonly
       text: 'an OR without brackets selects rows outside of the range in each batch',
     });
   }
-  const cut = cutOf(terms, rowsMax) ?? null;
-  if (cut !== null) mistakes.push({ effect: 'omits', text: `${cut} leaves out rows of a batch, which runs only once` });
   return mistakes;
+}
+
+/** Why a query takes only some of the `rowsMax` rows of a batch; null if it takes all. */
+export function cutMistake(terms: readonly Term[], rowsMax: number): string | null {
+  const cut = cutOf(terms, rowsMax) ?? null;
+  return cut === null ? null : `${cut} leaves out rows of a batch, which runs only once`;
 }
 
 /** The columns that the parameters are compared with; null if they have any other use. */

@@ -32,6 +32,17 @@ export function writesOf(terms: readonly Term[]): readonly Write[] {
     .flatMap((statement) => statement.flatMap((_, at) => writesAt(statement, at)));
 }
 
+/** Whether an UPDATE has `SET column = column`. */
+export function keepsColumn(terms: readonly Term[], column: string): boolean {
+  const [, ...tails] = splitAt(terms, /^SET$/);
+  return tails
+    .flatMap((tail) => splitAt(splitAt(tail, CLAUSE)[0] ?? [], /^,$/))
+    .some(
+      ([left, , right, ...more]) =>
+        more.length === 0 && [left, right].every((side) => isSameName(side?.path.at(-1), column)),
+    );
+}
+
 /** Names before brackets, or behind CALL. Most are built-in functions and keywords. */
 export function callsOf(terms: readonly Term[]): readonly (readonly string[])[] {
   const isCall = (level: readonly Term[], at: number) => level[at + 1]?.word === '(' || level[at - 1]?.word === 'CALL';

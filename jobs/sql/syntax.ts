@@ -15,7 +15,7 @@ export interface Term {
 }
 
 const IS_SPACE: { readonly [dialect in Dialect]: RegExp } = { postgres: /^(\s|--|\/\*)/, mysql: /^(\s|--|\/\*|#)/ };
-const WORD = /^[A-Za-z_\u0080-\uffff][\w$\u0080-\uffff]*$/;
+const WORD = /^\d*[A-Za-z_\u0080-\uffff][\w$\u0080-\uffff]*$/;
 const COMPARISON = /^[<>=!]+$/;
 
 /** @throws Error for a quote or a comment without its end */
@@ -36,7 +36,8 @@ export function termsOf(source: string, dialect: Dialect): readonly Term[] {
 }
 
 function append(terms: Term[], token: string, dialect: Dialect): void {
-  const mark = dialect === 'postgres' ? '"' : '`';
+  // With ANSI_QUOTES, MySQL has names in double quotes too.
+  const mark = dialect === 'postgres' || token.startsWith('"') ? '"' : '`';
   const isWord = WORD.test(token);
   const name = token.startsWith(mark) ? token.slice(1, -1).replaceAll(mark + mark, mark) : isWord ? token : null;
   const last = terms.at(-1)?.word ?? '';

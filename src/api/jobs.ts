@@ -141,7 +141,7 @@ export interface RangesJson {
 export interface VerifyJson {
   /** Whether the acknowledged ranges cover the job's range exactly, without gaps or overlaps. With partitions, all rows are also applied; with a sink, it has confirmed them. */
   readonly covered: boolean;
-  /** Neither acknowledged nor failed. With partitions, also what not all of them have applied. */
+  /** Neither acknowledged nor failed, nor held by a sink that this request has asked. With partitions, also what not all of them have applied. */
   readonly missing: readonly RangeJson[];
   readonly failed: readonly RangeJson[];
   readonly uncertain: readonly RangeJson[];

@@ -76,7 +76,7 @@ export class NamespaceApi implements NodeApi {
     this.#ofJob(id, done, () => this.#all.skip(id, range, done, by));
   }
 
-  inspectSink(id: JobId, done: Done<void>, by?: Requester): void {
+  inspectSink(id: JobId, done: Done<readonly Range[]>, by?: Requester): void {
     this.#ofJob(id, done, () => this.#all.inspectSink(id, done, by));
   }
 
@@ -151,7 +151,7 @@ export class NamespaceApi implements NodeApi {
   }
 
   /** Changes a job that this namespace has. A job never changes its namespace, and a leader knows all jobs. */
-  #ofJob(id: JobId, done: Done<void>, change: () => void): void {
+  #ofJob<T>(id: JobId, done: Done<T>, change: () => void): void {
     if (!this.leads()) return change();
     const find = (table: StateView): string | null => {
       if (table.job(id) !== undefined) return null;

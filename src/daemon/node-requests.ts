@@ -251,7 +251,7 @@ export class NodeRequests implements NodeApi {
     this.#change((at) => ({ kind: 'skip-rows', at, id, range }), done, by);
   }
 
-  inspectSink(id: JobId, done: Done<void>, by?: Requester): void {
+  inspectSink(id: JobId, done: Done<readonly Range[]>, by?: Requester): void {
     this.#lead(done, ({ leader }) => leader.sinks.request(id, done, by));
   }
 

@@ -147,13 +147,15 @@ export class FakeNode implements NodeApi {
     this.change({ kind: 'skip-rows', at: this.pen.at, id, range }, done);
   }
 
-  /** What the sink has lost when it is asked next. */
-  lostBySink: readonly Range[] = [];
+  /** What the sink holds when it is asked next. */
+  heldBySink: readonly Range[] = [];
 
-  inspectSink(id: JobId, done: Done<void>): void {
+  inspectSink(id: JobId, done: Done<readonly Range[]>): void {
     const { coveredPoints = 0, sink = null } = this.pen.table.job(id) ?? {};
-    const answer = { coveredPoints, losses: sink?.losses ?? 0, lost: this.lostBySink, changed: null };
-    this.change({ kind: 'sink-answered', at: this.pen.at, job: id, answer }, done);
+    const answer = { coveredPoints, losses: sink?.losses ?? 0, lost: [], changed: null };
+    this.change({ kind: 'sink-answered', at: this.pen.at, job: id, answer }, (result) =>
+      done(result.ok ? { ok: true, value: this.heldBySink } : result),
+    );
   }
 
   mergeRows(merge: RowMerge, done: Done<void>): void {

@@ -371,6 +371,17 @@ describe('ranges and verify', () => {
     });
   });
 
+  test('what the sink of a cancelled job holds is not missing, when it is asked', async () => {
+    node.pen.submit({ id: ID_1, confirms: true, options: { delivery: 'exactly-once' } });
+    node.pen.join('w1');
+    node.pen.progress(node.pen.grant(100, { job: ID_1 }), 10);
+    await app.inject({ method: 'POST', url: `/v1/jobs/${ID_1}/cancel` });
+    node.heldBySink = [{ start: 0, end: 25 }];
+    const url = `/v1/jobs/${ID_1}/verify`;
+    expect((await app.inject({ method: 'POST', url })).json()).toMatchObject({ covered: false, missing: [[25, 100]] });
+    expect((await app.inject(url)).json()).toMatchObject({ missing: [[10, 100]] });
+  });
+
   test('"0 duplicates" is claimed only with exactly-once', async () => {
     node.pen.submit({ id: ID_1, options: { delivery: 'exactly-once' } });
     expect((await app.inject(`/v1/jobs/${ID_1}/verify`)).json().claim).toMatch(/^0 duplicates/);

@@ -123,7 +123,7 @@ export class Client {
   }
 
   inspectSink(id: JobId): void {
-    this.#change<void>(
+    this.#change<unknown>(
       (node, answer, by) => node.api.inspectSink(id, answer, by),
       (result) => this.#world.trace.count(`verify --sink ${endingOf(result)}`),
     );

@@ -111,8 +111,8 @@ export interface NodeApi {
   retry(id: JobId, range: Range | null, uncertain: boolean, done: Done<void>, by?: Requester): void;
   /** Leader only: the partitions go on without the failed rows of the range, or of the job. WRONG_STATE if there are none. */
   skip(id: JobId, range: Range | null, done: Done<void>, by?: Requester): void;
-  /** Leader only: asks the sink of a finished job again. Points that it has lost fail. WRONG_STATE, SINK_UNREADABLE, OVERLOADED. */
-  inspectSink(id: JobId, done: Done<void>, by?: Requester): void;
+  /** Leader only: asks the sink of a finished job again. Points that it has lost fail, and the answer has those that it holds. WRONG_STATE, SINK_UNREADABLE, OVERLOADED. */
+  inspectSink(id: JobId, done: Done<readonly Range[]>, by?: Requester): void;
   /** Leader only; JOB_NOT_FOUND, WRONG_STATE if the rows are other chunks now, BLOB_CONDEMNED. */
   mergeRows(merge: RowMerge, done: Done<void>): void;
   /** Leader only. WRONG_STATE if the job is finished. */

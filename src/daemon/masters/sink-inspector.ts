@@ -97,8 +97,8 @@ export class SinkInspector {
       : `waits for its sink to confirm it: ${error}`;
   }
 
-  /** Asks the sink of a finished job again, and commits the answer. */
-  request(id: JobId, done: Done<void>, by?: Requester): void {
+  /** Asks the sink of a finished job again, and commits the answer. `done` gets the points that it holds. */
+  request(id: JobId, done: Done<readonly Range[]>, by?: Requester): void {
     const refuse = (error: PolarisError) => done({ ok: false, error });
     const job = this.#options.table.job(id);
     if (job === undefined) return refuse(new PolarisError('JOB_NOT_FOUND', `there is no job ${id}`));
@@ -108,9 +108,9 @@ export class SinkInspector {
       return refuse(new PolarisError('OVERLOADED', `${INSPECTIONS_MAX} sinks are being asked; try again`));
     }
     this.#requests++;
-    this.#confirm(job, by, (failure) => {
+    this.#confirm(job, by, (failure, held = []) => {
       this.#requests--;
-      if (failure === null) return done({ ok: true, value: undefined });
+      if (failure === null) return done({ ok: true, value: held });
       refuse(failure instanceof PolarisError ? failure : new PolarisError('SINK_UNREADABLE', failure.error));
     });
   }
@@ -167,7 +167,11 @@ export class SinkInspector {
     });
   }
 
-  #confirm(job: JobView, by: Requester | undefined, done: (failure: Failure | PolarisError | null) => void): void {
+  #confirm(
+    job: JobView,
+    by: Requester | undefined,
+    done: (failure: Failure | PolarisError | null, held?: readonly Range[]) => void,
+  ): void {
     const { propose, stamp, log } = this.#options;
     // The view changes, and these values do not.
     const { spec, covered, coveredPoints } = job;
@@ -180,7 +184,10 @@ export class SinkInspector {
       const answer = { coveredPoints, losses, lost, changed: inspection.changed };
       propose({ kind: 'sink-answered', at: stamp(), job: spec.id, answer, ...(by && { by }) }, (result) => {
         if (!result.ok) return done(result.error);
-        done(result.value.kind === 'refused' ? new PolarisError(result.value.code, result.value.detail) : null);
+        done(
+          result.value.kind === 'refused' ? new PolarisError(result.value.code, result.value.detail) : null,
+          inspection.held,
+        );
       });
     });
   }

@@ -79,8 +79,8 @@ export function jobActionRoutes(context: HttpContext): readonly HttpRoute[] {
     const patient = { kind: 'plan', waitMs: INSPECTION_WAIT_MS, gone: goneWith(reply).signal } as const;
     return onLeader(context, { request, reply, write: true, patient }, async () => {
       const id = await readTable(context.api, 'linearizable', (table) => findJob(table, given).spec.id);
-      await inspectSink(context.api, id, requesterOf(context, request));
-      return reply.send(await readTable(context.api, 'local', (table) => verifyJson(findJob(table, id))));
+      const held = await inspectSink(context.api, id, requesterOf(context, request));
+      return reply.send(await readTable(context.api, 'local', (table) => verifyJson(findJob(table, id), held)));
     });
   }
 

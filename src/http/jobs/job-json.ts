@@ -140,7 +140,8 @@ export function rangesJson(job: JobView): RangesJson {
   };
 }
 
-export function verifyJson(job: JobView): VerifyJson {
+/** @param held by the sink, if it was just asked. A cancelled job has commits there that it has not acknowledged. */
+export function verifyJson(job: JobView, held: readonly Range[] = []): VerifyJson {
   const whole = { start: job.spec.start, end: job.end };
   const failed = merged(job.failed);
   const { partitions, sink } = job;
@@ -152,7 +153,7 @@ export function verifyJson(job: JobView): VerifyJson {
   const isConfirmed = sink?.confirmedAt !== null || job.isOpenEnded;
   return {
     covered: isPlanned && tilesExactly(done, whole) && isApplied && isConfirmed,
-    missing: gaps(merged([...done, ...failed]), whole).map(pair),
+    missing: gaps(merged([...done, ...failed, ...held]), whole).map(pair),
     failed: failed.map(pair),
     uncertain: job.uncertain.map(pair),
     reexecuted: job.reexecuted.map(({ start, end, times, workers }) => ({ start, end, times, workers })),

@@ -60,7 +60,7 @@ export function skipRows(api: NodeApi, id: JobId, range: Range | null, by: Reque
 /** The call of the Master may wait for one other. */
 export const INSPECTION_WAIT_MS = 2 * MASTER_CALL_MS + COMMIT_WAIT_MS;
 
-export function inspectSink(api: NodeApi, id: JobId, by: Requester): Promise<void> {
+export function inspectSink(api: NodeApi, id: JobId, by: Requester): Promise<readonly Range[]> {
   return settle((done) => api.inspectSink(id, done, by), INSPECTION_WAIT_MS, 'OUTCOME_UNKNOWN');
 }
 

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runSql } from '../../../chaos/replicas.ts';
-import { preflight } from '../../../jobs/sql/preflight.ts';
+import { checkChange, preflight } from '../../../jobs/sql/preflight.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
 import { errorText } from '../../../src/base/errors.ts';
@@ -18,7 +18,7 @@ const ROWS = 1_500;
 /** The keys have gaps, so that an empty range at a missing key would show nothing. */
 const VALUES = Array.from({ length: ROWS }, (_, at) => `(${7 * (at + 1)}, ${at + 1}, 0)`).join(', ');
 
-type More = Partial<SqlMetadata> & Partial<Pick<StartingJob, 'delivery' | 'range'>>;
+type More = Partial<SqlMetadata> & Partial<Pick<StartingJob, 'delivery' | 'range' | 'startsLater'>>;
 
 describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server) => {
   const isPostgres = server.name.startsWith('PostgreSQL');
@@ -45,11 +45,19 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
 
   /** `refused: …`, `warned: …` or `accepted` */
   async function verdict(statement: string | readonly string[], more: More = {}): Promise<string> {
-    const { delivery = 'exactly-once', range = null, ...fields } = more;
+    const { delivery = 'exactly-once', range = null, startsLater = false, ...fields } = more;
     const metadata = { url: db().url, table: 't', statement, ...fields };
     const warnings: string[] = [];
     try {
-      await preflight({ id: 'job', metadata, delivery, range, warn: (text) => warnings.push(text), log: () => {} });
+      await preflight({
+        id: 'job',
+        metadata,
+        delivery,
+        range,
+        startsLater,
+        warn: (text) => warnings.push(text),
+        log: () => {},
+      });
     } catch (thrown) {
       return `refused: ${errorText(thrown)}`;
     }
@@ -133,6 +141,69 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
     expect(await run('derived')).toMatch(/^refused: the job assigns n, from which place is generated/);
   });
 
+  test('a range on another table is refused if that has rows where the table of the job has no keys', async () => {
+    await sql('CREATE TABLE children (parent bigint, n int)', 'INSERT INTO children SELECT id, 0 FROM t');
+    const run = () => verdict('UPDATE children SET n = n + 1 WHERE parent >= :start AND parent < :end');
+    expect(await run()).toBe('accepted');
+    for (const [orphan, where] of [
+      [16, 'between 14 and 21'],
+      [20_000, 'above 10500'],
+      [-1, 'below 7'],
+    ]) {
+      await sql(`INSERT INTO children VALUES (${orphan}, 0)`);
+      expect(await run()).toMatch(new RegExp(`^refused: the statement changes rows for a range ${where},`));
+    }
+  });
+
+  test('an update of the row that many rows of the table refer to gets a warning', async () => {
+    await sql('CREATE TABLE owners (id int PRIMARY KEY, n int)', 'INSERT INTO owners VALUES (0, 0), (1, 0)');
+    const statement = `UPDATE owners SET n = n + 1 WHERE id IN (SELECT place % 2 FROM t WHERE t.id >= :start AND t.id < :end)`;
+    expect(await verdict(statement)).toMatch(/^warned.*changes 2 rows .* and 4 in two, so several batches/);
+  });
+
+  test('a table of the same name in another schema, a join with itself and a LIMIT in the check are accepted', async () => {
+    await sql('CREATE SCHEMA old_rows', 'CREATE TABLE old_rows.t (id bigint PRIMARY KEY, n int)');
+    const again = isPostgres
+      ? 'ON CONFLICT (id) DO UPDATE SET id = excluded.id'
+      : 'ON DUPLICATE KEY UPDATE id = VALUES(id)';
+    expect(await verdict(`INSERT INTO old_rows.t SELECT id, n FROM t WHERE ${RANGE} ${again}`)).toBe('accepted');
+    await create('tree');
+    await sql('UPDATE tree SET place = 7');
+    const counts = '(SELECT place, count(*) AS c FROM tree WHERE place >= :start AND place < :end GROUP BY place) x';
+    const statement = isPostgres
+      ? `UPDATE tree p SET n = x.c % 5 + 1 FROM ${counts} WHERE x.place = p.id`
+      : `UPDATE tree p JOIN ${counts} ON x.place = p.id SET p.n = x.c % 5 + 1`;
+    expect(await verdict(statement, { table: 'tree' })).toBe('accepted');
+    expect(await verdict(`${BUMP} ${RANGE}`, { check: `SELECT id FROM t WHERE ${RANGE} LIMIT 1` })).toBe('accepted');
+  });
+
+  test('job set refuses batchRows above the LIMIT of a statement', () => {
+    const metadata = {
+      url: db().url,
+      table: 't',
+      statement: `INSERT INTO copies SELECT id, 1 FROM t WHERE ${RANGE} LIMIT 100`,
+    };
+    checkChange({ ...metadata, batchRows: 100 });
+    expect(() => checkChange({ ...metadata, batchRows: 101 })).toThrow('with batchRows 101, LIMIT 100 leaves out');
+  });
+
+  test.runIf(isPostgres)('a key is moved also through the table below a view', async () => {
+    await sql('CREATE VIEW shown AS SELECT * FROM t WHERE n = 0');
+    const run = (set: string) =>
+      verdict(`UPDATE t SET ${set} WHERE place >= :start AND place < :end`, { table: 'shown', key: 'place' });
+    expect(await run('place = place + 2000')).toMatch(/^refused: the job assigns place/);
+    expect(await run('n = 1')).toBe('accepted');
+  });
+
+  test.runIf(!isPostgres)('a key with ON UPDATE is accepted if the statement keeps it', async () => {
+    await sql('CREATE TABLE stamped (n int, at datetime NOT NULL ON UPDATE CURRENT_TIMESTAMP, UNIQUE (at))');
+    await sql("INSERT INTO stamped VALUES (0, '2020-01-01'), (0, '2020-01-02'), (0, '2020-01-03')");
+    const run = (set: string) =>
+      verdict(`UPDATE stamped SET ${set} WHERE at >= :start AND at < :end`, { table: 'stamped', key: 'at' });
+    expect(await run('n = 1')).toMatch(/^refused: the server sets at at each update/);
+    expect(await run('n = 1, at = at')).toBe('accepted');
+  });
+
   test('a bad row and a locked row refuse nothing', async () => {
     await create('rough');
     await sql('UPDATE rough SET n = 4 WHERE id = 7');
@@ -204,6 +275,7 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
     await sql('UPDATE loose SET place = NULL WHERE id = 7');
     expect(await run()).toMatch(/^refused: there are rows of loose whose place is NULL/);
     expect(await run({ range: { start: 700, end: 800 } })).toMatch(/^warned.*NULL/);
+    expect(await run({ startsLater: true })).toMatch(/^warned.*NULL; the job pauses if/);
     expect(await run({ allow: ['null-keys'] })).toBe('accepted');
   });
 
@@ -274,6 +346,13 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
     await sql(`CREATE FUNCTION bump(a bigint, b bigint) RETURNS void LANGUAGE sql AS '${BUMP} id BETWEEN a AND b'`);
     expect(await verdict('SELECT bump(:start, :end)')).toMatch(/^refused.*empty range/);
     expect(await verdict('SELECT bump(:start, :end - 1)')).toBe('accepted');
+    await create('far');
+    await sql(
+      `CREATE FUNCTION far(a bigint, b bigint) RETURNS void LANGUAGE sql AS 'UPDATE far SET n = 1 WHERE id BETWEEN a AND b'`,
+    );
+    expect(await verdict('SELECT far(:start, :end)')).toMatch(/^refused.*empty range/);
+    expect(await verdict('SELECT far(:start, :end - 1)')).toBe('accepted');
+    expect(await verdict('SELECT bump(:start + 1, :end - 1)')).toMatch(/^refused.*in two, so rows would be left out/);
     const counted = (end: string) =>
       `WITH x AS (${BUMP} id >= :start AND id < ${end} RETURNING 1) SELECT count(*) FROM x`;
     expect(await verdict(counted(':end + 1'))).toMatch(/^refused.*empty range/);
@@ -325,6 +404,20 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
     expect(await verdict(statement, { table: 'shared', fenceSchema: 'absent' })).toMatch(
       /^refused.*CREATE (SCHEMA|DATABASE)/,
     );
+  });
+
+  test('wrong rows pause the job only if they are many, however often the check returns each', async () => {
+    await create('judged');
+    const statement = `UPDATE judged SET n = 1 WHERE ${RANGE}`;
+    const errorOf = async (job: string, check: string, more = {}) => {
+      const metadata = { url: db().url, table: 'judged', statement, check, batchRows: 16, ...more };
+      return String((await runLease({ job, ...(await planLease(metadata)) })).error);
+    };
+    const repeated = `SELECT j.id FROM judged j JOIN t ON t.place <= 30 WHERE j.id >= :start AND j.id < :end AND j.id = 7`;
+    expect(await errorOf('repeated', repeated)).toMatch(/^Error: judged.id from 7.*selects a row after/);
+    const oldest = `SELECT id FROM judged WHERE ${RANGE} AND place <= 12`;
+    expect(await errorOf('oldest', oldest)).toMatch(/pause.*raise wrongRowsMax/);
+    expect(await errorOf('raised', oldest, { wrongRowsMax: 100 })).toMatch(/^Error: judged.id from 7.*selects 12 rows/);
   });
 
   async function dryRun(more: Partial<SqlMetadata>) {

@@ -4,7 +4,7 @@
 import { expect, test } from 'vitest';
 import type { Dialect } from '../../../jobs/sql/statement.ts';
 import { termsOf } from '../../../jobs/sql/syntax.ts';
-import { rangeColumns, rangeMistakes } from '../../../jobs/sql/syntax-range.ts';
+import { cutMistake, rangeColumns, rangeMistakes } from '../../../jobs/sql/syntax-range.ts';
 import { viewedTables, writesOf } from '../../../jobs/sql/syntax-writes.ts';
 
 const RANGE = 'id >= :start AND id < :end';
@@ -23,7 +23,8 @@ test.each([
   `${RANGE} AND note <> ' OR id <= :end LIMIT 5' -- OR`,
   `id IN (SELECT id FROM t WHERE ${RANGE} LIMIT 500)`,
 ])('%s has no mistake', (condition) => {
-  expect(rangeMistakes(where(condition), 500)).toEqual([]);
+  expect(rangeMistakes(where(condition))).toEqual([]);
+  expect(cutMistake(where(condition), 500)).toBeNull();
 });
 
 test.each([
@@ -34,10 +35,18 @@ test.each([
   [`${RANGE} AND a OR b`, ['repeats']],
   ['id >= :start OR id < :end', ['repeats']],
   [`x AND (a OR (${RANGE}))`, ['repeats']],
-  [`id IN (SELECT id FROM t WHERE ${RANGE} LIMIT 499)`, ['omits']],
-  [`id IN (SELECT id FROM t WHERE ${RANGE} FOR UPDATE SKIP LOCKED)`, ['omits']],
 ])('%s is a mistake', (condition, effects) => {
-  expect(rangeMistakes(where(condition), 500).map(({ effect }) => effect)).toEqual(effects);
+  expect(rangeMistakes(where(condition)).map(({ effect }) => effect)).toEqual(effects);
+});
+
+test.each([
+  [`id IN (SELECT id FROM t WHERE ${RANGE} LIMIT 499)`, 'LIMIT 499'],
+  [`id IN (SELECT id FROM t WHERE ((${RANGE})) LIMIT 499)`, 'LIMIT 499'],
+  [`id IN (SELECT id FROM t WHERE ${RANGE} FETCH NEXT 20 ROWS ONLY)`, 'LIMIT 20'],
+  [`id IN (WITH a AS (SELECT id FROM t WHERE ${RANGE}), b AS (SELECT id FROM a LIMIT 7) SELECT id FROM b)`, 'LIMIT 7'],
+  [`id IN (SELECT id FROM t WHERE (${RANGE}) FOR UPDATE SKIP LOCKED)`, 'SKIP LOCKED'],
+])('%s cuts the batch', (condition, cut) => {
+  expect(cutMistake(where(condition), 500)).toContain(`${cut} leaves out`);
 });
 
 test('the columns of the range are known only if each use is a plain comparison', () => {
@@ -52,6 +61,7 @@ test.each<[Dialect, string, readonly string[]]>([
   ['postgres', 'MERGE INTO t USING u ON a WHEN MATCHED THEN UPDATE SET b = 1 WHEN MATCHED THEN DELETE', ['upsert t b']],
   ['postgres', "SELECT replace(a, 'UPDATE t SET a = 1', '') FROM t FOR UPDATE OF t", []],
   ['mysql', 'UPDATE IGNORE t JOIN `d`.`u` AS x ON a = b SET x.n = 1', ['update d.u n']],
+  ['mysql', 'INSERT INTO 2024_old SELECT 1; DELETE FROM d."a b"', ['insert 2024_old ', 'delete d.a b ']],
   ['mysql', 'UPDATE t, u SET n = 1', ['update t n?', 'update u n?']],
   ['mysql', 'DELETE x.* FROM t JOIN u x ON a WHERE b', ['delete u ']],
   ['mysql', 'DELETE FROM x, t USING t JOIN u x USING (id)', ['delete u ', 'delete t ']],
