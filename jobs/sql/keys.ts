@@ -46,6 +46,10 @@ export interface ColumnType {
   readonly isEnum: boolean;
   /** Of a text of MySQL. */
   readonly charset?: string | null;
+  /** Of a text, for SQL. A bound has it, so that it has the same place in the order of any column that it is compared with. */
+  readonly collation?: string | null;
+  /** The last second that a TIMESTAMP can have, if the server takes no bound beyond it. */
+  readonly lastSecond?: string | null;
 }
 
 /** The kind of a column; null if it cannot be part of a key. */
@@ -62,10 +66,10 @@ export function valueAfter({ family, ordinals }: KeyKind, text: string): string 
 
 const QUOTED = "'?'";
 
-function postgresKind({ type, isEnum }: ColumnType): KeyKind | null {
+function postgresKind({ type, isEnum, collation }: ColumnType): KeyKind | null {
   const kind = (family: KeyKind['family'], cast: string, ordinals: Ordinals | null): KeyKind => ({
     family,
-    parameter: `?::${cast}`,
+    parameter: collation == null ? `?::${cast}` : `(?::${cast} COLLATE ${collation})`,
     // JSON has ISO 8601, whatever DateStyle is.
     asText: family === 'time' ? "(to_json(?) #>> '{}')" : '?::text',
     literal: family === 'number' ? '?' : QUOTED,
@@ -84,7 +88,7 @@ function postgresKind({ type, isEnum }: ColumnType): KeyKind | null {
   return isOrdered ? kind('other', type, null) : null;
 }
 
-function mysqlKind({ type, scale, charset }: ColumnType): KeyKind | null {
+function mysqlKind({ type, scale, charset, collation, lastSecond }: ColumnType): KeyKind | null {
   const asText = 'CAST(? AS CHAR)';
   const cast = (family: KeyKind['family'], to: string, ordinals: Ordinals | null): KeyKind => {
     return { family, parameter: `CAST(? AS ${to})`, asText, literal: family === 'number' ? '?' : QUOTED, ordinals };
@@ -95,7 +99,10 @@ function mysqlKind({ type, scale, charset }: ColumnType): KeyKind | null {
   if (/^(tiny|small|medium|big)?int$/.test(type)) return cast('number', 'SIGNED', numbers(2n ** 63n));
   if (type === 'decimal') return cast('number', `DECIMAL(65, ${scale})`, numbers(10n ** BigInt(65 - scale)));
   if (type === 'date') return cast('time', 'DATE', DAYS);
-  if (/^(datetime|timestamp)$/.test(type)) return cast('time', `DATETIME(${scale})`, times(scale, ''));
+  if (/^(datetime|timestamp)$/.test(type)) {
+    const last = microsOf(lastSecond ?? '');
+    return cast('time', `DATETIME(${scale})`, times(scale, '', last === null ? END_MICROS : last + 1_000_000n));
+  }
   if (type === 'binary(16)') return { family: 'uuid', ...bytes, ordinals: UUIDS };
   if (/^(varbinary|binary\(\d+\))$/.test(type)) return { family: 'other', ...bytes, ordinals: null };
   // MariaDB orders some versions of UUIDs by their last group first.
@@ -104,8 +111,8 @@ function mysqlKind({ type, scale, charset }: ColumnType): KeyKind | null {
   // Older character sets have bytes without a character of Unicode, and characters with two codes.
   const isKept = `HEX(CONVERT(${asText} USING ${charset})) = HEX(?)`;
   const checked = /^utf/.test(charset ?? 'utf') ? asText : `IF(${isKept}, ${asText}, NULL)`;
-  // Without a cast, the collation is that of the column.
-  return { family: 'text', parameter: '?', asText: checked, literal: QUOTED, ordinals: null };
+  const parameter = collation == null ? '?' : `(CONVERT(? USING ${charset}) COLLATE ${collation})`;
+  return { family: 'text', parameter, asText: checked, literal: QUOTED, ordinals: null };
 }
 
 /** @param end the first number that a parameter cannot have */
@@ -141,28 +148,24 @@ function microsOf(text: string): bigint | null {
 }
 
 /** `2026-01-31 12:00:00.000000` */
-function timeOf(micros: bigint): string | null {
-  if (micros >= END_MICROS) return null;
+function timeOf(micros: bigint): string {
   const seconds = new Date(Number(micros / 1_000n) + FIRST_MS).toISOString().slice(0, 19).replace('T', ' ');
   return `${seconds}.${String(micros % 1_000_000n).padStart(6, '0')}`;
 }
 
-function timeUnits(micros: bigint, format: (time: string) => string): Ordinals {
+function timeUnits(micros: bigint, format: (time: string) => string, end = END_MICROS): Ordinals {
   return {
     of(text) {
       const found = microsOf(text);
       return found === null ? null : found / micros;
     },
-    valueOf(ordinal) {
-      const time = timeOf(ordinal * micros);
-      return time === null ? null : format(time);
-    },
+    valueOf: (ordinal) => (ordinal * micros >= end ? null : format(timeOf(ordinal * micros))),
   };
 }
 
 /** Counts in the unit of the column, since MySQL rounds a finer bound when it searches an index. */
-function times(scale: number, zone: string): Ordinals {
-  return timeUnits(10n ** BigInt(6 - scale), (time) => time + zone);
+function times(scale: number, zone: string, end = END_MICROS): Ordinals {
+  return timeUnits(10n ** BigInt(6 - scale), (time) => time + zone, end);
 }
 
 const DAYS = timeUnits(MICROS_PER_DAY, (time) => time.slice(0, 10));

@@ -7,7 +7,7 @@ import { connect } from './connect.ts';
 import { crowdedError, crowdedKey, estimatedRows, outerKeys } from './key-queries.ts';
 import type { Reading } from './key-rows.ts';
 import { type Bounds, type Key, valueAfter } from './keys.ts';
-import { type Planned, planScale } from './points.ts';
+import { type PlannedPoints, planScale } from './points.ts';
 import { databaseAway, type Session } from './session.ts';
 import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
 import { bind } from './statement.ts';
@@ -28,6 +28,7 @@ export async function planRange(metadata: SqlMetadata): Promise<Plan> {
   let isReading = false;
   try {
     const table = await findTable(session, settings);
+    if (table.unindexed !== null) throw new Error(table.unindexed);
     const found = await measure(session, table);
     if (found === null) return { start: 0, end: 0 };
     const { least, greatest, rows } = found;
@@ -36,10 +37,11 @@ export async function planRange(metadata: SqlMetadata): Promise<Plan> {
     for (const statement of [...settings.statements, settings.check])
       if (statement !== null) bind(statement, table, bounds);
     if (metadata.batchRows !== undefined || rows > settings.rowsMax) await checkCrowds(session, table, settings);
-    const carrying = (planned: Planned | undefined) => {
-      const needed = planned ?? (table.needsVersion7 ? { points: 'plain' } : null);
-      return needed === null ? {} : { metadata: { planned: needed } };
-    };
+    const key = table.columns.map(({ name, order }) => ({ name, order }));
+    const carrying = (points: PlannedPoints | undefined) => ({
+      metadata: { planned: { ...(points ?? { points: 'plain' }), key } },
+      isMetadataOptional: points === undefined && !table.needsVersion7,
+    });
     const kind = table.columns.length === 1 ? table.columns[0]?.kind : undefined;
     const scale = kind === undefined ? null : planScale(kind, [least.join(), greatest.join()], rows);
     if (scale !== null) return { start: scale.start, end: scale.end, ...carrying(scale.planned) };

@@ -1,7 +1,7 @@
 /**
  * How the points of a job stand for keys: each point is an interval of them.
  *
- * An integer within ±2^53 is its own point. Of a UUID, a point is the first bits; these points count from 2^bits on, so that a range
+ * An integer is its own point, if all keys and their span are within ±2^53. Of a UUID, a point is the first bits; these points count from 2^bits on, so that a range
  * says by itself how many bits it has. Other numbers, and times, are divided into equal steps that the plan names. All other keys
  * have a list of their intervals (key-rows.ts).
  *
@@ -12,7 +12,12 @@ import type { Point, Range } from '../../src/base/types.ts';
 import type { Bounds, Key, KeyKind, Ordinals } from './keys.ts';
 
 /** What `plan` adds to the metadata. A job that has it needs workers of format version 7. */
-export type Planned =
+export type Planned = PlannedPoints & { readonly key?: readonly PlannedColumn[] };
+
+/** A column of the key at the time of the plan. The points mean nothing for another one. */
+export type PlannedColumn = { readonly name: string; readonly order: string };
+
+export type PlannedPoints =
   /** The points are those of a job without it. */
   | { readonly points: 'plain' }
   /** Ordinals, in decimal. Point p begins at `first + p * step`. */
@@ -41,10 +46,11 @@ export function planScale(
   { family, ordinals }: KeyKind,
   [least, greatest]: readonly [string, string],
   rows: number,
-): (Range & { readonly planned?: Planned }) | null {
+): (Range & { readonly planned?: PlannedPoints }) | null {
   const [first, last] = [ordinals?.of(least) ?? null, ordinals?.of(greatest) ?? null];
   if (first === null || last === null) return null;
-  if (family === 'number' && first >= -SAFE && last < SAFE) return { start: Number(first), end: Number(last) + 1 };
+  const isSafe = first >= -SAFE && last < SAFE && last - first < SAFE;
+  if (family === 'number' && isSafe) return { start: Number(first), end: Number(last) + 1 };
   const wanted = Math.max(rows, 1) * POINTS_PER_ROW;
   if (family === 'uuid' && last < UUID_MAX) {
     const share = Number(last - first + 1n) / 2 ** UUID_BITS;
@@ -72,6 +78,12 @@ export function scaleOf(kinds: readonly KeyKind[], planned: Planned | null, { st
   const bits = Math.max(start, 0).toString(2).length - 1;
   if (ordinals === null || family !== 'uuid' || !(bits >= BITS_MIN && bits <= BITS_MAX)) throw unplanned();
   return steps(ordinals, -(UUID_MAX + 1n), 2n ** BigInt(UUID_BITS - bits), UUID_MAX);
+}
+
+/** The keys of the range of a submit. @throws Error unless the key is one number, whose values are the points */
+export function givenBounds([kind, ...others]: readonly KeyKind[], range: Range): Bounds {
+  if (kind?.family !== 'number' || kind.ordinals === null || others.length > 0) throw unplanned();
+  return steps(kind.ordinals, 0n, 1n, SAFE).boundsOf(range);
 }
 
 export function unplanned(): Error {

@@ -6,7 +6,7 @@ import type { ConnectionMetadata } from './connection-fields.ts';
 import { parseFenceSchema } from './fence-tables.ts';
 import type { GuardMetadata } from './guard-fields.ts';
 import { type GuardSettings, readGuards } from './guards.ts';
-import type { Planned } from './points.ts';
+import type { Planned, PlannedColumn } from './points.ts';
 import type { PreflightMetadata } from './preflight-fields.ts';
 import { parseCheck, parseStatements, type Statement } from './statement.ts';
 
@@ -36,6 +36,8 @@ export interface Settings {
   readonly address: Address;
   readonly table: string;
   readonly key: readonly string[] | null;
+  /** Null before the plan, and for a job whose plan has no metadata. */
+  readonly plannedKey: readonly PlannedColumn[] | null;
   /** None if the job only checks. */
   readonly statements: readonly Statement[];
   readonly check: Statement | null;
@@ -66,6 +68,7 @@ export function readSettings(metadata: SqlMetadata): Settings {
     address,
     table,
     key: key === undefined ? null : [key].flat(),
+    plannedKey: metadata.planned?.key ?? null,
     statements: statement === undefined ? [] : parseStatements(statement, address.dialect),
     check: check === undefined ? null : parseCheck(check, address.dialect),
     fenceSchema: fenceSchema === undefined ? null : parseFenceSchema(fenceSchema, address.dialect),

@@ -76,6 +76,8 @@ export interface Plan {
   readonly end?: Point;
   /** Fields that tasks and later calls of the Master find in the metadata, besides those of the submit. */
   readonly metadata?: Readonly<Record<string, Json>>;
+  /** The job also works without `metadata`. While older nodes cannot store it, it is left out, and the submit is not refused. */
+  readonly isMetadataOptional?: boolean;
 }
 
 /** An exactly-once job whose sink is asked what it holds. */

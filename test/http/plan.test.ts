@@ -206,6 +206,9 @@ test('fields of a plan need protocol version 7, and must not break the schema of
   expect((await leader.ask({ planned })).body).toMatchObject({ code: 'BAD_METADATA' });
   follower.refusalBefore = () => new PolarisError('NOT_UNDERSTOOD');
   expect((await follower.ask()).body).toMatchObject({ code: 'NOT_UNDERSTOOD' });
+  follower.make = () => ({ input: null, start: 0, end: 1, metadata: { key: 'id' }, isMetadataOptional: true });
+  const { status, body } = await follower.ask();
+  expect([status, body]).toEqual([201, expect.objectContaining({ end: 1, metadata: {} })]);
 });
 
 test('a job that starts later is planned at its submit only under an older version, or if the leader lacks its Master', async () => {

@@ -58,7 +58,7 @@ export async function withPlan(
   const { start, end } = made;
   let { input } = made;
   const refusal = made.metadata === undefined ? null : api.refusalBefore(SPEC_CHANGES_SINCE);
-  if (refusal !== null) {
+  if (refusal !== null && made.isMetadataOptional !== true) {
     if (made.rowsPath !== undefined) await rm(made.rowsPath, { force: true });
     throw new PolarisError('NOT_UNDERSTOOD', `the plan of this job has metadata: ${refusal.detail}`);
   }
@@ -73,7 +73,7 @@ export async function withPlan(
   if (input !== null && !versions.has(input)) await rows(input);
   const version = input === null ? undefined : versions.get(input);
   const dataset = input === null || version === undefined ? null : { name: input, version };
-  const planned = { input: dataset, start, end, ...(made.metadata && { metadata: made.metadata }) };
+  const planned = { input: dataset, start, end, ...(refusal === null && made.metadata && { metadata: made.metadata }) };
   return { id, job: { ...job, planned }, body: { ...body, planned } };
 }
 

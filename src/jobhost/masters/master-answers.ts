@@ -17,11 +17,12 @@ export interface MadePlan {
   readonly end: Point | null;
   /** Absent: no fields. */
   readonly metadata?: MetadataFields;
+  readonly isMetadataOptional?: boolean;
   /** An Arrow file with the rows that the Master made. The caller removes it. */
   readonly rowsPath?: string;
 }
 
-const KEYS = ['input', 'start', 'end', 'metadata'];
+const KEYS = ['input', 'start', 'end', 'metadata', 'isMetadataOptional'];
 
 /** What the Master returned. @throws PolarisError BAD_PLAN, or the code of an error in the request */
 export function returnedValue(name: string, { error, code, lost, value }: MasterReturn): unknown {
@@ -54,16 +55,18 @@ export function checkedPlan(name: string, { plan: value, hasRows }: PlanReturn):
   if (typeof value !== 'object' || value === null) return reject('its plan is not an object');
   const unknown = Object.keys(value).find((key) => !KEYS.includes(key));
   if (unknown !== undefined) {
-    const allowed = 'input, inputRows, start, end and metadata';
+    const allowed = 'input, inputRows, start, end, metadata and isMetadataOptional';
     return reject(`its plan has the field ${JSON.stringify(unknown)}; allowed are ${allowed}`);
   }
-  const { input = null, start = null, end = null, metadata = null } = value as Readonly<Record<string, unknown>>;
+  const plan = value as Readonly<Record<string, unknown>>;
+  const { input = null, start = null, end = null, metadata = null, isMetadataOptional } = plan;
   if (input !== null && typeof input !== 'string') return reject('the input of its plan is not the name of a dataset');
   if (!hasRows && input === null && (start === null || end === null))
     return reject('its plan has neither an input nor a range');
   const points = { input, start: pointOf(start, 'start', reject), end: pointOf(end, 'end', reject) };
   const fields = metadata === null ? {} : fieldsOf(metadata, reject);
-  return Object.keys(fields).length === 0 ? points : { ...points, metadata: fields };
+  if (Object.keys(fields).length === 0) return points;
+  return { ...points, metadata: fields, ...(isMetadataOptional === true && { isMetadataOptional }) };
 }
 
 function pointOf(value: unknown, field: string, reject: (reason: string) => never): Point | null {

@@ -59,6 +59,27 @@ describe.each(ALL_SERVERS)('$name', (server) => {
     return { job: table, start: 0, end: 500, metadata };
   }
 
+  test.skipIf(server.isAbsent || !isPostgres)(
+    'the progress is found when the search path leads elsewhere',
+    async () => {
+      const { metadata, ...created } = await create();
+      const searching = (path: string): LeaseOptions => {
+        const { fenceSchema: _, ...rest } = metadata;
+        return { ...created, metadata: { ...rest, session: { search_path: `${path},public` } } };
+      };
+      const [before, after] = [searching(`of_${created.job}`), searching('later')];
+      await runLease({ ...before, end: 200 });
+      await db().query('CREATE SCHEMA later');
+      const half = { held: [{ start: 0, end: 200 }], changed: 19 };
+      expect(await inspect(after)).toEqual(half);
+      await db().query(Object.values(fenceDdl({ ...readSettings(metadata), fenceSchema: 'later' })).join('; '));
+      expect(await inspect(after)).toEqual(half);
+      expect(await runLease({ ...after, epoch: 2 })).toMatchObject({ error: null, cursor: after.end });
+      expect(await tally(after)).toEqual({ 1: ROWS });
+      expect(await number('SELECT count(*) FROM later.polaris_fence_job')).toBe(0);
+    },
+  );
+
   async function createOldFence({ metadata }: LeaseOptions): Promise<void> {
     const { job, segment } = fenceDdl(readSettings(metadata));
     for (const text of [job, segment.replace('changed bigint, ', '')]) await db().query(text);

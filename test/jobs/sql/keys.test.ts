@@ -5,6 +5,8 @@ import type { RecordBatch } from 'apache-arrow';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { readKeys } from '../../../jobs/sql/key-rows.ts';
 import { KeyWalk } from '../../../jobs/sql/key-walk.ts';
+import { planRange } from '../../../jobs/sql/plan.ts';
+import { givenBounds } from '../../../jobs/sql/points.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { bind } from '../../../jobs/sql/statement.ts';
 import { findTable } from '../../../jobs/sql/table.ts';
@@ -34,6 +36,10 @@ const KINDS: Readonly<Record<string, Kind>> = {
     keys: [`${-(2n ** 63n)}`, '-1', ...some(12, (at) => 2n ** 60n + BigInt(at)), `${2n ** 63n - 1n}`],
   },
   'integers just beyond 2^53': { types: ['bigint'], keys: some(12, (at) => 2n ** 53n - 6n + BigInt(at)) },
+  'safe integers whose span is not safe': {
+    types: ['bigint'],
+    keys: ['-9007199254740990', '0', '9007199254740990'],
+  },
   'unsigned integers': {
     types: ['bigint unsigned'],
     keys: ['0', ...some(12, (at) => 2n ** 63n - 6n + BigInt(at)), `${2n ** 64n - 1n}`],
@@ -74,6 +80,11 @@ const KINDS: Readonly<Record<string, Kind>> = {
     on: MYSQL,
   },
   seconds: { types: ['timestamp'], keys: some(12, (at) => `'2025-01-02 00:00:${two(at)}'`) },
+  'timestamps up to the last one of 2038': {
+    types: ['timestamp(3)'],
+    keys: ["'2025-01-02'", "'2030-01-02'", 'from_unixtime(2147483647.999)'],
+    on: MYSQL,
+  },
   dates: { types: ['date'], keys: ["'1969-12-31'", ...some(12, (at) => `'2025-01-${two(at + 1)}'`), "'9999-12-31'"] },
   'two integers': {
     types: ['int', 'bigint'],
@@ -239,11 +250,18 @@ describe.each(ALL_SERVERS)('$name', (server) => {
     const plannedOf = async (kind: Kind) => {
       const { table } = await create(kind);
       const statement = `DELETE FROM ${table} WHERE a >= :start AND a < :end`;
-      return (await planLease({ url: db().url, table, statement })).metadata.planned?.points;
+      const { metadata, isMetadataOptional } = await planRange({ url: db().url, table, statement });
+      return isMetadataOptional ? undefined : (metadata as Partial<SqlMetadata>).planned?.points;
     };
-    const integers = { types: ['bigint'], keys: ['-9007199254740991', '9007199254740990'] };
-    expect(await plannedOf(integers)).toBe(undefined);
-    expect(await plannedOf({ types: ['varchar(9)'], keys: ["'a'"] })).toBe(undefined);
+    for (const keys of [
+      ['-9007199254740991', '-1'],
+      ['0', '9007199254740990'],
+    ])
+      expect(await plannedOf({ types: ['bigint'], keys })).toBe(undefined);
+    const texts = await create({ types: ['varchar(9)'], keys: ["'a'"] });
+    const plan = await planRange(bump(texts.table, 'a'));
+    for await (const batch of plan.inputRows as AsyncIterable<RecordBatch>) expect(batch.numRows).toBe(1);
+    expect(plan.isMetadataOptional).toBe(true);
     expect(await plannedOf({ types: ['bigint'], keys: ['9007199254740991'] })).toBe('steps');
   });
 
@@ -270,12 +288,152 @@ describe.each(ALL_SERVERS)('$name', (server) => {
       for (const table of ['covering', 'parted']) {
         await db().query(`INSERT INTO ${table} SELECT i, i % 2 FROM generate_series(1, 9) i`);
         const planned = await planLease(bump(table, 'a'));
-        expect(planned.metadata.planned).toEqual({ points: 'plain' });
+        expect(await planRange(bump(table, 'a'))).toMatchObject({ isMetadataOptional: false });
         expect(await runAll({ job: table, ...planned })).toEqual([]);
         expect(await tally(table)).toEqual({ 1: 9 });
       }
     },
   );
+
+  const onPostgres = test.skipIf(server.isAbsent || !isPostgres);
+  const onMysql = test.skipIf(server.isAbsent || isPostgres);
+  const run = async (...texts: readonly string[]) => {
+    for (const text of texts) await db().query(text);
+  };
+  const runPlanned = async (metadata: SqlMetadata) => runAll({ job: `j${++tables}`, ...(await planLease(metadata)) });
+  const tableOf = async (metadata: SqlMetadata) => {
+    const session = await db().session();
+    return findTable(session, readSettings(metadata)).finally(() => session.close());
+  };
+
+  it('text bounds keep their order for a column with another collation, and the index of the key is searched', async () => {
+    const [ofKey, other] = isPostgres
+      ? ['COLLATE "und-x-icu"', 'COLLATE "C"']
+      : ['CHARSET latin1 COLLATE latin1_general_ci', 'CHARSET latin1 COLLATE latin1_bin'];
+    const keys = some(2_000, (at) => `('${'aBcDé'[at % 5]}${at}')`);
+    await run(
+      `CREATE TABLE words (a varchar(9) ${ofKey} PRIMARY KEY, n int DEFAULT 0)`,
+      `CREATE TABLE uses (a varchar(9) ${other}, n int DEFAULT 0)`,
+      `INSERT INTO words (a) VALUES ${keys}`,
+      `INSERT INTO uses (a) VALUES ${keys}`,
+      `ANALYZE ${isPostgres ? '' : 'TABLE '}words`,
+    );
+    expect(await runPlanned(bump('uses', 'a', { table: 'words', batchRows: 300 }))).toEqual([]);
+    expect(await tally('uses')).toEqual({ 1: 2_000 });
+    const metadata = bump('words', 'a');
+    const statement = must(readSettings(metadata).statements[0], 'there is one');
+    const { text, values } = bind(statement, await tableOf(metadata), { start: ['a10'], end: ['a101'] });
+    const session = await db().session();
+    const { rows } = await session.query(`EXPLAIN ${isPostgres ? '' : 'FORMAT=TRADITIONAL '}${text}`, values);
+    session.close();
+    expect(JSON.stringify(rows)).toMatch(isPostgres ? /Index Cond: .*>=.*</ : /"type":"range"/);
+  });
+
+  it('a job keeps the key of its plan, and fails if that has got other values', async () => {
+    await run(
+      'CREATE TABLE moved (a int NOT NULL, b int NOT NULL, n int DEFAULT 0, CONSTRAINT old PRIMARY KEY (a))',
+      `INSERT INTO moved (a, b) VALUES ${some(9, (at) => `(${at}, ${1_000 * at})`)}`,
+    );
+    const planned = await planLease(bump('moved', 'a'));
+    const drop = isPostgres ? 'CONSTRAINT old' : 'PRIMARY KEY';
+    await run(`ALTER TABLE moved DROP ${drop}, ADD UNIQUE (a), ADD PRIMARY KEY (b)`);
+    const retype = (type: string) => `ALTER TABLE moved ${isPostgres ? 'ALTER a TYPE' : 'MODIFY a'} ${type}`;
+    await run(retype('bigint'));
+    expect(await runAll({ job: 'moved', ...planned })).toEqual([]);
+    expect(await tally('moved')).toEqual({ 1: 9 });
+    await run(retype('varchar(9)'));
+    const { error } = await runLease({ job: 'moved-2', ...planned });
+    expect(String(error)).toContain('the key a of moved has changed from number to text');
+  });
+
+  it('only a key of one number takes the range of a submit', async () => {
+    const range = { start: 100_000, end: 200_000 };
+    const boundsOf = async (...types: readonly string[]) => {
+      const table = `t${++tables}`;
+      await run(
+        `CREATE TABLE ${table} (${types.map((type, at) => `c${at} ${type}`)}, PRIMARY KEY (${types.map((_, at) => `c${at}`)}))`,
+      );
+      const { columns } = await tableOf(bump(table, 'a'));
+      return givenBounds(
+        columns.map(({ kind }) => kind),
+        range,
+      );
+    };
+    expect(await boundsOf('int')).toEqual({ start: ['100000'], end: ['200000'] });
+    for (const types of [[isPostgres ? 'uuid' : 'binary(16)'], ['varchar(9)'], ['int', 'int']])
+      await expect(boundsOf(...types)).rejects.toThrow('leave out --start and --end');
+  });
+
+  onPostgres('an index in another order than the key is no index for it', async () => {
+    await run('CREATE TABLE patterns (a varchar(9) COLLATE "und-x-icu")', "INSERT INTO patterns VALUES ('a')");
+    const metadata = bump('patterns', 'a', { key: 'a' });
+    for (const index of ['a text_pattern_ops', 'a COLLATE "C"']) {
+      await run(`CREATE INDEX ON patterns (${index})`);
+      await expect(planLease(metadata)).rejects.toThrow("begins with a in the column's own collation");
+    }
+    await run('CREATE INDEX ON patterns (a varchar_ops DESC)');
+    expect(await planLease(metadata)).toMatchObject({ start: 0, end: 1 });
+  });
+
+  onPostgres('a key may be a domain over a domain', async () => {
+    await run('CREATE DOMAIN inner_id AS bigint NOT NULL', 'CREATE DOMAIN outer_id AS inner_id');
+    await run('CREATE TABLE domains (a outer_id UNIQUE, n int DEFAULT 0)', 'INSERT INTO domains VALUES (1), (2)');
+    const metadata = bump('domains', 'a', { key: 'a' });
+    expect((await tableOf(metadata)).columns).toMatchObject([{ type: 'bigint', isNullable: false }]);
+    expect(await runPlanned(metadata)).toEqual([]);
+    expect(await tally('domains')).toEqual({ 1: 2 });
+  });
+
+  onPostgres('each table of an inheritance that has rows needs an index, and they may have the same keys', async () => {
+    await run(
+      'CREATE TABLE elder (a int NOT NULL, is_bad int DEFAULT 0, n int DEFAULT 0, CHECK (n * is_bad = 0))',
+      'CREATE TABLE heir (PRIMARY KEY (a)) INHERITS (elder)',
+      'CREATE TABLE last_heir () INHERITS (heir)',
+      'INSERT INTO heir SELECT generate_series(1, 9)',
+    );
+    expect(await runPlanned(bump('elder', 'a'))).toEqual([]);
+    expect(await tally('elder')).toEqual({ 1: 9 });
+    await run('INSERT INTO last_heir SELECT i, (i = 5)::int FROM generate_series(1, 9) i', 'UPDATE heir SET n = 0');
+    for (const table of ['elder', 'heir'])
+      await expect(planLease(bump(table, 'a'))).rejects.toThrow(`no index of the child last_heir of ${table} begins`);
+    await run('CREATE INDEX ON last_heir (a)');
+    await expect(planLease(bump('heir', 'a', { batchRows: 1 }))).rejects.toThrow('has more rows than batchRows');
+    expect(await runPlanned(bump('heir', 'a'))).toEqual([{ point: 5, error: expect.stringContaining('heir.a = 5') }]);
+    expect(await tally('heir')).toEqual({ 0: 2, 1: 16 });
+  });
+
+  onMysql('the name of a key ignores capitals, and the error for an ENUM names a key that works', async () => {
+    await run("CREATE TABLE kinds (UserId int, b enum('z', 'a'), n int DEFAULT 0, PRIMARY KEY (UserId, b))");
+    await run("INSERT INTO kinds (UserId, b) VALUES (1, 'a'), (1, 'z'), (2, 'a')");
+    await expect(planLease(bump('kinds', 'userid'))).rejects.toThrow('"key": "UserId"');
+    expect(await runPlanned(bump('kinds', 'userid', { key: 'userid' }))).toEqual([]);
+    expect(await tally('kinds')).toEqual({ 1: 3 });
+  });
+
+  test.skipIf(server.isAbsent || server.name !== 'MariaDB')(
+    'the end of a row version is no part of the key',
+    async () => {
+      await run(
+        `CREATE TABLE versions (a int PRIMARY KEY, n int DEFAULT 0, since timestamp(6) AS ROW START, till timestamp(6) AS ROW END,
+        PERIOD FOR SYSTEM_TIME (since, till)) WITH SYSTEM VERSIONING`,
+        `INSERT INTO versions (a) VALUES ${some(9, (at) => `(${at})`)}`,
+      );
+      expect(await runPlanned(bump('versions', 'a'))).toEqual([]);
+      expect(await tally('versions')).toEqual({ 1: 9 });
+    },
+  );
+
+  onMysql.each([
+    ['cp932', '81E0', '8790'],
+    ['cp1251', 'C0', '98'],
+  ])('a key in %s is refused if a value does not survive Unicode', async (charset, kept, changed) => {
+    const { table } = await create({ types: [`varchar(9) CHARSET ${charset}`], keys: ["'a'", `x'${kept}'`] });
+    await run(`UPDATE ${table} SET is_bad = 0`);
+    expect(await runPlanned(bump(table, 'a'))).toEqual([]);
+    expect(await tally(table)).toEqual({ 1: 2 });
+    await run(`INSERT INTO ${table} (a) VALUES (x'${changed}31')`);
+    await expect(planLease(bump(table, 'a'))).rejects.toThrow('changes when it is converted to Unicode and back');
+  });
 
   test.skipIf(server.isAbsent || isPostgres)('times that MySQL cannot compare are refused', async () => {
     await db().query("SET SESSION sql_mode = ''");
