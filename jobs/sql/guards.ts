@@ -42,7 +42,8 @@ const HOLD_SECONDS = 5;
 /** A time window is checked again before it opens, in case the clocks change. */
 const WINDOW_SECONDS_MAX = 900;
 
-export function readGuards(metadata: GuardMetadata & { readonly table: string }, { dialect }: Address): GuardSettings {
+export function readGuards(metadata: GuardMetadata & { readonly table: string }, primary: Address): GuardSettings {
+  const { dialect } = primary;
   const { window, timeZone = 'UTC', replicas = [], waitForVacuum = false } = metadata;
   const { lagMax = null, lockWaitsMax = null, activeMax = null, waitWhile = null } = metadata;
   const plain = { lagMax, lockWaitsMax, activeMax, waitWhile, vacuumed: waitForVacuum ? metadata.table : null };
@@ -55,18 +56,21 @@ export function readGuards(metadata: GuardMetadata & { readonly table: string },
       ...plain,
       problem: null,
       window: window === undefined ? null : parseWindow(window, timeZone),
-      replicas: replicas.map((url, at) => replicaOf(url, at, dialect)),
+      replicas: replicas.map((url, at) => replicaOf(url, at, primary)),
     };
   } catch (thrown) {
     return { ...plain, problem: errorText(thrown), window: null, replicas: [] };
   }
 }
 
-function replicaOf(url: string, at: number, dialect: Address['dialect']): Address {
+function replicaOf(url: string, at: number, { dialect, user, settings }: Address): Address {
   try {
     const address = parseAddress(url);
     if (address.dialect !== dialect) throw new Error('it is another kind of server than that of "url"');
-    return address.endpoints.length > 1 ? { ...address, target: address.target ?? 'standby' } : address;
+    const target = address.target ?? (address.endpoints.length > 1 ? 'standby' : null);
+    // On MySQL, the user may need its role even to enter the database.
+    const roles = dialect === 'mysql' && address.user === user ? settings.filter(({ name }) => name === 'role') : [];
+    return { ...address, target, settings: roles };
   } catch (thrown) {
     throw new Error(`replicas[${at}]: ${errorText(thrown)}`, { cause: thrown });
   }
@@ -84,10 +88,11 @@ export class Guards {
 
   /** For the submit. @throws Error if a guard is wrong, or the user of the session may not see what it waits for */
   async checkRights(session: Session): Promise<void> {
-    const { problem, waitWhile } = this.#settings;
+    const { problem, waitWhile, lagMax } = this.#settings;
     if (problem !== null) throw new Error(problem);
     if (this.#watchesOthers) await checkSight(session);
     if (waitWhile !== null) await explainQuery(session, waitWhile);
+    if (lagMax !== null) await this.#lag.checkRights();
   }
 
   /**

@@ -3,9 +3,11 @@
  *
  * The first tasks of a job are shorter than the time it takes to connect.
  *
- * Invariant: nothing is taken over by a task with other metadata, which `job set` can change.
+ * Invariant: nothing is taken over by a task with other metadata, which `job set` can change · a task that goes back connects
+ * anew, since its points may be those that a new primary lacks, while the connection still leads to the old one.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Point } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { BatchSize } from './batch-size.ts';
 import { Guards } from './guards.ts';
@@ -24,6 +26,8 @@ export interface Connected {
 export interface Handover {
   /** The job and its metadata. */
   readonly owner: string;
+  /** Of the task that has it. */
+  readonly start: Point;
   readonly size: BatchSize;
   readonly guards: Guards;
   readonly pause: Pause;
@@ -58,14 +62,16 @@ const IDLE_MS = 500;
 let kept: Handover | null = null;
 let timer: NodeJS.Timeout | undefined;
 
-export function takeOver({ job, metadata }: TaskContext<SqlMetadata>, settings: Settings): Handover {
+export function takeOver({ job, metadata, start }: TaskContext<SqlMetadata>, settings: Settings): Handover {
   const owner = JSON.stringify([job, metadata]);
   const taken = take();
-  if (taken?.owner === owner) return taken;
+  if (taken?.owner === owner && start > taken.start) return { ...taken, start };
   close(taken);
+  if (taken?.owner === owner) return { ...taken, start, connected: null };
   const size = new BatchSize({ targetMs: settings.batchMs, rowsMax: settings.rowsMax });
   return {
     owner,
+    start,
     size,
     guards: new Guards(settings.guards),
     pause: new Pause(settings.pauseMs),

@@ -5,20 +5,48 @@
  * without being copied. Other batches stay at READ COMMITTED, where they wait for a busy row instead of failing.
  */
 import type { Dialect, Statement } from './statement.ts';
-import { isSameName, namesIn, termsOf } from './syntax.ts';
-import { writesOf } from './syntax-writes.ts';
+import { isSameName, levelsOf, namesIn, type Term, termsOf } from './syntax.ts';
+import { type Write, writesOf } from './syntax-writes.ts';
 
-/** True if a statement reads a table without locking its rows, and a later one changes rows of it. */
+/** True if rows may be read without a lock, and changed afterwards. */
 export function needsRepeatableRead(statements: readonly Statement[], dialect: Dialect): boolean {
-  if (statements.length < 2) return false;
-  const all = statements.map(({ source }) => {
-    const terms = termsOf(source, dialect);
-    const changed = writesOf(terms).filter(({ verb }) => verb !== 'insert');
-    return { named: namesIn(terms), changed: changed.map(({ path }) => path.at(-1) ?? '') };
+  const all = statements.map(({ source }) => termsOf(source, dialect));
+  return all.some(
+    (terms, at) => copiesBesideChange(terms) || all.slice(at + 1).some((later) => readsBefore(terms, later)),
+  );
+}
+
+function readsBefore(terms: readonly Term[], later: readonly Term[]): boolean {
+  const writes = writesOf(terms);
+  // It only locks rows.
+  if (writes.length === 0 && has(terms, 'FOR')) return false;
+  // Through a view or a function, a copy can read a table that it does not name.
+  const mayReadAny = isCall(terms) || (writes.some(isInsert) && levelsOf(terms).some((level) => has(level, 'SELECT')));
+  if (isCall(later)) return mayReadAny;
+  return writesOf(later).some(({ verb, path }) => {
+    const table = path.at(-1) ?? '';
+    const isLocked = writes.some((own) => !isInsert(own) && isSameName(own.path.join('.'), path.join('.')));
+    const isRead = namesIn(terms).includes(table.toLowerCase()) || (mayReadAny && verb !== 'upsert');
+    return verb !== 'insert' && isRead && !isLocked;
   });
-  return all.some(({ named, changed }, at) => {
-    const isOnlyRead = (table: string): boolean =>
-      named.includes(table.toLowerCase()) && !changed.some((own) => isSameName(own, table));
-    return all.slice(at + 1).some((later) => later.changed.some(isOnlyRead));
-  });
+}
+
+/** One part of a WITH inserts, and another changes rows without handing them over by RETURNING. */
+function copiesBesideChange(terms: readonly Term[]): boolean {
+  const changes = (level: readonly Term[]): boolean =>
+    writesOf(level.map((term) => ({ ...term, inner: [] }))).some((write) => !isInsert(write));
+  return writesOf(terms).some(isInsert) && levelsOf(terms).some((level) => changes(level) && !has(level, 'RETURNING'));
+}
+
+/** A SELECT without a lock is of use only for the functions that it calls. */
+function isCall(terms: readonly Term[]): boolean {
+  return writesOf(terms).length === 0 && !has(terms, 'FOR');
+}
+
+function isInsert({ verb }: Write): boolean {
+  return verb === 'insert' || verb === 'upsert';
+}
+
+function has(terms: readonly Term[], wanted: string): boolean {
+  return terms.some(({ word }) => word === wanted);
 }

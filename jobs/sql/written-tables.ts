@@ -66,10 +66,10 @@ const MYSQL_VIEW = `SELECT view_definition AS definition FROM information_schema
   WHERE table_schema = ? AND table_name = ?`;
 const MYSQL_COLUMNS = `SELECT column_name AS name FROM information_schema.columns
   WHERE table_schema = ? AND table_name = ?`;
-const MYSQL_TRIGGERS = `SELECT concat('the trigger ', trigger_name) AS through, action_statement AS body,
+const MYSQL_TRIGGERS = `SELECT concat('the trigger ', trigger_name) AS through, action_statement AS \`body\`,
   event_manipulation AS events, trigger_schema AS place FROM information_schema.triggers
   WHERE event_object_schema = ? AND event_object_table = ?`;
-const MYSQL_ROUTINES = `SELECT concat('the routine ', routine_name) AS through, routine_definition AS body,
+const MYSQL_ROUTINES = `SELECT concat('the routine ', routine_name) AS through, routine_definition AS \`body\`,
   routine_schema AS place, routine_name AS name FROM information_schema.routines WHERE lower(routine_name) IN`;
 
 export async function writtenTables(

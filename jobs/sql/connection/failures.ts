@@ -25,6 +25,14 @@ export interface ServerError extends Error {
   readonly code?: string;
   readonly severity?: string;
   readonly routine?: string;
+  /** The source file of PostgreSQL that raised it. */
+  readonly file?: string;
+  /** Where it is in a statement of a function. */
+  readonly internalPosition?: string;
+  /** The calls that led to it, the innermost first. */
+  readonly where?: string;
+  /** Added by the link: the server had parsed and planned the statement. */
+  readonly isAtRunTime?: boolean;
   readonly errno?: number;
   readonly sqlState?: string;
   readonly fatal?: boolean;
@@ -46,7 +54,8 @@ const POSTGRES: readonly (readonly [RegExp, Failure])[] = [
 ];
 
 /** For an error of the driver `pg`. A cancelled statement is `away`: only the session knows whether its own limit was the cause. */
-export function postgresFailure({ code = '', severity, routine, message }: ServerError): Failure {
+export function postgresFailure(error: ServerError): Failure {
+  const { code = '', severity, routine, message } = error;
   if (severity === undefined || severity === 'FATAL' || severity === 'PANIC') return 'away';
   // The server stops before its transaction ids wrap around.
   if (routine === 'GetNewTransactionId' || routine === 'GetNewMultiXactId') return 'away';
@@ -54,7 +63,23 @@ export function postgresFailure({ code = '', severity, routine, message }: Serve
   // A new row that a policy forbids has the code of a missing right.
   if (routine === 'ExecWithCheckOptions') return 'rows';
   if (code === '08P01' && routine === 'exec_bind_message') return 'wrong';
-  return POSTGRES.find(([codes]) => codes.test(code))?.[1] ?? 'rows';
+  const failure = POSTGRES.find(([codes]) => codes.test(code))?.[1] ?? 'rows';
+  return failure === 'wrong' && isOfValue(error) ? 'rows' : failure;
+}
+
+/** A missing right, a missing column, types that do not match, no collation. */
+const OF_ALL_ROWS = /^(42501|42703|42804|42P22)$/;
+/** The parts of the server that work on statements and not on values: also those of functions, and of foreign servers. */
+const STATEMENT_FILES =
+  /^(analyze|parse_(?!type)|rewrite|plan|exec[A-Z]|node[A-Z]|pl_|spi|functions|trigger|sequence|connection\.)/;
+
+/** Whether a value may have caused an error with the code of a wrong statement, as in `to_tsquery(text)` or `name::regclass`. */
+function isOfValue({ code = '', routine, file = '', internalPosition, where = '', isAtRunTime }: ServerError): boolean {
+  if (routine === 'exec_stmt_raise') return true;
+  if (isAtRunTime !== true || !/^(0A|3F|42|55)/.test(code) || OF_ALL_ROWS.test(code)) return false;
+  // SQL that a function builds may have the values of a row in it.
+  if (internalPosition !== undefined) return /^.*\bEXECUTE\b/.test(where);
+  return !STATEMENT_FILES.test(file);
 }
 
 type Numbers = { readonly [failure in Failure]?: readonly number[] };
@@ -105,6 +130,8 @@ const MARIADB: Numbers = {
 
 /** For an error of the driver `mysql2`. */
 export function mysqlFailure({ errno = 0, sqlState = '' }: ServerError, isMaria: boolean): Failure {
+  // SIGNAL in a trigger or routine: its default number, the class for errors of users, or a number that no server sends.
+  if (errno === 1644 || sqlState.startsWith('45') || errno >= 20_000) return 'rows';
   // The driver, the operating system or the storage engine; a proxy reports with the numbers of clients, or from 9000 on.
   if (errno < 1_000 || (errno >= 2_000 && errno < 3_000) || (errno >= 9_000 && errno < 10_000)) return 'away';
   for (const numbers of [SHARED, isMaria ? MARIADB : MYSQL]) {

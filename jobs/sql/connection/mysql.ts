@@ -3,8 +3,11 @@
  *
  * Their settings last for the session, so `begin` sets the limits and the end of the transaction resets them, each in its one
  * round trip. MySQL has no time limit for statements that change rows: they are ended over a second connection.
+ *
+ * Invariant: no transaction writes to a server with `read_only`, although the server lets administrators do so.
  */
 import type { Endpoint, MysqlAddress } from '../address.ts';
+import { quoted } from '../names.ts';
 import { type Answer, IDLE_MS, type Limits, type Opened, OUTSIDE, type Row, type Session } from '../session.ts';
 import { failureOf, mysqlFailure, type ServerError, withFailure } from './failures.ts';
 import { flushLog } from './mysql-flush.ts';
@@ -16,7 +19,11 @@ import { PROBE_MS, Watchdog, within } from './watchdog.ts';
 /** Defaults of a server that would hide rows from the job, refuse its statements, or keep its transactions open. */
 const OWN_SETTINGS = `SET SESSION autocommit = 1, completion_type = 0, sql_safe_updates = 0, sql_big_selects = 1,
   sql_select_limit = 18446744073709551615, sql_notes = 0`;
-const FACTS = `SELECT @@read_only OR @@innodb_read_only AS read_only, @@wait_timeout AS idle_seconds,
+/** In newer versions of MariaDB, `read_only` is a word. */
+const IS_READ_ONLY = "(concat(@@read_only, '') NOT IN ('0', 'OFF') OR @@innodb_read_only)";
+/** Changes nothing on a writable server. On another it fails with `WRONG_VALUE`, which stops the statements sent with it. */
+const ASSERT_WRITABLE = `SET SESSION sql_notes = 2 * ${IS_READ_ONLY}`;
+const FACTS = `SELECT ${IS_READ_ONLY} AS read_only, @@wait_timeout AS idle_seconds,
   @@collation_database AS collation_name, connection_id() AS id,
   (SELECT host FROM information_schema.processlist WHERE id = connection_id()) AS client`;
 const STRICT = "SET SESSION sql_mode = concat_ws(',', nullif(@@sql_mode, ''), 'STRICT_ALL_TABLES')";
@@ -25,6 +32,7 @@ const ALL_WARNINGS = 'SET SESSION max_error_count = 65535';
 /** MariaDB lists earlier warnings and errors until a statement reads a table, which `SELECT work(:start, :end)` does not. */
 const FORGET_WARNINGS = 'DO (SELECT 1 FROM (SELECT 1) AS any_table)';
 
+const WRONG_VALUE = 1231;
 const READ_ONLY_TRANSACTION = 1792;
 /** By the number of the error. */
 const ADVICE: Readonly<Record<number, string>> = {
@@ -34,19 +42,24 @@ const ADVICE: Readonly<Record<number, string>> = {
 };
 
 export async function openMysql(address: MysqlAddress, endpoint: Endpoint, password: string): Promise<Opened> {
-  const link = await dialMysql(address, endpoint, password, address.connectMs);
+  const role = address.settings.find(({ name }) => name === 'role');
+  // The right to use the database may come with the role.
+  const login = role === undefined ? address : { ...address, database: '' };
+  const entry = role === undefined ? [] : [roleText(role), `USE ${quoted([address.database], 'mysql')}`];
+  const link = await dialMysql(login, endpoint, password, address.connectMs);
   try {
     const sentAt = performance.now();
     // A statement that waited for a lock has to see what was committed meanwhile. `init_connect` may have begun a transaction.
-    const first = [OWN_SETTINGS, 'COMMIT', 'SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED', FACTS];
+    const first = [OWN_SETTINGS, 'COMMIT', 'SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED', ...entry, FACTS];
     const facts = (await within(address.connectMs, link.send(first))).at(-1)?.rows[0] ?? {};
-    const dial = () => dialMysql(address, endpoint, password, PROBE_MS);
+    const dial = () => dialMysql(login, endpoint, password, PROBE_MS);
     const session = new MysqlSession(address, link, dial, facts, performance.now() - sentAt);
     const isReadOnly = facts['read_only'] === '1';
     return { session, isStandby: isReadOnly, isReadOnly, prepare: () => session.prepare() };
   } catch (thrown) {
     link.close();
-    throw withFailure(thrown, mysqlFailure(thrown as ServerError, link.isMaria) === 'wrong' ? 'wrong' : 'away');
+    const failure = mysqlFailure(thrown as ServerError, link.isMaria);
+    throw withFailure(thrown, failure === 'wrong' || (failure === 'rows' && role !== undefined) ? 'wrong' : 'away');
   }
 }
 
@@ -61,6 +74,8 @@ class MysqlSession implements Session {
   /** Those outside of a transaction. */
   readonly #outside: Limits;
   #limits: Limits;
+  /** Once a `begin` has seen it, the session stays read-only. A write is then an outage, after which the job connects anew. */
+  #isServerReadOnly = false;
 
   constructor(address: MysqlAddress, link: MysqlLink, dial: () => Promise<MysqlLink>, facts: Row, ms: number) {
     this.#address = address;
@@ -88,8 +103,7 @@ class MysqlSession implements Session {
     // The driver has chosen a collation of its own, which cannot be compared with that of most columns.
     const collation = /^utf8mb4_\w+$/.exec(this.#facts['collation_name'] ?? '')?.[0];
     const names = `SET NAMES utf8mb4${collation === undefined ? '' : ` COLLATE ${collation}`}`;
-    // A role comes first here, because it adds the rights to set the others.
-    const chosen = settings.toSorted((one, other) => Number(other.name === 'role') - Number(one.name === 'role'));
+    const chosen = settings.filter(({ name }) => name !== 'role');
     await this.#send(0, [names, ...chosen.map(settingText), this.#limitsText(this.#outside)]);
     if (allowsWarnings) return;
     await this.#send(0, [STRICT, ALL_WARNINGS]).catch((thrown) => {
@@ -116,12 +130,21 @@ class MysqlSession implements Session {
   async begin(limits: Limits): Promise<void> {
     const start = `START TRANSACTION${limits.readOnly ? ' READ ONLY' : ''}`;
     const level = limits.isRepeatable ? ['SET TRANSACTION ISOLATION LEVEL REPEATABLE READ'] : [];
-    await this.#send(0, [...(this.#link.isMaria ? [FORGET_WARNINGS] : []), this.#limitsText(limits), ...level, start]);
+    const before = [...(this.#link.isMaria ? [FORGET_WARNINGS] : []), this.#limitsText(limits), ...level];
+    const answers = await this.#send(0, [...before, start, `SELECT ${IS_READ_ONLY} AS read_only`]);
     this.#limits = limits;
+    if (this.#isServerReadOnly || answers.at(-1)?.rows[0]?.['read_only'] !== '1') return;
+    this.#isServerReadOnly = true;
+    // On MySQL, a CREATE TABLE would end a transaction that is read-only by itself, and succeed.
+    await this.#send(0, ['ROLLBACK', 'SET SESSION TRANSACTION READ ONLY', ...level, start]);
   }
 
   commit(): Promise<void> {
-    return this.#end('COMMIT');
+    if (this.#limits.readOnly || this.#isServerReadOnly) return this.#end(['COMMIT']);
+    // The server may have become read-only since `begin`.
+    return this.#end([ASSERT_WRITABLE, 'COMMIT']).catch((thrown: ServerError) => {
+      throw thrown.errno === WRONG_VALUE ? serverIsReadOnly(thrown) : thrown;
+    });
   }
 
   flush(): Promise<string | null> {
@@ -129,18 +152,18 @@ class MysqlSession implements Session {
   }
 
   rollback(): Promise<void> {
-    return this.#end('ROLLBACK');
+    return this.#end(['ROLLBACK']);
   }
 
   close(): void {
     this.#watchdog.close();
   }
 
-  async #end(text: 'COMMIT' | 'ROLLBACK'): Promise<void> {
+  async #end(statements: readonly string[]): Promise<void> {
     // The end of its time would not stop a commit, but the wait for a semi-synchronous replica.
     const unlimited = this.#link.isMaria ? ['SET SESSION max_statement_time = 0'] : [];
     const { statementMs, statementCount = 1 } = this.#limits;
-    await this.#send(statementCount * statementMs, [...unlimited, text, this.#limitsText(this.#outside)]);
+    await this.#send(statementCount * statementMs, [...unlimited, ...statements, this.#limitsText(this.#outside)]);
     this.#limits = this.#outside;
   }
 
@@ -161,6 +184,7 @@ class MysqlSession implements Session {
     return this.#watchdog.run(statementMs, () =>
       call().catch((error: ServerError) => {
         if (error.errno === READ_ONLY_TRANSACTION && this.#limits.readOnly) throw withFailure(error, 'wrong');
+        if (error.errno === READ_ONLY_TRANSACTION && this.#isServerReadOnly) throw serverIsReadOnly(error);
         const advice = ADVICE[error.errno ?? 0];
         if (advice !== undefined) error.message = `${error.message.replace(/\.$/, '')}. ${advice}`;
         throw withFailure(error, mysqlFailure(error, this.#link.isMaria));
@@ -221,12 +245,18 @@ class MysqlSession implements Session {
   }
 }
 
+function serverIsReadOnly(cause: ServerError): Error {
+  return withFailure(new Error('the server is read-only', { cause }), 'away');
+}
+
+function roleText({ value }: Setting): string {
+  const text = String(value);
+  const roles = text.split(',').map((role) => quoted([role.trim()], 'mysql'));
+  return `SET ROLE ${/^(ALL|NONE|DEFAULT)$/.test(text) ? text : roles.join(', ')}`;
+}
+
 function settingText({ name, value }: Setting): string {
   const text = String(value);
-  if (name === 'role') {
-    const roles = text.split(',').map((role) => `\`${role.trim().replaceAll('`', '``')}\``);
-    return `SET ROLE ${/^(ALL|NONE|DEFAULT)$/.test(text) ? text : roles.join(', ')}`;
-  }
   // In hexadecimal a text means the same in every `sql_mode`.
   const literal = /^(-?\d+(\.\d+)?|true|false)$/.test(text) ? text : `_utf8mb4 x'${Buffer.from(text).toString('hex')}'`;
   return `SET SESSION ${name} = ${literal}`;

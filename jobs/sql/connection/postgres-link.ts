@@ -102,11 +102,18 @@ async function logIn(
     socket.destroy();
     throw withFailure(thrown, isRefusal(thrown as ServerError) ? 'wrong' : 'away');
   }
+  let isBound = false;
+  client.connection.on('bindComplete', () => {
+    isBound = true;
+  });
   return {
     processId: (client as Client & { readonly processID: number }).processID,
     async send(text, values = []) {
       if (lost !== null) throw lost;
-      const results = await client.query<Row>(text, [...values]);
+      isBound = false;
+      const results = await client.query<Row>(text, [...values]).catch((thrown: Error) => {
+        throw Object.assign(thrown, { isAtRunTime: isBound });
+      });
       return Array.isArray(results) ? results.at(-1) : results;
     },
     bytesRead: () => socket.bytesRead,

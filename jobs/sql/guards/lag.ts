@@ -6,9 +6,10 @@
  * and its figure counts only if it does not reach that position.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorText } from '../../../src/base/errors.ts';
+import { errorText, PolarisError } from '../../../src/base/errors.ts';
 import { type Address, placeOf } from '../address.ts';
 import { connect } from '../connect.ts';
+import { failureOf } from '../connection/failures.ts';
 import { ask, type Row, type Session } from '../session.ts';
 
 /** How long a standby whose figure is too high gets to reach the position, unless `lagMax` is less. */
@@ -16,6 +17,8 @@ const CATCH_UP_MS = 1_000;
 /** Even `lagMax: 0` has to allow for the way of the log and of the answer. */
 const CATCH_UP_MS_MIN = 100;
 const POLL_MS = 50;
+/** How long a submit waits for the replicas. */
+const RIGHTS_MS = 3_000;
 
 const POSITION = `SELECT pg_current_wal_flush_lsn() AS lsn, extract(epoch FROM clock_timestamp()) AS clock,
   (SELECT system_identifier FROM pg_control_system()) AS cluster`;
@@ -55,6 +58,11 @@ export class ReplicaLag {
     this.#replicas = replicas;
   }
 
+  /** One that is down or silent is no error: the job waits for it. @throws Error if a replica refuses the user or its query */
+  async checkRights(): Promise<void> {
+    await Promise.race([Promise.all(this.#replicas.map(checkReplica)), sleep(RIGHTS_MS, undefined, { ref: false })]);
+  }
+
   /** @throws Error only if the primary fails */
   async beyond(primary: Session, lagMax: number): Promise<string | null> {
     const isPostgres = primary.dialect === 'postgres';
@@ -79,6 +87,19 @@ export class ReplicaLag {
   close(): void {
     for (const session of this.#sessions.values()) session.close();
     this.#sessions.clear();
+  }
+}
+
+async function checkReplica(address: Address, at: number): Promise<void> {
+  let replica: Session | undefined;
+  try {
+    replica = await connect(address);
+    await (replica.dialect === 'postgres' ? ask(replica, STANDBY, [null, null]) : channelsOf(replica));
+  } catch (cause) {
+    const isRefused = replica === undefined ? !(cause instanceof PolarisError) : failureOf(cause) === 'wrong';
+    if (isRefused) throw new Error(`lagMax cannot measure replicas[${at}]: ${errorText(cause)}`, { cause });
+  } finally {
+    replica?.close();
   }
 }
 

@@ -4,11 +4,13 @@
 import { parseName, quoted, spellings } from '../names.ts';
 import { ask, MARK, type Session } from '../session.ts';
 
-export const LOCK_WAITS = {
+const LOCK_WAITS = {
   postgres: "SELECT count(*) AS found FROM pg_stat_activity WHERE wait_event_type = 'Lock'",
-  mysql: `SELECT (SELECT count(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT')
-    + (SELECT count(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for % lock') AS found`,
+  mysql: `SELECT count(CASE WHEN state LIKE 'Waiting for % lock' THEN 1 END) AS found, count(*) AS running
+    FROM information_schema.processlist WHERE command <> 'Sleep' AND id <> connection_id()`,
 };
+/** Not from `innodb_trx`, which InnoDB refreshes only if nobody has read it for 0.1 s. */
+const ROW_LOCK_WAITS = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'";
 const ACTIVE = {
   postgres: `SELECT count(*) AS found FROM pg_stat_activity WHERE state = 'active' AND backend_type = 'client backend'
     AND application_name <> 'polaris' AND query NOT LIKE '${MARK}%'`,
@@ -24,6 +26,8 @@ const VACUUM = `WITH RECURSIVE tree AS (
 
 /** A row if the figures of others are hidden from the user, so that no guard would ever hold. */
 const BLIND = "SELECT current_user AS name WHERE NOT pg_has_role('pg_read_all_stats', 'USAGE')";
+/** A small table that needs the privilege PROCESS. */
+const NEEDS_PROCESS = 'SELECT count(*) FROM information_schema.innodb_cmp';
 /** Error of MySQL for a missing privilege. */
 const NO_PRIVILEGE = 1227;
 
@@ -36,13 +40,21 @@ export async function checkSight(session: Session): Promise<void> {
     if (user !== undefined) throw blind(`GRANT pg_monitor TO ${quoted([user['name'] ?? ''], 'postgres')}`);
     return;
   }
-  await session.query(LOCK_WAITS.mysql).catch((thrown) => {
+  await session.query(NEEDS_PROCESS).catch((thrown) => {
     throw thrown.errno === NO_PRIVILEGE ? blind('GRANT PROCESS ON *.* TO this user') : thrown;
   });
 }
 
+export async function countLockWaits(session: Session): Promise<number> {
+  if (session.dialect === 'postgres') return countOf(session, LOCK_WAITS.postgres);
+  const [status] = (await session.query(ROW_LOCK_WAITS)).rows;
+  const [others] = (await session.query(LOCK_WAITS.mysql)).rows;
+  // A session that waits is not idle, whatever the counter says.
+  return Math.min(Number(status?.['Value'] ?? 0) + Number(others?.['found']), Number(others?.['running']));
+}
+
 export async function tooManyLockWaits(session: Session, max: number): Promise<string | null> {
-  const count = await countOf(session, LOCK_WAITS[session.dialect]);
+  const count = await countLockWaits(session);
   return count > max ? `${count} sessions wait for locks, and lockWaitsMax is ${max}` : null;
 }
 

@@ -8,6 +8,11 @@ import type { Answer, Limits, Session } from '../session.ts';
 const LIMITS: Limits = { lockMs: 2_000, statementMs: 5_000, readOnly: true };
 /** Of a value in a reason. */
 const SHOWN_CHARACTERS = 40;
+/** MySQL sends a BIT(1) as a byte. */
+const BITS = new Map([
+  ['\x00', '0'],
+  ['\x01', '1'],
+]);
 
 /** Has the server parse the query. @throws Error that names what is wrong */
 export async function explainQuery(session: Session, query: string): Promise<void> {
@@ -24,7 +29,7 @@ export async function answerOfQuery(session: Session, query: string): Promise<st
   if (rows.length === 0) return null;
   const values = rows.flatMap((row) => Object.values(row));
   if (values.length !== 1) throw new Error('the query must return one column, and at most one row');
-  const [value = null] = values;
+  const value = BITS.get(values[0] ?? '') ?? values[0];
   if (value === 't') return 'waitWhile is true';
   if (value === 'f') return null;
   const shown = value?.slice(0, SHOWN_CHARACTERS) ?? 'NULL';

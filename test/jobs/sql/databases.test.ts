@@ -9,7 +9,7 @@ import { Client } from 'pg';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseAddress } from '../../../jobs/sql/address.ts';
 import { connect } from '../../../jobs/sql/connect.ts';
-import { LOCK_WAITS } from '../../../jobs/sql/guards/load.ts';
+import { countLockWaits } from '../../../jobs/sql/guards/load.ts';
 import { readKeys } from '../../../jobs/sql/key-rows.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { findTable } from '../../../jobs/sql/table.ts';
@@ -112,19 +112,19 @@ describe.each(SERVERS)('$name', (server) => {
   test.skipIf(isAbsent)('the job waits while others wait for locks, and says so', async () => {
     await create('watched', [1, 2]);
     const guarded = { job: nextJob(), start: 1, end: 3, metadata: metadata('watched', { lockWaitsMax: 0 }) };
-    const [holder, waiter] = await Promise.all([db().session(), db().session()]);
+    const [holder, waiter, watcher] = await Promise.all([db().session(), db().session(), db().session()]);
     await holder.begin({ lockMs: 1_000, statementMs: 60_000 });
     await holder.query('UPDATE watched SET n = 0 WHERE id = 1');
     await waiter.begin({ lockMs: 60_000, statementMs: 60_000 });
     const waiting = waiter.query('UPDATE watched SET n = 0 WHERE id = 1');
-    await until(async () => (await db().query(LOCK_WAITS[holder.dialect]))[0]?.['found'] === '1');
+    await until(async () => (await countLockWaits(watcher)) === 1);
     expect(String((await runLease(guarded)).error)).toContain('1 sessions wait for locks, and lockWaitsMax is 0');
     await holder.rollback();
     await waiting;
     await waiter.rollback();
-    await until(async () => (await db().query(LOCK_WAITS[holder.dialect]))[0]?.['found'] === '0');
+    await until(async () => (await countLockWaits(watcher)) === 0);
     expect(await runLease({ ...guarded, epoch: 2 })).toMatchObject({ error: null });
-    for (const session of [holder, waiter]) session.close();
+    for (const session of [holder, waiter, watcher]) session.close();
   });
 
   test.skipIf(isAbsent)('a user that cannot see what a guard waits for is told the missing right', async () => {

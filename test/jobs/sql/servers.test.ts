@@ -1,0 +1,233 @@
+/**
+ * What a backfill does about the state of its server: read-only, roles, errors of single rows, and writes of the application.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { takePorts } from '../../../chaos/ports.ts';
+import { type Primary, runSql } from '../../../chaos/replicas.ts';
+import { countLockWaits } from '../../../jobs/sql/guards/load.ts';
+import { answerOfQuery } from '../../../jobs/sql/guards/query.ts';
+import { needsRepeatableRead } from '../../../jobs/sql/isolation.ts';
+import { preflight } from '../../../jobs/sql/preflight.ts';
+import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
+import { attempt, firstValue, open, outcomeOf, SERVERS, startRelay, startServer } from './connections.ts';
+import { planLease, runLease } from './leases.ts';
+
+const RANGE = 'id >= :start AND id < :end';
+const LIMITS = { lockMs: 60_000, statementMs: 60_000 };
+
+test.each([
+  [true, 'INSERT INTO a SELECT * FROM t WHERE ?; DELETE FROM t WHERE ?'],
+  [true, 'INSERT INTO a SELECT * FROM a_view WHERE ?; UPDATE t SET n = 0 WHERE ?'],
+  [true, 'INSERT INTO old.t SELECT * FROM t WHERE ? ON CONFLICT (id) DO UPDATE SET n = 1; DELETE FROM t WHERE ?'],
+  [true, 'UPDATE a SET n = t.n FROM t WHERE ?; DELETE FROM t WHERE ?'],
+  [true, 'SELECT copy_rows(:start, :end); SELECT drop_rows(:start, :end)'],
+  [true, 'WITH c AS (INSERT INTO a SELECT * FROM t WHERE ?) DELETE FROM t WHERE ?'],
+  [false, 'WITH d AS (DELETE FROM t WHERE ? RETURNING *) INSERT INTO a SELECT * FROM d'],
+  [false, 'INSERT INTO a SELECT * FROM t WHERE ? ON CONFLICT (id) DO UPDATE SET n = 1'],
+  [false, 'SELECT id FROM t WHERE ? FOR UPDATE; UPDATE t SET n = 1 WHERE ?'],
+  [false, 'UPDATE t SET n = 1 WHERE ?; UPDATE t SET m = 1 WHERE ?; INSERT INTO a SELECT * FROM t WHERE ?'],
+])('REPEATABLE READ is %s for %s', (isNeeded, text) => {
+  const { statements } = readSettings({ url: 'postgres://u@h/d', table: 't', statement: text.replaceAll('?', RANGE) });
+  expect(needsRepeatableRead(statements, 'postgres')).toBe(isNeeded);
+});
+
+describe.for(SERVERS)('$name', (entry) => {
+  const isPostgres = entry.kind === 'postgres';
+  const onAll = test.skipIf(entry.program === null);
+  const onPostgres = entry.program !== null && isPostgres ? test : () => {};
+  const onMysql = entry.program !== null && !isPostgres ? test : () => {};
+  const onMaria = entry.program !== null && entry.kind === 'mariadb' ? test : () => {};
+  let server: Primary;
+
+  beforeAll(async () => {
+    if (entry.program === null) return;
+    const dir = mkdtempSync(join(tmpdir(), 'polaris-servers-'));
+    server = await startServer(entry, dir, []);
+    return async () => {
+      await server.stop();
+      rmSync(dir, { recursive: true, force: true });
+    };
+  });
+
+  const as = (user: string): string => server.url.replace('polaris@', `${user}@`);
+  const run = async (...texts: readonly string[]): Promise<void> => {
+    for (const text of texts) await runSql(server, text);
+  };
+  const one = async (text: string) => firstValue(await open(server.url), text);
+  /** Makes a table with three rows. @returns a job that adds 1 to each */
+  const create = async (table: string): Promise<SqlMetadata> => {
+    await run(
+      `CREATE TABLE ${table} (id int PRIMARY KEY, n int, word varchar(20))`,
+      `INSERT INTO ${table} VALUES (1, 0, 'pg_class'), (2, 0, 'a b'), (3, 0, 'pg_class')`,
+    );
+    return { url: server.url, table, statement: `UPDATE ${table} SET n = n + 1 WHERE ${RANGE}` };
+  };
+  const submit = (metadata: SqlMetadata, delivery: 'exactly-once' | 'at-least-once' = 'exactly-once') =>
+    preflight({ id: metadata.table, metadata, delivery, range: null, warn: () => {}, log: () => {} });
+  const work = async (metadata: SqlMetadata) =>
+    (await runLease({ job: metadata.table, ...(await planLease(metadata)) })).error;
+  /** As the engine does it: each failed attempt is followed by one from its cursor on. @returns the error of the last */
+  const workToBadRow = async (metadata: SqlMetadata): Promise<string> => {
+    const lease = { job: metadata.table, ...(await planLease(metadata)) };
+    const { cursor } = await runLease(lease);
+    return String((await runLease({ ...lease, start: cursor, epoch: 2, attempts: 1 })).error);
+  };
+
+  onMysql('an administrator does not write to a read-only server, not even a batch that has begun', async () => {
+    const job = await create('demoted');
+    const session = await open(server.url);
+    await session.begin(LIMITS);
+    await session.change('UPDATE demoted SET n = 7');
+    await run('SET GLOBAL read_only = 1');
+    onTestFinished(() => run('SET GLOBAL read_only = 0'));
+    expect(await outcomeOf(session, session.commit())).toBe('away: the server is read-only');
+    await session.rollback();
+    const outage = { code: 'SERVICE_UNAVAILABLE', message: expect.stringContaining('the server is read-only') };
+    await expect(submit(job)).rejects.toMatchObject(outage);
+    expect(await work(job)).toMatchObject(outage);
+    const lease = { job: 'lax', delivery: 'at-least-once', ...(await planLease(job)) } as const;
+    expect((await runLease(lease)).error).toMatchObject(outage);
+    await submit({ url: job.url, table: job.table, check: `SELECT id FROM demoted WHERE ${RANGE}` }, 'at-least-once');
+    expect(await one("SHOW TABLES LIKE 'polaris%'")).toBeUndefined();
+    expect(await one('SELECT sum(n) FROM demoted')).toBe('0');
+    await run('SET GLOBAL read_only = 0');
+    expect(await work(job)).toBe(null);
+    expect(await one('SELECT sum(n) FROM demoted')).toBe('3');
+  });
+
+  onMysql('a task that goes back does not take over the connection', async () => {
+    const statement = `UPDATE again SET n = connection_id() WHERE ${RANGE}`;
+    const planned = await planLease({ ...(await create('again')), statement });
+    for (const start of [2, 3, 1]) await runLease({ ...planned, job: 'again', start, end: start + 1 });
+    expect(await one('SELECT group_concat(id ORDER BY id) FROM again GROUP BY n ORDER BY n')).toBe('2,3');
+  });
+
+  onAll('a transaction begins and commits in one round trip each', async () => {
+    const relay = await startRelay(server);
+    const session = await open(relay.url);
+    const before = relay.sent();
+    await session.begin({ ...LIMITS, isRepeatable: true });
+    await session.commit();
+    expect(relay.sent() - before).toBe(2);
+  });
+
+  onMysql('a user may have all its rights through a role', async () => {
+    const job = { ...(await create('acted')), url: as('actor'), session: { role: 'writer' } };
+    await run('CREATE USER actor', 'CREATE ROLE writer', 'GRANT ALL ON test.* TO writer', 'GRANT writer TO actor');
+    await submit(job);
+    expect(await work(job)).toBe(null);
+    expect(await one('SELECT sum(n) FROM acted')).toBe('3');
+    expect(await attempt(job.url, { session: { role: 'other' } })).toMatch(/^error: .*other/);
+    await expect(submit({ ...job, lagMax: 1, replicas: [job.url] })).rejects.toThrow(/replicas\[0\]: .*privilege/);
+  });
+
+  onAll('a replica that refuses the user refuses the submit, and one that is down does not', async () => {
+    const job = { ...(await create('lagging')), lagMax: 1 };
+    const [down] = await takePorts(1);
+    await submit({ ...job, replicas: [server.url, server.url.replace(`${server.port}`, `${down}`)] });
+    await expect(submit({ ...job, replicas: [server.url, as('nobody')] })).rejects.toThrow(/replicas\[1\].*nobody/);
+  });
+
+  onMaria('a job runs with sql_mode ORACLE', async () => {
+    const job = { ...(await create('oracular')), session: { sql_mode: 'ORACLE' }, lockWaitsMax: 9, activeMax: 9 };
+    await submit(job);
+    expect(await work(job)).toBe(null);
+    expect(await one('SELECT sum(n) FROM oracular')).toBe('3');
+  });
+
+  onMysql('waitWhile takes a bit', async () => {
+    await run('CREATE TABLE flags (id int, stop bit(1))', 'INSERT INTO flags VALUES (0, 0), (1, 1)');
+    const session = await open(server.url);
+    for (const column of ['stop', 'max(stop)']) {
+      expect(await answerOfQuery(session, `SELECT ${column} FROM flags WHERE id = 0`)).toBe(null);
+      expect(await answerOfQuery(session, `SELECT ${column} FROM flags WHERE id = 1`)).toBe('waitWhile is 1');
+    }
+  });
+
+  onMysql('a wait for a row is counted while innodb_trx is read all the time', async () => {
+    await create('watched');
+    const [holder, waiter, watcher] = [await open(server.url), await open(server.url), await open(server.url)];
+    const count = () =>
+      watcher.query('SELECT 1 FROM information_schema.innodb_trx').then(() => countLockWaits(watcher));
+    await holder.begin(LIMITS);
+    await holder.change('UPDATE watched SET n = 1');
+    expect(await count()).toBe(0);
+    const waiting = waiter.change('UPDATE watched SET n = 2');
+    await expect.poll(count, { interval: 1 }).toBe(1);
+    await holder.commit();
+    await waiting;
+    expect(await count()).toBe(0);
+  });
+
+  onAll('a trigger that raises the code of a missing right for one row fails only that row', async () => {
+    const job = await create('frozen');
+    await run(
+      isPostgres
+        ? `CREATE FUNCTION frozen() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE insufficient_privilege; END';
+           CREATE TRIGGER frozen BEFORE UPDATE ON frozen FOR EACH ROW WHEN (new.id = 3) EXECUTE FUNCTION frozen()`
+        : "CREATE TRIGGER frozen BEFORE UPDATE ON frozen FOR EACH ROW IF new.id = 3 THEN SIGNAL SQLSTATE '42000'; END IF",
+    );
+    await submit(job);
+    expect(await workToBadRow(job)).toMatch(/\b3\b/);
+    expect(await one('SELECT sum(n) FROM frozen')).toBe('2');
+  });
+
+  onPostgres('an error of a value is one of rows, whatever its class; one of the statement is not', async () => {
+    await create('odd');
+    const functions = {
+      raises: 'RAISE object_not_in_prerequisite_state',
+      builds: "EXECUTE format('SELECT FROM %I', word)",
+      lacks_table: 'PERFORM FROM gone',
+      lacks_column: 'PERFORM gone FROM odd',
+      lacks_right: 'PERFORM FROM pg_authid',
+      lacks_index: 'INSERT INTO odd VALUES (9) ON CONFLICT (n) DO NOTHING',
+      lacks_into: 'SELECT 1',
+    };
+    for (const [name, body] of Object.entries(functions)) {
+      await run(`CREATE FUNCTION ${name}(word text) RETURNS int LANGUAGE plpgsql AS $$BEGIN ${body}; RETURN 1; END$$`);
+    }
+    await run('CREATE USER plain', 'GRANT ALL ON odd TO plain', 'CREATE TABLE bare AS SELECT 1 AS id');
+    await run('GRANT ALL ON bare TO plain', 'CREATE PUBLICATION bare FOR TABLE bare');
+    const session = await open(as('plain'));
+    const outcome = (text: string) => outcomeOf(session, session.change(`${text} WHERE id >= $1`, ['1']));
+    const assigning = (value: string) => outcome(`UPDATE odd SET word = (${value})::text`);
+    const casts = ['regclass', 'regtype', 'regproc', 'regrole', 'tsquery', 'jsonpath'].map((type) => `word::${type}`);
+    for (const value of [...casts, 'to_tsquery(word)', "(n + 'NaN'::numeric)::int", 'raises(word)', 'builds(word)']) {
+      expect(await assigning(value), value).toMatch(/^rows/);
+    }
+    const lacking = Object.keys(functions).filter((name) => name.startsWith('lacks'));
+    for (const value of ['gone', 'gone(word)', "'gone'::regclass", ...lacking.map((name) => `${name}(word)`)]) {
+      expect(await assigning(value), value).toMatch(/^wrong/);
+    }
+    for (const text of ['UPDATE bare SET id = 2', 'UPDATE odd SET n = 1, n = 2', 'DELETE FROM gone']) {
+      expect(await outcome(text), text).toMatch(/^wrong/);
+    }
+  });
+
+  for (const [table, where] of [
+    ['moved', RANGE],
+    ['chosen', `${RANGE} AND (id <> 2 OR n = 1)`],
+  ] as const) {
+    onAll(`a copy and a delete WHERE ${where} lose no write of the application`, async () => {
+      const statement = [
+        `INSERT INTO ${table}_old SELECT * FROM ${table} WHERE ${where}`,
+        `DELETE FROM ${table} WHERE ${where}`,
+      ];
+      const job = { ...(await create(table)), statement, lockSeconds: 60, batchSeconds: 15 };
+      await create(`${table}_old`);
+      await run(`DELETE FROM ${table}_old`);
+      const [application, watcher] = [await open(server.url), await open(server.url)];
+      await application.begin(LIMITS);
+      await application.change(`UPDATE ${table} SET n = 1 WHERE id IN (2, 3)`);
+      const working = work(job);
+      await expect.poll(() => countLockWaits(watcher)).toBe(1);
+      await application.commit();
+      expect(await working).toBe(null);
+      expect(await one(`SELECT concat(count(*), ' ', sum(n)) FROM ${table}_old`)).toBe('3 2');
+      expect(await one(`SELECT count(*) FROM ${table}`)).toBe('0');
+    });
+  }
+});
