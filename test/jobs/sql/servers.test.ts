@@ -122,6 +122,7 @@ describe.for(SERVERS)('$name', (entry) => {
     expect(await one('SELECT sum(n) FROM acted')).toBe('3');
     expect(await attempt(job.url, { session: { role: 'other' } })).toMatch(/^error: .*other/);
     await expect(submit({ ...job, lagMax: 1, replicas: [job.url] })).rejects.toThrow(/replicas\[0\]: .*privilege/);
+    await expect(submit({ ...job, lockWaitsMax: 1 })).rejects.toThrow('GRANT PROCESS');
   });
 
   onAll('a replica that refuses the user refuses the submit, and one that is down does not', async () => {
