@@ -22,6 +22,20 @@ import type { SqlMetadata } from './settings.ts';
 const NAME = { type: 'string', minLength: 1, maxLength: 256 };
 const SQL = { type: 'string', minLength: 1, maxLength: 32_768 };
 
+const ORDINAL = { type: 'string', pattern: '^-?[0-9]{1,200}$' };
+/** What `plan` adds (points.ts). It is declared so that the metadata of a job can be submitted again. */
+const PLANNED = {
+  type: 'object',
+  required: ['points'],
+  properties: {
+    points: { type: 'string', enum: ['plain', 'steps', 'list'] },
+    first: ORDINAL,
+    last: ORDINAL,
+    step: { type: 'string', pattern: '^[1-9][0-9]{0,199}$' },
+    key: { type: 'array', maxItems: 64, items: { type: 'object', required: ['name', 'order'] } },
+  },
+};
+
 const oneOrList = (item: object) => ({ anyOf: [item, { type: 'array', minItems: 1, maxItems: 16, items: item }] });
 
 export class Sql extends Client<SqlMetadata> {
@@ -40,6 +54,7 @@ export class Sql extends Client<SqlMetadata> {
       lockSeconds: { type: 'number', minimum: 0.01, maximum: 60 },
       pauseSeconds: { type: 'number', minimum: 0, maximum: 60 },
       fenceSchema: NAME,
+      planned: PLANNED,
       ...GUARD_FIELDS,
       ...PREFLIGHT_FIELDS,
     },
@@ -71,17 +86,22 @@ export class Sql extends Client<SqlMetadata> {
   }
 }
 
+/** The plan of another job says nothing about this one. */
+function unplanned({ planned: _, ...metadata }: SqlMetadata): SqlMetadata {
+  return metadata;
+}
+
 export class SqlPlan extends Master<SqlMetadata> {
   override async preflight(job: StartingJob<SqlMetadata>): Promise<void> {
     const { preflight } = await import('./preflight.ts');
-    await preflight(job);
+    await preflight(job.range === null ? { ...job, metadata: unplanned(job.metadata) } : job);
     const { checkUnused } = await import('./proof.ts');
     await checkUnused(job);
   }
 
   override async plan({ metadata }: PlannedJob<SqlMetadata>): Promise<Plan> {
     const { planRange } = await import('./plan.ts');
-    return planRange(metadata);
+    return planRange(unplanned(metadata));
   }
 
   override async validate(metadata: SqlMetadata): Promise<void> {

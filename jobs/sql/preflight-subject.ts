@@ -3,7 +3,7 @@
  */
 import type { StartingJob } from '../../src/jobtype/master.ts';
 import type { Bounds } from './keys.ts';
-import { scaleOf } from './points.ts';
+import { givenBounds, scaleOf } from './points.ts';
 import type { CheckName } from './preflight-fields.ts';
 import type { Limits, Session } from './session.ts';
 import type { Settings, SqlMetadata } from './settings.ts';
@@ -73,7 +73,9 @@ export function subjectOf(
     bounds:
       range === null || range.start >= range.end
         ? null
-        : (scaleOf(kinds, metadata.planned ?? null, range)?.boundsOf(range) ?? null),
+        : metadata.planned === undefined
+          ? givenBounds(kinds, range)
+          : (scaleOf(kinds, metadata.planned, range)?.boundsOf(range) ?? null),
     isExactlyOnce,
     startsLater: job.startsLater === true,
     isOpen: (check) => !allowed.has(check),

@@ -32,14 +32,32 @@ export async function preflight(job: StartingJob<SqlMetadata>): Promise<void> {
       'a job without "statement" only checks, and keeps no progress in the database; add --delivery at-least-once',
     );
   }
+  const deadline = performance.now() + PREFLIGHT_MS;
+  const warnings = new Set<string>();
+  const warn = (text: string) => {
+    if (!warnings.has(text)) job.warn(text);
+    warnings.add(text);
+  };
+  const attempt = () => inspectUntil(deadline, settings, { ...job, warn });
+  // After a failover the address serves again at once.
+  const lost = (await attempt()) === null ? null : await attempt();
+  if (lost !== null) throw lost;
+}
+
+/** @returns the error if the connection was lost */
+async function inspectUntil(
+  deadline: number,
+  settings: Settings,
+  job: StartingJob<SqlMetadata>,
+): Promise<Error | null> {
   const connecting = connect(settings.address);
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
     const why = new Error(`the checks before the job did not end within ${PREFLIGHT_MS / 1_000} s`);
-    timer = setTimeout(() => reject(databaseAway(settings.address, why)), PREFLIGHT_MS);
+    timer = setTimeout(() => reject(databaseAway(settings.address, why)), Math.max(0, deadline - performance.now()));
   });
   try {
-    await Promise.race([connecting.then((session) => inspect(session, settings, job)), late]);
+    return await Promise.race([connecting.then((session) => inspect(session, settings, job)), late]);
   } finally {
     clearTimeout(timer);
     // This also rolls back a trial that is late.
@@ -58,18 +76,20 @@ export function checkChange(metadata: SqlMetadata): void {
   }
 }
 
-async function inspect(session: Session, settings: Settings, job: StartingJob<SqlMetadata>): Promise<void> {
+async function inspect(session: Session, settings: Settings, job: StartingJob<SqlMetadata>): Promise<Error | null> {
   try {
     const table = await reading(session, () => findTable(session, settings));
     await checkAll(subjectOf(session, settings, table, job));
+    return null;
   } catch (thrown) {
     // With a range of its own, a job needs nothing of its table before it starts.
     if (job.startsLater === true && job.range !== null && isMissingName(thrown)) {
-      return job.warn(`${errorText(thrown)}; the job pauses if that is still so when it starts`);
+      job.warn(`${errorText(thrown)}; the job pauses if that is still so when it starts`);
+      return null;
     }
-    const isPassing =
-      !(thrown instanceof PolarisError) && /^(away|locked|slow|conflict)$/.test(session.failureOf(thrown));
-    throw isPassing ? databaseAway(settings.address, thrown) : thrown;
+    const failure = thrown instanceof PolarisError ? null : session.failureOf(thrown);
+    if (failure === 'away') return databaseAway(settings.address, thrown);
+    throw /^(locked|slow|conflict)$/.test(failure ?? '') ? databaseAway(settings.address, thrown) : thrown;
   }
 }
 
