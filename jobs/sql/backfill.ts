@@ -14,17 +14,17 @@ import type { Point, Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { runBatch, WrongRows } from './batch-run.ts';
 import { type Batch, Batches } from './batches.ts';
-import { connect } from './connect.ts';
+import { connect } from './connection/connect.ts';
+import { databaseAway, type Limits, type Session } from './connection/session.ts';
+import type { PointRest } from './fence/point-rest.ts';
+import { FenceMoved } from './fence/range-fence.ts';
+import { fenceOf, TaskProgress } from './fence/task-progress.ts';
 import { type Connected, type Handover, handOver, takeOver } from './handover.ts';
-import { needsRepeatableRead } from './isolation.ts';
-import { countWithin, rowsText } from './key-queries.ts';
-import type { Bounds } from './keys.ts';
-import type { PointRest } from './point-rest.ts';
-import { FenceMoved } from './range-fence.ts';
-import { databaseAway, type Limits, type Session } from './session.ts';
+import { countWithin, rowsText } from './keys/key-queries.ts';
+import type { Bounds } from './keys/keys.ts';
+import { findTable } from './keys/table.ts';
 import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
-import { findTable } from './table.ts';
-import { fenceOf, TaskProgress } from './task-progress.ts';
+import { needsRepeatableRead } from './syntax/isolation.ts';
 
 /** Attempts at one batch that is locked, too slow or in a deadlock; it is halved each time. Then the job waits. */
 const BATCH_TRIES_MAX = 8;

@@ -1,11 +1,12 @@
 /**
  * What runs in the transaction of one batch: the statements of the user, and then the check.
  */
-import type { Bounds } from './keys.ts';
-import type { Session } from './session.ts';
+
+import type { Session } from './connection/session.ts';
+import type { Bounds } from './keys/keys.ts';
+import type { Table } from './keys/table.ts';
 import type { Settings } from './settings.ts';
-import { bind } from './statement.ts';
-import type { Table } from './table.ts';
+import { bind } from './syntax/statement.ts';
 
 export interface BatchRun {
   /** As the server reports them for each statement. */

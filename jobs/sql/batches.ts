@@ -7,14 +7,14 @@
  */
 import type { Point, Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
-import { countWithin, crowdedError, FIRST, keysOf, keyText, LAST } from './key-queries.ts';
-import type { KeyRows } from './key-rows.ts';
-import type { Bounds, Key } from './keys.ts';
-import { plannedBounds } from './planned-keys.ts';
-import { type Scale, scaleOf } from './points.ts';
-import type { Session } from './session.ts';
+import type { Session } from './connection/session.ts';
+import { countWithin, crowdedError, FIRST, keysOf, keyText, LAST } from './keys/key-queries.ts';
+import type { KeyRows } from './keys/key-rows.ts';
+import type { Bounds, Key } from './keys/keys.ts';
+import { plannedBounds } from './keys/planned-keys.ts';
+import { type Scale, scaleOf } from './keys/points.ts';
+import type { Table } from './keys/table.ts';
 import type { SqlMetadata } from './settings.ts';
-import type { Table } from './table.ts';
 
 /** The next points of a range that have rows. */
 export interface Batch extends Range {
@@ -125,7 +125,7 @@ export class Batches {
 /** Null for a job whose plan is in its database (planned-keys.ts), or that was submitted with a range. */
 async function listOf(task: BatchedTask): Promise<KeyRows | null> {
   // Arrow takes longer to load than a small job takes.
-  const { KeyRows } = await import('./key-rows.ts');
+  const { KeyRows } = await import('./keys/key-rows.ts');
   try {
     return new KeyRows(task.input(), task.metadata.planned?.points === 'list');
   } catch {

@@ -12,15 +12,15 @@ import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { BatchSize } from './batch-size.ts';
 import { Batches } from './batches.ts';
-import { connect } from './connect.ts';
-import { Guards } from './guards.ts';
-import { rowsText } from './key-queries.ts';
-import type { Bounds } from './keys.ts';
-import { fromCheck, reading } from './preflight-subject.ts';
-import { databaseAway, type Row, type Session } from './session.ts';
+import { connect } from './connection/connect.ts';
+import { databaseAway, type Row, type Session } from './connection/session.ts';
+import { Guards } from './guards/guards.ts';
+import { rowsText } from './keys/key-queries.ts';
+import type { Bounds } from './keys/keys.ts';
+import { findTable, type Table } from './keys/table.ts';
+import { fromCheck, reading } from './preflight/subject.ts';
 import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
-import { bind } from './statement.ts';
-import { findTable, type Table } from './table.ts';
+import { bind } from './syntax/statement.ts';
 
 /** Rows of one batch: all of them can be wrong, and their keys are in memory. */
 const ROWS_MAX = 50_000;

@@ -5,17 +5,17 @@ import { errorText } from '../../src/base/errors.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { runBatch } from './batch-run.ts';
 import { BatchSize } from './batch-size.ts';
-import { connect } from './connect.ts';
-import { Guards } from './guards.ts';
-import { countWithin, estimatedRowsWithin } from './key-queries.ts';
-import { KeyWalk, type Step } from './key-walk.ts';
-import type { Bounds } from './keys.ts';
-import { checkTransactions } from './preflight-statements.ts';
-import { fromCheck, reading, type Subject, subjectOf } from './preflight-subject.ts';
-import type { Row } from './session.ts';
+import { connect } from './connection/connect.ts';
+import type { Row } from './connection/session.ts';
+import { Guards } from './guards/guards.ts';
+import { countWithin, estimatedRowsWithin } from './keys/key-queries.ts';
+import { KeyWalk, type Step } from './keys/key-walk.ts';
+import type { Bounds } from './keys/keys.ts';
+import { findTable } from './keys/table.ts';
+import { checkTransactions } from './preflight/statements.ts';
+import { fromCheck, reading, type Subject, subjectOf } from './preflight/subject.ts';
 import { readSettings, type SqlMetadata } from './settings.ts';
-import { bind, type Statement, shown } from './statement.ts';
-import { findTable } from './table.ts';
+import { bind, type Statement, shown } from './syntax/statement.ts';
 
 /** The estimate needs a batch that is not dominated by its first access to the table. */
 const TARGET_MS = 250;

@@ -10,11 +10,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Point } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { BatchSize } from './batch-size.ts';
-import { Guards } from './guards.ts';
-import type { Fence } from './range-fence.ts';
-import type { Session } from './session.ts';
+import type { Session } from './connection/session.ts';
+import type { Fence } from './fence/range-fence.ts';
+import { Guards } from './guards/guards.ts';
+import type { Table } from './keys/table.ts';
 import type { Settings, SqlMetadata } from './settings.ts';
-import type { Table } from './table.ts';
 
 export interface Connected {
   readonly session: Session;

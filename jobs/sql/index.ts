@@ -14,9 +14,9 @@ import {
   type SinkContents,
   type StartingJob,
 } from '../../src/jobtype/master.ts';
-import { CONNECTION_FIELDS } from './connection-fields.ts';
-import { GUARD_FIELDS } from './guard-fields.ts';
-import { PREFLIGHT_FIELDS } from './preflight-fields.ts';
+import { CONNECTION_FIELDS } from './connection/fields.ts';
+import { GUARD_FIELDS } from './guards/fields.ts';
+import { PREFLIGHT_FIELDS } from './preflight/fields.ts';
 import type { SqlMetadata } from './settings.ts';
 
 const NAME = { type: 'string', minLength: 1, maxLength: 256 };
@@ -93,9 +93,9 @@ function unplanned({ planned: _, ...metadata }: SqlMetadata): SqlMetadata {
 
 export class SqlPlan extends Master<SqlMetadata> {
   override async preflight(job: StartingJob<SqlMetadata>): Promise<void> {
-    const { preflight } = await import('./preflight.ts');
+    const { preflight } = await import('./preflight/preflight.ts');
     await preflight(job.range === null ? { ...job, metadata: unplanned(job.metadata) } : job);
-    const { checkUnused } = await import('./proof.ts');
+    const { checkUnused } = await import('./fence/proof.ts');
     await checkUnused(job);
   }
 
@@ -105,18 +105,18 @@ export class SqlPlan extends Master<SqlMetadata> {
   }
 
   override async validate(metadata: SqlMetadata): Promise<void> {
-    const { checkChange } = await import('./preflight.ts');
+    const { checkChange } = await import('./preflight/preflight.ts');
     checkChange(metadata);
   }
 
   override async inspectSink(job: InspectedJob<SqlMetadata>): Promise<SinkContents> {
-    const { inspectFence } = await import('./proof.ts');
+    const { inspectFence } = await import('./fence/proof.ts');
     return inspectFence(job);
   }
 
   override async onComplete(job: OverseenJob<SqlMetadata>): Promise<void> {
     if (job.state !== 'done' || job.metadata.statement === undefined) return;
-    const { compactFence } = await import('./proof.ts');
+    const { compactFence } = await import('./fence/proof.ts');
     const why = await compactFence(job.metadata, job.id);
     if (why !== null) job.log(`the progress of the job keeps several rows in polaris_fence_segment: ${why}`);
   }

@@ -3,16 +3,16 @@
  */
 import type { RecordBatch } from 'apache-arrow';
 import type { Plan } from '../../src/jobtype/master.ts';
-import { connect } from './connect.ts';
-import { crowdedError, crowdedKey, estimatedRows, outerKeys } from './key-queries.ts';
-import type { Reading } from './key-rows.ts';
-import { type Bounds, type Key, valueAfter } from './keys.ts';
-import { type PlannedPoints, planScale } from './points.ts';
-import { databaseAway, type Session } from './session.ts';
+import { connect } from './connection/connect.ts';
+import { databaseAway, type Session } from './connection/session.ts';
+import { transaction } from './fence/task-progress.ts';
+import { crowdedError, crowdedKey, estimatedRows, outerKeys } from './keys/key-queries.ts';
+import type { Reading } from './keys/key-rows.ts';
+import { type Bounds, type Key, valueAfter } from './keys/keys.ts';
+import { type PlannedPoints, planScale } from './keys/points.ts';
+import { findTable, type Table } from './keys/table.ts';
 import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
-import { bind } from './statement.ts';
-import { findTable, type Table } from './table.ts';
-import { transaction } from './task-progress.ts';
+import { bind } from './syntax/statement.ts';
 
 /** Less than a call of a Master may take, so that the error names the cause. */
 const PLAN_MS = 20_000;
@@ -97,7 +97,7 @@ async function* readAll(
   reading: Omit<Reading, 'deadline'>,
 ): AsyncGenerator<RecordBatch> {
   try {
-    const { readKeys } = await import('./key-rows.ts');
+    const { readKeys } = await import('./keys/key-rows.ts');
     yield* readKeys(session, table, { ...reading, deadline: performance.now() + READ_MS });
   } finally {
     session.close();

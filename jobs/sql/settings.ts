@@ -1,14 +1,14 @@
 /**
  * The metadata of a job, read once per task.
  */
-import { type Address, readAddress } from './address.ts';
-import type { ConnectionMetadata } from './connection-fields.ts';
-import { parseFenceSchema } from './fence-tables.ts';
-import type { GuardMetadata } from './guard-fields.ts';
-import { type GuardSettings, readGuards } from './guards.ts';
-import type { Planned, PlannedColumn } from './points.ts';
-import type { PreflightMetadata } from './preflight-fields.ts';
-import { parseCheck, parseStatements, type Statement } from './statement.ts';
+import { type Address, readAddress } from './connection/address.ts';
+import type { ConnectionMetadata } from './connection/fields.ts';
+import { parseFenceSchema } from './fence/fence-tables.ts';
+import type { GuardMetadata } from './guards/fields.ts';
+import { type GuardSettings, readGuards } from './guards/guards.ts';
+import type { Planned, PlannedColumn } from './keys/points.ts';
+import type { PreflightMetadata } from './preflight/fields.ts';
+import { parseCheck, parseStatements, type Statement } from './syntax/statement.ts';
 
 export interface SqlMetadata extends ConnectionMetadata, GuardMetadata, PreflightMetadata {
   readonly table: string;

@@ -5,7 +5,7 @@
  * may fit into what the server lacks, it is `conflict`: the batch is halved, and the job waits if that does not help.
  */
 import { isSocketError } from '../../../src/sinks/unavailable.ts';
-import type { Failure } from '../session.ts';
+import type { Failure } from './session.ts';
 
 const FAILURES = new WeakMap<object, Failure>();
 

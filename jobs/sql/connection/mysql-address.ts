@@ -5,7 +5,7 @@
  * Invariant: a parameter is honoured, has no effect on result and security, or is refused by name.
  */
 import { userInfo } from 'node:os';
-import type { Endpoint, MysqlAddress } from '../address.ts';
+import type { Endpoint, MysqlAddress } from './address.ts';
 import { passwordFileOf } from './password-file.ts';
 import { SSL_MODES, type SslMode, SYSTEM_ROOTS, TLS_VERSIONS, type TlsSettings } from './tls.ts';
 import { checkHostCount, choiceOf, connectMsOf, portOf, splitUrl, type UrlParts } from './url.ts';

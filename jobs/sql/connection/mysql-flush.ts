@@ -5,7 +5,7 @@
  * themselves, by default once per second, and show every user how far they are.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Session } from '../session.ts';
+import type { Session } from './session.ts';
 
 /** Several periods of the default `innodb_flush_log_at_timeout`. */
 const WAIT_MS = 5_000;

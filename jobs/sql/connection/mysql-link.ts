@@ -6,9 +6,9 @@ import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { type Connection, createConnection, type QueryResult, type RowDataPacket } from 'mysql2/promise';
 import { errorText } from '../../../src/base/errors.ts';
-import type { Endpoint, MysqlAddress } from '../address.ts';
-import { type Answer, MARK } from '../session.ts';
+import type { Endpoint, MysqlAddress } from './address.ts';
 import { isTlsRefusal, mysqlFailure, type ServerError, withFailure } from './failures.ts';
+import { type Answer, MARK } from './session.ts';
 import { tlsOptionsOf } from './tls.ts';
 import { within } from './watchdog.ts';
 

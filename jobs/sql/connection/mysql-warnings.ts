@@ -1,8 +1,9 @@
 /**
  * Warnings of MySQL and MariaDB. Even a strict session only warns of a changed value after `IGNORE`, and in a `SELECT`.
  */
-import type { Row } from '../session.ts';
+
 import { withFailure } from './failures.ts';
+import type { Row } from './session.ts';
 
 /**
  * Warnings that change no value: duplicates that `IGNORE` skips; a `SELECT INTO` without a row; a statement that is unsafe for

@@ -6,13 +6,14 @@
  *
  * Invariant: no transaction writes to a server with `read_only`, although the server lets administrators do so.
  */
-import type { Endpoint, MysqlAddress } from '../address.ts';
-import { quoted } from '../names.ts';
-import { type Answer, IDLE_MS, type Limits, type Opened, OUTSIDE, type Row, type Session } from '../session.ts';
+
+import { quoted } from '../keys/names.ts';
+import type { Endpoint, MysqlAddress } from './address.ts';
 import { failureOf, mysqlFailure, type ServerError, withFailure } from './failures.ts';
 import { flushLog } from './mysql-flush.ts';
 import { dialMysql, type MysqlAnswer, type MysqlLink } from './mysql-link.ts';
 import { checkWarnings } from './mysql-warnings.ts';
+import { type Answer, IDLE_MS, type Limits, type Opened, OUTSIDE, type Row, type Session } from './session.ts';
 import type { Setting } from './session-settings.ts';
 import { PROBE_MS, Watchdog, within } from './watchdog.ts';
 

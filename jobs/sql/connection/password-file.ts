@@ -7,7 +7,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import type { Address, Endpoint } from '../address.ts';
+import type { Address, Endpoint } from './address.ts';
 
 export interface FoundPassword {
   readonly password: string | null;

@@ -7,7 +7,7 @@ import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { homedir, userInfo } from 'node:os';
 import { join } from 'node:path';
-import type { Endpoint, PostgresAddress } from '../address.ts';
+import type { Endpoint, PostgresAddress } from './address.ts';
 import { passwordFileOf } from './password-file.ts';
 import { readService } from './service-file.ts';
 import { SSL_MODES, SYSTEM_ROOTS, TLS_VERSIONS, type TlsSettings } from './tls.ts';

@@ -4,9 +4,9 @@
 import { isIP, Socket } from 'node:net';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { Client, type QueryResult } from 'pg';
-import type { Endpoint, PostgresAddress } from '../address.ts';
-import type { Row } from '../session.ts';
+import type { Endpoint, PostgresAddress } from './address.ts';
 import { isTlsRefusal, type ServerError, withFailure } from './failures.ts';
+import type { Row } from './session.ts';
 import { attemptsOf, tlsOptionsOf } from './tls.ts';
 import { within } from './watchdog.ts';
 

@@ -5,12 +5,11 @@
  * beyond a transaction, and a query outside of one gets its own.
  */
 import { escapeLiteral } from 'pg';
-import type { Endpoint, PostgresAddress } from '../address.ts';
-import { type Answer, IDLE_MS, type Limits, MARK, type Opened, OUTSIDE, type Row, type Session } from '../session.ts';
-
+import type { Endpoint, PostgresAddress } from './address.ts';
 import { failureOf, postgresFailure, type ServerError, withFailure } from './failures.ts';
 import { APPLICATION_NAME } from './postgres-address.ts';
 import { dialPostgres, isRefusal, type PostgresLink } from './postgres-link.ts';
+import { type Answer, IDLE_MS, type Limits, MARK, type Opened, OUTSIDE, type Row, type Session } from './session.ts';
 import type { Setting } from './session-settings.ts';
 import { PROBE_MS, Watchdog, within } from './watchdog.ts';
 

@@ -1,8 +1,9 @@
 /**
  * The field `session` of the metadata: settings of the server that the user adds to those of the database.
  */
-import type { ConnectionMetadata } from '../connection-fields.ts';
-import type { Dialect } from '../statement.ts';
+
+import type { Dialect } from '../syntax/statement.ts';
+import type { ConnectionMetadata } from './fields.ts';
 
 export interface Setting {
   /** In lower case, and safe as a part of SQL. */

@@ -7,10 +7,10 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../../src/base/errors.ts';
-import { type Address, placeOf } from '../address.ts';
-import { connect } from '../connect.ts';
+import { type Address, placeOf } from '../connection/address.ts';
+import { connect } from '../connection/connect.ts';
 import { failureOf } from '../connection/failures.ts';
-import { ask, type Row, type Session } from '../session.ts';
+import { ask, type Row, type Session } from '../connection/session.ts';
 
 /** How long a standby whose figure is too high gets to reach the position, unless `lagMax` is less. */
 const CATCH_UP_MS = 1_000;

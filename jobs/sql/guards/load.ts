@@ -1,8 +1,9 @@
 /**
  * Guards that watch the other sessions of the server. Each resolves with why the job has to wait, or with null.
  */
-import { parseName, quoted, spellings } from '../names.ts';
-import { ask, MARK, type Session } from '../session.ts';
+
+import { ask, MARK, type Session } from '../connection/session.ts';
+import { parseName, quoted, spellings } from '../keys/names.ts';
 
 const LOCK_WAITS = {
   postgres: "SELECT count(*) AS found FROM pg_stat_activity WHERE wait_event_type = 'Lock'",

@@ -2,7 +2,7 @@
  * The guard `waitWhile`: a query of the user, which runs read-only and bounded in time and rows.
  */
 import { errorText } from '../../../src/base/errors.ts';
-import type { Answer, Limits, Session } from '../session.ts';
+import type { Answer, Limits, Session } from '../connection/session.ts';
 
 /** It runs about once per second in each task, between two batches. */
 const LIMITS: Limits = { lockMs: 2_000, statementMs: 5_000, readOnly: true };

@@ -4,7 +4,7 @@
 import { chmodSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { parseAddress, placeOf, readAddress } from '../../../jobs/sql/address.ts';
+import { parseAddress, placeOf, readAddress } from '../../../jobs/sql/connection/address.ts';
 import { findPassword, passwordFor } from '../../../jobs/sql/connection/password-file.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 

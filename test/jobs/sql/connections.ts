@@ -15,9 +15,9 @@ import {
   startMysql,
   startPostgres,
 } from '../../../chaos/servers.ts';
-import { readAddress } from '../../../jobs/sql/address.ts';
-import { connect } from '../../../jobs/sql/connect.ts';
-import type { Failure, Session } from '../../../jobs/sql/session.ts';
+import { readAddress } from '../../../jobs/sql/connection/address.ts';
+import { connect } from '../../../jobs/sql/connection/connect.ts';
+import type { Failure, Session } from '../../../jobs/sql/connection/session.ts';
 
 type Fields = Omit<Parameters<typeof readAddress>[0], 'url'>;
 

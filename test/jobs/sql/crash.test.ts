@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { postgresBinDir, startPostgres } from '../../../chaos/servers.ts';
-import { parseAddress } from '../../../jobs/sql/address.ts';
-import { connect } from '../../../jobs/sql/connect.ts';
+import { parseAddress } from '../../../jobs/sql/connection/address.ts';
+import { connect } from '../../../jobs/sql/connection/connect.ts';
 import { must } from '../../../src/base/assert.ts';
 import { runLease } from './leases.ts';
 

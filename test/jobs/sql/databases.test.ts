@@ -7,12 +7,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createConnection } from 'mysql2/promise';
 import { Client } from 'pg';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { parseAddress } from '../../../jobs/sql/address.ts';
-import { connect } from '../../../jobs/sql/connect.ts';
+import { parseAddress } from '../../../jobs/sql/connection/address.ts';
+import { connect } from '../../../jobs/sql/connection/connect.ts';
 import { countLockWaits } from '../../../jobs/sql/guards/load.ts';
-import { readKeys } from '../../../jobs/sql/key-rows.ts';
+import { readKeys } from '../../../jobs/sql/keys/key-rows.ts';
+import { findTable } from '../../../jobs/sql/keys/table.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
-import { findTable } from '../../../jobs/sql/table.ts';
 import { must } from '../../../src/base/assert.ts';
 import { type Database, planLease, runLease, SERVERS, startDatabase } from './leases.ts';
 

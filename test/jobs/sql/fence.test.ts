@@ -5,11 +5,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runBatch } from '../../../jobs/sql/batch-run.ts';
-import { fenceDdl } from '../../../jobs/sql/fence-tables.ts';
+import { fenceDdl } from '../../../jobs/sql/fence/fence-tables.ts';
+import { compactFence } from '../../../jobs/sql/fence/proof.ts';
 import { SqlPlan } from '../../../jobs/sql/index.ts';
-import { compactFence } from '../../../jobs/sql/proof.ts';
+import { findTable } from '../../../jobs/sql/keys/table.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
-import { findTable } from '../../../jobs/sql/table.ts';
 import { must } from '../../../src/base/assert.ts';
 import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
 

@@ -10,9 +10,9 @@ import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { takePorts } from '../../../chaos/ports.ts';
 import { type Primary, type Replica, runSql, startReplica } from '../../../chaos/replicas.ts';
 import type { PostgresServer } from '../../../chaos/servers.ts';
-import { parseAddress } from '../../../jobs/sql/address.ts';
-import type { GuardMetadata } from '../../../jobs/sql/guard-fields.ts';
-import { Guards, readGuards } from '../../../jobs/sql/guards.ts';
+import { parseAddress } from '../../../jobs/sql/connection/address.ts';
+import type { GuardMetadata } from '../../../jobs/sql/guards/fields.ts';
+import { Guards, readGuards } from '../../../jobs/sql/guards/guards.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 import { attempt, firstValue, open, SERVERS, startServer } from './connections.ts';
 

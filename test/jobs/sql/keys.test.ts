@@ -3,13 +3,13 @@
  */
 import type { RecordBatch } from 'apache-arrow';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { readKeys } from '../../../jobs/sql/key-rows.ts';
-import { KeyWalk } from '../../../jobs/sql/key-walk.ts';
+import { readKeys } from '../../../jobs/sql/keys/key-rows.ts';
+import { KeyWalk } from '../../../jobs/sql/keys/key-walk.ts';
+import { givenBounds } from '../../../jobs/sql/keys/points.ts';
+import { findTable } from '../../../jobs/sql/keys/table.ts';
 import { planRange } from '../../../jobs/sql/plan.ts';
-import { givenBounds } from '../../../jobs/sql/points.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
-import { bind } from '../../../jobs/sql/statement.ts';
-import { findTable } from '../../../jobs/sql/table.ts';
+import { bind } from '../../../jobs/sql/syntax/statement.ts';
 import { must } from '../../../src/base/assert.ts';
 import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
 

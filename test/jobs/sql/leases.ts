@@ -14,11 +14,11 @@ import {
   startMysql,
   startPostgres,
 } from '../../../chaos/servers.ts';
-import { parseAddress } from '../../../jobs/sql/address.ts';
-import { connect } from '../../../jobs/sql/connect.ts';
+import { parseAddress } from '../../../jobs/sql/connection/address.ts';
+import { connect } from '../../../jobs/sql/connection/connect.ts';
+import type { Row, Session } from '../../../jobs/sql/connection/session.ts';
 import { Sql } from '../../../jobs/sql/index.ts';
 import { planRange } from '../../../jobs/sql/plan.ts';
-import type { Row, Session } from '../../../jobs/sql/session.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import type { Range } from '../../../src/base/types.ts';
 import { SharedProgress } from '../../../src/jobhost/protocol/shared-progress.ts';

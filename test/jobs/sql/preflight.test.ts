@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runSql } from '../../../chaos/replicas.ts';
-import { checkChange, preflight } from '../../../jobs/sql/preflight.ts';
+import { checkChange, preflight } from '../../../jobs/sql/preflight/preflight.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
 import { errorText } from '../../../src/base/errors.ts';

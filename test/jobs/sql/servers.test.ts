@@ -9,9 +9,9 @@ import { takePorts } from '../../../chaos/ports.ts';
 import { type Primary, runSql } from '../../../chaos/replicas.ts';
 import { countLockWaits } from '../../../jobs/sql/guards/load.ts';
 import { answerOfQuery } from '../../../jobs/sql/guards/query.ts';
-import { needsRepeatableRead } from '../../../jobs/sql/isolation.ts';
-import { preflight } from '../../../jobs/sql/preflight.ts';
+import { preflight } from '../../../jobs/sql/preflight/preflight.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
+import { needsRepeatableRead } from '../../../jobs/sql/syntax/isolation.ts';
 import { attempt, firstValue, open, outcomeOf, SERVERS, startRelay, startServer } from './connections.ts';
 import { planLease, runLease } from './leases.ts';
 

@@ -2,10 +2,10 @@
  * What the text of a statement says about its range and its writes.
  */
 import { expect, test } from 'vitest';
-import type { Dialect } from '../../../jobs/sql/statement.ts';
-import { termsOf } from '../../../jobs/sql/syntax.ts';
-import { cutMistake, rangeColumns, rangeMistakes } from '../../../jobs/sql/syntax-range.ts';
-import { viewedTables, writesOf } from '../../../jobs/sql/syntax-writes.ts';
+import { cutMistake, rangeColumns, rangeMistakes } from '../../../jobs/sql/syntax/range.ts';
+import type { Dialect } from '../../../jobs/sql/syntax/statement.ts';
+import { termsOf } from '../../../jobs/sql/syntax/syntax.ts';
+import { viewedTables, writesOf } from '../../../jobs/sql/syntax/writes.ts';
 
 const RANGE = 'id >= :start AND id < :end';
 const where = (condition: string) => termsOf(`UPDATE t SET n = 1 WHERE ${condition}`, 'postgres');

@@ -3,10 +3,10 @@
  */
 import { describe, expect, test } from 'vitest';
 import { BatchSize } from '../../../jobs/sql/batch-size.ts';
-import { kindOf } from '../../../jobs/sql/keys.ts';
-import { parseName, quoted, spellings } from '../../../jobs/sql/names.ts';
-import { bind, type Dialect, parseStatements } from '../../../jobs/sql/statement.ts';
-import { parseWindow, secondsUntilOpen } from '../../../jobs/sql/time-window.ts';
+import { parseWindow, secondsUntilOpen } from '../../../jobs/sql/guards/time-window.ts';
+import { kindOf } from '../../../jobs/sql/keys/keys.ts';
+import { parseName, quoted, spellings } from '../../../jobs/sql/keys/names.ts';
+import { bind, type Dialect, parseStatements } from '../../../jobs/sql/syntax/statement.ts';
 import { must } from '../../../src/base/assert.ts';
 
 const RANGE = 'id >= :start AND id < :end';

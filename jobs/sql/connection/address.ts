@@ -1,0 +1,97 @@
+/**
+ * The address of a database: where it is, how to connect, and which settings its sessions get.
+ *
+ * A URL means what it means to the clients of its server; `connection/` has a reader for each kind.
+ */
+
+import type { Dialect } from '../syntax/statement.ts';
+import type { ConnectionMetadata } from './fields.ts';
+import { mysqlAddress } from './mysql-address.ts';
+import { postgresAddress } from './postgres-address.ts';
+import { readSessionSettings, type Setting } from './session-settings.ts';
+import type { TlsSettings } from './tls.ts';
+
+/** One of the servers of a URL. */
+export interface Endpoint {
+  /** What the certificate and the password file call it: a name, an IP address, or the directory of a socket of PostgreSQL. */
+  readonly host: string;
+  /** Connected to in place of `host`. */
+  readonly ip: string | null;
+  readonly port: number;
+  /** Path of a Unix socket; null for TCP. */
+  readonly socket: string | null;
+}
+
+export type Target = 'any' | 'read-write' | 'read-only' | 'primary' | 'standby' | 'prefer-standby';
+
+interface CommonAddress {
+  readonly dialect: Dialect;
+  readonly endpoints: readonly Endpoint[];
+  /** Which of the servers is wanted; null if the URL does not say. */
+  readonly target: Target | null;
+  readonly isShuffled: boolean;
+  readonly user: string;
+  /** Null if the URL has none, as it should. */
+  readonly password: string | null;
+  /** From the variables or the service file of this process. */
+  readonly localPassword: string | null;
+  readonly passwordFile: string;
+  readonly database: string;
+  readonly tls: TlsSettings;
+  /** For each server. */
+  readonly connectMs: number;
+  readonly settings: readonly Setting[];
+}
+
+export interface PostgresAddress extends CommonAddress {
+  readonly dialect: 'postgres';
+  readonly options: string | null;
+  readonly applicationName: string;
+  readonly isDirectTls: boolean;
+  readonly channelBinding: 'disable' | 'prefer' | 'require';
+  /** Methods of authentication that the server may ask for. */
+  readonly authMethods: readonly string[];
+  /** Whether policies may hide rows. Otherwise a statement that they would affect is an error. */
+  readonly allowsRowSecurity: boolean;
+}
+
+export interface MysqlAddress extends CommonAddress {
+  readonly dialect: 'mysql';
+  readonly isCompressed: boolean;
+  readonly allowsCleartext: boolean;
+  /** A password without TLS is encrypted with the RSA key of the server: from this file, or from the server if it may be asked. */
+  readonly publicKeyFile: string | null;
+  readonly asksForPublicKey: boolean;
+  /** Whether the session keeps the `sql_mode` of the server, and warnings pass. */
+  readonly allowsWarnings: boolean;
+}
+
+export type Address = PostgresAddress | MysqlAddress;
+
+/** @throws Error that names what is wrong */
+export function readAddress(metadata: ConnectionMetadata & { readonly allow?: readonly string[] }): Address {
+  const { url, session = {}, allow = [] } = metadata;
+  const address = parseAddress(url);
+  const settings = [...address.settings, ...readSessionSettings(session, address.dialect)];
+  return address.dialect === 'postgres'
+    ? { ...address, settings, allowsRowSecurity: allow.includes('row-security') }
+    : { ...address, settings, allowsWarnings: allow.includes('warnings') };
+}
+
+/** @throws Error that names what is wrong, without the password */
+export function parseAddress(url: string, environment: NodeJS.ProcessEnv = process.env): Address {
+  const [, scheme, rest = ''] = /^([a-z][a-z\d+.-]*):\/\/(.*)$/is.exec(url) ?? [];
+  if (scheme === undefined) throw new Error('url is not a URL such as postgres://USER@HOST:PORT/DATABASE');
+  if (scheme === 'postgres' || scheme === 'postgresql') return postgresAddress(rest, environment);
+  if (scheme === 'mysql' || scheme === 'mariadb') return mysqlAddress(rest, environment);
+  throw new Error(`url begins with ${scheme}://; there are postgres:// and mysql://`);
+}
+
+/** `db:5432/shop`, for texts. */
+export function placeOf({ endpoints, database }: Address): string {
+  return `${endpoints.map(endpointText).join(',')}/${database}`;
+}
+
+export function endpointText({ host, port, socket }: Endpoint): string {
+  return socket ?? `${host.includes(':') ? `[${host}]` : host}:${port}`;
+}

@@ -1,0 +1,104 @@
+/**
+ * A connection to a database, as the rest of the job type sees it, whatever the server is.
+ *
+ * Values are texts in both directions, so that no driver rounds a large integer.
+ */
+import { errorText, PolarisError } from '../../../src/base/errors.ts';
+import type { Dialect } from '../syntax/statement.ts';
+import { type Address, placeOf } from './address.ts';
+
+export type Row = Readonly<Record<string, string | null>>;
+
+export interface Answer {
+  readonly rows: readonly Row[];
+  /** Rows that a statement changed. */
+  readonly count: number;
+}
+
+/** Marks the statements of this job type where the server does not show the name of the program. */
+export const MARK = '/* polaris */';
+
+/** Bounds of one transaction. */
+export interface Limits {
+  readonly lockMs: number;
+  readonly statementMs: number;
+  /** The server ends the session when it gets no statement for so long. Default: `IDLE_MS`. */
+  readonly idleMs?: number;
+  /** How many statements may each take `statementMs`, besides those of the fence. Default: 1. */
+  readonly statementCount?: number;
+  /** REPEATABLE READ in place of READ COMMITTED. */
+  readonly isRepeatable?: boolean;
+  /** A statement that writes is then failure `wrong`. */
+  readonly readOnly?: boolean;
+}
+
+/** So long the rows of a lost worker stay locked after its statement. A worker that is only busy needs far less. */
+export const IDLE_MS = 10_000;
+
+/** Bounds of a query outside of a transaction, which locks no rows. */
+export const OUTSIDE: Limits = { lockMs: 60_000, statementMs: 600_000 };
+
+/**
+ * Why a statement failed, as far as it decides what happens next:
+ * - `conflict`: a deadlock, a serialization failure, or a lack of memory; a smaller transaction can succeed at once.
+ * - `locked`: another transaction held a row for longer than `lockMs`.
+ * - `slow`: the statement took longer than `statementMs`.
+ * - `away`: the connection is lost or silent, an operator ended the statement, or the server starts, is full, or is a replica.
+ * - `wrong`: the text of the statement or the rights of the user; all rows would fail.
+ * - `rows`: anything else, such as a violated constraint. It may be due to one row.
+ */
+export type Failure = 'conflict' | 'locked' | 'slow' | 'away' | 'wrong' | 'rows';
+
+export interface Session {
+  readonly dialect: Dialect;
+  /** Runs SQL with the placeholders of the dialect. */
+  query(text: string, values?: readonly (string | null)[]): Promise<Answer>;
+  /** As `query`, for the statements of the user. A warning of the server that means a changed value throws, as failure `rows`. */
+  change(text: string, values?: readonly (string | null)[]): Promise<Answer>;
+  /** The shortest time in which the server has answered on this connection. */
+  readonly roundTripMs: number;
+  begin(limits: Limits): Promise<void>;
+  /**
+   * Without `later` the commit is durable, whatever the defaults of PostgreSQL are; MySQL may need `flush` in addition.
+   * With `later` PostgreSQL answers before the commit is on disk. It is there, with all before it, after the next commit without.
+   *
+   * @throws Error if the server did not commit
+   */
+  commit(synced?: 'later'): Promise<void>;
+  /** Makes all earlier commits durable, outside of a transaction. @returns null, or why this session cannot */
+  flush(): Promise<string | null>;
+  rollback(): Promise<void>;
+  failureOf(thrown: unknown): Failure;
+  /** Ends the connection, also while a statement runs. */
+  close(): void;
+}
+
+/** A connection to one server, whose role decides whether it is used. */
+export interface Opened {
+  readonly session: Session;
+  readonly isStandby: boolean;
+  readonly isReadOnly: boolean;
+  /** Applies the settings of the session, before its first use. */
+  prepare(): Promise<void>;
+}
+
+/** Runs SQL of this job type: `?` is a placeholder for either dialect. */
+export function ask(session: Session, text: string, values: readonly (string | number | null)[] = []): Promise<Answer> {
+  let index = 0;
+  const native = session.dialect === 'mysql' ? text : text.replaceAll('?', () => `$${++index}`);
+  return session.query(
+    native,
+    values.map((value) => (value === null ? null : String(value))),
+  );
+}
+
+/** The error for a task that cannot reach its database: the job waits, and no attempt is lost. */
+export function databaseAway(address: Address, cause: unknown): PolarisError {
+  return new PolarisError('SERVICE_UNAVAILABLE', `${placeOf(address)} is not available: ${errorText(cause)}`, {
+    cause,
+  });
+}
+
+export function codeOf(thrown: unknown): unknown {
+  return thrown instanceof Error && 'code' in thrown ? thrown.code : undefined;
+}

@@ -1,0 +1,169 @@
+/**
+ * Which points of one task are not done. With exactly-once delivery this is a copy of the fence, and each change is a transaction
+ * that moves both; otherwise it is only in memory.
+ *
+ * Invariant: a point counts as done only if the fence said so, or a commit that marks it was answered.
+ */
+import type { Point, Range } from '../../../src/base/types.ts';
+import type { TaskContext } from '../../../src/jobtype/client.ts';
+import { staleEpoch } from '../../../src/sinks/fence.ts';
+import type { Limits, Session } from '../connection/session.ts';
+import type { Bounds } from '../keys/keys.ts';
+import { pointsWithDoneRows, withoutDoneRows } from '../keys/planned-keys.ts';
+import type { Table } from '../keys/table.ts';
+import type { Settings, SqlMetadata } from '../settings.ts';
+import { locateFence, prepareFence, prepareKeyTable } from './fence-tables.ts';
+import { PointRest } from './point-rest.ts';
+import { Fence } from './range-fence.ts';
+
+/** The statements of a batch. Resolves with the rows that they changed. */
+type Effect = () => Promise<number>;
+
+export interface ProgressOptions {
+  readonly task: TaskContext<SqlMetadata>;
+  readonly settings: Settings;
+  readonly session: Session;
+  readonly table: Table;
+  /** Null for at-least-once. */
+  readonly fence: Fence | null;
+}
+
+export class TaskProgress {
+  readonly #options: ProgressOptions;
+  /** Ascending. */
+  #parts: readonly Range[];
+  #end: Point;
+  #partial: readonly Point[] = [];
+
+  /** @param from the first point that may not be done */
+  constructor(options: ProgressOptions, from: Point) {
+    this.#options = options;
+    this.#end = options.task.end;
+    this.#parts = from < this.#end ? [{ start: from, end: this.#end }] : [];
+  }
+
+  /** Where the points end that this lease has in the fence. */
+  get end(): Point {
+    return this.#end;
+  }
+
+  /** The first points that are not done: one that is partly done, or those before the next such one. Null if there are none. */
+  get first(): (Range & { readonly isPartial: boolean }) | null {
+    const [part] = this.#parts;
+    if (part === undefined) return null;
+    const partial = this.#partial.find((point) => point >= part.start && point < part.end);
+    const isPartial = partial === part.start;
+    return { start: part.start, end: isPartial ? part.start + 1 : (partial ?? part.end), isPartial };
+  }
+
+  /**
+   * Reads the fence for the whole task, so that points that the server has lost are open again, acknowledged or not. Its commit
+   * makes durable what it has read.
+   *
+   * @param taken the task has got the points below this one.
+   * @throws PolarisError STALE_EPOCH
+   */
+  async open(taken: Point): Promise<void> {
+    const { task, settings, session, table, fence } = this.#options;
+    if (fence === null) return;
+    const { parts, end, hasPartialPoints } = await transaction(session, settings, () =>
+      fence.open(session, task.epoch, task),
+    );
+    if (end < taken) throw staleEpoch(task.epoch, task.epoch + 1);
+    const partial = hasPartialPoints ? await fence.partialPoints(session, task) : [];
+    const earlier = isText(table) ? await pointsWithDoneRows(session, task.job, task) : [];
+    this.#parts = parts;
+    this.#end = end;
+    this.#partial = [...partial, ...earlier].sort((left, right) => left - right);
+  }
+
+  /** What is left of the first point, which has these bounds. */
+  async restOf(point: Point, bounds: Bounds): Promise<PointRest> {
+    const { task, session, table, fence } = this.#options;
+    if (fence === null || !this.#partial.includes(point)) return new PointRest(point, [bounds], false);
+    const stored = await fence.restOf(session, point);
+    if (stored !== null) return new PointRest(point, stored, true);
+    const left = await withoutDoneRows(session, table, { job: task.job, point }, bounds);
+    // An empty batch finishes the point.
+    return new PointRest(point, left.length > 0 ? left : [{ start: bounds.start, end: bounds.start }], false);
+  }
+
+  /**
+   * Commits a batch, and marks the first points as done.
+   *
+   * @param points begin with `first`. Those from `rowsEnd` on have no rows.
+   * @param taken the commit waits for the disk unless points below this one stay open.
+   * @throws FenceMoved
+   */
+  async commit(
+    { points, rowsEnd, taken }: { readonly points: Range; readonly rowsEnd: Point; readonly taken: Point },
+    limits: Limits,
+    effect: Effect | null,
+  ): Promise<void> {
+    const { task, session, fence } = this.#options;
+    const body = async () => {
+      const changed = (await effect?.()) ?? 0;
+      return fence?.advance(session, task.epoch, points, rowsEnd, changed) ?? points.end;
+    };
+    const isNeeded = fence !== null || effect !== null;
+    const synced = (reached: Point) => this.#synced(reached, taken);
+    this.#parts = this.#from(isNeeded ? await transaction(session, limits, body, synced) : points.end);
+  }
+
+  /** Commits a batch within the first point, of which `left` is not done afterwards. @throws FenceMoved */
+  async commitWithin(rest: PointRest, left: readonly Bounds[], limits: Limits, effect: Effect): Promise<void> {
+    const { task, session, fence } = this.#options;
+    const { point, stored } = rest;
+    const points = { start: point, end: left.length === 0 ? point + 1 : point };
+    const isFirst = stored === null && left.length > 0;
+    if (fence !== null && isFirst) await prepareKeyTable(session, fence.place);
+    const body = async () => {
+      const changed = await effect();
+      if (isFirst) await fence?.allowParts(session);
+      await fence?.advance(session, task.epoch, points, point + 1, changed);
+      if (isFirst || stored !== null) await fence?.replaceRest(session, point, stored, left);
+      return points.end;
+    };
+    this.#parts = this.#from(await transaction(session, limits, body, (reached) => this.#synced(reached, point + 1)));
+  }
+
+  #from(point: Point): readonly Range[] {
+    return this.#parts
+      .map(({ start, end }) => ({ start: Math.max(start, point), end }))
+      .filter(({ start, end }) => start < end);
+  }
+
+  /** What a server loses in a crash is missing in the fence too, so only the commit before an acknowledgement has to wait. */
+  #synced(reached: Point, taken: Point): 'later' | undefined {
+    const [next] = this.#from(reached);
+    return this.#options.fence !== null && next !== undefined && next.start < taken ? 'later' : undefined;
+  }
+}
+
+/** Makes the tables of the fence ready. */
+export async function fenceOf(session: Session, settings: Settings, job: string): Promise<Fence> {
+  const place = await locateFence(session, settings, job);
+  return new Fence(place, job, (await prepareFence(session, place)).hasCount);
+}
+
+export async function transaction<T>(
+  session: Session,
+  limits: Limits,
+  body: () => Promise<T>,
+  synced: (result: T) => 'later' | undefined = () => undefined,
+): Promise<T> {
+  await session.begin(limits);
+  try {
+    const result = await body();
+    await session.commit(synced(result));
+    return result;
+  } catch (thrown) {
+    // The first error says why; if the connection is lost, this one fails too.
+    await session.rollback().catch(() => {});
+    throw thrown;
+  }
+}
+
+function isText({ columns }: Table): boolean {
+  return columns.length === 1 && columns[0]?.kind.family === 'text';
+}

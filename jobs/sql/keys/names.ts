@@ -1,0 +1,44 @@
+/**
+ * Names of tables and columns as users write them: `users`, `shop.users`, `"Order Items"`, `` `order` ``.
+ *
+ * A name without quotes is taken as it is if the database has it, and otherwise in lower case, as PostgreSQL folds it.
+ */
+import type { Dialect } from '../syntax/statement.ts';
+
+export interface NamePart {
+  readonly text: string;
+  readonly isQuoted: boolean;
+}
+
+const PART = /"((?:[^"]|"")+)"|`((?:[^`]|``)+)`|([^."`]+)/y;
+
+/** The parts of a name with dots. @throws Error when it is not a name */
+export function parseName(name: string, what: string): readonly NamePart[] {
+  const parts: NamePart[] = [];
+  for (let at = 0; ; at += 1) {
+    PART.lastIndex = at;
+    const match = PART.exec(name);
+    if (match === null) throw new Error(`${what} ${JSON.stringify(name)} is not a name`);
+    const [whole, double, back, plain] = match;
+    parts.push(
+      plain === undefined
+        ? { text: double?.replaceAll('""', '"') ?? back?.replaceAll('``', '`') ?? '', isQuoted: true }
+        : { text: plain.trim(), isQuoted: false },
+    );
+    at += whole.length;
+    if (at === name.length) return parts;
+    if (name.charAt(at) !== '.') throw new Error(`${what} ${JSON.stringify(name)} is not a name`);
+  }
+}
+
+/** The spellings to look for, in this order. */
+export function spellings(parts: readonly NamePart[]): readonly (readonly string[])[] {
+  const exact = parts.map(({ text }) => text);
+  const folded = parts.map(({ text, isQuoted }) => (isQuoted ? text : text.toLowerCase()));
+  return exact.every((text, at) => text === folded[at]) ? [exact] : [exact, folded];
+}
+
+export function quoted(names: readonly string[], dialect: Dialect): string {
+  const mark = dialect === 'postgres' ? '"' : '`';
+  return names.map((name) => mark + name.replaceAll(mark, mark + mark) + mark).join('.');
+}

@@ -1,0 +1,63 @@
+/**
+ * How many rows a trial has written. The answer of the server to a statement does not say that for a WITH, a function or a trigger,
+ * nor for a statement that was cancelled.
+ */
+
+import { type Answer, ask, type Session } from '../connection/session.ts';
+import { ownWrites } from './statements.ts';
+import type { Query, Subject } from './subject.ts';
+
+/** Rows of the table of the job. */
+export interface Written {
+  readonly inserted: number;
+  readonly updated: number;
+  readonly deleted: number;
+}
+
+const POSTGRES_WRITTEN = `WITH RECURSIVE family (oid) AS (SELECT to_regclass(?)::oid
+  UNION SELECT i.inhrelid FROM pg_inherits i JOIN family f ON f.oid = i.inhparent)
+  SELECT sum(pg_stat_get_xact_tuples_inserted(oid)) AS inserted, sum(pg_stat_get_xact_tuples_updated(oid)) AS updated,
+  sum(pg_stat_get_xact_tuples_deleted(oid)) AS deleted FROM family`;
+const MYSQL_IS_VIEW = `SELECT 1 FROM information_schema.tables
+  WHERE table_schema = coalesce(?, database()) AND table_name = ? AND table_type = 'VIEW'`;
+const ALL_WRITTEN = {
+  postgres: 'SELECT sum(n_tup_ins + n_tup_upd + n_tup_del) AS "Value" FROM pg_stat_xact_user_tables',
+  // Its inserts include those into temporary tables.
+  mysql: "SHOW SESSION STATUS WHERE Variable_name IN ('Handler_update', 'Handler_delete')",
+};
+
+/** A counter over all tables, which a rollback within the transaction does not reset. */
+export async function rowsWritten(session: Session): Promise<number> {
+  const { rows } = await session.query(ALL_WRITTEN[session.dialect]);
+  return rows.reduce((sum, row) => sum + Number(row['Value']), 0);
+}
+
+/** The rows that a query returns are not changes. */
+export function changedBy({ statement: { verb } }: Query, { rows, count }: Answer): number {
+  return verb === 'SELECT' || (verb === 'WITH' && rows.length > 0) ? 0 : count;
+}
+
+/** Counters of the session, which include what triggers and functions write. */
+export async function postgresWritten({ session, table }: Subject): Promise<Written> {
+  const [row] = (await ask(session, POSTGRES_WRITTEN, [table.name])).rows;
+  return { inserted: Number(row?.['inserted']), updated: Number(row?.['updated']), deleted: Number(row?.['deleted']) };
+}
+
+/** From the text, since a trigger of MySQL cannot write other rows of its table. */
+export async function mysqlWritten(
+  subject: Subject,
+  queries: readonly Query[],
+  counts: readonly number[],
+): Promise<Written> {
+  const { session, table } = subject;
+  const rowsOf = (verbs: RegExp) =>
+    queries.reduce(
+      (sum, query, at) =>
+        sum + (ownWrites(subject, query).some(({ verb }) => verbs.test(verb)) ? (counts[at] ?? 0) : 0),
+      0,
+    );
+  // A row can leave a view, and keep its key.
+  const isView =
+    (await ask(session, MYSQL_IS_VIEW, [table.path.at(-2) ?? null, table.path.at(-1) ?? ''])).rows.length > 0;
+  return { inserted: rowsOf(/insert/), updated: isView ? 0 : rowsOf(/update/), deleted: rowsOf(/delete|upsert/) };
+}

@@ -1,0 +1,121 @@
+/**
+ * The preflight of a backfill: what is checked before the first write, at the submit and when a job starts later.
+ *
+ * It refuses only what would give a wrong result or do harm. The catalog and the text of the statements come first; only if all
+ * written tables have transactions are the statements tried.
+ *
+ * Invariants: it commits nothing; it ends within PREFLIGHT_MS; no bad or locked row makes it refuse a job.
+ */
+import { errorText, PolarisError } from '../../../src/base/errors.ts';
+import type { StartingJob } from '../../../src/jobtype/master.ts';
+import { connect } from '../connection/connect.ts';
+import { codeOf, databaseAway, type Session } from '../connection/session.ts';
+import { Guards } from '../guards/guards.ts';
+import { findTable, MissingName } from '../keys/table.ts';
+import { readSettings, type Settings, type SqlMetadata } from '../settings.ts';
+import { cutMistake } from '../syntax/range.ts';
+import { termsOf } from '../syntax/syntax.ts';
+import { checkDurability, checkFence } from './fence.ts';
+import { checkNullKeys, checkPaddedKeys, checkRepeatedKeys } from './keys.ts';
+import { checkRowSecurity, checkSyntax, checkTexts, checkTransactions } from './statements.ts';
+import { reading, type Subject, subjectOf } from './subject.ts';
+import { tryStatements } from './trial.ts';
+
+/** Less than a call of a Master may take, so that the error names the cause. */
+const PREFLIGHT_MS = 19_000;
+
+/** @throws Error with the cause and the fix; PolarisError SERVICE_UNAVAILABLE if the database cannot answer now */
+export async function preflight(job: StartingJob<SqlMetadata>): Promise<void> {
+  const settings = readSettings(job.metadata);
+  if (settings.statements.length === 0 && job.delivery === 'exactly-once') {
+    throw new Error(
+      'a job without "statement" only checks, and keeps no progress in the database; add --delivery at-least-once',
+    );
+  }
+  const deadline = performance.now() + PREFLIGHT_MS;
+  const warnings = new Set<string>();
+  const warn = (text: string) => {
+    if (!warnings.has(text)) job.warn(text);
+    warnings.add(text);
+  };
+  const attempt = () => inspectUntil(deadline, settings, { ...job, warn });
+  // After a failover the address serves again at once.
+  const lost = (await attempt()) === null ? null : await attempt();
+  if (lost !== null) throw lost;
+}
+
+/** @returns the error if the connection was lost */
+async function inspectUntil(
+  deadline: number,
+  settings: Settings,
+  job: StartingJob<SqlMetadata>,
+): Promise<Error | null> {
+  const connecting = connect(settings.address);
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<never>((_, reject) => {
+    const why = new Error(`the checks before the job did not end within ${PREFLIGHT_MS / 1_000} s`);
+    timer = setTimeout(() => reject(databaseAway(settings.address, why)), Math.max(0, deadline - performance.now()));
+  });
+  try {
+    return await Promise.race([connecting.then((session) => inspect(session, settings, job)), late]);
+  } finally {
+    clearTimeout(timer);
+    // This also rolls back a trial that is late.
+    connecting.then((session) => session.close()).catch(() => {});
+  }
+}
+
+/** What can be checked without the database, for `job set`. @throws Error with the cause */
+export function checkChange(metadata: SqlMetadata): void {
+  const { guards, statements, rowsMax, address } = readSettings(metadata);
+  if (guards.problem !== null) throw new Error(guards.problem);
+  if (metadata.allow?.includes('range')) return;
+  for (const { source } of statements) {
+    const cut = cutMistake(termsOf(source, address.dialect), rowsMax);
+    if (cut !== null) throw new Error(`with batchRows ${rowsMax}, ${cut}`);
+  }
+}
+
+async function inspect(session: Session, settings: Settings, job: StartingJob<SqlMetadata>): Promise<Error | null> {
+  try {
+    const table = await reading(session, () => findTable(session, settings));
+    await checkAll(subjectOf(session, settings, table, job));
+    return null;
+  } catch (thrown) {
+    // With a range of its own, a job needs nothing of its table before it starts.
+    if (job.startsLater === true && job.range !== null && isMissingName(thrown)) {
+      job.warn(`${errorText(thrown)}; the job pauses if that is still so when it starts`);
+      return null;
+    }
+    const failure = thrown instanceof PolarisError ? null : session.failureOf(thrown);
+    if (failure === 'away') return databaseAway(settings.address, thrown);
+    throw /^(locked|slow|conflict)$/.test(failure ?? '') ? databaseAway(settings.address, thrown) : thrown;
+  }
+}
+
+function isMissingName(thrown: unknown): boolean {
+  const code = thrown instanceof Error ? codeOf(thrown.cause) : undefined;
+  return (
+    thrown instanceof MissingName || /^(42P01|42703|42883|ER_NO_SUCH_TABLE|ER_BAD_FIELD_ERROR)$/.test(String(code))
+  );
+}
+
+async function checkAll(subject: Subject): Promise<void> {
+  const { session, settings, table } = subject;
+  if (table.unindexed !== null) throw new Error(table.unindexed);
+  const canRollBack = await reading(session, async () => {
+    await checkRowSecurity(subject);
+    return checkTransactions(subject);
+  });
+  await checkSyntax(subject);
+  await reading(session, () => checkTexts(subject));
+  const guards = new Guards(settings.guards);
+  await guards.checkRights(session).finally(() => guards.close());
+  await checkNullKeys(subject);
+  await checkRepeatedKeys(subject);
+  await checkPaddedKeys(subject);
+  if (settings.statements.length === 0) return;
+  if (subject.isExactlyOnce) await checkFence(subject);
+  if (canRollBack) await tryStatements(subject);
+  await checkDurability(subject);
+}

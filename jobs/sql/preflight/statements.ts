@@ -1,0 +1,193 @@
+/**
+ * The checks of the preflight that look at the statements without running them: their text, and what the catalog says about it.
+ */
+import { errorText } from '../../../src/base/errors.ts';
+import { ask, codeOf } from '../connection/session.ts';
+import { outerKeys } from '../keys/key-queries.ts';
+import { cutMistake, rangeColumns, rangeMistakes } from '../syntax/range.ts';
+import { bind } from '../syntax/statement.ts';
+import { isSameName, levelsOf, namesIn, type Term, termsOf } from '../syntax/syntax.ts';
+import { keepsColumn, type Write, writesOf } from '../syntax/writes.ts';
+import { fromCheck, type Query, reading, rightRange, type Subject } from './subject.ts';
+import { writtenTables } from './written-tables.ts';
+
+/** Names in one query of the catalog. */
+const NAMES_MAX = 500;
+const SEE_ALL_ROWS = 'use a user with BYPASSRLS, or the owner of a table without FORCE ROW LEVEL SECURITY';
+
+const COLUMNS = {
+  postgres: `SELECT lower(c.relname) AS relation, lower(a.attname) AS name FROM pg_class c
+    JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f') AND lower(c.relname) IN`,
+  mysql: `SELECT lower(table_name) AS relation, lower(column_name) AS name FROM information_schema.columns
+    WHERE table_schema = coalesce(?, database()) AND lower(table_name) IN`,
+};
+
+/** The columns whose value the server computes at each update, with the expression if it depends on other columns. */
+const COMPUTED = {
+  postgres: `SELECT a.attname AS name, pg_get_expr(d.adbin, d.adrelid) AS expression FROM pg_attribute a
+    JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum WHERE a.attrelid = to_regclass(?) AND a.attgenerated <> ''`,
+  mysql: `SELECT column_name AS name, nullif(generation_expression, '') AS expression FROM information_schema.columns
+    WHERE table_schema = coalesce(?, database()) AND table_name = ?
+    AND (generation_expression <> '' OR lower(extra) LIKE '%on update%')`,
+};
+
+const VIEWED = `WITH RECURSIVE viewed (oid) AS (SELECT to_regclass(?)::oid UNION
+  SELECT d.refobjid FROM viewed v JOIN pg_class c ON c.oid = v.oid AND c.relkind = 'v' JOIN pg_rewrite r ON r.ev_class = v.oid
+  JOIN pg_depend d ON d.classid = 'pg_rewrite'::regclass AND d.objid = r.oid AND d.refclassid = 'pg_class'::regclass
+  JOIN pg_attribute a ON a.attrelid = d.refobjid AND a.attnum = d.refobjsubid AND a.attname = ?)
+  SELECT relname AS name FROM viewed JOIN pg_class USING (oid) WHERE (SELECT count(*) FROM viewed) > 1`;
+
+export async function checkRowSecurity({ session, settings, table, refuse }: Subject): Promise<void> {
+  if (session.dialect !== 'postgres') return;
+  const { rows } = await ask(session, 'SELECT 1 WHERE row_security_active(to_regclass(?)::oid)', [table.name]);
+  if (rows.length === 0) return;
+  const why = `row security can hide rows of ${settings.table} from this user, and the job would leave them out`;
+  refuse('row-security', `${why}; ${SEE_ALL_ROWS}`);
+}
+
+/** @returns whether a rollback undoes all that the statements write */
+export async function checkTransactions({ session, queries, refuse, warn }: Subject): Promise<boolean> {
+  const terms = queries.map((query) => query.terms);
+  const tables = await writtenTables(session, terms);
+  const unlogged = tables.find(({ isUnlogged }) => isUnlogged);
+  if (unlogged !== undefined) {
+    warn(`${unlogged.name} is UNLOGGED: a crash or a failover empties it, and the job would not do those rows again`);
+  }
+  const table = tables.find(({ lacksTransactions }) => lacksTransactions !== null);
+  if (table === undefined) return true;
+  const written = table.through === null ? 'which the job writes' : `which the job writes through ${table.through}`;
+  const fix = session.dialect === 'mysql' ? `ALTER TABLE ${table.name} ENGINE = InnoDB` : 'write to a local table';
+  const why = `${table.name}, ${written}, ${table.lacksTransactions}: a batch that is rolled back can stay there, and be repeated`;
+  refuse('no-transactions', `${why}; ${fix}`);
+  return false;
+}
+
+/** The server parses each query, and checks its names and the rights of the user. */
+export async function checkSyntax(subject: Subject): Promise<void> {
+  const { session, table, queries } = subject;
+  const [least] = (await reading(session, () => outerKeys(session, table))) ?? [];
+  const key = least ?? table.columns.map(() => '');
+  for (const query of queries) {
+    const { text, values } = bind(query.statement, table, { start: key, end: key });
+    const whole = query.statement === subject.settings.check ? fromCheck('count(*)', text) : text;
+    try {
+      await reading(session, () => session.query(`EXPLAIN ${whole}`, least ? values : values.map(() => null)));
+    } catch (thrown) {
+      // MySQL explains a view only to a user who may see its definition.
+      if (codeOf(thrown) !== 'ER_VIEW_NO_EXPLAIN') throw refusalOf(subject, query, thrown);
+    }
+  }
+}
+
+/** The error for a query that the server does not take; or the same error, if it is about the state of the server. */
+export function refusalOf({ session }: Subject, { label }: Query, thrown: unknown): unknown {
+  if (!/^(wrong|rows)$/.test(session.failureOf(thrown))) return thrown;
+  const isHidden = thrown instanceof Error && 'routine' in thrown && thrown.routine === 'check_enable_rls';
+  const fix = isHidden ? `; ${SEE_ALL_ROWS}. To run it anyway, add "allow": ["row-security"]` : '';
+  const isDoubled = label === 'the check' && codeOf(thrown) === 'ER_DUP_FIELDNAME';
+  return new Error(`${label} fails: ${errorText(thrown)}${isDoubled ? '; select only the key' : fix}`, {
+    cause: thrown,
+  });
+}
+
+export async function checkTexts(subject: Subject): Promise<void> {
+  const { settings, table, refuse, repeats, warn } = subject;
+  for (const query of subject.queries) {
+    for (const { effect, text } of rangeMistakes(query.terms)) {
+      const fix = text.includes(' OR ') ? `${rightRange(table)} AND (… OR …)` : rightRange(table);
+      (effect === 'omits' ? refuse : repeats)('range', `in ${query.label}, ${text}; write ${fix}`);
+    }
+    const cut = cutMistake(query.terms, settings.rowsMax);
+    if (cut !== null && query.statement !== settings.check) {
+      refuse('range', `in ${query.label}, ${cut}; write ${rightRange(table)}`);
+    }
+    // One wrong row is enough to roll back a batch.
+    if (cut !== null && settings.statements.length === 0) warn(`in the check, ${cut}; not all wrong rows are listed`);
+    await checkRangeColumn(subject, query);
+  }
+  await checkAssignments(subject);
+}
+
+/** The range may also be on a column of another table, such as a foreign key. */
+async function checkRangeColumn({ session, table, refuse }: Subject, { label, terms }: Query): Promise<void> {
+  const compared = rangeColumns(terms);
+  const key = table.columns.map(({ name }) => name).join(', ');
+  if (compared === null || compared.some((columns) => isSameName(columns.join(', '), key))) return;
+  const own = table.path.at(-1)?.toLowerCase() ?? '';
+  const targets = writesOf(terms).filter(({ verb }) => verb === 'insert');
+  const isRead = (name: string) => name === own || !targets.some(({ path }) => isSameName(path.at(-1), name));
+  const names = namesIn(terms).filter(isRead);
+  if (!names.includes(own) || names.length > NAMES_MAX) return;
+  // Of a table that is joined with itself, it may be the column that refers to the key.
+  const mentions = levelsOf(terms).flatMap((level) => level.filter(({ path }) => isSameName(path.at(-1), own)));
+  if (mentions.length > 1 && levelsOf(terms).some((level) => isJoinedOn(level, compared.flat(), key))) return;
+  const schema = session.dialect === 'mysql' ? [table.path.at(-2) ?? null] : [];
+  const text = `${COLUMNS[session.dialect]} (${names.map(() => '?').join(', ')})`;
+  const { rows } = await ask(session, text, [...schema, ...names]);
+  const isOnlyOwn = (column: string): boolean => {
+    const found = rows.filter((row) => isSameName(column, row['name'] ?? ''));
+    return found.length > 0 && found.every((row) => row['relation'] === own);
+  };
+  if (!compared.flat().every(isOnlyOwn)) return;
+  const [first = []] = compared;
+  const named = JSON.stringify(first.length === 1 ? first[0] : first);
+  const why = `${label} has the range on ${first.join(', ')}, but the batches go by ${table.label}, so rows would be left out`;
+  refuse('range', `${why}; write ${rightRange(table)}, or set "key": ${named}`);
+}
+
+/** Whether the terms have `column = key` for one of the columns, or the reverse. */
+function isJoinedOn(terms: readonly Term[], columns: readonly string[], key: string): boolean {
+  return terms.some(({ word }, at) => {
+    const sides = word === '=' ? [terms[at - 1], terms[at + 1]].map((term) => term?.path.at(-1)) : [];
+    const has = (name: string) => sides.some((side) => isSameName(side, name));
+    return has(key) && columns.some(has);
+  });
+}
+
+/** What the statements write to the table of the job. */
+export function ownWrites({ table }: Subject, { terms }: Query): readonly Write[] {
+  const isOwn = ({ path }: Write) =>
+    isSameName(path.at(-1), table.path.at(-1)) &&
+    (path.length === 1 ? table.isVisible : isSameName(path.at(-2), table.schema));
+  return writesOf(terms).filter(isOwn);
+}
+
+async function checkAssignments(subject: Subject): Promise<void> {
+  const { session, table } = subject;
+  const viewed = await viewedNames(subject);
+  const writes = subject.statements.flatMap((query) => [
+    ...ownWrites(subject, query),
+    ...writesOf(query.terms).filter(({ path }) => viewed.some((name) => isSameName(name, path.at(-1)))),
+  ]);
+  const assigned = writes.flatMap(({ columns }) => columns);
+  if (assigned.length === 0) return;
+  const isAssigned = (name: string) => assigned.some((column) => isSameName(column, name));
+  const place = session.dialect === 'postgres' ? [table.name] : [table.path.at(-2) ?? null, table.path.at(-1) ?? ''];
+  const { rows } = await ask(session, COMPUTED[session.dialect], place);
+  for (const { name } of table.columns) {
+    if (isAssigned(name)) return movesKey(subject, `the job assigns ${name}`);
+    const expression = rows.find((row) => row['name'] === name)?.['expression'];
+    if (expression === null && !subject.statements.some(({ terms }) => keepsColumn(terms, name))) {
+      return movesKey(
+        subject,
+        `the server sets ${name} at each update, unless the statement has SET ${name} = ${name}`,
+      );
+    }
+    // MySQL escapes the quotes of texts there.
+    const sources = namesIn(termsOf(expression?.replaceAll("\\'", "'") ?? '', session.dialect));
+    const source = sources.find(isAssigned);
+    if (source !== undefined) return movesKey(subject, `the job assigns ${source}, from which ${name} is generated`);
+  }
+}
+
+/** The tables from which a view of PostgreSQL has a column with the name of the first one of the key. */
+async function viewedNames({ session, table }: Subject): Promise<readonly string[]> {
+  if (session.dialect !== 'postgres') return [];
+  const { rows } = await ask(session, VIEWED, [table.name, table.columns[0]?.name ?? '']);
+  return rows.map((row) => row['name'] ?? '');
+}
+
+export function movesKey({ table, repeats }: Subject, how: string): void {
+  const why = `${how}, and the batches go by ${table.label}: rows can get into a later batch, and be changed again`;
+  repeats('moving-key', `${why}; choose a "key" whose values stay as they are`);
+}

@@ -1,0 +1,113 @@
+/**
+ * What the checks of the preflight share: the job that they look at, and what becomes of their findings.
+ */
+import type { StartingJob } from '../../../src/jobtype/master.ts';
+import type { Limits, Session } from '../connection/session.ts';
+import type { Bounds } from '../keys/keys.ts';
+import { givenBounds, scaleOf } from '../keys/points.ts';
+import type { Table } from '../keys/table.ts';
+import type { Settings, SqlMetadata } from '../settings.ts';
+import type { Statement } from '../syntax/statement.ts';
+import { type Term, termsOf } from '../syntax/syntax.ts';
+import type { CheckName } from './fields.ts';
+
+/** A statement or the check. */
+export interface Query {
+  /** For texts: `the statement`, `statement 2` or `the check`. */
+  readonly label: string;
+  readonly statement: Statement;
+  readonly terms: readonly Term[];
+}
+
+export interface Subject {
+  readonly session: Session;
+  readonly settings: Settings;
+  readonly table: Table;
+  readonly statements: readonly Query[];
+  /** The statements and the check. */
+  readonly queries: readonly Query[];
+  /** The keys of the range of the submit; null for the whole table. */
+  readonly bounds: Bounds | null;
+  readonly isExactlyOnce: boolean;
+  /** The rows may be others when the job starts, and it is checked again then. */
+  readonly startsLater: boolean;
+  /** Whether a finding of this check would still be reported. */
+  isOpen(check: CheckName): boolean;
+  /** @throws Error unless the metadata allows it */
+  refuse(check: CheckName, text: string): void;
+  /** For rows that would be changed repeatedly. With at-least-once that is a warning, since its statements are repeatable. */
+  repeats(check: CheckName, text: string): void;
+  warn(text: string): void;
+}
+
+/** For the catalog and for searches of the index. They wait only for DDL. */
+const READING: Limits = { lockMs: 3_000, statementMs: 5_000 };
+
+/** @throws Error if the job has a range, and its key allows none */
+export function subjectOf(
+  session: Session,
+  settings: Settings,
+  table: Table,
+  job: Pick<StartingJob<SqlMetadata>, 'metadata' | 'delivery' | 'range' | 'startsLater' | 'warn'>,
+): Subject {
+  const { metadata, range } = job;
+  const queryOf = (statement: Statement, label: string): Query => {
+    return { label, statement, terms: termsOf(statement.source, session.dialect) };
+  };
+  const statements = settings.statements.map((statement, at, all) =>
+    queryOf(statement, all.length === 1 ? 'the statement' : `statement ${at + 1}`),
+  );
+  const kinds = table.columns.map(({ kind }) => kind);
+  const isExactlyOnce = job.delivery === 'exactly-once';
+  const allowed = new Set(metadata.allow);
+  const warned = new Set<CheckName>();
+  const refuse = (check: CheckName, text: string): void => {
+    if (!allowed.has(check)) throw new Error(`${text}. To run it anyway, add "allow": ["${check}"]`);
+  };
+  return {
+    session,
+    settings,
+    table,
+    statements,
+    queries: settings.check === null ? statements : [...statements, queryOf(settings.check, 'the check')],
+    bounds:
+      range === null || range.start >= range.end
+        ? null
+        : metadata.planned === undefined
+          ? givenBounds(kinds, range)
+          : (scaleOf(kinds, metadata.planned, range)?.boundsOf(range) ?? null),
+    isExactlyOnce,
+    startsLater: job.startsLater === true,
+    isOpen: (check) => !allowed.has(check),
+    refuse,
+    repeats(check, text) {
+      if (isExactlyOnce) return refuse(check, text);
+      if (!allowed.has(check) && !warned.has(check)) job.warn(text);
+      warned.add(check);
+    },
+    warn: (text) => job.warn(text),
+  };
+}
+
+/** Runs queries in a transaction that is rolled back. */
+export async function reading<T>(session: Session, body: () => Promise<T>, limits = READING): Promise<T> {
+  await session.begin(limits);
+  try {
+    return await body();
+  } finally {
+    // If the connection is lost, the next query says so.
+    await session.rollback().catch(() => {});
+  }
+}
+
+/** `WHERE id >= :start AND id < :end`, for the key of a table. */
+export function rightRange({ columns }: Table): string {
+  const names = columns.map(({ name }) => name).join(', ');
+  const key = columns.length === 1 ? names : `(${names})`;
+  return `WHERE ${key} >= :start AND ${key} < :end`;
+}
+
+/** A query over the rows that the check selects. The line break ends a comment. */
+export function fromCheck(columns: string, check: string): string {
+  return `SELECT ${columns} FROM (${check}\n) AS wrong_rows`;
+}

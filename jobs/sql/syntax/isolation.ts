@@ -1,0 +1,52 @@
+/**
+ * Whether the statements of a batch need more than READ COMMITTED.
+ *
+ * There each statement sees other rows. A row that the application changes between a copy and the delete behind it would be deleted
+ * without being copied. Other batches stay at READ COMMITTED, where they wait for a busy row instead of failing.
+ */
+import type { Dialect, Statement } from './statement.ts';
+import { isSameName, levelsOf, namesIn, type Term, termsOf } from './syntax.ts';
+import { type Write, writesOf } from './writes.ts';
+
+/** True if rows may be read without a lock, and changed afterwards. */
+export function needsRepeatableRead(statements: readonly Statement[], dialect: Dialect): boolean {
+  const all = statements.map(({ source }) => termsOf(source, dialect));
+  return all.some(
+    (terms, at) => copiesBesideChange(terms) || all.slice(at + 1).some((later) => readsBefore(terms, later)),
+  );
+}
+
+function readsBefore(terms: readonly Term[], later: readonly Term[]): boolean {
+  const writes = writesOf(terms);
+  // It only locks rows.
+  if (writes.length === 0 && has(terms, 'FOR')) return false;
+  // Through a view or a function, a copy can read a table that it does not name.
+  const mayReadAny = isCall(terms) || (writes.some(isInsert) && levelsOf(terms).some((level) => has(level, 'SELECT')));
+  if (isCall(later)) return mayReadAny;
+  return writesOf(later).some(({ verb, path }) => {
+    const table = path.at(-1) ?? '';
+    const isLocked = writes.some((own) => !isInsert(own) && isSameName(own.path.join('.'), path.join('.')));
+    const isRead = namesIn(terms).includes(table.toLowerCase()) || (mayReadAny && verb !== 'upsert');
+    return verb !== 'insert' && isRead && !isLocked;
+  });
+}
+
+/** One part of a WITH inserts, and another changes rows without handing them over by RETURNING. */
+function copiesBesideChange(terms: readonly Term[]): boolean {
+  const changes = (level: readonly Term[]): boolean =>
+    writesOf(level.map((term) => ({ ...term, inner: [] }))).some((write) => !isInsert(write));
+  return writesOf(terms).some(isInsert) && levelsOf(terms).some((level) => changes(level) && !has(level, 'RETURNING'));
+}
+
+/** A SELECT without a lock is of use only for the functions that it calls. */
+function isCall(terms: readonly Term[]): boolean {
+  return writesOf(terms).length === 0 && !has(terms, 'FOR');
+}
+
+function isInsert({ verb }: Write): boolean {
+  return verb === 'insert' || verb === 'upsert';
+}
+
+function has(terms: readonly Term[], wanted: string): boolean {
+  return terms.some(({ word }) => word === wanted);
+}
