@@ -4,6 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runSql } from '../../../chaos/replicas.ts';
+import { SqlPlan } from '../../../jobs/sql/index.ts';
 import { checkChange, preflight } from '../../../jobs/sql/preflight/preflight.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
@@ -202,6 +203,21 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
       verdict(`UPDATE stamped SET ${set} WHERE at >= :start AND at < :end`, { table: 'stamped', key: 'at' });
     expect(await run('n = 1')).toMatch(/^refused: the server sets at at each update/);
     expect(await run('n = 1, at = at')).toBe('accepted');
+  });
+
+  test.runIf(isPostgres)('a connection that is lost in a trial is replaced once', async () => {
+    await sql('CREATE SEQUENCE calls');
+    const ending = (times: number) =>
+      `${BUMP} ${RANGE} AND CASE WHEN nextval('calls') > ${times} THEN true ELSE pg_terminate_backend(pg_backend_pid()) END`;
+    expect(await verdict(ending(1))).toBe('accepted');
+    expect(await verdict(ending(1e9))).toMatch(/^refused: SERVICE_UNAVAILABLE/);
+  });
+
+  test('the metadata of a planned job can be submitted again, and gets a plan of its own', async () => {
+    const { metadata } = await planLease({ url: db().url, table: 't', statement: `${BUMP} ${RANGE}` });
+    const again = { ...metadata, key: 'place', statement: `${BUMP} place >= :start AND place < :end` };
+    const plan = await new SqlPlan().plan({ id: 'again', metadata: again, log: () => {} });
+    expect(plan).toMatchObject({ start: 1, end: ROWS + 1, metadata: { planned: { key: [{ name: 'place' }] } } });
   });
 
   test('a bad row and a locked row refuse nothing', async () => {
