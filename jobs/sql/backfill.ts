@@ -302,7 +302,6 @@ class Backfill {
     await session.begin(this.#limits);
     try {
       await runBatch(session, this.#settings, table, bounds);
-      if (session.dialect === 'postgres') await session.query('SET CONSTRAINTS ALL IMMEDIATE');
       return true;
     } catch (thrown) {
       if (this.#isOfRows(session, thrown)) return false;

@@ -41,6 +41,9 @@ export async function runBatch(
     const { count } = await session.change(text, values);
     if (countsSelects || statement.verb !== 'SELECT') changed += count;
   }
+  // In the COMMIT their time would have no limit, and would not count for the size of the next batch.
+  const defers = session.dialect === 'postgres';
+  if (defers) await session.query('SET CONSTRAINTS ALL IMMEDIATE');
   if (check !== null) {
     const { text, values } = bind(check, table, bounds);
     // The line break ends a comment.
@@ -49,7 +52,7 @@ export async function runBatch(
     if (wrong !== 0)
       throw new WrongRows(wrong === 1 ? 1 : ((await distinctKeys(session, table, text, values)) ?? wrong));
   }
-  const roundTrips = statements.length + (check === null ? 0 : 1);
+  const roundTrips = statements.length + (check === null ? 0 : 1) + (defers ? 1 : 0);
   return { changed, ms: performance.now() - begunAt - roundTrips * session.roundTripMs };
 }
 

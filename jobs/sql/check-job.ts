@@ -68,7 +68,11 @@ class Checker {
     this.#table = table;
     this.#guards = guards;
     this.#batches = new Batches(table, task);
-    this.#size = new BatchSize({ targetMs: settings.batchMs, rowsMax: Math.min(settings.rowsMax, ROWS_MAX) });
+    this.#size = new BatchSize({
+      targetMs: settings.batchMs,
+      rowsMax: Math.min(settings.rowsMax, ROWS_MAX),
+      limitMs: settings.statementMs,
+    });
   }
 
   async run(): Promise<void> {

@@ -68,7 +68,7 @@ export function takeOver({ job, metadata, start }: TaskContext<SqlMetadata>, set
   if (taken?.owner === owner && start > taken.start) return { ...taken, start };
   close(taken);
   if (taken?.owner === owner) return { ...taken, start, connected: null };
-  const size = new BatchSize({ targetMs: settings.batchMs, rowsMax: settings.rowsMax });
+  const size = new BatchSize({ targetMs: settings.batchMs, rowsMax: settings.rowsMax, limitMs: settings.statementMs });
   return {
     owner,
     start,

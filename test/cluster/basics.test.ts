@@ -73,6 +73,7 @@ test('a job from the command line runs each point once on three nodes', async ()
     failed: [],
     uncertain: [],
     reexecuted: [],
+    proof: { by: 'workers', at: job.finishedAt },
     claim: 're-executed at most 0 times in all',
   };
   expect(JSON.parse(verified.stdout)).toEqual(expected);

@@ -67,6 +67,10 @@ export async function dialMysql(
     if (/RSA public key/.test(error.message)) {
       error.message = 'without TLS the password needs server-public-key-path or get-server-public-key=true in the url';
     }
+    const plugin = /unknown plugin (\w+)/.exec(error.message)?.[1];
+    if (plugin !== undefined) {
+      throw withFailure(new Error(`the authentication plugin ${plugin} is not supported; use another user`), 'wrong');
+    }
     throw withFailure(error, isRefused ? 'wrong' : 'away');
   }
 }

@@ -182,7 +182,7 @@ function whyUnindexed(table: string, kind: string, names: readonly string[], ind
   const where = lacking === undefined || lacking.isOwn ? table : part;
   const isOrderedOtherwise = indexes.some((index) => index.relation === lacking?.relation && beginsWith(index, names));
   const how = isOrderedOtherwise ? " in the column's own collation and the default operator class" : '';
-  return `no index of ${where} begins with ${names.join(', ')}${how}, so each batch would read the whole table; create one, or choose another key`;
+  return `no index of ${where} begins with ${names.join(', ')}${how}, so each batch would read the whole table; create one that is not partial, or choose another key`;
 }
 
 function checkPlanned(table: string, columns: readonly KeyColumn[], planned: readonly PlannedColumn[]): void {

@@ -24,6 +24,8 @@ const HAS_SCHEMA_PUBLICATIONS = "SELECT 1 WHERE to_regclass('pg_catalog.pg_publi
 const PUBLICATIONS = 'SELECT pubname AS name FROM pg_publication p WHERE (pubinsert OR pubupdate OR pubdelete) AND';
 const OF_SCHEMA = 'p.oid IN (SELECT pnpubid FROM pg_publication_namespace WHERE pnnspid = ?::oid)';
 
+const MYSQL_SESSION = `SELECT current_user() AS account, database() AS place, @@log_bin AS has_log, @@sql_log_bin AS is_logged`;
+
 /** @throws Error with the SQL that is missing */
 export function checkFence(subject: Subject): Promise<void> {
   const { session } = subject;
@@ -82,14 +84,24 @@ async function checkPublications(
 }
 
 /** MySQL does not list the rights that a user has through roles, so each is tried with a statement that has no effect. */
-async function checkMysql({ session, settings }: Subject): Promise<void> {
-  const [about] = (await session.query('SELECT current_user() AS account, database() AS place')).rows;
+async function checkMysql({ session, settings, table: { schema: own }, refuse, warn }: Subject): Promise<void> {
+  const [about] = (await session.query(MYSQL_SESSION)).rows;
   const account = about?.['account'] ?? '';
   const at = account.lastIndexOf('@');
   const grantee = `${quoted([account.slice(0, at)], 'mysql')}@${quoted([account.slice(at + 1)], 'mysql')}`;
   const schema = quoted([settings.fenceSchema ?? about?.['place'] ?? ''], 'mysql');
   const state = await fenceState(session, settings);
   const creates = mustCreate(state);
+  const place = settings.fenceSchema ?? about?.['place'];
+  if (about?.['has_log'] === '1' && about['is_logged'] === '0' && creates && settings.fenceSchema === null) {
+    const why =
+      'with sql_log_bin off, replicas would not get the tables polaris_fence_*, and would stop at the next job that has it on';
+    refuse('publication', `${why}; name a database that only such jobs use as "fenceSchema"`);
+  } else if (about?.['has_log'] === '1' && about['is_logged'] === '1' && place !== own) {
+    warn(
+      `the progress is in ${place} and the table in ${own}: a replication filter must pass both, or a replica stops or a failover changes rows twice`,
+    );
+  }
   const parts = PARTS.filter((part) => creates || !state.missing.includes(part));
   const uses = parts.flatMap((part) => {
     const table = fenceNames(settings)[part];

@@ -17,7 +17,7 @@ import { cutMistake } from '../syntax/range.ts';
 import { termsOf } from '../syntax/syntax.ts';
 import { checkDurability, checkFence } from './fence.ts';
 import { checkNullKeys, checkPaddedKeys, checkRepeatedKeys } from './keys.ts';
-import { checkRowSecurity, checkSyntax, checkTexts, checkTransactions } from './statements.ts';
+import { checkEmptyRange, checkRowSecurity, checkSyntax, checkTexts, checkTransactions } from './statements.ts';
 import { reading, type Subject, subjectOf } from './subject.ts';
 import { tryStatements } from './trial.ts';
 
@@ -109,6 +109,7 @@ async function checkAll(subject: Subject): Promise<void> {
   });
   await checkSyntax(subject);
   await reading(session, () => checkTexts(subject));
+  await checkEmptyRange(subject);
   const guards = new Guards(settings.guards);
   await guards.checkRights(session).finally(() => guards.close());
   await checkNullKeys(subject);

@@ -7,7 +7,7 @@ import { outerKeys } from '../keys/key-queries.ts';
 import { cutMistake, rangeColumns, rangeMistakes } from '../syntax/range.ts';
 import { bind } from '../syntax/statement.ts';
 import { isSameName, levelsOf, namesIn, type Term, termsOf } from '../syntax/syntax.ts';
-import { keepsColumn, type Write, writesOf } from '../syntax/writes.ts';
+import { keepsColumn, readsOthers, type Write, writesOf } from '../syntax/writes.ts';
 import { fromCheck, type Query, reading, rightRange, type Subject } from './subject.ts';
 import { writtenTables } from './written-tables.ts';
 
@@ -79,6 +79,22 @@ export async function checkSyntax(subject: Subject): Promise<void> {
   }
 }
 
+/** A check such as `SELECT count(*)` returns a row whatever the table has. */
+export async function checkEmptyRange({ session, settings, table, refuse }: Subject): Promise<void> {
+  const outer = settings.check === null ? null : await reading(session, () => outerKeys(session, table));
+  if (settings.check === null || outer === null) return;
+  const { text, values } = bind(settings.check, table, { start: outer[1], end: outer[0] });
+  const select = () => session.query(`${fromCheck('1', text)} LIMIT 1`, values);
+  const found = await reading(session, select, { lockMs: 1_000, statementMs: 1_000 }).catch((thrown) => {
+    if (session.failureOf(thrown) === 'away') throw thrown;
+  });
+  if (!found?.rows.length) return;
+  refuse(
+    'range',
+    'the check returns a row for an empty range, so every row would count as wrong; select the keys of wrong rows, not their number',
+  );
+}
+
 /** The error for a query that the server does not take; or the same error, if it is about the state of the server. */
 export function refusalOf({ session }: Subject, { label }: Query, thrown: unknown): unknown {
   if (!/^(wrong|rows)$/.test(session.failureOf(thrown))) return thrown;
@@ -97,7 +113,8 @@ export async function checkTexts(subject: Subject): Promise<void> {
       const fix = text.includes(' OR ') ? `${rightRange(table)} AND (… OR …)` : rightRange(table);
       (effect === 'omits' ? refuse : repeats)('range', `in ${query.label}, ${text}; write ${fix}`);
     }
-    const cut = cutMistake(query.terms, settings.rowsMax);
+    // `batchRows` says nothing about the rows of other tables.
+    const cut = cutMistake(query.terms, readsOthers(query.terms, table.path.at(-1)) ? Infinity : settings.rowsMax);
     if (cut !== null && query.statement !== settings.check) {
       refuse('range', `in ${query.label}, ${cut}; write ${rightRange(table)}`);
     }

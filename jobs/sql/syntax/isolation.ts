@@ -2,7 +2,8 @@
  * Whether the statements of a batch need more than READ COMMITTED.
  *
  * There each statement sees other rows. A row that the application changes between a copy and the delete behind it would be deleted
- * without being copied. Other batches stay at READ COMMITTED, where they wait for a busy row instead of failing.
+ * without being copied. On MySQL a copy locks nothing there, unlike at the default level of the server, so it would bring back a row
+ * that the application is deleting. Other batches stay at READ COMMITTED, where they wait for a busy row instead of failing.
  */
 import type { Dialect, Statement } from './statement.ts';
 import { isSameName, levelsOf, namesIn, type Term, termsOf } from './syntax.ts';
@@ -11,6 +12,7 @@ import { type Write, writesOf } from './writes.ts';
 /** True if rows may be read without a lock, and changed afterwards. */
 export function needsRepeatableRead(statements: readonly Statement[], dialect: Dialect): boolean {
   const all = statements.map(({ source }) => termsOf(source, dialect));
+  if (dialect === 'mysql' && all.some(isCopy)) return true;
   return all.some(
     (terms, at) => copiesBesideChange(terms) || all.slice(at + 1).some((later) => readsBefore(terms, later)),
   );
@@ -21,7 +23,7 @@ function readsBefore(terms: readonly Term[], later: readonly Term[]): boolean {
   // It only locks rows.
   if (writes.length === 0 && has(terms, 'FOR')) return false;
   // Through a view or a function, a copy can read a table that it does not name.
-  const mayReadAny = isCall(terms) || (writes.some(isInsert) && levelsOf(terms).some((level) => has(level, 'SELECT')));
+  const mayReadAny = isCall(terms) || isCopy(terms);
   if (isCall(later)) return mayReadAny;
   return writesOf(later).some(({ verb, path }) => {
     const table = path.at(-1) ?? '';
@@ -41,6 +43,10 @@ function copiesBesideChange(terms: readonly Term[]): boolean {
 /** A SELECT without a lock is of use only for the functions that it calls. */
 function isCall(terms: readonly Term[]): boolean {
   return writesOf(terms).length === 0 && !has(terms, 'FOR');
+}
+
+function isCopy(terms: readonly Term[]): boolean {
+  return writesOf(terms).some(isInsert) && levelsOf(terms).some((level) => has(level, 'SELECT'));
 }
 
 function isInsert({ verb }: Write): boolean {

@@ -188,7 +188,7 @@ function written({ tokens }: Statement, table: Keyed, bounds: Bounds, place: Com
     if (before === null || row?.operands.length !== columns.length) {
       const key = `(${columns.map(({ quoted }) => quoted).join(', ')})`;
       throw new Error(
-        `the key has ${columns.length} columns; use the parameters only as ${key} >= :start AND ${key} < :end`,
+        `the key has ${columns.length} columns; use the parameters only as ${key} >= :start AND ${key} < :end, or name fewer as "key"`,
       );
     }
     const operator = isIncluded && before.operator === '<' ? '<=' : before.operator;

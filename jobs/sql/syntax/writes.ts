@@ -32,6 +32,24 @@ export function writesOf(terms: readonly Term[]): readonly Write[] {
     .flatMap((statement) => statement.flatMap((_, at) => writesAt(statement, at)));
 }
 
+/** Whether a query may take rows from another table than this one. Its named queries are no tables. */
+export function readsOthers(terms: readonly Term[], table: string | undefined): boolean {
+  const levels = levelsOf(terms);
+  const isNamed = (name: string) =>
+    levels.some((level) =>
+      level.some(
+        ({ path }, at) => isSameName(path[0], name) && level[at + 1]?.word === 'AS' && level[at + 2]?.word === '(',
+      ),
+    );
+  const from = (level: readonly Term[], at: number) =>
+    splitAt(level.slice(at + 1), /^(WHERE|SET|GROUP|ORDER|LIMIT|RETURNING)$/)[0] ?? [];
+  const begins = (level: readonly Term[], at: number) =>
+    /^(FROM|UPDATE)$/.test(level[at]?.word ?? '') && !/^(FOR|KEY|DO|DISTINCT)$/.test(level[at - 1]?.word ?? '');
+  return levels
+    .flatMap((level) => level.flatMap((_, at) => (begins(level, at) ? sourcesOf(from(level, at)) : [])))
+    .some(({ path }) => !isSameName(path.at(-1), table) && !isNamed(path[0] ?? ''));
+}
+
 /** Whether an UPDATE has `SET column = column`. */
 export function keepsColumn(terms: readonly Term[], column: string): boolean {
   const [, ...tails] = splitAt(terms, /^SET$/);

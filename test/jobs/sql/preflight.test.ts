@@ -178,6 +178,20 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
     expect(await verdict(`${BUMP} ${RANGE}`, { check: `SELECT id FROM t WHERE ${RANGE} LIMIT 1` })).toBe('accepted');
   });
 
+  test('a LIMIT beside another table and a check that counts are refused', async () => {
+    const copy = (from: string) =>
+      verdict(`INSERT INTO copies SELECT t.id, 1 FROM ${from} WHERE t.id >= :start AND t.id < :end LIMIT 100`, {
+        batchRows: 100,
+      });
+    expect(await copy('t')).toBe('accepted');
+    expect(await copy('t, copies')).toMatch(/^refused.*LIMIT 100 leaves out/);
+    expect(await copy('t JOIN copies c ON c.id = t.id')).toMatch(/^refused.*LIMIT 100 leaves out/);
+    const check = `SELECT count(*) FROM t WHERE ${RANGE} AND n <> 1`;
+    expect(await verdict(`${BUMP} ${RANGE}`, { check })).toMatch(
+      /^refused: the check returns a row for an empty range/,
+    );
+  });
+
   test('job set refuses batchRows above the LIMIT of a statement', () => {
     const metadata = {
       url: db().url,

@@ -34,6 +34,13 @@ test.each([
   expect(needsRepeatableRead(statements, 'postgres')).toBe(isNeeded);
 });
 
+test('on MySQL each copy locks what it reads', () => {
+  const isNeeded = (statement: string) =>
+    needsRepeatableRead(readSettings({ url: 'mysql://u@h/d', table: 't', statement }).statements, 'mysql');
+  expect(isNeeded(`INSERT IGNORE INTO a SELECT * FROM t WHERE ${RANGE}`)).toBe(true);
+  expect(isNeeded(`UPDATE t SET n = 1 WHERE ${RANGE}`)).toBe(false);
+});
+
 describe.for(SERVERS)('$name', (entry) => {
   const isPostgres = entry.kind === 'postgres';
   const onAll = test.skipIf(entry.program === null);

@@ -89,6 +89,21 @@ test('a name is looked for as it is written, and then in lower case unless it is
   for (const wrong of ['', 'a.', '.a', '"a', '"a"b']) expect(() => parseName(wrong, 'table')).toThrow('is not a name');
 });
 
+test('a fixed cost above the target is shared by many rows, and slow rows stay few', () => {
+  const rowsPerBatch = (cost: (rows: number) => number) => {
+    const size = new BatchSize({ targetMs: 50, rowsMax: 1e6, limitMs: 2_000 });
+    let all = 0;
+    for (let batch = 0; batch < 500; batch++) {
+      all += size.rows;
+      size.took(cost(size.rows), true);
+    }
+    return all / 500;
+  };
+  expect(rowsPerBatch((rows) => 300 + rows / 100)).toBeGreaterThan(10_000);
+  expect(rowsPerBatch((rows) => 60 + rows / 100)).toBeGreaterThan(1_000);
+  expect(rowsPerBatch((rows) => 300 * rows)).toBeLessThan(5);
+});
+
 test('batches grow until a statement takes its time, and shrink at once when it takes longer', () => {
   const size = new BatchSize({ targetMs: 1_000, rowsMax: 50_000 });
   const rows = () => size.rows;
