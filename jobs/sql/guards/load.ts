@@ -10,7 +10,7 @@ const LOCK_WAITS = {
   mysql: `SELECT count(CASE WHEN state LIKE 'Waiting for % lock' THEN 1 END) AS found, count(*) AS running
     FROM information_schema.processlist WHERE command <> 'Sleep' AND id <> connection_id()`,
 };
-/** Not from `innodb_trx`, which InnoDB refreshes only if nobody has read it for 0.1 s. */
+/** Not from `innodb_trx`, which InnoDB refreshes only if no client has read it for 0.1 s. */
 const ROW_LOCK_WAITS = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'";
 const ACTIVE = {
   postgres: `SELECT count(*) AS found FROM pg_stat_activity WHERE state = 'active' AND backend_type = 'client backend'

@@ -230,7 +230,7 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
   test('the metadata of a planned job can be submitted again, and gets a plan of its own', async () => {
     const { metadata } = await planLease({ url: db().url, table: 't', statement: `${BUMP} ${RANGE}` });
     const again = { ...metadata, key: 'place', statement: `${BUMP} place >= :start AND place < :end` };
-    const plan = await new SqlPlan().plan({ id: 'again', metadata: again, log: () => {} });
+    const plan = await new SqlPlan().plan({ id: 'again', metadata: again, datasets: null as never, log: () => {} });
     expect(plan).toMatchObject({ start: 1, end: ROWS + 1, metadata: { planned: { key: [{ name: 'place' }] } } });
   });
 
