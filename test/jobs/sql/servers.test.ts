@@ -136,7 +136,7 @@ describe.for(SERVERS)('$name', (entry) => {
     const job = { ...(await create('lagging')), lagMax: 1 };
     const [down] = await takePorts(1);
     await submit({ ...job, replicas: [server.url, server.url.replace(`${server.port}`, `${down}`)] });
-    await expect(submit({ ...job, replicas: [server.url, as('no client')] })).rejects.toThrow(/replicas\[1\].*nobody/);
+    await expect(submit({ ...job, replicas: [server.url, as('stranger')] })).rejects.toThrow(/replicas\[1\].*stranger/);
   });
 
   onMaria('a job runs with sql_mode ORACLE', async () => {
