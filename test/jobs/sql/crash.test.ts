@@ -4,18 +4,17 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { postgresBinDir, startPostgres } from '../../../chaos/servers.ts';
 import { parseAddress } from '../../../jobs/sql/connection/address.ts';
 import { connect } from '../../../jobs/sql/connection/connect.ts';
 import { must } from '../../../src/base/assert.ts';
+import { startFront } from './faults-front.ts';
 import { runLease } from './leases.ts';
 
 const ROWS = 1_000;
 /** In the last of ten batches: the first five are on the disk, the others are not. */
-const SLOW_ROW = 950;
-const POLL_MS = 20;
+const LOCKED_ROW = 950;
 
 test.skipIf(postgresBinDir() === null)('each row is changed once when the server crashes', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'polaris-sql-'));
@@ -29,33 +28,31 @@ test.skipIf(postgresBinDir() === null)('each row is changed once when the server
   try {
     await query('CREATE TABLE rows_left (id int PRIMARY KEY, n int NOT NULL)');
     await query(`INSERT INTO rows_left SELECT i, 0 FROM generate_series(1, ${ROWS}) i`);
-    const { rows } = await query("SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'");
-    const writer = Number(must(rows[0]?.['pid'], 'the server has a process that writes its log'));
-    process.kill(writer, 'SIGSTOP');
-    const isSlow = `CASE WHEN id = ${SLOW_ROW} THEN pg_sleep(0.3) IS NOT NULL ELSE true END`;
-    const statement = `UPDATE rows_left SET n = n + 1 WHERE id >= :start AND id < :end AND ${isSlow}`;
-    const lease = {
-      job: 'crashed',
-      end: ROWS + 1,
-      metadata: { url: server.url, table: 'rows_left', statement, batchRows: 100 },
-    };
-    const working = runLease({ ...lease, start: 1 });
-    const sleeping = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
-    while ((await query(sleeping)).count === 0) await sleep(POLL_MS);
+    const writerPid = async () =>
+      (await query("SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'")).rows[0]?.['pid'];
+    const writer = must(await writerPid(), 'the server has a process that writes its log');
+    process.kill(Number(writer), 'SIGSTOP');
+    const holder = await connect(parseAddress(server.url));
+    onTestFinished(() => holder.close());
+    await holder.begin({ lockMs: 60_000, statementMs: 60_000, idleMs: 60_000 });
+    await holder.query(`SELECT 1 FROM rows_left WHERE id = ${LOCKED_ROW} FOR UPDATE`);
+    const statement = 'UPDATE rows_left SET n = n + 1 WHERE id >= :start AND id < :end';
+    const metadata = { url: server.url, table: 'rows_left', statement, batchRows: 100 };
+    const lease = { job: 'crashed', end: ROWS + 1, metadata };
+    // The first lease must not connect again, and repair the loss before it is seen.
+    const front = await startFront(server.port);
+    const url = server.url.replace(`:${server.port}/`, `:${front.port}/`);
+    const working = runLease({ ...lease, start: 1, metadata: { ...metadata, url } });
+    const waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event_type = 'Lock'";
+    await expect.poll(async () => (await query(waiting)).count).toBeGreaterThan(0);
+    front.stop();
+    const { cursor } = await working;
     const before = await changed();
     // The server ends all its processes, and recovers from its disk.
-    process.kill(writer, 'SIGKILL');
-    let { cursor } = await working;
-    let lost: number | null = null;
-    for (let epoch = 2; cursor < lease.end; epoch++) {
-      lost ??= await changed().then(
-        (left) => before - left,
-        () => null,
-      );
-      if (lost === null) await sleep(POLL_MS);
-      else ({ cursor } = await runLease({ ...lease, epoch, start: cursor }));
-    }
-    expect(lost).toBeGreaterThan(0);
+    process.kill(Number(writer), 'SIGKILL');
+    await expect.poll(async () => (await writerPid().catch(() => null)) ?? writer).not.toBe(writer);
+    expect(await changed()).toBeLessThan(before);
+    expect(await runLease({ ...lease, epoch: 2, start: cursor })).toMatchObject({ error: null, cursor: lease.end });
     expect((await query('SELECT n, count(*) AS found FROM rows_left GROUP BY n')).rows).toEqual([
       { n: '1', found: `${ROWS}` },
     ]);
