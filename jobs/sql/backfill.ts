@@ -13,6 +13,7 @@ import { errorText, PolarisError } from '../../src/base/errors.ts';
 import type { Point, Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { runBatch, WrongRows } from './batch-run.ts';
+import { SLOW_FIX } from './batch-size.ts';
 import { type Batch, Batches } from './batches.ts';
 import { connect } from './connection/connect.ts';
 import { databaseAway, type Limits, type Session } from './connection/session.ts';
@@ -41,8 +42,9 @@ const SYNC_MS = 500;
 /** More wrong rows in a row blame the statement or the check. A first task has 16 points. */
 const WRONG_ROWS_MAX = 9;
 
-/** The last job of this thread whose log has the warning. */
+/** The last jobs of this thread whose logs have the warnings about the password, and about slow rows. */
 let warnedJob: string | null = null;
+let stuckJob: string | null = null;
 
 export async function work(task: TaskContext<SqlMetadata>): Promise<void> {
   const settings = readSettings(task.metadata);
@@ -281,6 +283,10 @@ class Backfill {
   async #run({ session, table }: Ready, bounds: Bounds, isFull: boolean): Promise<number> {
     const { changed, ms } = await runBatch(session, this.#settings, table, bounds);
     this.#pace.size.took(ms, isFull);
+    if (isFull && this.#pace.size.isStuck && stuckJob !== this.#task.job) {
+      stuckJob = this.#task.job;
+      this.#task.log(`a batch of one row takes ${Math.round(ms)} ms, so batches do not grow; ${SLOW_FIX}`);
+    }
     if (changed > 0) this.#pace.streak.wrongRows = 0;
     return changed;
   }

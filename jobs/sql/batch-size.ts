@@ -15,6 +15,8 @@ const FIXED_BATCHES = 100;
 /** Of the time after which a statement is cancelled, the share that a raised target may have. */
 const LIMIT_SHARE = 0.75;
 
+export const SLOW_FIX = 'if each statement reads a whole table, create the index that it lacks, or raise batchSeconds';
+
 export interface SizeOptions {
   readonly targetMs: number;
   readonly rowsMax: number;
@@ -36,6 +38,11 @@ export class BatchSize {
 
   get rows(): number {
     return this.#rows;
+  }
+
+  /** Whether single rows take so long that batches cannot grow. */
+  get isStuck(): boolean {
+    return this.#rows === 1 && this.#fixed.batches > 0;
   }
 
   /** @param isFull whether the statement had as many rows as were asked for. */

@@ -34,20 +34,20 @@ export function writesOf(terms: readonly Term[]): readonly Write[] {
 
 /** Whether a query may take rows from another table than this one. Its named queries are no tables. */
 export function readsOthers(terms: readonly Term[], table: string | undefined): boolean {
-  const levels = levelsOf(terms);
-  const isNamed = (name: string) =>
-    levels.some((level) =>
-      level.some(
-        ({ path }, at) => isSameName(path[0], name) && level[at + 1]?.word === 'AS' && level[at + 2]?.word === '(',
-      ),
-    );
-  const from = (level: readonly Term[], at: number) =>
-    splitAt(level.slice(at + 1), /^(WHERE|SET|GROUP|ORDER|LIMIT|RETURNING)$/)[0] ?? [];
-  const begins = (level: readonly Term[], at: number) =>
-    /^(FROM|UPDATE)$/.test(level[at]?.word ?? '') && !/^(FOR|KEY|DO|DISTINCT)$/.test(level[at - 1]?.word ?? '');
-  return levels
-    .flatMap((level) => level.flatMap((_, at) => (begins(level, at) ? sourcesOf(from(level, at)) : [])))
-    .some(({ path }) => !isSameName(path.at(-1), table) && !isNamed(path[0] ?? ''));
+  // The FROM of a function such as `extract` is in no query.
+  const queries = levelsOf(terms).filter((level) => level.some(({ word }) => /^(SELECT|UPDATE|DELETE)$/.test(word)));
+  const named = queries.flatMap((level) =>
+    level.filter((_, at) => level[at + 1]?.word === 'AS' && /^(\(|NOT|MATERIALIZED)$/.test(level[at + 2]?.word ?? '')),
+  );
+  const known = [table, ...named.map(({ path }) => path[0])];
+  const sourcesAt = (level: readonly Term[], at: number): readonly Source[] => {
+    if (!/^(FROM|UPDATE)$/.test(level[at]?.word ?? '') || /^(FOR|KEY|DO|DISTINCT)$/.test(level[at - 1]?.word ?? ''))
+      return [];
+    return sourcesOf(splitAt(level.slice(at + 1), /^(WHERE|SET|GROUP|ORDER|LIMIT|RETURNING)$/)[0] ?? []);
+  };
+  return queries
+    .flatMap((level) => level.flatMap((_, at) => sourcesAt(level, at)))
+    .some(({ path }) => !known.some((name) => isSameName(name, path.at(-1))));
 }
 
 /** Whether an UPDATE has `SET column = column`. */

@@ -263,12 +263,13 @@ describe.each(ALL_SERVERS)('$name', (server) => {
     const [session, settings] = [await db().session(), readSettings(metadata)];
     const hourMs = 3_600_000;
     const far = new Proxy(session, {
-      get: (_, name: 'query' | 'change' | 'roundTripMs') =>
-        name === 'roundTripMs' ? hourMs : session[name].bind(session),
+      get: (_, name: 'query' | 'change' | 'roundTripMs' | 'dialect') =>
+        name === 'roundTripMs' ? hourMs : name === 'dialect' ? session.dialect : session[name].bind(session),
     });
     const { ms } = await runBatch(far, settings, await findTable(session, settings), { start: ['0'], end: ['50'] });
     session.close();
-    expect(Math.round(ms / hourMs)).toBe(-2);
+    // PostgreSQL has one more, for deferred constraints.
+    expect(Math.round(ms / hourMs)).toBe(session.dialect === 'postgres' ? -3 : -2);
   });
 
   it('the next task has the sizes and the pause of its own metadata', async () => {

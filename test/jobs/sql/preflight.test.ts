@@ -184,6 +184,7 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
         batchRows: 100,
       });
     expect(await copy('t')).toBe('accepted');
+    expect(await copy('t JOIN t u ON u.place <= 3')).toMatch(/^refused.*its LIMIT leaves out rows/);
     expect(await copy('t, copies')).toMatch(/^refused.*LIMIT 100 leaves out/);
     expect(await copy('t JOIN copies c ON c.id = t.id')).toMatch(/^refused.*LIMIT 100 leaves out/);
     const check = `SELECT count(*) FROM t WHERE ${RANGE} AND n <> 1`;

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { cutMistake, rangeColumns, rangeMistakes } from '../../../jobs/sql/syntax/range.ts';
 import type { Dialect } from '../../../jobs/sql/syntax/statement.ts';
 import { termsOf } from '../../../jobs/sql/syntax/syntax.ts';
-import { viewedTables, writesOf } from '../../../jobs/sql/syntax/writes.ts';
+import { readsOthers, viewedTables, writesOf } from '../../../jobs/sql/syntax/writes.ts';
 
 const RANGE = 'id >= :start AND id < :end';
 const where = (condition: string) => termsOf(`UPDATE t SET n = 1 WHERE ${condition}`, 'postgres');
@@ -77,4 +77,13 @@ test.each<[Dialect, string, readonly string[]]>([
 test('a view has the tables of its FROM, and not those of its subqueries', () => {
   const text = 'select (select 1 from `x`) AS `a` from (`d`.`t` join `d`.`u` on((1))) where exists(select 1 from `y`)';
   expect(viewedTables(termsOf(text, 'mysql')).map(String)).toEqual(['d,t', 'd,u']);
+});
+
+test.each([
+  [false, 'WITH b AS MATERIALIZED (SELECT id FROM t) UPDATE t SET y = extract(year FROM at) FROM b'],
+  [false, 'INSERT INTO u SELECT a IS DISTINCT FROM b FROM s.t FOR UPDATE OF t'],
+  [true, 'UPDATE u SET n = 1 WHERE id IN (SELECT id FROM t)'],
+  [true, 'DELETE FROM t WHERE id IN (SELECT t.id FROM t LEFT JOIN u ON a)'],
+])('it is %s that %s reads another table than t', (isSo, text) => {
+  expect(readsOthers(termsOf(text, 'postgres'), 't')).toBe(isSo);
 });

@@ -102,6 +102,12 @@ test('a fixed cost above the target is shared by many rows, and slow rows stay f
   expect(rowsPerBatch((rows) => 300 + rows / 100)).toBeGreaterThan(10_000);
   expect(rowsPerBatch((rows) => 60 + rows / 100)).toBeGreaterThan(1_000);
   expect(rowsPerBatch((rows) => 300 * rows)).toBeLessThan(5);
+  const size = new BatchSize({ targetMs: 50, rowsMax: 1e6, limitMs: 2_000 }, 1);
+  const isStuck = [1_700, 1_700, 400].map((ms) => {
+    size.took(ms, true);
+    return size.isStuck;
+  });
+  expect(isStuck).toEqual([false, true, false]);
 });
 
 test('batches grow until a statement takes its time, and shrink at once when it takes longer', () => {
