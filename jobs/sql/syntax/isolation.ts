@@ -2,8 +2,8 @@
  * Whether the statements of a batch need more than READ COMMITTED.
  *
  * There each statement sees other rows. A row that the application changes between a copy and the delete behind it would be deleted
- * without being copied. On MySQL a copy locks nothing there, unlike at the default level of the server, so it would bring back a row
- * that the application is deleting. Other batches stay at READ COMMITTED, where they wait for a busy row instead of failing.
+ * without being copied. On MySQL a SELECT within a write locks nothing there, unlike at the default level of the server, so it would
+ * bring back a row that the application is deleting, or an old value. Other batches stay at READ COMMITTED, where they wait for a busy row instead of failing.
  */
 import type { Dialect, Statement } from './statement.ts';
 import { isSameName, levelsOf, namesIn, type Term, termsOf } from './syntax.ts';
@@ -12,7 +12,7 @@ import { type Write, writesOf } from './writes.ts';
 /** True if rows may be read without a lock, and changed afterwards. */
 export function needsRepeatableRead(statements: readonly Statement[], dialect: Dialect): boolean {
   const all = statements.map(({ source }) => termsOf(source, dialect));
-  if (dialect === 'mysql' && all.some(isCopy)) return true;
+  if (dialect === 'mysql' && all.some(writesSelected)) return true;
   return all.some(
     (terms, at) => copiesBesideChange(terms) || all.slice(at + 1).some((later) => readsBefore(terms, later)),
   );
@@ -45,8 +45,12 @@ function isCall(terms: readonly Term[]): boolean {
   return writesOf(terms).length === 0 && !has(terms, 'FOR');
 }
 
+function writesSelected(terms: readonly Term[]): boolean {
+  return writesOf(terms).length > 0 && levelsOf(terms).some((level) => has(level, 'SELECT'));
+}
+
 function isCopy(terms: readonly Term[]): boolean {
-  return writesOf(terms).some(isInsert) && levelsOf(terms).some((level) => has(level, 'SELECT'));
+  return writesOf(terms).some(isInsert) && writesSelected(terms);
 }
 
 function isInsert({ verb }: Write): boolean {

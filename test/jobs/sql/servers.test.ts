@@ -34,10 +34,11 @@ test.each([
   expect(needsRepeatableRead(statements, 'postgres')).toBe(isNeeded);
 });
 
-test('on MySQL each copy locks what it reads', () => {
+test('on MySQL each write locks what it selects', () => {
   const isNeeded = (statement: string) =>
     needsRepeatableRead(readSettings({ url: 'mysql://u@h/d', table: 't', statement }).statements, 'mysql');
   expect(isNeeded(`INSERT IGNORE INTO a SELECT * FROM t WHERE ${RANGE}`)).toBe(true);
+  expect(isNeeded(`UPDATE t SET n = (SELECT count(*) FROM o WHERE o.t = t.id) WHERE ${RANGE}`)).toBe(true);
   expect(isNeeded(`UPDATE t SET n = 1 WHERE ${RANGE}`)).toBe(false);
 });
 
