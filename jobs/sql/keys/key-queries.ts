@@ -82,7 +82,7 @@ export async function keysOf(
   return slices.map((_, at) => rows.filter((row) => row['slice_index'] === String(at)).map((row) => keyOf(table, row)));
 }
 
-/** The least and the greatest key within bounds, or of the table; null if there is no row. */
+/** Minimum and maximum key within the bounds, or of the whole table without bounds; null if there are no rows. */
 export async function outerKeys(
   session: Session,
   table: Table,

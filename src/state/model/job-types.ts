@@ -154,7 +154,7 @@ export interface JobSpec {
   readonly partitions?: number;
   /** No task is granted before that step is committed. Until its plan, a job has the range [0, 0). Absent: none is left. */
   readonly awaits?: StartStep;
-  /** The protocol version that a node needs to get its tasks. Absent: any. */
+  /** Minimum protocol version of a worker that may run its tasks. If absent, any worker may. */
   readonly workerProtocol?: number;
   /** The metadata of the submit, by which a second submit is compared. Absent: `metadata` has not changed. */
   readonly submittedMetadata?: string;
