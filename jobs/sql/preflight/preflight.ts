@@ -32,6 +32,9 @@ export async function preflight(job: StartingJob<SqlMetadata>): Promise<void> {
       'a job without "statement" only checks, and keeps no progress in the database; add --delivery at-least-once',
     );
   }
+  if (job.range !== null && (job.metadata.planned?.points ?? 'plain') !== 'plain') {
+    throw new Error('with "planned" of another job, --start and --end would not be values of the key; remove it');
+  }
   const deadline = performance.now() + PREFLIGHT_MS;
   const warnings = new Set<string>();
   const warn = (text: string) => {

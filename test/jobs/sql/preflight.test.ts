@@ -235,6 +235,13 @@ describe.each(ALL_SERVERS.filter(({ isAbsent }) => !isAbsent))('$name', (server)
     expect(plan).toMatchObject({ start: 1, end: ROWS + 1, metadata: { planned: { key: [{ name: 'place' }] } } });
   });
 
+  test('a range is refused with the plan of another job, unless its points are the keys', async () => {
+    const run = (planned: NonNullable<SqlMetadata['planned']>) =>
+      verdict(`${BUMP} ${RANGE}`, { planned, range: { start: 1, end: 101 } });
+    expect(await run({ points: 'steps', first: '7', last: '10500', step: '9' })).toMatch(/^refused: with "planned"/);
+    expect(await run({ points: 'plain' })).toBe('accepted');
+  });
+
   test('a bad row and a locked row refuse nothing', async () => {
     await create('rough');
     await sql('UPDATE rough SET n = 4 WHERE id = 7');
