@@ -1,7 +1,7 @@
 /**
- * The text of a SERVICE_UNAVAILABLE error for a service that asked to wait, as HTTP does with `Retry-After`.
+ * A service that asks to wait: how long its HTTP answer asks for, and the text of the SERVICE_UNAVAILABLE error that says so.
  *
- * The time is part of the text, so no message needs a field for it. A leader of an older version treats it as an outage: it shows
+ * The time is part of that text, so no message needs a field for it. A leader of an older version treats it as an outage: it shows
  * the text and retries at its own intervals.
  */
 
@@ -29,4 +29,99 @@ export function readRetryAfter(text: string): RetryAfter | null {
   if (prefix === undefined) return null;
   const ms = Math.min(Math.max(Number(seconds) * 1_000, RETRY_AFTER_MS_MIN), RETRY_AFTER_MS_MAX);
   return { ms, reason: text.slice(prefix.length) || 'a service asked to wait' };
+}
+
+/** By name in lower case, as Node gives them. */
+export type AnswerHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
+
+/**
+ * How long an HTTP answer asks to wait, at most RETRY_AFTER_MS_MAX; null when it names no time in the future.
+ *
+ * `Retry-After` counts with any status. Many services send the reset time of a quota with every answer, so that counts only if
+ * the quota is used up, or with a 429 that does not say what is left. Of several quotas, the last reset counts.
+ *
+ * @param now epoch ms. Dates are compared with the header `Date` if there is one, since that is the clock they were made with.
+ */
+export function askedWaitMs(status: number, headers: AnswerHeaders, now: number): number | null {
+  const header = (name: string) => [headers[name] ?? []].flat().join(', ').trim();
+  const sentAt = httpDate(header('date'), now) ?? now;
+  const retryAfter = header('retry-after');
+  const resets = quotasOf(Object.keys(headers), header)
+    .filter(({ remaining }) => (remaining === null ? status === 429 : remaining <= 0))
+    .map(({ reset }) => resetMs(reset, sentAt) ?? 0);
+  const ms = [
+    decimal(header('retry-after-ms')),
+    decimal(header('x-ms-retry-after-ms')),
+    resetMs(retryAfter, sentAt),
+    Math.max(0, ...resets),
+  ].find((candidate) => candidate !== null && candidate > 0);
+  return ms === undefined || ms === null ? null : Math.min(ms, RETRY_AFTER_MS_MAX);
+}
+
+interface Quota {
+  /** Null if the answer does not say. */
+  readonly remaining: number | null;
+  readonly reset: string;
+}
+
+/** Such as `RateLimit-Reset`, `X-Rate-Limit-Reset`, `X-RateLimit-Reset-After` and `x-ratelimit-reset-tokens`. */
+const RESET_HEADER = /rate-?limit.*-reset/;
+
+function quotasOf(names: readonly string[], header: (name: string) => string): readonly Quota[] {
+  const named = names
+    .filter((name) => RESET_HEADER.test(name))
+    .map((name) => ({
+      remaining: decimal(header(name.replace(/-reset(-after|-ms)?/, '-remaining')).replace(/^-\d+$/, '0')),
+      reset: name.endsWith('-ms') ? `${header(name)}ms` : header(name),
+    }));
+  // draft-ietf-httpapi-ratelimit-headers: `remaining=0, reset=30` up to its version 7, then a list of `"name";r=0;t=30`.
+  const field = header('ratelimit').replace(/"[^"]*"/g, '');
+  const listed = (/\breset=/.test(field) ? [field] : field.split(',')).map((item) => ({
+    remaining: decimal(/\b(?:r|remaining)=(\d+)/.exec(item)?.[1] ?? ''),
+    reset: /\b(?:t|reset)=([\d.]+)/.exec(item)?.[1] ?? '',
+  }));
+  return [...named, ...listed];
+}
+
+/** From here on a number is seconds since 1970, and from a thousand times as much milliseconds: no wait is 31 years long. */
+const EPOCH_SECONDS_MIN = 1e9;
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
+const DURATION = /^(?:\d+(?:\.\d+)?(?:ms|s|m|h))+$/;
+const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:?\d\d)$/;
+
+/** Time until seconds, a time since 1970, a duration such as `6m0s`, or a date. */
+function resetMs(text: string, sentAt: number): number | null {
+  const number = decimal(text);
+  if (number !== null && number < EPOCH_SECONDS_MIN) return number * 1_000;
+  if (number !== null) return (number < EPOCH_SECONDS_MIN * 1_000 ? number * 1_000 : number) - sentAt;
+  if (DURATION.test(text)) {
+    const parts = [...text.matchAll(/([\d.]+)([a-z]+)/g)];
+    return parts.reduce((sum, [, count, unit = '']) => sum + Number(count) * (UNIT_MS[unit] ?? 0), 0);
+  }
+  const date = RFC_3339.test(text) ? Date.parse(text) : httpDate(text, sentAt);
+  return date === null || Number.isNaN(date) ? null : date - sentAt;
+}
+
+function decimal(text: string): number | null {
+  return /^\d+(\.\d+)?$/.test(text) ? Number(text) : null;
+}
+
+const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
+/** RFC 9110, 5.6.7: IMF-fixdate and RFC 850, also with an offset in place of GMT; asctime, which is GMT without saying so. */
+const HTTP_DATES = [
+  /^[a-z]+, (?<day>\d\d?)[ -](?<month>[a-z]{3})[ -](?<year>\d{4}|\d\d) (?<time>\d\d:\d\d:\d\d) (?:GMT|UTC|(?<offset>[+-]\d{4}))$/i,
+  /^[a-z]{3} (?<month>[a-z]{3}) +(?<day>\d\d?) (?<time>\d\d:\d\d:\d\d) (?<year>\d{4})$/i,
+];
+
+/** Epoch ms. `Date.parse` alone would read asctime in the local zone, and take many other texts for dates. */
+function httpDate(text: string, now: number): number | null {
+  const parts = HTTP_DATES.map((form) => form.exec(text)?.groups).find((groups) => groups !== undefined);
+  if (parts === undefined) return null;
+  const { day = '', month = '', year = '', time, offset = '+0000' } = parts;
+  // A year of two digits is the one nearest to now.
+  const century = year.length === 2 ? Math.round((new Date(now).getUTCFullYear() - Number(year)) / 100) * 100 : 0;
+  const date = [century + Number(year), MONTHS.indexOf(month.toLowerCase()) + 1, day];
+  const zone = `${offset.slice(0, 3)}:${offset.slice(3)}`;
+  const ms = Date.parse(`${date.map((part) => String(part).padStart(2, '0')).join('-')}T${time}${zone}`);
+  return Number.isNaN(ms) ? null : ms;
 }
