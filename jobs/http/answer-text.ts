@@ -1,7 +1,9 @@
 /**
  * The text of an answer: decompressed, and decoded with its own character set.
  */
+
 import { brotliDecompressSync, gunzipSync, inflateSync } from 'node:zlib';
+import { abridged } from '../../src/base/cut-text.ts';
 import { ANSWER_BYTES_MAX, type Answer } from './exchange.ts';
 
 /** What `Accept-Encoding` offers. */
@@ -53,5 +55,5 @@ export function excerptOf(answer: Pick<Answer, 'headers' | 'body'>): string {
   }
   if (/html/i.test(answer.headers['content-type'] ?? '')) text = /<title>([^<]*)/i.exec(text)?.[1] ?? '';
   const line = text.replace(/\s+/g, ' ').trim();
-  return line.length > EXCERPT_CHARACTERS ? `${line.slice(0, EXCERPT_CHARACTERS)}…` : line;
+  return abridged(line, EXCERPT_CHARACTERS);
 }

@@ -1,6 +1,7 @@
 /**
  * A dry run: shows the first requests of a job as they would be sent, with secrets masked.
  */
+import { headOf } from '../../src/base/cut-text.ts';
 import type { Range } from '../../src/base/types.ts';
 import type { Call } from './calls.ts';
 
@@ -12,7 +13,7 @@ const BODY_CHARACTERS = 2_000;
 /** The lines of one request, and an empty one after it. */
 export function describeCall({ method, url, headers, body }: Call): readonly string[] {
   const text = body?.toString() ?? '';
-  const shown = text.length > BODY_CHARACTERS ? `${text.slice(0, BODY_CHARACTERS)}… (${text.length} characters)` : text;
+  const shown = text.length > BODY_CHARACTERS ? `${headOf(text, BODY_CHARACTERS)}… (${text.length} characters)` : text;
   return [
     `${method} ${url.href}`,
     ...Object.entries(headers).map(([name, value]) => `${name}: ${Buffer.from(value, 'latin1')}`),

@@ -4,9 +4,11 @@
  *
  * Invariant: a key is emitted while its point is being worked, so the result has it once, however often a task is repeated.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Field, Schema, Utf8 } from 'apache-arrow';
 import { must } from '../../src/base/assert.ts';
+import { headOf } from '../../src/base/cut-text.ts';
 import { errorText, PolarisError } from '../../src/base/errors.ts';
 import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
@@ -144,7 +146,7 @@ class Checker {
 
   #emit(rows: readonly Row[]): Promise<void> {
     const names = Object.keys(rows[0] ?? {});
-    const textOf = (value: string | null = null) => (this.#hasKey ? value : (value?.slice(0, VALUE_MAX) ?? null));
+    const textOf = (value: string | null = null) => (this.#hasKey || value === null ? value : headOf(value, VALUE_MAX));
     const columnOf = (name: string) => rows.map((row) => textOf(row[name]));
     const schema = new Schema(names.map((name) => new Field(name, new Utf8(), true)));
     const columns = names.map((name) => dataOf(new Utf8(), columnOf(name)));

@@ -1,6 +1,7 @@
 /**
  * Lists of points as text, such as `1,5,9:100:10`: points, half-open ranges, and ranges with a step.
  */
+import { headOf } from '../base/cut-text.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { Range } from '../base/types.ts';
 import {
@@ -59,7 +60,7 @@ export function readPointFile(text: string): PointList {
       lines[items.length - 1] = at + 1;
     }
   }
-  return listOf(items, (item, at) => `line ${lines[at]}: "${item.slice(0, 60)}"`);
+  return listOf(items, (item, at) => `line ${lines[at]}: "${headOf(item, 60)}"`);
 }
 
 function unquoted(word: string): string {

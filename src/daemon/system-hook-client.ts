@@ -5,8 +5,10 @@
  * exits. It must not inherit the files of the node: LevelDB opens them without O_CLOEXEC, and a command that wrote to the
  * wrong descriptor would write into the log. So each inherited descriptor is replaced with /dev/null.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, fstatSync, openSync, readdirSync } from 'node:fs';
+import { decodeCut } from '../base/cut-text.ts';
 import { errorText } from '../base/errors.ts';
 import { PIPES_CLOSE_MS } from '../base/limits.ts';
 import { KIB } from '../base/units.ts';
@@ -142,7 +144,7 @@ class TextStart {
   }
 
   get text(): string {
-    return Buffer.concat(this.#parts).toString('utf8');
+    return decodeCut(Buffer.concat(this.#parts));
   }
 
   add(part: Uint8Array): void {

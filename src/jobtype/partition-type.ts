@@ -1,6 +1,7 @@
 /**
  * Finds the `Partition` among the exports of a job type, and checks what it declares.
  */
+import { abridged } from '../base/cut-text.ts';
 import { hashedPartition } from '../data/keyed/key-hash.ts';
 import type { Routing } from '../data/keyed/routing.ts';
 import { PARTITIONS_MAX } from '../state/model/partition-types.ts';
@@ -62,7 +63,7 @@ export function requirePartitions(found: PartitionType | null, ofJob: number | u
 }
 
 export function shownKey(key: string): string {
-  return JSON.stringify(key.length > 40 ? `${key.slice(0, 40)}…` : key);
+  return JSON.stringify(abridged(key, 40));
 }
 
 /** `apply` alone does not tell: it is a usual name for helpers, and for methods of a `Client`. */

@@ -6,9 +6,11 @@
  *
  * Invariant: when the promise settles, the process has ended.
  */
+
 import { type ChildProcess, fork } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { availableCores } from '../base/available-cores.ts';
+import { headOf } from '../base/cut-text.ts';
 import { PolarisError } from '../base/errors.ts';
 import {
   HOST_MEMORY_CHECK_MS,
@@ -126,7 +128,7 @@ function outcomeOf(report: EngineReport, { resultPath, limits }: EngineRun): Pol
       if (sizeOf(resultPath) <= limits.resultBytes) return 'done';
       return new PolarisError('QUERY_TOO_LARGE', resultExcess(limits));
     case 'rejected':
-      return new PolarisError('BAD_QUERY', String(report.text).slice(0, 2 * QUERY_ERROR_CHARACTERS_MAX));
+      return new PolarisError('BAD_QUERY', headOf(String(report.text), 2 * QUERY_ERROR_CHARACTERS_MAX));
     case 'no-engine':
       return new PolarisError('NO_QUERY_ENGINE', report.text);
     default:

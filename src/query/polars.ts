@@ -5,7 +5,9 @@
  * change with any version, so package.json pins the exact one. Polars returns some errors as values; these functions
  * throw them.
  */
+
 import { createRequire } from 'node:module';
+import { headOf } from '../base/cut-text.ts';
 import { PolarisError } from '../base/errors.ts';
 import { QUERY_ERROR_CHARACTERS_MAX } from '../base/limits.ts';
 
@@ -62,10 +64,7 @@ export async function runInto(polars: Polars, frame: Frame, path: string): Promi
 /** The message of the engine without its internal plans, and with the available columns if it is about a column. */
 export function queryErrorText(message: string, columns: readonly string[]): string {
   const [head = ''] = message.split('\n\nResolved plan until failure');
-  const text = head
-    .trim()
-    .replace(/\s*\n\s*/g, ' ')
-    .slice(0, QUERY_ERROR_CHARACTERS_MAX);
+  const text = headOf(head.trim().replace(/\s*\n\s*/g, ' '), QUERY_ERROR_CHARACTERS_MAX);
   const [, column, value] = BEYOND_TYPE.exec(text) ?? [];
   if (value !== undefined) {
     return `${value} in column "${column}" is beyond the type of its integers; compute with CAST(… AS BIGINT)`;

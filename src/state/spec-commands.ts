@@ -13,7 +13,7 @@ import type { BlobReferences } from './model/blob-references.ts';
 import { type Command, OK, type Outcome, type Refusal, refused } from './model/commands.ts';
 import type { JobSpec } from './model/job-types.ts';
 import { awaitsStart, startedSpec, withFields } from './model/spec-changes.ts';
-import { clipText } from './model/text.ts';
+import { clipApplied } from './model/text.ts';
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;
 
@@ -33,7 +33,7 @@ export function changeSpec(job: Job, command: SpecCommand, context: SpecContext)
       return start(job, command, context);
     case 'start-failed':
       if (!awaitsStart(job)) return notStarting(job);
-      job.pauseFor(clipText(`it cannot start: ${command.error}`, ERROR_TEXT_MAX), context.emit);
+      job.pauseFor(clipApplied(`it cannot start: ${command.error}`, ERROR_TEXT_MAX), context.emit);
       return OK;
     case 'set-metadata':
       return setMetadata(job, command, context);

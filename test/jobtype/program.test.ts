@@ -71,6 +71,12 @@ it('any other exit code fails the task with the end of stderr', async () => {
   expect(await bench.ending(epoch)).toEqual({ epoch, cursor: 10, begun: 20, ending: 'fail', error });
 });
 
+it('the end of a long stderr begins with a whole character', async () => {
+  const bench = await openBench({ commit: true });
+  const { error } = await bench.ending(shell(bench, `printf x${'京'.repeat(1_400)} >&2; exit 7`));
+  expect(error).toMatch(/^exit 7: 京+$/);
+});
+
 it('after taskTimeoutMs a program is killed with all its processes, and the task fails', async () => {
   const bench = await openBench({ commit: true });
   await bench.warmUp('exec', { metadata: { command: ['true'] } });

@@ -350,7 +350,7 @@ describe('the command codec', () => {
   test('cuts an error at its limit and never leaves half a surrogate pair', () => {
     const error = `${'x'.repeat(ERROR_TEXT_MAX - 2)}😀😀`;
     const clipped = roundTrip({ ...FAIL, error });
-    expect(clipped).toMatchObject({ error: `${'x'.repeat(ERROR_TEXT_MAX - 2)}\ufffd…` });
+    expect(clipped).toMatchObject({ error: `${'x'.repeat(ERROR_TEXT_MAX - 2)}…` });
     expect(roundTrip({ ...FAIL, error: 'a\ud800b' })).toMatchObject({ error: 'a\ufffdb' });
   });
 

@@ -1,6 +1,7 @@
 /**
  * The guard `waitWhile`: a query of the user, which runs read-only and bounded in time and rows.
  */
+import { headOf } from '../../../src/base/cut-text.ts';
 import { errorText } from '../../../src/base/errors.ts';
 import type { Answer, Limits, Session } from '../connection/session.ts';
 
@@ -32,7 +33,7 @@ export async function answerOfQuery(session: Session, query: string): Promise<st
   const value = BITS.get(values[0] ?? '') ?? values[0];
   if (value === 't') return 'waitWhile is true';
   if (value === 'f') return null;
-  const shown = value?.slice(0, SHOWN_CHARACTERS) ?? 'NULL';
+  const shown = headOf(value ?? 'NULL', SHOWN_CHARACTERS);
   if (!value?.trim() || Number.isNaN(Number(value)))
     throw new Error(`the query returns ${shown}, not a boolean or number`);
   return Number(value) === 0 ? null : `waitWhile is ${shown}`;

@@ -4,6 +4,7 @@
 
 import type { JobJson } from '../../api/jobs.ts';
 import { changedText } from '../../api/sink-text.ts';
+import { headOf } from '../../base/cut-text.ts';
 import { COLUMNS_DEFAULT, type Output } from './io.ts';
 import { coveredShare, percentOf, plainText, renderLag, renderRate, renderSeconds, renderState } from './render.ts';
 
@@ -57,7 +58,7 @@ function barView(output: Output, coloured: boolean): ProgressView {
 function fitted(job: JobJson, columns: number, coloured: boolean): string {
   const plain = `${bar(job)} ${progressText(job, false)}`;
   if (plain.length < columns) return `${bar(job)} ${progressText(job, coloured)}`;
-  return progressText(job, false).slice(0, Math.max(1, columns - 1));
+  return headOf(progressText(job, false), Math.max(1, columns - 1));
 }
 
 function bar(job: JobJson): string {

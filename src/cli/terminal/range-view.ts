@@ -1,8 +1,10 @@
 /**
  * A job on a terminal: its range as a bar, who works where, speed and end, and what failed.
  */
+
 import type { JobMapJson } from '../../api/job-map.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { headOf } from '../../base/cut-text.ts';
 import type { CliClient, CliIo } from './io.ts';
 import { colours } from './io.ts';
 import type { ProgressView } from './job-progress.ts';
@@ -50,18 +52,18 @@ function isUnicode({ LC_ALL, LC_CTYPE, LANG }: CliIo['environment']): boolean {
 /** Lines of at most `width` characters. */
 export function linesOf(job: JobJson, map: JobMapJson | null, width: number, style: BarStyle): readonly string[] {
   const title = job.title === null ? '' : `${plainText(job.title)}: `;
-  const lines = [joined([`${title}${job.name}`, job.id], width), headOf(job, width, style.coloured)];
+  const lines = [joined([`${title}${job.name}`, job.id], width), headline(job, width, style.coloured)];
   if (map !== null && map.buckets > 0) {
     lines.push(stateBar(map, style));
     if (map.workers.length > 0) lines.push(workerBar(map), joined(workerLegend(map), width));
   }
   const reason = plainText(job.reason ?? '');
-  if (reason !== '') lines.push(reason.slice(0, width));
+  if (reason !== '') lines.push(headOf(reason, width));
   return [...lines, ...failuresOf(map, width)];
 }
 
 /** The state and the percentage first, since the rest may not fit. */
-function headOf(job: JobJson, width: number, coloured: boolean): string {
+function headline(job: JobJson, width: number, coloured: boolean): string {
   const { done, total, failed, uncertain, reexecuted } = job.progress;
   const parts = [
     percentOf(job),
@@ -86,7 +88,7 @@ function failuresOf(map: JobMapJson | null, width: number): readonly string[] {
   if (map === null || map.failureCount === 0) return [];
   const shown = map.failures.slice(0, FAILURES_SHOWN).map(({ start, end, error, worker }) => {
     const points = end - start === 1 ? `${start}` : `${start} to ${end - 1}`;
-    return `x ${points} on ${worker}: ${plainText(error)}`.slice(0, width);
+    return headOf(`x ${points} on ${worker}: ${plainText(error)}`, width);
   });
   const more = map.failureCount - shown.length;
   return more > 0 ? [...shown, `x and ${more} more ranges`.slice(0, width)] : shown;
@@ -97,7 +99,7 @@ function joined(parts: readonly string[], width: number): string {
   let text = '';
   for (const part of parts) {
     const longer = text === '' ? part : `${text}  ${part}`;
-    if (longer.length > width) return text === '' ? part.slice(0, Math.max(0, width)) : text;
+    if (longer.length > width) return text === '' ? headOf(part, width) : text;
     text = longer;
   }
   return text;

@@ -5,7 +5,9 @@
  * Prometheus query exceeds the limit. Any other answer holds the job, and so does a missing or unreadable one: a
  * throttle is there to protect another system.
  */
+
 import { unreachable } from '../../base/assert.ts';
+import { headOf } from '../../base/cut-text.ts';
 import type { JobId } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import type { Throttle } from '../../state/model/job-types.ts';
@@ -122,5 +124,5 @@ function describe(text: string, what: string): string {
 }
 
 function clip(text: string): string {
-  return text.length <= THROTTLE_REASON_MAX ? text : `${text.slice(0, THROTTLE_REASON_MAX - 1)}…`;
+  return text.length <= THROTTLE_REASON_MAX ? text : `${headOf(text, THROTTLE_REASON_MAX - 1)}…`;
 }

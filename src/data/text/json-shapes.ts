@@ -7,8 +7,10 @@
  *
  * Invariant: a value is converted exactly or refused; only `float64` rounds.
  */
+
 import { Bool, type DataType, Field, Float64, Int64, List, Struct, Uint64, Utf8 } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
+import { abridged } from '../../base/cut-text.ts';
 import { COLUMNS_MAX, JSON_DEPTH_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { structOf, type Value } from '../arrow/column-values.ts';
@@ -259,6 +261,5 @@ export function jsonText(json: Json, depth = 1): string {
 
 const JSON_EXCERPT_LENGTH_MAX = 60;
 function jsonExcerpt(json: Json): string {
-  const text = jsonText(json);
-  return text.length > JSON_EXCERPT_LENGTH_MAX ? `${text.slice(0, JSON_EXCERPT_LENGTH_MAX)}…` : text;
+  return abridged(jsonText(json), JSON_EXCERPT_LENGTH_MAX);
 }

@@ -4,7 +4,9 @@
  * A type is inferred only if the text could be written back unchanged: `007`, `+1` and integers beyond 64 bits stay
  * text. The user can give other types.
  */
+
 import { Bool, type DataType, Float64, Int64, Utf8 } from 'apache-arrow';
+import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 
 /** Characters of a value that an error message shows. */
@@ -199,5 +201,5 @@ export function typeProblem(text: string): string | null {
 
 /** Quotes a value for an error message, truncated to EXCERPT_LENGTH_MAX characters. */
 export function excerpt(text: string): string {
-  return JSON.stringify(text.length > EXCERPT_LENGTH_MAX ? `${text.slice(0, EXCERPT_LENGTH_MAX)}…` : text);
+  return JSON.stringify(abridged(text, EXCERPT_LENGTH_MAX));
 }

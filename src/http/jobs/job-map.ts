@@ -3,7 +3,9 @@
  *
  * The cost grows with the buckets and the ranges of the job, not with its points.
  */
+
 import { type JobMapJson, MAP_ITEMS_MAX } from '../../api/job-map.ts';
+import { headOf } from '../../base/cut-text.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { NodeId, Point, Range } from '../../base/types.ts';
 import type { JobRecord } from '../../live/history/job-record.ts';
@@ -53,7 +55,7 @@ export function jobMap(job: JobView, view: Range, bucketsMax: number, record: Jo
     tasks,
     failureCount: failures.length,
     failures: failures.slice(0, MAP_ITEMS_MAX).map(({ start, end, error, attempts, worker: by, at }) => {
-      return { start, end, error: error.slice(0, ERROR_SHOWN_MAX), attempts, worker: by, at: isoTime(at) };
+      return { start, end, error: headOf(error, ERROR_SHOWN_MAX), attempts, worker: by, at: isoTime(at) };
     }),
   };
 }

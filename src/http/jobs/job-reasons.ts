@@ -1,8 +1,10 @@
 /**
  * Why jobs are paused, failed or make no progress, as far as this node knows.
  */
+
 import { isoTime } from '../../base/iso-time.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import { shownClipped } from '../../state/model/text.ts';
 import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
 import { loadFailures } from './load-failures.ts';
@@ -22,7 +24,7 @@ export function jobReasons(api: NodeApi, table: StateView): JobReasons {
   const now = api.time();
   return (job) => {
     const { spec, state, startedAt, waitsFor } = job;
-    if (job.reason !== null) return job.reason;
+    if (job.reason !== null) return shownClipped(job.reason);
     if (state !== 'pending' && state !== 'running') return null;
     if (waitsFor !== null) return `waits for job ${waitsFor}`;
     const { at } = spec.options;

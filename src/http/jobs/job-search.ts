@@ -6,8 +6,10 @@
  *
  * Invariant: each job is looked at once, unless it is removed meanwhile.
  */
+
 import { z } from 'zod';
 import type { JobJson } from '../../api/jobs.ts';
+import { headOf } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { NAME_LENGTH_MAX } from '../../base/limits.ts';
 import type { Consistency } from '../../daemon/interfaces/node-api.ts';
@@ -85,7 +87,7 @@ function labelsIn(words: readonly string[]): readonly (readonly [string, string]
   if (excess !== null) throw new PolarisError('BAD_LABEL', excess);
   const labels = words.map((word) => {
     const equals = word.indexOf('=');
-    if (equals < 0) throw new PolarisError('BAD_LABEL', `label must be key=value, not "${word.slice(0, 64)}"`);
+    if (equals < 0) throw new PolarisError('BAD_LABEL', `label must be key=value, not "${headOf(word, 64)}"`);
     const label = [word.slice(0, equals), word.slice(equals + 1)] as const;
     const complaint = labelComplaint(...label);
     if (complaint !== null) throw new PolarisError('BAD_LABEL', complaint);

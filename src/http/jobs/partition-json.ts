@@ -1,9 +1,11 @@
 /**
  * The JSON of the partitions of a job.
  */
+
 import type { PartitionFailuresJson, PartitionSummaryJson, PartitionsJson } from '../../api/partitions.ts';
 import type { PartitionsView } from '../../state/model/partition-types.ts';
 import { pointsOf } from '../../state/model/selection.ts';
+import { shownClipped } from '../../state/model/text.ts';
 import type { JobView } from '../../state/model/views.ts';
 import { smallestPosition } from '../../state/partitions/positions.ts';
 
@@ -32,5 +34,5 @@ export function partitionFailuresJson(view: PartitionsView | null): PartitionFai
   const partitions = view.list.flatMap(({ failure, owner }, partition) =>
     failure === null ? [] : [{ partition, ...failure, worker: owner }],
   );
-  return { partitions, skipped: view.skipped };
+  return { partitions, skipped: view.skipped.map((rows) => ({ ...rows, error: shownClipped(rows.error) })) };
 }

@@ -2,6 +2,7 @@
  * Finds a job by the id in a path, of which the first characters suffice if they are unique.
  */
 
+import { headOf } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { CANDIDATES_MAX } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
@@ -25,7 +26,7 @@ export function findJob(table: StateView, given: string): JobView {
   const only = candidates[0] === undefined ? undefined : table.job(candidates[0]);
   if (only !== undefined) return only;
   const end = table.endOfEvicted(id);
-  const detail = end === null ? `there is no job "${given.slice(0, 64)}"` : evictedText(id, end);
+  const detail = end === null ? `there is no job "${headOf(given, 64)}"` : evictedText(id, end);
   throw new PolarisError('JOB_NOT_FOUND', detail);
 }
 

@@ -6,10 +6,12 @@
  * different job than was requested. JSON numbers are IEEE doubles: 9007199254740993 arrives as …992, which is not a safe
  * integer and is rejected, but 5.00000000000000000001 cannot be told from 5.
  */
+
 import { z } from 'zod';
 import type { RosterMember } from '../../api/cluster.ts';
 import { JOBS_PER_REQUEST_MAX } from '../../api/jobs.ts';
 import { type PointList, readPointList } from '../../api/point-list.ts';
+import { abridged } from '../../base/cut-text.ts';
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import { ADDRESS_LENGTH_MAX, DATASET_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '../../base/limits.ts';
 import { isRunner, RUNNER_NAME } from '../../base/runner-id.ts';
@@ -347,6 +349,5 @@ function parsePoint(value: unknown, field: 'start' | 'end'): number {
 }
 
 function shown(value: unknown): string {
-  const text = JSON.stringify(value) ?? String(value);
-  return text.length > 60 ? `${text.slice(0, 60)}…` : text;
+  return abridged(JSON.stringify(value) ?? String(value), 60);
 }

@@ -5,6 +5,7 @@
  *
  * Invariant: every order is answered exactly once, at the latest when the host has ended.
  */
+import { headOf } from '../../base/cut-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { ABORT_GRACE_MS, ERROR_TEXT_MAX, MASTER_CALL_MS } from '../../base/limits.ts';
 import type { HostOrder, HostReport, MasterOrder, MasterReturn } from '../protocol/host-messages.ts';
@@ -82,7 +83,7 @@ export class HostedMaster {
   #end(id: number, { events, timeout }: PendingOrder, { error, ...returned }: MasterReturn): void {
     this.#orders.delete(id);
     clearTimeout(timeout);
-    events.returned({ ...returned, error: error === null ? null : String(error).slice(0, ERROR_TEXT_MAX) });
+    events.returned({ ...returned, error: error === null ? null : headOf(String(error), ERROR_TEXT_MAX) });
     this.#options.ended();
   }
 

@@ -8,6 +8,7 @@
 import { pathToFileURL } from 'node:url';
 import { parentPort, workerData } from 'node:worker_threads';
 import { must, unreachable } from '../../base/assert.ts';
+import { headOf } from '../../base/cut-text.ts';
 import { errorText, outageReason, PolarisError } from '../../base/errors.ts';
 import { ERROR_TEXT_MAX, JOB_LOG_LINES_PER_SECOND, WARNINGS_MAX } from '../../base/limits.ts';
 import type { Inspection, MasterCall, SinkQuestion } from '../../daemon/interfaces/env.ts';
@@ -114,7 +115,7 @@ async function preflight(order: Extract<MasterOrder, { kind: 'preflight' }>): Pr
   const { job: id, metadata, delivery, range, startsLater = false } = order;
   const warnings: string[] = [];
   const warn = (text: string): void => {
-    if (warnings.length < WARNINGS_MAX) warnings.push(String(text).slice(0, ERROR_TEXT_MAX));
+    if (warnings.length < WARNINGS_MAX) warnings.push(headOf(String(text), ERROR_TEXT_MAX));
   };
   master ??= load();
   await (await master).preflight?.({ id, metadata: JSON.parse(metadata), delivery, range, startsLater, warn, log });

@@ -9,10 +9,12 @@
  * - Every task ends exactly once.
  * - For a dead host, the reported `begun` is never lower than what its code may have begun.
  */
+
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import { assert, must, unreachable } from '../../base/assert.ts';
+import { headOf } from '../../base/cut-text.ts';
 import { errorText } from '../../base/errors.ts';
 import { ABORT_GRACE_MS, ERROR_TEXT_MAX, PIPES_CLOSE_MS, TERMINATE_GRACE_MS } from '../../base/limits.ts';
 import type { Epoch, JobId, NodeId, Point } from '../../base/types.ts';
@@ -516,7 +518,7 @@ export class HostProcess {
     const wasStopped = task.stopping !== null && ending.workedUs !== 0;
     if (ending.ending === 'fail' || ending.error !== '' || wasStopped) this.#isClean = false;
     const isIncomplete = isComplete && cursor < ending.cursor;
-    const error = ending.error.slice(0, ERROR_TEXT_MAX);
+    const error = headOf(ending.error, ERROR_TEXT_MAX);
     this.#options.handler.ended({
       ...ending,
       cursor,

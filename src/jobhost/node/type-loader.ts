@@ -17,6 +17,7 @@ import type { Dirent } from 'node:fs';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join, relative, resolve, sep } from 'node:path';
 import { z } from 'zod';
+import { tailOf } from '../../base/cut-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { COMMIT_EVERY_MAX, METADATA_BYTES_MAX, NAME_LENGTH_MAX, OFFERS_MAX } from '../../base/limits.ts';
 import { builtPath } from '../../base/package.ts';
@@ -273,7 +274,7 @@ async function runDescriber(
     let left = modules.length;
     let errorOutput = '';
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-      errorOutput = (errorOutput + text).slice(-METADATA_BYTES_MAX);
+      errorOutput = tailOf(errorOutput + text, METADATA_BYTES_MAX);
     });
     child.on('message', (message) => {
       clearInterval(timer);

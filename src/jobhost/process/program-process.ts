@@ -7,10 +7,12 @@
  * Invariants: `closed` is called once, when the process has ended, no process of its group runs, and its output is read.
  * Unless it succeeded, nothing that it started runs by then.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
+import { decodeCut } from '../../base/cut-text.ts';
 import { errorText } from '../../base/errors.ts';
 import { PIPES_CLOSE_MS, TERMINATE_GRACE_MS } from '../../base/limits.ts';
 import { KIB } from '../../base/units.ts';
@@ -134,7 +136,7 @@ export class ProgramProcess {
       splitter.end();
       // Its streams may tell of their own end only after this event.
       for (const end of captures) end();
-      const cause = [signal === null ? `exit ${code}` : `killed by ${signal}`, this.#stderrTail.toString().trim()];
+      const cause = [signal === null ? `exit ${code}` : `killed by ${signal}`, decodeCut(this.#stderrTail).trim()];
       const end = { hasSucceeded: code === 0, cause: cause.filter((part) => part !== '').join(': ') };
       if (this.#leftEnded === null) this.#close(end);
       else void this.#leftEnded.then(() => this.#close(end));

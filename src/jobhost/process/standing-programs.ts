@@ -7,6 +7,7 @@
  *
  * Invariants: a program gets no line of a range outside of its task and window · no program works for a task that has ended.
  */
+import { headOf } from '../../base/cut-text.ts';
 import { ABORT_GRACE_MS } from '../../base/limits.ts';
 import type { JobId, Point } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
@@ -222,7 +223,7 @@ class StandingAttempt implements Attempt, Asker {
     const point = readPoint(line);
     if (point === null || point > this.#asked) {
       const bounds = `a point up to ${this.#asked}, below which all are done`;
-      return this.fail(`the program answered ${JSON.stringify(line.slice(0, QUOTED_MAX))} instead of ${bounds}`);
+      return this.fail(`the program answered ${JSON.stringify(headOf(line, QUOTED_MAX))} instead of ${bounds}`);
     }
     if (point <= this.#cursor) return;
     if (this.#program !== null) this.#program.hasAnswered = true;

@@ -1,8 +1,10 @@
 /**
  * Turns what job code prints into lines, at a bounded rate and length: for the log of the node, and for the stored output.
  */
+
 import type { Readable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
+import { abridged, headOf } from '../../base/cut-text.ts';
 import { KIB, MIB } from '../../base/units.ts';
 
 /** Longest log line of job code, in characters; the rest is cut off. */
@@ -40,7 +42,7 @@ export class LineLimiter {
     }
     if (this.#passed < this.#perSecond) {
       this.#passed += 1;
-      this.#pass(line.length > JOB_LOG_LINE_MAX ? `${line.slice(0, JOB_LOG_LINE_MAX)}…` : line);
+      this.#pass(abridged(line, JOB_LOG_LINE_MAX));
     } else {
       this.#dropped += 1;
     }
@@ -69,8 +71,7 @@ export class LineSplitter {
 
   write(bytes: Uint8Array): void {
     const lines = (this.#rest + this.#decoder.write(Buffer.from(bytes))).split('\n');
-    // One character more than the limit, so that the limiter sees that the line was longer.
-    this.#rest = (lines.pop() ?? '').slice(0, JOB_LOG_LINE_MAX + 1);
+    this.#rest = headBeyond(lines.pop() ?? '', JOB_LOG_LINE_MAX);
     for (const line of lines) this.#line(line);
   }
 
@@ -78,6 +79,11 @@ export class LineSplitter {
     if (this.#rest !== '') this.#line(this.#rest);
     this.#rest = '';
   }
+}
+
+/** Keeps a character more than the limit, so that the later cut sees that the line was longer. It may have two units. */
+function headBeyond(line: string, lengthMax: number): string {
+  return headOf(line, lengthMax + 2);
 }
 
 /** Passes on the lines of a stream. Always reads it to the end, so that its writer never blocks. */
@@ -158,7 +164,7 @@ export class OutputCapture {
     const rest = this.#rest + text;
     // Of a line that is drawn again and again, only the last state counts.
     const drawn = rest.lastIndexOf('\r', rest.length - 2);
-    this.#rest = (drawn < 0 ? rest : rest.slice(drawn + 1)).slice(0, OUTPUT_LINE_MAX + 1);
+    this.#rest = headBeyond(drawn < 0 ? rest : rest.slice(drawn + 1), OUTPUT_LINE_MAX);
     this.#hasRestChanged = true;
     this.#wake();
   }
@@ -239,7 +245,7 @@ function tidyLines(lines: string): string {
 function tidyLine(line: string): string {
   const ended = line.endsWith('\r') ? line.slice(0, -1) : line;
   const shown = ended.slice(ended.lastIndexOf('\r') + 1);
-  return shown.length > OUTPUT_LINE_MAX ? `${shown.slice(0, OUTPUT_LINE_MAX)}…` : shown;
+  return abridged(shown, OUTPUT_LINE_MAX);
 }
 
 function countLines(lines: string): number {

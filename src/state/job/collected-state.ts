@@ -13,7 +13,7 @@ import type { Handle } from '../../base/handle.ts';
 import { ERROR_TEXT_MAX } from '../../base/limits.ts';
 import type { LogIndex } from '../../base/types.ts';
 import type { BlobReferences } from '../model/blob-references.ts';
-import { clipText } from '../model/text.ts';
+import { clipApplied } from '../model/text.ts';
 import type { MasterView } from '../model/views.ts';
 
 export class CollectedState {
@@ -75,5 +75,5 @@ export class CollectedState {
 
 /** Why a job was paused after an error of its Master. */
 export function masterFailureReason(error: string): string {
-  return clipText(`its Master failed: ${error}`, ERROR_TEXT_MAX);
+  return clipApplied(`its Master failed: ${error}`, ERROR_TEXT_MAX);
 }

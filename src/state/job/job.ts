@@ -36,7 +36,7 @@ import { controlsOf, toleratedPoints } from '../model/options.ts';
 import type { PartitionFailure, PartitionsView } from '../model/partition-types.ts';
 import { type JobPoints, pointsOf } from '../model/selection.ts';
 import { LOST_BY_SINK, LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
-import { clipText } from '../model/text.ts';
+import { clipApplied } from '../model/text.ts';
 import type { JobView, MasterView, Returned } from '../model/views.ts';
 import { newPartitions, PartitionTable } from '../partitions/partition-table.ts';
 import { coveredEnd, failureText, isStuck, smallestPosition } from '../partitions/positions.ts';
@@ -402,7 +402,7 @@ export class Job implements JobView, JobImage {
   }
 
   fail(ending: FailedEnding, error: string, at: number, emit: Emit): Outcome {
-    return this.#end(ending, clipText(error, ERROR_TEXT_MAX), at, emit, () => 'failed');
+    return this.#end(ending, clipApplied(error, ERROR_TEXT_MAX), at, emit, () => 'failed');
   }
 
   release(ending: Ending, at: number, emit: Emit): Outcome {
@@ -606,7 +606,11 @@ export class Job implements JobView, JobImage {
         return outcome;
       }
       case 'partitions-failed':
-        this.#lifecycle.transition('paused', clipText(`its partitions failed: ${command.error}`, ERROR_TEXT_MAX), emit);
+        this.#lifecycle.transition(
+          'paused',
+          clipApplied(`its partitions failed: ${command.error}`, ERROR_TEXT_MAX),
+          emit,
+        );
         return OK;
       case 'merge-partitions': {
         const outcome = table.merge(command);
@@ -914,7 +918,7 @@ export class Job implements JobView, JobImage {
   /** A schema conflict counts as a failure of the task; lost blob copies do not. */
   #closeRefused(lease: Lease, ending: Ending, { code, detail }: Refusal, at: number, emit: Emit): void {
     const isConflict = code === 'SCHEMA_CONFLICT';
-    const error = isConflict ? clipText(detail, ERROR_TEXT_MAX) : '';
+    const error = isConflict ? clipApplied(detail, ERROR_TEXT_MAX) : '';
     this.#close(lease, { how: isConflict ? 'failed' : 'released', touched: begunEnd(lease, ending), error, at }, emit);
   }
 
@@ -1090,7 +1094,7 @@ export class Job implements JobView, JobImage {
         emit,
       );
     } else if (isStuck(this, partitions)) {
-      this.#lifecycle.transition('paused', clipText(failureText(this, partitions) ?? '', ERROR_TEXT_MAX), emit);
+      this.#lifecycle.transition('paused', clipApplied(failureText(this, partitions) ?? '', ERROR_TEXT_MAX), emit);
     } else if (this.#leases.count === 0 && list.every((partition) => partition.isFinished)) {
       this.disown();
       this.#lifecycle.finish('done', null, at, emit);

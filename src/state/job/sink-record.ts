@@ -11,7 +11,7 @@ import type { Point, Range } from '../../base/types.ts';
 import { IntervalSet } from '../model/interval-set.ts';
 import { pointsOf } from '../model/selection.ts';
 import { LOST_RANGES_MAX, type SinkView } from '../model/sink-types.ts';
-import { clipText } from '../model/text.ts';
+import { clipApplied } from '../model/text.ts';
 import type { JobView } from '../model/views.ts';
 
 /** A job pauses after so many losses, and again after as many more: its sink keeps nothing, or its Master misreads it. */
@@ -70,7 +70,7 @@ export function awaitsSink(job: JobView): boolean {
 
 /** Why a job is paused until the operator has looked at its sink. */
 export function sinkFailureReason(error: string): string {
-  return clipText(`${SINK_FAILED}: ${error}`, ERROR_TEXT_MAX);
+  return clipApplied(`${SINK_FAILED}: ${error}`, ERROR_TEXT_MAX);
 }
 
 export function isForSink(reason: string | null): boolean {

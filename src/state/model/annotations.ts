@@ -6,6 +6,7 @@
  *
  * Invariant: labels are in the order of their keys, so that equal ones have equal bytes.
  */
+import { headOf } from '../../base/cut-text.ts';
 import { isWellFormed } from './text.ts';
 
 export type Labels = { readonly [key: string]: string };
@@ -46,7 +47,7 @@ export function titleComplaint(title: string): string | null {
 /** What is wrong with a label; null if nothing is. */
 export function labelComplaint(key: string, value: string): string | null {
   if (key.length > LABEL_KEY_LENGTH_MAX || !KEY.test(key)) {
-    const shown = JSON.stringify(key.slice(0, LABEL_KEY_LENGTH_MAX));
+    const shown = JSON.stringify(headOf(key, LABEL_KEY_LENGTH_MAX));
     return `the label key ${shown} must have 1 to ${LABEL_KEY_LENGTH_MAX} of A-Z a-z 0-9 . _ / -, with a letter or a digit at both ends`;
   }
   if (value.length === 0 || value.length > LABEL_VALUE_LENGTH_MAX) {

@@ -5,6 +5,7 @@
  *
  * Invariant: a list is sorted and has each key once, so that equal ones have equal bytes.
  */
+import { headOf } from '../../base/cut-text.ts';
 
 /** Of one worker, and of one job. */
 export const WORKER_LABELS_MAX = 32;
@@ -22,7 +23,7 @@ export function readWorkerLabels(value: unknown): ReadLabels {
   if (labels.length > WORKER_LABELS_MAX) return { complaint: `may have ${WORKER_LABELS_MAX} labels` };
   const bad = labels.find((label) => !isWorkerLabel(label));
   if (bad !== undefined) {
-    return { complaint: `must be labels such as gpu,region=eu, and not ${JSON.stringify(bad)?.slice(0, 80)}` };
+    return { complaint: `must be labels such as gpu,region=eu, and not ${headOf(String(JSON.stringify(bad)), 80)}` };
   }
   const keys = labels.map(keyOf);
   const twice = keys.find((key, at) => keys.indexOf(key) !== at);

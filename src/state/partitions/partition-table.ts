@@ -19,7 +19,7 @@ import {
   type Step,
   type StepPart,
 } from '../model/partition-types.ts';
-import { clipText } from '../model/text.ts';
+import { clipApplied } from '../model/text.ts';
 import type { JobView } from '../model/views.ts';
 import { type Addition, emptyLog, fullnessOf, PartitionLog, runCountOf } from './partition-log.ts';
 import { coveredEnd, hasAllOutputs, smallestPosition } from './positions.ts';
@@ -130,7 +130,7 @@ export class PartitionTable {
 
   /** Points that failed in `work` are left out. */
   skipPoints({ start, end, error }: Range & { readonly error: string }, rows: number, job: JobView): void {
-    this.#addSkipped({ start, end, error: clipText(error, PARTITION_ERROR_MAX), partition: null, rows }, job);
+    this.#addSkipped({ start, end, error: clipApplied(error, PARTITION_ERROR_MAX), partition: null, rows }, job);
   }
 
   /** The operator has acknowledged what was skipped so far. */

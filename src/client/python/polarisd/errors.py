@@ -42,7 +42,7 @@ def problem_error(status: int, body: bytes) -> PolarisError:
     try:
         return error_in(json.loads(body), status)
     except (KeyError, TypeError, ValueError):
-        text = f"status {status}, but not of a Polaris node: {body[:200].decode('utf-8', 'replace')}"
+        text = f"status {status}, but not of a Polaris node: {body[:800].decode('utf-8', 'replace')[:200]}"
         if status in GATEWAY_STATUSES:
             return PolarisError("UNREACHABLE", text, status=status, retryable=True)
         return PolarisError("INTERNAL", text, status=status)
