@@ -10,6 +10,7 @@ const ROOT = resolve(import.meta.dirname ?? '.', '..');
 const LAYERS = [
   'base',
   'tls',
+  'outbound',
   'sinks',
   'raft',
   'state',

@@ -4,7 +4,7 @@
 
 import { brotliDecompressSync, gunzipSync, inflateSync } from 'node:zlib';
 import { abridged } from '../../src/base/cut-text.ts';
-import { ANSWER_BYTES_MAX, type Answer } from './exchange.ts';
+import { ANSWER_BYTES_MAX, type Answer } from '../../src/outbound/exchange.ts';
 
 /** What `Accept-Encoding` offers. */
 export const ENCODINGS = 'gzip, deflate, br';

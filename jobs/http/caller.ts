@@ -8,10 +8,17 @@
  *   wait. Since a task that ends would leave its point uncertain, the call then waits by itself.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import {
+  ANSWER_BYTES_MAX,
+  type Answer,
+  exchange,
+  NoAnswer,
+  type Outgoing,
+  RefusedAddress,
+} from '../../src/outbound/exchange.ts';
 import type { Delivery } from '../../src/state/model/job-types.ts';
 import { excerptOf } from './answer-text.ts';
 import type { Call } from './calls.ts';
-import { ANSWER_BYTES_MAX, type Answer, exchange, NoAnswer, type Outgoing, RefusedAddress } from './exchange.ts';
 import type { HttpMetadata } from './metadata.ts';
 import { TIMEOUT_MS_DEFAULT } from './metadata.ts';
 import type { Pace } from './pace.ts';

@@ -3,8 +3,8 @@
  */
 import { PolarisError } from '../../src/base/errors.ts';
 import type { Json, Range } from '../../src/base/types.ts';
+import type { Outgoing } from '../../src/outbound/exchange.ts';
 import { ENCODINGS } from './answer-text.ts';
-import type { Outgoing } from './exchange.ts';
 import type { HttpMetadata } from './metadata.ts';
 import {
   BadRequest,

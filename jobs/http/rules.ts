@@ -13,8 +13,8 @@
 import { readFileSync } from 'node:fs';
 import type { BlockList } from 'node:net';
 import { errorText } from '../../src/base/errors.ts';
-import { blockList } from './addresses.ts';
-import type { Environment } from './proxy.ts';
+import { blockList } from '../../src/outbound/addresses.ts';
+import type { Environment } from '../../src/outbound/proxy.ts';
 
 /** Names the file, on each worker. */
 export const RULES_VARIABLE = 'POLARIS_HTTP_RULES';

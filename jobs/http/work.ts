@@ -11,15 +11,15 @@ import { errorText, PolarisError } from '../../src/base/errors.ts';
 import { NonRetryableError } from '../../src/base/non-retryable.ts';
 import type { Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
-import type { AddressRules } from './addresses.ts';
+import type { AddressRules } from '../../src/outbound/addresses.ts';
+import type { Answer } from '../../src/outbound/exchange.ts';
+import type { Environment } from '../../src/outbound/proxy.ts';
 import { answerText } from './answer-text.ts';
 import { Caller, CallFailed, isFinalFailure, ServiceBusy } from './caller.ts';
 import { type Call, CallPlan, type InputRow } from './calls.ts';
 import { countRequests, describeCall, REQUESTS_SHOWN } from './describe.ts';
-import type { Answer } from './exchange.ts';
 import type { HttpMetadata } from './metadata.ts';
 import { Pace } from './pace.ts';
-import type { Environment } from './proxy.ts';
 import { type Rules, RulesError, readRules } from './rules.ts';
 import { BadRequest } from './template.ts';
 

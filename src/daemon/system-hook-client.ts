@@ -11,9 +11,12 @@ import { closeSync, fstatSync, openSync, readdirSync } from 'node:fs';
 import { decodeCut } from '../base/cut-text.ts';
 import { errorText } from '../base/errors.ts';
 import { PIPES_CLOSE_MS } from '../base/limits.ts';
+import { askedWaitMs } from '../base/retry-after.ts';
 import { KIB } from '../base/units.ts';
+import { exchange } from '../outbound/exchange.ts';
+import type { Environment } from '../outbound/proxy.ts';
 import type { HookAnswer, HookClient, HookDone, HookRequest } from './interfaces/hook-client.ts';
-import { systemTimers } from './system-env.ts';
+import { systemClock, systemTimers } from './system-env.ts';
 
 /** A hook that takes longer is cancelled and counts as unreachable. */
 export const HOOK_TIMEOUT_MS = 5_000;
@@ -23,41 +26,41 @@ export const HOOK_OUTPUT_BYTES_MAX = 64 * KIB;
 const STANDARD_STREAMS = 3;
 const TIMED_OUT = { kind: 'unreachable', why: `no answer within ${HOOK_TIMEOUT_MS} ms` } as const;
 
-export function createHookClient(): HookClient {
+export function createHookClient(environment: Environment = process.env): HookClient {
   const running = new Set<ChildProcess>();
   process.on('exit', () => {
     for (const child of running) endGroup(child);
   });
   return {
-    run: (command, environment, done) => run(running, command, environment, done),
+    run: (command, added, done) => run(running, command, { ...environment, ...added }, done),
     fetch: (request, done) => {
-      send(request).then(done, (thrown: unknown) => done({ kind: 'unreachable', why: failureReason(thrown) }));
+      send(request, environment).then(done, (thrown: unknown) => done({ kind: 'unreachable', why: errorText(thrown) }));
     },
   };
 }
 
-async function send({ method, url, headers, body, textBytesMax }: HookRequest): Promise<HookAnswer> {
-  const signal = AbortSignal.timeout(HOOK_TIMEOUT_MS);
-  const response = await fetch(url, { method, headers, body, signal, redirect: 'manual' });
+async function send(request: HookRequest, environment: Environment): Promise<HookAnswer> {
+  const { method, url, headers, body, textBytesMax = HOOK_OUTPUT_BYTES_MAX, timeoutMs = HOOK_TIMEOUT_MS } = request;
+  const outgoing = {
+    method,
+    url: new URL(url),
+    headers: { 'user-agent': 'polaris', accept: '*/*', ...headers },
+    body: body === null ? null : Buffer.from(body),
+  };
+  // One byte more shows whether the text is cut. Only throttles ask often enough to keep a connection.
+  const options = { environment, addresses: null, timeoutMs, bytesMax: textBytesMax + 1, keepAlive: method === 'GET' };
+  const answer = await exchange(outgoing, options);
   const start = new TextStart(textBytesMax);
-  // Leaving the loop cancels the rest of the body.
-  for await (const part of response.body ?? []) {
-    start.add(part);
-    if (start.isCut) break;
-  }
-  return answerOf(response.status, start);
-}
-
-/** `fetch` only reports that it failed; the reason is in the cause. */
-function failureReason(thrown: unknown): string {
-  if (thrown instanceof Error && thrown.name === 'TimeoutError') return TIMED_OUT.why;
-  return errorText(thrown instanceof Error ? (thrown.cause ?? thrown) : thrown);
+  start.add(answer.body);
+  if (answer.broken !== null && !start.isCut && textBytesMax > 0) return { kind: 'unreachable', why: answer.broken };
+  const waitMs = askedWaitMs(answer.status, answer.headers, systemClock.wall());
+  return { ...answerOf(answer.status, start), ...(waitMs !== null && { waitMs }) };
 }
 
 function run(
   running: Set<ChildProcess>,
   [program, ...args]: readonly string[],
-  environment: { readonly [name: string]: string },
+  environment: Environment,
   done: HookDone,
 ): void {
   const devNull = openSync('/dev/null', 'r+');
@@ -67,7 +70,7 @@ function run(
   while ((taken.at(-1) ?? 0) < STANDARD_STREAMS + covers.length) taken.push(openSync('/dev/null', 'r'));
   const child = spawn(program ?? '', args, {
     detached: true,
-    env: { ...process.env, ...environment },
+    env: environment,
     stdio: ['ignore', 'pipe', 'pipe', ...covers],
   });
   for (const fd of taken) closeSync(fd);
@@ -98,7 +101,7 @@ function run(
   });
 }
 
-function answerOf(status: number, { text, isCut }: TextStart): HookAnswer {
+function answerOf(status: number, { text, isCut }: TextStart): Extract<HookAnswer, { kind: 'answered' }> {
   return { kind: 'answered', status, text, ...(isCut ? { isCut } : {}) };
 }
 

@@ -154,6 +154,35 @@ describe('a request', () => {
 
   test('without an answer is cancelled', async () => {
     handle = () => {};
-    expect(await ask()).toMatchObject({ kind: 'unreachable', why: /no answer within/ });
+    expect(await ask({ timeoutMs: 50 })).toEqual({ kind: 'unreachable', why: 'no answer within 50 ms' });
+  });
+
+  test('whose body breaks off is unreachable, unless only the status is wanted', async () => {
+    handle = (_request, response) => {
+      response.writeHead(200, { 'content-length': '10' }).flushHeaders();
+      response.socket?.end();
+    };
+    expect(await ask()).toMatchObject({ kind: 'unreachable' });
+    expect(await ask({ textBytesMax: 0 })).toEqual({ kind: 'answered', status: 200, text: '' });
+  });
+
+  test('returns how long the answer asks to wait', async () => {
+    handle = (_request, response) => response.writeHead(429, { 'retry-after': '600' }).end();
+    expect(await ask()).toEqual({ kind: 'answered', status: 429, text: '', waitMs: 600_000 });
+  });
+
+  test('goes through the proxy of the environment, with https in a tunnel', async () => {
+    const proxy = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const proxied = createHookClient({ HTTP_PROXY: proxy, HTTPS_PROXY: proxy });
+    const post = (url: string) =>
+      new Promise((resolve) => proxied.fetch({ method: 'POST', url, headers: {}, body: '{}' }, resolve));
+    handle = (request, response) => response.end(request.url);
+    server.once('connect', (_request, socket) => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n'));
+    expect(await post('http://chat.invalid/hook')).toMatchObject({ status: 200, text: 'http://chat.invalid/hook' });
+    expect(await post(`${proxy}/exempt`)).toMatchObject({ status: 200, text: '/exempt' });
+    expect(await post('https://chat.invalid/hook')).toEqual({
+      kind: 'unreachable',
+      why: expect.stringContaining('answered 403 to CONNECT chat.invalid:443'),
+    });
   });
 });

@@ -9,14 +9,14 @@ import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { tableFromArrays } from 'apache-arrow';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
-import { blockList } from '../../../jobs/http/addresses.ts';
 import { Caller, type CallerOptions, SENDS_MAX } from '../../../jobs/http/caller.ts';
 import type { Call } from '../../../jobs/http/calls.ts';
-import { ANSWER_BYTES_MAX, exchange } from '../../../jobs/http/exchange.ts';
 import { Http } from '../../../jobs/http/index.ts';
 import { Pace } from '../../../jobs/http/pace.ts';
 import { RULES_VARIABLE } from '../../../jobs/http/rules.ts';
 import { NODE_PORT_VARIABLE, work } from '../../../jobs/http/work.ts';
+import { blockList } from '../../../src/outbound/addresses.ts';
+import { ANSWER_BYTES_MAX, exchange } from '../../../src/outbound/exchange.ts';
 import { emittedBy, rowsIn } from '../memory-task.ts';
 import { FlakyService, OK, type ServedCall } from './flaky-service.ts';
 

@@ -4,12 +4,9 @@
 import { networkInterfaces } from 'node:os';
 import { tableFromArrays } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
-import { blockList, plainAddress, refusalOf } from '../../../jobs/http/addresses.ts';
 import { redirected } from '../../../jobs/http/caller.ts';
 import { type Call, CallPlan } from '../../../jobs/http/calls.ts';
-import { lookupFor } from '../../../jobs/http/exchange.ts';
 import { type HttpMetadata, METADATA_SCHEMA } from '../../../jobs/http/metadata.ts';
-import { proxyFor } from '../../../jobs/http/proxy.ts';
 import { resultBatch } from '../../../jobs/http/results.ts';
 import { rowsOf } from '../../../jobs/http/rows.ts';
 import { parseRules } from '../../../jobs/http/rules.ts';
@@ -19,6 +16,9 @@ import { must } from '../../../src/base/assert.ts';
 import { RETRY_AFTER_MS_MAX } from '../../../src/base/retry-after.ts';
 import { schemaViolation } from '../../../src/http/jobs/metadata-check.ts';
 import { plainBatches } from '../../../src/jobhost/thread/plain-batches.ts';
+import { blockList, plainAddress, refusalOf } from '../../../src/outbound/addresses.ts';
+import { lookupFor } from '../../../src/outbound/exchange.ts';
+import { proxyFor } from '../../../src/outbound/proxy.ts';
 import { rowsIn } from '../memory-task.ts';
 
 const ROW = { email: 'a b/ö?#&"@x.org', age: 17, id: 9007199254740993n, gone: null, dots: '..' };

@@ -12,8 +12,8 @@ import * as http from 'node:http';
 import * as https from 'node:https';
 import { isIP, type LookupFunction } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { errorText } from '../../src/base/errors.ts';
-import { MIB } from '../../src/base/units.ts';
+import { errorText } from '../base/errors.ts';
+import { MIB } from '../base/units.ts';
 import { type AddressRules, refusalOf } from './addresses.ts';
 import { bare, type Environment, type HttpProxy, portOf, proxyFor } from './proxy.ts';
 
@@ -23,6 +23,10 @@ export const ANSWER_BYTES_MAX = 1 * MIB;
 const CONNECT_MS_MAX = 10_000;
 /** Idle connections may have been closed by the server at the same moment. */
 const STALE_CONNECTIONS_MAX = 5;
+/** Firewalls drop idle connections without a word, some after a minute. A request on such a one would wait for its timeout. */
+const IDLE_MS_MAX = 30_000;
+/** In TLS 1.3 the server judges the client's certificate after the client has begun to send, and before it reads the request. */
+const CERTIFICATE_REFUSED = /^ERR_SSL_.*ALERT_(.*CERTIFICATE|UNKNOWN_CA)/;
 
 export interface Outgoing {
   readonly method: string;
@@ -35,7 +39,7 @@ export interface Answer {
   readonly status: number;
   readonly statusText: string;
   readonly headers: http.IncomingHttpHeaders;
-  /** Its first ANSWER_BYTES_MAX bytes, as they were sent. */
+  /** Its first `bytesMax` bytes, as they were sent. */
   readonly body: Buffer;
   /** Why the body is incomplete; null when it is not. */
   readonly broken: string | null;
@@ -55,13 +59,20 @@ export class NoAnswer extends Error {
 /** Jobs may not call this address. */
 export class RefusedAddress extends Error {}
 
+export type ClientTls = Pick<https.RequestOptions, 'ca' | 'cert' | 'key' | 'passphrase'>;
+
 export interface ExchangeOptions {
   readonly environment: Environment;
-  readonly addresses: AddressRules;
+  /** Null: any address may be called. */
+  readonly addresses: AddressRules | null;
   readonly timeoutMs: number;
+  /** Bytes of the answer that are read. Default: ANSWER_BYTES_MAX. */
+  readonly bytesMax?: number;
+  /** For an https URL. Default: no client certificate, and the usual CAs. */
+  readonly tls?: ClientTls;
   /** Whether a connection may serve several requests. */
   readonly keepAlive: boolean;
-  readonly signal: AbortSignal;
+  readonly signal?: AbortSignal;
 }
 
 /** @throws NoAnswer, RefusedAddress */
@@ -106,15 +117,15 @@ class Exchange {
         if (!this.#isSent) this.#stop(`no connection within ${CONNECT_MS_MAX} ms`);
       }, CONNECT_MS_MAX),
     ];
-    options.signal.addEventListener('abort', this.#abort);
-    if (options.signal.aborted) this.#abort();
+    options.signal?.addEventListener('abort', this.#abort);
+    if (options.signal?.aborted) this.#abort();
     this.#listen(outgoing.url.protocol === 'https:');
     this.#request.end(outgoing.body ?? undefined);
   }
 
   /** The server had closed the connection before it could get the request. */
   get wasStale(): boolean {
-    return this.#request.reusedSocket && this.#response === null && !this.#options.signal.aborted && this.#isReset;
+    return this.#request.reusedSocket && this.#response === null && !this.#options.signal?.aborted && this.#isReset;
   }
 
   #listen(isSecure: boolean): void {
@@ -147,17 +158,20 @@ class Exchange {
   #fail(error: NodeJS.ErrnoException): void {
     this.#isReset = error.code === 'ECONNRESET' || error.code === 'EPIPE';
     if (this.#response !== null) return this.#end(errorText(error));
+    const isRefused = CERTIFICATE_REFUSED.test(error.code ?? '');
+    const why = isRefused ? `it needs a valid client certificate (${error.code})` : errorText(error);
     this.#settle(() => {
-      this.#reject(error instanceof RefusedAddress ? error : new NoAnswer(errorText(error), this.#isSent));
+      this.#reject(error instanceof RefusedAddress ? error : new NoAnswer(why, this.#isSent && !isRefused));
     });
   }
 
   #add(part: Buffer): void {
-    const room = ANSWER_BYTES_MAX - this.#bytes;
+    const { bytesMax = ANSWER_BYTES_MAX } = this.#options;
+    const room = bytesMax - this.#bytes;
     this.#bytes += part.length;
     this.#parts.push(part.subarray(0, room));
     if (part.length <= room) return;
-    this.#end(`it has more than ${ANSWER_BYTES_MAX} bytes`);
+    this.#end(`it has more than ${bytesMax} bytes`);
     this.#request.destroy();
   }
 
@@ -172,7 +186,7 @@ class Exchange {
 
   #settle(report: () => void): void {
     for (const timer of this.#timers) clearTimeout(timer);
-    this.#options.signal.removeEventListener('abort', this.#abort);
+    this.#options.signal?.removeEventListener('abort', this.#abort);
     report();
   }
 }
@@ -180,7 +194,7 @@ class Exchange {
 /** @throws RefusedAddress */
 function startRequest(outgoing: Outgoing, proxy: HttpProxy | null, options: ExchangeOptions): http.ClientRequest {
   const { method, url, headers } = outgoing;
-  const { addresses, keepAlive } = options;
+  const { addresses, keepAlive, tls } = options;
   const isSecure = url.protocol === 'https:';
   const host = bare(url.hostname);
   const port = portOf(url);
@@ -192,11 +206,11 @@ function startRequest(outgoing: Outgoing, proxy: HttpProxy | null, options: Exch
   if (proxy === null) {
     const lookup = lookupFor(port, addresses);
     return isSecure
-      ? https.request({ ...common, lookup, agent: keepAlive ? SECURE : new https.Agent() })
+      ? https.request({ ...common, ...tls, lookup, agent: keepAlive ? SECURE : new https.Agent() })
       : http.request({ ...common, lookup, agent: keepAlive ? PLAIN : new http.Agent() });
   }
   // Only the proxy resolves the name, so its operator decides what it may reach.
-  if (isSecure) return https.request({ ...common, agent: tunnelThrough(proxy, keepAlive) });
+  if (isSecure) return https.request({ ...common, ...tls, agent: tunnelThrough(proxy, keepAlive) });
   const authorization = proxy.authorization === null ? {} : { 'proxy-authorization': proxy.authorization };
   return http.request({
     ...{
@@ -210,13 +224,17 @@ function startRequest(outgoing: Outgoing, proxy: HttpProxy | null, options: Exch
   });
 }
 
-function check(address: string, port: number, addresses: AddressRules): void {
-  const refusal = refusalOf(address, port, addresses);
+function check(address: string, port: number, addresses: AddressRules | null): void {
+  const refusal = addresses && refusalOf(address, port, addresses);
   if (refusal !== null) throw new RefusedAddress(`${refusal}, which jobs may not call`);
 }
 
 /** Resolves a name for a connection, and refuses what the name stands for. */
-export function lookupFor(port: number, addresses: AddressRules, resolve: typeof lookup = lookup): LookupFunction {
+export function lookupFor(
+  port: number,
+  addresses: AddressRules | null,
+  resolve: typeof lookup = lookup,
+): LookupFunction {
   return (hostname, options, callback) => {
     resolve(hostname, { ...options, all: true }, (error, found: LookupAddress[]) => {
       try {
@@ -234,8 +252,8 @@ export function lookupFor(port: number, addresses: AddressRules, resolve: typeof
 // ---- connections ------------------------------------------------------------------------------------------------------
 
 /** Of this thread. They keep no process alive while they are idle. */
-const PLAIN = new http.Agent({ keepAlive: true });
-const SECURE = new https.Agent({ keepAlive: true });
+const PLAIN = new http.Agent({ keepAlive: true, timeout: IDLE_MS_MAX });
+const SECURE = new https.Agent({ keepAlive: true, timeout: IDLE_MS_MAX });
 const tunnels = new Map<string, Tunnel>();
 
 function tunnelThrough(proxy: HttpProxy, keepAlive: boolean): Tunnel {
@@ -251,7 +269,7 @@ class Tunnel extends https.Agent {
   readonly #proxy: HttpProxy;
 
   constructor(proxy: HttpProxy, keepAlive: boolean) {
-    super({ keepAlive });
+    super({ keepAlive, timeout: IDLE_MS_MAX });
     this.#proxy = proxy;
   }
 
