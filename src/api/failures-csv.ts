@@ -16,8 +16,8 @@ export interface FailureRows extends PartitionFailuresJson {
 /** Yields one line at a time, the header first. */
 export function* failuresCsv({ failed, uncertain, ...keyed }: FailureRows): Iterable<string> {
   yield `${HEADER}${LINE_END}`;
-  for (const { start, end, attempts, worker, at, error } of failed) {
-    yield line(['failed', start, end, attempts, worker, '', at, error]);
+  for (const { start, end, attempts, worker, at, error, skipped } of failed) {
+    yield line([skipped ? 'skipped' : 'failed', start, end, attempts, worker, '', at, error]);
   }
   for (const { start, end, worker, epoch, at } of uncertain) {
     yield line(['uncertain', start, end, '', worker, epoch, at, '']);

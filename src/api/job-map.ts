@@ -48,6 +48,7 @@ export interface JobMapJson {
     /** The beginning of the error; `GET /v1/jobs/:id/failures` has all of it. */
     readonly error: string;
     readonly attempts: number;
+    readonly skipped?: true;
     readonly worker: NodeId;
     /** ISO 8601. */
     readonly at: string;

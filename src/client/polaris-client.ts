@@ -490,13 +490,13 @@ export class PolarisClient {
   }
 
   /**
-   * Lets the partitions of a job go on without its failed rows, for good. `verify` lists them.
+   * Gives up the failed rows of a job over a stream or with partitions, permanently. `verify` lists them.
    *
    * ```ts
    * await client.skip(id, { range: [100, 200] });
    * ```
    *
-   * @throws PolarisError WRONG_STATE if there are none, or the job has no partitions
+   * @throws PolarisError WRONG_STATE if there are none, or the job has neither a stream nor partitions
    */
   skip(id: string, { range }: Pick<RetryOptions, 'range'> = {}): Promise<JobJson> {
     return this.#resolveFailures(id, 'skip', range === undefined ? {} : { range });

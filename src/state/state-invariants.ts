@@ -8,7 +8,6 @@
 import { assert } from '../base/assert.ts';
 import type { BlobHash, Handle } from '../base/handle.ts';
 import {
-  FAILED_RANGES_MAX,
   OPEN_RANGES_MAX,
   OUTPUTS_HELD_MAX,
   REEXECUTED_RANGES_MAX,
@@ -19,7 +18,9 @@ import {
 import type { Range } from '../base/types.ts';
 import { isLastingAdmin } from './access/token-registry.ts';
 import { handlesOf } from './job/checkpoints.ts';
+import { fits } from './job/job-failures.ts';
 import { isFinished } from './job/job-lifecycle.ts';
+import { skippedPoints } from './job/skipped-rows.ts';
 import { IntervalSet } from './model/interval-set.ts';
 import { type JobPoints, pointsOf } from './model/selection.ts';
 import type { JobView, StateView } from './model/views.ts';
@@ -190,7 +191,7 @@ function checkUncertain(job: JobView): void {
 }
 
 function checkReexecuted(job: JobView): void {
-  assert(job.failed.length <= FAILED_RANGES_MAX, 'failed ranges are bounded');
+  assert(fits(job.failed), 'failed ranges are bounded');
   assert(job.reexecuted.length <= REEXECUTED_RANGES_MAX, 're-executed ranges are bounded');
   let points = 0;
   let last: { readonly end: number; readonly times: number; readonly workers: readonly string[] } = {
@@ -236,7 +237,8 @@ function checkMaster(job: JobView): void {
   const { spec, state, master, result } = job;
   assert(spec.overseen || !spec.collects, 'only a Master collects');
   assert(spec.collects || master === null, 'only a job that collects has a Master state');
-  assert(result === null || (master !== null && state === 'done'), 'only a done job with a Master has a result');
+  const isCollected = state === 'done' || (state === 'failed' && job.failedPoints === skippedPoints(job));
+  assert(result === null || (master !== null && isCollected), 'only a job whose Master has finished has a result');
   assert(
     state !== 'done' || !spec.collects || job.outputs.length === 0,
     'all outputs of a done job that collects are folded',
@@ -286,7 +288,7 @@ function checkState(job: JobView): void {
   // A cancel may leave all open points uncertain, and therefore covered.
   const isSettled = state === 'done' || state === 'failed' || (over && state === 'cancelled');
   // If the job collects, it is done only when its Master has returned the result; partitions have to finish, a sink to confirm.
-  const lacksResult = job.partitions !== null || (spec.collects && job.failedPoints === 0);
+  const lacksResult = job.partitions !== null || (spec.collects && job.failedPoints === skippedPoints(job));
   const isAwaited = (lacksResult || job.sink?.confirmedAt === null) && !isFinished(state);
   assert(over === isSettled || (over && isAwaited), 'a job without open points is finished');
   assert(state !== 'pending' || job.startedAt === null, 'a pending job was never granted');

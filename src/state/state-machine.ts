@@ -32,6 +32,7 @@ import { protocolTooNew } from './codec/log-shapes.ts';
 import { EndedJobs, type EndState, evictedText } from './ended-jobs.ts';
 import { Job, type PartitionCommand } from './job/job.ts';
 import { dependencyReason, isFinished } from './job/job-lifecycle.ts';
+import { SKIPPED_ROWS_SINCE } from './job/skipped-rows.ts';
 import { JobRegistry } from './job-registry.ts';
 import { countComplaint, NO_ANNOTATIONS, withChanges } from './model/annotations.ts';
 import { BlobReferences } from './model/blob-references.ts';
@@ -867,7 +868,8 @@ export class StateMachine implements ReplicatedState {
   #skip({ id, range, at }: CommandOf<'skip-rows'>): Outcome {
     const job = this.#jobs.change(id);
     if (job === undefined) return this.#noJob(id);
-    const refusal = job.skip(range, at, this.#emit);
+    const isOfStream = job.spec.stream !== undefined && job.partitions === null && this.#protocol >= SKIPPED_ROWS_SINCE;
+    const refusal = isOfStream ? job.skipInStream(range, at, this.#emit) : job.skip(range, at, this.#emit);
     return refusal === null ? OK : refused('WRONG_STATE', `job ${id} has nothing to skip: ${refusal}`);
   }
 

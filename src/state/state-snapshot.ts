@@ -38,6 +38,7 @@ import {
   natural,
   nullable,
   oneOf,
+  optional,
   point,
   type Shape,
   since,
@@ -82,6 +83,7 @@ import { STREAMS_SINCE, streams } from './codec/stream-shapes.ts';
 import { END_STATES, ENDED_JOB_BYTES } from './ended-jobs.ts';
 import type { JobImage } from './job/job.ts';
 import type { Lease } from './job/lease.ts';
+import { SKIPPED_RANGES_MAX, SKIPPED_ROWS_SINCE } from './job/skipped-rows.ts';
 import { NO_ANNOTATIONS } from './model/annotations.ts';
 import type { Condemned } from './model/blob-references.ts';
 import { type ClusterLimits, DEFAULT_LIMITS } from './model/cluster-limits.ts';
@@ -132,7 +134,9 @@ interface NamedQuotas extends Quotas {
 }
 
 /** One range for every hole, and holes are made by open and failed ranges. */
-const COVERED_RANGES_MAX = OPEN_RANGES_MAX + FAILED_RANGES_MAX + 2;
+const COVERED_RANGES_MAX = OPEN_RANGES_MAX + FAILED_RANGES_MAX + SKIPPED_RANGES_MAX + 2;
+
+const skipped = since(SKIPPED_ROWS_SINCE, optional(oneOf(true)), undefined);
 const JOBS_MAX = OPEN_JOBS_MAX + FINISHED_JOBS_MAX;
 
 const positive = integer(1, Number.MAX_SAFE_INTEGER);
@@ -176,8 +180,8 @@ const storedJob = struct<StoredJob>({
   returned: list(returned, OPEN_RANGES_MAX),
   tasks: list(lease, OPEN_RANGES_MAX),
   failed: list(
-    struct<FailedRange>({ ...range, error: errorText, attempts: natural, worker: id, at: natural }),
-    FAILED_RANGES_MAX,
+    struct<FailedRange>({ ...range, error: errorText, attempts: natural, worker: id, at: natural, skipped }),
+    FAILED_RANGES_MAX + SKIPPED_RANGES_MAX,
   ),
   // Tasks that were leased when the job paused may still add uncertain ranges.
   uncertain: list(

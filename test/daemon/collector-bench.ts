@@ -79,6 +79,7 @@ export class CollectorBench {
       state: this.state,
       reason: this.reason,
       covered,
+      failed: [],
       coveredPoints: this.#covered.size,
       outputs: this.#outputs,
     };

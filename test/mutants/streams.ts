@@ -27,7 +27,7 @@ export const STREAMS: readonly Mutant[] = [
     edits: [
       {
         file: 'src/state/job/job.ts',
-        find: 'return coveredEnd(this);',
+        find: 'return passedEnd(this, this.spec.start);',
         replace: 'return this.covered.length === 0 ? this.spec.start : this.#frontier;',
       },
     ],

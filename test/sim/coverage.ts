@@ -192,6 +192,7 @@ const STREAMS = [
   'stream: append STREAM_FULL',
   'stream: append repeated',
   'stream: append taken',
+  'stream: rows skipped',
   'stream: merge-chunks WRONG_STATE',
   'stream: merge-chunks ok',
 ] as const;

@@ -1,12 +1,12 @@
 /**
  * Stream checker: each append has its rows once, without a gap between them, and no row is dropped that an open job or a
- * reader needs.
+ * reader needs. A skipped row stays failed.
  *
  * The checker keeps its own list of the appends that were committed, by producer and sequence, so it does not depend on what
  * the state machine remembers of them.
  */
 import type { BlobHash } from '../../src/base/handle.ts';
-import type { Point } from '../../src/base/types.ts';
+import type { JobId, Point, Range } from '../../src/base/types.ts';
 import type { Append, AppendOutcome } from '../../src/state/model/stream-types.ts';
 import { checkStreams } from '../../src/state/streams/stream-invariants.ts';
 import type { TaskOrder } from '../../src/wire/messages.ts';
@@ -26,6 +26,7 @@ export class StreamChecker {
   readonly #appended = new Map<string, Rows>();
   /** The next row of each stream. */
   readonly #ends = new Map<string, Point>();
+  readonly #skipped = new Map<JobId, readonly Range[]>();
 
   constructor(auditor: Auditor, trace: Trace) {
     this.#auditor = auditor;
@@ -65,6 +66,7 @@ export class StreamChecker {
       const isOfStream = isDone && this.#auditor.table.job(event.job)?.spec.stream !== undefined;
       if (isOfStream) this.#trace.count('stream: a job is done');
     }
+    if (command?.kind === 'skip-rows' || command?.kind === 'retry-job') this.#checkSkipped(command.id);
     if (command?.kind === 'append-rows' && outcome.kind === 'appended-many') {
       for (const [place, { stream, appends }] of command.groups.entries()) {
         const outcomes = outcome.groups[place] ?? [];
@@ -74,6 +76,16 @@ export class StreamChecker {
     if (events.some(({ kind }) => kind === 'stream-changed' || kind === 'rows-appended')) {
       checkStreams(this.#auditor.table);
     }
+  }
+
+  #checkSkipped(id: JobId): void {
+    const now = this.#auditor.table.job(id)?.failed.filter(({ skipped }) => skipped);
+    if (now === undefined) return;
+    const before = this.#skipped.get(id) ?? [];
+    const isKept = before.every(({ start, end }) => now.some((range) => range.start === start && range.end === end));
+    expectThat(isKept, () => `job ${id} no longer lists rows that were skipped`);
+    if (now.length > before.length) this.#trace.count('stream: rows skipped');
+    this.#skipped.set(id, now);
   }
 
   #append(stream: string, append: Append, outcome: AppendOutcome | undefined): void {

@@ -146,6 +146,7 @@ export class StreamClient {
     const { prng, plan, world } = this.#options;
     const stream = world.auditor.table.stream(STREAM);
     if (stream === undefined || stream.end === 0) return;
+    this.#skip(stream);
     const { start, end, id } = stream;
     const random = prng.next();
     if (this.#jobCount < plan.jobCount && random < 0.4) return this.#submit(id, prng.integer(start, end + 1));
@@ -165,6 +166,16 @@ export class StreamClient {
         done(codeOf(result));
       },
     );
+  }
+
+  #skip({ jobs }: StreamView): void {
+    const { world, prng, client } = this.#options;
+    for (const id of jobs) {
+      const job = world.auditor.table.job(id);
+      const failure = job?.partitions === null ? job.failed.find(({ skipped }) => !skipped) : undefined;
+      if (failure === undefined || prng.chance(0.5)) continue;
+      client.skip(id, prng.chance(0.5) ? null : { start: 0, end: failure.end });
+    }
   }
 
   /** Joins some neighbours, as far as the client knows them: they may be others when the entry arrives. */

@@ -33,7 +33,7 @@ function render(io: CliIo, failures: FailuresJson, form: string | null): string 
   if (form === 'json') return renderJson(failures);
   if (form === 'csv') return [...failuresCsv(failures)].join('');
   const rows: readonly Row[] = [
-    ...failures.failed.map((range) => ({ ...range, kind: 'failed' })),
+    ...failures.failed.map((range) => ({ ...range, kind: range.skipped ? 'skipped' : 'failed' })),
     ...failures.uncertain.map((range) => ({ ...range, kind: 'uncertain', attempts: 1, error: '' })),
     ...partitionFailureRows(failures),
   ];

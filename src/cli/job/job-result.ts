@@ -107,9 +107,11 @@ async function writeResult(
 /** An incomplete result is not a success: a script would continue with it. */
 function exitOf({ stderr }: CliIo, { complete, job, state }: ResultContent): number {
   if (complete !== false) return 0;
-  stderr.write(
-    `The job is ${state}, so its result is incomplete. To wait for the rest: polaris job result ${job} --follow\n`,
-  );
+  const next =
+    state === 'failed' || state === 'cancelled'
+      ? `To list what it lacks: polaris job verify ${job}`
+      : `To wait for the rest: polaris job result ${job} --follow`;
+  stderr.write(`The job is ${state}, so its result is incomplete. ${next}\n`);
   return ERRORS.FAILED_RANGES.exit;
 }
 

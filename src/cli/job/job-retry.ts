@@ -42,7 +42,7 @@ export const jobRetry: CliCommand = {
 
 export const jobSkip: CliCommand = {
   command: 'skip <id>',
-  describe: 'Let the partitions of a job go on without its failed rows, for good',
+  describe: 'Give up the failed rows of a job over a stream or with partitions, permanently',
   build: (parser) =>
     parser.positional('id', JOB_ID).options({
       range: { type: 'string', requiresArg: true, describe: 'A:B, only failures at the rows A to B-1' },

@@ -134,13 +134,23 @@ export async function waitForJobs(
 }
 
 /** Why it does not continue by itself, and the next commands; empty if it has ended. Some reasons have several lines. */
-function stalledText({ id, state, reason, awaitsApproval, progress, partitions, options: { after } }: JobJson): string {
+function stalledText({
+  id,
+  state,
+  reason,
+  awaitsApproval,
+  progress,
+  partitions,
+  stream,
+  options: { after },
+}: JobJson): string {
   if (awaitsApproval) return `The job waits for the approval of someone else: polaris job approve ${id}\n`;
   if (state === 'pending' && after) return `The job waits for one that paused itself: polaris job show ${after}\n`;
   if (state !== 'paused') return '';
   const failed = progress.failed + (partitions?.failed ?? 0);
   const failures = failed + progress.uncertain > 0 ? ['failures'] : [];
   const remedies = partitions !== undefined && failed > 0 ? ['retry', 'skip'] : ['resume'];
+  if (partitions === undefined && stream !== undefined && failed > 0) remedies.unshift('retry', 'skip');
   const commands = [...failures, ...remedies, 'cancel'].map((verb) => `polaris job ${verb} ${id}`);
   return `The job is paused: ${plainText(reason ?? 'no reason given')}\n${commands.join(' | ')}\n`;
 }

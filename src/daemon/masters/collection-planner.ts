@@ -6,13 +6,14 @@
  * for more unless the job is covered.
  *
  * Invariants: one order at a time, under this leader's epoch · in order, an output is folded only when all points
- * before it are covered · the Master finishes when everything is covered and confirmed, and all outputs are folded.
+ * before it are covered or skipped · the Master finishes when everything is covered or skipped, and confirmed, and all outputs are folded.
  */
 import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { LogIndex } from '../../base/types.ts';
 import { KIB, MIB } from '../../base/units.ts';
 import { isForOutputs } from '../../state/job/outputs.ts';
+import { passedEnd, skippedPoints } from '../../state/job/skipped-rows.ts';
 import type { CollectMode } from '../../state/model/job-type.ts';
 import type { Output } from '../../state/model/job-types.ts';
 import { pointsOf } from '../../state/model/selection.ts';
@@ -88,7 +89,8 @@ export class CollectionPlanner {
   next(job: CollectedJob, now: number): CollectionStep {
     if (!mayCollect(job)) return WAIT;
     const points = pointsOf(job.spec).count(job.spec.start, job.end);
-    const isCovered = !job.isOpenEnded && job.coveredPoints === points && job.sink?.confirmedAt !== null;
+    const isCovered =
+      !job.isOpenEnded && job.coveredPoints + skippedPoints(job) === points && job.sink?.confirmedAt !== null;
     const ready = this.#collecting === 'in-order' ? job.outputs.slice(0, countReady(job)) : job.outputs;
     if (ready.length === 0 && !(isCovered && job.outputs.length === 0)) return WAIT;
     if (now < this.#retryAt) return { kind: 'wait', until: this.#retryAt };
@@ -157,21 +159,17 @@ export function backlogOf(
   return count < FOLD_BACKLOG_MAX ? null : `its Master has ${count} outputs to fold`;
 }
 
-/** Whether the first uncovered point has failed. */
-function isBlocked({ spec, covered: [first], failed }: Pick<CollectedJob, 'spec' | 'covered' | 'failed'>): boolean {
-  const open = first?.start === spec.start ? first.end : spec.start;
-  return failed.some(({ start, end }) => start <= open && open < end);
+/** Whether the first open point has failed. */
+function isBlocked(job: Pick<CollectedJob, 'spec' | 'covered' | 'failed'>): boolean {
+  const open = passedEnd(job, job.spec.start);
+  return job.failed.some(({ start, end }) => start <= open && open < end);
 }
 
-/** The number of outputs without an uncovered point before them: those in the first covered range. */
-function countReady({ spec, covered: [first], outputs }: Pick<CollectedJob, 'spec' | 'covered' | 'outputs'>): number {
-  if (first === undefined || first.start !== spec.start) return 0;
-  let count = 0;
-  for (const output of outputs) {
-    if (output.start >= first.end) break;
-    count += 1;
-  }
-  return count;
+/** The number of outputs without an open point before them. */
+function countReady(job: Pick<CollectedJob, 'spec' | 'covered' | 'failed' | 'outputs'>): number {
+  const open = passedEnd(job, job.spec.start);
+  const first = job.outputs.findIndex(({ start }) => start >= open);
+  return first === -1 ? job.outputs.length : first;
 }
 
 /** As many outputs as fit into one order, but at least one. */

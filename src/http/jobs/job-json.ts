@@ -201,8 +201,8 @@ function keyedClaimOf({ position, skipped, failed }: PartitionSummaryJson): stri
   return `the rows below ${position} are in the state exactly once${but}${stopped}`;
 }
 
-export function failedJson({ start, end, error, attempts, worker, at }: FailedRange): FailedJson {
-  return { start, end, error, attempts, worker, at: isoTime(at) };
+export function failedJson({ start, end, error, attempts, worker, at, skipped }: FailedRange): FailedJson {
+  return { start, end, error, attempts, worker, at: isoTime(at), ...(skipped && { skipped }) };
 }
 
 export function uncertainJson({ start, end, epoch, worker, at }: Uncertain): UncertainJson {

@@ -54,8 +54,16 @@ export function jobMap(job: JobView, view: Range, bucketsMax: number, record: Jo
     taskCount,
     tasks,
     failureCount: failures.length,
-    failures: failures.slice(0, MAP_ITEMS_MAX).map(({ start, end, error, attempts, worker: by, at }) => {
-      return { start, end, error: headOf(error, ERROR_SHOWN_MAX), attempts, worker: by, at: isoTime(at) };
+    failures: failures.slice(0, MAP_ITEMS_MAX).map(({ start, end, error, attempts, worker: by, at, skipped }) => {
+      return {
+        start,
+        end,
+        error: headOf(error, ERROR_SHOWN_MAX),
+        attempts,
+        worker: by,
+        at: isoTime(at),
+        ...(skipped && { skipped }),
+      };
     }),
   };
 }

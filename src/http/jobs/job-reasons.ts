@@ -7,6 +7,7 @@ import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
 import { shownClipped } from '../../state/model/text.ts';
 import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
+import { qualified } from '../../state/namespaces/namespace.ts';
 import { loadFailures } from './load-failures.ts';
 
 /** Null if there is nothing to say about the job. */
@@ -31,11 +32,19 @@ export function jobReasons(api: NodeApi, table: StateView): JobReasons {
     // The clock of the cluster may have been set back after the start.
     if (at !== null && at > now) return `${startedAt === null ? 'starts' : 'continues'} at ${isoTime(at)}`;
     if (offered.has(spec.name)) {
-      if (isSatisfied(spec)) return api.blockedReason(spec.id);
+      if (isSatisfied(spec)) return api.blockedReason(spec.id) ?? keptRowsReason(job, table);
       return `no worker that offers "${spec.name}" has the labels ${spec.options.requires.join(', ')}`;
     }
     return [`no worker offers "${spec.name}"`, loadFailures(api, spec.name)].filter((part) => part !== null).join('; ');
   };
+}
+
+/** Failed rows stay in their stream for a retry, and so do all later ones. */
+function keptRowsReason({ spec, failed, partitions }: JobView, table: StateView): string | null {
+  const first = spec.stream === undefined || partitions !== null ? undefined : failed.find(({ skipped }) => !skipped);
+  const stream = first && table.stream(qualified(spec.namespace, spec.inputName ?? ''));
+  if (first === undefined || (stream?.maxBytes ?? stream?.maxAgeMs ?? null) === null) return null;
+  return `stream "${spec.inputName}" drops no rows from the failed row ${first.start} on; retry or skip: ${first.error}`;
 }
 
 function offeredNames(workers: readonly WorkerView[]): ReadonlySet<string> {

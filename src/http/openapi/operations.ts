@@ -245,7 +245,7 @@ const JOBS: { readonly [route: string]: Operation } = {
   'POST /v1/jobs/:id/skip': {
     id: 'skipRows',
     tag: 'Jobs',
-    summary: 'Lets the partitions of a job go on without its failed rows',
+    summary: 'Gives up the failed rows of a job over a stream or with partitions',
     body: json(accepted(skipSchema, { range: RANGE })),
     isBodyOptional: true,
     answers: answer('JobJson'),

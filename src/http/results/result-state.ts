@@ -12,6 +12,7 @@
 import type { RangeJson, ResultInfoJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { JobId, Point, Range } from '../../base/types.ts';
+import { passedEnd } from '../../state/job/skipped-rows.ts';
 import type { JobState, Output } from '../../state/model/job-types.ts';
 import type { PartitionLogView } from '../../state/model/partition-types.ts';
 import { OPEN_END } from '../../state/model/stream-types.ts';
@@ -62,7 +63,12 @@ export function resultState(job: JobView, range: Range | null): ResultState {
   const isComplete = job.state === 'done';
   const { result } = job;
   const outputs = result === null ? [] : [{ start, end, handle: result }];
-  return { ...base, isComplete, ranges: result === null ? [] : [{ start, end }], outputs };
+  return {
+    ...base,
+    isComplete,
+    ranges: result === null ? [] : job.failedPoints > 0 ? job.covered : [{ start, end }],
+    outputs,
+  };
 }
 
 /** Where a follower is, and the outputs as they were when it got there. */
@@ -74,7 +80,7 @@ export interface FollowPosition extends Pick<JobView, 'outputs' | 'uncertain'> {
 
 /** The part of a result that a follower gets next. */
 export interface FollowState {
-  /** Rows from the follower's position up to the first point that is not done. */
+  /** Rows from the follower's position up to the first point that is neither done nor skipped. */
   readonly parts: readonly Part[];
   /** The follower's next position. */
   readonly position: FollowPosition | null;
@@ -100,14 +106,16 @@ export function followState(job: JobView, range: Range | null, from: FollowPosit
   const whole = wholeOf(job);
   const { start, end } = clip(whole, range ?? whole);
   const begin = from?.reached ?? start;
-  const reached = Math.min(prefixEnd(covered, begin), Math.max(begin, end));
-  const isOver = reached >= end;
+  const reached = Math.min(passedEnd(job, begin), Math.max(begin, end));
+  // Skipped rows are passed, but the result lacks them.
+  const lacks = reached >= end && clipped(job.failed, { start, end }).length > 0 ? 'rows were skipped' : null;
+  const isOver = reached >= end && lacks === null;
   const rest = from === null || begin === start ? [] : restOfMerged(job, from);
   if (rest === null) return { parts: [], position: from, isOver: false, broken: 'outputs were merged; read it again' };
   const parts = [...rest, ...within(job, { start: begin, end: reached }).map(({ handle }) => handle)];
   const coveredFrom = covered.find((one) => one.start < reached && reached <= one.end)?.start ?? reached;
   const position = { reached, coveredFrom, outputs: job.outputs, uncertain };
-  return { parts, position, isOver, broken: isOver ? null : over };
+  return { parts, position, isOver, broken: isOver ? null : (lacks ?? over) };
 }
 
 /**
@@ -197,9 +205,4 @@ function isWhole(ranges: readonly Range[], whole: Range): boolean {
   if (whole.start >= whole.end) return true;
   const [first] = ranges;
   return first !== undefined && first.start <= whole.start && first.end >= whole.end;
-}
-
-/** The end of the covered range that holds this point, or the point. */
-function prefixEnd(covered: readonly Range[], from: Point): Point {
-  return covered.find(({ start, end }) => start <= from && from < end)?.end ?? from;
 }

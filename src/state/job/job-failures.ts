@@ -16,6 +16,7 @@ import { toleratedPoints } from '../model/options.ts';
 import type { JobPoints } from '../model/selection.ts';
 import type { FailedRange, Reexecuted, Uncertain } from '../model/views.ts';
 import { addReexecuted, reexecutedPoints } from './reexecuted-ranges.ts';
+import { SKIPPED_RANGES_MAX } from './skipped-rows.ts';
 
 /** A job pauses when this many tasks fail in a row before any progress: its code or its metadata is wrong. */
 export const FIRST_FAILURES_MAX = 20;
@@ -113,9 +114,9 @@ export class JobFailures {
     this.#setLists({ failed: this.#failed, uncertain: addUncertain(this.#uncertain, range) });
   }
 
-  /** Selects the ranges within `range` (null for all) without changing anything. */
+  /** Selects the ranges within `range` (null for all) without changing anything. Skipped ones are never selected. */
   select(range: Range | null, withUncertain: boolean): RetrySelection {
-    const failed = splitAt(this.#failed, range);
+    const failed = splitAt(this.#failed, range, ({ skipped }) => skipped === true);
     const uncertain = withUncertain ? splitAt(this.#uncertain, range) : { inside: [], outside: this.#uncertain };
     const rest = { failed: failed.outside, uncertain: uncertain.outside };
     return { failed: failed.inside, uncertain: uncertain.inside, rest };
@@ -123,8 +124,17 @@ export class JobFailures {
 
   /** Removes the selected ranges. False, without a change, if splitting has left too many. */
   remove({ rest }: RetrySelection): boolean {
-    if (rest.failed.length > FAILED_RANGES_MAX) return false;
+    if (!fits(rest.failed)) return false;
     this.#setLists(rest);
+    return true;
+  }
+
+  /** Marks the selected failed ranges as skipped. False, without a change, if there would be too many. */
+  skip({ failed, rest }: RetrySelection): boolean {
+    const skipped = failed.map((range): FailedRange => ({ ...range, skipped: true }));
+    const all = [...rest.failed, ...skipped].sort((left, right) => left.start - right.start);
+    if (!fits(all)) return false;
+    this.#setLists({ failed: Object.freeze(all), uncertain: this.#uncertain });
     return true;
   }
 
@@ -172,6 +182,16 @@ function frozen<T>(list: readonly T[]): readonly T[] {
   return list.length === 0 ? NONE : Object.freeze([...list]);
 }
 
+/** Skipped ranges have a bound of their own, since no retry removes them. */
+export function fits(failed: readonly FailedRange[]): boolean {
+  const skipped = failed.filter((range) => range.skipped).length;
+  return skipped <= SKIPPED_RANGES_MAX && failed.length - skipped <= FAILED_RANGES_MAX;
+}
+
+function mayMerge(left: FailedRange, right: FailedRange): boolean {
+  return left.end === right.start && !left.skipped && !right.skipped;
+}
+
 /**
  * Adds a failed range. Adjacent ranges with the same error are merged; if the list is still too long, so are two
  * adjacent ones with different errors. Null if there are none.
@@ -183,18 +203,18 @@ export function addFailed(list: readonly FailedRange[], range: FailedRange): rea
   let merged = range;
   let from = place;
   let count = 0;
-  if (before !== undefined && before.end === merged.start && before.error === merged.error) {
+  if (before !== undefined && mayMerge(before, merged) && before.error === merged.error) {
     merged = mergeFailed(before, merged);
     from -= 1;
     count += 1;
   }
-  if (after !== undefined && merged.end === after.start && after.error === merged.error) {
+  if (after !== undefined && mayMerge(merged, after) && after.error === merged.error) {
     merged = mergeFailed(merged, after);
     count += 1;
   }
   const longer = list.toSpliced(from, count, merged);
-  if (longer.length <= FAILED_RANGES_MAX) return Object.freeze(longer);
-  const adjacent = longer.findIndex((right, i) => i > 0 && longer[i - 1]!.end === right.start);
+  if (fits(longer)) return Object.freeze(longer);
+  const adjacent = longer.findIndex((right, i) => i > 0 && mayMerge(longer[i - 1]!, right));
   if (adjacent === -1) return null;
   return Object.freeze(longer.toSpliced(adjacent - 1, 2, mergeFailed(longer[adjacent - 1]!, longer[adjacent]!)));
 }
@@ -219,18 +239,18 @@ export function addUncertain(list: readonly Uncertain[], range: Uncertain): read
   return Object.freeze(list.toSpliced(indexFor(list, range, 'uncertain ranges do not overlap'), 0, range));
 }
 
-/** Splits the ranges at the borders of `range`. If it is null, all are inside. */
+/** Splits the ranges at the borders of `range`. If it is null, all are inside, but for the excluded ones. */
 function splitAt<T extends Range>(
   list: readonly T[],
   range: Range | null,
+  isExcluded: (one: T) => boolean = () => false,
 ): { readonly inside: readonly T[]; readonly outside: readonly T[] } {
-  if (range === null) return { inside: list, outside: Object.freeze([]) };
   const inside: T[] = [];
   const outside: T[] = [];
   for (const one of list) {
-    const start = Math.max(one.start, range.start);
-    const end = Math.min(one.end, range.end);
-    if (start >= end) {
+    const start = Math.max(one.start, range?.start ?? one.start);
+    const end = Math.min(one.end, range?.end ?? one.end);
+    if (start >= end || isExcluded(one)) {
       outside.push(one);
       continue;
     }

@@ -20,6 +20,7 @@ import { assert, must, unreachable } from '../../base/assert.ts';
 import type { Handle } from '../../base/handle.ts';
 import {
   ERROR_TEXT_MAX,
+  FAILED_RANGES_MAX,
   OPEN_RANGES_MAX,
   OUTPUTS_PER_JOB_MAX,
   RETURNED_RANGES_MAX,
@@ -39,7 +40,7 @@ import { LOST_BY_SINK, LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '.
 import { clipApplied } from '../model/text.ts';
 import type { JobView, MasterView, Returned } from '../model/views.ts';
 import { newPartitions, PartitionTable } from '../partitions/partition-table.ts';
-import { coveredEnd, failureText, isStuck, smallestPosition } from '../partitions/positions.ts';
+import { failureText, isStuck, smallestPosition } from '../partitions/positions.ts';
 import type { Stream } from '../streams/stream.ts';
 import type { Moment } from '../streams/stream-registry.ts';
 import { goesFurther, handlesOf, handlesOfWork, retryWhole } from './checkpoints.ts';
@@ -52,6 +53,7 @@ import { mayMergeOutputs } from './output-merge-plan.ts';
 import { freshOutputs, isForOutputs, Outputs, TOO_MANY_IN_ALL, TOO_MANY_OUTPUTS } from './outputs.ts';
 import { ReturnedRanges, untried } from './returned-ranges.ts';
 import { awaitsSink, LOSSES_MAX, SinkRecord, sinkFailureReason } from './sink-record.ts';
+import { passedEnd, SKIPPED_RANGES_MAX, skippedPoints } from './skipped-rows.ts';
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;
 
@@ -256,9 +258,9 @@ export class Job implements JobView, JobImage {
     return this.spec.stream !== undefined && !this.finished && this.#source?.isSealed !== true;
   }
 
-  /** The first point that is neither covered nor below one that is not. */
+  /** The first point that is neither covered nor skipped. */
   get firstOpen(): Point {
-    return coveredEnd(this);
+    return passedEnd(this, this.spec.start);
   }
 
   get frontier(): JobView['frontier'] {
@@ -478,16 +480,16 @@ export class Job implements JobView, JobImage {
     return OK;
   }
 
-  /** The Master has returned its result: the job is done if everything is covered and folded. */
+  /** The Master has returned its result: the job ends if everything is covered or skipped, and folded. */
   finishMaster({ epoch, result, stamp, at }: CommandOf<'finish-master'>, emit: Emit): Outcome {
     const refusal = this.#rejectMaster(epoch, result, stamp);
     if (refusal !== null) return refusal;
-    const isCovered = !this.isOpenEnded && this.#coveredPoints === this.#total;
+    const isCovered = !this.isOpenEnded && this.#coveredPoints + skippedPoints(this) === this.#total;
     if (this.#leases.count > 0 || !isCovered || this.#outputs.count > 0 || this.#isUnconfirmed) {
       return refused('WRONG_STATE', `job ${this.spec.id} is not covered, or has outputs that are not folded`);
     }
     this.#collectedState.setResult(result);
-    this.#lifecycle.finish('done', null, at, emit);
+    this.#finish(at, emit);
     return OK;
   }
 
@@ -641,6 +643,21 @@ export class Job implements JobView, JobImage {
     this.#checkPointCount();
     emit({ kind: 'partitions-changed', job: this.spec.id });
     this.resume(at, emit);
+    return null;
+  }
+
+  /** Without partitions: gives up failed rows of its stream within `range` (null for all), and resumes. The reason if there are none. */
+  skipInStream(range: Range | null, at: number, emit: Emit): string | null {
+    if (this.finished) return `it is ${this.state}`;
+    const cut = this.#failures.select(range, false);
+    if (cut.failed.length === 0) return 'no rows there failed';
+    if (!this.#failures.skip(cut)) {
+      return `a job keeps ${SKIPPED_RANGES_MAX} skipped ranges; cancel it, and submit one that starts behind them`;
+    }
+    this.#forgive();
+    // Its state may stay the same, and its followers and its Master must look again.
+    if (this.state === 'paused') this.resume(at, emit);
+    else this.#lifecycle.announce(emit);
     return null;
   }
 
@@ -1024,11 +1041,7 @@ export class Job implements JobView, JobImage {
       return;
     }
     // The list of failed ranges is full and cannot be merged, so the operator must decide.
-    this.#lifecycle.transition(
-      'paused',
-      `it has ${this.#failures.failed.length} failed ranges that cannot be merged`,
-      emit,
-    );
+    this.#lifecycle.transition('paused', `it has ${FAILED_RANGES_MAX} failed ranges that cannot be merged`, emit);
     this.#returned.add({ start, end, touched: Math.min(touched, end), attempts, error, checkpoint: null });
   }
 
@@ -1066,7 +1079,7 @@ export class Job implements JobView, JobImage {
 
   /** Whether a job that is worked still lacks the confirmation of its sink, or its Master's result. */
   get #isAwaited(): boolean {
-    return this.#isUnconfirmed || (this.spec.collects && this.#failures.failedPoints === 0);
+    return this.#isUnconfirmed || (this.spec.collects && this.#failures.failedPoints === skippedPoints(this));
   }
 
   get #isUnconfirmed(): boolean {
@@ -1077,6 +1090,10 @@ export class Job implements JobView, JobImage {
     if (this.spec.awaits !== undefined) return;
     if (this.#partitions !== null) return this.#settlePartitions(this.#partitions.view, at, emit);
     if (this.#isCancelling || this.#leases.count > 0 || !this.#isWorked || this.#isAwaited) return;
+    this.#finish(at, emit);
+  }
+
+  #finish(at: number, emit: Emit): void {
     const { failedPoints } = this.#failures;
     if (failedPoints === 0) this.#lifecycle.finish('done', null, at, emit);
     else this.#lifecycle.finish('failed', `${failedPoints} points failed`, at, emit);

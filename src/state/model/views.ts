@@ -107,6 +107,8 @@ export interface FailedRange {
   readonly attempts: number;
   readonly worker: NodeId;
   readonly at: number;
+  /** The operator has given up these rows of a stream: they never run again. */
+  readonly skipped?: true | undefined;
 }
 
 /** Points that were claimed under this lease and not acknowledged: they ran once or not at all. */

@@ -300,5 +300,7 @@ export function droppedRefusal(stream: Stream | null, from: Point): Refusal | nu
 }
 
 function neededText({ neededBy }: Stream): string {
-  return neededBy === null ? '' : `, and ${neededBy.what} ${neededBy.name} needs those from row ${neededBy.from} on`;
+  if (neededBy === null) return '';
+  const remedy = neededBy.what === 'job' ? '; if that row has failed, retry or skip it' : '';
+  return `, and ${neededBy.what} ${neededBy.name} needs those from row ${neededBy.from} on${remedy}`;
 }

@@ -78,7 +78,7 @@ interface FailedRangeProps {
 }
 
 function FailedRange({ job, failure, onShow }: FailedRangeProps): JSX.Element {
-  const { start, end, attempts, worker, at } = failure;
+  const { start, end, attempts, worker, at, skipped } = failure;
   const [isOpen, setOpen] = useState(false);
   return (
     <li>
@@ -93,7 +93,7 @@ function FailedRange({ job, failure, onShow }: FailedRangeProps): JSX.Element {
           <button type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
             Output
           </button>
-          <Act action={retryAction('Retry', job, [start, end])} />
+          {skipped ? <span class="quiet">Skipped</span> : <Act action={retryAction('Retry', job, [start, end])} />}
         </span>
       </div>
       {isOpen ? <Output job={job} part={{ start, end }} /> : null}

@@ -235,7 +235,7 @@ class PolarisClient:
         return self._resolve_failures(id, "retry", start, end, {"uncertain": uncertain})
 
     def skip(self, id: str, start: Optional[int] = None, end: Optional[int] = None) -> Job:
-        """Lets the partitions of a job go on without its failed rows, all or those from `start` to before `end`, for good."""
+        """Gives up the failed rows of a job over a stream or with partitions permanently: all, or from `start` to before `end`."""
         return self._resolve_failures(id, "skip", start, end, {})
 
     def _resolve_failures(self, id: str, action: str, start: Optional[int], end: Optional[int], body: dict[str, Any]) -> Job:
