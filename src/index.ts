@@ -69,7 +69,14 @@ export type {
 export { type RunnerOptions, runner } from './client/runner/runner.ts';
 export type { Work } from './client/runner/runner-attempt.ts';
 export type { SendOptions } from './client/stream-producer.ts';
-export type { GetRowsOptions, ReadRowsOptions, RetentionChanges, StreamRows, Streams } from './client/streams.ts';
+export type {
+  GetRowsOptions,
+  ReadRowsOptions,
+  RetentionChanges,
+  RowsContent,
+  StreamRows,
+  Streams,
+} from './client/streams.ts';
 export { type Columns, StoreBatchError, type StoreOptions, type TableLike } from './client/tables.ts';
 export type { Content, DatasetContent } from './client/transport/download.ts';
 export type { TlsOptions } from './client/transport/endpoint.ts';

@@ -10,6 +10,7 @@ import { MEDIA_TYPES } from '../api/media-types.ts';
 import type { AppendJson, StreamJson } from '../api/streams.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { ReadOptions } from './datasets.ts';
+import { ReaderOffset } from './reader-offset.ts';
 import type { RowAppender } from './row-appender.ts';
 import { type SendOptions, StreamProducer } from './stream-producer.ts';
 import type { TableLike } from './tables.ts';
@@ -18,8 +19,8 @@ import { type Content, download } from './transport/download.ts';
 import type { Call, Retries, Unsure } from './transport/retries.ts';
 import type { DataSource } from './transport/upload.ts';
 
-/** A named reader commits at most so often how far it is. After a crash it gets the rows since then again. */
-const COMMIT_EVERY_MS = 1_000;
+/** Formats whose rows can be read before the table ends. Parquet and Arrow files need their footer. */
+const INCREMENTAL_FORMATS: readonly string[] = ['arrow', 'csv', 'jsonl', 'text'];
 
 /** How long the rows of a stream are kept. Rows that an open job or a named reader needs stay in any case. */
 export interface RetentionChanges {
@@ -41,6 +42,17 @@ export interface ReadRowsOptions extends ReadOptions {
 export interface GetRowsOptions extends ReadRowsOptions {
   /** Media type of the bytes; an Arrow IPC stream by default. */
   readonly accept?: string;
+  /**
+   * Whether the `reader` moves when `body` has been read to its end, and with `follow` also as it is read; true by default.
+   * With false, only `commit` moves it.
+   */
+  readonly autoCommit?: boolean | undefined;
+}
+
+/** Rows of a stream as bytes. */
+export interface RowsContent extends Content {
+  /** Moves the `reader` past the rows that were read from `body`. Call it once they are stored. */
+  commit(): Promise<void>;
 }
 
 /** Rows `[start, end)` of a stream. */
@@ -127,7 +139,16 @@ export class Streams {
    * @throws PolarisError NOT_FOUND, ROWS_DROPPED with the first row that is left
    */
   async *read(name: string, options: ReadRowsOptions = {}): AsyncGenerator<StreamRows, void, void> {
-    for await (const rows of this.#batches(name, options)) if (rows.batch.numRows > 0) yield rows;
+    const offset = this.#offsetOf(name, options);
+    try {
+      for await (const rows of this.#batches(name, options, offset)) {
+        if (rows.batch.numRows > 0) yield rows;
+        offset.advance(rows.end);
+        await offset.commitIfDue();
+      }
+    } finally {
+      await offset.commit();
+    }
   }
 
   /**
@@ -139,22 +160,47 @@ export class Streams {
    *
    * @throws PolarisError as `read`, NOT_ACCEPTABLE
    */
-  async get(name: string, { accept = MEDIA_TYPES.arrow, ...options }: GetRowsOptions = {}): Promise<Content> {
-    if (options.follow !== true && options.reader === undefined) return this.#download(name, options, accept);
+  async get(name: string, given: GetRowsOptions = {}): Promise<RowsContent> {
+    const { accept = MEDIA_TYPES.arrow, autoCommit = true, ...options } = given;
+    const offset = this.#offsetOf(name, options);
+    const commit = () => offset.commit();
+    if (options.follow !== true && options.reader === undefined) {
+      return { ...(await this.#download(name, options, accept)), commit };
+    }
     // Only an Arrow stream has heartbeats while no rows arrive, and only this side knows what was read.
     const { formatFor } = await import('../data/formats.ts');
     const { name: format, write, mediaTypes } = formatFor(accept);
     if (write === null) throw new PolarisError('NOT_ACCEPTABLE', `${format} can be read but not written`);
-    const batches = this.#batches(name, options);
-    const first = await batches.next();
+    const isIncremental = options.follow === true && INCREMENTAL_FORMATS.includes(format);
+    const batches = this.#batches(name, options, offset);
+    let next = await batches.next();
+    let end: number | null = null;
     const all = async function* (): AsyncGenerator<RecordBatch> {
-      if (first.done !== true) yield first.value.batch;
-      for await (const { batch } of batches) yield batch;
+      for (; next.done !== true; next = await batches.next()) {
+        const { batch } = next.value;
+        end = next.value.end;
+        yield batch;
+        if (!isIncremental) continue;
+        // An empty batch flushes the writer, so the caller has taken all bytes of these rows when it asks for more.
+        yield batch.slice(0, 0);
+        offset.advance(end);
+        if (autoCommit) await offset.commitIfDue();
+      }
+    };
+    const body = async function* (): AsyncGenerator<Uint8Array> {
+      try {
+        yield* write(all());
+        if (end !== null) offset.advance(end);
+      } finally {
+        await batches.return();
+        if (autoCommit) await offset.commit();
+      }
     };
     return {
       contentType: mediaTypes[0] ?? accept,
-      body: write(all()),
+      body: body(),
       cancel: async () => void (await batches.return()),
+      commit,
     };
   }
 
@@ -253,41 +299,36 @@ export class Streams {
     return this.#context.call({ method: 'DELETE', path: readerPath(name, reader) });
   }
 
+  #offsetOf(name: string, { reader }: ReadRowsOptions): ReaderOffset {
+    return new ReaderOffset(async (row) => reader !== undefined && this.commit(name, reader, row));
+  }
+
   /** Also yields the empty batches that a node sends while no rows arrive. */
-  async *#batches(name: string, options: ReadRowsOptions): AsyncGenerator<StreamRows, void, void> {
+  async *#batches(
+    name: string,
+    options: ReadRowsOptions,
+    offset: ReaderOffset,
+  ): AsyncGenerator<StreamRows, void, void> {
     const { readArrowStream } = await import('../data/arrow/arrow-stream.ts');
-    const { reader } = options;
-    let { from } = options;
-    let committedAt = performance.now();
-    let committed: number | null = null;
     let next: number | null = null;
-    const commit = async (): Promise<void> => {
-      if (reader === undefined || next === null || next === committed) return;
-      committedAt = performance.now();
-      committed = next;
-      await this.commit(name, reader, next);
-    };
-    try {
-      for (;;) {
-        const content = await this.#download(name, { ...options, from }, MEDIA_TYPES.arrow);
-        next ??= content.start;
+    for (;;) {
+      const content = await this.#download(name, { ...options, from: next ?? options.from }, MEDIA_TYPES.arrow);
+      if (next === null) {
+        next = content.start;
         // A new reader holds its rows from the beginning.
-        await commit();
-        try {
-          for await (const batch of readArrowStream(content.body, { keepsEmpty: true })) {
-            const start: number = next;
-            yield { start, end: start + batch.numRows, batch };
-            next = start + batch.numRows;
-            if (performance.now() - committedAt >= COMMIT_EVERY_MS) await commit();
-          }
-          return;
-        } catch (thrown) {
-          if (!(thrown instanceof PolarisError) || thrown.code !== 'TRANSFER_BROKEN') throw thrown;
-          from = next;
-        }
+        offset.advance(next);
+        await offset.commit();
       }
-    } finally {
-      await commit();
+      try {
+        for await (const batch of readArrowStream(content.body, { keepsEmpty: true })) {
+          const start: number = next;
+          next = start + batch.numRows;
+          yield { start, end: next, batch };
+        }
+        return;
+      } catch (thrown) {
+        if (!(thrown instanceof PolarisError) || thrown.code !== 'TRANSFER_BROKEN') throw thrown;
+      }
     }
   }
 

@@ -1,5 +1,5 @@
 /** polaris stream, with real nodes and files. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,6 +7,8 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { takePorts } from '../../chaos/ports.ts';
+import { writeConfirmed } from '../../src/cli/terminal/confirmed-output.ts';
+import type { Output } from '../../src/cli/terminal/io.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { DataCluster } from '../blobs/cluster/cluster.ts';
 import { FakeClient, type Ran, run } from './fake-io.ts';
@@ -61,6 +63,44 @@ test('stream get --reader has only the rows since the last time', async () => {
   await stream('append log -', { stdin: pipe('two\n') });
   expect((await stream('get log -o csv --reader mail')).stdout).toBe('line\ntwo\n');
   expect((await stream('show log')).stdout).toContain('reader mail, from row 2');
+});
+
+test('stream get --reader leaves the reader where it was if the file cannot be put in place', async () => {
+  await stream('append log -', { stdin: pipe('one\n') });
+  mkdirSync(join(directory, 'taken.csv'));
+  const failed = await stream(`get log ${join(directory, 'taken.csv')} --reader mail`);
+  expect(failed.stderr).toContain('FILE_FAILED');
+  expect((await client.streams.info('log')).readers).toEqual([{ name: 'mail', row: 0 }]);
+  await stream(`get log ${join(directory, 'free.csv')} --reader mail`);
+  expect((await client.streams.info('log')).readers).toEqual([{ name: 'mail', row: 1 }]);
+});
+
+test.each([
+  ['text/csv', false],
+  ['text/csv', true],
+  ['application/vnd.apache.parquet', true],
+])('a reader stays in front of rows that a broken pipe has not taken: %s, follow %s', async (accept, follow) => {
+  await stream('append log -', { stdin: pipe('one\n') });
+  await stream('seal log');
+  const fd = openSync('/dev/null', 'w');
+  const write: Output['write'] = (data, written) => {
+    setImmediate(() => written?.(Buffer.from(data).includes('one') ? new Error('EPIPE') : null));
+  };
+  const { body } = await client.streams.get('log', { accept, follow, reader: 'mail' });
+  await expect(writeConfirmed({ fd, write }, body, 'end')).rejects.toMatchObject({ code: 'FILE_FAILED' });
+  closeSync(fd);
+  expect((await client.streams.info('log')).readers).toEqual([{ name: 'mail', row: 0 }]);
+});
+
+test('a follower commits the rows whose bytes it has taken', async () => {
+  await stream('append log -', { stdin: pipe('one\n') });
+  const { body, commit } = await client.streams.get('log', { accept: 'text/csv', follow: true, reader: 'mail' });
+  for await (const chunk of body) {
+    if (Buffer.from(chunk).includes('two')) break;
+    if (Buffer.from(chunk).includes('one')) await stream('append log -', { stdin: pipe('two\n') });
+  }
+  await commit();
+  expect((await client.streams.info('log')).readers).toEqual([{ name: 'mail', row: 1 }]);
 });
 
 test('streams are created, listed and removed', async () => {

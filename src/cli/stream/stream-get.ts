@@ -2,8 +2,9 @@
  * polaris stream get NAME [FILE|-]
  */
 import { MEDIA_TYPES } from '../../api/media-types.ts';
-import { type CliCommand, clientOf, positionalOf, settingOptions, textOf } from '../terminal/command.ts';
+import { type CliCommand, clientOf, positionalOf, STDOUT_FILE, settingOptions, textOf } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
+import { writeConfirmed } from '../terminal/confirmed-output.ts';
 import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
 import { startOf } from '../terminal/row-start.ts';
 import { FILE_ARGUMENT, FORMAT_OPTION, tableTarget, writeWithProgress } from '../terminal/table-output.ts';
@@ -48,8 +49,13 @@ export const streamGet: CliCommand = {
     const { streams } = await clientOf(io, args);
     const { signal, release } = io.interruptible();
     try {
-      const { body } = await streams.get(name, { ...options, accept: MEDIA_TYPES[format], signal });
-      await writeWithProgress(io, { file, name, rows: null }, body);
+      const isConfirmed = file === STDOUT_FILE && options.reader !== undefined;
+      // A file counts only once it is in place, also with --follow.
+      const autoCommit = isConfirmed && options.follow;
+      const { body, commit } = await streams.get(name, { ...options, accept: MEDIA_TYPES[format], autoCommit, signal });
+      if (isConfirmed) await writeConfirmed(io.stdout, body, autoCommit ? 'each' : 'end');
+      else await writeWithProgress(io, { file, name, rows: null }, body);
+      await commit();
       return 0;
     } catch (thrown) {
       if (signal.aborted) return EXIT_INTERRUPTED;

@@ -9,7 +9,9 @@ import type { Access } from '../../client/transport/endpoint.ts';
 export const COLUMNS_DEFAULT = 80;
 
 export interface Output {
-  write(data: string | Uint8Array): unknown;
+  /** An output with an `fd` calls `written` once the operating system has the data. */
+  write(data: string | Uint8Array, written?: (error?: Error | null) => void): unknown;
+  readonly fd?: number;
   readonly isTTY?: boolean;
   readonly columns?: number;
   readonly rows?: number;
