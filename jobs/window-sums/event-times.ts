@@ -1,31 +1,48 @@
 /**
- * Event times from a column of timestamps, dates, milliseconds since 1970, or text.
+ * Event times from a column of timestamps, dates, numbers since 1970, or text.
  */
 import { type Data, DataType, Vector } from 'apache-arrow';
 import { valuesOf } from '../../src/data/arrow/column-values.ts';
 import { excerpt } from '../../src/data/text/text-cells.ts';
-import { isTimeType, timeReader } from '../../src/data/windows/window-columns.ts';
+import { EVENT_TIME_MS_MAX, isTimeType, looksLikeSeconds, timeReader } from '../../src/data/windows/window-columns.ts';
 
 const YEAR_FIRST = /^(?<year>\d{4})[-/.](?<month>\d\d?)[-/.](?<day>\d\d?)/;
 /** Only with dots is the day known to come first. */
 const DAY_FIRST = /^(?<day>\d\d?)\.(?<month>\d\d?)\.(?<year>\d{4})/;
 const AMBIGUOUS = /^\d\d?[-/]\d\d?[-/]\d{2,4}/;
+const NUMBER = /^-?\d+(\.\d+)?$/;
 const CLOCK = /^(?:[T ]+(\d\d?):(\d\d)(?::(\d\d(?:\.\d+)?))? ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)?)?$/i;
 
-/** Milliseconds since 1970 of each row. @throws Error for a row without a valid time */
-export function eventTimes(column: Data): (row: number) => number {
-  const texts = isTimeType(column.type) ? null : valuesOf(column);
-  const numbers = DataType.isFloat(column.type) ? valuesOf(column) : [];
-  const read =
-    texts === null ? timeReader(new Vector([column])) : (row: number) => parseTime(String(texts[row] ?? '').trim());
+export type TimeUnit = 's' | 'ms';
+
+/** Milliseconds since 1970 of each row. @param unit of numbers. @throws Error for a row without a valid time */
+export function eventTimes(column: Data, unit?: TimeUnit): (row: number) => number {
+  const read = readerOf(column, unit);
   return (row) => {
     const time = read(row);
-    if (Number.isNaN(time)) throw new Error('a row has no valid time');
-    const number = numbers[row];
-    if (typeof number === 'number' && isSerialDate(number))
-      throw new Error(`the time ${number} looks like the day number of a spreadsheet: format the column as dates`);
-    return time;
+    if (Math.abs(time) <= EVENT_TIME_MS_MAX) return time;
+    throw new Error('a row has no valid time');
   };
+}
+
+function readerOf(column: Data, unit: TimeUnit | undefined): (row: number) => number {
+  const isNumber = DataType.isFloat(column.type) || DataType.isInt(column.type);
+  if (!isNumber && isTimeType(column.type)) return timeReader(new Vector([column]));
+  const values = valuesOf(column);
+  return (row) => {
+    if (isNumber) return millisecondsOf(Number(values[row] ?? Number.NaN), unit);
+    const text = String(values[row] ?? '').trim();
+    // A column of numbers may be text, to keep their digits. Without a unit, 20310517 could be a date.
+    return unit !== undefined && NUMBER.test(text) ? millisecondsOf(Number(text), unit) : parseTime(text);
+  };
+}
+
+function millisecondsOf(time: number, unit: TimeUnit | undefined): number {
+  if (unit === undefined && isSerialDate(time))
+    throw new Error(`the time ${time} looks like the day number of a spreadsheet: format the column as dates`);
+  if (unit === undefined && looksLikeSeconds(time))
+    throw new Error(`the time ${time} looks like seconds since 1970: set timeUnit to "s", or to "ms" if it is not`);
+  return Math.floor(unit === 's' ? time * 1_000 : time);
 }
 
 /** Days since 1900 with the time as their fraction, for the years 1954 to 2119. As milliseconds, all would be in one minute of 1970. */
@@ -45,5 +62,7 @@ function parseTime(text: string): number {
   const time = Date.parse(`${isoDate}T${hour.padStart(2, '0')}:${minute}:${second}${zoneHours}:${zoneMinutes}`);
   // Date.parse takes February 30 for a day in March.
   if (clock !== null && !Number.isNaN(time) && new Date(isoDate).getUTCDate() === Number(day)) return time;
-  throw new Error(`the time ${excerpt(text)} is not valid: write it like 2031-05-17T09:30:00Z`);
+  throw new Error(
+    `the time ${excerpt(text)} is not valid: write it like 2031-05-17T09:30:00Z, or set timeUnit for numbers`,
+  );
 }

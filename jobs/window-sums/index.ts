@@ -3,14 +3,16 @@
  *
  *     polaris job submit window-sums --input sales --metadata '{"key":"shop","value":"amount","seconds":60}'
  *
- * A window is emitted with the first row of its partition that is `graceSeconds` after its end, or when the input ends. A row that
+ * A window is emitted when the watermark is `graceSeconds` after its end, or when the input ends. A row that
  * comes after that is emitted by itself with `late`, so the sums of a window always add up to its rows.
  */
 import { Bool, Float64, Int64, type RecordBatch, TimestampMillisecond, Utf8 } from 'apache-arrow';
+import { hashedPartition } from '../../src/data/keyed/key-hash.ts';
 import { batchFrom, columnNamed, numbersNamed, textsNamed, valuesNamed } from '../../src/data/keyed/named-columns.ts';
 import { Client, type TaskContext } from '../../src/jobtype/client.ts';
 import { type KeyedState, Partition, type PartitionContext } from '../../src/jobtype/partition.ts';
-import { eventTimes } from './event-times.ts';
+import { eventTimes, type TimeUnit } from './event-times.ts';
+import { advanced, NO_WATERMARK, type Watermark } from './watermark.ts';
 
 export interface WindowSumsMetadata {
   /** Names of the columns. Default: `key`, `time` and `value`. */
@@ -21,6 +23,12 @@ export interface WindowSumsMetadata {
   readonly seconds: number;
   /** For how long after its end a window takes rows. Default: 0. */
   readonly graceSeconds?: number;
+  /** A row that is further ahead of the watermark closes no window. Default: no bound. */
+  readonly aheadSeconds?: number;
+  /** Whose rows close a window: those of the partition of its key, or all. Default: `partition`. */
+  readonly watermark?: 'partition' | 'stream';
+  /** Of times that are numbers. Default: milliseconds, unless they look like seconds or days. */
+  readonly timeUnit?: TimeUnit;
 }
 
 type Window = { readonly start: number; sum: number; count: number };
@@ -29,6 +37,7 @@ type Context = PartitionContext<WindowSumsMetadata>;
 
 /** Some thirty years, so that times stay safe integers. */
 const SECONDS_MAX = 1e9;
+const PARTITIONS = 64;
 
 /** Reads the three columns, so that a bad row fails with its number. A row without a value adds nothing. */
 export class Events extends Client<WindowSumsMetadata> {
@@ -42,18 +51,21 @@ export class Events extends Client<WindowSumsMetadata> {
       value: { type: 'string' },
       seconds: { type: 'integer', minimum: 1, maximum: SECONDS_MAX },
       graceSeconds: { type: 'integer', minimum: 0, maximum: SECONDS_MAX },
+      aheadSeconds: { type: 'integer', minimum: 1, maximum: SECONDS_MAX },
+      watermark: { enum: ['partition', 'stream'] },
+      timeUnit: { enum: ['s', 'ms'] },
     },
   };
 
   override async work(task: TaskContext<WindowSumsMetadata>): Promise<void> {
-    const { key = 'key', time = 'time', value = 'value' } = task.metadata;
+    const { key = 'key', time = 'time', value = 'value', timeUnit } = task.metadata;
     for await (const { batch } of task.batches()) {
       const [keys, values] = [textsNamed(batch, key), numbersNamed(batch, value)];
       const rows = [...values.keys()].filter((row) => values[row] !== null);
       await task.emit(
         batchFrom({
           key: [new Utf8(), rows.map((row) => keys[row] ?? null)],
-          time: [new Float64(), rows.map(eventTimes(columnNamed(batch, time)))],
+          time: [new Float64(), rows.map(eventTimes(columnNamed(batch, time), timeUnit))],
           value: [new Float64(), rows.map((row) => values[row] ?? null)],
         }),
       );
@@ -61,24 +73,37 @@ export class Events extends Client<WindowSumsMetadata> {
   }
 }
 
-/** A key has its open windows. The partition has the start of the earliest window that is still open. */
+/**
+ * A key has its open windows. The partition has its watermark, or without `aheadSeconds` only the start of the earliest window that
+ * is still open, which changes less often.
+ */
 export class Sums extends Partition<Window[], WindowSumsMetadata> {
   static override readonly key = 'key';
+  static override readonly partitions = PARTITIONS;
+  /** Only within one partition do all rows have an order, which one watermark for all keys needs. */
+  static override readonly partitionOf = (key: string, { watermark }: { readonly watermark?: unknown }): number =>
+    watermark === 'stream' ? 0 : hashedPartition(key, PARTITIONS);
 
   override apply(rows: RecordBatch, state: KeyedState<Window[]>, { metadata }: Context): RecordBatch {
-    const { seconds, graceSeconds = 0 } = metadata;
+    const { seconds, graceSeconds = 0, aheadSeconds } = metadata;
+    const aheadMs = aheadSeconds === undefined ? null : 1_000 * aheadSeconds;
     const startOf = (time: number): number => Math.floor(time / (1_000 * seconds)) * 1_000 * seconds;
+    const openFromAt = ({ time }: Watermark): number =>
+      time === null ? Number.MIN_SAFE_INTEGER : startOf(time - 1_000 * graceSeconds);
     const [times, values] = [valuesNamed(rows, 'time') as number[], valuesNamed(rows, 'value') as number[]];
     const emitted: Emitted[] = [];
-    let openFrom = Number(state.shared ?? Number.MIN_SAFE_INTEGER);
+    const saved = (state.shared ?? NO_WATERMARK) as Watermark | number;
+    let watermark = typeof saved === 'number' ? { time: saved + 1_000 * graceSeconds, run: null } : saved;
+    let openFrom = openFromAt(watermark);
     for (const [at, key] of (valuesNamed(rows, 'key') as string[]).entries()) {
-      const [start, reached] = [startOf(times[at]!), startOf(times[at]! - 1_000 * graceSeconds)];
+      watermark = advanced(watermark, times[at]!, aheadMs);
+      const [start, reached] = [startOf(times[at]!), openFromAt(watermark)];
       if (reached > openFrom) for (const window of close(state, reached)) emitted.push(window);
-      openFrom = Math.max(openFrom, reached);
+      openFrom = reached;
       if (start < openFrom) emitted.push({ key, start, sum: values[at]!, count: 1, late: true });
       else state.set(key, withRow(state.get(key) ?? [], start, values[at]!));
     }
-    state.shared = openFrom;
+    state.shared = aheadMs === null ? openFrom : watermark;
     return batchOfWindows(emitted, seconds);
   }
 

@@ -14,6 +14,7 @@ import { DELIVERIES } from '../state/model/job-types.ts';
 import type { Client } from './client.ts';
 import type { Master } from './master.ts';
 import { InputRows, KEYED_COMMIT_EVERY, type PartitionType, partitionTypeOf } from './partition-type.ts';
+import { routingFingerprint } from './routing-fingerprint.ts';
 
 /** What Polaris guarantees for any job code. */
 const DELIVERIES_DEFAULT: readonly Delivery[] = ['at-least-once', 'at-most-once'];
@@ -77,6 +78,8 @@ export interface Description {
   readonly approval: boolean;
   /** Null without keyed state. */
   readonly partitions: number | null;
+  /** Fingerprint of its `partitionOf`; absent without keyed state. */
+  readonly routing?: string | undefined;
 }
 
 /**
@@ -159,6 +162,7 @@ export function describeExports(module: Readonly<Record<string, unknown>>): Desc
     deliveriesWhen: deliveriesWhenOf(declared.deliveriesWhen, deliveries),
     commitEvery: commitEveryOf(declared.commitEvery) ?? (partition === null ? null : KEYED_COMMIT_EVERY),
     partitions: partition?.count ?? null,
+    ...(partition !== null && { routing: routingFingerprint((key) => partition.partitionOf(key, {})) }),
     dryRun: flagOf('dryRun', declared.dryRun),
     approval: flagOf('approval', declared.approval),
     // A Master that only reads sinks is told nothing, so jobs without a fence never start it.

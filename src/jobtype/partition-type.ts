@@ -2,11 +2,13 @@
  * Finds the `Partition` among the exports of a job type, and checks what it declares.
  */
 import { abridged } from '../base/cut-text.ts';
+import type { Json } from '../base/types.ts';
 import { hashedPartition } from '../data/keyed/key-hash.ts';
 import type { Routing } from '../data/keyed/routing.ts';
 import { PARTITIONS_MAX } from '../state/model/partition-types.ts';
 import type { TaskContext } from './client.ts';
 import type { Partition } from './partition.ts';
+import { movedProbe } from './routing-fingerprint.ts';
 
 /** Enough for some dozens of workers, and few enough that each partition gets many rows of an output. */
 const PARTITIONS_DEFAULT = 64;
@@ -20,9 +22,17 @@ type PartitionClass = (new () => Partition) & {
   readonly metadata?: unknown;
 };
 
-export interface PartitionType extends Routing {
+type Metadata = Readonly<Record<string, Json>>;
+
+export interface PartitionType extends Pick<Routing, 'key'> {
   readonly type: PartitionClass;
   readonly count: number;
+  readonly partitionOf: (key: string, metadata: Metadata) => number;
+}
+
+/** The routing of one job. */
+export function routingOf({ key, partitionOf }: PartitionType, metadata: Metadata): Routing {
+  return { key, partitionOf: (text) => partitionOf(text, metadata) };
 }
 
 /** The `Client` of a job type that has none: the partitions get the rows of the input. */
@@ -44,8 +54,8 @@ export function partitionTypeOf(module: Readonly<Record<string, unknown>>): Part
   }
   if (chosen === undefined) return { type, key, count, partitionOf: (text) => hashedPartition(text, count) };
   if (typeof chosen !== 'function') throw new Error('static partitionOf must be a function from a key to a number');
-  const partitionOf = (text: string): number => {
-    const partition: unknown = chosen.call(type, text);
+  const partitionOf = (text: string, metadata: Metadata): number => {
+    const partition: unknown = chosen.call(type, text, metadata);
     if (typeof partition === 'number' && Number.isInteger(partition) && partition >= 0 && partition < count)
       return partition;
     throw new Error(`partitionOf(${shownKey(text)}) is ${String(partition)}, and must be from 0 to ${count - 1}`);
@@ -54,12 +64,24 @@ export function partitionTypeOf(module: Readonly<Record<string, unknown>>): Part
 }
 
 /** @throws Error when the code has changed since the submit, or the leader did not know its partitions */
-export function requirePartitions(found: PartitionType | null, ofJob: number | undefined): void {
-  if (found?.count === ofJob) return;
-  const advice = 'give all voters and workers the same build and job type, and submit it again';
-  throw new Error(
-    `the job has ${ofJob ?? 'no'} partitions, and its job type here has ${found?.count ?? 'none'}: ${advice}`,
-  );
+export function requirePartitions(
+  found: PartitionType | null,
+  { partitions, routing }: { readonly partitions?: number; readonly routing?: string },
+): void {
+  if (found?.count !== partitions) {
+    const advice = 'give all voters and workers the same build and job type, and submit it again';
+    throw new Error(
+      `the job has ${partitions ?? 'no'} partitions, and its job type here has ${found?.count ?? 'none'}: ${advice}`,
+    );
+  }
+  const moved =
+    found === null || routing === undefined ? null : movedProbe((key) => found.partitionOf(key, {}), routing);
+  if (moved !== null) throw movedKeyError(moved);
+}
+
+export function movedKeyError(key: string): Error {
+  const advice = 'restore the former function and continue the job, or submit a new one';
+  return new Error(`partitionOf has changed, and gives the key ${shownKey(key)} another partition: ${advice}`);
 }
 
 export function shownKey(key: string): string {

@@ -60,8 +60,8 @@ export abstract class Partition<V = Json, M = Readonly<Record<string, Json>>> {
   declare static readonly key: string;
   /** From 1 to 1,024; default: 64. It is fixed for a job, and no more workers than this share its state. */
   declare static readonly partitions?: number;
-  /** The partition of a key, from 0. Default: by its hash. */
-  declare static readonly partitionOf?: (key: string) => number;
+  /** The partition of a key, from 0; by default by its hash. A job pauses if new code moves its keys. */
+  declare static readonly partitionOf?: (key: string, metadata: Readonly<Record<string, Json>>) => number;
   /** JSON Schema of the metadata, for a job type without a `Client`. */
   declare static readonly metadata?: Readonly<Record<string, unknown>>;
 

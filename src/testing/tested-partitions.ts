@@ -7,7 +7,7 @@ import { rowsOfPartitions, withPartitions } from '../data/keyed/routing.ts';
 import { KeyStore } from '../jobhost/partitions/key-store.ts';
 import { PartitionStep, ResultColumns } from '../jobhost/partitions/partition-step.ts';
 import type { PartitionContext } from '../jobtype/partition.ts';
-import type { PartitionType } from '../jobtype/partition-type.ts';
+import { type PartitionType, routingOf } from '../jobtype/partition-type.ts';
 import type { Emitted } from './memory-data.ts';
 import { type Row, rowsIn } from './tested-job.ts';
 
@@ -18,7 +18,8 @@ export async function applyAll(
   { job, metadata, log }: Omit<PartitionContext, 'partition'> & { readonly log: (line: string) => void },
 ): Promise<{ readonly result: readonly Row[]; readonly keys: Readonly<Record<string, Json>> }> {
   const columns = new ResultColumns(null);
-  const stores = Array.from({ length: type.count }, (_, at) => new KeyStore((key) => type.partitionOf(key) === at));
+  const routing = routingOf(type, metadata);
+  const stores = Array.from({ length: type.count }, (_, at) => new KeyStore((key) => routing.partitionOf(key) === at));
   const results = stores.map((): RecordBatch[] => []);
   const part = { from: 0, skipsBelow: Number.MIN_SAFE_INTEGER, changes: { start: 0, end: 0 } };
   const take = async (partition: number, call: (step: PartitionStep) => Promise<void>): Promise<void> => {
@@ -32,7 +33,7 @@ export async function applyAll(
     results[partition]!.push(...step.results);
   };
   for (const output of emitted.filter(({ batch }) => batch.numRows > 0)) {
-    for (const [partition, rows] of rowsOfPartitions(withPartitions(output.batch, type), stores.keys())) {
+    for (const [partition, rows] of rowsOfPartitions(withPartitions(output.batch, routing), stores.keys())) {
       await take(partition, (step) => step.apply(rows, output));
     }
   }

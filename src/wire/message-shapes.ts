@@ -33,6 +33,7 @@ import {
   jobOptions,
   partitionCount,
   points,
+  routing,
   stampedOutputs,
   workerLabels,
 } from '../state/codec/log-shapes.ts';
@@ -155,6 +156,7 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   points: since(5, optional(points), undefined),
   slices: since(STREAMS_SINCE, optional(list(struct<Slice>(slice), CHUNKS_MAX)), undefined),
   partitions: partitionCount,
+  routing,
 };
 
 /** Before version 2, each order had all its fields. */
@@ -177,6 +179,7 @@ const singleOrders = list(
     points: ofTask.points,
     slices: ofTask.slices,
     partitions: ofTask.partitions,
+    routing: ofTask.routing,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );

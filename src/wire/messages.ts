@@ -50,6 +50,8 @@ export interface TaskOrder {
   readonly slices?: readonly Slice[];
   /** Number of partitions that apply what the task emits. Absent: the job has none. */
   readonly partitions?: number;
+  /** As in the specification of the job. */
+  readonly routing?: string;
 }
 
 /** Progress of a task. `ending` is null while it runs. */

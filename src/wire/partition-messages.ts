@@ -20,7 +20,7 @@ import {
   type Variants,
 } from '../base/shapes.ts';
 import type { Incarnation, JobId, LogIndex, Point, Range } from '../base/types.ts';
-import { clippedErrorText, id, output, schemaHash, typeName } from '../state/codec/log-shapes.ts';
+import { clippedErrorText, id, output, routing, schemaHash, typeName } from '../state/codec/log-shapes.ts';
 import { partition, partitionNumbers, rowRange, step } from '../state/codec/partition-shapes.ts';
 import { slice } from '../state/codec/stream-shapes.ts';
 import type { Output } from '../state/model/job-types.ts';
@@ -41,6 +41,8 @@ export interface KeyedJob {
   readonly metadata: string;
   readonly memoryMb: number | null;
   readonly partitions: number;
+  /** As in the specification of the job. */
+  readonly routing?: string;
 }
 
 /** A partition as it is committed. */
@@ -135,6 +137,7 @@ const job = struct<KeyedJob>({
   metadata: text(1, METADATA_BYTES_MAX),
   memoryMb: nullable(natural),
   partitions: natural,
+  routing,
 });
 const committed: Fields<CommittedPart> = { partition, lastStep: natural, changes: struct(rowRange) };
 const loadPart = struct<LoadPart>({ ...committed, slices: list(struct(slice), LOG_CHUNKS_MAX) });

@@ -4,7 +4,10 @@ import { describe, expect, test } from 'vitest';
 import * as fulfilment from '../../jobs/fulfilment/index.ts';
 import * as runningTotals from '../../jobs/running-totals/index.ts';
 import * as windowSums from '../../jobs/window-sums/index.ts';
+import { AHEAD_RUN_ROWS } from '../../jobs/window-sums/watermark.ts';
 import { describeExports } from '../../src/jobtype/exported-type.ts';
+import { partitionTypeOf, requirePartitions } from '../../src/jobtype/partition-type.ts';
+import { ROUTING_LENGTH } from '../../src/state/model/partition-types.ts';
 import { runJobType } from '../../src/testing/run-job-type.ts';
 
 const texts = (rows: readonly object[] | null) => (rows ?? []).map((row) => Object.values(row).join(' '));
@@ -82,6 +85,42 @@ describe('window-sums', () => {
     expect((await sums(times, { graceSeconds: 1 }, size))[0]).toBe('a 0 1000 11 3 false');
   });
 
+  test.each([[1_621_242_010.25], ['1621242010.25']])('timeUnit says what the number %j is', async (time) => {
+    expect(await sums([time], { timeUnit: 's' })).toEqual(['a 1621242010000 1621242011000 1 1 false']);
+    expect(await sums([time], { timeUnit: 'ms' })).toEqual(['a 1621242000 1621243000 1 1 false']);
+  });
+
+  test.each([1, 100])('a row from the future makes no other row late, in batches of %i', async (size) => {
+    const bounded = (times: readonly number[]) => sums(times, { aheadSeconds: 5 }, size);
+    expect(await bounded([0, 100, 9e6, 9e6, 200, 1_000, 300])).toEqual([
+      'a 0 1000 19 3 false',
+      'a 0 1000 64 1 true',
+      'a 1000 2000 32 1 false',
+      'a 9000000 9001000 12 2 false',
+    ]);
+    expect(await bounded([9e6, 0, 100])).toEqual(['a 0 1000 6 2 false', 'a 9000000 9001000 1 1 false']);
+  });
+
+  test('time crosses a real gap once enough consecutive rows are ahead', async () => {
+    const afterGap = (rows: number) => sums([0, 0, ...new Array(rows).fill(9e6), 0], { aheadSeconds: 5 }, 7);
+    expect((await afterGap(AHEAD_RUN_ROWS - 1)).join()).not.toContain('true');
+    expect((await afterGap(AHEAD_RUN_ROWS)).join()).toContain('true');
+  });
+
+  test.each([1, 100])(
+    'the watermark of the stream closes the window of a quiet key, in batches of %i',
+    async (size) => {
+      const input = [0, 0, 9e6, 1_000].map((time, at) => ({ key: at === 0 ? 'quiet' : `busy ${at}`, time, value: 1 }));
+      const open = async (metadata: object) => {
+        const job = { input, metadata: { seconds: 1, ...metadata }, options: { commitEvery: size } };
+        return Object.keys((await runJobType(windowSums, job)).keys ?? {}).sort();
+      };
+      expect(await open({})).toContain('quiet');
+      expect(await open({ watermark: 'stream' })).toEqual(['busy 2']);
+      expect(await open({ watermark: 'stream', aheadSeconds: 5 })).toEqual(['busy 2', 'busy 3']);
+    },
+  );
+
   test('the usual spellings of a time are the same time', async () => {
     const times = ['2031-05-07T09:30:00Z', '2031-05-07 09:30', '2031/5/7 11:30:00.5+02:00', ' 7.5.2031 9:30:00 UTC'];
     const start = Date.UTC(2031, 4, 7, 9, 30);
@@ -94,6 +133,8 @@ describe('window-sums', () => {
     ['2031-05-07 9:30 PM', 'is not valid'],
     ['', 'is not valid'],
     [47_985.375, 'the day number of a spreadsheet'],
+    [1_621_242_010.25, 'looks like seconds since 1970'],
+    [1_621_242_010, 'looks like seconds since 1970'],
   ])('the time "%s" is refused', async (time, error) => {
     await expect(sums([time])).rejects.toThrow(error);
   });
@@ -108,6 +149,17 @@ describe('a Partition', () => {
       { key: 'user' },
       statics,
     );
+
+  test('with another partitionOf does not fit a job, unless it only accepts more keys', () => {
+    const byLength = (key: string) => key.length % 64;
+    const strict = (key: string) => (/\d/.test(key) ? -1 : byLength(key));
+    const job = { partitions: 64, routing: describeExports({ type: declared({ partitionOf: strict }) }).routing ?? '' };
+    const check = (statics: object) => () => requirePartitions(partitionTypeOf({ type: declared(statics) }), job);
+    expect(job.routing).toHaveLength(ROUTING_LENGTH);
+    expect(check({ partitionOf: byLength })).not.toThrow();
+    expect(check({ partitionOf: () => 1 })).toThrow('partitionOf has changed');
+    expect(check({})).toThrow('partitionOf has changed');
+  });
 
   test('has 64 partitions and a wide window by default, and a class without a key is none', () => {
     expect(describeExports({ type: declared({}) })).toMatchObject({ partitions: 64, commitEvery: 10_000 });

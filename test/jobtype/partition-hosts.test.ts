@@ -62,6 +62,21 @@ test('a step that could not be stored or read is undone, and the one before it s
   expect(await changesIn(await step('undone', ['a b']))).toEqual(['a=2@1', 'b=1@1']);
 });
 
+test('a row that other code has routed fails the step, and is not skipped', async () => {
+  const misrouted = await blobs.store(withPartitions(keysBatch('a'), { key: 'key', partitionOf: () => 1 }));
+  const error = expect.stringContaining('partitionOf has changed, and gives the key "a"');
+  expect(await step('empty', [misrouted], { skipsBelow: 9 })).toMatchObject({ culprit: 'host', error });
+});
+
+test('a partition takes no step while it has a key of another one', async () => {
+  const { changes } = await step('empty', ['a']);
+  const slices = [{ handle: changes!, offset: 0, start: 0, end: 1 }];
+  const parts = [{ partition: 1, basis: 'empty' as const, ...COMMITTED, slices }];
+  await new Promise((done) => bench().executor.partitions.load({ job: JOB, parts }, done));
+  const error = expect.stringContaining('partitionOf has changed, and gives the key "a"');
+  expect(await step('present', ['b'])).toMatchObject({ culprit: 'host', error });
+});
+
 test('a row that throws stops its partition in front of its output, and no other partition', async () => {
   const stepped = await step('empty', ['a', 'a bad c x', 'a x']);
   expect(stepped.outcomes.map(({ failure }) => failure)).toEqual([

@@ -26,7 +26,7 @@ export function withoutEffects(spec: JobSpec, types: readonly JobTypeInfo[]): Jo
   if (spec.stream !== undefined) {
     throw new PolarisError('BAD_OPTION', 'a dry run works a range at once, and the rows of a stream have no end yet');
   }
-  const { points: _, partitions: __, confirms: ___, ...all } = spec;
+  const { points: _, partitions: __, confirms: ___, routing: ____, ...all } = spec;
   // Code describes one task, and the points of a selection that follow each other are a task of their own.
   const range = selectionOf(spec)?.advance(spec.start, Number.MAX_SAFE_INTEGER) ?? {};
   return {

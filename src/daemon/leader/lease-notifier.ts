@@ -178,7 +178,7 @@ function presentOptions({ spec: { options }, controls }: JobView): JobOptions {
 
 /** The part of a lease that the worker needs to run the task. */
 export function orderOf(job: JobView, task: Task, pointsMax: number | null): TaskOrder {
-  const { id, name, metadata, input, traceparent, partitions } = job.spec;
+  const { id, name, metadata, input, traceparent, partitions, routing } = job.spec;
   const options = presentOptions(job);
   const { epoch, start, end, cursor, claimed, attempts, checkpoint } = task;
   const selection = selectionOf(job.spec);
@@ -188,6 +188,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...(pointsMax !== null && { pointsMax }),
     ...(traceparent !== undefined && { traceparent }),
     ...(partitions !== undefined && { partitions }),
+    ...(routing !== undefined && { routing }),
     ...(hasGaps && { points: encodeRuns(selection.within(start, end)) }),
   };
 }

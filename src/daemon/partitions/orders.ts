@@ -99,6 +99,13 @@ function countWithin(sizes: readonly number[], limit: number): number {
   return sizes.length;
 }
 
-function keyedJob({ spec: { id, name, metadata, options } }: JobView, { list }: PartitionsView): KeyedJob {
-  return { id, name, metadata, memoryMb: options.memoryMb, partitions: list.length };
+function keyedJob({ spec: { id, name, metadata, options, routing } }: JobView, { list }: PartitionsView): KeyedJob {
+  return {
+    id,
+    name,
+    metadata,
+    memoryMb: options.memoryMb,
+    partitions: list.length,
+    ...(routing !== undefined && { routing }),
+  };
 }

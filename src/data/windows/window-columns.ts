@@ -93,6 +93,11 @@ export function timeReader(column: Vector): (row: number) => number {
   };
 }
 
+/** As seconds, the years 1973 to 2969. As milliseconds, all of them would be in 1970. */
+export function looksLikeSeconds(time: number): boolean {
+  return time >= 1e8 && time < 365 * DAY_MS;
+}
+
 function millisecondsOf(type: DataType): (cell: number | bigint) => number {
   if (DataType.isDate(type)) return type.unit === DateUnit.DAY ? (cell) => Number(cell) * DAY_MS : Number;
   if (!DataType.isTimestamp(type)) return (cell) => Math.floor(Number(cell));

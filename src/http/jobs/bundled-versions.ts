@@ -12,6 +12,10 @@ export interface Feature {
 
 const EXEC_FIELDS_SINCE: Readonly<Record<string, number>> = { shell: 4, stdin: 4 };
 
+/** Older workers would ignore these fields of `window-sums`. */
+const WINDOW_FIELDS: readonly string[] = ['aheadSeconds', 'watermark', 'timeUnit'];
+const WINDOW_FIELDS_SINCE = 7;
+
 /** From this version on, the progress of `sql` in its database has another form, which older workers would misread. */
 const SQL_SINCE = 7;
 /** The fields that `sql` had before. */
@@ -24,14 +28,21 @@ const FIRST_SQL_FIELDS: readonly string[] = [
 export function featuresOf({ name, isBundled }: JobTypeInfo, metadata: JsonObject): readonly Feature[] {
   if (isBundled !== true) return [];
   if (name === 'sql') return newInSql(metadata).map((what) => ({ what, since: SQL_SINCE }));
+  if (name === 'window-sums') return newInWindows(metadata).map((what) => ({ what, since: WINDOW_FIELDS_SINCE }));
   if (name !== 'exec') return [];
   const fields = Object.entries(EXEC_FIELDS_SINCE).filter(([field]) => Object.hasOwn(metadata, field));
   return fields.map(([field, since]) => ({ what: `metadata.${field}`, since }));
 }
 
 /** For a job that is submitted while `protocol` is in effect; null if any worker may run it. */
-export function workerProtocolOf(type: JobTypeInfo | undefined, protocol: number): number | null {
+export function workerProtocolOf(type: JobTypeInfo | undefined, protocol: number, metadata: JsonObject): number | null {
+  if (type?.isBundled === true && type.name === 'window-sums' && newInWindows(metadata).length > 0)
+    return WINDOW_FIELDS_SINCE;
   return type?.isBundled === true && type.name === 'sql' && protocol >= SQL_SINCE ? SQL_SINCE : null;
+}
+
+function newInWindows(metadata: JsonObject): readonly string[] {
+  return WINDOW_FIELDS.filter((field) => Object.hasOwn(metadata, field)).map((field) => `metadata.${field}`);
 }
 
 function newInSql(metadata: JsonObject): readonly string[] {

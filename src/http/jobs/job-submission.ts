@@ -24,7 +24,7 @@ import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { ScheduledSpec, StartStep } from '../../state/model/job-types.ts';
 import { fillOptions } from '../../state/model/options.ts';
-import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
+import { PARTITIONS_SINCE, ROUTING_SINCE } from '../../state/model/partition-types.ts';
 import { CHECKPOINTS_SINCE, notAPipeline, offersPipeline } from '../../state/model/pipelines.ts';
 import { SINKS_SINCE } from '../../state/model/sink-types.ts';
 import { SPEC_CHANGES_SINCE, UNPLANNED, withFields } from '../../state/model/spec-changes.ts';
@@ -182,6 +182,7 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   const collects = known.before?.collects ?? (type?.collects ?? null) !== null;
   const partitions = (known.before === undefined ? type?.partitions : known.before.partitions) ?? null;
   if (partitions === null) checkUnkeyed(spec);
+  const routing = partitions !== null && known.protocol >= ROUTING_SINCE ? type?.routing : undefined;
   const hasSink = delivery === 'exactly-once' && type?.inspectsSink === true && partitions === null;
   const confirms = known.before === undefined ? hasSink && known.protocol >= SINKS_SINCE : known.before.confirms;
   const typeDefault = known.before?.options.commitEvery ?? type?.commitEvery ?? spec.options.commitEvery;
@@ -189,7 +190,7 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   const mayAwait = known.before === undefined && known.protocol >= SPEC_CHANGES_SINCE;
   const awaits = mayAwait ? await awaitedStep(context, type, job, id === null) : null;
   const points = awaits === 'plan' ? UNPLANNED : await resolvePoints(context, job, known.before);
-  const workerProtocol = workerProtocolOf(type, known.protocol);
+  const workerProtocol = workerProtocolOf(type, known.protocol, metadata);
   if (points.start === points.end && known.protocol < EMPTY_JOBS_SINCE) {
     throw new PolarisError('BAD_RANGE', 'the range is empty; upgrade all members of the cluster to run such a job');
   }
@@ -203,6 +204,7 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
     collects,
     namespace,
     ...(partitions !== null && { partitions }),
+    ...(routing !== undefined && { routing }),
     ...(confirms && { confirms }),
     ...(awaits !== null && { awaits }),
     ...(workerProtocol !== null && { workerProtocol }),

@@ -25,7 +25,7 @@ import { MIB } from '../../base/units.ts';
 import { type Description, describeModule, type JobTypeKind } from '../../jobtype/exported-type.ts';
 import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
 import { DELIVERIES } from '../../state/model/job-types.ts';
-import { PARTITIONS_MAX } from '../../state/model/partition-types.ts';
+import { PARTITIONS_MAX, ROUTING_LENGTH } from '../../state/model/partition-types.ts';
 import type { ThreadReuse } from '../protocol/host-messages.ts';
 import { cpuMsOf } from '../protocol/processes.ts';
 import { killTree } from '../protocol/started-processes.ts';
@@ -78,6 +78,7 @@ const ANSWER = z.discriminatedUnion('ok', [
       dryRun: z.boolean(),
       approval: z.boolean(),
       partitions: z.number().int().min(1).max(PARTITIONS_MAX).nullable(),
+      routing: z.string().length(ROUTING_LENGTH).optional(),
     }),
   }),
   z.object({ ok: z.literal(false), error: z.string() }),

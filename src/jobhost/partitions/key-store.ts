@@ -10,7 +10,7 @@ import type { Json, Point } from '../../base/types.ts';
 import { KIB, MIB } from '../../base/units.ts';
 import { type Change, DELETED } from '../../data/keyed/changelog.ts';
 import type { KeyedState } from '../../jobtype/partition.ts';
-import { shownKey } from '../../jobtype/partition-type.ts';
+import { movedKeyError, shownKey } from '../../jobtype/partition-type.ts';
 
 /** Characters of a key, and of a value as JSON: as long as a row of a file may be. */
 export const VALUE_LENGTH_MAX = 8 * MIB;
@@ -35,6 +35,8 @@ interface Compaction {
 export class KeyStore implements KeyedState {
   readonly #isOwn: (key: string) => boolean;
   readonly #values = new Map<Key, Stored>();
+  /** Restored keys that belong to another partition by the present code. */
+  readonly #foreign = new Set<string>();
   /** For each savepoint: the values that keys had at it, as far as they changed before the next one. */
   #journal: Map<Key, Stored | undefined>[] = [];
   /** Estimates of the keys as rows, of the changelog, and of its rows since the last call of `compact`. */
@@ -112,7 +114,24 @@ export class KeyStore implements KeyedState {
     for (const { key, value } of changes) {
       this.#logBytes += bytesOf(key, value);
       this.#put(key, this.#values.get(key), value === DELETED ? undefined : value);
+      if (key !== null && value === DELETED) this.#foreign.delete(key);
+      else if (key !== null && this.isForeign(key)) this.#foreign.add(key);
     }
+  }
+
+  /** False for a key that `partitionOf` refuses, since no partition gets its rows. */
+  isForeign(key: string): boolean {
+    try {
+      return !this.#isOwn(key);
+    } catch {
+      return false;
+    }
+  }
+
+  /** @throws Error if further rows of a restored key would go to another partition, and begin a second value there */
+  requireOwnKeys(): void {
+    const [key] = this.#foreign;
+    if (key !== undefined) throw movedKeyError(key);
   }
 
   /** Rows of the changelog for the keys that changed since a savepoint. */

@@ -82,7 +82,7 @@ function open(handle: Handle): Promise<ArrowFile> {
 async function start({ module, job }: Extract<PartitionHostOrder, { type: 'setup' }>): Promise<PartitionRunner> {
   showSourceLines(module);
   const type = partitionTypeOf(await import(pathToFileURL(module).href));
-  requirePartitions(type, job.partitions);
+  requirePartitions(type, job);
   const log = (text: string): void => void process.stderr.write(`${text}\n`);
   return new PartitionRunner({ job, type: must(type, 'the job has partitions'), open, progressed, log });
 }

@@ -66,7 +66,7 @@ export class PartitionRunner {
     }
   }
 
-  /** @throws as `load` */
+  /** @throws as `load`; Error when keys or rows belong to other partitions now */
   step(call: Omit<StepCall, 'job'>): Promise<StepRows> {
     const rows = this.#step(call);
     this.#stepping = rows.then(
@@ -84,6 +84,7 @@ export class PartitionRunner {
       const { partition, basis } = part;
       const context = { job: job.id, partition, metadata: this.#metadata };
       const store = this.#storeOf(partition, basis);
+      store.requireOwnKeys();
       steps.set(partition, new PartitionStep({ type, part, store, context, columns, progressed, log }));
     }
     const files = outputs.map(({ handle }) => this.#open(handle));
@@ -117,7 +118,8 @@ export class PartitionRunner {
 
   #storeOf(partition: number, basis: Basis): KeyStore {
     const { partitionOf } = this.#options.type;
-    if (basis === 'empty') this.#stores.set(partition, new KeyStore((key) => partitionOf(key) === partition));
+    if (basis === 'empty')
+      this.#stores.set(partition, new KeyStore((key) => partitionOf(key, this.#metadata) === partition));
     const store = this.#stores.get(partition);
     if (store === undefined) throw new Error(`the keys of partition ${partition} were lost with their process`);
     store.settle(basis !== 'undone');

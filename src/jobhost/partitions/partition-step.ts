@@ -13,7 +13,7 @@ import { describeSchema, nullableSchema, sameSchema, schemaHash } from '../../da
 import type { Change } from '../../data/keyed/changelog.ts';
 import { valuesNamed } from '../../data/keyed/named-columns.ts';
 import type { Partition, PartitionContext, ResultRows } from '../../jobtype/partition.ts';
-import { type PartitionType, shownKey } from '../../jobtype/partition-type.ts';
+import { movedKeyError, type PartitionType, shownKey } from '../../jobtype/partition-type.ts';
 import type { PartitionFailure, PartitionOutcome } from '../../state/model/partition-types.ts';
 import type { OrderedPart } from '../../wire/partition-messages.ts';
 import { plainBatches } from '../thread/plain-batches.ts';
@@ -75,7 +75,7 @@ export class PartitionStep {
     return this.#failure === null && start >= this.#options.part.from;
   }
 
-  /** Some rows of an output. */
+  /** Some rows of an output. @throws Error for a row of another partition */
   async apply(rows: RecordBatch, output: Range): Promise<void> {
     const { store, context, type, part } = this.#options;
     if (this.#failure !== null) return;
@@ -89,6 +89,8 @@ export class PartitionStep {
       return this.apply(rows.slice(rows.numRows >> 1), output);
     }
     const [key] = valuesNamed(rows, type.key);
+    // Other code has routed the row. It is not at fault, so it must not be skipped.
+    if (store.isForeign(String(key))) throw movedKeyError(String(key));
     const failure = { start: output.start, end: output.end, error: `key ${shownKey(String(key))}: ${thrown}` };
     if (output.end > part.skipsBelow) this.#failure = failure;
     else this.#skipped = { ...(this.#skipped ?? failure), end: output.end, rows: (this.#skipped?.rows ?? 0) + 1 };

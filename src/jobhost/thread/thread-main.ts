@@ -12,7 +12,7 @@ import { errorText, outageReason, PolarisError } from '../../base/errors.ts';
 import { isNonRetryable } from '../../base/non-retryable.ts';
 import type { JobId } from '../../base/types.ts';
 import { type ClientClass, exportedType } from '../../jobtype/exported-type.ts';
-import { type PartitionType, requirePartitions } from '../../jobtype/partition-type.ts';
+import { type PartitionType, requirePartitions, routingOf } from '../../jobtype/partition-type.ts';
 import type { JobThreadData, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
 import { SharedProgress } from '../protocol/shared-progress.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
@@ -117,7 +117,7 @@ async function attempt(order: RunOrder, progress: SharedProgress): Promise<Outco
 async function work(task: RunningTask, { order }: RunOrder): Promise<Outcome> {
   try {
     const { type, partition } = await load(task.job);
-    if (!task.dryRun) requirePartitions(partition, order.partitions);
+    if (!task.dryRun) requirePartitions(partition, order);
     await new type().work(task);
     await task.settle();
     const { ending, error } = task.finish();
@@ -155,7 +155,7 @@ function optionsOf({ order }: RunOrder, progress: SharedProgress): RunningTaskOp
         signal,
         hasInput: order.input !== null || order.slices !== undefined,
         checkpoint: order.checkpoint,
-        routing: () => loaded?.partition ?? undefined,
+        routing: () => (loaded?.partition ? routingOf(loaded.partition, JSON.parse(order.metadata)) : undefined),
         spool: spoolOf(setup.spoolDir, order.epoch),
         // Requests of code that an earlier attempt left running are ignored.
         send: (request) => {

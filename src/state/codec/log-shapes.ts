@@ -84,7 +84,7 @@ import type {
 } from '../model/job-types.ts';
 import { DELIVERIES, NOTICE_FORMATS } from '../model/job-types.ts';
 import { isTolerance, NUMBER_OPTIONS } from '../model/options.ts';
-import { PARTITIONS_MAX, PARTITIONS_SINCE } from '../model/partition-types.ts';
+import { PARTITIONS_MAX, PARTITIONS_SINCE, ROUTING_LENGTH, ROUTING_SINCE } from '../model/partition-types.ts';
 import { CHECKPOINTS_SINCE, isCheckpoints } from '../model/pipelines.ts';
 import type { Quotas } from '../model/quotas.ts';
 import type { Requester } from '../model/requester.ts';
@@ -326,6 +326,7 @@ export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<J
 }
 
 export const partitionCount = since(PARTITIONS_SINCE, optional(integer(1, PARTITIONS_MAX)), undefined);
+export const routing = since(ROUTING_SINCE, optional(text(ROUTING_LENGTH, ROUTING_LENGTH)), undefined);
 
 const confirms = since(SINKS_SINCE, optional(bit), undefined);
 
@@ -340,7 +341,7 @@ const starting: Fields<Pick<JobSpec, 'awaits' | 'workerProtocol'>> = {
 };
 
 /** The first fields of the specifications of jobs and schedules. */
-const work: Fields<Omit<ScheduledSpec, 'partitions' | 'confirms' | keyof typeof starting>> = {
+const work: Fields<Omit<ScheduledSpec, 'partitions' | 'routing' | 'confirms' | keyof typeof starting>> = {
   name: typeName,
   ...range,
   metadata,
@@ -382,6 +383,7 @@ export const jobSpec = checked(
     ...starting,
     submittedMetadata: since(SPEC_CHANGES_SINCE, optional(metadata), undefined),
     setAtEpoch: since(SPEC_CHANGES_SINCE, optional(natural), undefined),
+    routing,
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );
@@ -430,7 +432,7 @@ export const scheduleSpec = checked(
     cron: text(1, CRON_LENGTH_MAX),
     timeZone: text(1, TIME_ZONE_LENGTH_MAX),
     spec: checked(
-      struct<ScheduledSpec>({ ...work, partitions: partitionCount, confirms, ...starting }),
+      struct<ScheduledSpec>({ ...work, partitions: partitionCount, confirms, ...starting, routing }),
       (spec, name, version) => {
         // Each run plans its own input.
         return spec.input === null && spec.inputName === null

@@ -37,6 +37,8 @@ export interface JobTypeInfo {
   readonly dryRun?: boolean;
   /** Number of partitions of its keyed state; null or absent when it has none. */
   readonly partitions?: number | null;
+  /** Fingerprint of its `partitionOf`; absent without keyed state. */
+  readonly routing?: string | undefined;
   /** Whether its tasks are worked as a unit, with checkpoints. Absent: no. */
   readonly isPipeline?: boolean;
 }

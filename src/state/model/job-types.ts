@@ -152,6 +152,8 @@ export interface JobSpec {
   readonly traceparent?: string;
   /** Number of partitions that apply its outputs to keyed state (partition-types.ts). Absent: it has no such state. */
   readonly partitions?: number;
+  /** Fingerprint of the `partitionOf` of its submit. Absent: unknown. Submits that differ only in it are equal. */
+  readonly routing?: string;
   /** No task is granted before that step is committed. Until its plan, a job has the range [0, 0). Absent: none is left. */
   readonly awaits?: StartStep;
   /** Minimum protocol version of a worker that may run its tasks. If absent, any worker may. */
