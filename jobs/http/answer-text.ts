@@ -1,7 +1,6 @@
 /**
  * The text of an answer: decompressed, and decoded with its own character set.
  */
-
 import { brotliDecompressSync, gunzipSync, inflateSync } from 'node:zlib';
 import { abridged } from '../../src/base/cut-text.ts';
 import { ANSWER_BYTES_MAX, type Answer } from '../../src/outbound/exchange.ts';

@@ -5,17 +5,17 @@ import { PolarisError } from '../../src/base/errors.ts';
 import type { Json, Range } from '../../src/base/types.ts';
 import type { Outgoing } from '../../src/outbound/exchange.ts';
 import { ENCODINGS } from './answer-text.ts';
+import { defaultType, fillBody } from './bodies.ts';
+import { checkBraces } from './braces.ts';
 import type { HttpMetadata } from './metadata.ts';
 import {
   BadRequest,
-  fillJson,
   fillText,
   fillUrl,
   nameOf,
   type Placeholder,
   parseTemplate,
   type Template,
-  textOf,
   type Values,
 } from './template.ts';
 
@@ -41,14 +41,13 @@ export interface CallContext {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-const JSON_TYPE = 'application/json';
-const FORM_TYPE = 'application/x-www-form-urlencoded';
-const TEXT_TYPE = 'text/plain; charset=utf-8';
 /** They would end the header, or begin another one. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are looked for
 const CONTROL = /[\u0000-\u0008\u000a-\u001f\u007f]/;
 
 export class CallPlan {
+  /** About texts in braces that may be meant as placeholders. */
+  readonly warnings: readonly string[];
   readonly #metadata: HttpMetadata;
   readonly #context: CallContext;
   readonly #url: Template;
@@ -65,6 +64,16 @@ export class CallPlan {
     for (const placeholder of placeholdersIn(headers.map(([, value]) => value))) this.#check(placeholder, true);
     const [brace] = /\{[^{}]*\}/.exec(this.#url.filter((part) => typeof part === 'string').join('')) ?? [];
     if (brace !== undefined) throw refused(`the URL has ${brace}, which is no placeholder`);
+    const result = typeof metadata.result === 'object' ? Object.values(metadata.result) : [];
+    for (const placeholder of placeholdersIn(result)) {
+      if (placeholder.kind === 'secret')
+        throw refused(`${nameOf(placeholder)} cannot stand in "result", which is public`);
+      this.#check(placeholder, false);
+    }
+    const templates = { headers: metadata.headers ?? null, body: metadata.body ?? null, result };
+    this.warnings = Object.entries(templates).flatMap(([field, value]) =>
+      checkBraces(field, textsIn(value), metadata.allowBraces ?? []),
+    );
   }
 
   /** Points of one request. */
@@ -74,7 +83,7 @@ export class CallPlan {
 
   /** @param rows of these points; empty without an input */
   call({ start, end }: Range, rows: readonly InputRow[], secret: SecretSource): Call {
-    const values = this.#valuesOf({ start, end }, rows);
+    const values = this.valuesOf({ start, end }, rows);
     const url = fillUrl(this.#url, values);
     const headers = new Map<string, string>(Object.entries(this.#standardHeaders({ start, end })));
     const secretHeaders: string[] = [];
@@ -112,24 +121,13 @@ export class CallPlan {
   #bodyText(values: Values, headers: Map<string, string>): string | null {
     const { body } = this.#metadata;
     if (body === undefined) return null;
-    const type = headers.get('content-type');
-    const isForm = type?.startsWith(FORM_TYPE) === true;
-    if (typeof body === 'string') {
-      const template = parseTemplate(body);
-      const [first] = template;
-      const isRows = template.length === 1 && typeof first === 'object' && first.kind === 'rows';
-      if (type === undefined) headers.set('content-type', isRows ? JSON_TYPE : TEXT_TYPE);
-      if (isForm) return fillText(template, values, encodeURIComponent);
-      // Within the quotes of the template, so that no value can end them.
-      if (type?.includes('json')) return fillText(template, quotable(values));
-      return fillText(template, values);
-    }
-    if (isForm) return formText(body, values);
-    if (type === undefined) headers.set('content-type', JSON_TYPE);
-    return fillJson(body, values);
+    const type = headers.get('content-type') ?? defaultType(body);
+    headers.set('content-type', type);
+    return fillBody(body, type, values);
   }
 
-  #valuesOf({ start, end }: Range, rows: readonly InputRow[]): Values {
+  /** The values of placeholders for these points. */
+  valuesOf({ start, end }: Range, rows: readonly InputRow[]): Values {
     return (placeholder) => {
       switch (placeholder.kind) {
         case 'point':
@@ -168,27 +166,18 @@ function refused(why: string): PolarisError {
 }
 
 function placeholdersIn(value: Json): readonly Placeholder[] {
-  if (typeof value === 'string') return parseTemplate(value).filter((part) => typeof part === 'object');
-  return typeof value === 'object' && value !== null ? Object.values(value).flatMap(placeholdersIn) : [];
+  return textsIn(value).flatMap((text) => parseTemplate(text).filter((part) => typeof part === 'object'));
+}
+
+/** Keys too. */
+function textsIn(value: Json): readonly string[] {
+  if (typeof value === 'string') return [value];
+  if (typeof value !== 'object' || value === null) return [];
+  return (Array.isArray(value) ? value : Object.entries(value)).flatMap(textsIn);
 }
 
 /** Node sends each character as one byte, so text beyond ASCII is passed as its UTF-8 bytes. */
 function headerText(name: string, value: string): string {
   if (CONTROL.test(value)) throw new BadRequest(`the header ${name} would have a line break or control character`);
   return Buffer.from(value).toString('latin1');
-}
-
-/** Texts as they stand between the quotes of a JSON string. */
-function quotable(values: Values): Values {
-  return (placeholder) => {
-    const json = values(placeholder);
-    return json.startsWith('"') ? JSON.stringify(json.slice(1, -1)) : json;
-  };
-}
-
-function formText(body: Json, values: Values): string {
-  if (typeof body !== 'object' || body === null || Array.isArray(body)) throw refused('a form is an object of fields');
-  const fields = new URLSearchParams();
-  for (const [name, value] of Object.entries(body)) fields.append(name, textOf(fillJson(value, values)));
-  return fields.toString();
 }

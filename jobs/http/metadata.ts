@@ -10,6 +10,8 @@ export interface HttpMetadata {
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: Json;
+  /** Texts in braces, such as `{stars}` of GraphQL, that are not misspelt placeholders. */
+  readonly allowBraces?: readonly string[];
   /** One request for so many points. Absent: one per point. */
   readonly chunk?: number;
   /** Requests at a time of each task. */
@@ -19,7 +21,7 @@ export interface HttpMetadata {
   readonly result?: ResultColumns;
 }
 
-/** What the job collects: the status, also the body, or also fields of a JSON body. */
+/** What the job collects: the status, also the body, or also fields of a JSON body and values of placeholders. */
 export type ResultColumns = 'status' | 'body' | Readonly<Record<string, string>>;
 
 /** More would not fit into the default `commitEvery`, the most points that a task may have begun. */
@@ -53,6 +55,11 @@ export const METADATA_SCHEMA = {
     },
     body: {
       description: 'JSON, or a text. Strings may have placeholders; one that is a single placeholder keeps its type.',
+    },
+    allowBraces: {
+      type: 'array',
+      items: { type: 'string' },
+      description: 'Texts in braces that are meant as they are, and not as placeholders: ["{stars}"].',
     },
     chunk: {
       type: 'integer',
@@ -90,7 +97,8 @@ export const METADATA_SCHEMA = {
           additionalProperties: { type: 'string', minLength: 1 },
         },
       ],
-      description: 'Collects an answer per request: its status, its body, or fields such as {"score": "data.score"}.',
+      description:
+        'Collects an answer per request: its status, its body, or fields such as {"id": "{row.id}", "score": "data.score"}.',
     },
   },
 } as const;

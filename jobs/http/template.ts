@@ -73,7 +73,7 @@ export function fillText(template: Template, values: Values, write: (text: strin
 }
 
 /**
- * The JSON text of a value whose strings are templates. A string that is one placeholder becomes its value, with its type;
+ * The JSON text of a value whose strings and keys are templates. A string that is one placeholder becomes its value, with its type;
  * in any other string, values are text.
  */
 export function fillJson(value: Json, values: Values): string {
@@ -85,7 +85,9 @@ export function fillJson(value: Json, values: Values): string {
   }
   if (Array.isArray(value)) return `[${value.map((item) => fillJson(item, values)).join(',')}]`;
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
-  const fields = Object.entries(value).map(([key, item]) => `${JSON.stringify(key)}:${fillJson(item, values)}`);
+  const fields = Object.entries(value).map(
+    ([key, item]) => `${JSON.stringify(fillText(parseTemplate(key), values))}:${fillJson(item, values)}`,
+  );
   return `{${fields.join(',')}}`;
 }
 

@@ -20,8 +20,9 @@ import { type Call, CallPlan, type InputRow } from './calls.ts';
 import { countRequests, describeCall, REQUESTS_SHOWN } from './describe.ts';
 import type { HttpMetadata } from './metadata.ts';
 import { Pace } from './pace.ts';
+import type { PathMisses } from './results.ts';
 import { type Rules, RulesError, readRules } from './rules.ts';
-import { BadRequest } from './template.ts';
+import { BadRequest, type Values } from './template.ts';
 
 /** Calls that are under way when the task must stop get this time to end, which is less than ABORT_GRACE_MS. */
 const LAST_CALLS_MS = 700;
@@ -45,6 +46,15 @@ export async function work(task: TaskContext<HttpMetadata>, environment: Environ
 
 const EXPECTED = [BadRequest, CallFailed, NonRetryableError, PolarisError, RulesError];
 
+/** What this thread has warned about in its present job, so that not each task repeats it. */
+let warned = { job: '', topics: new Set<string>() };
+
+function warnOnce(task: TaskContext<HttpMetadata>, warning: string, topic = warning): void {
+  if (warned.job !== task.job) warned = { job: task.job, topics: new Set() };
+  if (!warned.topics.has(topic)) task.log(`warning: ${warning}`);
+  warned.topics.add(topic);
+}
+
 interface Rows {
   prepare(count: number): Promise<void>;
   take(count: number): Promise<readonly InputRow[]>;
@@ -61,6 +71,7 @@ class TaskRun {
   readonly #rows: Rows | null;
   /** Values of the secrets that were sent. */
   readonly #secrets = new Set<string>();
+  readonly #misses: PathMisses = new Map();
 
   static async open(task: TaskContext<HttpMetadata>, environment: Environment): Promise<TaskRun> {
     const needsRows = /\{rows?[.}]/.test(JSON.stringify(task.metadata));
@@ -74,6 +85,7 @@ class TaskRun {
     this.#rows = rows;
     this.#rules = readRules(environment);
     this.#plan = new CallPlan(metadata, { job, headers: headersOf(task) });
+    for (const warning of this.#plan.warnings) warnOnce(task, warning);
     this.#pace = new Pace({
       pointsPerSecond: task.pointsPerSecond,
       points: task.end - task.start,
@@ -128,6 +140,10 @@ class TaskRun {
   }
 
   close(): Promise<void> {
+    for (const [column, why] of this.#misses) {
+      if (why !== null)
+        warnOnce(this.#task, `no answer of this task has the path of "result.${column}": ${why}`, column);
+    }
     return this.#rows?.close() ?? Promise.resolve();
   }
 
@@ -151,7 +167,10 @@ class TaskRun {
     ending.close();
     const failures = settled.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []));
     if (failures.length > 0) throw this.#errorOf(failures);
-    await this.#collect(settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])));
+    await this.#collect(
+      settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])),
+      (range) => this.#plan.valuesOf(range, rows.slice(range.start - piece.start, range.end - piece.start)),
+    );
   }
 
   /** The error for the whole piece. */
@@ -168,15 +187,18 @@ class TaskRun {
     return failures.find((thrown) => !isFinalFailure(thrown)) ?? this.#task.nonRetryable(errorText(failures[0]));
   }
 
-  async #collect(done: readonly { readonly call: Call; readonly answer: Answer }[]): Promise<void> {
+  async #collect(
+    done: readonly { readonly call: Call; readonly answer: Answer }[],
+    valuesOf: (range: Range) => Values,
+  ): Promise<void> {
     const { result: columns, chunk } = this.#task.metadata;
     if (columns === undefined) return;
     const { resultBatch } = await import('./results.ts');
     const rows = done.map(({ call: { start, end }, answer }) => {
       const text = columns === 'status' ? '' : this.#mask(answerText(answer));
-      return { start, end, status: answer.status, text };
+      return { start, end, status: answer.status, text, values: valuesOf({ start, end }) };
     });
-    await this.#task.emit(resultBatch(rows, { columns, isChunked: chunk !== undefined }));
+    await this.#task.emit(resultBatch(rows, { columns, isChunked: chunk !== undefined, misses: this.#misses }));
   }
 
   #secret(name: string, origin: string): string {

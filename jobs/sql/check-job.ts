@@ -4,7 +4,6 @@
  *
  * Invariant: a key is emitted while its point is being worked, so the result has it once, however often a task is repeated.
  */
-
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Field, Schema, Utf8 } from 'apache-arrow';
 import { must } from '../../src/base/assert.ts';

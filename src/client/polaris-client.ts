@@ -33,6 +33,7 @@ import { type Controls, type JobOptions, type JobState, PAUSED_BY_REQUEST } from
 import { AccessTokens, type AccessTokensContext } from './access-tokens.ts';
 import { Datasets, type KeepOptions, type ReadOptions } from './datasets.ts';
 import { type EventsOptions, followEvents } from './events.ts';
+import { checkExact } from './exact-metadata.ts';
 import { type Health, healthOf } from './health.ts';
 import { jobLogs, type LogOptions } from './job-logs.ts';
 import { Keys } from './keys.ts';
@@ -290,7 +291,8 @@ export class PolarisClient {
    * @throws PolarisError SPEC_CONFLICT if the id belongs to a different job; UNKNOWN_JOB_TYPE, BAD_METADATA, BAD_OPTION or
    * BAD_RANGE if the request is invalid
    */
-  submit(request: SubmitRequest, trace: TraceOptions = {}): Promise<JobJson> {
+  async submit(request: SubmitRequest, trace: TraceOptions = {}): Promise<JobJson> {
+    checkExact(request.metadata);
     const isPlanned = request.start === undefined && request.points === undefined && request.input === undefined;
     const long = isPlanned ? { isLong: true, timeoutMs: this.#timeoutMs + MASTER_CALL_MS } : {};
     return this.#call({
@@ -313,6 +315,7 @@ export class PolarisClient {
    * @throws PolarisError if a job is malformed, in which case jobs behind it are not submitted
    */
   async submitBatch(requests: readonly SubmitRequest[], trace: TraceOptions = {}): Promise<readonly SubmitResult[]> {
+    for (const [at, { metadata }] of requests.entries()) checkExact(metadata, [`jobs.${at}.metadata`]);
     const jobs = requests.map((request) => ({ ...request, id: request.id ?? crypto.randomUUID() }));
     const results: SubmitResult[] = [];
     for (const body of bodiesOf(jobs, JOBS_PER_REQUEST_MAX, (job) => job)) {
@@ -524,7 +527,8 @@ export class PolarisClient {
    *
    * @throws PolarisError WRONG_STATE, BAD_OPTION, BAD_METADATA
    */
-  set(id: string, options: Partial<Controls>, metadata?: { readonly [field: string]: Json }): Promise<JobJson> {
+  async set(id: string, options: Partial<Controls>, metadata?: { readonly [field: string]: Json }): Promise<JobJson> {
+    checkExact(metadata);
     const hasOptions = metadata === undefined || Object.keys(options).length > 0;
     const body = { ...(hasOptions && { options }), ...(metadata && { metadata }) };
     return this.#call({ method: 'PATCH', path: jobPath(id), body });
@@ -635,7 +639,8 @@ export class PolarisClient {
    *
    * @throws PolarisError as `submit`
    */
-  putSchedule(key: string, schedule: ScheduleRequest): Promise<ScheduleJson> {
+  async putSchedule(key: string, schedule: ScheduleRequest): Promise<ScheduleJson> {
+    checkExact(schedule.job?.metadata);
     return this.#call({ method: 'PUT', path: schedulePath(key), body: schedule });
   }
 

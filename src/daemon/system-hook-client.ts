@@ -5,7 +5,6 @@
  * exits. It must not inherit the files of the node: LevelDB opens them without O_CLOEXEC, and a command that wrote to the
  * wrong descriptor would write into the log. So each inherited descriptor is replaced with /dev/null.
  */
-
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, fstatSync, openSync, readdirSync } from 'node:fs';
 import { decodeCut } from '../base/cut-text.ts';

@@ -6,7 +6,6 @@
  *
  * Invariant: when the promise settles, the process has ended.
  */
-
 import { type ChildProcess, fork } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { availableCores } from '../base/available-cores.ts';

@@ -5,7 +5,6 @@
  * change with any version, so package.json pins the exact one. Polars returns some errors as values; these functions
  * throw them.
  */
-
 import { createRequire } from 'node:module';
 import { headOf } from '../base/cut-text.ts';
 import { PolarisError } from '../base/errors.ts';

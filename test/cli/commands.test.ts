@@ -81,6 +81,7 @@ describe('job submit', () => {
     ['NaN', ['job', 'submit', 'mail', '--start', 'NaN', '--end', '1'], 'BAD_RANGE'],
     ['an unsafe integer', ['job', 'submit', 'mail', '--start', '0', '--end', '9007199254740993'], 'BAD_RANGE'],
     ['metadata that is not JSON', [...SUBMIT, '--metadata', '{a'], 'USAGE'],
+    ['a long number in metadata', [...SUBMIT, '--metadata', '{"id":1234567890123456789}'], 'BAD_METADATA'],
     ['metadata that is a list', [...SUBMIT, '--metadata', '[]'], 'USAGE'],
     ['a file that is not there', [...SUBMIT, '--metadata', '@/nonexistent'], 'USAGE'],
     ['an option without =', [...SUBMIT, '--option', 'x'], 'USAGE'],

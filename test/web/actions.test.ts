@@ -74,6 +74,7 @@ test('the form says what is wrong with it, and leaves out what is empty', () => 
   expect(problemOf(EMPTY_FORM)?.field).toBe('command');
   expect(problemOf(form({ start: '1.5' }))?.field).toBe('start');
   expect(problemOf(form({ end: '0' }))?.field).toBe('end');
+  expect(problemOf(form({ name: 'mail', metadata: '{"id":1234567890123456789}' }))?.text).toMatch(/in quotes/);
   expect(problemOf(form({ labels: 'growth' }))?.field).toBe('labels');
   expect(problemOf(form({ name: 'mail', metadata: '[1]' }))?.field).toBe('metadata');
   expect(problemOf(form({ end: '1,000,000' }))).toBeNull();

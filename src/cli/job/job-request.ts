@@ -4,6 +4,7 @@
 import type { Options } from 'yargs';
 import { readPointFile, readPointList } from '../../api/point-list.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { roundingIn } from '../../base/json-numbers.ts';
 import { MIB } from '../../base/units.ts';
 import type { JobRequest, ScheduleRequest, SubmitRequest } from '../../client/polaris-client.ts';
 import { type Assigned, assign, parseAssignments } from '../terminal/assignments.ts';
@@ -111,6 +112,8 @@ function parseMetadata(given: string): Assigned {
   } catch (cause) {
     throw new PolarisError('USAGE', `--metadata is not JSON: ${errorText(cause)}`, { cause });
   }
+  const rounding = roundingIn(text, (path) => ['metadata', ...path].join('.'));
+  if (rounding !== null) throw new PolarisError('BAD_METADATA', rounding);
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Assigned;
   throw new PolarisError('USAGE', '--metadata must be a JSON object');
 }

@@ -3,6 +3,7 @@
  * text. The server checks keys and values.
  */
 import { PolarisError } from '../../base/errors.ts';
+import { roundingIn } from '../../base/json-numbers.ts';
 import type { Json } from '../../base/types.ts';
 import { parseInteger } from './typed-values.ts';
 
@@ -14,7 +15,8 @@ export function parseAssignments(words: readonly string[], what: string): Assign
   for (const word of words) {
     const equals = word.indexOf('=');
     if (equals < 1) throw new PolarisError('USAGE', `${what} must look like key=value, not "${word}"`);
-    assign(assigned, word.slice(0, equals), readValue(word.slice(equals + 1)), what);
+    const key = word.slice(0, equals);
+    assign(assigned, key, readValue(key, word.slice(equals + 1)), what);
   }
   return assigned;
 }
@@ -26,10 +28,15 @@ export function assign(assigned: Assigned, key: string, value: Json, what: strin
   Object.defineProperty(assigned, key, { value, enumerable: true });
 }
 
-function readValue(text: string): Json {
+/** @throws PolarisError USAGE for a number that would be rounded */
+function readValue(key: string, text: string): Json {
+  let value: Json;
   try {
-    return JSON.parse(text);
+    value = JSON.parse(text);
   } catch {
     return parseInteger(text) ?? text;
   }
+  const rounding = roundingIn(text, (path) => [key, ...path].join('.'));
+  if (rounding !== null) throw new PolarisError('USAGE', rounding);
+  return value;
 }

@@ -1,7 +1,6 @@
 /**
  * A job on a terminal: its range as a bar, who works where, speed and end, and what failed.
  */
-
 import type { JobMapJson } from '../../api/job-map.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { headOf } from '../../base/cut-text.ts';

@@ -5,7 +5,6 @@
  * Prometheus query exceeds the limit. Any other answer holds the job, and so does a missing or unreadable one: a
  * throttle is there to protect another system.
  */
-
 import { unreachable } from '../../base/assert.ts';
 import { headOf } from '../../base/cut-text.ts';
 import type { JobId } from '../../base/types.ts';

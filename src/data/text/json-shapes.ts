@@ -7,7 +7,6 @@
  *
  * Invariant: a value is converted exactly or refused; only `float64` rounds.
  */
-
 import { Bool, type DataType, Field, Float64, Int64, List, Struct, Uint64, Utf8 } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { abridged } from '../../base/cut-text.ts';

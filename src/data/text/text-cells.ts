@@ -4,7 +4,6 @@
  * A type is inferred only if the text could be written back unchanged: `007`, `+1` and integers beyond 64 bits stay
  * text. The user can give other types.
  */
-
 import { Bool, type DataType, Float64, Int64, Utf8 } from 'apache-arrow';
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';

@@ -24,11 +24,14 @@ const FIRST_SQL_FIELDS: readonly string[] = [
   ...['window', 'timeZone', 'lagMax', 'replicas', 'lockWaitsMax', 'activeMax'],
 ];
 
+const HTTP_SINCE = 7;
+
 /** What not all builds know. */
 export function featuresOf({ name, isBundled }: JobTypeInfo, metadata: JsonObject): readonly Feature[] {
   if (isBundled !== true) return [];
   if (name === 'sql') return newInSql(metadata).map((what) => ({ what, since: SQL_SINCE }));
   if (name === 'window-sums') return newInWindows(metadata).map((what) => ({ what, since: WINDOW_FIELDS_SINCE }));
+  if (name === 'http') return newInHttp(metadata).map((what) => ({ what, since: HTTP_SINCE }));
   if (name !== 'exec') return [];
   const fields = Object.entries(EXEC_FIELDS_SINCE).filter(([field]) => Object.hasOwn(metadata, field));
   return fields.map(([field, since]) => ({ what: `metadata.${field}`, since }));
@@ -43,6 +46,12 @@ export function workerProtocolOf(type: JobTypeInfo | undefined, protocol: number
 
 function newInWindows(metadata: JsonObject): readonly string[] {
   return WINDOW_FIELDS.filter((field) => Object.hasOwn(metadata, field)).map((field) => `metadata.${field}`);
+}
+
+/** An older worker would take the placeholder for a path, and leave its column empty. */
+function newInHttp({ result }: JsonObject): readonly string[] {
+  const paths = typeof result === 'object' && result !== null ? Object.values(result) : [];
+  return paths.some((path) => String(path).includes('{')) ? ['a placeholder in metadata.result'] : [];
 }
 
 function newInSql(metadata: JsonObject): readonly string[] {

@@ -3,7 +3,6 @@
  *
  * The cost grows with the buckets and the ranges of the job, not with its points.
  */
-
 import { type JobMapJson, MAP_ITEMS_MAX } from '../../api/job-map.ts';
 import { headOf } from '../../base/cut-text.ts';
 import { isoTime } from '../../base/iso-time.ts';

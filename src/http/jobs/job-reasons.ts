@@ -1,7 +1,6 @@
 /**
  * Why jobs are paused, failed or make no progress, as far as this node knows.
  */
-
 import { isoTime } from '../../base/iso-time.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
 import { shownClipped } from '../../state/model/text.ts';

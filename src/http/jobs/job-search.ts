@@ -6,7 +6,6 @@
  *
  * Invariant: each job is looked at once, unless it is removed meanwhile.
  */
-
 import { z } from 'zod';
 import type { JobJson } from '../../api/jobs.ts';
 import { headOf } from '../../base/cut-text.ts';

@@ -1,7 +1,6 @@
 /**
  * The JSON of the partitions of a job.
  */
-
 import type { PartitionFailuresJson, PartitionSummaryJson, PartitionsJson } from '../../api/partitions.ts';
 import type { PartitionsView } from '../../state/model/partition-types.ts';
 import { pointsOf } from '../../state/model/selection.ts';

@@ -3,15 +3,17 @@
  *
  * JSON.parse alone accepts too much: decoded bytes that are not UTF-8, 1e400 as Infinity, and `__proto__`, which a later
  * copy may turn into a prototype. These are rejected, as is nesting that could overflow the stack of recursive code. As
- * documented, numbers are IEEE doubles (RFC 8259 §6), and the last of several equal keys counts.
+ * documented, numbers are IEEE doubles (RFC 8259 §6), and the last of several equal keys counts. Metadata has no schema that
+ * would notice a rounded number, so it is rejected here.
  */
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { roundingIn } from '../../base/json-numbers.ts';
 import { JSON_DEPTH_MAX } from '../../base/limits.ts';
 import type { Json } from '../../base/types.ts';
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true });
 
-/** The value; undefined for an empty body. @throws PolarisError BAD_JSON */
+/** The value; undefined for an empty body. @throws PolarisError BAD_JSON, BAD_METADATA */
 export function parseJsonBody(body: Uint8Array): Json | undefined {
   if (body.length === 0) return undefined;
   let text: string;
@@ -24,6 +26,8 @@ export function parseJsonBody(body: Uint8Array): Json | undefined {
   }
   // Only an escape can hide a lone surrogate or the key behind it: decoded UTF-8 has none.
   checkJson(value, 0, text.includes('\\u') || text.includes('__proto__'));
+  const rounding = roundingIn(text, (path) => (path.includes('metadata') ? path.join('.') : null));
+  if (rounding !== null) throw new PolarisError('BAD_METADATA', rounding);
   return value;
 }
 

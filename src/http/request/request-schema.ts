@@ -6,7 +6,6 @@
  * different job than was requested. JSON numbers are IEEE doubles: 9007199254740993 arrives as …992, which is not a safe
  * integer and is rejected, but 5.00000000000000000001 cannot be told from 5.
  */
-
 import { z } from 'zod';
 import type { RosterMember } from '../../api/cluster.ts';
 import { JOBS_PER_REQUEST_MAX } from '../../api/jobs.ts';

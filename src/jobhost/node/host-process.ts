@@ -9,7 +9,6 @@
  * - Every task ends exactly once.
  * - For a dead host, the reported `begun` is never lower than what its code may have begun.
  */
-
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';

@@ -7,7 +7,6 @@
  * Invariants: `closed` is called once, when the process has ended, no process of its group runs, and its output is read.
  * Unless it succeeded, nothing that it started runs by then.
  */
-
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';

@@ -1,7 +1,6 @@
 /**
  * Turns what job code prints into lines, at a bounded rate and length: for the log of the node, and for the stored output.
  */
-
 import type { Readable } from 'node:stream';
 import { StringDecoder } from 'node:string_decoder';
 import { abridged, headOf } from '../../base/cut-text.ts';

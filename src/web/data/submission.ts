@@ -1,6 +1,7 @@
 /**
  * The form of a new job as a request and as a command. Empty fields are left out, so that the defaults of the cluster apply.
  */
+import { roundingIn } from '../../base/json-numbers.ts';
 import type { Action } from './actions.ts';
 import { labelsIn } from './labels.ts';
 
@@ -43,6 +44,8 @@ export function problemOf(form: JobForm): FormProblem | null {
   if (form.name !== 'exec' && objectIn(form.metadata) === null) {
     return { field: 'metadata', text: 'This is not a JSON object.' };
   }
+  const rounding = form.name === 'exec' ? null : roundingIn(form.metadata, (path) => path.join('.'));
+  if (rounding !== null) return { field: 'metadata', text: `The field ${rounding}.` };
   if (labelsIn(form.labels) === null)
     return { field: 'labels', text: 'Write labels as key=value, separated by commas.' };
   if (form.input !== '') return null;

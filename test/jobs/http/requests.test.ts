@@ -300,11 +300,11 @@ describe('an answer', () => {
   test('gives the chosen fields of its body', () => {
     const text = '{"data":{"id":9007199254740993,"tags":["a","b"]},"ok":true}';
     const rows = [
-      { start: 1, end: 2, status: 200, text },
-      { start: 2, end: 3, status: 409, text: 'not JSON' },
+      { start: 1, end: 2, status: 200, text, values: String },
+      { start: 2, end: 3, status: 409, text: 'not JSON', values: String },
     ];
     const columns = { id: 'data.id', tag: 'data.tags.1', tags: 'data.tags', ok: 'ok', none: 'data.none.x' };
-    expect(rowsIn([resultBatch(rows, { columns, isChunked: false })])).toEqual([
+    expect(rowsIn([resultBatch(rows, { columns, isChunked: false, misses: new Map() })])).toEqual([
       { point: 1n, status: 200, id: '9007199254740993', tag: 'b', tags: '["a","b"]', ok: 'true', none: null },
       { point: 2n, status: 409, id: null, tag: null, tags: null, ok: null, none: null },
     ]);

@@ -1,0 +1,111 @@
+/**
+ * The body of a request from its template, written as its content type needs.
+ *
+ * Invariant: in JSON, XML, HTML and forms, no value changes the structure around it.
+ */
+import { abridged } from '../../src/base/cut-text.ts';
+import { PolarisError } from '../../src/base/errors.ts';
+import type { Json } from '../../src/base/types.ts';
+import {
+  BadRequest,
+  fillJson,
+  fillText,
+  nameOf,
+  parseTemplate,
+  type Template,
+  textOf,
+  type Values,
+} from './template.ts';
+
+const FORM = /^application\/x-www-form-urlencoded/i;
+const JSON_TEXT = /^[^;]*json/i;
+const MARKUP = /^[^;]*[/+](xml|html)\s*(;|$)/i;
+const MULTIPART = /^multipart\//i;
+const SHOWN_LENGTH_MAX = 60;
+
+/** For a request whose headers name none. */
+export function defaultType(body: Json): string {
+  const [first, ...rest] = typeof body === 'string' ? parseTemplate(body) : [];
+  const isRows = typeof first === 'object' && first.kind === 'rows' && rest.length === 0;
+  return typeof body !== 'string' || isRows ? 'application/json' : 'text/plain; charset=utf-8';
+}
+
+/** @throws BadRequest when a value does not fit its place, PolarisError BAD_METADATA when the body does not fit the type */
+export function fillBody(body: Json, type: string, values: Values): string {
+  if (typeof body !== 'string') {
+    if (FORM.test(type)) return fillForm(body, values);
+    if (!MARKUP.test(type) && !MULTIPART.test(type)) return fillJson(body, values);
+    throw new PolarisError('BAD_METADATA', `"body" must be a text for the Content-Type ${type}, and not JSON`);
+  }
+  const template = parseTemplate(body);
+  if (FORM.test(type)) return fillText(template, values, encodeURIComponent);
+  if (JSON_TEXT.test(type)) return fillJsonText(template, values);
+  // A single placeholder is the whole document.
+  return MARKUP.test(type) && template.length > 1 ? fillMarkup(template, values) : fillText(template, values);
+}
+
+/** Between quotes a value is text. Elsewhere it is JSON: a text such as `10.50` or `{"a":1}` stands there as it is. */
+function fillJsonText(template: Template, values: Values): string {
+  let isQuoted = false;
+  const parts = template.map((part) => {
+    if (typeof part === 'string') {
+      for (const [mark] of part.matchAll(/\\.|"/g)) if (mark === '"') isQuoted = !isQuoted;
+      return part;
+    }
+    const json = values(part);
+    if (isQuoted) return JSON.stringify(textOf(json)).slice(1, -1);
+    if (!json.startsWith('"')) return json;
+    if (isJson(textOf(json))) return textOf(json);
+    // A secret must not become part of an error.
+    const shown = part.kind === 'secret' ? 'a text' : abridged(json, SHOWN_LENGTH_MAX);
+    throw new BadRequest(`${nameOf(part)} is ${shown}, which is not JSON: put the placeholder in quotes`);
+  });
+  return parts.join('');
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** XML 1.0 §2.2 has no way to write these. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: these are looked for
+const NOT_XML = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\ufffe\uffff]/;
+const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' };
+
+function fillMarkup(template: Template, values: Values): string {
+  let isCdata = false;
+  const parts = template.map((part) => {
+    if (typeof part === 'string') {
+      for (const [mark] of part.matchAll(/<!\[CDATA\[|\]\]>/g)) isCdata = mark !== ']]>';
+      return part;
+    }
+    const text = textOf(values(part));
+    if (NOT_XML.test(text)) throw new BadRequest(`${nameOf(part)} has a control character, which XML does not allow`);
+    // The section is ended and begun again within `]]>`, also one that a value forms with its neighbours.
+    if (isCdata) return text.replace(/(?<=\]\]|^\]?)(?=>)|(?<=\])$/g, ']]><![CDATA[');
+    // A parser would turn tabs and line ends in an attribute into spaces.
+    return text.replace(/[&<>"'\t\n\r]/g, (sign) => ENTITIES[sign] ?? `&#${sign.charCodeAt(0)};`);
+  });
+  return parts.join('');
+}
+
+/** A list of plain values repeats its field, as in an HTML form. A form has no nesting, so anything deeper is JSON text. */
+function fillForm(body: Json, values: Values): string {
+  if (typeof body !== 'object' || body === null || Array.isArray(body)) {
+    throw new PolarisError('BAD_METADATA', 'a form is an object of fields');
+  }
+  const fields = new URLSearchParams();
+  for (const [key, value] of Object.entries(body)) {
+    const name = fillText(parseTemplate(key), values);
+    const json = fillJson(value, values);
+    const list: readonly Json[] | null = json.startsWith('[') ? JSON.parse(json) : null;
+    const isFlat = list?.every((item) => typeof item !== 'object' || item === null) === true;
+    for (const text of isFlat ? list.map((item) => String(item ?? '')) : [textOf(json)]) fields.append(name, text);
+  }
+  return fields.toString();
+}

@@ -1,0 +1,69 @@
+/**
+ * Finds texts in braces that are not placeholders, and tells those that are probably misspelt ones.
+ *
+ * Braces alone prove nothing: GraphQL has `{id}`, and the templates of mail services `{{name}}`.
+ */
+import { PolarisError } from '../../src/base/errors.ts';
+import { parseTemplate } from './template.ts';
+
+interface Brace {
+  /** With its braces. */
+  readonly text: string;
+  /** The placeholder that it resembles; null if there is none. */
+  readonly meant: string | null;
+}
+
+/** A name, perhaps with a field: `{pont}`, `{ row.id }`, `{{row.id}}`, `{row[id]}`. */
+const BRACE = /(\{?)\{( ?)([\p{L}_][\p{L}\d_-]*)(?:[.:[]([^{}"\n]*?))? ?\}(\}?)/gu;
+const WORDS = ['point', 'start', 'end', 'job', 'rows'];
+const PREFIXES = ['row', 'rows', 'secret'];
+/** Shorter words are one letter away from many others. */
+const LONG_WORD_LENGTH = 5;
+
+/**
+ * @param allowed the option `allowBraces`
+ * @returns warnings about the others
+ * @throws PolarisError BAD_METADATA for one that resembles a placeholder
+ */
+export function checkBraces(field: string, texts: readonly string[], allowed: readonly string[]): readonly string[] {
+  const braces = texts.flatMap(bracesIn).filter(({ text }) => !allowed.includes(text));
+  const warnings = braces.map(({ text, meant }) => {
+    const found = `"${field}" has ${text}, which is not a placeholder`;
+    const otherwise = `if it is meant so, list it in "allowBraces"`;
+    if (meant !== null) throw new PolarisError('BAD_METADATA', `${found}: write ${meant}, or ${otherwise}`);
+    return `${found} and stays as it is: for a column write {row.${text.slice(1)}, or ${otherwise}`;
+  });
+  return [...new Set(warnings)];
+}
+
+function bracesIn(text: string): readonly Brace[] {
+  return [...text.matchAll(BRACE)].flatMap(([found, open, space, name = '', field, close]): Brace[] => {
+    const isDouble = open !== '' && close !== '';
+    const text = isDouble ? found : found.slice(open?.length, close === '' ? undefined : -1);
+    const meant = field === undefined ? wordLike(name.toLowerCase()) : columnLike(name.toLowerCase(), field);
+    // `{ start }` is usual in GraphQL.
+    const isForeign = field === undefined ? space !== '' || (isDouble && meant === null) : meant === null;
+    const isPlaceholder = parseTemplate(text).every((part) => typeof part === 'object');
+    return isForeign || isPlaceholder ? [] : [{ text, meant }];
+  });
+}
+
+function wordLike(name: string): string | null {
+  const word = WORDS.find((known) => known === name || (known.length >= LONG_WORD_LENGTH && isTypoOf(known, name)));
+  if (word !== undefined) return `{${word}}`;
+  return PREFIXES.includes(name) ? `{${name}.NAME}` : null;
+}
+
+function columnLike(name: string, field: string): string | null {
+  const prefix = PREFIXES.find((known) => known === name) ?? PREFIXES.find((known) => isTypoOf(known, name));
+  return prefix === undefined ? null : `{${prefix}.${field === '' ? 'NAME' : field.replace(/\]$/, '')}}`;
+}
+
+/** Whether one letter is missing, added, wrong, or swapped with the next. */
+function isTypoOf(word: string, typed: string): boolean {
+  let at = 0;
+  while (at < word.length && word[at] === typed[at]) at++;
+  const [right, wrong] = [word.slice(at), typed.slice(at)];
+  const swapped = `${right.charAt(1)}${right.charAt(0)}${right.slice(2)}`;
+  return [right.slice(1), swapped].includes(wrong) || [right, right.slice(1)].includes(wrong.slice(1));
+}

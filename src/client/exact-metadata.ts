@@ -1,0 +1,32 @@
+/**
+ * Refuses metadata that would not arrive as its author wrote it. JavaScript has rounded `1234567890123456789` before the SDK
+ * gets it, so the node cannot tell.
+ */
+import { PolarisError } from '../base/errors.ts';
+import { significantDigits } from '../base/json-numbers.ts';
+import { JSON_DEPTH_MAX } from '../base/limits.ts';
+
+/** An integer beyond 2^53 with so few, such as 1e18, is meant as it is. A rounded id has more. */
+const ROUND_DIGITS_MAX = 12;
+/** From here on, JavaScript writes a number with an exponent, as a float. */
+const INTEGER_TEXT_END = 1e21;
+
+/** @throws PolarisError BAD_METADATA */
+export function checkExact(value: unknown, path: readonly string[] = ['metadata']): void {
+  const problem = problemOf(value);
+  if (problem !== null) {
+    throw new PolarisError('BAD_METADATA', `${path.join('.')} is ${value}, which ${problem}; pass it as a string`);
+  }
+  // Deeper values, and cycles, are refused when they are sent.
+  if (typeof value !== 'object' || value === null || path.length > JSON_DEPTH_MAX) return;
+  for (const [key, item] of Object.entries(value)) checkExact(item, [...path, key]);
+}
+
+function problemOf(value: unknown): string | null {
+  if (typeof value === 'bigint') return 'is a bigint';
+  if (typeof value !== 'number') return null;
+  if (!Number.isFinite(value)) return 'JSON would send as null';
+  const isUnsafe = Math.abs(value) > Number.MAX_SAFE_INTEGER && Math.abs(value) < INTEGER_TEXT_END;
+  const mayBeRounded = isUnsafe && significantDigits(String(value)).length > ROUND_DIGITS_MAX;
+  return mayBeRounded ? 'is beyond 2^53 and may have been rounded' : null;
+}

@@ -1,0 +1,118 @@
+/**
+ * Values reach a service, and come back into the result, as they were written.
+ */
+import { tableFromArrays } from 'apache-arrow';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { fillBody } from '../../../jobs/http/bodies.ts';
+import { checkBraces } from '../../../jobs/http/braces.ts';
+import { Http } from '../../../jobs/http/index.ts';
+import type { Values } from '../../../jobs/http/template.ts';
+import type { Json } from '../../../src/base/types.ts';
+import { emittedBy, rowsIn } from '../memory-task.ts';
+import { FlakyService } from './flaky-service.ts';
+
+const FORM = 'application/x-www-form-urlencoded';
+
+/** Every placeholder has this value. */
+function filled(type: string, body: Json, value: Json): string {
+  const values: Values = () => JSON.stringify(value);
+  return fillBody(body, type, values);
+}
+
+describe('a body', () => {
+  test.each<[string, Json, Json, string]>([
+    ['text/xml', '<a>{row.x}</a>', 'Smith & Sons <Ltd>', '<a>Smith &amp; Sons &lt;Ltd&gt;</a>'],
+    ['Application/SOAP+XML; charset=utf-8', '<a b="{row.x}"/>', `"'\n`, '<a b="&quot;&#39;&#10;"/>'],
+    ['text/html', '<p>{row.x}</p>', null, '<p></p>'],
+    ['text/xml', '<![CDATA[{row.x}]]>{row.x}', '&]]>', '<![CDATA[&]]]]><![CDATA[>]]>&amp;]]&gt;'],
+    ['text/xml', '<![CDATA[]]{row.x}]]>', '>', '<![CDATA[]]]]><![CDATA[>]]>'],
+    ['text/xml', '{row.x}', '<a>&amp;</a>', '<a>&amp;</a>'],
+    ['application/json', '{"a":{row.x},"b":"{row.x}"}', null, '{"a":null,"b":""}'],
+    ['application/json', '{"a\\"":{row.x}}', '1234567890123456789', '{"a\\"":1234567890123456789}'],
+    ['application/json', '{"a":{row.x},"b":"{row.x}"}', ['q'], '{"a":["q"],"b":"[\\"q\\"]"}'],
+    ['application/json', '{row.x}', '{"a":"b"}', '{"a":"b"}'],
+    ['application/json', { '{row.x}': 1 }, 'a"', '{"a\\"":1}'],
+    [FORM, { tag: ['news', '{row.x}'], none: [] }, 'a&b', 'tag=news&tag=a%26b'],
+    [FORM, { id: '{rows.x}' }, [1, null, 3], 'id=1&id=&id=3'],
+    [FORM, { text: '{row.x}' }, '[1,2]', 'text=%5B1%2C2%5D'],
+    [FORM, { blocks: [{ a: '{row.x}' }] }, 1, 'blocks=%5B%7B%22a%22%3A1%7D%5D'],
+    ['text/plain', 'to {row.x}', '<&">', 'to <&">'],
+  ])('of the type %s from %j with %j is %s', (type, body, value, sent) => expect(filled(type, body, value)).toBe(sent));
+
+  test.each<[string, Json, Json, RegExp]>([
+    ['application/json', '[{row.x}]', '1,2', /\{row\.x\} is "1,2", which is not JSON: put the placeholder in quotes/],
+    ['application/json', '[{secret.x}]', 'hunter2', /^\{secret\.x\} is a text, /],
+    ['text/xml', '<a>{row.x}</a>', '\u0001', /a control character/],
+    ['text/xml', { a: 1 }, null, /"body" must be a text/],
+    ['multipart/form-data', { a: 1 }, null, /"body" must be a text/],
+  ])('of the type %s from %j with %j is refused', (type, body, value, error) => {
+    expect(() => filled(type, body, value)).toThrow(error);
+  });
+});
+
+describe('a text in braces', () => {
+  test.each([
+    ['{pont}', '{point}'],
+    ['{Point}', '{point}'],
+    ['{strat}', '{start}'],
+    ['{{point}}', '{point}'],
+    ['{row}', '{row.NAME}'],
+    ['{rwo.first name}', '{row.first name}'],
+    ['{ row.id }', '{row.id}'],
+    ['{{row.id}}', '{row.id}'],
+    ['{row[id]}', '{row.id}'],
+    ['{secrets.crm}', '{secret.crm}'],
+  ])('that resembles a placeholder is refused, unless it is allowed: %s', (text, meant) => {
+    expect(() => checkBraces('body', [`a ${text} b`], [])).toThrow(
+      `"body" has ${text}, which is not a placeholder: write ${meant}, or if it is meant so, list it in "allowBraces"`,
+    );
+    expect(checkBraces('body', [`a ${text} b`], [text])).toEqual([]);
+  });
+
+  test.each([
+    '{"a":{"b":{row.x}}}',
+    '{point} {rows} {rows.id} {secret.crm} {row.a.b} {row.name }',
+    '{ user(id: 1) { start } }',
+    'Hello {{name}}',
+    'p{color:red}',
+  ])('of another language passes: %s', (text) => expect(checkBraces('body', [text], [])).toEqual([]));
+});
+
+async function run(job: string, metadata: object, answer = '{}') {
+  const service = await FlakyService.start(() => ({ kind: 'answer', body: answer }));
+  onTestFinished(() => service.stop());
+  const { batches: input } = tableFromArrays({ id: BigInt64Array.of(17n, 1234567890123456789n) });
+  const lines: string[] = [];
+  const task = { job, start: 0, end: 2, input, metadata: { url: service.url, ...metadata } };
+  const rows = emittedBy(Http, { ...task, log: (line) => lines.push(line) }).then(rowsIn);
+  return { service, lines, rows };
+}
+
+test('a misspelt placeholder sends nothing, and another word in braces is sent with a warning', async () => {
+  const misspelt = await run('misspelt', { headers: { 'X-Id': '{Row.id}' } });
+  await expect(misspelt.rows).rejects.toThrow(/"headers" has \{Row\.id\}/);
+  expect(misspelt.service.calls).toEqual([]);
+  const word = await run('word', { body: { to: 'Dear {name}' } });
+  await word.rows;
+  expect(word.service.calls[0]?.body).toBe('{"to":"Dear {name}"}');
+  expect(word.lines).toEqual([expect.stringMatching(/^warning: "body" has \{name\}, .*\{row\.name\}.*"allowBraces"/)]);
+});
+
+test('a result has values of the row, numbers as the answer wrote them, and a warning for a misspelt path', async () => {
+  const result = { id: '{row.id}', name: 'no {point}', price: 'data.1.price', link: '@odata.id', typo: 'data.1.prise' };
+  const answer = '{"data":[{"price":1},{"price":10.50,"unit":null}],"@odata.id":"a"}';
+  const { rows, lines } = await run('result', { result: { ...result, unit: 'data.1.unit' }, concurrency: 2 }, answer);
+  const same = { status: 200, price: '10.50', link: 'a', typo: null, unit: null };
+  expect(await rows).toEqual([
+    { point: 0n, id: '17', name: 'no 0', ...same },
+    { point: 1n, id: '1234567890123456789', name: 'no 1', ...same },
+  ]);
+  expect(lines).toEqual([
+    'warning: no answer of this task has the path of "result.typo": data.1 has the fields price, unit',
+  ]);
+});
+
+test('a secret cannot become part of a result', async () => {
+  const { rows } = await run('secret', { result: { key: '{secret.crm}' } });
+  await expect(rows).rejects.toThrow(/cannot stand in "result"/);
+});
