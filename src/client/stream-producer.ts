@@ -47,7 +47,9 @@ export class StreamProducer {
     try {
       return await this.#sendNext(source, options, unsure);
     } catch (thrown) {
-      const isRefused = thrown instanceof PolarisError && !unsure.outcome;
+      // An abort may have any reason, and INTERNAL also stands for an answer that cannot be read.
+      const isKnown = !unsure.outcome && options.signal?.aborted !== true;
+      const isRefused = isKnown && thrown instanceof PolarisError && thrown.code !== 'INTERNAL';
       if (isRefused && thrown.code !== 'BAD_SEQUENCE') throw thrown;
       this.#begin();
       // The cluster forgets producers that are silent for long.

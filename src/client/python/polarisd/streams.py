@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import math
-import threading
 import uuid
 from typing import Any, Dict, Iterator, Mapping, Optional, Tuple, Union
 from urllib.parse import quote
 
 from .errors import PolarisError
+from .process_local import ProcessLocal
 from .tables import LINES
 from .transport import SILENCE_SECONDS, Nodes, lines_of
 
@@ -19,37 +19,41 @@ def path_of(stream: str) -> str:
 
 
 class Producer:
-    """Numbers the appends to one stream, so that one that is repeated adds no rows. Threads may share it."""
+    """Numbers the appends to one stream, so that one that is repeated adds no rows.
+
+    The cluster takes an append whose name and number it knows for a repetition, and acknowledges it without storing it. So an
+    append takes a name for itself, and returns it only if it knows what the cluster did. After a timeout or a KeyboardInterrupt
+    the name is never used again, and threads, forked children and copies each have their own.
+    """
 
     def __init__(self, nodes: Nodes, stream: str) -> None:
         self._nodes, self._path = nodes, path_of(stream)
-        self._lock = threading.Lock()
-        self._begin()
+        self._idle: ProcessLocal[list[tuple[str, int]]] = ProcessLocal(list)
+        """Names with the number of their last append: at most as many as appends ran at the same time."""
 
     def append(self, body: bytes, kind: str, query: Mapping[str, Any], timeout: float) -> Dict[str, Any]:
-        with self._lock:
-            for is_last in (False, True):
-                try:
-                    return self._send(body, kind, query, timeout)
-                except PolarisError as error:
-                    if not error.unsure and error.code != "BAD_SEQUENCE":
-                        raise
-                    # The rows may be stored or not, and the next append must not depend on it.
-                    self._begin()
-                    if error.unsure or is_last:
-                        raise
-                    # The cluster forgets producers that are silent for long.
-        raise AssertionError("unreachable")
-
-    def _begin(self) -> None:
-        self._id, self._sequence = str(uuid.uuid4()), 0
-
-    def _send(self, body: bytes, kind: str, query: Mapping[str, Any], timeout: float) -> Dict[str, Any]:
-        sequence = self._sequence + 1
-        headers = {"Content-Type": kind, "polaris-producer": self._id, "polaris-sequence": str(sequence)}
-        answer = self._nodes.call("POST", self._path, body, query=query, headers=headers, timeout=timeout, long=True)
-        self._sequence = sequence
-        return answer.json()
+        idle = self._idle.get()
+        try:
+            name, stored = idle.pop()
+        except IndexError:
+            name, stored = str(uuid.uuid4()), 0
+        while True:
+            headers = {"Content-Type": kind, "polaris-producer": name, "polaris-sequence": str(stored + 1)}
+            try:
+                answer = self._nodes.call("POST", self._path, body, query=query, headers=headers, timeout=timeout, long=True)
+            except PolarisError as error:
+                if error.unsure:
+                    raise
+                if error.code != "BAD_SEQUENCE" or stored == 0:
+                    idle.append((name, stored))
+                    raise
+                # The cluster forgets producers that are silent for long.
+                name, stored = str(uuid.uuid4()), 0
+            else:
+                # Parsed first: an answer that is not of a node proves nothing.
+                appended: Dict[str, Any] = answer.json()
+                idle.append((name, stored + 1))
+                return appended
 
 
 def read(nodes: Nodes, stream: str, start: Union[int, str, None], follow: bool) -> Iterator[Tuple[int, Dict[str, Any]]]:

@@ -19,6 +19,7 @@ import urllib.parse
 from typing import Any, Callable, Iterable, Mapping, Optional, Sequence, TypeVar, Union
 
 from .errors import PolarisError, problem_error
+from .process_local import ProcessLocal
 
 T = TypeVar("T")
 
@@ -31,7 +32,7 @@ PAUSE_MIN, PAUSE_MAX = 0.05, 1.0
 SILENCE_SECONDS = 60.0
 """Without a byte for so long, the node of a table or of events counts as lost. A stream of events has some every 15 s."""
 NO_ANSWER = ("UNREACHABLE", "TIMED_OUT")
-UNSURE = ("OUTCOME_UNKNOWN", *NO_ANSWER)
+UNSURE = ("OUTCOME_UNKNOWN", "INTERNAL", *NO_ANSWER)
 """After these errors a request may have taken effect."""
 
 
@@ -51,7 +52,7 @@ class Answer:
 
 
 class Nodes:
-    """The nodes of a cluster. Threads may share it: each has its own connections."""
+    """The nodes of a cluster. Threads, forked children and copies each have their own connections."""
 
     def __init__(
         self,
@@ -74,12 +75,22 @@ class Nodes:
         self._namespace = namespace or _setting("NAMESPACE")
         self._timeout = timeout
         self._preferred = 0
-        self._threads = threading.local()
-        self._tls: Optional[ssl.SSLContext] = None
-        if any(node.scheme == "https" for node in self._nodes):
-            if cert is None:
-                cert, key = _setting("TLS_CERT"), _setting("TLS_KEY")
-            self._tls = _tls_context(ca or _setting("TLS_CA"), cert, key)
+        self._threads = ProcessLocal(threading.local)
+        if cert is None:
+            cert, key = _setting("TLS_CERT"), _setting("TLS_KEY")
+        self._tls_files = (ca or _setting("TLS_CA"), cert, key)
+        self._tls = self._load_tls()
+
+    def __getstate__(self) -> dict[str, Any]:
+        """An SSLContext cannot be pickled, so a copy loads the files again."""
+        return {**self.__dict__, "_tls": None}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        self.__dict__.update(state)
+        self._tls = self._load_tls()
+
+    def _load_tls(self) -> Optional[ssl.SSLContext]:
+        return _tls_context(*self._tls_files) if any(node.scheme == "https" for node in self._nodes) else None
 
     def call(
         self,
@@ -181,7 +192,7 @@ class Nodes:
         timeout: float,
         stream: Optional[float],
     ) -> Answer:
-        connections = self._threads.__dict__.setdefault("connections", {})
+        connections = self._threads.get().__dict__.setdefault("connections", {})
         # A stream keeps its connection to itself.
         kept = connections.pop(node, None) if stream is None else None
         connection = kept or self._connect(node, timeout)
