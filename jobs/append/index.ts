@@ -56,6 +56,8 @@ export class Append extends Client<AppendMetadata> {
         if (task.delivery !== 'at-most-once') task.acknowledge();
         await pause(intervalMs, task.signal);
       }
+      // The signal only shortens the pause after a line.
+      task.acknowledge();
     } finally {
       await sink.close();
     }

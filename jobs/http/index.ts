@@ -15,5 +15,7 @@ export class Http extends Client<HttpMetadata> {
   override async work(task: TaskContext<HttpMetadata>): Promise<void> {
     const { work } = await import('./work.ts');
     await work(task, process.env);
+    // Calls that ended after the signal are done as well: an unfinished one throws.
+    task.acknowledge();
   }
 }

@@ -62,6 +62,8 @@ export async function work(task: TaskContext<SqlMetadata>): Promise<void> {
   let isDone = false;
   try {
     await backfill.run();
+    // A batch that was committed after the signal is done as well.
+    task.acknowledge();
     isDone = !task.signal.aborted;
   } finally {
     task.signal.removeEventListener('abort', stop);

@@ -89,6 +89,9 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
   /**
    * Aborts when the task must stop, for example because the job was paused or the worker drains. Code that still runs
    * one second later is terminated.
+   *
+   * Code that uses it may leave its current point at any moment: that point is not acknowledged, and runs again. Call
+   * `acknowledge()` for a point that was finished after the abort.
    */
   readonly signal: AbortSignal;
   /**
@@ -283,8 +286,9 @@ export abstract class Client<M = Readonly<Record<string, Json>>> {
   /**
    * Works one task.
    *
-   * Returning acknowledges every point that the code got. Points that it did not take are returned to the job and do
-   * not count as failed, but returning without taking any point fails the task.
+   * Returning acknowledges every point that the code got, except the one during which `task.signal` aborted. Points that
+   * it did not take are returned to the job and do not count as failed, but returning without taking any point fails the
+   * task.
    *
    * Throwing fails the task at its first unacknowledged point. What is thrown after `task.signal` aborted does not
    * count as a failure.

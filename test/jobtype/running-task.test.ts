@@ -36,3 +36,23 @@ test('code knows the rate limit of its job', () => {
   expect(taskOf({ pointsPerSecond: 50 }).pointsPerSecond).toBe(50);
   expect(taskOf({}).pointsPerSecond).toBeNull();
 });
+
+type Point = (task: RunningTask) => unknown;
+
+test.each<[string, number, Point]>([
+  ['not done if the code has used the signal', 2, (task) => task.signal.aborted],
+  ['not done if the code skips points after it', 2, (task) => task.signal.aborted && task.skipTo(50)],
+  ['done if the code acknowledges it', 3, (task) => task.signal.aborted && task.acknowledge()],
+  ['done if the code cannot have noticed', 3, () => {}],
+])('the point during which a task must stop is %s', async (_what, cursor, point) => {
+  for (const leaves of [false, true]) {
+    const task = taskOf({});
+    for await (const at of task.points()) {
+      if (at === 2) task.stop();
+      point(task);
+      if (at === 2 && leaves) break;
+    }
+    expect(task.finish()).toEqual({ ending: 'release', error: '' });
+    expect(task.workedPoints).toEqual(cursor === 3 ? undefined : { start: cursor, end: 3 });
+  }
+});

@@ -8,6 +8,9 @@
  * A point whose last `emit` failed is not acknowledged. A point with a pending `emit` waits for it, so code that does
  * not await it loses no output.
  *
+ * Code that has asked for the signal may leave a point early when it aborts, and that looks like the end of the point. So after the
+ * abort, only an explicit `acknowledge` or `commit` of such code acknowledges.
+ *
  * Invariant: no point at or beyond the limit in shared memory is begun.
  */
 
@@ -76,6 +79,8 @@ export class RunningTask implements BatchTask {
   /** Created when the code first asks for the signal: small tasks end before they could use it. */
   #abort: AbortController | null = null;
   #isStopped = false;
+  /** The code has the means to notice that the task must stop. */
+  #isWatching = false;
   #data: TaskData | null = null;
   readonly #first: Point;
   #cursor: Point;
@@ -118,6 +123,11 @@ export class RunningTask implements BatchTask {
   }
 
   get signal(): AbortSignal {
+    this.#isWatching = true;
+    return this.#signal;
+  }
+
+  get #signal(): AbortSignal {
     if (this.#abort === null) {
       this.#abort = new AbortController();
       if (this.#isStopped) this.#abort.abort(stopReason());
@@ -182,7 +192,7 @@ export class RunningTask implements BatchTask {
     await this.#awaitEmits();
     this.acknowledge();
     const reached = await this.#await(() => this.#options.progress.committed >= this.#cursor);
-    if (!reached) throw this.signal.reason;
+    if (!reached) throw this.#signal.reason;
   }
 
   get codeHash(): string {
@@ -204,12 +214,16 @@ export class RunningTask implements BatchTask {
 
   rows(): AsyncIterableIterator<PointRow> {
     this.#isPaired = true;
-    return eachRow(this.points(), this.#requireData().rows(this.#begun, this.end), this.signal);
+    return eachRow(this.points(), this.#requireData().rows(this.#begun, this.end), this.#signal);
   }
 
   batches(): AsyncIterableIterator<BatchPiece> {
     this.#isPaired = true;
-    return eachPiece((size) => this.#pieces(size).next(), this.#requireData().rows(this.#begun, this.end), this.signal);
+    return eachPiece(
+      (size) => this.#pieces(size).next(),
+      this.#requireData().rows(this.#begun, this.end),
+      this.#signal,
+    );
   }
 
   async emit(batch: RecordBatch | Table): Promise<void> {
@@ -256,8 +270,19 @@ export class RunningTask implements BatchTask {
   }
 
   get stopped(): boolean {
+    if (!this.#mustStop()) return false;
+    this.#isWatching = true;
+    return true;
+  }
+
+  #mustStop(): boolean {
     if (!this.#isStopped && this.#options.progress.stopped) this.stop();
     return this.#isStopped;
+  }
+
+  /** Whether the code may have left its current points unfinished. */
+  get #isInterrupted(): boolean {
+    return this.#isStopped && this.#isWatching && this.#begun > this.#cursor;
   }
 
   /** Waits for pending emits after `work` returned. @throws the error of an emit that was not awaited */
@@ -270,14 +295,15 @@ export class RunningTask implements BatchTask {
     this.#data?.close();
   }
 
-  /** `work` returned: acknowledges all points that were begun, and tells how the attempt ended. */
+  /** `work` returned: acknowledges all points that it has finished, and tells how the attempt ended. */
   finish(): { readonly ending: 'complete' | 'release' | 'fail'; readonly error: string } {
+    if (this.#isInterrupted) return { ending: 'release', error: '' };
     this.#acknowledge(this.#begun);
     // It describes the points instead of taking them.
-    if (this.dryRun && !this.stopped) this.#nextPoint = this.#options.progress.end;
+    if (this.dryRun && !this.#mustStop()) this.#nextPoint = this.#options.progress.end;
     this.#skip();
     if (this.#cursor === this.#options.progress.end) return { ending: 'complete', error: '' };
-    if (this.#cursor > this.#first || this.stopped) return { ending: 'release', error: '' };
+    if (this.#cursor > this.#first || this.#mustStop()) return { ending: 'release', error: '' };
     return { ending: 'fail', error: 'work() returned without taking a point' };
   }
 
@@ -286,18 +312,19 @@ export class RunningTask implements BatchTask {
     const next = async (): Promise<IteratorResult<T>> => {
       if (isPending) throw new PolarisError('BAD_OPTION', 'next() was called again before the last call resolved');
       if (this.#emits.size > 0 || this.#emitFailure !== null) await this.#awaitEmits();
+      if (this.#isInterrupted) return { done: true, value: undefined };
       this.#acknowledge(this.#begun);
       this.#skip();
       let end = this.#pieceEnd(size, this.#options.progress.endSeen);
       for (; end > this.#limit || this.#nextPoint !== null; end = this.#pieceEnd(size)) {
-        if (end === this.#begun || this.stopped) return { done: true, value: undefined };
+        if (end === this.#begun || this.#mustStop()) return { done: true, value: undefined };
         isPending = true;
         const isFree = await this.#awaitLimit(size);
         isPending = false;
         if (!isFree) return { done: true, value: undefined };
         this.#skip();
       }
-      if (this.stopped) return { done: true, value: undefined };
+      if (this.#mustStop()) return { done: true, value: undefined };
       // The host may split the task at this moment, which lowers its end.
       for (;;) {
         if (end === this.#begun) return { done: true, value: undefined };
@@ -330,7 +357,7 @@ export class RunningTask implements BatchTask {
   }
 
   #requireData(): TaskData {
-    this.#data ??= this.#options.data?.(this.signal) ?? null;
+    this.#data ??= this.#options.data?.(this.#signal) ?? null;
     if (this.#data !== null) return this.#data;
     throw new PolarisError('BAD_OPTION', 'this worker supports neither input nor emit()');
   }
@@ -402,7 +429,7 @@ export class RunningTask implements BatchTask {
         // Set before the last check, because the host commits first and then reads `waiting`.
         progress.waiting = true;
         if (reached()) return true;
-        if (this.stopped) return false;
+        if (this.#mustStop()) return false;
         await new Promise<void>((resolve) => this.#wakeUps.push(resolve));
       }
     } finally {
