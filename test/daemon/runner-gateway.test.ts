@@ -266,6 +266,54 @@ describe('progress', () => {
   });
 });
 
+describe('the order of an at-most-once task', () => {
+  let session: number;
+  let epoch: number;
+  beforeEach(() => {
+    bench.submit({ options: { taskSize: 50, delivery: 'at-most-once' } });
+    session = join();
+    ({ epoch } = work(session));
+  });
+
+  /** Claims of a process that does not hold the task, for so long. Returns the epochs that it gets. */
+  function claimedWithin(ms: number, holder: () => void = () => {}): number[] {
+    const epochs: number[] = [];
+    for (let passed = 0; passed < ms && epochs.length === 0; passed += TTL / 10) {
+      holder();
+      const pending = claim(session, { waitMs: TTL / 20 });
+      bench.run();
+      bench.pass(TTL / 10);
+      bench.run();
+      epochs.push(...answerOf(pending).orders.map((order) => order.epoch));
+    }
+    return epochs;
+  }
+
+  test('is not sent again while another process names the task, also by a new leader', () => {
+    const holder = () => claim(session, { epochs: [epoch], tasksMax: 0, waitMs: 0 });
+    expect(claimedWithin(2 * TTL, holder)).toEqual([]);
+    bench.lead();
+    expect(claimedWithin(2 * TTL, holder)).toEqual([]);
+    expect(bench.pen.job().tasks).toMatchObject([{ epoch }]);
+  });
+
+  test('is replaced by one of a new epoch if its answer was lost, and no point is uncertain', () => {
+    expect(claimedWithin(TTL / 2)).toEqual([expect.toSatisfy((next: number) => next > epoch)]);
+    expect(bench.pen.job()).toMatchObject({ uncertain: [], tasks: [{ start: 0 }] });
+    const late = report(session, epoch);
+    bench.run();
+    expect(codeOf(late)).toBe('STALE_EPOCH');
+  });
+
+  test('leaves its claimed points uncertain if its process ends while a copy renews the session', () => {
+    report(session, epoch);
+    bench.run();
+    expect(claimedWithin(0.9 * TTL)).toEqual([]);
+    expect(claimedWithin(TTL)).toHaveLength(1);
+    expect(bench.pen.job()).toMatchObject({ uncertain: [{ start: 0, end: 10 }], tasks: [{ start: 10 }] });
+  });
+});
+
 describe('an ending', () => {
   const granted = (): { session: number; epoch: number } => {
     bench.submit({ end: 20, options: { taskSize: 20, commitEvery: 20 } });

@@ -303,9 +303,10 @@ export class RunnerGateway {
   #openSession({ worker, session }: RunnerClaim | RunnerReport): RunnerSession {
     const known = this.#session(worker, session);
     if (known !== undefined) return known;
-    const { table, sessionTtlMs, send } = this.#options;
+    const { table, clock, sessionTtlMs, send } = this.#options;
     const runner = new RunnerSession(worker, session, {
       table,
+      clock,
       sessionTtlMs,
       send,
       ended: (...end) => this.#remember(...end),

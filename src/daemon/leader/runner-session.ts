@@ -7,7 +7,8 @@
  * the replicated state, and a runner repeats the rest with each request.
  *
  * Invariants: one report is under way at a time, with all that arrived before it was sent · at most one claim waits, the
- * newest · a request is answered only after the leader has answered a keep-alive that was sent after the request arrived.
+ * newest · a request is answered only after the leader has answered a keep-alive that was sent after the request arrived ·
+ * the order of an at-most-once task is sent once (single-orders.ts).
  */
 import type { RunnerAnswer, RunnerClaim, RunnerReport, TaskStanding } from '../../api/runner-api.ts';
 import { assert } from '../../base/assert.ts';
@@ -19,11 +20,14 @@ import { offersPipeline } from '../../state/model/pipelines.ts';
 import { clipText } from '../../state/model/text.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
 import type { LeaderMessage, ReportResult, TaskOrder, TaskReport, WorkerMessage } from '../../wire/messages.ts';
+import type { Clock } from '../interfaces/env.ts';
 import type { Done } from '../interfaces/node-api.ts';
 import { ORDER_BYTES_MAX, orderBytes, orderOf } from './lease-notifier.ts';
+import { SingleOrders } from './single-orders.ts';
 
 export interface RunnerSessionOptions {
   readonly table: StateView;
+  readonly clock: Clock;
   readonly sessionTtlMs: number;
   /** Passes a message to the leader, as if it came from a worker node. */
   readonly send: (from: NodeId, message: WorkerMessage) => void;
@@ -44,6 +48,9 @@ interface OpenRequest {
   /** Of the report. */
   result: ReportResult | null;
 }
+
+/** Of a report that no runner has sent. */
+const UNASKED: Done<RunnerAnswer> = () => {};
 
 type Leases = Extract<LeaderMessage, { type: 'leases' }>;
 
@@ -66,11 +73,17 @@ export class RunnerSession {
   #release: readonly Epoch[] = [];
   readonly #shrink = new Set<Epoch>();
   #drain = false;
+  readonly #singleOrders: SingleOrders;
 
   constructor(worker: NodeId, session: Incarnation, options: RunnerSessionOptions) {
     this.worker = worker;
     this.session = session;
     this.#options = options;
+    this.#singleOrders = new SingleOrders(options.sessionTtlMs);
+    // An earlier leader may have sent their orders.
+    for (const epoch of options.table.worker(worker)?.epochs ?? []) {
+      if (isAtMostOnce(this.#leaseOf(epoch)[1])) this.#singleOrders.sent(epoch, options.clock.now());
+    }
   }
 
   /** Leases that the runner may hold now: without a waiting claim no further one. */
@@ -93,6 +106,7 @@ export class RunnerSession {
   ): () => void {
     const entry = { request, done, sequence: ++this.#sequence, dueAt, isProved: false, result: settled };
     this.#open.add(entry);
+    this.#revokeAbandoned(request);
     if (request.kind === 'claim') {
       this.#awaitWork(entry, request);
       this.#beat(request);
@@ -141,7 +155,7 @@ export class RunnerSession {
         checkpoint: null,
       };
       entry.result = results.find((one) => one.epoch === epoch) ?? unknown;
-      if (entry.result.state === 'ended') this.#options.ended(reportIn(entry), entry.result);
+      if (entry.result.state === 'ended' && entry.done !== UNASKED) this.#options.ended(reportIn(entry), entry.result);
       this.#settle(entry, 0);
     }
     this.#sendReports();
@@ -160,6 +174,30 @@ export class RunnerSession {
     const entry = [...this.#open];
     this.#open.clear();
     for (const { done } of entry) done({ ok: false, error });
+  }
+
+  /**
+   * Releases at-most-once leases that no process holds. The release goes the way of reports, and says that all points may have
+   * begun which are claimed when it is sent. So no claim may be sent with it.
+   */
+  #revokeAbandoned(request: RunnerClaim | RunnerReport): void {
+    const { table, clock } = this.#options;
+    if (request.kind === 'report') {
+      this.#singleOrders.named(request.epoch, clock.now());
+      this.#queue = this.#queue.filter((entry) => entry.done !== UNASKED || reportIn(entry).epoch !== request.epoch);
+    }
+    if (request.epochs === null) return;
+    const { worker, instanceId, session, draining } = request;
+    const abandoned = this.#singleOrders.abandoned(request.epochs, (epoch) => table.task(epoch), clock.now());
+    for (const { epoch, cursor } of abandoned) {
+      if ([...this.#queue, ...this.#inFlight].some((entry) => reportIn(entry).epoch === epoch)) continue;
+      const release: RunnerReport = {
+        ...{ kind: 'report', worker, instanceId, session, draining, epochs: null },
+        ...{ epoch, cursor, begun: null, claimed: cursor, ending: 'release', error: '', outputs: [], keep: null },
+      };
+      this.#queue.push({ request: release, done: UNASKED, sequence: 0, dueAt: 0, isProved: false, result: null });
+    }
+    if (abandoned.length > 0 && request.kind === 'claim') this.#sendReports();
   }
 
   #awaitWork(entry: OpenRequest, { tasksMax }: RunnerClaim): void {
@@ -257,6 +295,9 @@ export class RunnerSession {
     const hasContent = answer.orders.length > 0 || answer.stop.length > 0;
     if (request.kind === 'claim' && !hasContent && now < entry.dueAt) return;
     for (const epoch of answer.shrink) this.#shrink.delete(epoch);
+    for (const { epoch, options } of answer.orders) {
+      if (options.delivery === 'at-most-once') this.#singleOrders.sent(epoch, this.#options.clock.now());
+    }
     this.#forget(entry);
     done({ ok: true, value: answer });
   }
@@ -278,7 +319,7 @@ export class RunnerSession {
       session: this.session,
       sessionTtlMs: this.#options.sessionTtlMs,
       task: result === null ? null : this.#standing(result),
-      orders: request.epochs === null ? [] : this.#lacking(worker, request.epochs),
+      orders: request.epochs === null ? [] : this.#lacking(worker, request),
       // The task that the report ended is not listed as stopped.
       stop: (request.epochs ?? []).filter((epoch) => !live.has(epoch) && epoch !== result?.epoch),
       release: this.#drain ? worker.epochs : this.#release.filter((epoch) => live.has(epoch)),
@@ -293,14 +334,16 @@ export class RunnerSession {
     return { ...result, state: state === 'ended' ? 'ended' : 'live', limit };
   }
 
-  #lacking(worker: WorkerView, named: readonly Epoch[]): TaskOrder[] {
-    const known = new Set(named);
+  #lacking(worker: WorkerView, { kind, epochs }: RunnerClaim | RunnerReport): TaskOrder[] {
+    const known = new Set(epochs);
     const orders: TaskOrder[] = [];
     let bytes = 0;
     for (const epoch of worker.epochs) {
       if (orders.length >= ORDERS_PER_MESSAGE_MAX || bytes > ORDER_BYTES_MAX) break;
       const [task, job] = this.#leaseOf(epoch);
       if (task === undefined || job === undefined || known.has(epoch)) continue;
+      // A runner may ignore the tasks in the answer to a report, so the only order goes to a claim.
+      if (isAtMostOnce(job) && (kind !== 'claim' || this.#singleOrders.wasSent(epoch))) continue;
       orders.push(orderOf(job, task, null));
       bytes += orderBytes(job);
     }
@@ -317,6 +360,10 @@ export class RunnerSession {
     if (this.#waiting?.entry === entry) this.#waiting = null;
     this.#queue = this.#queue.filter((one) => one !== entry);
   }
+}
+
+function isAtMostOnce(job: JobView | undefined): boolean {
+  return job?.spec.options.delivery === 'at-most-once';
 }
 
 function reportIn({ request }: OpenRequest): RunnerReport {
