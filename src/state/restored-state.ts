@@ -71,7 +71,7 @@ function withoutLeases(image: JobImage, streams: ReadonlyMap<string, Stream>, at
   // The stream of an open job is never removed.
   const source = stream === undefined ? undefined : streams.get(qualified(namespace, inputName ?? ''));
   const job = Job.restore(image, new BlobReferences(), source);
-  for (const { epoch } of image.tasks) job.expire(epoch, at, () => {});
+  for (const { epoch } of image.tasks) job.expire(epoch, null, at, () => {});
   job.disown();
   const { forgiven, firstFailures, tasks } = job.image;
   const after: JobImage = { ...copyOfJob(job.view), tasks, forgiven, firstFailures };

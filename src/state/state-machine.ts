@@ -46,6 +46,7 @@ import type { JobSpec, JobState } from './model/job-types.ts';
 import type { Namespace } from './model/quotas.ts';
 import type { AuditRecord } from './model/requester.ts';
 import type { StreamView } from './model/stream-types.ts';
+import { runsSuspects, SUSPECTS_SINCE } from './model/suspects.ts';
 import type { ClockView, JobQuery, JobView, ReplicatedState, Schedule, Task, WorkerView } from './model/views.ts';
 import { hasLabels } from './model/worker-labels.ts';
 import { partsOf, qualified, servesNamespace } from './namespaces/namespace.ts';
@@ -935,7 +936,8 @@ export class StateMachine implements ReplicatedState {
   #endWorker(worker: WorkerRecord, reason: string, at: number): void {
     const { id, incarnation } = worker.view;
     this.#emit({ kind: 'worker-ended', worker: id, incarnation, reason });
-    for (const epoch of worker.view.epochs) this.#jobAt(epoch).expire(epoch, at, this.#emit);
+    const counted = this.#protocol >= SUSPECTS_SINCE ? reason : null;
+    for (const epoch of worker.view.epochs) this.#jobAt(epoch).expire(epoch, counted, at, this.#emit);
     for (const job of this.#keyedJobs.ids()) this.#jobs.change(job)?.disown(id);
     this.#workers.remove(id);
   }
@@ -956,7 +958,9 @@ export class StateMachine implements ReplicatedState {
     if (!hasLabels(session.view.labels, job.spec.options.requires)) return NOTHING;
     const { namespace } = job.spec;
     if (!servesNamespace(worker, namespace) || this.#namespaces.refusal(namespace, 'slots', 1) !== null) return NOTHING;
-    const lease = job.grant({ epoch, worker, incarnation, size, retry, overGaps, at }, this.#emit);
+    if (runsSuspects(this, session.view)) return NOTHING;
+    const isAlone = session.view.leaseCount === 0;
+    const lease = job.grant({ epoch, worker, incarnation, size, retry, overGaps, isAlone, at }, this.#emit);
     return lease === null ? NOTHING : { kind: 'granted', epoch: lease.epoch };
   }
 

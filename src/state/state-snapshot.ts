@@ -92,6 +92,7 @@ import type { Controls, Output, OutputSchema, RunEnd, ScheduleSpec, StageCheckpo
 import { PARTITIONS_SINCE } from './model/partition-types.ts';
 import type { Quotas } from './model/quotas.ts';
 import { SINKS_SINCE } from './model/sink-types.ts';
+import { SUSPECTS_SINCE } from './model/suspects.ts';
 import type { ClockView, FailedRange, MasterView, Reexecuted, Returned, Schedule, Uncertain } from './model/views.ts';
 import type { StreamsImage } from './streams/stream-registry.ts';
 import type { WorkerRecordImage } from './worker-registry.ts';
@@ -142,12 +143,15 @@ const JOBS_MAX = OPEN_JOBS_MAX + FINISHED_JOBS_MAX;
 const positive = integer(1, Number.MAX_SAFE_INTEGER);
 const checkpointOrNone = nullable(struct<StageCheckpoint>(checkpoint));
 
+const lostSessions = since(SUSPECTS_SINCE, optional(positive), undefined);
+
 const returned = struct<Returned>({
   ...range,
   touched: point,
   attempts: natural,
   error: errorText,
   checkpoint: checkpointOrNone,
+  lostSessions,
 });
 
 /** The id of its job is that of the job around it. */
@@ -161,6 +165,7 @@ const lease = struct<Omit<Lease, 'job'>>({
   attempts: natural,
   error: errorText,
   checkpoint: checkpointOrNone,
+  lostSessions,
 });
 
 type StoredJob = Omit<JobImage, 'tasks'> & { readonly tasks: readonly Omit<Lease, 'job'>[] };

@@ -151,7 +151,8 @@ export function replay(
 export function viewOf(table: StateMachine, members: readonly RosterMember[]): unknown {
   const jobs = [...table.jobs()].map((job) => {
     // What follows from the other fields is not part of the format.
-    const { taskCount: _, freshPoints: __, tried: ___, end: ____, isOpenEnded: _____, ...stored } = copyOfJob(job);
+    const { suspectPoints: _suspects, ...copy } = copyOfJob(job);
+    const { taskCount: _, freshPoints: __, tried: ___, end: ____, isOpenEnded: _____, ...stored } = copy;
     // The table of version 1 has no namespaces, and that of version 2 no titles.
     const { namespace, ...named } = stored.spec;
     const { onDoneFormat, dryRun, requires, skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints, ...older } =

@@ -18,7 +18,8 @@ import { decodeCommand } from '../../src/state/codec/command-codec.ts';
 import type { Command, Outcome, StateEvent } from '../../src/state/model/commands.ts';
 import { AWAITS_APPROVAL, PAUSED_BY_REQUEST } from '../../src/state/model/job-types.ts';
 import { pointsOf, selectionOf } from '../../src/state/model/selection.ts';
-import type { JobView, ReplicatedState } from '../../src/state/model/views.ts';
+import { isSuspect, SUSPECT_AFTER_SESSIONS } from '../../src/state/model/suspects.ts';
+import type { JobView, ReplicatedState, Task } from '../../src/state/model/views.ts';
 import { checkJob } from '../../src/state/state-invariants.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
 import type { ReportResult } from '../../src/wire/messages.ts';
@@ -169,6 +170,7 @@ export class Auditor {
         return;
       case 'range-failed':
         this.#trace.count(event.kind);
+        if (event.error.includes('lost its session')) this.#endedSessions(event.job, event.range);
         return expectThat(!event.error.includes(SERVICE_AWAY), () => `an outage cost attempts of job ${event.job}`);
       case 'points-lost':
         return this.#trace.count(
@@ -235,6 +237,7 @@ export class Auditor {
       begun: task.start,
     };
     this.leases.set(epoch, lease);
+    this.#suspectsRunAlone(task);
     const list = this.#leasesOfJob.get(job) ?? [];
     for (const other of list) {
       const overlaps = other.endedAt === null && other.cursor < lease.end && lease.start < other.end;
@@ -242,6 +245,28 @@ export class Auditor {
     }
     list.push(lease);
     this.#leasesOfJob.set(job, list);
+  }
+
+  /** Later grants of the same entry are applied already, so this also finds one that follows the suspects. */
+  #suspectsRunAlone({ worker, epoch }: Task): void {
+    const { epochs = [] } = this.table.worker(worker) ?? {};
+    if (!epochs.some((one) => isSuspect(this.table.task(one) ?? {}))) return;
+    this.#trace.count('suspects granted');
+    expectThat(
+      epochs.length === 1,
+      () => `${worker} runs suspects, and has ${epochs.length} leases with epoch ${epoch}`,
+    );
+  }
+
+  /** Points fail for lost sessions only if they were in so many, beyond those that cost no attempt. */
+  #endedSessions(job: JobId, { start }: Range): void {
+    const leases = this.#leasesOfJob.get(job) ?? [];
+    const lost = leases.filter(({ endedHow, cursor, end }) => endedHow === 'expired' && cursor <= start && start < end);
+    this.#trace.count('a point failed for lost sessions');
+    expectThat(
+      lost.length > SUSPECT_AFTER_SESSIONS,
+      () => `point ${start} of ${job} failed after ${lost.length} lost sessions`,
+    );
   }
 
   /** A job that is done covers its range with worked points. */

@@ -382,9 +382,9 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     firstSeed: 27,
     install: () =>
       replaceMethod(Job.prototype, 'expire', (original) => {
-        return function patched(this: Job, epoch, at, emit) {
+        return function patched(this: Job, epoch, reason, at, emit) {
           const cursor = this.lease(epoch)?.cursor ?? 0;
-          if (this.spec.options.delivery !== 'at-most-once') original.call(this, epoch, at, emit);
+          if (this.spec.options.delivery !== 'at-most-once') original.call(this, epoch, reason, at, emit);
           else this.release({ epoch, cursor, begun: cursor, outputs: [] }, at, emit);
         };
       }),

@@ -312,8 +312,10 @@ export class GrantChecker {
   }
 
   /** Only when it is certain: in doubt the leader is right. */
-  #canBeGiven(watched: LeaderTerm, job: JobView, { worker, at }: Grant): boolean {
+  #canBeGiven(watched: LeaderTerm, job: JobView, { worker, at, job: granted }: Grant): boolean {
     const { spec, controls, waitsFor, returned } = job;
+    // Suspects wait for an idle worker, and a worker that is reserved for them gets no other job.
+    if (job.suspectPoints > 0 || (watched.replica.table.job(granted)?.suspectPoints ?? 0) > 0) return false;
     if (!this.#isOpen(job) || waitsFor !== null || at < (spec.options.at ?? 0)) return false;
     if (controls.pointsPerSecond !== null || watched.node.api.blockedReason(spec.id) !== null) return false;
     if (this.#slots(watched, job) >= (controls.maxConcurrency ?? Number.POSITIVE_INFINITY)) return false;

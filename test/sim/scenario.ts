@@ -11,7 +11,7 @@ import { SESSION_TTL_MS_MIN } from '../../src/cli/terminal/config.ts';
 import type { NodeConfig } from '../../src/daemon/interfaces/env.ts';
 import { decodeCommand, encodeCommand } from '../../src/state/codec/command-codec.ts';
 import type { StateEvent } from '../../src/state/model/commands.ts';
-import type { JobSpec } from '../../src/state/model/job-types.ts';
+import type { Delivery, JobSpec } from '../../src/state/model/job-types.ts';
 import { COMMIT_EVERY_DEFAULT, fillOptions } from '../../src/state/model/options.ts';
 import { encodeRuns } from '../../src/state/model/selection.ts';
 import { FINISHED_JOBS } from '../support/kept-jobs.ts';
@@ -136,6 +136,7 @@ export class Scenario {
     tasksMax?: number;
     commitEvery?: number;
     poison?: Point[];
+    delivery?: Delivery;
     /** Only every so many points of the range. */
     step?: number;
   }): JobId {
@@ -150,6 +151,7 @@ export class Scenario {
         commitEvery: job.commitEvery ?? COMMIT_EVERY_DEFAULT,
         taskSize: job.taskSize ?? null,
         maxConcurrency: job.tasksMax ?? null,
+        delivery: job.delivery ?? 'at-least-once',
       }),
       exposure: 'window',
       overseen: false,

@@ -132,6 +132,13 @@ export class RunnerProtocol {
     this.leases.repeat();
   }
 
+  /** Stops all tasks without a report. The next session replaces this one, so the cluster counts it as lost. */
+  endSession(): void {
+    this.#former = this.#session?.id ?? this.#former;
+    this.#session = null;
+    this.leases.close();
+  }
+
   fail(error: PolarisError): void {
     this.error ??= error;
     this.leases.close();
@@ -261,11 +268,8 @@ export class RunnerProtocol {
 
   #failed(error: PolarisError, epoch: Epoch | undefined): void {
     const isRefusal = ['SCHEMA_CONFLICT', 'BLOB_CONDEMNED', 'BLOB_MISSING'].includes(error.code);
-    if (error.code === 'SESSION_ENDED') {
-      this.#former = this.#session?.id ?? null;
-      this.#session = null;
-      this.leases.close();
-    } else if (epoch !== undefined && error.code === 'STALE_EPOCH') this.leases.lose(epoch);
+    if (error.code === 'SESSION_ENDED') this.endSession();
+    else if (epoch !== undefined && error.code === 'STALE_EPOCH') this.leases.lose(epoch);
     else if (epoch !== undefined && isRefusal) {
       this.#refusals.set(epoch, error);
       this.leases.refuse(epoch);

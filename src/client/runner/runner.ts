@@ -11,6 +11,7 @@ import { CLIENT_RETRY_MS_MAX, CLIENT_RETRY_MS_MIN, KEEP_ALIVES_PER_TTL, SLOTS_MA
 import { runnerId } from '../../base/runner-id.ts';
 import type { Epoch } from '../../base/types.ts';
 import { uptimeMs } from '../../base/uptime.ts';
+import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
 import { type LeaseExecutor, perform } from '../../daemon/worker/lease-holder.ts';
 import { DeadlineTimer } from '../../jobhost/protocol/deadline-timer.ts';
 import type { TlsOptions } from '../transport/endpoint.ts';
@@ -59,6 +60,9 @@ const OUTPUT_SEND_MS = 1_000;
 /** What a retry cannot change: the lease is over. */
 const OVER: readonly string[] = ['STALE_EPOCH', 'SESSION_ENDED'];
 
+/** A tick that is late by so many ticks shows that the event loop was blocked. */
+const BLOCKED_TICKS = 3;
+
 class Runner {
   readonly #options: RunnerOptions;
   readonly #connection: RunnerConnection;
@@ -68,6 +72,9 @@ class Runner {
   readonly #log: (line: string) => void;
   /** Ends transfers after an error that ends the runner. */
   readonly #broken = new AbortController();
+  /** Tasks that were stopped because the event loop was blocked beyond the deadline. */
+  readonly #blocked = new Set<Epoch>();
+  #tickedAt = uptimeMs();
   #storesOutput = true;
   #deadline = Number.NEGATIVE_INFINITY;
   #over: () => void = () => {};
@@ -134,7 +141,7 @@ class Runner {
       event();
       for (const action of this.#protocol.leases.takeActions()) {
         if (action.type !== 'fenced') perform(action, this.#executor, (...kept) => this.#protocol.kept(...kept));
-        else if (action.tasks > 0) this.#warn('no answer for ⅔ of its session; its tasks stop');
+        else if (action.tasks > 0) this.#fenced();
       }
       for (const call of this.#protocol.takeCalls(uptimeMs())) void this.#send(call);
     } catch (thrown) {
@@ -142,6 +149,19 @@ class Runner {
     }
     if (this.#protocol.error !== null) this.#broken.abort();
     if (this.#isOver) this.#over();
+  }
+
+  #fenced(): void {
+    const isBlocked = uptimeMs() - this.#tickedAt > BLOCKED_TICKS * this.#protocol.tickMs;
+    if (isBlocked) for (const epoch of this.#attempts.keys()) this.#blocked.add(epoch);
+    this.#warn(`${isBlocked ? 'the event loop was blocked' : 'no answer'} for ⅔ of its session; its tasks stop`);
+  }
+
+  /** A release costs no attempt, so a point that blocks for less than the whole session would be stopped and repeated for ever. */
+  #ended(order: RunnerOrder, ending: ExecutorEnding): void {
+    const isStuck = this.#blocked.delete(order.epoch) && ending.cursor === order.cursor && ending.begun > ending.cursor;
+    if (isStuck) this.#protocol.endSession();
+    this.#protocol.leases.ended(ending, uptimeMs());
   }
 
   /** After an error only the code that still runs is waited for. */
@@ -153,6 +173,7 @@ class Runner {
     const timer = setTimeout(() => {
       if (this.#isOver) return;
       this.#turn(() => this.#protocol.tick(uptimeMs()));
+      this.#tickedAt = uptimeMs();
       this.#tickLater();
     }, this.#protocol.tickMs);
     timer.unref();
@@ -209,7 +230,7 @@ class Runner {
       progress: (...progress) => this.#turn(() => this.#protocol.leases.progress(epoch, ...progress)),
       ended: (ending) => {
         this.#attempts.delete(epoch);
-        this.#turn(() => this.#protocol.leases.ended(ending, uptimeMs()));
+        this.#turn(() => this.#ended(order, ending));
       },
       failed: (thrown) => this.#turn(() => this.#protocol.fail(errorOf(thrown))),
     });

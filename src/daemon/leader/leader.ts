@@ -23,7 +23,7 @@ import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
 import { CHECKPOINTS_SINCE, suitsRunner } from '../../state/model/pipelines.ts';
 import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
-import { qualified } from '../../state/namespaces/namespace.ts';
+import { qualified, servesNamespace } from '../../state/namespaces/namespace.ts';
 import type { LeaderMessage, WorkerMessage } from '../../wire/messages.ts';
 import { TaskDispatcher } from '../dispatch/task-dispatcher.ts';
 import type { Env } from '../interfaces/env.ts';
@@ -46,6 +46,7 @@ import { RunnerGateway } from './runner-gateway.ts';
 import { ScheduleTrigger } from './schedule-trigger.ts';
 import { type Session, SessionTable, type SessionTimeout } from './session-table.ts';
 import { StreamRetention } from './stream-retention.ts';
+import { SuspectIsolator } from './suspect-isolator.ts';
 
 export interface LeaderOptions {
   readonly env: Env;
@@ -83,6 +84,7 @@ export class Leader {
   readonly #options: LeaderOptions;
   readonly #sessions: SessionTable;
   readonly #dispatcher: TaskDispatcher;
+  readonly #suspects: SuspectIsolator;
   readonly #leaseNotifier: LeaseNotifier;
   readonly #reports: ReportBatcher;
   readonly #drainRequests = new DrainRequests();
@@ -165,7 +167,19 @@ export class Leader {
       standingOf: (worker) => this.#standingOf(worker),
       mayGrant: (job) => this.#dispatcher.jobRetried(job),
     });
+    this.#suspects = this.#makeSuspectIsolator();
     this.#dispatcher = this.#makeDispatcher();
+  }
+
+  #makeSuspectIsolator(): SuspectIsolator {
+    return new SuspectIsolator({
+      table: this.#options.table,
+      canRun: (worker, job) => this.#isAvailable(worker) && isFor(job.spec, worker) && this.#mayRun(worker.id, job),
+      isHeld: (job) => this.#dispatcher.blockedReason(job) !== null,
+      isBehind: (job) => this.#isBehind(job),
+      inFlightOf: (worker) => this.#dispatcher.inFlightOf(worker),
+      freed: (worker) => this.#dispatcher.workerReady(worker, true),
+    });
   }
 
   #makeDispatcher(): TaskDispatcher {
@@ -182,12 +196,20 @@ export class Leader {
       leasesMax: (worker) => this.runners.leasesMax(worker),
       // Runners and nodes of protocol version 1 do not tell their types.
       keepsQueue: ({ id }) => (this.#sessions.get(id)?.types ?? null) !== null,
-      understands: ({ id }, job) => this.#understands(id, job.spec) && !this.#partitions.isCold(id, job),
+      understands: (worker, job) => this.#mayRun(worker.id, job) && this.#suspects.admits(worker, job),
       skipsGaps: ({ id }, { spec }) => this.#skipsGaps(id, spec),
-      isBehind: (job) => this.#collector.isBehind(job) || this.#partitions.isBehind(job),
+      isBehind: (job) => this.#isBehind(job),
       expectedRows: ({ spec }) => this.#expectedRows(spec),
       settled: (worker) => this.#grantSettled(worker),
     });
+  }
+
+  #mayRun(worker: NodeId, job: JobView): boolean {
+    return this.#understands(worker, job.spec) && !this.#partitions.isCold(worker, job);
+  }
+
+  #isBehind(job: JobView): boolean {
+    return this.#collector.isBehind(job) || this.#partitions.isBehind(job);
   }
 
   /** Whether the build of the worker knows what the job asks for. */
@@ -473,9 +495,11 @@ export class Leader {
       case 'schedule-dropped':
         return this.#schedules.changed(event.key);
       case 'task-granted':
+        this.#suspects.granted(event.epoch);
         return this.#leaseNotifier.notifyLater(event.worker);
       case 'task-ended':
         this.#leaseNotifier.ended(event.worker, event.epoch);
+        this.#suspects.taskEnded(event.job, event.epoch);
         this.#collector.changed(event.job);
         this.sinks.changed(event.job);
         if (event.how === 'cancelled') this.#leaseNotifier.notifyLater(event.worker);
@@ -485,7 +509,10 @@ export class Leader {
         this.#collector.forget(event.job);
         this.sinks.forget(event.job);
         return this.#completionNotifier.forget(event.job);
+      case 'task-checkpointed':
+        return this.#suspects.progressed(event.worker, event.epoch);
       case 'task-progressed':
+        this.#suspects.progressed(event.worker, event.epoch);
         this.#collector.changed(event.job);
         this.sinks.changed(event.job);
         return this.#progressNotifier.progressed(event.job);
@@ -552,6 +579,7 @@ export class Leader {
     const now = this.#options.env.clock.now();
     this.clock.tick();
     for (const timeout of this.#sessions.check(now)) this.#handleTimeout(timeout);
+    this.#suspects.tick();
     this.#dispatcher.tick(now);
     this.#drainRequests.tick(now);
     this.runners.tick();
@@ -646,4 +674,12 @@ export class Leader {
     const session = this.#sessions.get(worker);
     if (session?.draining) this.#answer(session);
   }
+}
+
+/** Whether the worker offers what the job needs. Runners get no exactly-once jobs. */
+function isFor({ name, namespace, options }: JobSpec, { id, slots, offers, labels }: WorkerView): boolean {
+  if (slots === 0 || (isRunner(id) && options.delivery === 'exactly-once')) return false;
+  return (
+    offers.some((offer) => offer.name === name) && servesNamespace(id, namespace) && hasLabels(labels, options.requires)
+  );
 }

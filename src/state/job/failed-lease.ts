@@ -54,7 +54,7 @@ export function splitFailedLease(
   return { back: [...halves(points, suspects, maxAttempts - 1), ...untouched], failed: null };
 }
 
-function halves(points: JobPoints, suspects: Returned, attempts: number): readonly Returned[] {
+export function halves(points: JobPoints, suspects: Returned, attempts: number): readonly Returned[] {
   const { start, end, touched } = suspects;
   const middle = points.cut(start, end, Math.floor(points.count(start, end) / 2));
   return [

@@ -24,6 +24,7 @@ const FIELDS: { readonly [K in keyof JobView]: true } = {
   tasks: true,
   taskCount: true,
   freshPoints: true,
+  suspectPoints: true,
   tried: true,
   failed: true,
   failedPoints: true,

@@ -45,13 +45,14 @@ import type { Stream } from '../streams/stream.ts';
 import type { Moment } from '../streams/stream-registry.ts';
 import { goesFurther, handlesOf, handlesOfWork, retryWhole } from './checkpoints.ts';
 import { CollectedState, masterFailureReason } from './collected-state.ts';
-import { splitFailedLease } from './failed-lease.ts';
+import { type FailedLeaseSplit, splitFailedLease } from './failed-lease.ts';
 import { JobFailures, type JobFailuresImage } from './job-failures.ts';
 import { JobLifecycle, type JobLifecycleImage } from './job-lifecycle.ts';
 import { begunEnd, type Emit, exposedEnd, type Lease, type LeaseEnd, Leases } from './lease.ts';
+import { lostSessionError, splitLostLease } from './lost-lease.ts';
 import { mayMergeOutputs } from './output-merge-plan.ts';
 import { freshOutputs, isForOutputs, Outputs, TOO_MANY_IN_ALL, TOO_MANY_OUTPUTS } from './outputs.ts';
-import { ReturnedRanges, untried } from './returned-ranges.ts';
+import { ReturnedRanges, untried, withoutLosses } from './returned-ranges.ts';
 import { awaitsSink, LOSSES_MAX, SinkRecord, sinkFailureReason } from './sink-record.ts';
 import { passedEnd, SKIPPED_RANGES_MAX, skippedPoints } from './skipped-rows.ts';
 
@@ -84,6 +85,8 @@ export interface GrantRequest {
   readonly size: number;
   readonly retry: Point | null;
   readonly overGaps: boolean;
+  /** The worker has no other lease. */
+  readonly isAlone: boolean;
   readonly at: number;
 }
 
@@ -351,6 +354,10 @@ export class Job implements JobView, JobImage {
     return this.#returned.freshPoints;
   }
 
+  get suspectPoints(): number {
+    return this.#returned.suspectPoints;
+  }
+
   get tried(): readonly Returned[] {
     return this.#returned.tried;
   }
@@ -364,13 +371,13 @@ export class Job implements JobView, JobImage {
     if (request.at < (this.spec.options.at ?? 0) || this.spec.awaits !== undefined) return null;
     const picked = this.#pickRange(request);
     if (picked === null) return null;
-    const { touched, attempts, error, checkpoint } = picked;
+    const { touched, attempts, error, checkpoint, lostSessions } = picked;
     const { start, end } = this.#points.trim(picked.start, picked.end);
     this.#cover(picked.start, start);
     this.#cover(end, picked.end);
     const { epoch, worker, incarnation } = request;
     const { id: job } = this.spec;
-    const from = { cursor: start, claimed: start, attempts, error, checkpoint };
+    const from = { cursor: start, claimed: start, attempts, error, checkpoint, ...(lostSessions && { lostSessions }) };
     const lease: Lease = { epoch, job, start, end, worker, incarnation, ...from };
     this.#leases.set(lease);
     if (touched > start) this.#failures.addReexecuted(this.#points.trim(start, Math.min(touched, end)), worker);
@@ -411,11 +418,18 @@ export class Job implements JobView, JobImage {
     return this.#end(ending, '', at, emit, () => 'released');
   }
 
-  /** The worker is lost without a report, so all points that it was allowed to start may have run. */
-  expire(epoch: Epoch, at: number, emit: Emit): void {
+  /**
+   * The worker is lost without a report, so all points that it was allowed to start may have run.
+   *
+   * @param reason why its session ended; null while the protocol version does not count lost sessions.
+   */
+  expire(epoch: Epoch, reason: string | null, at: number, emit: Emit): void {
     const lease = this.#leases.get(epoch);
     assert(lease !== undefined, 'a worker holds only live leases');
-    this.#close(lease, { how: 'expired', touched: exposedEnd(lease, this.spec), error: '', at }, emit);
+    // A dry run works no points, so none of them can be the cause.
+    const isCounted = reason !== null && !this.spec.options.dryRun;
+    const error = isCounted ? clipApplied(lostSessionError(reason), ERROR_TEXT_MAX) : '';
+    this.#close(lease, { how: 'expired', touched: exposedEnd(lease, this.spec), error, at }, emit);
   }
 
   /**
@@ -443,7 +457,7 @@ export class Job implements JobView, JobImage {
     const lost = this.#blobs.refusal(checkpoint.handle.hash, stamp);
     if (lost !== null) return refused('BLOB_CONDEMNED', lost);
     this.#blobs.hold(checkpoint.handle.hash);
-    this.#leases.set({ ...this.#withoutCheckpoint(lease), checkpoint });
+    this.#leases.set({ ...withoutLosses(this.#withoutCheckpoint(lease)), checkpoint });
     const { worker } = lease;
     emit({ kind: 'task-checkpointed', job: this.spec.id, epoch, worker, stage: checkpoint.stage });
     return OK;
@@ -829,13 +843,13 @@ export class Job implements JobView, JobImage {
   }
 
   /** The next range to grant: one that failed, if that is asked for, else a returned one, else one from the frontier. */
-  #pickRange({ size, retry, overGaps }: GrantRequest): Returned | null {
+  #pickRange({ size, retry, overGaps, isAlone }: GrantRequest): Returned | null {
     assert(size >= 1, 'a grant has at least one point');
     const crowded = this.#hasMaxRanges;
     // Splitting a range adds one, so a job with too many grants only whole ranges.
-    const taking = { overGaps, maySplit: !crowded };
+    const taking = { overGaps, maySplit: !crowded, isAlone };
     if (retry !== null) return this.#returned.takeTried(retry, taking);
-    const backSize = crowded ? Number.MAX_SAFE_INTEGER : this.#sizeFrom(this.#returned.freshStart, size);
+    const backSize = crowded ? Number.MAX_SAFE_INTEGER : this.#sizeFrom(this.#returned.freshStart(taking), size);
     const back = this.#returned.takeFresh(backSize, taking);
     if (back !== null) return back;
     const { end } = this;
@@ -908,7 +922,11 @@ export class Job implements JobView, JobImage {
     const from = lease.cursor;
     const added = this.#cover(from, cursor);
     assert(added === cursor - from, 'a covered point is never leased again');
-    const moved = { ...this.#withoutCheckpoint(lease), cursor, claimed: Math.max(lease.claimed, cursor) };
+    const moved = {
+      ...withoutLosses(this.#withoutCheckpoint(lease)),
+      cursor,
+      claimed: Math.max(lease.claimed, cursor),
+    };
     this.#leases.set(moved);
     this.#failures.acknowledged();
     this.#outputs.add(fresh);
@@ -998,10 +1016,19 @@ export class Job implements JobView, JobImage {
 
   /** Handles the points after the cursor of an ended lease: uncertain, failed or returned. */
   #handleRemaining(lease: Lease, closing: LeaseEnd, emit: Emit): void {
-    const { cursor, end, attempts, error, checkpoint } = lease;
+    const { cursor, end, attempts, error, checkpoint, lostSessions } = lease;
     if (this.#isAtMostOnce) return this.#handleClaimed(lease, closing, emit);
     if (closing.how === 'failed') return this.#handleFailed(lease, closing, emit);
-    this.#giveBack({ start: cursor, end, touched: closing.touched, attempts, error, checkpoint });
+    if (closing.how === 'expired' && closing.error !== '') return this.#handleLost(lease, closing, emit);
+    const { touched } = closing;
+    this.#giveBack({ start: cursor, end, touched, attempts, error, checkpoint, ...(lostSessions && { lostSessions }) });
+  }
+
+  /** Counts the lost session against the points of the lease. */
+  #handleLost(lease: Lease, closing: LeaseEnd, emit: Emit): void {
+    const split = splitLostLease(this.#points, lease, closing, this.spec.options.maxAttempts, this.#maySplitInThree);
+    if (split.isAttempt) this.#failures.taskFailed();
+    this.#applySplit(lease, split, closing, emit);
   }
 
   /** At-most-once: points that were started and not acknowledged become uncertain. The rest is returned. */
@@ -1018,15 +1045,19 @@ export class Job implements JobView, JobImage {
   }
 
   /** Returns the points of a failed lease, complete or in halves, or records them as failed. */
-  #handleFailed(lease: Lease, { touched, error, nonRetryable = false, at }: LeaseEnd, emit: Emit): void {
+  #handleFailed(lease: Lease, closing: LeaseEnd, emit: Emit): void {
+    const { touched, error, nonRetryable = false } = closing;
     const { maxAttempts, dryRun } = this.spec.options;
-    const maySplit = this.#returned.count + this.#leases.count + 3 <= OPEN_RANGES_MAX;
     const isWhole = lease.checkpoint !== null;
     // A dry run works no points, so none of them can be the cause.
     const begun = dryRun ? lease.cursor : touched;
-    const { back, failed } = isWhole
+    const split = isWhole
       ? retryWhole(lease, touched, error, nonRetryable ? 1 : maxAttempts)
-      : splitFailedLease(this.#points, lease, begun, { error, nonRetryable }, maxAttempts, maySplit);
+      : splitFailedLease(this.#points, lease, begun, { error, nonRetryable }, maxAttempts, this.#maySplitInThree);
+    this.#applySplit(lease, split, closing, emit);
+  }
+
+  #applySplit(lease: Lease, { back, failed }: FailedLeaseSplit, { touched, error, at }: LeaseEnd, emit: Emit): void {
     for (const range of back) this.#giveBack(range);
     if (failed === null) return;
     const { attempts } = failed;
@@ -1070,6 +1101,11 @@ export class Job implements JobView, JobImage {
   /** Whether the job has as many open ranges as it may have. */
   get #hasMaxRanges(): boolean {
     return this.#returned.count + this.#leases.count >= OPEN_RANGES_MAX;
+  }
+
+  /** Whether the job has room for two halves of a lease and its untouched rest. */
+  get #maySplitInThree(): boolean {
+    return this.#returned.count + this.#leases.count + 3 <= OPEN_RANGES_MAX;
   }
 
   /** Every point is covered or has failed. */

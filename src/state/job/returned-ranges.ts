@@ -3,17 +3,18 @@
  *
  * Fresh ranges, whose worker was lost or released them, can be granted at once and in parts, and adjacent ones are
  * merged. Tried ranges have failed: each keeps its attempts and its error, and is granted as a whole when the leader's
- * back-off has elapsed.
+ * back-off has elapsed. Suspects (lost-lease.ts) are granted like fresh ranges, but only to an idle worker, and never merged.
  *
  * Points of [start, touched) may have run. Adjacent ranges are merged only if one such number still describes the
  * result exactly; otherwise the next grant would count points as re-executed that never ran.
  *
- * Invariants: each range has a point of the job · both lists are sorted · start <= touched <= end · fresh ranges have no
+ * Invariants: each range has a point of the job · all lists are sorted · start <= touched <= end · fresh ranges have no
  * attempts, tried ones at least one.
  */
 import { assert } from '../../base/assert.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { ALL_POINTS, type JobPoints } from '../model/selection.ts';
+import { isSuspect } from '../model/suspects.ts';
 import type { Returned } from '../model/views.ts';
 
 const NONE: readonly Returned[] = Object.freeze([]);
@@ -24,9 +25,11 @@ export class ReturnedRanges {
   readonly #isBorder: (point: Point) => boolean;
   readonly #fresh: Returned[] = [];
   readonly #tried: Returned[] = [];
+  readonly #suspects: Returned[] = [];
   #points = 0;
-  /** Of the fresh ranges. */
+  /** Of the fresh ranges and the suspects. */
   #freshPoints = 0;
+  #suspectPoints = 0;
   #list: readonly Returned[] | null = NONE;
   #triedList: readonly Returned[] | null = NONE;
 
@@ -44,13 +47,21 @@ export class ReturnedRanges {
     return this.#freshPoints;
   }
 
-  get count(): number {
-    return this.#fresh.length + this.#tried.length;
+  get suspectPoints(): number {
+    return this.#suspectPoints;
   }
 
-  /** Of the first fresh range; null without one. */
-  get freshStart(): Point | null {
-    return this.#fresh[0]?.start ?? null;
+  get count(): number {
+    return this.#fresh.length + this.#tried.length + this.#suspects.length;
+  }
+
+  /** Of the range that `takeFresh` would take from; null without one. */
+  freshStart(taking: Taking): Point | null {
+    return this.#freshList(taking)[0]?.start ?? null;
+  }
+
+  #freshList({ isAlone = false }: Taking): Returned[] {
+    return isAlone && this.#suspects.length > 0 ? this.#suspects : this.#fresh;
   }
 
   /** Sorted. The list is never changed after it was returned, and is the same until a tried range is added or taken. */
@@ -59,15 +70,17 @@ export class ReturnedRanges {
     return this.#triedList;
   }
 
-  /** Fresh and tried ranges, sorted. The list is never changed after it was returned. */
+  /** All ranges, sorted. The list is never changed after it was returned. */
   get list(): readonly Returned[] {
-    this.#list ??= Object.freeze([...this.#fresh, ...this.#tried].sort((left, right) => left.start - right.start));
+    this.#list ??= Object.freeze(
+      [...this.#fresh, ...this.#tried, ...this.#suspects].sort((left, right) => left.start - right.start),
+    );
     return this.#list;
   }
 
   /** Adds a range, merging it with adjacent fresh ones if possible. */
   add(range: Returned): void {
-    if (range.attempts > 0) {
+    if (range.attempts > 0 || isSuspect(range)) {
       this.restore(range);
       return;
     }
@@ -96,9 +109,11 @@ export class ReturnedRanges {
   restore(range: Returned): void {
     checkReturned(range);
     const points = this.#count(range);
-    const list = range.attempts > 0 ? this.#tried : this.#fresh;
+    const ordinary = range.attempts > 0 ? this.#tried : this.#fresh;
+    const list = isSuspect(range) ? this.#suspects : ordinary;
     list.splice(firstFrom(list, range.start), 0, range);
-    if (list === this.#fresh) return this.#freshChanged(points);
+    if (list === this.#suspects) this.#suspectPoints += points;
+    if (list !== this.#tried) return this.#freshChanged(points);
     this.#triedList = null;
     this.#changed(points);
   }
@@ -107,14 +122,17 @@ export class ReturnedRanges {
    * Takes up to `size` points from the first fresh range, or all of it if it has a checkpoint. Null also if it would be divided
    * and must not be.
    */
-  takeFresh(size: number, { overGaps, maySplit }: Taking): Returned | null {
-    const first = this.#fresh[0];
+  takeFresh(size: number, taking: Taking): Returned | null {
+    const { overGaps, maySplit } = taking;
+    const list = this.#freshList(taking);
+    const first = list[0];
     if (first === undefined) return null;
     const isWhole = first.checkpoint !== null || (overGaps && !maySplit);
     const [taken, rest] = isWhole ? [first, null] : this.#divided(first, size, overGaps);
     if (rest !== null && !maySplit) return null;
-    if (rest === null) this.#fresh.shift();
-    else this.#fresh[0] = rest;
+    if (rest === null) list.shift();
+    else list[0] = rest;
+    if (list === this.#suspects) this.#suspectPoints -= this.#count(taken);
     this.#freshChanged(-this.#count(taken));
     return taken;
   }
@@ -137,9 +155,11 @@ export class ReturnedRanges {
     const { start, end, touched } = range;
     const cut = overGaps ? this.#jobPoints.cut(start, end, size) : this.#jobPoints.cutAtGap(start, end, size);
     if (cut === end) return [range, null];
+    // Points that cannot have run have ended no session.
+    const rest = touched > cut || isSuspect(range) ? range : withoutLosses(range);
     return [
       { ...range, end: cut, touched: Math.min(touched, cut) },
-      { ...range, start: cut, touched: Math.max(touched, cut) },
+      { ...rest, start: cut, touched: Math.max(touched, cut) },
     ];
   }
 
@@ -159,6 +179,8 @@ export class ReturnedRanges {
       else merged[merged.length - 1] = { ...last, end, touched: touched > start ? touched : last.touched };
     }
     this.#tried.length = 0;
+    this.#suspects.length = 0;
+    this.#suspectPoints = 0;
     this.#fresh.length = 0;
     // One at a time, because spreading so many arguments could overflow the stack.
     for (const range of merged) this.#fresh.push(range);
@@ -183,6 +205,13 @@ export class ReturnedRanges {
 export interface Taking {
   readonly overGaps: boolean;
   readonly maySplit: boolean;
+  /** The worker has no other lease, so it gets suspects first. Absent: it has. */
+  readonly isAlone?: boolean;
+}
+
+/** Progress clears the count of lost sessions. */
+export function withoutLosses<T extends Pick<Returned, 'lostSessions'>>(range: T): T {
+  return range.lostSessions === undefined ? range : { ...range, lostSessions: undefined };
 }
 
 /** A range without a failure, of which points of [start, touched) may have run. */
@@ -209,7 +238,8 @@ function canMerge(left: Returned, right: Returned): boolean {
 
 function merge(left: Returned, right: Returned): Returned {
   const touched = left.touched === left.end ? right.touched : left.touched;
-  return { ...left, end: right.end, touched };
+  const lostSessions = Math.max(left.lostSessions ?? 0, right.lostSessions ?? 0);
+  return { ...left, end: right.end, touched, ...(lostSessions > 0 && { lostSessions }) };
 }
 
 function checkReturned(range: Returned): void {

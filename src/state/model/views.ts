@@ -83,6 +83,8 @@ export interface Task {
   readonly incarnation: Incarnation;
   /** Failed attempts at this range. */
   readonly attempts: number;
+  /** As of the range that it was granted, until it makes progress. */
+  readonly lostSessions?: number | undefined;
   /** For the complete range; null once a point of it is covered. */
   readonly checkpoint: StageCheckpoint | null;
 }
@@ -96,6 +98,8 @@ export interface Returned {
   readonly attempts: number;
   /** Of the last failure; empty without one. */
   readonly error: string;
+  /** Sessions that ended in a row while a lease of these points made no progress. Absent: none. */
+  readonly lostSessions?: number | undefined;
   /** For the complete range, which is then granted as one task. */
   readonly checkpoint: StageCheckpoint | null;
 }
@@ -160,8 +164,10 @@ export interface JobView {
   readonly tasks: readonly Task[];
   /** Number of tasks, without making the list. */
   readonly taskCount: number;
-  /** Points of the returned ranges without a failure. */
+  /** Points of the returned ranges that need no back-off: those without a failure, and suspects. */
   readonly freshPoints: number;
+  /** Those of them that only an idle worker gets (suspects.ts). */
+  readonly suspectPoints: number;
   /** Returned ranges with a failure, sorted. The same list until one is added or taken. */
   readonly tried: readonly Returned[];
   readonly failed: readonly FailedRange[];

@@ -19,7 +19,10 @@ function failedJob(): Job {
   };
   const job = new Job(spec, NO_ANNOTATIONS, 0, new BlobReferences());
   for (const epoch of [1, 2]) {
-    job.grant({ epoch, worker: 'w1', incarnation: 1, size: 2, retry: null, overGaps: true, at: 0 }, emit);
+    job.grant(
+      { epoch, worker: 'w1', incarnation: 1, size: 2, retry: null, overGaps: true, isAlone: false, at: 0 },
+      emit,
+    );
   }
   job.complete({ epoch: 2, cursor: 31, begun: 31, outputs: [] }, 0, emit);
   job.fail({ epoch: 1, cursor: 0, begun: 0, outputs: [] }, 'it threw', 0, emit);

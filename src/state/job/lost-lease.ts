@@ -1,0 +1,57 @@
+/**
+ * What to do with the points of a lease whose worker lost its session.
+ *
+ * A point that crashes or blocks its worker cannot report a failure, and looks like any other crash or partition. So a lost
+ * session costs no attempt at first. Points that lose several sessions in a row without progress become suspects: they are granted
+ * only to an idle worker, which gets no other task meanwhile. Each further loss halves them, and once a single point is left, each
+ * costs it an attempt. Any progress clears the count.
+ *
+ * Invariant: a lost session is an attempt only for a lease that was alone on its worker.
+ */
+import type { Point } from '../../base/types.ts';
+import type { JobPoints } from '../model/selection.ts';
+import { isSuspect } from '../model/suspects.ts';
+import type { Returned } from '../model/views.ts';
+import { retryWhole } from './checkpoints.ts';
+import { type FailedLeaseSplit, halves } from './failed-lease.ts';
+import type { Lease } from './lease.ts';
+import { untried } from './returned-ranges.ts';
+
+export interface LostLeaseSplit extends FailedLeaseSplit {
+  readonly isAttempt: boolean;
+}
+
+/**
+ * @param touched first point after all that the lease may have started.
+ * @param maySplit false if the job has as many open ranges as it may have.
+ */
+export function splitLostLease(
+  points: JobPoints,
+  lease: Lease,
+  { touched, error }: { readonly touched: Point; readonly error: string },
+  maxAttempts: number,
+  maySplit: boolean,
+): LostLeaseSplit {
+  const { cursor, end, attempts, checkpoint } = lease;
+  const lostSessions = (lease.lostSessions ?? 0) + 1;
+  const rest: Returned = { start: cursor, end, touched, attempts, error: lease.error, checkpoint, lostSessions };
+  const uncounted = (...back: readonly Returned[]): LostLeaseSplit => ({ back, failed: null, isAttempt: false });
+  if (!isSuspect(rest) || !maySplit) return uncounted(rest);
+  if (checkpoint !== null) {
+    if (!isSuspect(lease)) return uncounted(rest);
+    const { back, failed } = retryWhole(lease, touched, error, maxAttempts);
+    return { back: back.map((range) => ({ ...range, lostSessions })), failed, isAttempt: true };
+  }
+  const suspects = { ...rest, end: touched };
+  const untouched = touched < end ? [untried({ start: touched, end }, touched)] : [];
+  if (points.count(cursor, touched) > 1) return uncounted(...halves(points, suspects, attempts), ...untouched);
+  if (!isSuspect(lease)) return uncounted(suspects, ...untouched);
+  const tried = { ...suspects, attempts: attempts + 1, error };
+  if (tried.attempts < maxAttempts) return { back: [tried, ...untouched], failed: null, isAttempt: true };
+  return { back: untouched, failed: tried, isAttempt: true };
+}
+
+/** The error of an attempt that ended with the session of its worker. */
+export function lostSessionError(reason: string): string {
+  return `its worker lost its session (${reason}) while it ran nothing else: the code crashes or blocks its process`;
+}

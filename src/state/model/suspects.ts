@@ -1,0 +1,19 @@
+/**
+ * Suspects: points that may be the reason why workers lose their sessions (state/job/lost-lease.ts).
+ */
+import type { Returned, StateView, WorkerView } from './views.ts';
+
+/** The protocol version that brought the count of lost sessions. */
+export const SUSPECTS_SINCE = 7;
+/** Sessions lost in a row that make points suspect. Two happen by chance: a worker crashes, and the next one is restarted. */
+export const SUSPECT_AFTER_SESSIONS = 3;
+
+/** Of a returned range or a lease. */
+export function isSuspect({ lostSessions = 0 }: Pick<Returned, 'lostSessions'>): boolean {
+  return lostSessions >= SUSPECT_AFTER_SESSIONS;
+}
+
+/** Whether the worker runs suspects, and so gets no other task. */
+export function runsSuspects(table: Pick<StateView, 'task'>, worker: WorkerView): boolean {
+  return worker.leaseCount === 1 && worker.epochs.some((epoch) => isSuspect(table.task(epoch) ?? {}));
+}
