@@ -20,6 +20,8 @@ export interface DatasetJson {
   readonly pinned: boolean;
   /** ISO 8601; null if the dataset stays until it is removed. */
   readonly expiresAt: string | null;
+  /** Only in the answer to a put: CSV cells whose spelling is lost, such as `1.10` as a number. */
+  readonly warnings?: readonly string[];
 }
 
 /** The current version of a dataset. */

@@ -43,4 +43,6 @@ export interface AppendJson {
   readonly end: number | null;
   /** Whether the rows had been stored by an earlier attempt. */
   readonly repeated: boolean;
+  /** CSV cells whose spelling is lost, such as `1.10` as a number. Absent: none. */
+  readonly warnings?: readonly string[];
 }

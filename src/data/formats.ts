@@ -13,6 +13,7 @@ import { isKnownCharset } from './decode-text.ts';
 import { readParquet } from './parquet/parquet-reader.ts';
 import { writeParquet } from './parquet/parquet-writer.ts';
 import { spool } from './spool.ts';
+import type { ChangedCell } from './text/changed-cells.ts';
 import { inferCsv, readCsv } from './text/csv-reader.ts';
 import { writeCsv } from './text/csv-writer.ts';
 import { inferJson, readJsonLines } from './text/json-reader.ts';
@@ -28,6 +29,8 @@ export type FormatName = 'arrow' | 'arrow-file' | 'csv' | 'jsonl' | 'parquet' | 
 export interface FormatOptions {
   /** Column types for CSV and JSON lines, which would otherwise be inferred. */
   readonly types?: GivenTypes;
+  /** Gets the first cell of each CSV column whose spelling is lost, after the last row. */
+  readonly onChanged?: (cells: readonly ChangedCell[]) => void;
   /** Encoding of a text that the sender names; null for UTF-8 or what the file itself says. */
   readonly charset?: string | null;
   /** Path of a file that does not exist yet, for formats that must be spooled. */
@@ -75,10 +78,10 @@ export const FORMATS: readonly Format[] = [
     mediaTypes: ['text/csv', 'application/csv', 'text/tab-separated-values'],
     extension: '.csv',
     isText: true,
-    read: (source, { types }) => readCsv(source, types),
-    infer: async (source, { types }) => {
+    read: (source, { types, onChanged }) => readCsv(source, types, undefined, onChanged),
+    infer: async (source, { types, onChanged }) => {
       const kinds = await inferCsv(source, types);
-      return (again) => readCsv(again, types, kinds);
+      return (again) => readCsv(again, types, kinds, onChanged);
     },
     write: writeCsv,
   },

@@ -47,6 +47,31 @@ async function read(text: string, types?: GivenTypes, size = 5) {
 const writeTable = async ({ batch }: Table) => Buffer.from(await bytesOfAll(writeCsv(batchesOf(batch)))).toString();
 
 describe('reading CSV', () => {
+  test.each([
+    ['12E3', '12000'],
+    ['1.10', '1.1'],
+    ['2.0', '2'],
+    ['.5', '0.5'],
+    ['0.0000001', '1e-7'],
+    ['0.12345678901234567891', '0.12345678901234568'],
+    ['inf', 'Infinity'],
+    ['1,5', '1.5'],
+    ['tRUE', 'true'],
+    ...['007', '+1', '10', '1.01', '-0', '0.1234567890123456', '1234567890123456789', 'false'].map((cell) => [
+      cell,
+      cell,
+    ]),
+  ])('the cell %s is read as %s, and reported if that differs', async (cell, read) => {
+    let changed: readonly unknown[] | null = null;
+    const source = inPieces(Buffer.from(`n;a\n1;\n2;${cell}\n3;${cell}\n`), 5);
+    await collect(
+      readCsv(source, {}, undefined, (cells) => {
+        changed = cells;
+      }),
+    );
+    expect(changed).toMatchObject(cell === read ? [] : [{ column: 'a', line: 3, cell, read }]);
+  });
+
   test('column types are inferred from the cells', async () => {
     expect(await read('i,f,b,t,zip,e\n1,1,true,x,007,\n-2,2.5,FALSE,y,1,\n,,,,,\n')).toEqual({
       schema: 'i: int64, f: float64, b: bool, t: utf8, zip: utf8, e: utf8',

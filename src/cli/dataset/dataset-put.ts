@@ -21,6 +21,7 @@ import { sourceFormat } from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
 import { renderJson } from '../terminal/render.ts';
 import { createTransferView } from '../terminal/transfer-progress.ts';
+import { printWarnings } from '../terminal/warnings.ts';
 
 export const datasetPut: CliCommand = {
   command: 'put <name> <file>',
@@ -78,6 +79,7 @@ export const datasetPut: CliCommand = {
         ...(ifVersion === null ? {} : { ifVersion }),
       });
       view.end(dataset.handle.rows);
+      printWarnings(io, dataset);
       io.stdout.write(wantsJson(args) ? renderJson(dataset) : `${dataset.version}\n`);
       return 0;
     } catch (thrown) {

@@ -20,7 +20,7 @@ import { type CliClient, colours } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';
 import { plainText, renderJson, renderTable, shortId } from '../terminal/render.ts';
-import { printWarnings } from './job-request.ts';
+import { printWarnings } from '../terminal/warnings.ts';
 
 type Fields = Readonly<Record<string, Json>>;
 type Key = Readonly<Record<string, string | null>>;

@@ -6,7 +6,7 @@ import type { SubmitRequest } from '../../client/polaris-client.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { plainText } from '../terminal/render.ts';
-import { printWarnings } from './job-request.ts';
+import { printWarnings } from '../terminal/warnings.ts';
 
 const SILENT = { show: () => {}, end: () => {} };
 

@@ -9,8 +9,6 @@ import { MIB } from '../../base/units.ts';
 import type { JobRequest, ScheduleRequest, SubmitRequest } from '../../client/polaris-client.ts';
 import { type Assigned, assign, parseAssignments } from '../terminal/assignments.ts';
 import { type CliArguments, pointOf, positionalOf, readText, textOf } from '../terminal/command.ts';
-import type { CliIo } from '../terminal/io.ts';
-import { plainText } from '../terminal/render.ts';
 import { startOf } from '../terminal/row-start.ts';
 import { parseMoment } from '../terminal/typed-values.ts';
 import { LABEL_OPTIONS, namingOf } from './job-labels.ts';
@@ -44,11 +42,6 @@ export const REQUEST_OPTIONS: { readonly [name: string]: Options } = {
 /** The job of a schedule, whose range may come from its Master. @throws PolarisError USAGE, BAD_RANGE */
 export function requestOf(args: CliArguments): ScheduleRequest['job'] {
   return { ...typeOf(args), ...(hasRange(args) && rangeOf(args)), ...namingOf(args) };
-}
-
-/** Prints the warnings in the answer to a submit. */
-export function printWarnings(io: CliIo, { warnings = [] }: { readonly warnings?: readonly string[] }): void {
-  for (const warning of warnings) io.stderr.write(`polaris: warning: ${plainText(warning)}\n`);
 }
 
 function hasRange(args: CliArguments): boolean {

@@ -23,8 +23,9 @@ import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';
 import { renderJson } from '../terminal/render.ts';
 import { parseMoment } from '../terminal/typed-values.ts';
+import { printWarnings } from '../terminal/warnings.ts';
 import { dryRun } from './job-dry-run.ts';
-import { printWarnings, REQUEST_OPTIONS, requestOf, submissionOf } from './job-request.ts';
+import { REQUEST_OPTIONS, requestOf, submissionOf } from './job-request.ts';
 import { createOutputView } from './output-view.ts';
 
 export const jobSubmit: CliCommand = {

@@ -23,7 +23,8 @@ import {
   renderUntil,
   shortId,
 } from '../terminal/render.ts';
-import { printWarnings, REQUEST_OPTIONS, requestOf } from './job-request.ts';
+import { printWarnings } from '../terminal/warnings.ts';
+import { REQUEST_OPTIONS, requestOf } from './job-request.ts';
 
 const KEY = requiredArgument('Name of the schedule');
 

@@ -20,6 +20,7 @@ import { openSource } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
 import { createTransferView } from '../terminal/transfer-progress.ts';
+import { printWarnings } from '../terminal/warnings.ts';
 
 /** Formats of which each record is whole by itself, so that they can be sent in groups. */
 export const IN_GROUPS: readonly FormatName[] = ['text', 'jsonl', 'csv'];
@@ -57,8 +58,12 @@ export const streamAppend: CliCommand = {
     const { source, bytes } = openSource(io, file);
     const view = createTransferView(io, name, bytes);
     try {
-      const { start, end } = await client.streams.appendFile(name, source, { ...how, onProgress: view.show });
+      const { start, end, ...answer } = await client.streams.appendFile(name, source, {
+        ...how,
+        onProgress: view.show,
+      });
       view.end(null);
+      printWarnings(io, answer);
       io.stdout.write(`${rowsText(Number(end) - Number(start))} appended\n`);
       return 0;
     } catch (thrown) {
@@ -77,9 +82,12 @@ async function appendPipe(
 ): Promise<number> {
   const { signal, release } = io.interruptible();
   let rows = 0;
+  let hasWarned = false;
   try {
-    for await (const { start, end } of streams.appendPipe(name, untilAborted(io.stdin(), signal), how)) {
+    for await (const { start, end, ...answer } of streams.appendPipe(name, untilAborted(io.stdin(), signal), how)) {
       rows += Number(end) - Number(start);
+      if (!hasWarned) printWarnings(io, answer);
+      hasWarned ||= answer.warnings !== undefined;
     }
   } finally {
     release();

@@ -5,7 +5,8 @@
  * which `text-cells.ts` decides about.
  */
 
-const [ZERO, MINUS] = [0x30, 0x2d];
+export const ZERO = 0x30;
+const MINUS = 0x2d;
 /** Integers of so many digits are exact as floats. */
 const DIGITS_MAX = 15;
 /** All of them are exact, so that a division rounds only once. */

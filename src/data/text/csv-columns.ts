@@ -8,7 +8,8 @@ import { Bool, type Data, Float64, Int64, Utf8 } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import { setBit } from '../arrow/bits.ts';
 import { makeColumn } from '../arrow/column-builder.ts';
-import { COMMA, POINT, shortDecimal, shortInteger } from './cell-numbers.ts';
+import { COMMA, POINT, shortDecimal, shortInteger, ZERO } from './cell-numbers.ts';
+import type { ChangedCell } from './changed-cells.ts';
 import { LateTypeError } from './late-type.ts';
 import {
   type CellKind,
@@ -88,6 +89,7 @@ export class CsvColumn {
   #kind: CellKind;
   /** The first cell whose comma may mean two things. */
   #doubtful: { readonly line: number; readonly cell: string } | null = null;
+  #changed: ChangedCell | null = null;
 
   constructor({ name, at, given, kind, hasCommas, hasSemicolons }: CsvColumnOptions) {
     this.name = name;
@@ -97,6 +99,11 @@ export class CsvColumn {
     this.#kind = kind;
     this.#hasCommas = hasCommas;
     this.#thousands = hasSemicolons && !this.#isGiven && kind === 'float' ? new ThousandsPoints() : null;
+  }
+
+  /** The first cell so far whose value is written in another way. */
+  get changed(): ChangedCell | null {
+    return this.#changed;
   }
 
   get hasDecimalCommas(): boolean {
@@ -158,8 +165,10 @@ export class CsvColumn {
     for (let row = 0, bound = 2 * this.#at; row < count; row++, bound += 2 * width) {
       const [from, to] = [bounds[bound]!, bounds[bound + 1]!];
       const value = shortDecimal(bytes, from, to, point);
-      if (!Number.isNaN(value)) data[row] = value;
-      else if (from === to) nulls.add(row);
+      if (!Number.isNaN(value)) {
+        data[row] = value;
+        if (this.#changed === null && mayChange(value, bytes[to - 1]!, point)) this.#compare(rows, row, value);
+      } else if (from === to) nulls.add(row);
       else data[row] = this.#value(rows, row) as number;
     }
     return makeColumn({ type: new Float64(), length: count, ...nulls.parts(), data });
@@ -174,6 +183,8 @@ export class CsvColumn {
       if (from === to) nulls.add(row);
       else if (isWord(bytes, from, to, TRUE)) setBit(data, row);
       else if (!isWord(bytes, from, to, FALSE)) this.#value(rows, row);
+      if (this.#changed === null && hasCapital(bytes, from, to))
+        this.#compare(rows, row, isWord(bytes, from, to, TRUE));
     }
     return makeColumn({ type: new Bool(), length: count, ...nulls.parts(), data });
   }
@@ -201,7 +212,15 @@ export class CsvColumn {
     for (let row = 0; row < rows.count && this.#kind !== 'text'; row++) this.#value(rows, row);
   }
 
-  #value({ bytes, bounds, width, lines }: CsvRows, row: number): string | number | bigint | boolean | null {
+  #compare({ bytes, bounds, width, lines }: CsvRows, row: number, value: CellValue): void {
+    const bound = 2 * (row * width + this.#at);
+    const [cell, read] = [bytes.toString('utf8', bounds[bound], bounds[bound + 1]), String(value)];
+    const isSame = cell === read || (cell === '-0' && Object.is(value, -0));
+    if (!isSame) this.#changed = { column: this.name, type: this.type, line: lines[row]!, cell, read };
+  }
+
+  #value(rows: CsvRows, row: number): CellValue {
+    const { bytes, bounds, width, lines } = rows;
     const { name: column, type } = this;
     const bound = 2 * (row * width + this.#at);
     const cell = bytes.toString('utf8', bounds[bound], bounds[bound + 1]);
@@ -213,11 +232,30 @@ export class CsvColumn {
     }
     const isComma = type === 'float64' && this.#kind === 'comma-float' && /[.,]/.test(cell);
     const value = isComma ? parseCommaFloat(cell) : parseCell(type, cell);
-    if (value !== undefined) return value;
+    if (value !== undefined) {
+      if (this.#changed === null && type !== 'utf8') this.#compare(rows, row, value);
+      return value;
+    }
     assert(this.#isGiven, 'a cell of the right kind can be parsed');
     // The cells of the whole file may tell what the comma means.
     throw type === 'float64' && (isComma || isCommaFloat(cell)) ? new LateTypeError(error()) : error();
   }
+}
+
+type CellValue = string | number | bigint | boolean | null;
+
+/** Below it, JavaScript writes a number with an exponent. */
+const PLAIN_FLOAT_MIN = 1e-6;
+
+/** Whether the text of a short decimal may differ from its cell, which spares most cells a string. */
+function mayChange(value: number, lastByte: number, point: number): boolean {
+  return lastByte === ZERO || point === COMMA || Math.abs(value) < PLAIN_FLOAT_MIN;
+}
+
+/** Of letters. */
+function hasCapital(bytes: Uint8Array, from: number, to: number): boolean {
+  for (let at = from; at < to; at++) if ((bytes[at]! & 0x20) === 0) return true;
+  return false;
 }
 
 const TRUE = Buffer.from('true');

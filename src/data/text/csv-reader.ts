@@ -12,6 +12,7 @@ import { BATCH_BYTES_TARGET, BATCH_ROWS, COLUMNS_MAX } from '../../base/limits.t
 import { batchOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
+import type { ChangedCell } from './changed-cells.ts';
 import { CsvColumn, type CsvRows, kindOfCells } from './csv-columns.ts';
 import { type CsvLayout, detectLayout, LAYOUT_SAMPLE_BYTES } from './csv-dialect.ts';
 import { type Cells, CsvRecords } from './csv-records.ts';
@@ -22,8 +23,16 @@ import { type CellKind, cellDataType, excerpt, type GivenTypes, givenType, missi
 /** What the cells of each column are, by position. */
 export type CsvKinds = readonly CellKind[];
 
-/** @param inferred of the whole file, if it was read before. */
-export async function* readCsv(source: ByteSource, types: GivenTypes = {}, inferred?: CsvKinds): BatchSource {
+/**
+ * @param inferred of the whole file, if it was read before.
+ * @param onChanged is called after the last row.
+ */
+export async function* readCsv(
+  source: ByteSource,
+  types: GivenTypes = {},
+  inferred?: CsvKinds,
+  onChanged?: (cells: readonly ChangedCell[]) => void,
+): BatchSource {
   const table = new CsvTable(types);
   let columns: readonly CsvColumn[] = [];
   let read: ((rows: CsvRows) => RecordBatch) | null = null;
@@ -37,6 +46,7 @@ export async function* readCsv(source: ByteSource, types: GivenTypes = {}, infer
   if (read === null) yield emptyBatch(schemaOf(table.columns([])));
   const hasDecimalCommas = columns.some((column) => column.hasDecimalCommas);
   for (const column of columns) column.requireMeaning(hasDecimalCommas);
+  onChanged?.(columns.flatMap(({ changed }) => changed ?? []));
 }
 
 export async function inferCsv(source: ByteSource, types: GivenTypes = {}): Promise<CsvKinds> {

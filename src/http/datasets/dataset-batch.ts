@@ -55,11 +55,12 @@ async function takeTable(
   try {
     const { name, contentType, types, ...retention } = parseTableHead(head);
     const { takeIn } = await import('./table-bytes.ts');
-    const taken = await takeIn(context.data, { 'content-type': contentType }, source, {
+    const { warnings, ...taken } = await takeIn(context.data, { 'content-type': contentType }, source, {
       types,
       limits: context.data.tableLimits,
     });
-    return { name, dataset: await commitDataset(context, request, name, { ...taken, ...retention }), problem: null };
+    const dataset = await commitDataset(context, request, name, { ...taken, ...retention });
+    return { name, dataset: { ...dataset, ...(warnings && { warnings }) }, problem: null };
   } catch (thrown) {
     const { name } = head;
     const problem = problemOf(toPolarisError(thrown, context.log));

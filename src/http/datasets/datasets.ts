@@ -90,8 +90,12 @@ async function put(context: DatasetContext, request: FastifyRequest, reply: Fast
   }
   context.streams.enter(reply);
   const { takeIn } = await import('./table-bytes.ts');
-  const taken = await takeIn(context.data, request.headers, body, { types, limits: context.data.tableLimits });
-  return sendPut(reply, await commitDataset(context, request, name, { ...taken, expected, ttlMs, pinned }));
+  const { warnings, ...taken } = await takeIn(context.data, request.headers, body, {
+    types,
+    limits: context.data.tableLimits,
+  });
+  const dataset = await commitDataset(context, request, name, { ...taken, expected, ttlMs, pinned });
+  return sendPut(reply, { ...dataset, ...(warnings && { warnings }) });
 }
 
 /** Runs a query and stores its result, which does not pass through the client. */

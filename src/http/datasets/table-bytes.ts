@@ -19,7 +19,8 @@ import { charsetOf, type Format, formatFor, formatOf } from '../../data/formats.
 import { decodeBody } from '../../data/gunzip.ts';
 import { storeTable } from '../../data/store-table.ts';
 import { ANY_TABLE, type TableLimits, withinLimits } from '../../data/table-limits.ts';
-import { CELL_TYPES, type CellType, type GivenTypes } from '../../data/text/text-cells.ts';
+import { type ChangedCell, changeWarning } from '../../data/text/changed-cells.ts';
+import { CELL_TYPES, type CellType, type GivenTypes, givenType } from '../../data/text/text-cells.ts';
 import type { DataPlane } from '../request/route.ts';
 import { type OpenTable, storedStream } from './stored-stream.ts';
 
@@ -60,7 +61,7 @@ export function takeIn(
   headers: IncomingHttpHeaders,
   body: ByteSource,
   { types, limits = ANY_TABLE }: { readonly types: string | null; readonly limits?: TableLimits | undefined },
-): Promise<TakenIn> {
+): Promise<Warned<TakenIn>> {
   const options = { format: formatOf(headers['content-type']), types: parseTypes(types), spoolDir, limits };
   return readBody(headers, body, options, (batches) => storeBatches({ blobStore, tableLimits: limits }, batches));
 }
@@ -69,19 +70,33 @@ interface BodyOptions extends Pick<DataPlane, 'spoolDir'> {
   readonly format: Format;
   readonly types: GivenTypes;
   readonly limits: TableLimits;
+  /** The types in the request, where `types` are those of a stream. */
+  readonly asked?: GivenTypes;
 }
 
+type Warned<T> = T & { readonly warnings?: readonly string[] };
+
 /** Converts the body of a request. `store` may be called a second time, as by `storeTable`. */
-export async function readBody<T>(
+export async function readBody<T extends object>(
   headers: IncomingHttpHeaders,
   body: ByteSource,
-  { format, types, spoolDir, limits: { bytes: bytesMax } }: BodyOptions,
+  { format, types, asked = types, spoolDir, limits: { bytes: bytesMax } }: BodyOptions,
   store: (batches: BatchSource) => Promise<T>,
-): Promise<T> {
+): Promise<Warned<T>> {
   const source = decodeBody(body, headers['content-encoding'], bytesMax);
   const spoolPath = join(spoolDir, randomUUID());
   const charset = charsetOf(headers['content-type']);
-  return storeTable(format, source, { types, charset, spoolPath, spoolBytesMax: bytesMax }, store);
+  let changed: readonly ChangedCell[] = [];
+  const onChanged = (cells: readonly ChangedCell[]): void => {
+    changed = cells.filter(({ column, type }) => givenType(asked, column) !== type);
+  };
+  const stored = await storeTable(
+    format,
+    source,
+    { types, charset, spoolPath, spoolBytesMax: bytesMax, onChanged },
+    store,
+  );
+  return changed.length === 0 ? stored : { ...stored, warnings: [changeWarning(changed, asked !== types)] };
 }
 
 /** Stores a table. @throws PolarisError BAD_SCHEMA, BLOB_TOO_LARGE, TOO_FEW_COPIES */
