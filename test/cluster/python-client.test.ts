@@ -182,6 +182,11 @@ assert polaris.query('SELECT max(a) AS a FROM columns') == [{"a": 2**61}]
 polaris.store("floats", [{"x": 1.5}, {"x": float("inf")}], types={"x": "float64"})
 assert polaris.load("floats") == [{"x": 1.5}, {"x": math.inf}]
 assert polaris.delete("columns")["name"] == "columns"
+nested = [{**row, "in": {"ids": [None, row["id"]], "text": row["text"]}} for row in rows]
+polaris.store("nested", nested)
+assert polaris.load("nested") == nested, polaris.load("nested")
+polaris.append("exact", nested)
+assert [row for _, row in polaris.rows("exact")] == nested
 `);
 });
 

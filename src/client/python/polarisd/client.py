@@ -463,14 +463,10 @@ class PolarisClient:
         if form == "arrow" or (form == "pandas" and tables.has("pyarrow")):
             answer = fetch(tables.ARROW)
             arrow = tables.decode_arrow(answer.body)
-            return answer, arrow if form == "arrow" else arrow.to_pandas()
+            return answer, arrow if form == "arrow" else tables.frame_of_arrow(arrow)
         answer = fetch(tables.LINES)
         rows = tables.decode_rows(answer.body, lambda: tables.column_types(fetch(tables.ARROW).body))
-        if form == "rows":
-            return answer, rows
-        import pandas
-
-        return answer, pandas.DataFrame(rows)
+        return answer, rows if form == "rows" else tables.frame_of_rows(rows)
 
     def _act(self, id: str, action: str, *aims: str) -> Job:
         try:

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json
 import math
 import time
-from typing import Any, Dict, Iterator, List
+from typing import Any, Iterator
 
 from .errors import PolarisError
-from .tables import LINES
+from .tables import LINES, RowDecoder, fetch_types
 from .transport import Nodes, lines_of
 
 TRIES = 3
@@ -16,15 +15,16 @@ TRIES = 3
 RETRY_SECONDS = 0.25
 
 
-def follow_result(nodes: Nodes, path: str, numbered: bool) -> Iterator[Dict[str, Any]]:
+def follow_result(nodes: Nodes, path: str, numbered: bool) -> Iterator[dict[str, Any]]:
     """Yields each row of the result of the job at `path` once. It continues at another node when one is lost.
 
     Outputs have one order, so known rows are skipped by count. Partitions have one each, and continue at their next rows.
     """
     is_keyed = "partitions" in nodes.call("GET", path).json()
     query = {"follow": True, "numbered": is_keyed or numbered or None}
-    starts: List[int] = []
+    starts: list[int] = []
     known = tries = 0
+    decoder = RowDecoder(lambda: fetch_types(nodes, f"{path}/result", {"numbered": query["numbered"]}))
     while True:
         headers = {"Accept": LINES, **({"polaris-start": ",".join(map(str, starts))} if starts else {})}
         try:
@@ -32,7 +32,7 @@ def follow_result(nodes: Nodes, path: str, numbered: bool) -> Iterator[Dict[str,
             if is_keyed:
                 starts = [int(row) for row in answer.headers["polaris-start"].split(",")]
             for at, line in enumerate(lines_of(answer)):
-                row = json.loads(line)
+                row = decoder.decode(line)
                 if is_keyed:
                     (_, partition), (_, number), *own = row.items()
                     starts[partition] = number + 1

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import math
 import uuid
 from typing import Any, Dict, Iterator, Mapping, Optional, Tuple, Union
@@ -10,7 +9,7 @@ from urllib.parse import quote
 
 from .errors import PolarisError
 from .process_local import ProcessLocal
-from .tables import LINES
+from .tables import LINES, RowDecoder, fetch_types
 from .transport import SILENCE_SECONDS, Nodes, lines_of
 
 
@@ -59,6 +58,7 @@ class Producer:
 def read(nodes: Nodes, stream: str, start: Union[int, str, None], follow: bool) -> Iterator[Tuple[int, Dict[str, Any]]]:
     """Yields the number and the values of each row. It continues at another node when one is lost."""
     row: Optional[int] = None
+    decoder = RowDecoder(lambda: fetch_types(nodes, path_of(stream), {"from": "end"}))
     while True:
         query = {"from": start if row is None else row, "follow": follow}
         silence = math.inf if follow else SILENCE_SECONDS
@@ -72,7 +72,7 @@ def read(nodes: Nodes, stream: str, start: Union[int, str, None], follow: bool) 
         row = int(answer.headers["polaris-start"])
         try:
             for line in lines_of(answer):
-                yield row, json.loads(line)
+                yield row, decoder.decode(line)
                 row += 1
             return
         except PolarisError as error:

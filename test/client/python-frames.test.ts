@@ -1,0 +1,50 @@
+/** DataFrames of the Python package, without a cluster. `PYTHON` names a Python with pandas and pyarrow. */
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+
+function python(program: string) {
+  const env = { ...process.env, PYTHONPATH: join(import.meta.dirname, '../../src/client/python') };
+  return spawnSync(process.env['PYTHON'] ?? 'python3', ['-B', '-c', program], { env, encoding: 'utf8' });
+}
+
+const hasPandas =
+  python('from importlib.util import find_spec as has; assert has("pandas") and has("pyarrow")').status === 0;
+
+test.skipIf(!hasPandas)('long integers beside nulls keep their digits, and a named index is stored', () => {
+  const { status, stderr } = python(`
+import warnings, pandas, pyarrow
+from polarisd import tables
+ID = 1234567890123456789
+rows = [{"id": ID, "small": 1}, {"id": None, "small": None}]
+for frame in tables.frame_of_rows(rows), tables.frame_of_arrow(pyarrow.Table.from_pylist(rows)):
+    assert [str(kind) for kind in frame.dtypes] == ["Int64", "float64"] and frame["id"][0] == ID, frame
+assert tables.frame_of_rows([{"id": 2**64 - 1}, {"id": None}])["id"][0] == 2**64 - 1
+
+pairs = pyarrow.array([[("a", ID), ("b", None)], None], pyarrow.map_(pyarrow.utf8(), pyarrow.int64()))
+nested = pyarrow.table({"list": [[ID, None], []], "struct": [{"id": ID}, None], "map": pairs})
+first = tables.frame_of_arrow(nested).iloc[0]
+assert [int(id) for id in (first["list"][0], first["struct"]["id"], first["map"][0][1])] == [ID] * 3, first
+line = ('{"list":["%d"],"struct":null,"map":[{"key":"%d","value":"%d"}]}' % (ID, ID, ID)).encode()
+[row] = tables.decode_rows(line, lambda: tables.column_types(tables.encode(nested)[1]))
+assert row == {"list": [ID], "struct": None, "map": [{"key": str(ID), "value": ID}]}, row
+
+def stored(frame):
+    return tables.decode_arrow(tables.encode(frame)[1]).to_pylist()
+sales = pandas.DataFrame({"shop": ["a", "a"], "day": [1, 1], "x": [1, 2]})
+sums = sales.groupby(["shop", "day"]).sum()
+warnings.simplefilter("error")
+assert [list(row.items()) for row in stored(sums)] == [[("shop", "a"), ("day", 1), ("x", 3)]]
+assert list(sums.columns) == ["x"]
+assert stored(sales.set_index("shop", drop=False)) == stored(sales)
+assert stored(sales[sales.x > 1]) == [{"shop": "a", "day": 1, "x": 2}]
+for frame, kind in (sales.rename_axis("x"), ValueError), (sales.describe(), UserWarning):
+    try:
+        stored(frame)
+    except kind as error:
+        assert "reset_index" in str(error)
+    else:
+        raise AssertionError(kind)
+`);
+  expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
+});
