@@ -46,6 +46,13 @@ test('stream append stores a file or the rows of a pipe, and says how many', asy
   expect((await stream('get orders -o jsonl --from 2')).stdout).toBe('{"article":"pen","quantity":5}\n');
 });
 
+test('stream append warns of cells that lose their spelling, also to the types of the stream', async () => {
+  const append = async (cells: string, options = '') =>
+    (await stream(`append items - --type csv${options}`, { stdin: pipe(`zip,price\n${cells}\n`) })).stderr;
+  expect(await append('10115,1.10')).toMatch(/"1\.10" as 1\.1 .* Keep the text with --types "price:utf8"/);
+  expect(await append('01067,1.10', ' --types price:float64')).toMatch(/"01067" as 1067 .* with --types "zip:int64"/);
+});
+
 test('stream append says how many rows of a pipe are stored, also if the others are refused', async () => {
   const isSealed = { exit: 1, stdout: '0 rows appended\n', stderr: expect.stringContaining('STREAM_SEALED: ') };
   await stream('append log -', { stdin: pipe('one\n', 'two') });

@@ -65,8 +65,9 @@ async function append(
   ]);
   const known = await columns.of(request, name);
   const { spoolDir, tableLimits: limits = ANY_TABLE } = context.data;
-  const given = known === null ? parseTypes(types) : cellTypesOf(known);
-  const options = { format: await formatOfRows(request), types: given, spoolDir, limits };
+  const asked = parseTypes(types);
+  const given = known === null ? asked : cellTypesOf(known);
+  const options = { format: await formatOfRows(request), types: given, asked, spoolDir, limits };
   const body = request.body as ByteSource;
   try {
     const store = (batches: BatchSource) => appends.append(name, producer, withinLimits(batches, limits), known);
