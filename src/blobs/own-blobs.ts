@@ -14,10 +14,12 @@ export interface OwnBlobsOptions {
   readonly dataDir: string;
   readonly api: Pick<NodeApi, 'read'>;
   readonly log: Logger;
+  /** Whether the disk is short of room. Small blobs are then files as well: the database needs space to delete them. */
+  readonly isTight?: () => boolean;
 }
 
-export function createOwnBlobs(files: BlobStore, { dataDir, api, log }: OwnBlobsOptions): BlobStore {
+export function createOwnBlobs(files: BlobStore, { dataDir, api, log, isTight }: OwnBlobsOptions): SmallBlobStore {
   // Version 1 knows only files, and a node may return to it until all members have version 2.
-  const isUsed = () => readLocalState(api, ({ protocol }) => protocol >= 2).catch(() => false);
+  const isUsed = () => readLocalState(api, ({ protocol }) => protocol >= 2 && isTight?.() !== true).catch(() => false);
   return new SmallBlobStore(new SmallCopies(join(dataDir, 'small-blobs'), log), files, isUsed);
 }

@@ -5,7 +5,9 @@
  * The body is written to a temporary file, up to a limit. The file is not synced and is removed afterwards.
  */
 import { type FileHandle, open, unlink } from 'node:fs/promises';
+import type { DiskUse } from '../base/disk-space.ts';
 import { PolarisError } from '../base/errors.ts';
+import { withRoom } from '../store/disk-room.ts';
 import type { ByteSource, RangeRead } from './arrow/sources.ts';
 
 export interface Spool extends AsyncDisposable {
@@ -30,7 +32,7 @@ export async function spool(source: ByteSource, path: string, bytesMax: number):
     for await (const piece of source) {
       bytes += piece.byteLength;
       if (bytes > bytesMax) throw new PolarisError('BODY_TOO_LARGE', `The body has more than ${bytesMax} bytes.`);
-      await writeAll(file, piece);
+      await writeAll(file, path, piece);
     }
     return { bytes, read: rangeReader(file), [Symbol.asyncDispose]: remove };
   } catch (error) {
@@ -101,7 +103,8 @@ export class CopiedSource implements AsyncDisposable {
     const pieces = this.#held;
     [this.#held, this.#heldBytes] = [[], 0];
     await this.#writing;
-    this.#writing = writePieces(this.#file, pieces);
+    const bytes = pieces.reduce((sum, { byteLength }) => sum + byteLength, 0);
+    this.#writing = withRoom(this.#path, bytes, () => writePieces(this.#file, pieces));
     // Awaited before the next write.
     this.#writing.catch(() => {});
   }
@@ -118,12 +121,17 @@ async function writePieces(file: FileHandle, pieces: readonly Uint8Array[]): Pro
   let { bytesWritten: left } = await file.writev(pieces);
   // A full disk may take a part only; the next write tells why.
   for (const piece of pieces) {
-    if (left < piece.byteLength) await writeAll(file, piece.subarray(left));
+    if (left < piece.byteLength) await writePiece(file, piece.subarray(left));
     left = Math.max(0, left - piece.byteLength);
   }
 }
 
-export async function writeAll(file: FileHandle, piece: Uint8Array): Promise<void> {
+/** Appends to the open file at `path`. @throws PolarisError BLOB_STORE_FULL rather than take the reserve of the log. */
+export function writeAll(file: FileHandle, path: string, piece: Uint8Array, use: DiskUse = 'data'): Promise<void> {
+  return withRoom(path, piece.byteLength, () => writePiece(file, piece), use);
+}
+
+async function writePiece(file: FileHandle, piece: Uint8Array): Promise<void> {
   let written = 0;
   while (written < piece.byteLength) written += (await file.write(piece, written)).bytesWritten;
 }

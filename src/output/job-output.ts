@@ -4,15 +4,25 @@
  * Lines are collected for a moment and appended together, without a sync: after a power cut the last seconds may be missing.
  * When the output is too long, the oldest files are written again without what `retention.ts` drops.
  *
- * Invariants: stamps ascend · a file ends where the next begins, so that an interrupted rewrite repeats nothing · reads,
+ * Lines of files that are deleted or cannot be written leave a gap: an empty file with their number in its name, which even a full
+ * disk takes.
+ *
+ * Invariants: every line is there or counted · stamps ascend · a file ends where the next begins, so that an interrupted rewrite repeats nothing · reads,
  * appends and rewrites of a job follow each other.
  */
-import { appendFile, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { appendFile, readFile, rename, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Epoch, JobId, Point } from '../base/types.ts';
 import { KIB } from '../base/units.ts';
-import { type AttemptEnd, decodeRecords, encodeRecord, type OutputRecord, type RecordKind } from './record.ts';
-import { type AttemptOutput, LARGE_OUTPUT, RETENTIONS, type Retention, retained } from './retention.ts';
+import {
+  type AttemptEnd,
+  decodeRecords,
+  encodeRecord,
+  gapRecord,
+  type OutputRecord,
+  type RecordKind,
+} from './record.ts';
+import { type AttemptOutput, LARGE_OUTPUT, linesIn, RETENTIONS, type Retention, retained } from './retention.ts';
 
 /** One file: a page of a read, and some milliseconds of work when it is written again. */
 export const SEGMENT_BYTES = 256 * KIB;
@@ -27,6 +37,8 @@ export interface Segment {
   /** Stamp of its first record, also in its name. */
   readonly first: number;
   bytes: number;
+  /** Only of a gap: the lines that are missing here. */
+  readonly missing?: number;
 }
 
 /** What an attempt printed: one or more complete lines. */
@@ -64,6 +76,8 @@ export class JobOutput {
   readonly attempts = new Map<Epoch, AttemptOutput>();
   #waiting: Waiting[] = [];
   waitingCharacters = 0;
+  /** The waiting records of `drop`, one per attempt. */
+  readonly #dropped = new Map<Epoch, Waiting>();
   #last = 0;
   /** The file that is appended to. A process begins with a new one, since the last line of an older one may be incomplete. */
   #active: Segment | null = null;
@@ -118,6 +132,15 @@ export class JobOutput {
     attempt.printed += text.length + 1;
   }
 
+  /** Counts the lines without storing them. */
+  drop({ dropped, text, isOutside: _, ...printed }: Printed): void {
+    const lines = dropped + text.split('\n').length;
+    const offset = this.#attemptOf(printed.epoch).printed;
+    const counted = this.#dropped.get(printed.epoch);
+    if (counted !== undefined) counted.text = String(Number(counted.text) + lines);
+    else this.#dropped.set(printed.epoch, this.#add({ ...printed, kind: 'dropped', offset, text: String(lines) }));
+  }
+
   /** Also of an attempt that printed nothing here. */
   ended(epoch: Epoch, end: AttemptEnd): void {
     const attempt = this.attempts.get(epoch);
@@ -166,6 +189,7 @@ export class JobOutput {
   async records(index: number): Promise<readonly OutputRecord[]> {
     const segment = this.segments[index];
     if (segment === undefined) return [];
+    if (segment.missing !== undefined) return [gapRecord(segment.first, segment.missing)];
     if (this.#read?.segment === segment && this.#read.bytes === segment.bytes) return this.#read.records;
     const next = this.segments[index + 1]?.first ?? Number.POSITIVE_INFINITY;
     const content = await readFile(this.#pathOf(segment), 'utf8').catch(missing);
@@ -179,16 +203,20 @@ export class JobOutput {
     return this.inTurn(async () => {
       const target = bytesMax * FILLED_SHARE;
       for (const retention of onlyDone ? RETENTIONS.slice(0, 2) : RETENTIONS) {
-        if (this.bytes > target && this.#drops(retention)) await this.#rewrite(retention, target);
+        // A full disk takes no rewrite, and files are deleted instead.
+        if (this.bytes > target && this.#drops(retention))
+          await this.#rewrite(retention, target).catch(this.#options.failed);
       }
-      while (!onlyDone && this.bytes > target) await this.#removeFirst();
+      while (!onlyDone && this.bytes > target) await this.#dropOldest();
     });
   }
 
   /** Deletes all files. */
   remove(): Promise<void> {
     return this.inTurn(async () => {
-      while (this.segments.length > 0) await this.#removeFirst();
+      this.#active = null;
+      this.attempts.clear();
+      for (const segment of this.segments.splice(0)) await rm(this.#pathOf(segment), { force: true });
     });
   }
 
@@ -208,9 +236,11 @@ export class JobOutput {
     });
   }
 
-  #add(record: Omit<OutputRecord, 'stamp'>): void {
-    this.#waiting.push({ ...record, at: this.#options.now() });
+  #add(record: Omit<OutputRecord, 'stamp'>): Waiting {
+    const waiting = { ...record, at: this.#options.now() };
+    this.#waiting.push(waiting);
     this.waitingCharacters += record.text.length;
+    return waiting;
   }
 
   #attemptOf(epoch: Epoch): AttemptOutput {
@@ -225,6 +255,7 @@ export class JobOutput {
     const waiting = this.#waiting;
     this.#waiting = [];
     this.waitingCharacters = 0;
+    this.#dropped.clear();
     let first = 0;
     let content = '';
     for (const { at, ...rest } of waiting) {
@@ -248,8 +279,31 @@ export class JobOutput {
       this.segments.push(this.#active);
     }
     const active = this.#active;
-    await appendFile(this.#pathOf(active), bytes, { mode: 0o600 });
-    active.bytes += bytes.length;
+    try {
+      await appendFile(this.#pathOf(active), bytes, { mode: 0o600 });
+      active.bytes += bytes.length;
+    } catch (error) {
+      this.#options.failed(error as Error);
+      this.#active = null;
+      const path = this.#pathOf(active);
+      if (active.bytes === 0) this.segments.pop();
+      await (active.bytes === 0 ? rm(path, { force: true }) : truncate(path, active.bytes)).catch(() => {});
+      await this.#addGap(this.segments.length, first, linesIn(decodeRecords(content)));
+    }
+  }
+
+  /** Inserts a gap at this place, or extends the one before it. Without its file, it is known until the node ends. */
+  async #addGap(index: number, first: number, lines: number): Promise<void> {
+    if (lines === 0) return;
+    const before = this.segments[index - 1];
+    if (before?.missing === undefined) {
+      const gap = { first, bytes: 0, missing: lines };
+      this.segments.splice(index, 0, gap);
+      return writeFile(this.#pathOf(gap), '', { mode: 0o600 }).catch(this.#options.failed);
+    }
+    const gap = { ...before, missing: before.missing + lines };
+    this.segments[index - 1] = gap;
+    await rename(this.#pathOf(before), this.#pathOf(gap)).catch(this.#options.failed);
   }
 
   /** Remembers where an attempt begins and ends. */
@@ -299,16 +353,19 @@ export class JobOutput {
       if (this.#waiting.length > 0) await this.#append().catch(this.#options.failed);
       const segment = this.segments[index];
       if (segment === undefined || segment === this.#active) return;
+      if (segment.missing !== undefined) {
+        index += 1;
+        continue;
+      }
       const before = this.segments[index - 1];
-      const joins = before !== undefined && before.bytes < SEGMENT_BYTES / 2;
+      const joins = before !== undefined && before.missing === undefined && before.bytes < SEGMENT_BYTES / 2;
       const first = joins ? before : segment;
       const records = joins ? [...(await this.records(index - 1))] : [];
       records.push(...(await this.records(index)));
       const content = retained(records, this.attempts, retention).map(encodeRecord).join('');
       const bytes = Buffer.from(content);
       const path = this.#pathOf(first);
-      await writeFile(`${path}.new`, bytes, { mode: 0o600 });
-      await rename(`${path}.new`, path);
+      await replaceFile(path, bytes);
       this.segments.splice(joins ? index - 1 : index, joins ? 2 : 1, { first: first.first, bytes: bytes.length });
       if (joins) await rm(this.#pathOf(segment), { force: true });
       else index += 1;
@@ -326,24 +383,39 @@ export class JobOutput {
     }
   }
 
-  async #removeFirst(): Promise<void> {
-    const segment = this.segments.shift();
+  /** Turns the first file with content into a part of the gap at the beginning. */
+  async #dropOldest(): Promise<void> {
+    const index = this.segments[0]?.missing === undefined ? 0 : 1;
+    const lines = linesIn(await this.records(index));
+    const [segment] = this.segments.splice(index, 1);
     if (segment === undefined) return;
     if (segment === this.#active) this.#active = null;
+    const next = this.segments[index]?.first ?? Number.POSITIVE_INFINITY;
     await rm(this.#pathOf(segment), { force: true });
-    const next = this.segments[0]?.first ?? Number.POSITIVE_INFINITY;
+    await this.#addGap(index, segment.first, lines);
     for (const [epoch, { state, end }] of this.attempts) {
       if (state !== 'running' && end < next) this.attempts.delete(epoch);
     }
   }
 
-  #pathOf({ first }: Segment): string {
-    return join(this.#options.directory, segmentName(this.#options.job, first));
+  #pathOf({ first, missing: lines }: Segment): string {
+    const name = segmentName(this.#options.job, first);
+    return join(this.#options.directory, lines === undefined ? name : `${name}.${lines}`);
   }
 }
 
 export function segmentName(job: JobId, first: number): string {
   return `${job}.${first}`;
+}
+
+async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
+  try {
+    await writeFile(`${path}.new`, bytes, { mode: 0o600 });
+    await rename(`${path}.new`, path);
+  } catch (error) {
+    await rm(`${path}.new`, { force: true });
+    throw error;
+  }
 }
 
 function missing(error: NodeJS.ErrnoException): string {

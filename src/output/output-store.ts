@@ -8,12 +8,13 @@
  * without a record is deleted.
  */
 import { mkdirSync, readdirSync, statSync } from 'node:fs';
-import { statfs } from 'node:fs/promises';
 import { join } from 'node:path';
+import { outputBytesMax } from '../base/disk-space.ts';
 import { errorText } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Epoch, JobId } from '../base/types.ts';
 import { GIB, MIB } from '../base/units.ts';
+import { measureDisk } from '../store/disk-room.ts';
 import { JobOutput, type Printed, type Segment } from './job-output.ts';
 import type { AttemptEnd } from './record.ts';
 
@@ -21,8 +22,6 @@ import type { AttemptEnd } from './record.ts';
 export const JOB_OUTPUT_BYTES_MAX = 64 * MIB;
 /** Output of all jobs on one node. */
 export const NODE_OUTPUT_BYTES_MAX = 1 * GIB;
-/** The log of the cluster is often on the same disk, and a node whose log cannot be written ends. */
-const DISK_FREE_BYTES_MIN = 1 * GIB;
 /** Lines wait for so long: a tenth of what a person notices, and one append for thousands of short tasks. */
 const FLUSH_MS = 100;
 /** Characters of one job that wait for the disk. More are dropped, since it has not written for seconds. */
@@ -33,7 +32,7 @@ const SWEEP_MS = 60_000;
 const SILENT_US = 3_600_000_000;
 /** Jobs of one question to the leader. */
 export const SWEPT_JOBS_MAX = 1_000;
-/** How often the limit of the node is checked: in between, all slots together print some MB. */
+/** How often the limit of the node is checked: in between, all slots together print some MB. A lower limit is checked at each flush. */
 const CHECK_MS = 1_000;
 /** A full disk is logged once per minute. */
 const FAULT_REPEAT_MS = 60_000;
@@ -62,8 +61,6 @@ export class OutputStore {
   #flushTimer: NodeJS.Timeout | null = null;
   #sweepTimer: NodeJS.Timeout | null = null;
   #flushing: Promise<void> = Promise.resolve();
-  /** Lines that were dropped, and are counted with the next one. */
-  readonly #lost = new Map<JobId, number>();
   #faultAt = Number.NEGATIVE_INFINITY;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
@@ -77,16 +74,11 @@ export class OutputStore {
 
   print(job: JobId, printed: Printed): void {
     const output = this.open(job);
-    const lost = this.#lost.get(job) ?? 0;
-    if (output.waitingCharacters > WAITING_MAX) {
-      this.#lost.set(job, lost + printed.dropped + printed.text.split('\n').length);
-      return;
+    if (output.waitingCharacters <= WAITING_MAX) output.print(printed);
+    else {
+      output.drop(printed);
+      this.#failed('the disk does not keep up');
     }
-    if (lost > 0) {
-      this.#lost.delete(job);
-      this.#failed(new Error(`the disk does not keep up: ${lost} lines were dropped`));
-    }
-    output.print({ ...printed, dropped: printed.dropped + lost });
     if (printed.epoch !== 0) this.#running.set(printed.epoch, output);
     this.#flushLater(job);
   }
@@ -146,11 +138,15 @@ export class OutputStore {
   #find(): void {
     const { directory } = this.#options;
     for (const name of readdirSync(directory)) {
-      const [, job = '', first = ''] = /^([\w-]+)\.(\d+)$/.exec(name) ?? [];
+      const [, job = '', first = '', missing] = /^([\w-]+)\.(\d+)(?:\.(\d+))?$/.exec(name) ?? [];
       if (job === '') continue;
       const stored = this.#jobs.get(job) ?? { segments: [], writtenAt: 0, open: null };
       this.#jobs.set(job, stored);
-      stored.segments.push({ first: Number(first), bytes: statSync(join(directory, name)).size });
+      const size =
+        missing === undefined
+          ? { bytes: statSync(join(directory, name)).size }
+          : { bytes: 0, missing: Number(missing) };
+      stored.segments.push({ first: Number(first), ...size });
       stored.writtenAt = Math.max(stored.writtenAt, Number(first));
     }
     for (const { segments } of this.#jobs.values()) segments.sort((one, other) => one.first - other.first);
@@ -194,29 +190,31 @@ export class OutputStore {
       if (output.bytes > jobBytesMax) await output.shrink(jobBytesMax).catch((error) => this.#failed(error));
     }
     if (performance.now() - this.#checkedAt < CHECK_MS) return;
-    this.#checkedAt = performance.now();
     const { bytes } = this;
-    if (bytes > (await this.#bytesMax(bytes))) await this.#shrink();
+    const bytesMax = await this.#bytesMax(bytes);
+    if (bytesMax === this.#options.nodeBytesMax) this.#checkedAt = performance.now();
+    if (bytes > bytesMax) await this.#shrink(0.9 * bytesMax);
   }
 
-  /** Less when the disk is nearly full. */
+  /** Less on a disk with little room. */
   async #bytesMax(bytes: number): Promise<number> {
     const { nodeBytesMax, directory } = this.#options;
-    const { bavail, bsize } = await statfs(directory).catch(() => ({ bavail: Number.MAX_SAFE_INTEGER, bsize: 1 }));
-    return Math.min(nodeBytesMax, Math.max(0, bytes + bavail * bsize - DISK_FREE_BYTES_MIN));
+    const space = await measureDisk(directory);
+    return space === null ? nodeBytesMax : Math.min(nodeBytesMax, outputBytesMax(space, bytes));
   }
 
   /** Drops output of the jobs that printed longest ago: first that of successful attempts, then all. */
-  async #shrink(): Promise<void> {
+  async #shrink(target: number): Promise<void> {
+    let excess = this.bytes - target;
     const oldest = [...this.#jobs].sort(([, one], [, other]) => one.writtenAt - other.writtenAt);
     for (const onlyDone of [true, false]) {
-      for (const [id] of oldest) {
-        const { bytes } = this;
-        const excess = bytes - 0.9 * (await this.#bytesMax(bytes));
+      for (const [id, { segments }] of oldest) {
         if (excess <= 0) return;
+        if (segments.every(({ bytes }) => bytes === 0)) continue;
         const output = this.open(id);
-        const left = Math.max(0, output.bytes - excess);
-        await output.shrink(left, onlyDone).catch((error) => this.#failed(error));
+        const before = output.bytes;
+        await output.shrink(Math.max(0, before - excess), onlyDone).catch((error) => this.#failed(error));
+        excess -= before - output.bytes;
       }
     }
   }
@@ -239,7 +237,7 @@ export class OutputStore {
     this.#jobs.delete(id);
   }
 
-  #failed(error: Error): void {
+  #failed(error: Error | string): void {
     const now = performance.now();
     if (now - this.#faultAt < FAULT_REPEAT_MS) return;
     this.#faultAt = now;

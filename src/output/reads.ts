@@ -4,9 +4,10 @@
  * The order is that of time. What failed attempts printed comes one attempt after the other, in the order of their failures,
  * since the lines of several would otherwise be mixed. What concerns a range is sorted by its points.
  */
-import type { Range } from '../base/types.ts';
+import type { Epoch, Range } from '../base/types.ts';
 import type { JobOutput } from './job-output.ts';
-import type { OutputRecord } from './record.ts';
+import { isGap, type OutputRecord } from './record.ts';
+import type { AttemptOutput } from './retention.ts';
 
 /** `time`: as it was printed. `failure`: one failed attempt after the other. `range`: by the first point. */
 export type OutputOrder = 'time' | 'failure' | 'range';
@@ -46,7 +47,7 @@ export function readTail(output: JobOutput, lines: number, query: Omit<OutputQue
   return output.inTurn(async () => {
     const failures = query.order === 'failure' ? failedAttempts(output) : null;
     const isWanted = (record: OutputRecord): boolean =>
-      concerns(record, query) && (failures === null || failures.some(({ epoch }) => epoch === record.epoch));
+      concerns(record, query) && (failures === null || failures.some(({ epoch }) => belongsTo(record, epoch)));
     const found: OutputRecord[] = [];
     let [count, size] = [0, 0];
     const newest = (await output.records(output.segments.length - 1)).at(-1)?.stamp ?? 0;
@@ -101,7 +102,7 @@ async function readFailures(output: JobOutput, query: OutputQuery): Promise<Outp
     for (let index = Math.max(0, begun); index < output.segments.length; index++) {
       if ((output.segments[index]?.first ?? 0) > end) break;
       for (const record of await output.records(index)) {
-        if (record.epoch !== epoch || record.stamp <= from || !concerns(record, query)) continue;
+        if (!belongsTo(record, epoch) || record.stamp <= from || !concerns(record, query)) continue;
         if (size >= charactersMax) return { records, next, isLast: false };
         next = [end, record.stamp];
         records.push(record);
@@ -143,8 +144,17 @@ async function readByRange(output: JobOutput, query: OutputQuery): Promise<Outpu
   return { records: found, next: last === undefined ? after : placeOf(last), isLast };
 }
 
-function failedAttempts({ attempts }: JobOutput) {
-  return [...attempts.values()].filter(({ state }) => state === 'failed').sort((one, other) => one.end - other.end);
+/** With the gaps under epoch 0, since their lines may have been those of failed attempts. */
+function failedAttempts({ attempts, segments }: JobOutput): Pick<AttemptOutput, 'epoch' | 'first' | 'end'>[] {
+  const gaps = segments.flatMap(({ first, missing }) =>
+    missing === undefined ? [] : [{ epoch: 0, first, end: first }],
+  );
+  const failed = [...attempts.values()].filter(({ state }) => state === 'failed');
+  return [...gaps, ...failed].sort((one, other) => one.end - other.end);
+}
+
+function belongsTo(record: OutputRecord, epoch: Epoch): boolean {
+  return epoch === 0 ? isGap(record) : record.epoch === epoch;
 }
 
 /** Whether a reader of these points gets the record. Lines that were dropped may have been about any point. */

@@ -44,6 +44,16 @@ const INDENT = ' ';
 const FIELDS = 8;
 const NONE = '-';
 
+/** Stands for lines of any attempts, for which the node had no space. */
+export function gapRecord(stamp: number, lines: number): OutputRecord {
+  const place = { epoch: 0, attempt: 0, start: null, end: null, worker: NONE, offset: 0 };
+  return { kind: 'dropped', stamp, ...place, text: String(lines) };
+}
+
+export function isGap({ kind, worker }: Pick<OutputRecord, 'kind' | 'worker'>): boolean {
+  return kind === 'dropped' && worker === NONE;
+}
+
 export function encodeRecord(record: OutputRecord): string {
   const { kind, stamp, epoch, attempt, start, end, worker, offset, text } = record;
   const fields = `${LETTERS[kind]} ${stamp} ${epoch} ${attempt} ${start ?? NONE} ${end ?? NONE} ${worker} ${offset}`;

@@ -92,6 +92,13 @@ export function retained(
   return kept.sort((one, other) => one.stamp - other.stamp);
 }
 
+/** Printed lines, with those that the records count as dropped. */
+export function linesIn(records: Iterable<OutputRecord>): number {
+  let sum = 0;
+  for (const record of records) if (record.kind !== 'ended') sum += linesOf(record);
+  return sum;
+}
+
 function linesOf({ kind, text }: OutputRecord): number {
   if (kind === 'dropped') return Number(text) || 0;
   let count = 1;

@@ -269,7 +269,7 @@ async function writeFile(path: string, source: ByteSource, signal: AbortSignal):
   try {
     for await (const chunk of source) {
       signal.throwIfAborted();
-      await writeAll(file, chunk);
+      await writeAll(file, path, chunk);
     }
   } finally {
     await file.close();

@@ -14,11 +14,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Level } from 'level';
 import { v4 as uuidv4 } from 'uuid';
 import { assert, InvariantError } from '../base/assert.ts';
+import { writeBufferBytes } from '../base/disk-space.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
 import { TICK_MS } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
 import { MIB } from '../base/units.ts';
 import { type BatchPlan, boundsOf, type LogBounds, markOf, planBatch } from './batch-plan.ts';
+import { measureDisk } from './disk-room.ts';
 import { readContents } from './recovery.ts';
 import { encodeIdentity, IDENTITY_KEY, logDamaged } from './store-records.ts';
 import { SyncMarkFile, syncDirectory } from './sync-mark.ts';
@@ -83,7 +85,9 @@ function makeDirectory(logDir: string): void {
 }
 
 async function openDatabase(dir: string, logDir: string, known: boolean): Promise<Database> {
-  const database: Database = new Level(logDir, { keyEncoding: 'utf8', valueEncoding: 'view' });
+  const space = await measureDisk(logDir);
+  const buffer = space === null ? {} : { writeBufferSize: writeBufferBytes(space) };
+  const database: Database = new Level(logDir, { keyEncoding: 'utf8', valueEncoding: 'view', ...buffer });
   try {
     await database.open();
     return database;

@@ -1,5 +1,5 @@
 /**
- * A full disk: the node stops with an error, also when it is started again, and has lost nothing once there is free space.
+ * A disk that another program fills: the node stops with an error, starts again on the full disk, and has lost nothing.
  */
 import { closeSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,11 +14,10 @@ import {
   expectJobsStored,
   expectServesQuorum,
   smallJob,
-  startAndFail,
 } from './disk-checks.ts';
 import { type ClusterFixture, prepareCluster, report, voters } from './harness.ts';
 
-const DISK_KIBIBYTES = 2_048;
+const DISK_KIBIBYTES = 16_384;
 /** Two pages: more than the free part of the last page of the log. */
 const JOB_BYTES = 8_192;
 
@@ -26,7 +25,7 @@ const refusal = mountRefusal();
 if (refusal !== null) report(`skipped: ${refusal}`);
 
 test.skipIf(refusal !== null)(
-  `a node with a full disk stops with DISK_FAILED, the others continue, and with free space it recovers all entries${
+  `a node with a full disk stops with DISK_FAILED, the others continue, and it starts again with all entries${
     refusal === null ? '' : ` (${refusal})`
   }`,
   async () => {
@@ -51,15 +50,10 @@ test.skipIf(refusal !== null)(
 
       await expectJobsStored(fixture, jobs);
       await expectJobCompletes(fixture, 'without');
-      for (const time of ['first', 'second']) {
-        const again = await startAndFail(fixture, 'n3');
-        expect(again, `the ${time} start on the full disk`).toMatchObject({ code: 1, signal: null });
-        expect(again.errorLine).toMatch(/^polaris: DISK_FAILED: .*No space left on device/);
-      }
 
-      rmSync(ballast);
       cluster.start('n3');
       await expectCaughtUp(fixture, 'n3', jobs);
+      rmSync(ballast);
       await expectServesQuorum(fixture, 'n3', jobs);
     } finally {
       // The directory of the fixture cannot be removed while the disk is mounted.

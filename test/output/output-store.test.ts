@@ -1,8 +1,9 @@
-import { readdirSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { readdirSync, rmSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
 import { SILENT } from '../../src/base/logger.ts';
 import { OutputStore } from '../../src/output/output-store.ts';
 import { readPage } from '../../src/output/reads.ts';
+import { CANNOT_MOUNT, fillDisk, smallDisk } from '../support/small-disk.ts';
 import { testDirectory } from '../support/test-directory.ts';
 
 const KIB = 1024;
@@ -13,10 +14,16 @@ function open(limits = {}) {
   return { directory, store: new OutputStore({ directory, log: SILENT, ...limits }) };
 }
 
-function print(store: OutputStore, job: string, epoch: number, text: string): void {
+function print(
+  store: OutputStore,
+  job: string,
+  epoch: number,
+  text: string,
+  end: 'complete' | 'fail' = 'complete',
+): void {
   const place = { attempt: 1, start: epoch, end: epoch + 1, worker: 'n1', kind: 'log', dropped: 0 } as const;
   store.print(job, { epoch, ...place, text });
-  store.ended(job, epoch, 'complete');
+  store.ended(job, epoch, end);
 }
 
 test('many tasks that print at once stay within the limit of their job, and every line is there or counted', async () => {
@@ -43,4 +50,58 @@ test('the output of a job is deleted with its record, and not while no leader ca
   expect(readdirSync(directory)).toHaveLength(2);
   await store.sweep(async () => new Set(['kept']));
   expect(readdirSync(directory)).toEqual([expect.stringMatching(/^kept\./)]);
+});
+
+/** The kept lines, and the number of dropped ones. */
+async function read(store: OutputStore, job: string, order: 'time' | 'failure' = 'time') {
+  const query = { order, after: null, range: null, since: 0, charactersMax: 10 * MIB };
+  const { records } = await readPage(store.open(job), query);
+  return {
+    kept: records.flatMap(({ kind, text }) => (kind === 'dropped' ? [] : text.split('\n'))),
+    dropped: records.reduce((sum, { kind, text }) => sum + (kind === 'dropped' ? Number(text) : 0), 0),
+  };
+}
+
+test('a job that loses all its output to the limit of the node says how many lines, also among its failures and after a restart', async () => {
+  const { store, directory } = open();
+  print(store, 'old', 1, 'first\nsecond', 'fail');
+  await store.stop();
+  const next = new OutputStore({ directory, log: SILENT, nodeBytesMax: 1 });
+  await next.stop();
+  for (const reader of [next, new OutputStore({ directory, log: SILENT })]) {
+    expect(await read(reader, 'old')).toEqual({ kept: [], dropped: 2 });
+    expect(await read(reader, 'old', 'failure')).toEqual({ kept: [], dropped: 2 });
+  }
+  await next.sweep(async () => new Set());
+  expect(readdirSync(directory)).toEqual([]);
+});
+
+describe.skipIf(CANNOT_MOUNT)('on a small disk', () => {
+  test('output is kept within a part of the room, and every line is there or counted', async () => {
+    const store = new OutputStore({ directory: smallDisk(16 * MIB), log: SILENT });
+    for (let epoch = 1; epoch <= 4_000; epoch++) {
+      print(store, 'job', epoch, `${epoch} ${'x'.repeat(KIB)}`, 'fail');
+      if (epoch % 500 === 0) await store.stop();
+    }
+    expect(store.bytes).toBeLessThanOrEqual(2 * MIB);
+    const { kept, dropped } = await read(store, 'job');
+    expect(kept.at(-1)).toMatch(/^4000 /);
+    expect(kept.length + dropped).toBe(4_000);
+  });
+
+  test('lines that a full disk refuses are counted, and later ones are stored again', async () => {
+    const directory = smallDisk(1 * MIB);
+    const store = new OutputStore({ directory, log: SILENT });
+    const other = fillDisk(directory);
+    for (const epoch of [1, 2]) {
+      print(store, 'job', epoch, 'lost\nas well', 'fail');
+      await store.stop();
+    }
+    rmSync(other);
+    print(store, 'job', 3, 'why it failed', 'fail');
+    await store.stop();
+    for (const reader of [store, new OutputStore({ directory, log: SILENT })]) {
+      expect(await read(reader, 'job')).toEqual({ kept: ['why it failed'], dropped: 4 });
+    }
+  });
 });

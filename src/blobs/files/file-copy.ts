@@ -6,6 +6,7 @@
  */
 import { type FileHandle, rename, unlink } from 'node:fs/promises';
 import { MIB } from '../../base/units.ts';
+import { withRoom } from '../../store/disk-room.ts';
 import type { BlobUpload, OpenCopy } from '../store/blob-backend.ts';
 import { type Copy, nameOf } from '../store/copy-name.ts';
 import { damagedBlob } from '../store/pieces.ts';
@@ -33,7 +34,7 @@ export class FileUpload implements BlobUpload {
 
   async append(bytes: Uint8Array): Promise<void> {
     try {
-      await this.#file.appendFile(bytes);
+      await withRoom(this.#path, bytes.length, () => this.#file.appendFile(bytes));
       this.#unsyncedBytes += bytes.length;
       if (this.#unsyncedBytes < BLOB_UNSYNCED_BYTES_MAX / 2) return;
       await this.#syncing;

@@ -2,7 +2,7 @@
  * SmallBlobStore: a node's own blobs. Those of at most SMALL_BLOB_BYTES_MAX are in a database, the others in another store.
  *
  * Which one has a copy follows from the copies, not from the length: older versions stored small blobs as files, and so does this
- * one while a member may still return to such a version. A blob can be in both.
+ * one while a member may still return to such a version, or its disk is short of room. A blob can be in both.
  *
  * Invariant: as in `BlobStore`, for both copies of a blob together.
  */
@@ -100,6 +100,11 @@ export class SmallBlobStore implements BlobStore {
     } finally {
       await small.return(undefined);
     }
+  }
+
+  /** As `SmallCopies.compact`. */
+  compact(): Promise<void> {
+    return this.#small.compact();
   }
 
   usage(): Promise<{ blobs: number; bytes: number }> {

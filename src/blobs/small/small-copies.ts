@@ -12,25 +12,26 @@
  * Invariants: a change is synced when it resolves · a stamp never decreases · a listed copy has content.
  */
 import { mkdirSync } from 'node:fs';
-import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { Level } from 'level';
+import { START_BYTES } from '../../base/disk-space.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { LogIndex } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
+import { writeAheadBytes } from '../../store/ballast.ts';
+import { measureDisk } from '../../store/disk-room.ts';
 import { syncDirectory } from '../../store/sync-mark.ts';
 import type { BlobEntry, BlobStat } from '../store/blob-store.ts';
 
 /** Content of one synced batch: some milliseconds of a disk. */
 export const SMALL_BATCH_BYTES_MAX = 4 * MIB;
-/**
- * Free space needed to open the database again, since LevelDB then writes its log as tables. Without it, the database could not
- * be read either.
- */
-const REOPEN_BYTES_MIN = 4 * SMALL_BATCH_BYTES_MAX;
+/** A compaction writes all content again, so it waits until this share of it was deleted. */
+const COMPACTED_SHARE = 1 / 8;
+/** What one step of a compaction writes before it deletes its inputs: some tables of 2 MiB from two levels. */
+const COMPACTION_STEP_BYTES = 32 * MIB;
 
 type Database = Level<string, Uint8Array>;
 type Write = { type: 'put'; key: string; value: Uint8Array } | { type: 'del'; key: string };
@@ -63,6 +64,10 @@ export class SmallCopies {
   #waiting: Change[] = [];
   #writing: Promise<void> | null = null;
   #closed = false;
+  /** Content that was deleted and may still be on the disk. What an earlier process has left is not known. */
+  #deletedBytes = Number.POSITIVE_INFINITY;
+  /** The deleted bytes from which a compaction is considered again. */
+  #compactsFrom = 1;
 
   /** Creates the database if it does not exist. If it cannot be opened, calls fail, and each tries it again. */
   constructor(path: string, log: Logger) {
@@ -91,7 +96,27 @@ export class SmallCopies {
   /** Removes the copy if its stamp is below `index`; true when it did. */
   async deleteBelow(hash: BlobHash, index: LogIndex): Promise<boolean> {
     const isBelow = (current: BlobStat | null) => current !== null && current.stamp < index;
-    return isBelow(await this.#change(hash, null, (current) => (isBelow(current) ? null : current)));
+    const before = await this.#change(hash, null, (current) => (isBelow(current) ? null : current));
+    if (before === null || !isBelow(before)) return false;
+    this.#deletedBytes += before.bytes;
+    return true;
+  }
+
+  /**
+   * Returns the space of deleted copies to the file system, if that is worth it and there is space to do it. LevelDB would do so
+   * only after further writes.
+   */
+  async compact(): Promise<void> {
+    if (this.#deletedBytes < this.#compactsFrom) return;
+    let keptBytes = 0;
+    for await (const { bytes } of this.list()) keptBytes += bytes;
+    this.#compactsFrom = Math.max(1, keptBytes * COMPACTED_SHARE);
+    if (this.#deletedBytes < this.#compactsFrom) return;
+    await requireSpace(this.#path, 2 * Math.min(keptBytes, COMPACTION_STEP_BYTES));
+    this.#deletedBytes = 0;
+    // Not among the types of Level, since browsers have none.
+    type Compacting = { compactRange(start: string, end: string): Promise<void> };
+    await this.#use((database) => (database as unknown as Compacting).compactRange(CONTENT, STAT + END));
   }
 
   /** Removes the copy if its content is damaged; true when it did. */
@@ -172,7 +197,8 @@ export class SmallCopies {
 
   async #use<T>(run: (database: Database) => Promise<T>, writes = false): Promise<T> {
     if (writes && this.#isTorn) {
-      await requireSpace(dirname(this.#path));
+      // Otherwise the database could not be opened, and so not be read either.
+      await requireSpace(this.#path, 0);
       this.#reopen(false);
     }
     const used = this.#database;
@@ -245,11 +271,12 @@ async function openDatabase(path: string, log: Logger, isDamaged = false): Promi
   }
 }
 
-/** @throws PolarisError BLOB_STORE_FULL */
-async function requireSpace(directory: string): Promise<void> {
-  const { bavail, bsize } = await statfs(directory);
-  if (bavail * bsize >= REOPEN_BYTES_MIN) return;
-  const needed = `${REOPEN_BYTES_MIN / MIB} MiB of free space`;
+/** Space for LevelDB to write its log as tables, and `moreBytes`. @throws PolarisError BLOB_STORE_FULL */
+async function requireSpace(path: string, moreBytes: number): Promise<void> {
+  const bytes = START_BYTES + 2 * (await writeAheadBytes(path)) + moreBytes;
+  const space = await measureDisk(dirname(path));
+  if (space === null || space.freeBytes >= bytes) return;
+  const needed = `${Math.ceil(bytes / MIB)} MiB of free space`;
   throw new PolarisError('BLOB_STORE_FULL', `the database of small blobs takes no more writes without ${needed}`);
 }
 

@@ -1,8 +1,8 @@
 /**
  * The data of a node: its blob store as the configuration describes it, and what replicates, reconciles and queries it.
  */
-import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { isTight } from '../../base/disk-space.ts';
 import { type Logger, SILENT } from '../../base/logger.ts';
 import { builtPath } from '../../base/package.ts';
 import type { Address } from '../../base/types.ts';
@@ -16,6 +16,7 @@ import { createOwnBlobs } from '../../blobs/own-blobs.ts';
 import { RemoteBlobStore } from '../../blobs/remote-blob-store.ts';
 import { ReplicatedBlobStore } from '../../blobs/replicated-blob-store.ts';
 import { openS3Blobs } from '../../blobs/s3/s3-blobs.ts';
+import { SpaceReclaimer } from '../../blobs/space-reclaimer.ts';
 import type { BlobStore } from '../../blobs/store/blob-store.ts';
 import { MemoryBlobs, openMemoryBlobs } from '../../blobs/store/memory-blobs.ts';
 import { PieceCache } from '../../blobs/store/piece-cache.ts';
@@ -26,8 +27,11 @@ import { systemClock, systemPrng } from '../../daemon/system-env.ts';
 import type { DataPlane } from '../../http/request/route.ts';
 import { recordsDirOf } from '../../jobhost/protocol/process-records.ts';
 import { QueryService } from '../../query/query-service.ts';
+import { measureDisk } from '../../store/disk-room.ts';
+import type { DiskWatch } from '../../store/disk-watch.ts';
 import type { PeerTls } from '../../tls/peer-tls.ts';
 import type { NodeProcessConfig } from '../terminal/config.ts';
+import { emptyUploadSpool } from './data-dir.ts';
 import { s3Account } from './s3-account.ts';
 
 const BYTES_PER_MIB = 1024 * 1024;
@@ -49,9 +53,12 @@ export interface NodeDataOptions {
   readonly tls?: PeerTls | null;
   /** From `openBlobStore`. */
   readonly store: BlobStore;
+  /** From `openDataDir`. */
+  readonly disk?: DiskWatch;
 }
 
-export function createNodeData({ config, log, api, tls, store: unchecked }: NodeDataOptions): NodeData {
+export function createNodeData({ config, log, api, tls, store: unchecked, disk }: NodeDataOptions): NodeData {
+  const { dataDir } = config;
   const peers = createBlobPeers(() => api.status().id, tls);
   const cache = new PieceCache({ bytesMax: config.cacheMb * BYTES_PER_MIB });
   const isWorker = config.role === 'worker';
@@ -64,27 +71,24 @@ export function createNodeData({ config, log, api, tls, store: unchecked }: Node
     remembered: place === 'local' ? new FileMarks(resolve(config.dataDir)) : null,
     validMs: place === 's3' ? BUCKET_CHECK_MS : 0,
   });
-  const own = place === 'local' && !isWorker ? createOwnBlobs(marked, { dataDir: config.dataDir, api, log }) : marked;
+  const isShort = () => disk?.space != null && isTight(disk.space);
+  const own = place === 'local' && !isWorker ? createOwnBlobs(marked, { dataDir, api, log, isTight: isShort }) : null;
   // A worker-role node only reads, and checks each piece against its hash.
-  const store = isWorker ? unchecked : own;
+  const store = isWorker ? unchecked : (own ?? marked);
   const replicas = isWorker ? null : config.replicas;
   const replicated = new ReplicatedBlobStore({ api, store, peers, cache, log, replicas, place });
   // A worker-role node has no state machine that says which blobs are garbage, so voters store its blobs.
   const blobStore = isWorker
     ? new RemoteBlobStore({ blobStore: replicated, peers, voters: () => votersOf(api) })
     : replicated;
-  const reconciler = isWorker
-    ? null
-    : new BlobReconciler({
-        api,
-        store,
-        blobStore: replicated,
-        peers,
-        clock: { now: () => performance.now() },
-        log,
-        isShared: place !== 'local',
-      });
-  const spoolDir = emptyDirectory(join(config.dataDir, 'spool'));
+  const collecting = { api, store, blobStore: replicated, peers, clock: { now: () => performance.now() }, log };
+  const reconciler = isWorker ? null : new BlobReconciler({ ...collecting, isShared: place !== 'local' });
+  const blobDir = config.blobs.kind === 'directory' ? config.blobs.path : dataDir;
+  const reclaimer =
+    isWorker || place === 's3'
+      ? null
+      : new SpaceReclaimer({ ...collecting, measure: () => measureDisk(blobDir), compact: async () => own?.compact() });
+  const spoolDir = emptyUploadSpool(dataDir);
   const recordsDir = recordsDirOf(config.dataDir);
   const merger = isWorker ? null : new ChunkMerger({ api, blobStore, log });
   const queries = new QueryService({ blobStore, spoolDir, recordsDir, entry: ENGINE_ENTRY, log });
@@ -92,18 +96,22 @@ export function createNodeData({ config, log, api, tls, store: unchecked }: Node
     blobStore,
     copies: reconciler === null ? null : { store, reconciler, readiness: () => marked.readiness() },
     spoolDir,
+    disk,
     tableLimits: config.tableLimits,
     cache,
     queries,
     tasks: createTaskBlobs(blobStore),
     start: () => {
       reconciler?.start();
+      reclaimer?.start();
       merger?.start();
     },
     stop: async () => {
       await queries.stop();
       await merger?.stop();
       await reconciler?.stop();
+      await reclaimer?.stop();
+      await disk?.stop();
       peers.close();
     },
   };
@@ -111,13 +119,6 @@ export function createNodeData({ config, log, api, tls, store: unchecked }: Node
 
 function votersOf(api: NodeApi): readonly Address[] {
   return api.status().members.flatMap(({ role, address }) => (role === 'learner' ? [] : [address]));
-}
-
-/** Files of the previous process, which no request refers to any more. */
-function emptyDirectory(path: string): string {
-  rmSync(path, { recursive: true, force: true });
-  mkdirSync(path, { recursive: true, mode: 0o700 });
-  return path;
 }
 
 /** @throws PolarisError BLOB_STORE_FAILED, BLOB_STORE_FULL, USAGE */

@@ -20,17 +20,17 @@ import { createHookClient } from '../../daemon/system-hook-client.ts';
 import { checkScheduled } from '../../http/jobs/type-check.ts';
 import { endWith } from '../../http/request/problem.ts';
 import { createHttpServer, type ServerContext } from '../../http/server.ts';
-import { createExecutor, endLeftoverHosts } from '../../jobhost/node/executor.ts';
+import { createExecutor } from '../../jobhost/node/executor.ts';
 import { loadTypes } from '../../jobhost/node/type-loader.ts';
 import { LiveState } from '../../live/live-state.ts';
 import { NodeMetrics } from '../../metrics/node-metrics.ts';
 import { OutputStore } from '../../output/output-store.ts';
 import type { TraceEvent } from '../../raft/types.ts';
-import { openLevelStore } from '../../store/level-store.ts';
 import { CredentialStore } from '../../tls/credentials.ts';
 import { PeerTls } from '../../tls/peer-tls.ts';
 import { createPeers } from '../../wire/peers.ts';
 import type { NodeProcessConfig } from '../terminal/config.ts';
+import { openDataDir } from './data-dir.ts';
 import { openPort } from './node-port.ts';
 import { createNodeData, openBlobStore } from './node-storage.ts';
 import { INIT_ADVICE } from './reaper.ts';
@@ -50,8 +50,7 @@ export async function runNode(config: NodeProcessConfig, firstTokenHash: string 
   const { id, role, slots, labels, dataDir, join, promote, sessionTtlMs } = config;
   const output = openLog({ level: config.logLevel, node: id });
   const { log } = output;
-  const { store, contents } = await openLevelStore(dataDir, { prng: systemPrng });
-  await endLeftoverHosts(dataDir);
+  const { store, contents, disk, compaction } = await openDataDir(dataDir, log);
   const { types, broken } = await openTypes(config, log);
   const blobs = await openBlobStore(config, log);
   const tls = await openTls(config, log);
@@ -79,9 +78,9 @@ export async function runNode(config: NodeProcessConfig, firstTokenHash: string 
     ...(config.traceFile === null ? {} : { trace: traceTo(config.traceFile, log) }),
     fatal: (error) => exitFatal(error, output),
   };
-  const peers = foundingVoters(config, address);
-  const node = new Node(env, { id, address, role, peers, join, promote, slots, labels, sessionTtlMs }, contents);
-  const data = createNodeData({ config, log, api: node.api, tls, store: blobs });
+  const member = { id, address, role, peers: foundingVoters(config, address), join, promote };
+  const node = new Node(env, { ...member, slots, labels, sessionTtlMs, ...compaction }, contents);
+  const data = createNodeData({ config, log, api: node.api, tls, store: blobs, disk });
   executor.useBlobs(data.tasks);
   const app = createHttpServer({
     api: node.api,

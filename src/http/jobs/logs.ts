@@ -17,6 +17,7 @@ import { isRunner } from '../../base/runner-id.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
 import type { Range } from '../../base/types.ts';
 import type { OutputOrder } from '../../output/reads.ts';
+import { isGap, type OutputRecord } from '../../output/record.ts';
 import { evictedText } from '../../state/ended-jobs.ts';
 import { OutputMerge, type OutputPart } from '../output/output-merge.ts';
 import {
@@ -261,14 +262,16 @@ function* linesOf(part: OutputPart): Iterable<OutputLineJson> {
   const place = { start, end, attempt: attempt || null, epoch: epoch || null, worker };
   const isDropped = kind === 'dropped';
   const stream = isDropped || kind === 'ended' ? 'notice' : kind;
-  for (const line of isDropped ? [droppedText(Number(text), epoch)] : text.split('\n')) {
+  for (const line of isDropped ? [droppedText(part)] : text.split('\n')) {
     yield { time: timeOf(stamp), ...place, stream, text: withoutPasswords(line) };
   }
 }
 
-function droppedText(lines: number, epoch: number): string {
+function droppedText(record: OutputRecord): string {
+  const lines = Number(record.text);
   const dropped = lines === 1 ? '1 line was dropped' : `${lines} lines were dropped`;
-  return epoch === 0 ? `${dropped} of older tasks` : dropped;
+  if (isGap(record)) return `${dropped} for lack of space`;
+  return record.epoch === 0 ? `${dropped} of older tasks` : dropped;
 }
 
 function timeOf(stamp: number): string {

@@ -3,6 +3,7 @@
  */
 
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { DiskSpace } from '../../base/disk-space.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { BlobReconciler } from '../../blobs/blob-reconciler.ts';
@@ -42,6 +43,8 @@ export interface DataPlane {
   readonly blobStore: Pick<ReplicatedBlobStore, 'isStamped' | 'open' | 'restamp' | 'retain' | 'store'>;
   /** For uploads that must be read to their end before they can be converted; emptied at each start. */
   readonly spoolDir: string;
+  /** The file system of the data directory. */
+  readonly disk?: { readonly space: DiskSpace | null } | undefined;
   /** For datasets that clients upload. */
   readonly tableLimits?: TableLimits | undefined;
   /** Data of other nodes or of S3. */

@@ -160,7 +160,7 @@ export class CollectStep {
     try {
       for await (const piece of (await blobs.open(blob)).read()) {
         signal.throwIfAborted();
-        await writeAll(handle, piece);
+        await writeAll(handle, path, piece, 'input');
       }
       await handle.close();
       return path;

@@ -91,7 +91,7 @@ async function write(
     for await (const piece of writeArrowFile(batches)) {
       bytes += piece.byteLength;
       if (bytes > bytesMax) throw new PolarisError('BLOB_TOO_LARGE', `it has more than ${bytesMax} bytes`);
-      await writeAll(handle, piece);
+      await writeAll(handle, path, piece);
       progressed();
     }
     return true;

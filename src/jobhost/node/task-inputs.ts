@@ -87,12 +87,13 @@ export class TaskInputs {
   async #write(number: number, { bytes, piece }: Reader): Promise<boolean> {
     const { spool } = this.#options;
     await mkdir(spool, { recursive: true, mode: 0o700 });
-    const file = await open(pieceFile(spool, number, piece), 'wx', 0o600);
+    const path = pieceFile(spool, number, piece);
+    const file = await open(path, 'wx', 0o600);
     try {
       for (let written = 0; written < INPUT_PIECE_BYTES; ) {
         const { value, done } = await bytes.next();
         if (done === true) return true;
-        await writeAll(file, value);
+        await writeAll(file, path, value, 'input');
         written += value.byteLength;
       }
       return false;

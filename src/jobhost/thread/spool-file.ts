@@ -9,6 +9,7 @@ import { dirname } from 'node:path';
 import type { RecordBatch, Schema } from 'apache-arrow';
 import { ArrowEncoder, type EncoderPosition, joinSmall } from '../../data/arrow/arrow-writer.ts';
 import { cutBatch } from '../../data/arrow/batch-cutter.ts';
+import { awaitRoomSync } from '../../store/disk-room.ts';
 
 /** A position in the file to truncate to. */
 export interface SpoolMark {
@@ -28,7 +29,12 @@ export class SpoolFile {
     this.#path = path;
     this.#file = openSync(path, 'wx', 0o600);
     this.#writing = ArrowEncoder.file(schema);
-    this.#write(this.#writing.start());
+    try {
+      this.#write(this.#writing.start());
+    } catch (thrown) {
+      this.discard();
+      throw thrown;
+    }
   }
 
   get bytes(): number {
@@ -63,6 +69,7 @@ export class SpoolFile {
 
   #write(chunks: readonly Uint8Array[]): void {
     for (const chunk of joinSmall(chunks)) {
+      awaitRoomSync(this.#path, chunk.byteLength);
       // With an explicit position, since the descriptor's own one is not moved by a rewind.
       for (let at = 0; at < chunk.byteLength; ) {
         const written = writeSync(this.#file, chunk, at, chunk.byteLength - at, this.#bytes);

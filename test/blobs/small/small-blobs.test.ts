@@ -2,6 +2,7 @@
  * Small blobs in a database of their own: the conformance suite, shared syncs, damage, and data of older versions.
  */
 import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readdir, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,6 +18,7 @@ import { SmallCopies } from '../../../src/blobs/small/small-copies.ts';
 import type { BlobStore } from '../../../src/blobs/store/blob-store.ts';
 import type { NodeApi } from '../../../src/daemon/interfaces/node-api.ts';
 import type { StateView } from '../../../src/state/model/views.ts';
+import { CANNOT_MOUNT, freeBytes, smallDisk } from '../../support/small-disk.ts';
 import { blobSuite } from '../store/conformance.ts';
 import { chunksOf, content, gather, hashOf } from '../store/content.ts';
 import { filesIn } from '../store/directory.ts';
@@ -100,6 +102,23 @@ test.skipIf(refusal !== null)('on a full disk, blobs can be read after any numbe
   } finally {
     await copies.close();
     unmount(disk);
+  }
+});
+
+test.skipIf(CANNOT_MOUNT)('a compaction returns the space of deleted blobs, and keeps the others', async () => {
+  const disk = smallDisk(24 * MIB);
+  const copies = new SmallCopies(join(disk, 'small-blobs'), SILENT);
+  try {
+    const garbage = Array.from({ length: 24 }, () => randomBytes(SMALL_BLOB_BYTES_MAX));
+    for (const blob of [SMALL, ...garbage]) await copies.put(hashOf(blob), blob, 1);
+    await copies.compact();
+    for (const blob of garbage) await copies.deleteBelow(hashOf(blob), 2);
+    expect(freeBytes(disk)).toBeLessThan(19 * MIB);
+    await copies.compact();
+    expect(freeBytes(disk)).toBeGreaterThan(23 * MIB);
+    expect(await copies.stat(HASH)).not.toBeNull();
+  } finally {
+    await copies.close();
   }
 });
 

@@ -219,7 +219,8 @@ describe('a full disk', () => {
     `is reported, leaves nothing, and writes succeed after a blob is deleted [${refusal ?? 'tmpfs'}]`,
     async () => {
       const place = join(dirname(directory), 'small');
-      mountSmall(place, 4_096);
+      // Half of it is reserved for a log.
+      mountSmall(place, 8_192);
       try {
         const small = await openFileBlobs(join(place, 'blobs'), { owner: 'n1' });
         const first = await put(small, content(81, PIECE));

@@ -1,0 +1,100 @@
+/**
+ * How a node shares a file system between its log and its data. The daemon and the simulator both decide by these functions.
+ *
+ * A node whose log cannot be written ends, and garbage is deleted only by entries of that log. So data leaves a reserve free.
+ * Other programs do not, and opening the log writes as well. So the node also owns a file of ballast, which it deletes for a start.
+ *
+ * Invariants: data never takes the reserve · the ballast has what the next start needs to open the log.
+ */
+import { GIB, KIB, MIB } from './units.ts';
+
+/** A file system, as an unprivileged process can use it. */
+export interface DiskSpace {
+  readonly totalBytes: number;
+  readonly freeBytes: number;
+}
+
+/** The entries between two snapshots, and the copy that LevelDB makes while it compacts them. */
+const RESERVE_BYTES_MIN = 128 * MIB;
+/** Twice the largest snapshot. */
+const RESERVE_BYTES_MAX = 512 * MIB;
+const RESERVE_SHARE = 1 / 20;
+/** With less room, garbage is not kept for minutes: a busy stream fills this in some ten seconds. */
+const TIGHT_BYTES = 1 * GIB;
+/** With less room, operators are warned. A share alone would warn of a large disk that has room for months. */
+const LOW_SHARE = 0.15;
+const LOW_BYTES_MAX = 10 * GIB;
+/** How long an unreferenced blob stays. A write that takes longer to name its blob stores it again. */
+const TIGHT_GRACE_MS = 30_000;
+const FULL_GRACE_MS = 1_000;
+/** LevelDB's default. */
+const WRITE_BUFFER_BYTES_MAX = 4 * MIB;
+/** The manifests, reports and marks that each start writes. */
+export const START_BYTES = 128 * KIB;
+
+/** What data leaves free for the log: at most half of a small disk. */
+export function reserveBytes({ totalBytes }: DiskSpace): number {
+  const wanted = Math.min(Math.max(totalBytes * RESERVE_SHARE, RESERVE_BYTES_MIN), RESERVE_BYTES_MAX);
+  return Math.floor(Math.min(wanted, totalBytes / 2));
+}
+
+/**
+ * `input` is the copy of stored rows that a task or Master is reading. It may take half of the reserve, because the rows that fill
+ * a disk are often dropped only after a job has read them.
+ */
+export type DiskUse = 'data' | 'input';
+
+/** Bytes that may still be written. */
+export function roomBytes(space: DiskSpace, use: DiskUse = 'data'): number {
+  const reserve = reserveBytes(space);
+  return Math.max(0, space.freeBytes - (use === 'data' ? reserve : Math.ceil(reserve / 2)));
+}
+
+/** Whether operators should act. */
+export function isLow(space: DiskSpace): boolean {
+  return roomBytes(space) < lowRoomBytes(space);
+}
+
+export function lowRoomBytes({ totalBytes }: DiskSpace): number {
+  return Math.floor(Math.min(totalBytes * LOW_SHARE, LOW_BYTES_MAX));
+}
+
+/** Whether garbage must be deleted early. Always on a small disk. */
+export function isTight(space: DiskSpace): boolean {
+  return roomBytes(space) < TIGHT_BYTES;
+}
+
+/** After how long without a reference a blob is condemned to make room; null while there is enough. */
+export function garbageGraceMs(space: DiskSpace): number | null {
+  if (!isTight(space)) return null;
+  return roomBytes(space) < reserveBytes(space) / 4 ? FULL_GRACE_MS : TIGHT_GRACE_MS;
+}
+
+/** What LevelDB collects in its write-ahead log before it writes a table. Some eight of these are on the disk at a time. */
+export function writeBufferBytes(space: DiskSpace): number {
+  return Math.min(Math.floor(reserveBytes(space) / 16), WRITE_BUFFER_BYTES_MAX);
+}
+
+/** Entries between two snapshots, at 1 KiB each, such that they fit into a quarter of the reserve. */
+export function logEntriesMax(space: DiskSpace): number {
+  return Math.max(1, Math.floor(reserveBytes(space) / 4 / KIB));
+}
+
+/**
+ * The size that the ballast should have. On a nearly full disk it takes half of what is left, so that the node can run, and can
+ * start again after its log has filled the other half.
+ *
+ * @param present its size now; it does not shrink while the node runs
+ * @param unsortedBytes write-ahead logs of LevelDB, which the next start writes again as tables
+ */
+export function ballastBytes(space: DiskSpace, present: number, unsortedBytes: number): number {
+  const wanted = START_BYTES + writeBufferBytes(space) + 2 * unsortedBytes;
+  const available = space.freeBytes + present;
+  return Math.max(present, Math.min(wanted, available, Math.ceil((available + START_BYTES) / 2)));
+}
+
+/** Task output takes a quarter of the room, and on a full disk enough of the reserve for the last failures. @param present its bytes now */
+export function outputBytesMax(space: DiskSpace, present: number): number {
+  const reserve = reserveBytes(space);
+  return Math.max((space.freeBytes + present - reserve) / 4, Math.min(reserve / 16, (space.freeBytes + present) / 4));
+}

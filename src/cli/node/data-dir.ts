@@ -1,0 +1,52 @@
+/**
+ * The first step of a start: the data directory, in an order that works on a full disk.
+ */
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { type DiskSpace, logEntriesMax } from '../../base/disk-space.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { NodeConfig } from '../../daemon/interfaces/env.ts';
+import { LOG_TAIL_ENTRIES, SNAPSHOT_EVERY_ENTRIES } from '../../daemon/replica/replica.ts';
+import { systemPrng } from '../../daemon/system-env.ts';
+import { endLeftoverHosts } from '../../jobhost/node/executor.ts';
+import { emptySpool } from '../../jobhost/protocol/spool-files.ts';
+import { dropBallast } from '../../store/ballast.ts';
+import { DiskWatch } from '../../store/disk-watch.ts';
+import { openLevelStore } from '../../store/level-store.ts';
+
+export interface DataDir extends Awaited<ReturnType<typeof openLevelStore>> {
+  readonly disk: DiskWatch;
+  /** Settings that keep the log within the reserve of a small disk. */
+  readonly compaction: Pick<NodeConfig, 'logTailEntries' | 'snapshotEveryEntries'>;
+}
+
+/**
+ * Locks the data directory and opens its log. The temporary files of the last process are removed before anything else is written.
+ *
+ * @throws PolarisError LOG_DAMAGED, DATA_DIR_BUSY or DISK_FAILED.
+ */
+export async function openDataDir(dataDir: string, log: Logger): Promise<DataDir> {
+  await dropBallast(dataDir);
+  const opened = await openLevelStore(dataDir, { prng: systemPrng });
+  await endLeftoverHosts(dataDir);
+  emptyUploadSpool(dataDir);
+  emptySpool(dataDir);
+  const disk = new DiskWatch(dataDir, log);
+  await disk.start();
+  return { ...opened, disk, compaction: compactionOn(disk.space) };
+}
+
+function compactionOn(space: DiskSpace | null): DataDir['compaction'] {
+  const entries = space === null ? SNAPSHOT_EVERY_ENTRIES : logEntriesMax(space);
+  if (entries >= SNAPSHOT_EVERY_ENTRIES) return {};
+  const logTailEntries = Math.ceil((LOG_TAIL_ENTRIES * entries) / SNAPSHOT_EVERY_ENTRIES);
+  return { snapshotEveryEntries: entries, logTailEntries };
+}
+
+/** Creates the folder for uploads and queries, without the files of the previous process. */
+export function emptyUploadSpool(dataDir: string): string {
+  const path = join(dataDir, 'spool');
+  rmSync(path, { recursive: true, force: true });
+  mkdirSync(path, { recursive: true, mode: 0o700 });
+  return path;
+}

@@ -1,0 +1,57 @@
+/**
+ * Ballast: the file `reserve` of a data directory, which holds the space that the next start needs.
+ *
+ * LevelDB writes while it opens a database, so a node could never start on a disk that another program has filled. A start deletes
+ * the file, opens the log, and writes the file again. It is not synced: the file system sets its blocks aside at the write, and
+ * what a power cut loses is written again.
+ */
+import { randomBytes } from 'node:crypto';
+import { appendFile, readdir, rm, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ballastBytes, type DiskSpace } from '../base/disk-space.ts';
+import { KIB } from '../base/units.ts';
+
+const NAME = 'reserve';
+/** The databases of a data directory. */
+const DATABASES = ['log', 'small-blobs'];
+/** Random, and larger than the blocks that ZFS and Btrfs compress by default. */
+const BLOCK_BYTES = 256 * KIB;
+
+/** Never rejects: a directory that cannot be used is reported when the log is opened. */
+export async function dropBallast(dataDir: string): Promise<void> {
+  await rm(join(dataDir, NAME), { force: true }).catch(() => {});
+}
+
+/** @throws errors of the file system; what was written until then stays. */
+export async function growBallast(dataDir: string, space: DiskSpace): Promise<void> {
+  const path = join(dataDir, NAME);
+  const present = await sizeOf(path);
+  const wanted = ballastBytes(space, present, await unsortedBytes(dataDir));
+  if (wanted === present) return;
+  const block = randomBytes(Math.min(BLOCK_BYTES, wanted - present));
+  for (let size = present; size < wanted; size += block.length) {
+    await appendFile(path, block.subarray(0, wanted - size), { mode: 0o600 });
+  }
+}
+
+async function unsortedBytes(dataDir: string): Promise<number> {
+  let sum = 0;
+  for (const database of DATABASES) sum += await writeAheadBytes(join(dataDir, database));
+  return sum;
+}
+
+/** Of the LevelDB in this directory: what it writes again as tables when it is opened. */
+export async function writeAheadBytes(directory: string): Promise<number> {
+  let sum = 0;
+  for (const name of await readdir(directory).catch(() => [])) {
+    if (name.endsWith('.log')) sum += await sizeOf(join(directory, name));
+  }
+  return sum;
+}
+
+function sizeOf(path: string): Promise<number> {
+  return stat(path).then(
+    ({ size }) => size,
+    () => 0,
+  );
+}

@@ -1,0 +1,90 @@
+/**
+ * Admission of data to a disk: each write of a blob or spool file first asks whether it leaves the reserve of the log
+ * (base/disk-space.ts).
+ *
+ * The file system is asked each time, since job hosts and other programs write to it as well. A write without room waits for the
+ * node to delete its garbage, which slows a producer down instead of failing it.
+ *
+ * Invariant: writes of one process that are in flight together leave the reserve together.
+ */
+import { type StatsFs, statfsSync } from 'node:fs';
+import { statfs } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type DiskSpace, type DiskUse, reserveBytes, roomBytes } from '../base/disk-space.ts';
+import { PolarisError } from '../base/errors.ts';
+import { MIB } from '../base/units.ts';
+
+/** Rows are dropped within a second, and their blobs deleted within two more. Half of the silence that a peer waits for. */
+const ROOM_WAIT_MS = 5_000;
+const ROOM_POLL_MS = 50;
+
+/** Totals of this process. Their difference may not be visible in the free space yet. */
+let admittedBytes = 0;
+let writtenBytes = 0;
+/** A write has waited in vain, and none was admitted since: the disk has no garbage, so the next ones are refused at once. */
+let isExhausted = false;
+
+/** Null if the file system does not tell, like some that FUSE mounts. */
+export function measureDisk(path: string): Promise<DiskSpace | null> {
+  return statfs(path).then(spaceOf, () => null);
+}
+
+function measureDiskSync(path: string): DiskSpace | null {
+  try {
+    return spaceOf(statfsSync(path));
+  } catch {
+    return null;
+  }
+}
+
+/** A disk without inodes is full as well, so the smaller of the two free shares counts. */
+export function spaceOf(stats: Pick<StatsFs, 'bavail' | 'blocks' | 'bsize' | 'ffree' | 'files'>): DiskSpace | null {
+  const { bavail, blocks, bsize, ffree, files } = stats;
+  if (blocks === 0) return null;
+  const freeBlocks = files === 0 ? bavail : Math.min(bavail, Math.floor((ffree / files) * blocks));
+  return { totalBytes: blocks * bsize, freeBytes: freeBlocks * bsize };
+}
+
+/** Runs a write of so many bytes to the existing file at `path`. @throws PolarisError BLOB_STORE_FULL, and errors of `write` */
+export async function withRoom<T>(
+  path: string,
+  bytes: number,
+  write: () => Promise<T>,
+  use: DiskUse = 'data',
+): Promise<T> {
+  for (let waitedMs = 0; ; waitedMs += ROOM_POLL_MS) {
+    const writtenBefore = writtenBytes;
+    const space = await measureDisk(path);
+    if (admits(space, admittedBytes - writtenBefore + bytes, use, waitedMs)) break;
+    await sleep(ROOM_POLL_MS);
+  }
+  admittedBytes += bytes;
+  try {
+    return await write();
+  } finally {
+    writtenBytes += bytes;
+  }
+}
+
+/** For a thread that writes synchronously. @throws PolarisError BLOB_STORE_FULL */
+export function awaitRoomSync(path: string, bytes: number): void {
+  for (let waitedMs = 0; !admits(measureDiskSync(path), bytes, 'data', waitedMs); waitedMs += ROOM_POLL_MS) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ROOM_POLL_MS);
+  }
+}
+
+/** False: the write may wait. @throws PolarisError BLOB_STORE_FULL when it has waited enough */
+function admits(space: DiskSpace | null, bytes: number, use: DiskUse, waitedMs: number): boolean {
+  if (space === null) return true;
+  if (bytes <= roomBytes(space, use)) {
+    if (use === 'data') isExhausted = false;
+    return true;
+  }
+  if (waitedMs < ROOM_WAIT_MS && !isExhausted) return false;
+  isExhausted = true;
+  const [free, reserve] = [space.freeBytes, reserveBytes(space)].map((size) => (size / MIB).toFixed(1));
+  throw new PolarisError(
+    'BLOB_STORE_FULL',
+    `the disk has no room for data: ${free} MiB are free, and ${reserve} MiB are reserved for the log`,
+  );
+}
