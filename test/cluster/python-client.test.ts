@@ -187,6 +187,10 @@ polaris.store("nested", nested)
 assert polaris.load("nested") == nested, polaris.load("nested")
 polaris.append("exact", nested)
 assert [row for _, row in polaris.rows("exact")] == nested
+plan = polaris.request("POST", "/v1/query/plan", {"sql": "SELECT id, text FROM rows"})["plan"]
+del plan["kind"]
+followed = list(polaris.follow(polaris.submit("query", input="rows", metadata=plan)["id"]))
+assert followed == [{"id": row["id"], "text": row["text"]} for row in rows], followed
 `);
 });
 
