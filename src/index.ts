@@ -24,7 +24,7 @@ export type {
 export type { NamespaceJson } from './api/namespaces.ts';
 export type { OutputLineJson } from './api/output-lines.ts';
 export type { PartitionJson } from './api/partitions.ts';
-export type { AppendJson, StreamJson } from './api/streams.ts';
+export type { AppendJson, ColumnChangeJson, StreamJson } from './api/streams.ts';
 export type { TokenJson } from './api/tokens.ts';
 export { type ErrorCode, PolarisError } from './base/errors.ts';
 export type { Json } from './base/types.ts';
@@ -74,6 +74,7 @@ export type {
   ReadRowsOptions,
   RetentionChanges,
   RowsContent,
+  StreamChanges,
   StreamRows,
   Streams,
 } from './client/streams.ts';

@@ -4,7 +4,7 @@
 import { type Data, DataType, Vector } from 'apache-arrow';
 import { valuesOf } from '../../src/data/arrow/column-values.ts';
 import { excerpt } from '../../src/data/text/text-cells.ts';
-import { EVENT_TIME_MS_MAX, isTimeType, looksLikeSeconds, timeReader } from '../../src/data/windows/window-columns.ts';
+import { EVENT_TIME_MS_MAX, isTimeType, numberAsTime, timeReader } from '../../src/data/windows/window-columns.ts';
 
 const YEAR_FIRST = /^(?<year>\d{4})[-/.](?<month>\d\d?)[-/.](?<day>\d\d?)/;
 /** Only with dots is the day known to come first. */
@@ -40,9 +40,7 @@ function readerOf(column: Data, unit: TimeUnit | undefined): (row: number) => nu
 function millisecondsOf(time: number, unit: TimeUnit | undefined): number {
   if (unit === undefined && isSerialDate(time))
     throw new Error(`the time ${time} looks like the day number of a spreadsheet: format the column as dates`);
-  if (unit === undefined && looksLikeSeconds(time))
-    throw new Error(`the time ${time} looks like seconds since 1970: set timeUnit to "s", or to "ms" if it is not`);
-  return Math.floor(unit === 's' ? time * 1_000 : time);
+  return numberAsTime(time, unit);
 }
 
 /** Days since 1900 with the time as their fraction, for the years 1954 to 2119. As milliseconds, all would be in one minute of 1970. */

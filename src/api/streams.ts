@@ -2,6 +2,7 @@
  * JSON of streams, as the HTTP API sends it.
  */
 import type { Handle } from '../base/handle.ts';
+import type { ColumnType } from '../state/model/stream-types.ts';
 
 export interface StreamJson {
   readonly name: string;
@@ -15,8 +16,10 @@ export interface StreamJson {
   readonly end: number;
   /** Size of the rows that are left, as they are stored. */
   readonly bytes: number;
-  /** Of the blob with the last rows, which has the columns; null before the first append. */
+  /** Of the blob with the last rows; null before the first append. With `columnChanges` it has the columns of the stream. */
   readonly handle: Handle | null;
+  /** Columns that were added or widened, oldest first. Absent: none. */
+  readonly columnChanges?: readonly ColumnChangeJson[];
   /** Older rows are dropped; null: no limit. */
   readonly maxAgeMs: number | null;
   /** Beyond this size, the oldest rows are dropped; null: no limit. */
@@ -27,6 +30,13 @@ export interface StreamJson {
   readonly readers: readonly StreamReaderJson[];
   /** Who needs the earliest row, and keeps it from being dropped; null if there is none. */
   readonly neededBy: { readonly what: 'job' | 'reader'; readonly name: string; readonly from: number } | null;
+}
+
+export interface ColumnChangeJson {
+  readonly name: string;
+  readonly type: ColumnType;
+  /** The end of the stream at that time. */
+  readonly row: number;
 }
 
 export interface StreamReaderJson {

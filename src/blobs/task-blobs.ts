@@ -72,12 +72,13 @@ async function* rows(
   parts: readonly BlobRows[],
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  const [{ writeArrowStream }, { joinBatches }] = await Promise.all([
+  const [{ writeArrowStream }, { joinBatches }, { withColumnRules }] = await Promise.all([
     import('../data/arrow/arrow-stream.ts'),
     import('../data/arrow/batch-joiner.ts'),
+    import('../data/changed-columns.ts'),
   ]);
   const batches = async function* (): BatchSource {
-    for (const part of parts) yield* batchesOf(blobStore, part, signal);
+    for (const part of parts) yield* withColumnRules(batchesOf(blobStore, part, signal), part.columns);
   };
   // The parts of a stream may have one row each.
   yield* writeArrowStream(parts.length > 1 ? joinBatches(batches()) : batches());

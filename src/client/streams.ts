@@ -5,9 +5,9 @@
  * the row that comes next.
  */
 import type { IncomingHttpHeaders } from 'node:http';
-import type { RecordBatch } from 'apache-arrow';
+import type { RecordBatch, Schema } from 'apache-arrow';
 import { MEDIA_TYPES } from '../api/media-types.ts';
-import type { AppendJson, StreamJson } from '../api/streams.ts';
+import type { AppendJson, ColumnChangeJson, StreamJson } from '../api/streams.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { ReadOptions } from './datasets.ts';
 import { ReaderOffset } from './reader-offset.ts';
@@ -28,6 +28,11 @@ export interface RetentionChanges {
   readonly maxAgeMs?: number | null;
   /** As they are stored. Null: no limit. */
   readonly maxBytes?: number | null;
+}
+
+export interface StreamChanges extends RetentionChanges {
+  /** Columns to add, which are null in earlier rows, or to widen: numbers to `float64`, numbers and booleans to `utf8`. */
+  readonly addColumns?: readonly Pick<ColumnChangeJson, 'name' | 'type'>[];
 }
 
 export interface ReadRowsOptions extends ReadOptions {
@@ -158,7 +163,7 @@ export class Streams {
    * const { body } = await client.streams.get('orders', { accept: 'text/csv', from: 100 });
    * ```
    *
-   * @throws PolarisError as `read`, NOT_ACCEPTABLE
+   * @throws PolarisError as `read`, NOT_ACCEPTABLE; `body` throws BAD_SCHEMA if the columns change, except in JSON lines
    */
   async get(name: string, given: GetRowsOptions = {}): Promise<RowsContent> {
     const { accept = MEDIA_TYPES.arrow, autoCommit = true, ...options } = given;
@@ -168,7 +173,10 @@ export class Streams {
       return { ...(await this.#download(name, options, accept)), commit };
     }
     // Only an Arrow stream has heartbeats while no rows arrive, and only this side knows what was read.
-    const { formatFor } = await import('../data/formats.ts');
+    const [{ formatFor }, { sameSchema }] = await Promise.all([
+      import('../data/formats.ts'),
+      import('../data/arrow/table-schema.ts'),
+    ]);
     const { name: format, write, mediaTypes } = formatFor(accept);
     if (write === null) throw new PolarisError('NOT_ACCEPTABLE', `${format} can be read but not written`);
     const isIncremental = options.follow === true && INCREMENTAL_FORMATS.includes(format);
@@ -176,8 +184,17 @@ export class Streams {
     let next = await batches.next();
     let end: number | null = null;
     const all = async function* (): AsyncGenerator<RecordBatch> {
+      let schema: Schema | undefined;
       for (; next.done !== true; next = await batches.next()) {
         const { batch } = next.value;
+        schema ??= batch.schema;
+        if (format !== 'jsonl' && !sameSchema(schema, batch.schema)) {
+          const advice = `${format} cannot change them midway: read again, or as JSON lines`;
+          throw new PolarisError(
+            'BAD_SCHEMA',
+            `stream "${name}" has other columns from row ${next.value.start} on, and ${advice}`,
+          );
+        }
         end = next.value.end;
         yield batch;
         if (!isIncremental) continue;
@@ -229,15 +246,15 @@ export class Streams {
   }
 
   /**
-   * Changes how long rows are kept, and creates the stream if there is none.
+   * Changes how long rows are kept, adds or widens columns, and creates the stream if there is none.
    *
    * ```ts
-   * await client.streams.set('orders', { maxAgeMs: 7 * 86_400_000 });
+   * await client.streams.set('orders', { maxAgeMs: 7 * 86_400_000, addColumns: [{ name: 'coupon', type: 'utf8' }] });
    * ```
    *
-   * @throws PolarisError NAME_TAKEN
+   * @throws PolarisError NAME_TAKEN, BAD_SCHEMA for a type that is not wider, STREAM_SEALED
    */
-  set(name: string, changes: RetentionChanges = {}): Promise<StreamJson> {
+  set(name: string, changes: StreamChanges = {}): Promise<StreamJson> {
     return this.#context.call({ method: 'PATCH', path: pathOf(name), body: changes });
   }
 

@@ -225,7 +225,8 @@ function checkOutputs(job: JobView): void {
   let before = job.spec.start;
   for (const output of outputs) {
     assert(before <= output.start && output.start < output.end, 'outputs are sorted and not empty');
-    assert(output.handle.schema === schema?.schema, 'the outputs of a job have one schema');
+    const mayDiffer = job.partitions !== null && job.spec.stream !== undefined;
+    assert(mayDiffer || output.handle.schema === schema?.schema, 'the outputs of a job have one schema');
     assert(covers(acknowledged, output), 'the points of an output are covered, or were lost by the sink');
     const isKnown = job.uncertain.every(({ start, end }) => end <= output.start || output.end <= start);
     assert(isKnown, 'uncertain points have no outputs');

@@ -37,7 +37,7 @@ import {
   stampedOutputs,
   workerLabels,
 } from '../state/codec/log-shapes.ts';
-import { STREAMS_SINCE, slice } from '../state/codec/stream-shapes.ts';
+import { columnRules, STREAMS_SINCE, slice } from '../state/codec/stream-shapes.ts';
 import type { BrokenType } from '../state/model/job-type.ts';
 import type { Offer, StageCheckpoint, StampedCheckpoint, Tolerance } from '../state/model/job-types.ts';
 import { isTolerance } from '../state/model/options.ts';
@@ -157,6 +157,7 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   slices: since(STREAMS_SINCE, optional(list(struct<Slice>(slice), CHUNKS_MAX)), undefined),
   partitions: partitionCount,
   routing,
+  columns: columnRules,
 };
 
 /** Before version 2, each order had all its fields. */
@@ -180,6 +181,7 @@ const singleOrders = list(
     slices: ofTask.slices,
     partitions: ofTask.partitions,
     routing: ofTask.routing,
+    columns: ofTask.columns,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );

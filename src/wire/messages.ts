@@ -18,7 +18,7 @@ import type {
 import type { RaftMessage, SnapshotMeta } from '../raft/types.ts';
 import type { BrokenType } from '../state/model/job-type.ts';
 import type { JobOptions, Offer, StageCheckpoint, StampedCheckpoint, StampedOutput } from '../state/model/job-types.ts';
-import type { Slice } from '../state/model/stream-types.ts';
+import type { ColumnRule, Slice } from '../state/model/stream-types.ts';
 import type { Formation } from '../store/types.ts';
 import type { OwnerMessage, PartitionOrder } from './partition-messages.ts';
 
@@ -48,6 +48,8 @@ export interface TaskOrder {
   readonly points?: Uint8Array;
   /** Where the rows of the points from the cursor on are, for a job that works a stream. Absent: in `input`, if there is one. */
   readonly slices?: readonly Slice[];
+  /** How the task gets the columns of that stream that were added or widened. Absent: there are none. */
+  readonly columns?: readonly ColumnRule[];
   /** Number of partitions that apply what the task emits. Absent: the job has none. */
   readonly partitions?: number;
   /** As in the specification of the job. */

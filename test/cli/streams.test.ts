@@ -119,6 +119,9 @@ test('streams are created, listed and removed', async () => {
     exit: 2,
     stderr: expect.stringContaining('--max-bytes'),
   });
+  await stream('set log --add-column a:b:int64 --add-column c:bool');
+  expect((await stream('set log --add-column c:utf8')).stdout).toMatch(/column +"c" is utf8 since row 0/);
+  expect(await stream('set log --add-column c')).toMatchObject({ exit: 2 });
   expect((await stream('rm log')).stdout).toBe('log removed\n');
   expect(await stream('get log')).toMatchObject({
     exit: 1,

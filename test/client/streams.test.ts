@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { DataCluster } from '../blobs/cluster/cluster.ts';
@@ -137,4 +138,30 @@ describe('read', () => {
     expect(await numbersOf({ reader: 'mail' })).toEqual([3]);
     expect(await numbersOf({ reader: 'mail' })).toEqual([]);
   });
+});
+
+test('producers and followers go on when columns are added and widened; CSV ends in front of them', async () => {
+  const { streams } = client;
+  await streams.append('orders', { price: [1n] });
+  const rows = streams.read('orders', { follow: true });
+  await rows.next();
+  const [lines, csv] = await Promise.all(
+    ['application/x-ndjson', 'text/csv'].map((accept, at) =>
+      streams.get('orders', { accept, follow: true, reader: `r${at}` }),
+    ),
+  );
+  const addColumns = [
+    { name: 'price', type: 'float64' },
+    { name: 'coupon', type: 'utf8' },
+  ] as const;
+  await streams.set('orders', { addColumns });
+  await streams.append('orders', { price: [2n] });
+  await streams.seal('orders');
+  expect((await rows.next()).value?.batch.get(0)?.toJSON()).toEqual({ price: 2, coupon: null });
+  await rows.return();
+  expect(await text(lines!.body)).toMatch(/^{"price":1.*}\n{"price":2,"coupon":null}\n$/);
+  await expect(text(csv!.body)).rejects.toMatchObject({ code: 'BAD_SCHEMA' });
+  const { readers } = await streams.info('orders');
+  expect(readers[0]).toEqual({ name: 'r0', row: 2 });
+  expect(readers[1]?.row).toBeLessThan(2);
 });

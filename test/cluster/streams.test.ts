@@ -34,6 +34,36 @@ async function follow(client: PolarisClient): Promise<string[]> {
   return lines;
 }
 
+test('open jobs go on when columns are added and widened, and a new job gets all rows with them', async () => {
+  const client = clientOf('n1');
+  const append = (row: string) =>
+    client.streams.appendFile('sales', Buffer.from(row), { contentType: 'application/json' });
+  const echo = { name: 'exec', input: 'sales', metadata: { command: ['cat'], stdin: 'jsonl' } };
+  const printed = async (id: string) => {
+    expect(await client.wait(id)).toMatchObject({ state: 'done' });
+    const texts: string[] = [];
+    for await (const { text } of client.logs(id)) texts.push(text);
+    return texts.sort();
+  };
+  await append('{"key":"a","time":0,"value":1}');
+  const early = await client.submit(echo);
+  const sums = await client.submit({ name: 'window-sums', input: 'sales', metadata: { seconds: 60 } });
+  const addColumns = [
+    { name: 'value', type: 'float64' },
+    { name: 'coupon', type: 'utf8' },
+  ] as const;
+  await client.streams.set('sales', { addColumns });
+  await append('{"key":"a","time":1,"value":2.5,"coupon":"spring"}');
+  const late = await client.submit(echo);
+  await client.streams.seal('sales');
+
+  const rows = ['{"key":"a","time":0,"value":1', '{"key":"a","time":1,"value":2.5'];
+  expect(await printed(early.id)).toEqual([`${rows[0]}}`, `${rows[1]}}`]);
+  expect(await printed(late.id)).toEqual([`${rows[0]},"coupon":null}`, `${rows[1]},"coupon":"spring"}`]);
+  await client.wait(sums.id);
+  expect((await client.results.load(sums.id)).get(0)?.sum).toBe(3.5);
+});
+
 test('each row is in the stream once, is followed once and worked once, although the leader is killed', async () => {
   const { cluster } = shared();
   const client = clientOf('n1');

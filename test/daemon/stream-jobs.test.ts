@@ -27,6 +27,26 @@ function append(bench: LeaderBench, rows: number, answers: Result<readonly Appen
   bench.leader.appends.add({ stream: 'lines', handle, stamp, appends }, (result) => answers.push(result));
 }
 
+test('a task ends where a column was widened, and only the later one gets the new type', () => {
+  const bench = streaming();
+  const groupOf = (schema: string) => {
+    const stamp = bench.pen.table.appliedIndex;
+    const appends = [{ producer: null, sequence: 0, rows: 2 }];
+    return { stream: 'lines', handle: { ...handleOf(stamp, schema), rows: 2 }, stamp, appends };
+  };
+  const [from, to] = ['a'.repeat(16), 'b'.repeat(16)];
+  bench.pen.apply({ kind: 'append-rows', groups: [groupOf(from)] });
+  const columns = { from, to, changes: [{ name: 'n', type: 'float64', isNew: false }] } as const;
+  bench.pen.apply({ kind: 'set-stream', name: 'lines', changes: {}, create: false, seal: false, columns });
+  bench.leader.appends.add(groupOf(to), () => {});
+  bench.run();
+  const orders = bench.take('leases').flatMap(({ orders }) => orders);
+  expect(orders.map(({ start, end, columns }) => [start, end, columns])).toEqual([
+    [0, 2, undefined],
+    [2, 4, [{ name: 'n', type: 'float64' }]],
+  ]);
+});
+
 test('a task with the new rows is granted by the entry behind them, and its order names their blobs', () => {
   const bench = streaming();
   expect(bench.leader.blockedReason(jobId(1))).toBe('waits for rows');

@@ -46,7 +46,7 @@ export class StreamChecker {
   }
 
   /** A worker gets a task: its order names the blobs of all rows. */
-  ordered({ epoch, job, cursor, end, slices }: TaskOrder): void {
+  ordered({ epoch, job, cursor, end, slices, columns }: TaskOrder): void {
     if (slices === undefined) return;
     let reached = cursor;
     for (const slice of slices) {
@@ -54,6 +54,11 @@ export class StreamChecker {
       reached = slice.end;
     }
     expectThat(reached === end, () => `the order ${epoch} of job ${job} lacks the blob of row ${reached}`);
+    const isMixed = new Set(slices.map(({ handle }) => handle.schema)).size > 1;
+    expectThat(
+      !isMixed || columns !== undefined,
+      () => `the order ${epoch} of job ${job} has blobs with different columns, and no rules`,
+    );
   }
 
   holds(hash: BlobHash): boolean {

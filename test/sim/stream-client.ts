@@ -1,6 +1,6 @@
 /**
- * StreamClient: producers that append to one stream and repeat what was not answered, jobs that work its rows, a reader, and
- * limits that drop rows, during the faults.
+ * StreamClient: producers that append to one stream and repeat what was not answered, jobs that work its rows, a reader,
+ * changes of columns, and limits that drop rows, during the faults.
  *
  * Invariant: after `stop`, once it is not busy, each append that was begun is in the stream, and the stream is sealed. So its jobs
  * must end.
@@ -10,9 +10,15 @@ import type { Handle } from '../../src/base/handle.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { LogIndex } from '../../src/base/types.ts';
 import type { Result, StreamChange } from '../../src/daemon/interfaces/node-api.ts';
+import { COLUMN_CHANGES_SINCE } from '../../src/state/codec/stream-shapes.ts';
 import type { JobSpec } from '../../src/state/model/job-types.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
-import { type AppendOutcome, OPEN_END, type StreamView } from '../../src/state/model/stream-types.ts';
+import {
+  type AppendOutcome,
+  OPEN_END,
+  type SchemaChange,
+  type StreamView,
+} from '../../src/state/model/stream-types.ts';
 import type { Client } from './clients.ts';
 import type { StreamPlan } from './workload.ts';
 import type { World } from './world.ts';
@@ -115,7 +121,8 @@ export class StreamClient {
   #send(producer: string, sequence: number, rows: number, done: (code: string) => void): void {
     const { world, client } = this.#options;
     const append = { producer, sequence, rows };
-    this.#store(rows, (handle, stamp) => {
+    const schema = world.auditor.table.stream(STREAM)?.schema ?? SCHEMA;
+    this.#store(rows, schema, (handle, stamp) => {
       if (stamp === null) return done('TOO_FEW_COPIES');
       const group = { stream: STREAM, handle, stamp, appends: [append] };
       client.call<readonly AppendOutcome[]>(
@@ -131,12 +138,12 @@ export class StreamClient {
   }
 
   /** `stamp` is null when too few voters could be reached. */
-  #store(rows: number, done: (handle: Handle, stamp: LogIndex | null) => void): void {
+  #store(rows: number, schema: string, done: (handle: Handle, stamp: LogIndex | null) => void): void {
     const { world, prng } = this.#options;
     const hash = `beef${(++this.#blobCount).toString(16)}`.padStart(64, '0');
     const voters = [...world.nodes.values()].filter(({ plan }) => plan.config.role === 'voter');
     const entrance = voters[prng.integer(0, voters.length)]?.plan.config.id ?? '';
-    const handle = { hash, bytes: ROW_BYTES * rows, rows, schema: SCHEMA };
+    const handle = { hash, bytes: ROW_BYTES * rows, rows, schema };
     world.blobStores.store(entrance, hash, (stored) => done(handle, stored?.stamp ?? null));
   }
 
@@ -155,7 +162,16 @@ export class StreamClient {
     if (random < 0.8) return this.#set({ kind: 'set-reader', name: STREAM, reader: READER, position: null });
     // A few appends, so that rows are dropped as soon as no job needs them.
     const maxBytes = prng.chance(0.8) ? prng.integer(1, 4 * ROWS_MAX) * ROW_BYTES : null;
-    this.#set({ kind: 'set-stream', name: STREAM, changes: { maxBytes }, create: false, seal: false });
+    const mayChange = random >= 0.9 && world.auditor.table.protocol >= COLUMN_CHANGES_SINCE;
+    const columns = mayChange && { columns: this.#nextColumns(stream, random < 0.95) };
+    this.#set({ kind: 'set-stream', name: STREAM, changes: { maxBytes }, create: false, seal: false, ...columns });
+  }
+
+  /** Adds or widens a column, while appends with the former columns are under way. */
+  #nextColumns({ schema, columnChanges }: StreamView, isNew: boolean): SchemaChange {
+    const name = `column-${columnChanges.length}`;
+    const to = String(columnChanges.length).padStart(SCHEMA.length, '0');
+    return { from: schema ?? SCHEMA, to, changes: [{ name, type: 'utf8', isNew }] };
   }
 
   #set(change: StreamChange, done: (code: string) => void = () => {}): void {
@@ -185,7 +201,7 @@ export class StreamClient {
     const [first, last] = [chunks[from], chunks[Math.min(chunks.length - 1, from + prng.integer(1, 5))]];
     if (first === undefined || last === undefined || first === last) return;
     const [start, end] = [first.start, last.end];
-    this.#store(end - start, (handle, stamp) => {
+    this.#store(end - start, first.handle.schema, (handle, stamp) => {
       if (stamp !== null) this.#set({ kind: 'merge-chunks', name: STREAM, stream: id, start, end, handle, stamp });
     });
   }

@@ -1,8 +1,9 @@
 /**
  * polaris stream list|show|set|seal|rm
  */
-import type { StreamJson } from '../../api/streams.ts';
+import type { ColumnChangeJson, StreamJson } from '../../api/streams.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { COLUMN_TYPES } from '../../state/model/stream-types.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -49,7 +50,7 @@ export const streamSeal = command(
 
 export const streamSet: CliCommand = {
   command: 'set <name>',
-  describe: 'Change how long rows are kept; creates the stream if there is none',
+  describe: 'Change how long rows are kept, or add columns; creates the stream if there is none',
   build: (parser) =>
     parser
       .positional('name', NAME)
@@ -60,15 +61,27 @@ export const streamSet: CliCommand = {
           requiresArg: true,
           describe: `Drop the oldest rows beyond this size, or ${NONE}`,
         },
+        'add-column': {
+          type: 'string',
+          array: true,
+          nargs: 1,
+          describe: `Add or widen a column: NAME:${COLUMN_TYPES.join('|')}; repeatable`,
+        },
         ...outputOption(),
         ...settingOptions(CLIENT_KEYS),
       })
-      .example('$0 stream set log --max-age 7d --max-bytes 10e9', 'a week, and 10 GB at most'),
+      .example('$0 stream set log --max-age 7d --max-bytes 10e9', 'a week, and 10 GB at most')
+      .example('$0 stream set orders --add-column coupon:utf8', 'a column that is null in earlier rows'),
   async run(io, args) {
     const name = positionalOf(args, 'name');
     const maxAgeMs = limitOf(args, 'max-age', () => durationOf(args, 'max-age'));
     const maxBytes = limitOf(args, 'max-bytes', () => bytesOf(args));
-    const changes = { ...(maxAgeMs !== undefined && { maxAgeMs }), ...(maxBytes !== undefined && { maxBytes }) };
+    const addColumns = ((args['add-column'] ?? []) as readonly string[]).map(columnOf);
+    const changes = {
+      ...(addColumns.length > 0 && { addColumns }),
+      ...(maxAgeMs !== undefined && { maxAgeMs }),
+      ...(maxBytes !== undefined && { maxBytes }),
+    };
     return print(io, args, await (await clientOf(io, args)).streams.set(name, changes));
   },
 };
@@ -111,6 +124,13 @@ function limitOf(args: CliArguments, name: string, value: () => number | null): 
   return text === NONE ? null : value();
 }
 
+function columnOf(text: string): Pick<ColumnChangeJson, 'name' | 'type'> {
+  const colon = text.lastIndexOf(':');
+  const type = COLUMN_TYPES.find((known) => known === text.slice(colon + 1));
+  if (colon > 0 && type !== undefined) return { name: text.slice(0, colon), type };
+  throw new PolarisError('USAGE', `--add-column must be NAME:${COLUMN_TYPES.join('|')}, not "${text}"`);
+}
+
 function bytesOf(args: CliArguments): number {
   const text = textOf(args, 'max-bytes') ?? '';
   const bytes = parseInteger(text);
@@ -138,6 +158,9 @@ function fieldsOf(stream: StreamJson): readonly (readonly [string, string])[] {
     ['max age', maxAgeMs === null ? NONE : renderSeconds(maxAgeMs / 1_000)],
     ['max size', maxBytes === null ? NONE : renderBytes(maxBytes)],
     ['needed by', neededBy === null ? '-' : `${neededBy.what} ${neededBy.name}, from row ${neededBy.from}`],
+    ...(stream.columnChanges ?? []).map(
+      (one) => ['column', `${JSON.stringify(one.name)} is ${one.type} since row ${one.row}`] as const,
+    ),
     ...jobs.map((job) => ['job', job] as const),
     ...readers.map((reader) => ['reader', `${reader.name}, at row ${reader.row}`] as const),
   ];

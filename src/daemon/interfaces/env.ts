@@ -23,6 +23,7 @@ import type {
   StampedOutput,
   StartPlan,
 } from '../../state/model/job-types.ts';
+import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { Store } from '../../store/types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
@@ -139,6 +140,8 @@ export interface BlobRows {
   readonly handle: Handle;
   readonly start: number;
   readonly end: number;
+  /** For rows of a stream whose columns have changed. */
+  readonly columns?: readonly ColumnRule[] | undefined;
 }
 
 /** How job hosts access the blobs of their node. */

@@ -16,7 +16,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { KEEP_ALIVES_PER_TTL, WORKERS_MAX } from '../../base/limits.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import type { Address, Incarnation, JobId, LogIndex, NodeId } from '../../base/types.ts';
-import { STREAMS_SINCE } from '../../state/codec/stream-shapes.ts';
+import { COLUMN_CHANGES_SINCE, STREAMS_SINCE } from '../../state/codec/stream-shapes.ts';
 import type { Command, Outcome, StateEvent } from '../../state/model/commands.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { PARTITIONS_SINCE } from '../../state/model/partition-types.ts';
@@ -212,6 +212,11 @@ export class Leader {
     return this.#collector.isBehind(job) || this.#partitions.isBehind(job);
   }
 
+  #hasChangedColumns({ stream, namespace, inputName }: JobSpec): boolean {
+    if (stream === undefined || inputName === null) return false;
+    return (this.#options.table.stream(qualified(namespace, inputName))?.columnChanges.length ?? 0) > 0;
+  }
+
   /** Whether the build of the worker knows what the job asks for. */
   #understands(worker: NodeId, spec: JobSpec): boolean {
     const { stream, options, partitions } = spec;
@@ -220,6 +225,7 @@ export class Leader {
     if (isRunner(worker)) return !options.dryRun && stream === undefined && partitions === undefined;
     const protocol = this.#options.protocolOf(worker) ?? 0;
     if (protocol < (spec.workerProtocol ?? 0)) return false;
+    if (protocol < COLUMN_CHANGES_SINCE && this.#hasChangedColumns(spec)) return false;
     if (partitions !== undefined) return protocol >= PARTITIONS_SINCE;
     if (options.checkpoints !== null) return protocol >= CHECKPOINTS_SINCE;
     return (!options.dryRun || protocol >= DRY_RUNS_SINCE) && (stream === undefined || protocol >= STREAMS_SINCE);

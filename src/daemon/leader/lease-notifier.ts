@@ -11,9 +11,9 @@ import { MIB } from '../../base/units.ts';
 import type { Controls, JobOptions } from '../../state/model/job-types.ts';
 import { encodeRuns, selectionOf } from '../../state/model/selection.ts';
 import { isOutdated } from '../../state/model/spec-changes.ts';
-import type { Slice } from '../../state/model/stream-types.ts';
 import type { JobView, StateView, Task } from '../../state/model/views.ts';
 import { qualified } from '../../state/namespaces/namespace.ts';
+import { COLUMN_NAME_BYTES_MAX, rulesOfTask } from '../../state/streams/column-rules.ts';
 import { slicesOf } from '../../state/streams/slices.ts';
 import type { LeaderMessage, TaskOrder } from '../../wire/messages.ts';
 import type { Session } from './session-table.ts';
@@ -110,9 +110,9 @@ export class LeaseNotifier {
           isIncomplete = true;
           continue;
         }
-        const slices = slicesFor(table, job, task);
-        orders.push({ ...orderOf(job, task, this.#options.pointsMax(task)), ...(slices !== null && { slices }) });
-        bytes += SLICE_BYTES * (slices?.length ?? 0);
+        const rows = streamRowsFor(table, job, task);
+        orders.push({ ...orderOf(job, task, this.#options.pointsMax(task)), ...rows });
+        bytes += SLICE_BYTES * (rows?.slices?.length ?? 0) + COLUMN_NAME_BYTES_MAX * (rows?.columns?.length ?? 0);
         // Others have the metadata once for orders that follow each other.
         if (isOld || job !== last) bytes += orderBytes(job);
         bytes += orders.at(-1)?.points?.length ?? 0;
@@ -159,10 +159,15 @@ export function orderBytes({ spec }: JobView): number {
 }
 
 /** The rows that a task still needs; null if its job works no stream. */
-function slicesFor(table: StateView, { spec }: JobView, { cursor, end }: Task): readonly Slice[] | null {
+function streamRowsFor(
+  table: StateView,
+  { spec }: JobView,
+  { cursor, end }: Task,
+): Pick<TaskOrder, 'slices' | 'columns'> | null {
   if (spec.stream === undefined || spec.inputName === null) return null;
   const stream = table.stream(qualified(spec.namespace, spec.inputName));
-  return slicesOf(stream?.chunks ?? [], { start: cursor, end });
+  const columns = rulesOfTask(stream?.columnChanges ?? [], spec.columnChangeCount ?? 0, end);
+  return { slices: slicesOf(stream?.chunks ?? [], { start: cursor, end }), ...(columns.length > 0 && { columns }) };
 }
 
 /** By the controls of a job: its options with the present rate. The same object for all orders, which then share it. */

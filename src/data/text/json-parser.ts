@@ -27,12 +27,31 @@ export function parseJson(text: string): Json {
   }
 }
 
+/** A number whose fraction is zero or that has an exponent, or text that looks so. */
+const MAY_BE_WHOLE_FLOAT = /\d(?:\.0+(?!\d)|[eE][+-]?\d)/;
+
+/**
+ * Like `parseJson`, to infer types: a number that is written as a float, such as `10.0`, is one with a fraction. Null if the text
+ * has no such number.
+ */
+export function parseForTypes(text: string): Json | null {
+  if (!MAY_BE_WHOLE_FLOAT.test(text)) return null;
+  try {
+    return new JsonParser(text, () => 0.5).whole();
+  } catch {
+    // Nested more deeply than any column, which the caller finds out and explains.
+    return null;
+  }
+}
+
 class JsonParser {
   readonly #text: string;
+  readonly #floatOf: (text: string) => number;
   #at = 0;
 
-  constructor(text: string) {
+  constructor(text: string, floatOf: (text: string) => number = Number) {
     this.#text = text;
+    this.#floatOf = floatOf;
   }
 
   whole(): Json {
@@ -133,8 +152,9 @@ class JsonParser {
     const found = this.#match(NUMBER);
     if (found === null) throw new SyntaxError('a value is missing');
     const [text, fraction, exponent] = found;
+    if (fraction !== undefined || exponent !== undefined) return this.#floatOf(text);
     const number = Number(text);
-    if (fraction !== undefined || exponent !== undefined || Number.isSafeInteger(number)) return number;
+    if (Number.isSafeInteger(number)) return number;
     if (text.length > INTEGER_DIGITS_MAX)
       throw new SyntaxError(`an integer has more than ${INTEGER_DIGITS_MAX} digits`);
     return BigInt(text);

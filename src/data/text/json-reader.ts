@@ -14,7 +14,16 @@ import type { Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
 import { peekLines, readElements } from './json-elements.ts';
-import { entriesOf, isObject, type Json, type JsonObject, keysOf, parseJson, propertyOf } from './json-parser.ts';
+import {
+  entriesOf,
+  isObject,
+  type Json,
+  type JsonObject,
+  keysOf,
+  parseForTypes,
+  parseJson,
+  propertyOf,
+} from './json-parser.ts';
 import { jsonText, mergeShapes, type Shape, ShapeError, shapeOf, shapeType, toValue } from './json-shapes.ts';
 import { LateTypeError } from './late-type.ts';
 import { readLines, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
@@ -28,6 +37,10 @@ import {
   parseCell,
   typesHint,
 } from './text-cells.ts';
+
+interface JsonRow extends Row<JsonObject> {
+  readonly text: string;
+}
 
 /** What the values of each column are. */
 export type JsonShapes = ReadonlyMap<string, Shape>;
@@ -48,14 +61,14 @@ export async function inferJson(source: ByteSource, types: GivenTypes = {}): Pro
   return shapes;
 }
 
-async function* readObjects(source: ByteSource): AsyncGenerator<Row<JsonObject>[]> {
+async function* readObjects(source: ByteSource): AsyncGenerator<JsonRow[]> {
   const { hasObjectPerLine, source: all } = await peekLines(requireUtf8(withoutByteOrderMark(source)));
   if (!hasObjectPerLine) {
     for await (const elements of readElements(all)) yield elements.map(({ bytes, line }) => objectOf(bytes, line));
     return;
   }
   for await (const { first, lines } of readLines(all)) {
-    const rows: Row<JsonObject>[] = [];
+    const rows: JsonRow[] = [];
     lines.forEach((bytes, at) => {
       if (!isBlank(bytes)) rows.push(objectOf(bytes, first + at));
     });
@@ -67,7 +80,7 @@ function isBlank(bytes: Uint8Array): boolean {
   return bytes.every((byte) => byte <= 0x20);
 }
 
-function objectOf(bytes: Uint8Array, line: number): Row<JsonObject> {
+function objectOf(bytes: Uint8Array, line: number): JsonRow {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8');
   let json: Json;
   try {
@@ -75,7 +88,7 @@ function objectOf(bytes: Uint8Array, line: number): Row<JsonObject> {
   } catch (error) {
     throw new PolarisError('BAD_DATA', `Line ${line} is not valid JSON: ${excerpt(text)}.`, { cause: error });
   }
-  if (isObject(json)) return { row: json, line, bytes: text.length };
+  if (isObject(json)) return { row: json, line, text, bytes: text.length };
   throw new PolarisError(
     'BAD_DATA',
     `Line ${line} is not a JSON object: ${excerpt(text)}. Each line must be an object with the columns as keys.`,
@@ -90,13 +103,11 @@ interface Columns {
 }
 
 /** Adds the values of these rows to what is known of each column. */
-function shapesOf(
-  types: GivenTypes,
-  rows: readonly Row<JsonObject>[],
-  shapes: Map<string, Shape> = new Map(),
-): JsonShapes {
-  for (const { row, line } of rows) {
-    for (const [name, json] of entriesOf(row)) {
+function shapesOf(types: GivenTypes, rows: readonly JsonRow[], shapes: Map<string, Shape> = new Map()): JsonShapes {
+  for (const { row, line, text } of rows) {
+    const isInferred = [...keysOf(row)].some((name) => givenType(types, name) === undefined);
+    const typed = isInferred ? ((parseForTypes(text) ?? row) as JsonObject) : row;
+    for (const [name, json] of entriesOf(typed)) {
       if (givenType(types, name) !== undefined) shapes.set(name, { kind: 'unknown' });
       else withLocation(line, name, () => addShape(shapes, name, json));
     }
@@ -135,7 +146,7 @@ function columnError(line: number, name: string, why: string): PolarisError {
   return new PolarisError('BAD_DATA', `${location}: ${why}; ${typesHint(name, 'utf8')}.`);
 }
 
-function batch({ schema, given, names }: Columns, rows: readonly Row<JsonObject>[]): RecordBatch {
+function batch({ schema, given, names }: Columns, rows: readonly JsonRow[]): RecordBatch {
   for (const { row, line } of rows) {
     for (const name of keysOf(row)) {
       if (!names.has(name)) throw new LateTypeError(columnError(line, name, 'the first rows do not have this column'));

@@ -17,8 +17,8 @@ export interface Row<T> {
 }
 
 /** Yields the rows in chunks of batch size. No chunk is empty. */
-export async function* chunksOf<T>(source: AsyncIterable<Row<T>[]>): AsyncGenerator<Row<T>[]> {
-  let chunk: Row<T>[] = [];
+export async function* chunksOf<R extends Row<unknown>>(source: AsyncIterable<R[]>): AsyncGenerator<R[]> {
+  let chunk: R[] = [];
   let bytes = 0;
   let rowsMax = INFER_ROWS_MAX;
   for await (const rows of source) {

@@ -20,7 +20,8 @@ export async function* textSource(
   for await (const given of batches) {
     const batch = plainBatch(given);
     if (schema === null) text = header?.(batch.schema) ?? '';
-    else requireSameSchema(schema, batch.schema);
+    // Without a header each row stands for itself, so a followed stream can get further columns.
+    else if (header !== undefined) requireSameSchema(schema, batch.schema);
     schema = batch.schema;
     // An empty batch marks a pause in a followed result, so pending text is sent.
     if (batch.numRows === 0 && text !== '') {

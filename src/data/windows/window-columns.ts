@@ -9,6 +9,7 @@ import { Data, DataType, DateUnit, RecordBatch, type Schema, Struct, TimeUnit, t
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { setBit } from '../arrow/bits.ts';
+import type { WindowsSpec } from './window-spec.ts';
 
 /** Largest distance of an event time from 1970, in milliseconds: the range of `Date`. */
 export const EVENT_TIME_MS_MAX = 8_640_000_000_000_000;
@@ -18,6 +19,8 @@ export type Cell = null | boolean | number | bigint | string;
 export type ReadCell = (row: number) => Cell;
 
 const DAY_MS = 86_400_000;
+/** As seconds, the years 1973 to 2969. As milliseconds, all of them would be in 1970. */
+const SECONDS_LIKE = { from: 1e8, to: 365 * DAY_MS };
 
 /** The value type of a dictionary column, or the type itself. */
 export function valueTypeOf(type: DataType): DataType {
@@ -82,9 +85,9 @@ export function presenceReader(column: Vector): ReadCell {
 }
 
 /** Reads the event time of a row, rounded down to milliseconds; NaN if it is missing or out of range. */
-export function timeReader(column: Vector): (row: number) => number {
+export function timeReader(column: Vector, unit?: WindowsSpec['timeUnit']): (row: number) => number {
   const read = cellReader(column);
-  const toMs = millisecondsOf(column.type);
+  const toMs = millisecondsOf(column.type, unit);
   return (row) => {
     const cell = read(row);
     if (typeof cell !== 'number' && typeof cell !== 'bigint') return Number.NaN;
@@ -93,14 +96,18 @@ export function timeReader(column: Vector): (row: number) => number {
   };
 }
 
-/** As seconds, the years 1973 to 2969. As milliseconds, all of them would be in 1970. */
-export function looksLikeSeconds(time: number): boolean {
-  return time >= 1e8 && time < 365 * DAY_MS;
+/** Rounded down. @throws PolarisError BAD_WINDOWS for a number without a unit that looks like seconds since 1970 */
+export function numberAsTime(time: number, unit: WindowsSpec['timeUnit']): number {
+  if (unit === undefined && time >= SECONDS_LIKE.from && time < SECONDS_LIKE.to) {
+    const detail = `the time ${time} looks like seconds since 1970: set timeUnit to "s", or to "ms" if it is not`;
+    throw new PolarisError('BAD_WINDOWS', detail);
+  }
+  return Math.floor(unit === 's' ? time * 1_000 : time);
 }
 
-function millisecondsOf(type: DataType): (cell: number | bigint) => number {
+function millisecondsOf(type: DataType, unit: WindowsSpec['timeUnit']): (cell: number | bigint) => number {
   if (DataType.isDate(type)) return type.unit === DateUnit.DAY ? (cell) => Number(cell) * DAY_MS : Number;
-  if (!DataType.isTimestamp(type)) return (cell) => Math.floor(Number(cell));
+  if (!DataType.isTimestamp(type)) return (cell) => numberAsTime(Number(cell), unit);
   switch (type.unit) {
     case TimeUnit.SECOND:
       return (cell) => Number(cell) * 1_000;

@@ -35,6 +35,7 @@ export interface PlannedAggregate {
 /** A specification that has been validated against a schema. */
 export interface WindowsPlan {
   readonly time: string;
+  readonly timeUnit: WindowsSpec['timeUnit'];
   readonly keys: readonly string[];
   readonly shape: WindowShape;
   readonly aggregates: readonly PlannedAggregate[];
@@ -51,9 +52,10 @@ export interface WindowsPlan {
 
 /** @throws PolarisError BAD_WINDOWS with the first problem. */
 export function planWindows(spec: WindowsSpec, schema: Schema): WindowsPlan {
-  const { time, keys = [], window: shape, allowedLatenessMs: latenessMs = 0, late = 'drop' } = spec;
+  const { time, timeUnit, keys = [], window: shape, allowedLatenessMs: latenessMs = 0, late = 'drop' } = spec;
   const openMax = spec.openMax ?? WINDOWS_OPEN_MAX;
   checkShape(shape);
+  check([undefined, 's', 'ms'].includes(timeUnit), `timeUnit must be s or ms, not "${timeUnit}"`);
   check(
     isIntegerIn(latenessMs, 0, WINDOW_MS_MAX),
     `allowedLatenessMs must be 0 to ${WINDOW_MS_MAX}, not ${latenessMs}`,
@@ -100,8 +102,9 @@ export function planWindows(spec: WindowsSpec, schema: Schema): WindowsPlan {
     latenessMs,
     late,
     texts,
+    ...(timeUnit === 's' ? [timeUnit] : []),
   ]);
-  return { time, keys, shape, aggregates, latenessMs, late, openMax, types, keyFields, output, identity };
+  return { time, timeUnit, keys, shape, aggregates, latenessMs, late, openMax, types, keyFields, output, identity };
 }
 
 function checkShape(shape: WindowShape): void {

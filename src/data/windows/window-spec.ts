@@ -74,10 +74,12 @@ export type LatePolicy = (typeof LATE_POLICIES)[number];
  */
 export interface WindowsSpec {
   /**
-   * Column of event times: a timestamp, a date, or a number of milliseconds since 1970. Rows without a valid time
+   * Column of event times: a timestamp, a date, or a number since 1970. Rows without a valid time
    * belong to no window.
    */
   readonly time: string;
+  /** Of times that are numbers. Default: milliseconds, and one that looks like seconds since 1970 fails with BAD_WINDOWS. */
+  readonly timeUnit?: 's' | 'ms';
   /**
    * Columns by which rows are grouped: integers, booleans, text, dates or timestamps. Null is a key of its own.
    * Default: none.

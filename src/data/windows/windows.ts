@@ -197,7 +197,7 @@ export class Windows {
   }
 
   #readers(batch: RecordBatch): { readTime: (row: number) => number; readRow: (row: number) => Omit<Row, 'time'> } {
-    const { time, keys, aggregates, types } = this.#plan;
+    const { time, timeUnit, keys, aggregates, types } = this.#plan;
     const column = (name: string) => columnOf(batch, name, must(types.get(name), 'every column has its type'));
     const readKeys = keys.map((name) => cellReader(column(name)));
     const readValues = aggregates.map(({ fn, column: name }): ReadCell => {
@@ -205,7 +205,7 @@ export class Windows {
       return fn === 'count' ? presenceReader(column(name)) : cellReader(column(name));
     });
     return {
-      readTime: timeReader(column(time)),
+      readTime: timeReader(column(time), timeUnit),
       readRow: (row) => {
         const cells = readKeys.map((read) => read(row));
         return { keys: cells, text: keyText(cells), values: readValues.map((read) => read(row)) };

@@ -15,12 +15,14 @@ import { writeArrowStream } from '../../data/arrow/arrow-stream.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { schemaHash } from '../../data/arrow/table-schema.ts';
+import { schemaWithRules, withColumnRules } from '../../data/changed-columns.ts';
 import { charsetOf, type Format, formatFor, formatOf } from '../../data/formats.ts';
 import { decodeBody } from '../../data/gunzip.ts';
 import { storeTable } from '../../data/store-table.ts';
 import { ANY_TABLE, type TableLimits, withinLimits } from '../../data/table-limits.ts';
 import { type ChangedCell, changeWarning } from '../../data/text/changed-cells.ts';
 import { CELL_TYPES, type CellType, type GivenTypes, givenType } from '../../data/text/text-cells.ts';
+import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { DataPlane } from '../request/route.ts';
 import { type OpenTable, storedStream } from './stored-stream.ts';
 
@@ -37,6 +39,8 @@ export interface Part {
   readonly bytes?: number;
   readonly from?: number;
   readonly to?: number;
+  /** For rows of a stream whose columns have changed. */
+  readonly columns?: readonly ColumnRule[] | undefined;
 }
 
 /** Parts of one table. All have the columns of the first. */
@@ -149,18 +153,19 @@ export function writerFor(accept: string | undefined, beats = false): TableWrite
 }
 
 /** Whether a response is one complete blob, which need not be decoded. */
-function isWhole({ first: { from = 0, to }, rest }: TableParts, { file }: OpenTable): boolean {
-  return rest === undefined && from === 0 && (to ?? file.rows) === file.rows;
+function isWhole({ first: { from = 0, to, columns = [] }, rest }: TableParts, { file }: OpenTable): boolean {
+  return rest === undefined && columns.length === 0 && from === 0 && (to ?? file.rows) === file.rows;
 }
 
 async function* batchesOf(
   blobStore: DataPlane['blobStore'],
-  { table, from, to }: Part & { readonly table: OpenTable },
+  { table, from, to, columns = [] }: Part & { readonly table: OpenTable },
   rest: NonNullable<TableParts['rest']>,
 ): BatchSource {
-  yield* closing(table, table.file.batches(from, to));
+  yield* withColumnRules(closing(table, table.file.batches(from, to)), columns);
   for await (const part of rest) {
-    if (part === null) yield emptyBatch(table.file.schema);
+    if (part === null)
+      yield emptyBatch(columns.length === 0 ? table.file.schema : schemaWithRules(table.file.schema, columns));
     else yield* readPart(blobStore, part);
   }
 }
@@ -168,7 +173,7 @@ async function* batchesOf(
 /** @throws PolarisError BLOB_MISSING, BAD_ARROW */
 async function* readPart(blobStore: DataPlane['blobStore'], part: Part): BatchSource {
   const table = await openTable(blobStore, part);
-  yield* closing(table, table.file.batches(part.from, part.to));
+  yield* withColumnRules(closing(table, table.file.batches(part.from, part.to)), part.columns);
 }
 
 async function* closing<T>({ reads }: OpenTable, items: AsyncIterable<T>): AsyncGenerator<T> {

@@ -26,7 +26,7 @@ import type { DataPlane, HttpContext } from '../request/route.ts';
 import type { ReadContext } from '../request/state-reads.ts';
 import { checkTyped } from './type-check.ts';
 
-type JobPoints = Pick<JobSpec, 'start' | 'end' | 'input' | 'inputName' | 'stream'>;
+type JobPoints = Pick<JobSpec, 'start' | 'end' | 'input' | 'inputName' | 'stream' | 'columnChangeCount'>;
 /** Without `data`, a Master cannot plan rows of its own. */
 export type SubmitContext = ReadContext & { readonly data?: DataPlane | undefined };
 type DatasetVersion = Pick<DatasetJson, 'version' | 'handle'>;
@@ -151,10 +151,12 @@ async function pointsOfPlan(context: HttpContext, { input, ...bounds }: JobPlan)
   return { input: handle, inputName: name, ...plannedRange(bounds, { name, rows: handle.rows }) };
 }
 
-type StreamRows = Pick<StreamView, 'id' | 'start' | 'end'>;
+type StreamRows = Pick<StreamView, 'id' | 'start' | 'end' | 'columnChanges'>;
 
 function streamRows(stream: StreamView | undefined): StreamRows | null {
-  return stream === undefined ? null : { id: stream.id, start: stream.start, end: stream.end };
+  if (stream === undefined) return null;
+  const { id, start, end, columnChanges } = stream;
+  return { id, start, end, columnChanges };
 }
 
 /** All rows from one on, also those that are appended later. */
@@ -171,7 +173,15 @@ function pointsOfStream(
   // More rows may have come, or been dropped, since an earlier copy of this request.
   const known = before?.stream === stream.id && typeof from !== 'number' ? before.start : null;
   const start = known ?? (from === 'end' ? stream.end : from === 'first' || from === null ? stream.start : from);
-  return { start, end: OPEN_END, input: null, inputName, stream: stream.id };
+  const columnChangeCount = stream.columnChanges.length;
+  return {
+    start,
+    end: OPEN_END,
+    input: null,
+    inputName,
+    stream: stream.id,
+    ...(columnChangeCount > 0 && { columnChangeCount }),
+  };
 }
 
 async function findDataset({ api }: HttpContext, name: string, what = 'dataset'): Promise<DatasetVersion> {

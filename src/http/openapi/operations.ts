@@ -37,8 +37,8 @@ import { infoSchema, resultSchema } from '../results/results.ts';
 import {
   appendQuerySchema,
   positionSchema,
-  retentionSchema,
   readQuerySchema as rowsSchema,
+  streamChangesSchema,
 } from '../streams/stream-schema.ts';
 import { logsSchema as taskLogsSchema } from '../tasks/task-logs.ts';
 import {
@@ -438,11 +438,11 @@ const STREAMS: { readonly [route: string]: Operation } = {
   'PATCH /v1/streams/:name': {
     id: 'changeStream',
     tag: 'Streams',
-    summary: 'Changes how long rows are kept. Creates the stream if there is none',
-    body: json(accepted(retentionSchema)),
+    summary: 'Changes how long rows are kept, and adds or widens columns. Creates the stream if there is none',
+    body: json(accepted(streamChangesSchema)),
     isBodyOptional: true,
     answers: answer('StreamJson'),
-    errors: ['NAME_TAKEN'],
+    errors: ['NAME_TAKEN', 'BAD_SCHEMA', 'STREAM_SEALED', 'WRONG_STATE'],
   },
   'POST /v1/streams/:name/seal': {
     id: 'sealStream',

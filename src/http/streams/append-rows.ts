@@ -25,7 +25,7 @@ import { storeBatches, type TakenIn } from '../datasets/table-bytes.ts';
 import { atLeader } from '../request/forward.ts';
 import { appendRows } from '../request/node-calls.ts';
 import type { DataContext } from '../request/route.ts';
-import { fitted } from './stream-columns.ts';
+import { fitted, type StreamColumns } from './stream-columns.ts';
 import { APPEND_BYTES_SMALL } from './stream-schema.ts';
 
 /** From one node to the leader (appends.ts). */
@@ -58,7 +58,12 @@ export class StreamAppends {
   }
 
   /** @param columns of the stream; null if it has none yet. @throws PolarisError, which tells why the rows were refused */
-  async append(stream: string, producer: Producer, batches: BatchSource, columns: Schema | null): Promise<AppendJson> {
+  async append(
+    stream: string,
+    producer: Producer,
+    batches: BatchSource,
+    columns: StreamColumns | null,
+  ): Promise<AppendJson> {
     const { small, whole, schema } = await headOf(fittedTo(batches, columns));
     const outcome =
       small === null
@@ -136,11 +141,11 @@ function answerOf(outcome: AppendOutcome): Appended | PolarisError {
   return outcome.kind === 'refused' ? new PolarisError(outcome.code, outcome.detail) : outcome;
 }
 
-async function* fittedTo(batches: BatchSource, columns: Schema | null): BatchSource {
-  let schema = columns;
+async function* fittedTo(batches: BatchSource, columns: StreamColumns | null): BatchSource {
+  let schema = columns?.schema;
   for await (const batch of batches) {
     schema ??= nullableSchema(batch.schema);
-    yield fitted(batch, schema);
+    yield fitted(batch, schema, columns?.changes);
   }
 }
 

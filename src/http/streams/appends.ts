@@ -6,7 +6,8 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { MEDIA_TYPES } from '../../api/media-types.ts';
 import { must } from '../../base/assert.ts';
-import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { type BatchSource, type ByteSource, bytesOf, sourceOf } from '../../data/arrow/sources.ts';
 import type { Format } from '../../data/formats.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { mediaType } from '../datasets/datasets.ts';
@@ -16,14 +17,19 @@ import { parse } from '../request/request-schema.ts';
 import type { HttpRoute } from '../request/route.ts';
 import type { StreamAppends } from './append-rows.ts';
 import type { KnownColumns } from './known-columns.ts';
+import type { StreamColumns } from './stream-columns.ts';
 import { APPEND_BYTES_SMALL, appendQuerySchema, parseGroup, parseProducer, parseStreamName } from './stream-schema.ts';
 
-interface Appending {
+/** Refusals that other columns of the stream may explain. None of them has stored a row. */
+const MISFITS: readonly PolarisError['code'][] = ['BAD_DATA', 'BAD_SCHEMA', 'SCHEMA_CONFLICT'];
+
+export interface Appending {
   readonly appends: StreamAppends;
   readonly columns: KnownColumns;
 }
 
-export function appendRoutes(context: DatasetContext): readonly HttpRoute[] {
+/** Loads them at the first call, because they need Arrow. */
+export function lazyAppending(context: DatasetContext): () => Promise<Appending> {
   let loaded: Promise<Appending> | null = null;
   const load = async (): Promise<Appending> => {
     const [{ StreamAppends }, { KnownColumns }] = await Promise.all([
@@ -32,15 +38,19 @@ export function appendRoutes(context: DatasetContext): readonly HttpRoute[] {
     ]);
     return { appends: new StreamAppends(context), columns: new KnownColumns(context) };
   };
+  return () => {
+    loaded ??= load();
+    return loaded;
+  };
+}
+
+export function appendRoutes(context: DatasetContext, appending: () => Promise<Appending>): readonly HttpRoute[] {
   return [
     {
       method: 'POST',
       url: '/v1/streams/:name',
       streams: true,
-      handle: async (request, reply) => {
-        loaded ??= load();
-        return append(context, await loaded, request, reply);
-      },
+      handle: async (request, reply) => append(context, await appending(), request, reply),
     },
     { method: 'POST', url: '/data/rows', handle: (request, reply) => takeGroup(context, request, reply) },
   ];
@@ -57,23 +67,36 @@ async function append(
   const { headers } = request;
   const producer = parseProducer(headers);
   // A small one takes no more memory than a job that is submitted.
-  if (!(Number(headers['content-length']) <= APPEND_BYTES_SMALL)) context.streams.enter(reply);
+  const isSmall = Number(headers['content-length']) <= APPEND_BYTES_SMALL;
+  if (!isSmall) context.streams.enter(reply);
   const [{ parseTypes, readBody }, { ANY_TABLE, withinLimits }, { cellTypesOf, explained }] = await Promise.all([
     import('../datasets/table-bytes.ts'),
     import('../../data/table-limits.ts'),
     import('./stream-columns.ts'),
   ]);
-  const known = await columns.of(request, name);
   const { spoolDir, tableLimits: limits = ANY_TABLE } = context.data;
   const asked = parseTypes(types);
-  const given = known === null ? asked : cellTypesOf(known);
-  const options = { format: await formatOfRows(request), types: given, asked, spoolDir, limits };
-  const body = request.body as ByteSource;
+  const format = await formatOfRows(request);
+  const attempt = async (body: ByteSource, known: StreamColumns | null): Promise<FastifyReply> => {
+    const given = known === null ? asked : cellTypesOf(known.schema);
+    try {
+      const store = (batches: BatchSource) => appends.append(name, producer, withinLimits(batches, limits), known);
+      return reply.send(await readBody(headers, body, { format, types: given, asked, spoolDir, limits }, store));
+    } catch (thrown) {
+      throw known === null ? thrown : explained(thrown, known.schema);
+    }
+  };
+  if (!isSmall) return attempt(request.body as ByteSource, await columns.latest(request, name));
+  // A small body can be read again, so the leader is asked for the columns only when the rows do not fit those known here.
+  const bytes = await bytesOf(request.body as ByteSource);
+  const known = await columns.local(request, name);
   try {
-    const store = (batches: BatchSource) => appends.append(name, producer, withinLimits(batches, limits), known);
-    return reply.send(await readBody(headers, body, options, store));
+    return await attempt(sourceOf(bytes), known);
   } catch (thrown) {
-    throw known === null ? thrown : explained(thrown, known);
+    if (!(thrown instanceof PolarisError) || !MISFITS.includes(thrown.code)) throw thrown;
+    const latest = await columns.latest(request, name);
+    if (latest === null || latest.changes.length === known?.changes.length) throw thrown;
+    return attempt(sourceOf(bytes), latest);
   }
 }
 

@@ -1,20 +1,25 @@
 /**
- * KnownColumns: the columns of streams, read from the blob with their last rows.
+ * KnownColumns: the columns of streams, from the blob with their last rows and the changes that were made.
  *
  * Loaded on demand, because it needs Arrow.
  */
 import type { Schema } from 'apache-arrow';
 import type { FastifyRequest } from 'fastify';
 import { LRUCache } from 'lru-cache';
+import type { StreamJson } from '../../api/streams.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { Handle, SchemaHash } from '../../base/handle.ts';
+import type { SchemaHash } from '../../base/handle.ts';
+import { schemaWithRules } from '../../data/changed-columns.ts';
 import { openFile } from '../datasets/table-bytes.ts';
 import { readTable } from '../request/node-calls.ts';
 import type { DataContext } from '../request/route.ts';
+import type { StreamColumns } from './stream-columns.ts';
 import { streamAtLeader } from './stream-json.ts';
 
 /** Some kilobytes each. */
 const KEPT_MAX = 256;
+
+type Described = Pick<StreamJson, 'handle' | 'columnChanges'>;
 
 export class KnownColumns {
   readonly #context: DataContext;
@@ -24,26 +29,27 @@ export class KnownColumns {
     this.#context = context;
   }
 
-  /** Null for a stream without any appends so far. */
-  async of(request: FastifyRequest, stream: string): Promise<Schema | null> {
-    const handle = (await this.#localHandle(stream)) ?? (await this.#leaderHandle(request, stream));
-    if (handle === null) return null;
-    const known = this.#kept.get(handle.schema);
-    if (known !== undefined) return known;
-    const { schema } = await openFile(this.#context.data.blobStore, handle);
-    this.#kept.set(handle.schema, schema);
-    return schema;
-  }
-
-  /** Columns never change, so any replica that knows them will do. */
-  #localHandle(stream: string): Promise<Handle | null> {
-    const look = readTable(this.#context.api, 'local', (table) => table.stream(stream)?.chunks.at(-1)?.handle ?? null);
+  /** As this node knows them, which may be behind the leader. Null for a stream without any appends so far. */
+  async local(request: FastifyRequest, name: string): Promise<StreamColumns | null> {
+    const look = readTable(this.#context.api, 'local', (table): Described => {
+      const stream = table.stream(name);
+      return { handle: stream?.chunks.at(-1)?.handle ?? null, columnChanges: stream?.columnChanges ?? [] };
+    });
     // A node with the worker role has no state.
-    return look.catch(nullIf('NO_LEADER'));
+    return (await this.#of(await look.catch(nullIf('NO_LEADER')))) ?? this.latest(request, name);
   }
 
-  #leaderHandle(request: FastifyRequest, stream: string): Promise<Handle | null> {
-    return streamAtLeader(this.#context, request, stream).then(({ handle }) => handle, nullIf('NOT_FOUND'));
+  /** With every change that was acknowledged before. */
+  async latest(request: FastifyRequest, name: string): Promise<StreamColumns | null> {
+    return this.#of(await streamAtLeader(this.#context, request, name).catch(nullIf('NOT_FOUND')));
+  }
+
+  async #of(stream: Described | null): Promise<StreamColumns | null> {
+    const { handle = null, columnChanges: changes = [] } = stream ?? {};
+    if (handle === null) return null;
+    const stored = this.#kept.get(handle.schema) ?? (await openFile(this.#context.data.blobStore, handle)).schema;
+    this.#kept.set(handle.schema, stored);
+    return { schema: changes.length === 0 ? stored : schemaWithRules(stored, changes), changes };
   }
 }
 

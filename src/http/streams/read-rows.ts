@@ -5,6 +5,9 @@
  * Any node with a replica answers; one without relays the answer of the leader. An Arrow stream gets an empty batch from time
  * to time as a heartbeat; other formats have no equivalent.
  *
+ * A follower gets the columns that are added or widened meanwhile. In a format with a header that breaks the response, and the
+ * client asks again.
+ *
  * Invariant: a response that ends without an error has every row of its range once.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
@@ -25,7 +28,7 @@ import { StreamWatch } from './stream-watch.ts';
 export const FOLLOWERS_MAX = 512;
 
 /** A stream as a read finds it. */
-interface Found extends Pick<StreamView, 'id' | 'name' | 'start' | 'end'> {
+interface Found extends Pick<StreamView, 'id' | 'name' | 'start' | 'end' | 'columnChanges'> {
   /** A blob with the columns; null before the first append. */
   readonly hash: BlobHash | null;
   /** Where the reader of the request is; null if it is new. */
@@ -45,10 +48,11 @@ export async function readRows(
   const stream = await findStream(context, request, { name, query, watch, gone });
   const from = startOf(stream, query);
   const hash = stream.hash ?? (await firstBlob(watch, name, { waitMs: follow ? RESULT_WAIT_MS : 0, gone }));
-  const parts = rowsOf(context, watch, { name, id: stream.id, from, to: follow ? null : stream.end }, gone);
+  const { id, columnChanges: columns } = stream;
+  const parts = rowsOf(context, watch, { name, id, from, to: follow ? null : stream.end, columns }, gone);
   const { giveOut } = await import('../datasets/table-bytes.ts');
   // No rows of the first part, only its columns: the response begins before there are rows.
-  const wanted = { first: { hash, from: 0, to: 0 }, rest: parts, beats: follow };
+  const wanted = { first: { hash, from: 0, to: 0, columns }, rest: parts, beats: follow };
   const { contentType, open } = giveOut(context.data, wanted, request.headers.accept);
   reply.type(contentType).header('vary', 'accept').header('polaris-start', String(from));
   if (!follow) reply.header('polaris-rows', String(stream.end - from));
@@ -84,12 +88,20 @@ async function findStream(
   { name, query, watch, gone }: Search,
 ): Promise<Found> {
   const isLocal = query.consistency === 'local';
-  const end = isLocal ? 0 : (await streamAtLeader(context, request, name)).end;
+  const { end = 0, columnChanges = [] } = isLocal ? {} : await streamAtLeader(context, request, name);
   const look = (stream: StreamView | undefined): Found | null => {
-    if (stream === undefined || stream.end < end) return null;
+    if (stream === undefined || stream.end < end || stream.columnChanges.length < columnChanges.length) return null;
     const position = stream.readers.find((reader) => reader.name === query.reader)?.position ?? null;
     const hash = stream.chunks.at(-1)?.handle.hash ?? null;
-    return { id: stream.id, name, start: stream.start, end: stream.end, hash, position };
+    return {
+      id: stream.id,
+      name,
+      start: stream.start,
+      end: stream.end,
+      columnChanges: stream.columnChanges,
+      hash,
+      position,
+    };
   };
   const found = await watch.until(name, look, { waitMs: isLocal ? 0 : READ_WAIT_MS, gone });
   if (found !== null) return found;

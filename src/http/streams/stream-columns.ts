@@ -1,14 +1,41 @@
 /**
- * The columns of a stream: those of its first append. Later appends may have them in another order, and leave some out.
+ * The columns of a stream: those of its first append, and those added since. Appends may have them in another order, and leave some out.
  *
  * Loaded on demand, because it needs Arrow.
  */
-import type { RecordBatch, Schema } from 'apache-arrow';
+import type { Data, DataType, RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { batchOf, dataOf } from '../../data/arrow/column-builder.ts';
 import { typeText } from '../../data/arrow/column-type.ts';
-import { describeSchema } from '../../data/arrow/table-schema.ts';
+import { checkSchema, describeSchema, schemaHash } from '../../data/arrow/table-schema.ts';
+import { canWiden, hasType, schemaWithRules, widened } from '../../data/changed-columns.ts';
 import { CELL_TYPES, cellDataType, excerpt, type GivenTypes, typeProblem } from '../../data/text/text-cells.ts';
+import type { ColumnChange, ColumnRule, SchemaChange } from '../../state/model/stream-types.ts';
+import { withNestedNumbers } from './nested-numbers.ts';
+import type { StreamChanges } from './stream-schema.ts';
+
+export interface StreamColumns {
+  readonly schema: Schema;
+  /** Columns that were added or widened. */
+  readonly changes: readonly ColumnRule[];
+}
+
+/** What gives the columns these types; null if they have them. @throws PolarisError BAD_SCHEMA */
+export function changeTo(schema: Schema, columns: StreamChanges['columns']): SchemaChange | null {
+  const changes = columns.flatMap(({ name, type }): ColumnChange[] => {
+    const present = schema.fields.find((field) => field.name === name)?.type;
+    if (present !== undefined && hasType(present, type)) return [];
+    if (present === undefined || canWiden(present, type)) return [{ name, type, isNew: present === undefined }];
+    throw new PolarisError(
+      'BAD_SCHEMA',
+      `column ${excerpt(name)} is ${typeText(present)}, which cannot be widened to ${type}`,
+    );
+  });
+  if (changes.length === 0) return null;
+  const changed = schemaWithRules(schema, changes);
+  checkSchema(changed);
+  return { from: schemaHash(schema), to: schemaHash(changed), changes };
+}
 
 /** The types with which CSV and JSON lines are read, so that `1` is text in a column of texts. */
 export function cellTypesOf({ fields }: Schema): GivenTypes {
@@ -28,21 +55,31 @@ export function explained(thrown: unknown, schema: Schema): unknown {
 }
 
 /** The same rows with the columns of the stream. @throws PolarisError BAD_SCHEMA with the first column that does not fit */
-export function fitted(batch: RecordBatch, schema: Schema): RecordBatch {
-  const { fields } = batch.schema;
-  for (const { name, type } of fields) {
-    const expected = schema.fields.find((field) => field.name === name);
-    if (expected === undefined) {
-      const detail = `the stream has no column ${excerpt(name)}; its columns are ${describeSchema(schema)}`;
-      throw new PolarisError('BAD_SCHEMA', detail);
-    }
-    if (typeText(type) === typeText(expected.type)) continue;
-    const detail = `column ${excerpt(name)} is ${typeText(type)}, but in the stream it is ${typeText(expected.type)}`;
-    throw new PolarisError('BAD_SCHEMA', detail);
+export function fitted(batch: RecordBatch, schema: Schema, changes: readonly ColumnRule[] = []): RecordBatch {
+  const given = new Map(batch.schema.fields.map(({ name }, at) => [name, batch.data.children[at]]));
+  for (const name of given.keys()) {
+    if (schema.fields.some((field) => field.name === name)) continue;
+    const detail = `the stream has no column ${excerpt(name)}; its columns are ${describeSchema(schema)}`;
+    throw new PolarisError('BAD_SCHEMA', `${detail}; stream set --add-column adds one`);
   }
   const columns = schema.fields.map(({ name, type }) => {
-    const at = fields.findIndex((field) => field.name === name);
-    return batch.data.children[at] ?? dataOf(type, new Array<null>(batch.numRows).fill(null));
+    const column = given.get(name);
+    if (column === undefined) return dataOf(type, new Array<null>(batch.numRows).fill(null));
+    return typeText(column.type) === typeText(type) ? column : converted(column, { name, type }, changes);
   });
   return batchOf(schema, columns, batch.numRows);
+}
+
+/** Producers go on with the former type of a widened column. */
+function converted(
+  column: Data,
+  { name, type }: { readonly name: string; readonly type: DataType },
+  changes: readonly ColumnRule[],
+): Data {
+  const changed = changes.findLast((change) => change.name === name)?.type ?? null;
+  const fitting =
+    changed !== null && canWiden(column.type, changed) ? widened(column, changed) : withNestedNumbers(column, type);
+  if (fitting !== null) return fitting;
+  const detail = `column ${excerpt(name)} is ${typeText(column.type)}, but in the stream it is ${typeText(type)}`;
+  throw new PolarisError('BAD_SCHEMA', detail);
 }

@@ -13,12 +13,14 @@ import type { HttpContext } from '../request/route.ts';
 
 export function streamJson(stream: StreamView): StreamJson {
   const { name, createdAt, isSealed, start, end, bytes, chunks, maxAgeMs, maxBytes, jobs, readers, neededBy } = stream;
+  const columnChanges = stream.columnChanges.map(({ name, type, row }) => ({ name, type, row }));
   return {
     name,
     createdAt: isoTime(createdAt),
     sealed: isSealed,
     ...{ start, end, bytes },
     handle: chunks.at(-1)?.handle ?? null,
+    ...(columnChanges.length > 0 && { columnChanges }),
     ...{ maxAgeMs, maxBytes },
     jobs: [...jobs],
     readers: readers.map((reader) => ({ name: reader.name, row: reader.position })),

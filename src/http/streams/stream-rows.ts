@@ -6,7 +6,7 @@
 import { PolarisError } from '../../base/errors.ts';
 import { CONNECTION_SILENCE_MS } from '../../base/limits.ts';
 import type { Point } from '../../base/types.ts';
-import type { Slice, StreamView } from '../../state/model/stream-types.ts';
+import type { ColumnRule, Slice, StreamView } from '../../state/model/stream-types.ts';
 import { chunkAt, slicesOf } from '../../state/streams/slices.ts';
 import type { Part } from '../datasets/table-bytes.ts';
 import { RetainedBlobs } from '../request/retained-blobs.ts';
@@ -25,6 +25,8 @@ export interface RowRange {
   readonly from: Point;
   /** Null: until the stream is sealed. */
   readonly to: Point | null;
+  /** As the read began. A read without an end gets later changes, too. */
+  readonly columns?: readonly ColumnRule[];
 }
 
 /** Null is a pause, in which no row has come for a while. @throws PolarisError NOT_FOUND, ROWS_DROPPED, NO_LEADER */
@@ -37,8 +39,12 @@ export async function* rowsOf(
   const retained = new RetainedBlobs(data.blobStore, gone);
   let next = range.from;
   let isPaused = false;
+  let { columns } = range;
   for (;;) {
-    const look = (stream: StreamView | undefined) => nextSlices(stream, { ...range, from: next });
+    const look = (stream: StreamView | undefined) => {
+      if (range.to === null) columns = stream?.columnChanges;
+      return nextSlices(stream, { ...range, from: next });
+    };
     const slices = await watch.until(range.name, look, { waitMs: isPaused ? BEAT_MS : 0, gone });
     if (slices === null) {
       // Another node may know a leader, and so further rows.
@@ -50,7 +56,7 @@ export async function* rowsOf(
     if (slices.length === 0) return;
     retained.replace(slices.map(({ handle }) => handle.hash));
     for (const { handle, offset, start, end } of slices) {
-      yield { hash: handle.hash, bytes: handle.bytes, from: offset, to: offset + end - start };
+      yield { hash: handle.hash, bytes: handle.bytes, from: offset, to: offset + end - start, columns };
       next = end;
     }
     isPaused = false;

@@ -7,7 +7,14 @@ import { PolarisError } from '../../base/errors.ts';
 import { ID_LENGTH_MAX } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
 import type { Consistency } from '../../daemon/interfaces/node-api.ts';
-import type { Append, AppendGroup, Retention } from '../../state/model/stream-types.ts';
+import {
+  type Append,
+  type AppendGroup,
+  COLUMN_TYPES,
+  type ColumnChange,
+  type Retention,
+} from '../../state/model/stream-types.ts';
+import { COLUMN_CHANGES_MAX, COLUMN_NAME_BYTES_MAX } from '../../state/streams/column-rules.ts';
 import { handleSchema, nameSchema } from '../datasets/dataset-schema.ts';
 import { consistencySchema } from '../request/query-parameters.ts';
 import { parse } from '../request/request-schema.ts';
@@ -90,12 +97,38 @@ export function parseReadQuery(query: unknown): ReadRowsQuery {
 }
 
 const limit = natural.min(1).nullable().optional();
-export const retentionSchema = z.strictObject({ maxAgeMs: limit, maxBytes: limit });
+const columnName = z
+  .string('must be a string')
+  .refine(
+    (name) => name !== '' && Buffer.from(name).toString() === name && Buffer.byteLength(name) <= COLUMN_NAME_BYTES_MAX,
+    `must be text of 1 to ${COLUMN_NAME_BYTES_MAX} bytes`,
+  );
+const column = z.strictObject({
+  name: columnName,
+  type: z.enum(COLUMN_TYPES, `must be one of ${COLUMN_TYPES.join(', ')}`),
+});
+const addColumns = z
+  .array(column, 'must be a list')
+  .max(COLUMN_CHANGES_MAX)
+  .refine((columns) => new Set(columns.map(({ name }) => name)).size === columns.length, 'must name each column once');
+export const streamChangesSchema = z.strictObject({
+  maxAgeMs: limit,
+  maxBytes: limit,
+  addColumns: addColumns.optional(),
+});
+
+export interface StreamChanges {
+  readonly retention: Partial<Retention>;
+  readonly columns: readonly Pick<ColumnChange, 'name' | 'type'>[];
+}
 
 /** @throws PolarisError BAD_REQUEST */
-export function parseRetention(body: unknown): Partial<Retention> {
-  const { maxAgeMs, maxBytes } = parse(retentionSchema, body ?? {}, 'the body');
-  return { ...(maxAgeMs !== undefined && { maxAgeMs }), ...(maxBytes !== undefined && { maxBytes }) };
+export function parseChanges(body: unknown): StreamChanges {
+  const { maxAgeMs, maxBytes, addColumns: columns = [] } = parse(streamChangesSchema, body ?? {}, 'the body');
+  return {
+    retention: { ...(maxAgeMs !== undefined && { maxAgeMs }), ...(maxBytes !== undefined && { maxBytes }) },
+    columns,
+  };
 }
 
 export const positionSchema = z.strictObject({ row: natural });

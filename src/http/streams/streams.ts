@@ -4,7 +4,7 @@
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { StreamChange } from '../../daemon/interfaces/node-api.ts';
-import { STREAMS_SINCE } from '../../state/codec/stream-shapes.ts';
+import { COLUMN_CHANGES_SINCE, STREAMS_SINCE } from '../../state/codec/stream-shapes.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { onLeader } from '../request/forward.ts';
 import { changeStreams, readTable } from '../request/node-calls.ts';
@@ -15,10 +15,10 @@ import { requesterOf } from '../request/requester.ts';
 import type { HttpRoute } from '../request/route.ts';
 import { answerText, type ReadContext } from '../request/state-reads.ts';
 import { ResultRelays } from '../results/result-relay.ts';
-import { appendRoutes } from './appends.ts';
+import { type Appending, appendRoutes, lazyAppending } from './appends.ts';
 import { readRows } from './read-rows.ts';
 import { findStream, streamJson } from './stream-json.ts';
-import { parsePosition, parseReaderName, parseRetention, parseStreamName } from './stream-schema.ts';
+import { parseChanges, parsePosition, parseReaderName, parseStreamName } from './stream-schema.ts';
 
 const LIST = '/v1/streams';
 const ONE = `${LIST}/:name`;
@@ -38,6 +38,7 @@ export function streamRoutes(context: DatasetContext): readonly HttpRoute[] {
 
 function routes(context: DatasetContext): readonly HttpRoute[] {
   const relays = new ResultRelays(context, context.open);
+  const appending = lazyAppending(context);
   return [
     { method: 'GET', url: LIST, handle: (request, reply) => list(context, request, reply) },
     {
@@ -49,9 +50,9 @@ function routes(context: DatasetContext): readonly HttpRoute[] {
         return context.data.copies === null ? relays.answer(request, reply, handle) : handle();
       },
     },
-    ...appendRoutes(context),
+    ...appendRoutes(context, appending),
     { method: 'GET', url: `${ONE}/info`, handle: (request, reply) => show(context, request, reply) },
-    { method: 'PATCH', url: ONE, handle: (request, reply) => set(context, request, reply) },
+    { method: 'PATCH', url: ONE, handle: (request, reply) => set(context, appending, request, reply) },
     { method: 'POST', url: `${ONE}/seal`, handle: (request, reply) => seal(context, request, reply) },
     { method: 'DELETE', url: ONE, handle: (request, reply) => drop(context, request, reply) },
     { method: 'PUT', url: READER, handle: (request, reply) => setReader(context, request, reply) },
@@ -76,14 +77,25 @@ async function show(context: ReadContext, request: FastifyRequest, reply: Fastif
 }
 
 /** Creates the stream if there is none, so that a job can wait for its first row. */
-async function set(context: ReadContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
-  const changes = parseRetention(request.body);
-  return change(context, request, reply, {
-    kind: 'set-stream',
-    name: nameOf(request),
-    changes,
-    create: true,
-    seal: false,
+async function set(
+  context: ReadContext,
+  appending: () => Promise<Appending>,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<FastifyReply> {
+  const { retention: changes, columns: wanted } = parseChanges(request.body);
+  const name = nameOf(request);
+  const command = { kind: 'set-stream', name, changes, create: true, seal: false } as const;
+  if (wanted.length === 0) return change(context, request, reply, command);
+  // An older leader would answer that there is no such field.
+  const refusal = context.api.refusalBefore(COLUMN_CHANGES_SINCE);
+  if (refusal !== null) throw refusal;
+  return changeBy(context, request, reply, async (commit) => {
+    const { addColumns } = await import('./add-columns.ts');
+    await addColumns(await appending(), request, {
+      ...{ name, wanted },
+      commit: (columns) => commit({ ...command, ...(columns !== null && { columns }) }),
+    });
   });
 }
 
@@ -121,17 +133,26 @@ async function dropReader(context: ReadContext, request: FastifyRequest, reply: 
   return change(context, request, reply, { kind: 'set-reader', name: nameOf(request), reader, position: null });
 }
 
-/** Responds with the stream as it is after the change. */
 function change(
   context: ReadContext,
   request: FastifyRequest,
   reply: FastifyReply,
   command: StreamChange,
 ): Promise<FastifyReply> {
+  return changeBy(context, request, reply, (commit) => commit(command));
+}
+
+/** Runs `make` on the leader, and responds with the stream as it is after that. */
+function changeBy(
+  context: ReadContext,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  make: (commit: (command: StreamChange) => Promise<void>) => Promise<void>,
+): Promise<FastifyReply> {
   expectNothing(request.query, 'the query');
   return onLeader(context, { request, reply, write: true }, async () => {
-    await changeStreams(context.api, command, requesterOf(context, request));
-    return reply.send(await readTable(context.api, 'local', (table) => streamJson(findStream(table, command.name))));
+    await make((command) => changeStreams(context.api, command, requesterOf(context, request)));
+    return reply.send(await readTable(context.api, 'local', (table) => streamJson(findStream(table, nameOf(request)))));
   });
 }
 

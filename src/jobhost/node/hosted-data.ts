@@ -223,9 +223,9 @@ export class HostedData {
 }
 
 /** Where the input rows of these points are: in one blob, or in those of a stream. */
-function partsOf({ input, slices }: TaskOrder, { start, end }: Range): readonly BlobRows[] {
+function partsOf({ input, slices, columns }: TaskOrder, { start, end }: Range): readonly BlobRows[] {
   if (input !== null) return [{ handle: input, start, end }];
   return slicesOf(slices ?? [], { start, end }).map(({ handle, offset, ...rows }) => {
-    return { handle, start: offset, end: offset + rows.end - rows.start };
+    return { handle, start: offset, end: offset + rows.end - rows.start, columns };
   });
 }

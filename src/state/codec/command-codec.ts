@@ -89,7 +89,7 @@ import {
   workerLabels,
 } from './log-shapes.ts';
 import { partitionNumbers, runs, step } from './partition-shapes.ts';
-import { groups, readerName, retention, STREAMS_SINCE } from './stream-shapes.ts';
+import { groups, readerName, retention, STREAMS_SINCE, schemaChange } from './stream-shapes.ts';
 
 /** Outputs that a Master folds by one entry. */
 export const OUTPUTS_PER_FOLD_MAX = 1 * KIB;
@@ -292,7 +292,7 @@ interface StoredSetStream extends Omit<CommandOf<'set-stream'>, 'changes'> {
 const setStream = mapped<CommandOf<'set-stream'>, StoredSetStream>(
   struct<StoredSetStream>({
     ...{ at, name: datasetName, maxAgeMs: change(retention.maxAgeMs), maxBytes: change(retention.maxBytes) },
-    ...{ create: bit, seal: bit, by },
+    ...{ create: bit, seal: bit, by, columns: schemaChange },
   }),
   {
     store: ({ changes: { maxAgeMs, maxBytes }, ...command }) => ({

@@ -384,6 +384,7 @@ export const jobSpec = checked(
     submittedMetadata: since(SPEC_CHANGES_SINCE, optional(metadata), undefined),
     setAtEpoch: since(SPEC_CHANGES_SINCE, optional(natural), undefined),
     routing,
+    columnChangeCount: since(7, optional(natural), undefined),
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );

@@ -2,8 +2,32 @@
  * Shapes of streams in log entries and snapshots.
  */
 import { ID_LENGTH_MAX } from '../../base/limits.ts';
-import { checked, type Fields, list, natural, nullable, type Shape, struct } from '../../base/shapes.ts';
-import type { Append, AppendGroup, Chunk, Retention, Slice, StreamReader } from '../model/stream-types.ts';
+import {
+  checked,
+  type Fields,
+  list,
+  natural,
+  nullable,
+  oneOf,
+  optional,
+  type Shape,
+  since,
+  struct,
+} from '../../base/shapes.ts';
+import {
+  type Append,
+  type AppendGroup,
+  type AppliedColumnChange,
+  type Chunk,
+  COLUMN_TYPES,
+  type ColumnChange,
+  type ColumnRule,
+  type Retention,
+  type SchemaChange,
+  type Slice,
+  type StreamReader,
+} from '../model/stream-types.ts';
+import { COLUMN_CHANGES_MAX, COLUMN_NAME_BYTES_MAX } from '../streams/column-rules.ts';
 import type { Producer } from '../streams/producer-registry.ts';
 import { PRODUCERS_MAX } from '../streams/producer-registry.ts';
 import { READERS_MAX, type StreamImage } from '../streams/stream.ts';
@@ -12,6 +36,8 @@ import { bit, datasetName, handle, id, range, schemaHash, text } from './log-sha
 
 /** The protocol version that brought streams. */
 export const STREAMS_SINCE = 5;
+/** The protocol version from which the columns of a stream can change. */
+export const COLUMN_CHANGES_SINCE = 7;
 /** Appends that one node joins: with the longest names of producers, 80 KB. */
 export const APPENDS_PER_GROUP_MAX = 1_024;
 /** Appends of one entry, so that entries of jobs wait for some ms only: 300 KB. */
@@ -20,6 +46,23 @@ export const APPENDS_PER_ENTRY_MAX = 4 * APPENDS_PER_GROUP_MAX;
 export const retention: Fields<Retention> = { maxAgeMs: nullable(natural), maxBytes: nullable(natural) };
 export const readerName = text(1, ID_LENGTH_MAX);
 export const slice: Fields<Slice> = { ...range, handle, offset: natural };
+
+const columnName = text(1, COLUMN_NAME_BYTES_MAX);
+const columnType = oneOf(...COLUMN_TYPES);
+const columnChange: Fields<ColumnChange> = { name: columnName, type: columnType, isNew: bit };
+const appliedChange = struct<AppliedColumnChange>({ ...columnChange, row: natural, from: schemaHash });
+export const schemaChange = since(
+  COLUMN_CHANGES_SINCE,
+  optional(
+    struct<SchemaChange>({ from: schemaHash, to: schemaHash, changes: list(struct(columnChange), COLUMN_CHANGES_MAX) }),
+  ),
+  undefined,
+);
+export const columnRules = since(
+  COLUMN_CHANGES_SINCE,
+  optional(list(struct<ColumnRule>({ name: columnName, type: nullable(columnType) }), COLUMN_CHANGES_MAX)),
+  undefined,
+);
 
 const append = checked(
   struct<Append>({ producer: nullable(id), sequence: natural, rows: natural }),
@@ -58,6 +101,7 @@ const stream = struct<StreamImage>({
   isSealed: bit,
   chunks: list(struct<Chunk>({ ...slice, addedAt: natural }), CHUNKS_MAX),
   readers: list(struct<StreamReader>({ name: readerName, position: natural, seenAt: natural }), READERS_MAX),
+  columnChanges: since(COLUMN_CHANGES_SINCE, list(appliedChange, COLUMN_CHANGES_MAX), []),
 });
 
 export const streams = struct<StreamsImage>({

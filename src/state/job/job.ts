@@ -91,7 +91,7 @@ export interface GrantRequest {
 }
 
 /** The rows that a job works as they come. */
-export type RowSource = Pick<Stream, 'start' | 'end' | 'isSealed' | 'endOfChunks'>;
+export type RowSource = Pick<Stream, 'start' | 'end' | 'isSealed' | 'endOfChunks' | 'columnChanges'>;
 
 /** `nonRetryable` is only set for failures. */
 type FailedEnding = Ending & Pick<TaskEnding, 'nonRetryable'>;
@@ -961,7 +961,9 @@ export class Job implements JobView, JobImage {
   #rejectOutputs(outputs: readonly StampedOutput[]): Refusal | null {
     const lost = this.#outputs.lost(outputs);
     if (lost !== null) return refused('BLOB_CONDEMNED', lost);
-    const conflict = this.#outputs.conflict(outputs);
+    // Partitions apply each output by itself, so the type of a widened column may differ between them.
+    const mayDiffer = this.#partitions !== null && this.#source?.columnChanges.some(({ isNew }) => !isNew) === true;
+    const conflict = mayDiffer ? null : this.#outputs.conflict(outputs);
     if (conflict !== null) return refused('SCHEMA_CONFLICT', conflict);
     return this.#outputs.hasRoomFor(outputs.length) ? null : refused('OVERLOADED', TOO_MANY_OUTPUTS);
   }

@@ -35,7 +35,7 @@ import type { LogMerge, LogName, Step } from './partition-types.ts';
 import type { Quotas } from './quotas.ts';
 import type { AuditAction, Requester } from './requester.ts';
 import type { SinkAnswer } from './sink-types.ts';
-import type { AppendGroup, AppendOutcome, Retention } from './stream-types.ts';
+import type { AppendGroup, AppendOutcome, Retention, SchemaChange } from './stream-types.ts';
 
 /** The end of a task, reported by its worker. `begun` is the first point that was not started: `cursor <= begun <= end`. */
 export interface Ending {
@@ -322,12 +322,13 @@ export type Command =
     }
   /** Adds rows to streams, in this order. The first append to a name creates its stream, with the columns of its blob. */
   | { readonly kind: 'append-rows'; readonly at: number; readonly groups: readonly AppendGroup[] }
-  /** Changes how long rows are kept. A sealed stream gets no more rows, and stays sealed. With `create`, there may be none yet. */
+  /** Changes the retention and the columns. A sealed stream gets no more rows, and stays sealed. With `create`, there may be none yet. */
   | {
       readonly kind: 'set-stream';
       readonly at: number;
       readonly name: string;
       readonly changes: Partial<Retention>;
+      readonly columns?: SchemaChange;
       readonly create: boolean;
       readonly seal: boolean;
       readonly by?: Requester;

@@ -146,6 +146,8 @@ export interface JobSpec {
    * OPEN_END (stream-types.ts). Absent: its points are fixed.
    */
   readonly stream?: LogIndex;
+  /** How many changes the columns of that stream had at the submit (streams/column-rules.ts). Absent: none. */
+  readonly columnChangeCount?: number;
   /** Which points of the range it has (selection.ts). Absent: all. */
   readonly points?: Uint8Array;
   /** The W3C trace of the submit. Absent: none. Submits that differ only in it are equal. */
@@ -169,7 +171,7 @@ export interface JobSpec {
 /** The job of a schedule: each run gets its own id. */
 export type ScheduledSpec = Omit<
   JobSpec,
-  'id' | 'traceparent' | 'points' | 'stream' | 'submittedMetadata' | 'setAtEpoch'
+  'id' | 'traceparent' | 'points' | 'stream' | 'columnChangeCount' | 'submittedMetadata' | 'setAtEpoch'
 >;
 
 /** What a Master has planned at the start of its job. */

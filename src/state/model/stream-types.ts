@@ -63,14 +63,47 @@ export interface StreamReader {
   readonly seenAt: number;
 }
 
+/** The types that a column can be given: those of text cells. */
+export const COLUMN_TYPES = ['int64', 'float64', 'bool', 'utf8'] as const;
+export type ColumnType = (typeof COLUMN_TYPES)[number];
+
+/** A column is added, or gets a wider type. */
+export interface ColumnChange {
+  readonly name: string;
+  readonly type: ColumnType;
+  readonly isNew: boolean;
+}
+
+/** Changes that turn the columns `from` into the columns `to`. */
+export interface SchemaChange {
+  readonly from: SchemaHash;
+  readonly to: SchemaHash;
+  readonly changes: readonly ColumnChange[];
+}
+
+export interface AppliedColumnChange extends ColumnChange {
+  /** The end of the stream at that time. */
+  readonly row: Point;
+  /** The columns before the entry with this change. */
+  readonly from: SchemaHash;
+}
+
+/** How a reader gets a column, whatever a blob has: with this type, or with null not at all. */
+export interface ColumnRule {
+  readonly name: string;
+  readonly type: ColumnType | null;
+}
+
 export interface StreamView extends Retention {
   readonly name: string;
   /** Index of the entry that created it: a later stream of the same name has another one. Streams of other names may share it. */
   readonly id: LogIndex;
   /** Epoch ms. */
   readonly createdAt: number;
-  /** Of the first append; null before it. */
+  /** The present columns; null before the first append. */
   readonly schema: SchemaHash | null;
+  /** Oldest first. Blobs keep the columns that they were stored with; with these changes, any of them has the present ones. */
+  readonly columnChanges: readonly AppliedColumnChange[];
   /** The first row that is left. */
   readonly start: Point;
   /** The number of the next row. */

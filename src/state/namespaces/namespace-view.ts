@@ -190,6 +190,7 @@ function named(stream: StreamView, name: string): StreamView {
   return {
     ...{ name, id, createdAt, schema, start, end, isSealed, bytes },
     ...{ maxAgeMs, maxBytes, chunks, readers, jobs, neededBy },
+    columnChanges: stream.columnChanges,
     excess: (elapsedMs) => stream.excess(elapsedMs),
   };
 }

@@ -28,8 +28,14 @@ const SMALL_BYTES = 16 * KIB;
 export function nextMerge(chunks: readonly Chunk[], from: number, leased: readonly Range[]): Range | null {
   const isFree = ({ start, end }: Chunk) =>
     start >= from && !leased.some((range) => range.start < end && range.end > start);
-  const places = neighboursToMerge(chunks.map((chunk) => (isFree(chunk) ? bytesOf(chunk) : Number.POSITIVE_INFINITY)));
-  return places === null ? null : { start: chunks[places.start]!.start, end: chunks[places.end - 1]!.end };
+  // A merge keeps the columns as they were stored: a job that is behind needs those from before a widening.
+  for (const schema of new Set(chunks.map(({ handle }) => handle.schema))) {
+    const sizeOf = (chunk: Chunk) =>
+      chunk.handle.schema === schema && isFree(chunk) ? bytesOf(chunk) : Number.POSITIVE_INFINITY;
+    const places = neighboursToMerge(chunks.map(sizeOf));
+    if (places !== null) return { start: chunks[places.start]!.start, end: chunks[places.end - 1]!.end };
+  }
+  return null;
 }
 
 /** The places of the next chunks to merge, by their bytes; null if there are none. */

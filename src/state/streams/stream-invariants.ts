@@ -33,7 +33,7 @@ function firstNeeded({ frontier, tasks, returned }: JobView): Point {
   return starts.reduce((first, start) => Math.min(first, start), frontier);
 }
 
-function checkChunks({ start, end, chunks, bytes, readers }: StreamView): void {
+function checkChunks({ start, end, chunks, bytes, readers, schema, columnChanges }: StreamView): void {
   assert(
     readers.every(({ position }) => start <= position && position <= end),
     'no row is dropped that a reader needs',
@@ -45,6 +45,11 @@ function checkChunks({ start, end, chunks, bytes, readers }: StreamView): void {
     assert(chunk.start === reached && rows >= 0, 'the rows of a stream have no gap');
     assert(rows > 0 || chunks.length === 1, 'a chunk without rows is the only one');
     assert(chunk.offset + rows <= chunk.handle.rows, 'a chunk has rows of its blob');
+    const stored = chunk.handle.schema;
+    assert(
+      stored === schema || columnChanges.some(({ from }) => from === stored),
+      'a chunk has columns that its stream had',
+    );
     reached = chunk.end;
     sum += bytesOf(chunk);
   }

@@ -15,6 +15,7 @@ import type { DatasetRegistry } from '../model/dataset-registry.ts';
 import type { Append, AppendGroup, AppendOutcome } from '../model/stream-types.ts';
 import { partsOf } from '../namespaces/namespace.ts';
 import type { NamespaceRegistry } from '../namespaces/namespace-registry.ts';
+import { COLUMN_CHANGES_MAX, takesSchema } from './column-rules.ts';
 import { type Producer, ProducerRegistry } from './producer-registry.ts';
 import { Stream, type StreamImage, type StreamSize } from './stream.ts';
 
@@ -109,9 +110,7 @@ export class StreamRegistry {
   #change(stream: Stream, command: Exclude<StreamCommand, { kind: 'append-rows' }>, { elapsedMs }: Moment): Outcome {
     switch (command.kind) {
       case 'set-stream':
-        stream.setRetention(command.changes);
-        if (command.seal) stream.seal();
-        return OK;
+        return setStream(stream, command);
       case 'drop-stream':
         return this.#drop(stream);
       case 'trim-stream':
@@ -165,7 +164,7 @@ export class StreamRegistry {
       if (taken !== null) return taken;
     } else {
       if (stream.isSealed) return refused('STREAM_SEALED', `stream "${name}" is sealed at row ${stream.end}`);
-      if (stream.schema !== null && stream.schema !== handle.schema) {
+      if (!takesSchema(stream, handle.schema)) {
         return refused('SCHEMA_CONFLICT', `the rows have other columns than those of stream "${name}"`);
       }
       if (stream.isFull) {
@@ -227,7 +226,7 @@ export class StreamRegistry {
         `rows ${start} to ${end} of stream "${stream.name}" are other chunks now, or in use`,
       );
     }
-    if (handle.rows !== end - start || handle.schema !== stream.schema) {
+    if (handle.rows !== end - start || !stream.isStoredAs({ start, end }, handle.schema)) {
       return refused(
         'SCHEMA_CONFLICT',
         `the blob does not have the rows ${start} to ${end} of stream "${stream.name}"`,
@@ -273,6 +272,21 @@ export class StreamRegistry {
   }
 }
 
+function setStream(stream: Stream, { changes, columns, seal }: CommandOf<'set-stream'>): Outcome {
+  if (columns !== undefined) {
+    const { name, schema, columnChanges, isSealed, end } = stream;
+    if (isSealed) return refused('STREAM_SEALED', `stream "${name}" is sealed at row ${end}`);
+    if (columns.from !== schema) return refused('SCHEMA_CONFLICT', `the columns of stream "${name}" have just changed`);
+    if (columnChanges.length + columns.changes.length > COLUMN_CHANGES_MAX) {
+      return refused('WRONG_STATE', `the columns of stream "${name}" can be changed ${COLUMN_CHANGES_MAX} times`);
+    }
+    stream.changeColumns(columns);
+  }
+  stream.setRetention(changes);
+  if (seal) stream.seal();
+  return OK;
+}
+
 function setReader(stream: Stream, name: string, position: Point | null, seenAt: number): Outcome {
   if (position === null) {
     return stream.removeReader(name) ? OK : refused('NOT_FOUND', `stream "${stream.name}" has no reader "${name}"`);
@@ -286,7 +300,17 @@ function setReader(stream: Stream, name: string, position: Point | null, seenAt:
 
 function newStream(name: string, { index, at }: Moment): StreamImage {
   const retention = { maxAgeMs: null, maxBytes: null };
-  return { name, id: index, createdAt: at, schema: null, ...retention, isSealed: false, chunks: [], readers: [] };
+  return {
+    name,
+    id: index,
+    createdAt: at,
+    schema: null,
+    ...retention,
+    isSealed: false,
+    chunks: [],
+    readers: [],
+    columnChanges: [],
+  };
 }
 
 /** Refused when the stream no longer has the rows from this one on, or was removed. */

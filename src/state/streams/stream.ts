@@ -8,8 +8,17 @@ import { assert, must } from '../../base/assert.ts';
 import type { Handle, SchemaHash } from '../../base/handle.ts';
 import type { JobId, LogIndex, Point, Range } from '../../base/types.ts';
 import type { BlobReferences } from '../model/blob-references.ts';
-import type { Chunk, Need, Retention, StreamReader, StreamView } from '../model/stream-types.ts';
+import type {
+  AppliedColumnChange,
+  Chunk,
+  Need,
+  Retention,
+  SchemaChange,
+  StreamReader,
+  StreamView,
+} from '../model/stream-types.ts';
 import type { Task } from '../model/views.ts';
+import { nextWidening } from './column-rules.ts';
 import { chunkAt } from './slices.ts';
 
 /** Named readers of one stream: each has its own copy of the rows elsewhere, such as a service or a file. */
@@ -25,7 +34,7 @@ const TASK_CHUNKS_MAX = 256;
 /** What a snapshot has of a stream. */
 export type StreamImage = Pick<
   StreamView,
-  'name' | 'id' | 'createdAt' | 'schema' | 'maxAgeMs' | 'maxBytes' | 'isSealed' | 'chunks' | 'readers'
+  'name' | 'id' | 'createdAt' | 'schema' | 'maxAgeMs' | 'maxBytes' | 'isSealed' | 'chunks' | 'readers' | 'columnChanges'
 >;
 
 export interface StreamSize {
@@ -50,6 +59,7 @@ export class Stream implements StreamView {
   readonly #readers = new Map<string, StreamReader>();
   readonly #jobs = new Map<JobId, StreamJob>();
   #schema: SchemaHash | null;
+  #columnChanges: readonly AppliedColumnChange[];
   #retention: Retention;
   #isSealed: boolean;
   #bytes = 0;
@@ -60,6 +70,7 @@ export class Stream implements StreamView {
     this.createdAt = image.createdAt;
     this.#blobs = blobs;
     this.#schema = image.schema;
+    this.#columnChanges = image.columnChanges;
     this.#retention = { maxAgeMs: image.maxAgeMs, maxBytes: image.maxBytes };
     this.#isSealed = image.isSealed;
     for (const reader of image.readers) this.#readers.set(reader.name, reader);
@@ -68,6 +79,10 @@ export class Stream implements StreamView {
 
   get schema(): SchemaHash | null {
     return this.#schema;
+  }
+
+  get columnChanges(): readonly AppliedColumnChange[] {
+    return this.#columnChanges;
   }
 
   get start(): Point {
@@ -137,7 +152,7 @@ export class Stream implements StreamView {
   /** As far as a task that begins with this row can go. */
   endOfChunks(from: Point): Point {
     const last = Math.min(chunkAt(this.#chunks, from) + TASK_CHUNKS_MAX, this.#chunks.length) - 1;
-    return this.#chunks[last]?.end ?? from;
+    return Math.min(this.#chunks[last]?.end ?? from, nextWidening(this.#columnChanges, from));
   }
 
   /** Adds rows of a blob behind the last row, and returns the number of the first one. */
@@ -168,6 +183,12 @@ export class Stream implements StreamView {
   hasBorders({ start, end }: Range): boolean {
     const last = this.#chunks[chunkAt(this.#chunks, end - 1)];
     return start < end && this.#chunks[chunkAt(this.#chunks, start)]?.start === start && last?.end === end;
+  }
+
+  /** Whether all these rows are stored with these columns. */
+  isStoredAs({ start, end }: Range, schema: SchemaHash): boolean {
+    const chunks = this.#chunks.slice(chunkAt(this.#chunks, start), chunkAt(this.#chunks, end - 1) + 1);
+    return chunks.every(({ handle }) => handle.schema === schema);
   }
 
   /** Whether live tasks work some of these rows. */
@@ -208,6 +229,12 @@ export class Stream implements StreamView {
 
   seal(): void {
     this.#isSealed = true;
+  }
+
+  changeColumns({ from, to, changes }: SchemaChange): void {
+    assert(from === this.#schema, 'columns are changed from the present ones');
+    this.#schema = to;
+    this.#columnChanges = [...this.#columnChanges, ...changes.map((change) => ({ ...change, row: this.end, from }))];
   }
 
   setRetention(changes: Partial<Retention>): void {

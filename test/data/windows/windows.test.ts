@@ -36,6 +36,21 @@ const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
 
 describe('time', () => {
+  test('a number that looks like seconds since 1970 needs its unit', () => {
+    const schema = new Schema(
+      PLAIN.fields.map((field, at) => (at === 0 ? new Field(field.name, new Float64()) : field)),
+    );
+    const watermarkOf = (unit: Pick<WindowsSpec, 'timeUnit'>) => {
+      const windows = createWindows({ ...specOf(), ...unit }, schema);
+      windows.add(batchOf(schema, [[1_621_242_010.25, 1]]));
+      return windows.watermark;
+    };
+    expect(() => watermarkOf({})).toThrow('looks like seconds since 1970');
+    expect([watermarkOf({ timeUnit: 's' }), watermarkOf({ timeUnit: 'ms' })]).toEqual([
+      1_621_242_010_250, 1_621_242_010,
+    ]);
+  });
+
   test('a window is emitted when an event reaches its end', () => {
     const windows = createWindows(specOf(), PLAIN);
     windows.add(

@@ -1,5 +1,6 @@
 import { type RecordBatch, Schema } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
+import { batchValues } from '../../../src/data/arrow/column-values.ts';
 import { sourceOf } from '../../../src/data/arrow/sources.ts';
 import { nullableSchema, schemaHash } from '../../../src/data/arrow/table-schema.ts';
 import { readJsonLines } from '../../../src/data/text/json-reader.ts';
@@ -37,6 +38,28 @@ describe('the columns of a stream', () => {
     expect(rowsOf(fitted(await json('{"zip":8,"price":2}', types), schema))).toEqual([
       { zip: '8', price: 2, tags: null },
     ]);
+  });
+
+  test('are floats where the first rows write a number as one', async () => {
+    const { schema } = await json('{"a":10.0,"b":1e3,"c":10,"d":"10.0","e":[2.00]}');
+    expect(schema.fields.map(({ type }) => String(type))).toEqual([
+      'Float64',
+      'Float64',
+      'Int64',
+      'Utf8',
+      'List<Float64>',
+    ]);
+    expect(rowsOf(await json('{"c":10.0}', { c: 'int64' }))).toEqual([{ c: 10n }]);
+  });
+
+  test('take nested numbers that are written in the other way, if that is exact', async () => {
+    const schema = nullableSchema((await json('{"items":[{"price":1.0,"count":1}]}')).schema);
+    const [other, inexact] = [
+      await json('{"items":[{"price":2,"count":3.0}]}'),
+      await json('{"items":[{"price":2,"count":3.5}]}'),
+    ];
+    expect(batchValues(fitted(other, schema))).toEqual([[[{ price: 2, count: 3n }]]]);
+    expect(() => fitted(inexact, schema)).toThrow('column "items" is');
   });
 
   test('are named by the error about others', async () => {

@@ -163,3 +163,28 @@ test('while a member does not know streams, each request names it', async () => 
   for (const answer of asked) expect(await refusal(answer)).toBe(`NOT_UNDERSTOOD: ${detail}`);
   refused.mockRestore();
 });
+
+describe('columns', () => {
+  const add = (at: number, ...pairs: readonly string[]) => {
+    const addColumns = pairs.map((pair) => ({ name: pair.split(':')[0], type: pair.split(':')[1] }));
+    return ask(at, '/orders', { method: 'PATCH', body: { addColumns } });
+  };
+
+  test('are added and widened through any node, and earlier rows are read with them', async () => {
+    await append(0, 'orders', '{"id":9007199254740993,"price":10}', JSONL);
+    const changed = await (await add(1, 'coupon:utf8', 'price:float64', 'id:utf8')).json();
+    expect(await read(2, '/orders')).toBe('id,price,coupon\n9007199254740993,10.0,\n');
+    await append(2, 'orders', '{"id":"007","price":10.5,"coupon":"spring"}', JSONL);
+    await append(1, 'orders', '{"id":3,"price":1}', JSONL);
+    expect(await read(1, '/orders?from=1')).toBe('id,price,coupon\n007,10.5,spring\n3,1.0,\n');
+    const again = (await (await add(0, 'coupon:utf8')).json()) as StreamJson;
+    expect(changed).toMatchObject({ columnChanges: again.columnChanges });
+    expect(await refusal(add(0, 'price:int64'))).toContain('"price" is float64, which cannot be widened to int64');
+    expect(await refusal(add(0, 'price:money'))).toContain('must be one of int64');
+  });
+
+  test('that are added at the same time all arrive, also in a new stream', async () => {
+    await Promise.all([0, 1, 2].map((at) => add(at, `c${at}:int64`)));
+    expect((await read(0, '/orders')).trim().split(',').sort()).toEqual(['c0', 'c1', 'c2']);
+  });
+});

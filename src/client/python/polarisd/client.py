@@ -445,6 +445,11 @@ class PolarisClient:
         """
         return streams.read(self._nodes, stream, start, follow)
 
+    def add_columns(self, stream: str, types: Mapping[str, str]) -> dict[str, Any]:
+        """Adds columns to a stream, which are null in earlier rows, or widens them: `{"coupon": "utf8", "price": "float64"}`."""
+        columns = [{"name": name, "type": kind} for name, kind in types.items()]
+        return self.request("PATCH", streams.path_of(stream), {"addColumns": columns})
+
     def seal(self, stream: str) -> dict[str, Any]:
         """Seals a stream: it gets no more rows, and jobs over it end when all rows are done."""
         return self.request("POST", f"{streams.path_of(stream)}/seal")

@@ -1,0 +1,63 @@
+/**
+ * Gives rows the columns that their stream has got since they were stored: an added column is null, a widened one is converted.
+ *
+ * Invariant: rows of any age have the same schema under the same rules.
+ */
+import { type Data, DataType, Field, type RecordBatch, Schema } from 'apache-arrow';
+import type { ColumnRule, ColumnType } from '../state/model/stream-types.ts';
+import { batchOf, dataOf } from './arrow/column-builder.ts';
+import { typeText } from './arrow/column-type.ts';
+import { valuesOf } from './arrow/column-values.ts';
+import type { BatchSource } from './arrow/sources.ts';
+import { cellDataType } from './text/text-cells.ts';
+
+const CONVERSIONS = { int64: BigInt, float64: Number, bool: Boolean, utf8: String } as const;
+
+/** Whether each value of the first type has one in the second. Only integers beyond 2^53 are rounded, as floats. */
+export function canWiden(from: DataType, to: ColumnType): boolean {
+  const isNumber = DataType.isInt(from) || DataType.isFloat(from);
+  if (to === 'utf8') return isNumber || DataType.isBool(from) || DataType.isNull(from);
+  if (to === 'int64' && DataType.isInt(from)) return from.isSigned || from.bitWidth < 64;
+  return DataType.isNull(from) || (to === 'float64' && isNumber);
+}
+
+export function hasType(type: DataType, wanted: ColumnType): boolean {
+  return typeText(type) === typeText(cellDataType(wanted));
+}
+
+/** Added columns follow the others, in the order of the rules. The last rule of a column counts. */
+export function schemaWithRules({ fields }: Schema, rules: readonly ColumnRule[]): Schema {
+  const byName = new Map(fields.map((field) => [field.name, field]));
+  for (const { name, type } of rules) {
+    if (type === null) byName.delete(name);
+    else byName.set(name, new Field(name, cellDataType(type), true));
+  }
+  return new Schema([...byName.values()]);
+}
+
+export async function* withColumnRules(batches: BatchSource, rules: readonly ColumnRule[] = []): BatchSource {
+  if (rules.length === 0) return yield* batches;
+  for await (const batch of batches) yield batchWithRules(batch, rules);
+}
+
+function batchWithRules({ schema: stored, data, numRows }: RecordBatch, rules: readonly ColumnRule[]): RecordBatch {
+  const schema = schemaWithRules(stored, rules);
+  const types = new Map(rules.map(({ name, type }) => [name, type]));
+  const byName = new Map(stored.fields.map(({ name }, at) => [name, data.children[at]]));
+  const columns = schema.fields.map(({ name, type }) => {
+    const [column, wanted] = [byName.get(name), types.get(name)];
+    if (column === undefined) return dataOf(type, new Array<null>(numRows).fill(null));
+    return wanted == null ? column : widened(column, wanted);
+  });
+  return batchOf(schema, columns, numRows);
+}
+
+/** @param column of this type, or of one that `canWiden` to it */
+export function widened(column: Data, type: ColumnType): Data {
+  if (hasType(column.type, type)) return column;
+  const convert = CONVERSIONS[type];
+  return dataOf(
+    cellDataType(type),
+    valuesOf(column).map((value) => (value === null ? null : convert(value as number))),
+  );
+}
