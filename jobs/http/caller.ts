@@ -3,11 +3,14 @@
  *
  * - An answer that may be temporary, and a request without an answer, are sent again, at most SENDS_MAX times. The
  *   Idempotency-Key tells the service that it is the same call.
- * - A service that is busy or away is no fault of the call: the whole job has to wait.
- * - With at-most-once, only what certainly had no effect is sent again: a refused connection, and an answer that asks to
- *   wait. Since a task that ends would leave its point uncertain, the call then waits by itself.
+ * - A service that is busy or away is no fault of the call: its points are deferred.
+ * - With at-most-once, only what certainly had no effect is sent again: a refused connection, and an answer that asks to wait.
+ * - A redirect may say that the request was processed. Whatever happens after that, the call goes on at the redirect's target.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
+import { errorText } from '../../src/base/errors.ts';
+import { askedWaitMs } from '../../src/base/retry-after.ts';
 import {
   ANSWER_BYTES_MAX,
   type Answer,
@@ -17,21 +20,24 @@ import {
   RefusedAddress,
 } from '../../src/outbound/exchange.ts';
 import type { Delivery } from '../../src/state/model/job-types.ts';
-import { excerptOf } from './answer-text.ts';
+import { answerText, excerptOf } from './answer-text.ts';
 import type { Call } from './calls.ts';
+import { unmet } from './expectation.ts';
 import type { HttpMetadata } from './metadata.ts';
 import { TIMEOUT_MS_DEFAULT } from './metadata.ts';
 import type { Pace } from './pace.ts';
 import { BadRequest } from './template.ts';
-import { actionFor, retryAfterMs } from './verdict.ts';
+import { actionFor, chosenAction } from './verdict.ts';
 
 /** How often one attempt sends a request. After that the point is tried again like any other, after a longer pause. */
 export const SENDS_MAX = 3;
 /** Before the second request; doubled before each further one. */
 const PAUSE_MS = 500;
 const PAUSE_MS_MAX = 30_000;
-/** How long a call waits by itself for a service, with at-most-once. */
+/** How long a call waits by itself for a service, with at-most-once where its point cannot be deferred. */
 const WAITING_MS_MAX = 3_600_000;
+/** How long it waits for the target of a redirect. Its slot serves no other host meanwhile. */
+const TARGET_WAITING_MS_MAX = 60_000;
 /** As in browsers and curl, a chain that is longer is a loop. */
 const REDIRECTS_MAX = 10;
 
@@ -50,29 +56,47 @@ export class CallFailed extends Error {
 export class ServiceBusy extends Error {
   /** How long it asks to wait; null when it does not say. */
   readonly waitMs: number | null;
+  /** The call may have had an effect nevertheless. */
+  readonly mayHaveEffect: boolean;
 
-  constructor(message: string, waitMs: number | null) {
+  constructor(message: string, waitMs: number | null, mayHaveEffect: boolean) {
     super(message);
     this.waitMs = waitMs;
+    this.mayHaveEffect = mayHaveEffect;
   }
 }
 
 export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'timeoutMs' | 'keepAlive' | 'signal'> {
-  readonly metadata: Pick<HttpMetadata, 'status' | 'timeoutMs' | 'result'>;
+  readonly metadata: Pick<HttpMetadata, 'status' | 'timeoutMs' | 'result' | 'expect'>;
   readonly delivery: Delivery;
   /** Hides secrets in a text. */
   readonly mask: (text: string) => string;
   readonly log: (line: string) => void;
   /** Null: there is no limit. */
   readonly pace: Pick<Pace, 'allows' | 'turn'> | null;
+  /** Whether a point that had no effect can be given back without becoming uncertain. Absent: no. */
+  readonly canDefer?: boolean;
+  /** What a 401 means: `expired` if the secret has worked, `unsure` if another task may just have found that. Absent: `wrong`. */
+  readonly unauthorized?: () => 'expired' | 'unsure' | 'wrong';
   readonly pause?: (delayMs: number, signal: AbortSignal) => Promise<unknown>;
 }
 
 /** What one request led to. */
 type Outcome =
   | { readonly kind: 'done'; readonly answer: Answer }
-  | { readonly kind: 'fail' | 'retry'; readonly why: string }
-  | { readonly kind: 'wait'; readonly why: string; readonly waitMs: number | null };
+  | { readonly kind: 'fail' | 'fail-attempt' | 'retry'; readonly why: string }
+  | { readonly kind: 'redirect'; readonly why: string; readonly waitMs: number }
+  | { readonly kind: 'wait'; readonly why: string; readonly waitMs: number | null; readonly mayHaveEffect: boolean };
+
+/** Where a call stands in a chain of redirects. */
+interface Hop {
+  outgoing: Outgoing;
+  redirects: number;
+  /** The redirect after which the first request must not be sent again; null without one. */
+  processed: string | null;
+  /** The request only fetches the answer to an earlier one, so it may be repeated with any delivery. */
+  isSafe: boolean;
+}
 
 export class Caller {
   readonly #options: CallerOptions;
@@ -80,10 +104,10 @@ export class Caller {
   readonly #wantsBody: boolean;
 
   constructor(options: CallerOptions) {
-    const { result } = options.metadata;
+    const { result, expect } = options.metadata;
     this.#options = options;
     this.#isRepeatable = options.delivery !== 'at-most-once';
-    this.#wantsBody = result !== undefined && result !== 'status';
+    this.#wantsBody = (result !== undefined && result !== 'status') || expect !== undefined;
   }
 
   /**
@@ -94,30 +118,33 @@ export class Caller {
   async call(call: Call, signal: AbortSignal): Promise<Answer> {
     const { pause = wait, pace } = this.#options;
     const points = call.end - call.start;
+    const hop: Hop = { outgoing: call, redirects: 0, processed: null, isSafe: false };
     let waitedMs = 0;
     for (let sends = 1, waits = 0; ; ) {
       await pace?.turn(points, signal);
-      const outcome = await this.#send(call, signal);
+      const outcome = await this.#send(call, hop, signal);
       signal.throwIfAborted();
+      if (outcome.kind === 'done') return outcome.answer;
+      const why = hop.processed === null ? outcome.why : `${hop.processed}, then ${outcome.why}`;
+      const mayRepeat = this.#isRepeatable || hop.isSafe;
       switch (outcome.kind) {
-        case 'done':
-          return outcome.answer;
         case 'fail':
-          throw new CallFailed(outcome.why, true);
+        case 'fail-attempt':
+          throw new CallFailed(why, outcome.kind === 'fail');
         case 'retry':
-          if (!this.#isRepeatable || sends === SENDS_MAX || pace?.allows(points) === false) {
-            throw new CallFailed(outcome.why, false);
-          }
+          if (!mayRepeat || sends === SENDS_MAX || pace?.allows(points) === false) throw new CallFailed(why, false);
           await pause(pauseMs(sends), signal);
           sends++;
           break;
-        default: {
-          const { why, waitMs } = outcome;
-          if (this.#isRepeatable) throw new ServiceBusy(why, waitMs);
+        case 'redirect':
+        case 'wait': {
+          const mayHaveEffect = outcome.kind === 'wait' && outcome.mayHaveEffect;
+          const ms = Math.max(outcome.waitMs ?? pauseMs(waits + 1), hop.processed === null ? 0 : PAUSE_MS);
           waits++;
-          const ms = waitMs ?? pauseMs(waits);
           waitedMs += ms;
-          if (waitedMs > WAITING_MS_MAX) throw new CallFailed(why, false);
+          if ((mayHaveEffect && !mayRepeat) || waitedMs > this.#waitingMsMax(hop, outcome)) {
+            throw new ServiceBusy(why, outcome.waitMs, mayHaveEffect || hop.processed !== null);
+          }
           if (waits === 1) this.#options.log(`waits for the service: ${why}`);
           await pause(ms, signal);
         }
@@ -125,53 +152,84 @@ export class Caller {
     }
   }
 
-  async #send(call: Call, signal: AbortSignal): Promise<Outcome> {
-    const { host } = call.url;
+  /** A call waits by itself only where giving its point back would repeat a request, or leave the point uncertain. */
+  #waitingMsMax({ processed }: Hop, { kind }: Outcome): number {
+    if (!this.#isRepeatable && this.#options.canDefer !== true) return WAITING_MS_MAX;
+    return processed !== null || kind === 'redirect' ? TARGET_WAITING_MS_MAX : 0;
+  }
+
+  async #send(call: Call, hop: Hop, signal: AbortSignal): Promise<Outcome> {
     try {
-      return this.#judge(await this.#follow(call, signal));
+      return await this.#follow(call, hop, signal);
     } catch (thrown) {
+      const { host } = hop.outgoing.url;
       if (thrown instanceof CallFailed) return { kind: 'fail', why: thrown.message };
       // Another worker may allow the address.
-      if (thrown instanceof RefusedAddress) throw new CallFailed(`${host}: ${thrown.message}`, false);
+      if (thrown instanceof RefusedAddress) return { kind: 'fail-attempt', why: `${host}: ${thrown.message}` };
       if (!(thrown instanceof NoAnswer)) throw thrown;
-      if (!thrown.isSent) return { kind: 'wait', why: `${host} cannot be reached: ${thrown.message}`, waitMs: null };
-      return { kind: 'retry', why: `${host}: ${thrown.message}` };
+      if (thrown.isSent) return { kind: 'retry', why: `${host}: ${thrown.message}` };
+      return { kind: 'wait', why: `${host} cannot be reached: ${thrown.message}`, waitMs: null, mayHaveEffect: false };
     }
   }
 
-  #judge({ answer, host }: { readonly answer: Answer; readonly host: string }): Outcome {
-    const { status, statusText, headers, body, broken } = answer;
-    const excerpt = excerptOf(answer);
-    const text = [`${host} answered ${status} ${statusText}`.trimEnd(), excerpt]
-      .filter((part) => part !== '')
-      .join(': ');
-    const why = this.#options.mask(text);
-    const kind = actionFor(status, this.#options.metadata.status);
-    // The status alone says that it took effect.
-    if (kind === 'done' && (broken === null || !this.#wantsBody)) return { kind, answer };
-    if (kind === 'done') {
-      // The next answer would be too large as well.
-      const next = body.length === ANSWER_BYTES_MAX ? 'fail' : 'retry';
-      return { kind: next, why: `${host} answered ${status}, and the answer is incomplete: ${broken}` };
-    }
-    if (kind !== 'wait') return { kind, why };
-    return { kind, why, waitMs: retryAfterMs(headers['retry-after'], headers.date, Date.now()) };
-  }
-
-  /** @throws CallFailed for a redirect that would change the request */
-  async #follow(call: Call, signal: AbortSignal): Promise<{ readonly answer: Answer; readonly host: string }> {
+  /** Moves `hop` along the redirects. @throws CallFailed for a redirect that would change the request */
+  async #follow(call: Call, hop: Hop, signal: AbortSignal): Promise<Outcome> {
     const { environment, addresses, metadata } = this.#options;
     const { timeoutMs = TIMEOUT_MS_DEFAULT } = metadata;
     const options = { environment, addresses, timeoutMs, keepAlive: this.#isRepeatable, signal };
-    let outgoing: Outgoing = call;
-    for (let redirects = 0; ; redirects++) {
+    for (;;) {
+      const { outgoing } = hop;
       const answer = await exchange(outgoing, options);
+      const { status, headers } = answer;
       const { host } = outgoing.url;
-      const isChosen = metadata.status?.[answer.status] ?? metadata.status?.['3xx'];
-      const next = isChosen === undefined ? redirected(call, outgoing, answer) : null;
-      if (next === null) return { answer, host };
-      if (redirects === REDIRECTS_MAX) throw new CallFailed(`${host} redirects more than ${REDIRECTS_MAX} times`, true);
-      outgoing = next;
+      const next = chosenAction(status, metadata.status) === undefined ? redirected(call, outgoing, answer) : null;
+      if (next === null) return this.#judge(answer, host, outgoing.url.origin === call.url.origin);
+      if (hop.redirects === REDIRECTS_MAX)
+        throw new CallFailed(`${host} redirects more than ${REDIRECTS_MAX} times`, true);
+      const why = `${host} answered ${status} to ${outgoing.method}`;
+      // RFC 9110, 15.4.4: a 303 says that the request was processed. Only 307 and 308 say that it was not.
+      hop.isSafe ||= next.method !== outgoing.method;
+      if (hop.isSafe || (!this.#isRepeatable && status < 307)) hop.processed ??= why;
+      hop.outgoing = next;
+      hop.redirects++;
+      const waitMs = headers['retry-after'] === undefined ? null : askedWaitMs(status, headers, Date.now());
+      if (waitMs !== null) return { kind: 'redirect', why, waitMs };
+    }
+  }
+
+  /** @param hasSecrets false after a redirect to another origin, which gets none */
+  #judge(answer: Answer, host: string, hasSecrets: boolean): Outcome {
+    const { metadata, mask, unauthorized } = this.#options;
+    const { status, statusText, headers, body, broken } = answer;
+    const action = actionFor(status, metadata.status);
+    if (action === 'done' && broken !== null && this.#wantsBody) {
+      // The next answer would be too large as well.
+      const kind = body.length === ANSWER_BYTES_MAX ? 'fail' : 'retry';
+      return { kind, why: `${host} answered ${status}, and the answer is incomplete: ${broken}` };
+    }
+    const complaint = action === 'done' ? this.#complaintAbout(answer) : null;
+    if (action === 'done' && complaint === null) return { kind: 'done', answer };
+    const head =
+      `${host} answered ${status} ${statusText}`.trimEnd() + (complaint === null ? '' : `, but ${complaint}`);
+    const why = mask([head, excerptOf(answer)].filter((part) => part !== '').join(': '));
+    if (chosenAction(status, metadata.status) === 'fail') return { kind: 'fail', why };
+    const waitMs = askedWaitMs(status, headers, Date.now());
+    const secret = status === 401 && action === 'fail' && hasSecrets ? unauthorized?.() : undefined;
+    if (action === 'wait' || waitMs !== null || secret === 'expired') {
+      return { kind: 'wait', why, waitMs, mayHaveEffect: action !== 'wait' && status !== 401 && status !== 403 };
+    }
+    if (secret === 'unsure') return { kind: 'fail-attempt', why };
+    return { kind: action === 'retry' ? 'retry' : 'fail', why };
+  }
+
+  /** Another status that the metadata counts as done, such as 409, has another body. */
+  #complaintAbout(answer: Answer): string | null {
+    const { expect } = this.#options.metadata;
+    if (expect === undefined || answer.status >= 300) return null;
+    try {
+      return unmet(expect, answerText(answer));
+    } catch (thrown) {
+      return `its body cannot be read (${errorText(thrown)})`;
     }
   }
 }

@@ -1,7 +1,9 @@
 /**
  * The metadata of a job of the type `http`.
  */
+
 import type { Json } from '../../src/base/types.ts';
+import type { Expectation } from './expectation.ts';
 import { ACTIONS, type StatusActions } from './verdict.ts';
 
 export interface HttpMetadata {
@@ -18,6 +20,8 @@ export interface HttpMetadata {
   readonly concurrency?: number;
   readonly timeoutMs?: number;
   readonly status?: StatusActions;
+  /** What the body of a 2xx answer must have. */
+  readonly expect?: Expectation;
   readonly result?: ResultColumns;
 }
 
@@ -84,6 +88,13 @@ export const METADATA_SCHEMA = {
       propertyNames: { pattern: '^[1-5]([0-9][0-9]|xx)$' },
       additionalProperties: { enum: ACTIONS },
       description: 'What a status means: {"409": "done", "404": "retry", "5xx": "fail"}.',
+    },
+    expect: {
+      type: 'object',
+      minProperties: 1,
+      maxProperties: 100,
+      propertyNames: { minLength: 1 },
+      description: 'What the JSON body of a 2xx answer must have, or the call fails: {"ok": true, "errors": null}.',
     },
     result: {
       anyOf: [

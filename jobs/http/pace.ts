@@ -22,6 +22,7 @@ export class Pace {
   readonly #options: PaceOptions;
   readonly #msPerPoint: number;
   #left: number;
+  #sent = 0;
   /** When the next request may be sent. */
   #nextAt = 0;
 
@@ -32,6 +33,11 @@ export class Pace {
     this.#left = pointsPerSecond === null ? Number.POSITIVE_INFINITY : points;
   }
 
+  /** Points for which the task has taken a turn. */
+  get sent(): number {
+    return this.#sent;
+  }
+
   /** Whether the task may send requests for so many points. */
   allows(points: number): boolean {
     return this.#left >= points;
@@ -40,6 +46,7 @@ export class Pace {
   /** Waits until a request for so many points may be sent. */
   async turn(points: number, signal: AbortSignal): Promise<void> {
     this.#left -= points;
+    this.#sent += points;
     if (this.#msPerPoint === 0) return;
     const { now, sleep } = this.#options;
     const at = Math.max(this.#nextAt, now());

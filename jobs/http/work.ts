@@ -4,12 +4,17 @@
  * Points are taken in pieces of as many as are called at a time, and a piece is acknowledged as a whole. So when a call of it
  * fails, the others are made again, with the same keys. To find the one that fails, a range that has failed before is worked
  * call by call; then nothing else is repeated.
+ *
+ * The task ends at the first point whose host refuses it or is held. The leader defers that point, and grants the others again.
  */
+
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../src/base/errors.ts';
 import { NonRetryableError } from '../../src/base/non-retryable.ts';
-import type { Range } from '../../src/base/types.ts';
+import { askedWaitMs } from '../../src/base/retry-after.ts';
+import type { ServiceRefusal } from '../../src/base/services.ts';
+import type { Point, Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import type { AddressRules } from '../../src/outbound/addresses.ts';
 import type { Answer } from '../../src/outbound/exchange.ts';
@@ -18,6 +23,7 @@ import { answerText } from './answer-text.ts';
 import { Caller, CallFailed, isFinalFailure, ServiceBusy } from './caller.ts';
 import { type Call, CallPlan, type InputRow } from './calls.ts';
 import { countRequests, describeCall, REQUESTS_SHOWN } from './describe.ts';
+import { Hosts } from './hosts.ts';
 import type { HttpMetadata } from './metadata.ts';
 import { Pace } from './pace.ts';
 import type { PathMisses } from './results.ts';
@@ -26,6 +32,8 @@ import { BadRequest, type Values } from './template.ts';
 
 /** Calls that are under way when the task must stop get this time to end, which is less than ABORT_GRACE_MS. */
 const LAST_CALLS_MS = 700;
+/** Calls that one task defers without sending them. A deferred range is later worked call by call, in one slot. */
+const DEFERRED_CALLS_MAX = 100;
 /** The port of the node, which its job hosts inherit. */
 export const NODE_PORT_VARIABLE = 'POLARIS_OWN_PORT';
 
@@ -67,8 +75,11 @@ class TaskRun {
   readonly #caller: Caller;
   readonly #rules: Rules;
   readonly #pace: Pace;
+  readonly #hosts: Hosts;
   /** Null without an input. */
   readonly #rows: Rows | null;
+  /** Rows of the next points, which were read to see their hosts. */
+  #rowsAhead: readonly InputRow[] = [];
   /** Values of the secrets that were sent. */
   readonly #secrets = new Set<string>();
   readonly #misses: PathMisses = new Map();
@@ -92,31 +103,84 @@ class TaskRun {
       now: () => performance.now(),
       sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
     });
+    this.#hosts = new Hosts(task);
     this.#caller = new Caller({
       ...{ environment, metadata, delivery },
       addresses: addressRules(this.#rules, environment),
       mask: (text) => this.#mask(text),
       log: (line) => task.log(line),
       pace: this.#pace,
+      canDefer: this.#hosts.canDefer,
+      unauthorized: () => this.#unauthorized(),
     });
   }
 
   async work(): Promise<void> {
     const { chunk } = this.#plan;
     const { concurrency = 1 } = this.#task.metadata;
-    const isCareful = this.#task.attempts > 0 || this.#task.delivery === 'at-most-once';
+    const isCareful = this.#task.attempts > 0 || this.#hosts.isDeferred || this.#task.delivery === 'at-most-once';
     const callsMax = isCareful ? 1 : concurrency;
     for (let next = this.#task.start, isFirst = true; ; isFirst = false) {
       // Chunks end at multiples of their size, so that the next attempt cuts them in the same places.
       const size = callsMax * chunk - (((next % chunk) + chunk) % chunk);
       // Other requests were sent again instead. These points come back with the next second's worth.
       if (!isFirst && !this.#pace.allows(Math.min(size, this.#task.end - next))) return;
-      await this.#rows?.prepare(size);
-      const { done, value: piece } = await this.#task.chunks(size).next();
+      const { points, held } = await this.#nextPiece(next, size);
+      const { done, value: piece } = await this.#task.chunks(points).next();
       if (done === true) return;
+      if (held !== null) throw this.#refusal(held, `${new URL(held).host} is held after a refusal`, null, 'held');
       await this.#callAll(piece);
       next = piece.end;
     }
+  }
+
+  /** Up to `size` points whose hosts may be called; or, if the first one is held, all that follow with its origin. */
+  async #nextPiece(start: Point, size: number): Promise<{ readonly points: number; readonly held: string | null }> {
+    const { end, commitEvery } = this.#task;
+    if (!this.#hosts.hasHeld || start === end) {
+      await this.#rows?.prepare(size);
+      return { points: size, held: null };
+    }
+    const heldAt = async (range: Range) => {
+      const missing = range.end - start - this.#rowsAhead.length;
+      if (this.#rows !== null && missing > 0)
+        this.#rowsAhead = [...this.#rowsAhead, ...(await this.#rows.take(missing))];
+      const origin = this.#originOf(range, this.#rowsAhead.slice(range.start - start, range.end - start));
+      return origin !== null && this.#hosts.isHeld(origin) ? origin : null;
+    };
+    const { chunk } = this.#plan;
+    const held = await heldAt({ start, end: Math.min(end, (Math.floor(start / chunk) + 1) * chunk) });
+    const last = Math.min(end, start + (held === null ? size : Math.min(commitEvery, DEFERRED_CALLS_MAX * chunk)));
+    for (const range of cut({ start, end: last }, chunk)) {
+      if ((await heldAt(range)) !== held) return { points: range.start - start, held };
+    }
+    return { points: last - start, held };
+  }
+
+  /** Null if the request cannot be made, which its call then reports. */
+  #originOf(range: Range, rows: readonly InputRow[]): string | null {
+    try {
+      return this.#plan.call(range, rows, () => '***').url.origin;
+    } catch {
+      return null;
+    }
+  }
+
+  async #takeRows(count: number): Promise<readonly InputRow[]> {
+    const ahead = this.#rowsAhead.slice(0, count);
+    this.#rowsAhead = this.#rowsAhead.slice(count);
+    return [...ahead, ...((await this.#rows?.take(count - ahead.length)) ?? [])];
+  }
+
+  #unauthorized(): 'expired' | 'unsure' | 'wrong' {
+    if (!JSON.stringify(this.#task.metadata).includes('{secret.')) return 'wrong';
+    if (this.#hosts.hasSucceeded) return 'expired';
+    // The first success of another task may not have been committed when this one was granted.
+    return this.#task.attempts === 0 ? 'unsure' : 'wrong';
+  }
+
+  #refusal(origin: string, reason: string, waitMs: number | null, outcome: ServiceRefusal['outcome']): Error {
+    return this.#hosts.refusal(origin, reason, { waitMs, outcome, sentPoints: this.#pace.sent });
   }
 
   /** Says what the job would send. */
@@ -149,40 +213,51 @@ class TaskRun {
 
   /** @throws when one of the calls fails, after all have ended */
   async #callAll(piece: Range): Promise<void> {
-    const rows = (await this.#rows?.take(piece.end - piece.start)) ?? [];
+    const rows = await this.#takeRows(piece.end - piece.start);
+    const busy: { readonly origin: string; readonly error: ServiceBusy }[] = [];
     const ranges = cut(piece, this.#plan.chunk);
     const ending = new Ending(this.#task.signal);
     const calls = ranges.map(async (range): Promise<{ call: Call; answer: Answer }> => {
       const ownRows = rows.slice(range.start - piece.start, range.end - piece.start);
+      const call = this.#plan.call(range, ownRows, (name, origin) => this.#secret(name, origin));
       try {
-        const call = this.#plan.call(range, ownRows, (name, origin) => this.#secret(name, origin));
-        return { call, answer: await this.#caller.call(call, ending.signal) };
+        const answer = await this.#caller.call(call, ending.signal);
+        this.#hosts.reached(call.url.origin);
+        return { call, answer };
       } catch (thrown) {
+        if (thrown instanceof ServiceBusy) busy.push({ origin: call.url.origin, error: thrown });
         // The others would only add to what the service cannot take.
-        if (thrown instanceof ServiceBusy) ending.begin();
+        if (thrown instanceof ServiceBusy && this.#hosts.isOnly) ending.begin();
         throw thrown;
       }
     });
     const settled = await Promise.allSettled(calls);
     ending.close();
     const failures = settled.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []));
+    const [longest] = busy.sort((one, other) => (other.error.waitMs ?? 0) - (one.error.waitMs ?? 0));
+    if (longest !== undefined) {
+      const { message, waitMs, mayHaveEffect } = longest.error;
+      throw this.#refusal(longest.origin, message, waitMs, mayHaveEffect || ranges.length > 1 ? 'unknown' : 'refused');
+    }
     if (failures.length > 0) throw this.#errorOf(failures);
     await this.#collect(
       settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])),
       (range) => this.#plan.valuesOf(range, rows.slice(range.start - piece.start, range.end - piece.start)),
     );
+    for (const one of settled) if (one.status === 'fulfilled') this.#heedWait(one.value);
+  }
+
+  /** A call that is done may have used up the quota. With a 202 or a `Location`, `Retry-After` is about fetching its outcome. */
+  #heedWait({ call: { url }, answer: { status, headers } }: { readonly call: Call; readonly answer: Answer }): void {
+    if (!this.#hosts.canDefer || status === 202 || headers.location !== undefined) return;
+    const waitMs = askedWaitMs(status, headers, Date.now());
+    if (waitMs === null) return;
+    this.#task.acknowledge();
+    throw this.#refusal(url.origin, `${url.host} answered ${status} and asks to wait`, waitMs, 'refused');
   }
 
   /** The error for the whole piece. */
   #errorOf(failures: readonly unknown[]): unknown {
-    const busy = failures.filter((thrown) => thrown instanceof ServiceBusy);
-    const [longest] = busy.sort((one, other) => (other.waitMs ?? 0) - (one.waitMs ?? 0));
-    if (longest !== undefined) {
-      const { waitMs, message } = longest;
-      // Without a time, the leader finds out with one task at a time when the service is back.
-      if (waitMs === null) return new PolarisError('SERVICE_UNAVAILABLE', message);
-      return this.#task.retryAfter(waitMs / 1_000, message);
-    }
     // The one that another attempt may change comes first: with it, the piece is not lost.
     return failures.find((thrown) => !isFinalFailure(thrown)) ?? this.#task.nonRetryable(errorText(failures[0]));
   }

@@ -165,12 +165,12 @@ function checkTasks(job: JobView): void {
 
 function checkReturned(job: JobView): void {
   let before = job.spec.start;
-  for (const { start, end, touched, attempts, error } of job.returned) {
+  for (const { start, end, touched, attempts, error, deferral } of job.returned) {
     assert(before <= start, 'returned ranges are sorted');
     assert(pointsOf(job.spec).count(start, end) > 0, 'a returned range has a point');
     before = end;
     assert(start <= touched && touched <= end, 'touched lies within its range');
-    assert(attempts > 0 || error === '', 'only a failure has an error');
+    assert(attempts > 0 || deferral !== undefined || error === '', 'only a failure or a deferral has an error');
   }
 }
 

@@ -55,6 +55,7 @@ import {
   controls,
   datasetName,
   decodeLog,
+  deferral,
   errorText,
   handle,
   id,
@@ -152,6 +153,7 @@ const returned = struct<Returned>({
   error: errorText,
   checkpoint: checkpointOrNone,
   lostSessions,
+  deferral,
 });
 
 /** The id of its job is that of the job around it. */
@@ -166,6 +168,7 @@ const lease = struct<Omit<Lease, 'job'>>({
   error: errorText,
   checkpoint: checkpointOrNone,
   lostSessions,
+  deferral,
 });
 
 type StoredJob = Omit<JobImage, 'tasks'> & { readonly tasks: readonly Omit<Lease, 'job'>[] };

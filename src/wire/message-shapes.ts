@@ -8,6 +8,14 @@ import { PolarisError } from '../base/errors.ts';
 import * as limits from '../base/limits.ts';
 import { openRecord } from '../base/log-record.ts';
 import {
+  DEFERRALS_SINCE,
+  HELD_SERVICES_MAX,
+  REACHED_SERVICES_MAX,
+  type ServiceOrder,
+  type ServiceRefusal,
+  type ServiceReport,
+} from '../base/services.ts';
+import {
   binary,
   type Fields,
   flag,
@@ -135,6 +143,24 @@ const tolerance: Shape<Tolerance> = {
   },
 };
 
+const serviceOrder = struct<ServiceOrder>({
+  held: list(natural, HELD_SERVICES_MAX),
+  isDeferred: flag,
+  hasSucceeded: flag,
+});
+const serviceReport = struct<ServiceReport>({
+  reached: list(natural, REACHED_SERVICES_MAX),
+  refusal: nullable(
+    struct<ServiceRefusal>({
+      service: natural,
+      isOnly: flag,
+      waitMs: nullable(natural),
+      outcome: oneOf('held', 'refused', 'unknown'),
+      sentPoints: natural,
+    }),
+  ),
+});
+
 /** The fields of an order that are the same for all tasks of a job. */
 const ofJob: Fields<Pick<TaskOrder, 'job' | 'name' | 'metadata' | 'options' | 'input' | 'traceparent'>> = {
   job: token,
@@ -158,6 +184,7 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   partitions: partitionCount,
   routing,
   columns: columnRules,
+  services: since(DEFERRALS_SINCE, optional(serviceOrder), undefined),
 };
 
 /** Before version 2, each order had all its fields. */
@@ -182,6 +209,7 @@ const singleOrders = list(
     partitions: ofTask.partitions,
     routing: ofTask.routing,
     columns: ofTask.columns,
+    services: ofTask.services,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );
@@ -239,6 +267,7 @@ const report = struct<TaskReport>({
   skipped: since(2, optional(natural), undefined),
   workedUs: since(2, optional(natural), undefined),
   nonRetryable: since(4, optional(flag), undefined),
+  services: since(DEFERRALS_SINCE, optional(serviceReport), undefined),
 });
 
 const result = struct<ReportResult>({

@@ -4,6 +4,7 @@
  */
 
 import type { Handle } from '../base/handle.ts';
+import type { ServiceOrder, ServiceReport } from '../base/services.ts';
 import type {
   Address,
   ClusterId,
@@ -54,6 +55,8 @@ export interface TaskOrder {
   readonly partitions?: number;
   /** As in the specification of the job. */
   readonly routing?: string;
+  /** Absent: the cluster cannot defer points. */
+  readonly services?: ServiceOrder;
 }
 
 /** Progress of a task. `ending` is null while it runs. */
@@ -77,6 +80,8 @@ export interface TaskReport {
   readonly workedUs?: number;
   /** No further attempt at the points that failed can succeed. Absent: false. */
   readonly nonRetryable?: boolean;
+  /** Absent: its code names no services, or the task has not ended. */
+  readonly services?: ServiceReport;
 }
 
 /**

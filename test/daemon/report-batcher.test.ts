@@ -35,7 +35,7 @@ class BatcherBench {
     wake: () => this.turn(),
     propose: (command, done) => this.#propose(command, done),
     send: (to, message) => this.#send(to, message),
-    unavailable: () => {},
+    unavailable: () => null,
   });
 
   constructor(options: { readonly delivery?: string } = {}) {

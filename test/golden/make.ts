@@ -155,14 +155,16 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
     const { taskCount: _, freshPoints: __, tried: ___, end: ____, isOpenEnded: _____, ...stored } = copy;
     // The table of version 1 has no namespaces, and that of version 2 no titles.
     const { namespace, ...named } = stored.spec;
-    const { onDoneFormat, dryRun, requires, skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints, ...older } =
+    const { onDoneFormat, dryRun, requires, skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints, ...before7 } =
       named.options;
+    const { backoffMs, backoffMaxMs, ...older } = before7;
     const options = {
       ...older,
       ...(onDoneFormat !== 'json' && { onDoneFormat }),
       ...(dryRun && { dryRun }),
       ...(requires.length > 0 && { requires }),
       ...(table.protocol >= 6 && { skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints }),
+      ...(table.protocol >= 7 && { backoffMs, backoffMaxMs }),
     };
     const spec = { ...named, options };
     const { annotations, submitter, partitions, sink, ...others } = stored;

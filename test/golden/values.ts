@@ -84,8 +84,15 @@ const OPTIONS = {
   dryRun: false,
   requires: [],
   ...{ skipFailed: false, resultMaxAgeMs: null, resultMaxBytes: null, checkpoints: null },
+  ...{ backoffMs: null, backoffMaxMs: null },
 } as const;
 const OPTIONS_6 = { skipFailed: true, resultMaxAgeMs: 3_600_000, resultMaxBytes: 5_000_000, checkpoints: 3 } as const;
+const SERVICE = 2 ** 47 + 5;
+const SERVICES = {
+  reached: [7],
+  refusal: { service: SERVICE, isOnly: false, waitMs: 30_000, outcome: 'refused', sentPoints: 3 },
+} as const;
+const DEFERRAL = { service: SERVICE, refusals: 2, mark: 69_000, waitMs: 30_000 };
 const ORDER = {
   ...{ epoch: 70_000, job: JOB_1, name: 'mail', start: -5, end: 2 ** 53 - 1, cursor: 4_096, claimed: 4_100 },
   ...{ metadata: '{"template":"welcome"}', options: OPTIONS, attempts: 2 },
@@ -581,7 +588,12 @@ export function messagesOf(version: number): readonly WireMessage[] {
     .map((message) => (version >= 4 && message.type === 'join' ? { ...message, labels: LABELS } : message))
     .map((message) => {
       return version >= 4 && message.type === 'report'
-        ? { ...message, reports: message.reports.map(withNonRetryable) }
+        ? {
+            ...message,
+            reports: message.reports
+              .map(withNonRetryable)
+              .map((one) => (version >= 7 ? { ...one, services: SERVICES } : one)),
+          }
         : message;
     })
     .map((message) => {
@@ -590,6 +602,10 @@ export function messagesOf(version: number): readonly WireMessage[] {
       const newer = {
         ...(version >= 5 && added),
         ...(version >= 6 && { partitions: 300, options: { ...OPTIONS, ...OPTIONS_6 } }),
+        ...(version >= 7 && {
+          options: { ...OPTIONS, ...OPTIONS_6, backoffMs: 60_000, backoffMaxMs: 7_200_000 },
+          services: { held: [SERVICE], isDeferred: true, hasSucceeded: false },
+        }),
       };
       return { ...message, orders: message.orders.map((order) => ({ ...order, traceparent: TRACE, ...newer })) };
     });
@@ -685,8 +701,11 @@ function withNewFields(version: number, command: Command): Command {
         ? { ...command, grants: [{ ...first, overGaps: true }, ...others] }
         : command;
     }
-    case 'endings':
-      return version >= 4 ? { ...command, endings: command.endings.map(withNonRetryable) } : command;
+    case 'endings': {
+      const endings = version >= 4 ? command.endings.map(withNonRetryable) : command.endings;
+      const deferred = endings.map((one) => (one.how === 'release' ? { ...one, deferral: DEFERRAL } : one));
+      return { ...command, endings: version >= 7 ? deferred : endings };
+    }
     case 'put-schedule':
       return { ...command, schedule: { ...command.schedule, ...annotations }, by: BY };
     case 'control-job':

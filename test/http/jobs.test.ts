@@ -118,6 +118,8 @@ describe('submit', () => {
         requires: [],
         skipFailed: false,
         checkpoints: null,
+        backoffMs: null,
+        backoffMaxMs: null,
         resultMaxAgeMs: null,
         resultMaxBytes: null,
       },

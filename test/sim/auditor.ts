@@ -8,6 +8,7 @@
  * of it exists · nothing begins beyond the window · repeated points are listed · acknowledged cursors are committed ·
  * replicas with the same applied index have the same bytes · the invariants of the state machine after each entry.
  */
+
 import { crc32 } from 'node:zlib';
 import { must } from '../../src/base/assert.ts';
 import { openRecord } from '../../src/base/log-record.ts';
@@ -15,6 +16,7 @@ import type { Epoch, JobId, LogIndex, NodeId, Point, Range, Term } from '../../s
 import { commandIn, decodeMemberChange, type Roster } from '../../src/daemon/membership/roster.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { decodeCommand } from '../../src/state/codec/command-codec.ts';
+import { isTried } from '../../src/state/job/returned-ranges.ts';
 import type { Command, Outcome, StateEvent } from '../../src/state/model/commands.ts';
 import { AWAITS_APPROVAL, PAUSED_BY_REQUEST } from '../../src/state/model/job-types.ts';
 import { pointsOf, selectionOf } from '../../src/state/model/selection.ts';
@@ -230,7 +232,7 @@ export class Auditor {
       grantedAt: this.#scheduler.now,
       cursor: task.start,
       claimed: task.start,
-      isRetry: task.attempts > 0,
+      isRetry: isTried(task),
       endedAt: null,
       endedHow: null,
       worked: 0,

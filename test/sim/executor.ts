@@ -39,7 +39,7 @@ import type { ExecutionLog } from './execution-log.ts';
 import type { SimPartitionHosts } from './keyed/partition-hosts.ts';
 import { KEYED_TYPE } from './keyed/words.ts';
 import { type MasterStates, SimMasters } from './masters.ts';
-import { CONNECT_MS } from './outages.ts';
+import { CONNECT_MS, outageRefusal } from './outages.ts';
 import { traceOf } from './plan.ts';
 import type { Process } from './process.ts';
 import type { SimEvent } from './scheduler.ts';
@@ -602,12 +602,16 @@ export class SimExecutor implements Executor {
     trace.count('task given back in an outage');
     const { epoch } = attempt.order;
     const begun = attempt.begun(scheduler.now);
+    const error = this.#options.outageError(epoch);
+    const refusal = outageRefusal(attempt.order, error, begun);
+    if (refusal !== null) trace.count('points deferred');
     this.#finish(running, {
       epoch,
       cursor: attempt.reportedCursor,
       begun,
       ending: 'release',
-      error: this.#options.outageError(epoch),
+      error,
+      ...(refusal !== null && { services: { reached: [], refusal } }),
     });
   }
 

@@ -9,6 +9,7 @@
  * after a recent 'go' of this term · no job is granted a task while one of a higher priority, or of the same priority
  * and with less than its share, could get one · no namespace gets more slots than its quota · a drained worker gets no task.
  */
+
 import { must } from '../../src/base/assert.ts';
 import { BUCKET_BURST_MS } from '../../src/base/limits.ts';
 import { isRunner } from '../../src/base/runner-id.ts';
@@ -16,6 +17,7 @@ import type { Epoch, JobId, LogIndex, NodeId, Term } from '../../src/base/types.
 import type { Node } from '../../src/daemon/node.ts';
 import type { Replica } from '../../src/daemon/replica/replica.ts';
 import { HOOK_TIMEOUT_MS } from '../../src/daemon/system-hook-client.ts';
+import { isTried } from '../../src/state/job/returned-ranges.ts';
 import type { Command, Grant as GrantRequest, Outcome } from '../../src/state/model/commands.ts';
 import { countPoints, pointsOf } from '../../src/state/model/selection.ts';
 import type { JobView } from '../../src/state/model/views.ts';
@@ -327,7 +329,7 @@ export class GrantChecker {
     // Runners and workers of an older build get none.
     if (spec.options.dryRun || spec.stream !== undefined || spec.partitions !== undefined) return false;
     const back = returned.reduce(
-      (points, one) => points + (one.attempts === 0 ? pointsOf(spec).count(one.start, one.end) : 0),
+      (points, one) => points + (!isTried(one) ? pointsOf(spec).count(one.start, one.end) : 0),
       0,
     );
     let wanted = 0;

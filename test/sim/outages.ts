@@ -2,12 +2,14 @@
  * Outages: a fault in which the service that job code needs, such as a database, is away for a while, for all workers.
  *
  * The code then gives its task back with the reason, and what it did since its last report does not count. Half of the tasks
- * are asked to wait for some time.
+ * are asked to wait for some time. The code of half of the jobs names its service, so that its points are deferred.
  */
 
 import type { Prng } from '../../src/base/prng.ts';
-import { retryAfterText } from '../../src/base/retry-after.ts';
+import { readRetryAfter, retryAfterText } from '../../src/base/retry-after.ts';
+import type { ServiceRefusal } from '../../src/base/services.ts';
 import type { Epoch } from '../../src/base/types.ts';
+import type { TaskOrder } from '../../src/wire/messages.ts';
 import type { World } from './world.ts';
 
 /** The reason that job code gives. */
@@ -24,6 +26,19 @@ const WAITS = 16;
 /** Why the code of a task gives it back. It does not draw, so that it changes no other event. */
 export function outageError(epoch: Epoch): string {
   return epoch % 2 === 0 ? SERVICE_AWAY : retryAfterText((epoch % WAITS) * WAIT_MS_STEP, SERVICE_AWAY);
+}
+
+/** As the job type `http` does, with one host or with several. */
+export function outageRefusal(
+  { job, cursor, services }: TaskOrder,
+  error: string,
+  begun: number,
+): ServiceRefusal | null {
+  const kind = Number.parseInt(job.slice(-1), 16) % 4;
+  if (services === undefined || kind > 1) return null;
+  const waitMs = readRetryAfter(error)?.ms ?? null;
+  const isOnly = kind === 0 || waitMs !== null;
+  return { service: 1, isOnly, waitMs: waitMs && Math.ceil(waitMs), outcome: 'unknown', sentPoints: begun - cursor };
 }
 
 export class Outages {

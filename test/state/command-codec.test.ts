@@ -54,6 +54,7 @@ const spec = fc
       taskSize: fc.option(fc.integer({ min: 1, max: 1_000 })),
       maxAttempts: fc.constantFrom(1, 7),
       skipFailed: fc.boolean(),
+      backoffMs: fc.option(fc.integer(NUMBER_OPTIONS.backoffMs)),
       resultMaxAgeMs: fc.option(fc.integer(NUMBER_OPTIONS.resultMaxAgeMs)),
       resultMaxBytes: fc.option(fc.integer(NUMBER_OPTIONS.resultMaxBytes)),
       checkpoints: fc.constantFrom(null, 'every-stage', 'none', 1, STAGES_MAX),

@@ -66,6 +66,8 @@ describe('options', () => {
       at: null,
       dryRun: false,
       skipFailed: false,
+      backoffMs: null,
+      backoffMaxMs: null,
       resultMaxAgeMs: null,
       resultMaxBytes: null,
       checkpoints: null,

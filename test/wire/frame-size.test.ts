@@ -44,6 +44,8 @@ const order: TaskOrder = {
     checkpoints: 'every-stage',
     resultMaxAgeMs: FAR,
     resultMaxBytes: FAR,
+    backoffMs: NUMBER_OPTIONS.backoffMs.max,
+    backoffMaxMs: NUMBER_OPTIONS.backoffMaxMs.max,
     requires: Array.from({ length: WORKER_LABELS_MAX }, () => 'x'.repeat(WORKER_LABEL_LENGTH_MAX)),
     delivery: 'exactly-once',
     commitEvery: NUMBER_OPTIONS.commitEvery.max,

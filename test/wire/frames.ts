@@ -83,6 +83,8 @@ const order = fc.record(
         onDoneFormat: fc.constantFrom('json', 'teams'),
         dryRun: fc.boolean(),
         skipFailed: fc.boolean(),
+        backoffMs: fc.option(numberOption('backoffMs')),
+        backoffMaxMs: fc.option(numberOption('backoffMaxMs')),
         resultMaxAgeMs: fc.option(numberOption('resultMaxAgeMs')),
         resultMaxBytes: fc.option(numberOption('resultMaxBytes')),
         checkpoints: fc.constantFrom(null, 'every-stage', 'none', 1, 64),

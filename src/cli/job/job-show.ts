@@ -116,7 +116,8 @@ function errorField(range: RangesJson['failed'][number]): readonly [string, stri
 
 /** Options that cannot change after the submit; the others are shown as controls. */
 function fixedOptions({ options, controls, partitions }: JobJson): object {
-  const { at, onDoneFormat, requires = [], dryRun, skipFailed, resultMaxAgeMs, resultMaxBytes, ...fixed } = options;
+  const { at, onDoneFormat, requires = [], dryRun, skipFailed, resultMaxAgeMs, resultMaxBytes, ...others } = options;
+  const { backoffMs, backoffMaxMs, ...fixed } = others;
   const keyed = partitions === undefined ? {} : { skipFailed, resultMaxAgeMs, resultMaxBytes };
   const own = Object.entries(fixed).filter(([name]) => !Object.hasOwn(controls, name));
   const format = options.onDone === null ? {} : { onDoneFormat };
@@ -126,6 +127,8 @@ function fixedOptions({ options, controls, partitions }: JobJson): object {
     ...format,
     ...keyed,
     ...rare,
+    ...(backoffMs && { backoffMs }),
+    ...(backoffMaxMs && { backoffMaxMs }),
     at: at === null ? null : new Date(at).toISOString(),
   };
 }

@@ -15,6 +15,7 @@
  * A job is examined only after an event or at a time that is known, so the cost of a plan does not depend on the number
  * of open jobs. `jobChanged` must be called after each change of a job, of its throttle or of its Master.
  */
+import { isoTime } from '../../base/iso-time.ts';
 import { RETURNED_RANGES_MAX } from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { RetryAfter } from '../../base/retry-after.ts';
@@ -31,7 +32,8 @@ import { OutageTracker } from './outage-tracker.ts';
 import type { PointBudgets } from './point-budgets.ts';
 import type { RateEstimator } from './rate-estimator.ts';
 import { type Candidate, ReadyJobs } from './ready-jobs.ts';
-import { RetryBackoff, type RetryRange } from './retry-backoff.ts';
+import { RETRY_MS_MAX, RetryBackoff, type RetryRange } from './retry-backoff.ts';
+import { ServiceRefusals } from './service-refusals.ts';
 import { boundedMs, type WorkerQueues } from './worker-queues.ts';
 
 /** Grants proposed and not yet applied: enough for one synced batch. */
@@ -95,6 +97,8 @@ export class GrantPlanner {
   readonly outages: OutageTracker;
   /** Jobs that a service asked to wait. */
   readonly holds = new JobHolds();
+  /** Points that a service has refused, and the services that are held for it. */
+  readonly refusals: ServiceRefusals;
   readonly holes = new HoleTracker();
   readonly #options: GrantPlannerOptions;
   /** Grants in flight that are probes. */
@@ -126,7 +130,11 @@ export class GrantPlanner {
 
   constructor(options: GrantPlannerOptions) {
     this.#options = options;
-    this.#backoff = new RetryBackoff(options.prng);
+    this.#backoff = new RetryBackoff(options.prng, (job, service) => this.refusals.heldUntil(job, service));
+    this.refusals = new ServiceRefusals(options.prng, (job, service) => {
+      this.#backoff.holdShortened(job, service);
+      this.jobChanged(job);
+    });
     this.outages = new OutageTracker(options.prng);
     for (const { spec } of options.table.jobs()) this.#changed.add(spec.id);
   }
@@ -259,12 +267,24 @@ export class GrantPlanner {
     this.jobChanged(job);
   }
 
-  /** The job tries its services again at once. */
+  /** Why a job without tasks waits with points that were tried; null if that is over within the default back-off. */
+  retryReason({ spec, taskCount, tried }: JobView, { now, at }: Moment): string | null {
+    const first = taskCount > 0 || tried.length === 0 ? null : this.#backoff.first(spec.id);
+    if (first === null || first.eligibleAt <= now + (first.service === null ? RETRY_MS_MAX : 0)) return null;
+    // Ranges whose service was not called for them do not have its answer.
+    const error = tried.find(({ deferral }) => deferral?.service === first.service && deferral.refusals > 0)?.error;
+    return `next retry at ${isoTime(at + first.eligibleAt - now)}: ${error ?? first.error}`;
+  }
+
+  /** The job tries its services and its failed points again at once. */
   liftHolds(job: JobId, now: number): void {
     // Its rate limiter would stay empty until the end of the hold. A new one is empty now.
     if (this.holds.until(job) > now) this.#rateLimiters.delete(job);
     this.outages.forget(job);
     this.holds.forget(job);
+    this.refusals.lift(job);
+    const view = this.#options.table.job(job);
+    if (view !== undefined) this.#backoff.lift(view, now);
   }
 
   /** Updates the rate of a job. True if it was reduced. */
@@ -278,6 +298,7 @@ export class GrantPlanner {
     this.#backoff.forget(job);
     this.outages.forget(job);
     this.holds.forget(job);
+    this.refusals.forget(job);
     this.holes.forgetJob(job);
     this.#heldUntil.delete(job);
     this.#rateLimiters.delete(job);
@@ -452,6 +473,7 @@ export class GrantPlanner {
       limiter.take(charge, now);
       this.#charges.set(grant, charge);
     }
+    this.refusals.planned(best.job, retry === null ? null : this.#backoff.first(job), now);
     if (retry !== null) this.#backoff.planned(job, retry);
     this.#count(grant, 1, this.#options.rates.expectedMs(best.job.spec, id, size));
     this.#examine(best, moment);
@@ -472,7 +494,8 @@ export class GrantPlanner {
     if (options.dryRun) return { size: end - start, retry: null, charge: 0 };
     const keepsBudget = budgets.keeps(id, worker);
     const next = this.#backoff.next(job, now);
-    const isDue = next !== null && next.eligibleAt <= now;
+    const mayGrantFresh = fresh > 0 && (limiter === null || limiter.offer(wanted(candidate), now) > 0);
+    const isDue = next !== null && next.eligibleAt <= now && !(mayGrantFresh && this.refusals.prefersFresh(id));
     if (isDue && (limiter === null || limiter.offersWhole(next.points, now))) {
       const { points, start } = next;
       const charge = limiter !== null && keepsBudget ? Math.min(points, Math.ceil(limiter.capacity)) : points;

@@ -10,7 +10,9 @@
  *
  * Everything is in the leader's memory. A probe whose order a new leader sends has no budget, and is split like any slow task.
  */
+
 import type { Epoch, JobId, NodeId } from '../../base/types.ts';
+import { isTried } from '../../state/job/returned-ranges.ts';
 import { placeOf } from '../../state/model/selection.ts';
 import type { JobView, Task } from '../../state/model/views.ts';
 
@@ -91,7 +93,7 @@ export class HoleTracker {
   wantsProbe(job: JobView, worker: NodeId): boolean {
     const holes = this.#jobs.get(job.spec.id);
     if (holes?.probe !== 'wanted' || holes.empty === null || !holes.skipping.has(worker)) return false;
-    const first = job.returned.find(({ attempts }) => attempts === 0)?.start ?? job.frontier;
+    const first = job.returned.find((range) => !isTried(range))?.start ?? job.frontier;
     return placeOf(job.spec, first) >= holes.empty.end;
   }
 

@@ -1,35 +1,51 @@
 /**
- * RetryBackoff: when failed ranges may be retried.
+ * RetryBackoff: when failed and deferred ranges may be retried.
  *
- * The back-off is kept in the leader's memory only. A new leader restarts it, which costs seconds and saves log
- * entries. A job can have thousands of failed ranges, so only the ranges that have changed since the last call are
+ * The back-off is kept in the leader's memory only. A new leader restarts it, which saves log entries and
+ * never makes a retry early. A job can have thousands of failed ranges, so only the ranges that have changed since the last call are
  * examined.
  */
+
 import type { Prng } from '../../base/prng.ts';
+import type { ServiceId } from '../../base/services.ts';
 import type { JobId, Point } from '../../base/types.ts';
+import type { JobOptions } from '../../state/model/job-types.ts';
+import { BACKOFF_MS_MAX } from '../../state/model/options.ts';
 import { type JobPoints, pointsOf } from '../../state/model/selection.ts';
-import type { JobView, Returned } from '../../state/model/views.ts';
+import type { Deferral, JobView, Returned } from '../../state/model/views.ts';
 import { IndexedHeap } from './indexed-heap.ts';
 
-/** Delay before the next attempt of a failed range, doubled with each attempt. */
+/** Delay before the next attempt of a failed range, doubled with each attempt, unless the job sets its own. */
 export const RETRY_MS_MIN = 500;
 export const RETRY_MS_MAX = 30_000;
 
-/** A range that has failed. It is granted as a whole. */
+type BackoffOptions = Pick<JobOptions, 'backoffMs' | 'backoffMaxMs'>;
+/** Monotonic time from which a service may be called. */
+type HeldUntil = (service: ServiceId) => number;
+
+/** A range that has failed or is deferred. It is granted as a whole. */
 export interface RetryRange {
   readonly start: Point;
   readonly points: number;
   readonly attempts: number;
-  /** Monotonic time from which it may be granted. */
-  readonly eligibleAt: number;
+  /** That it waits for; null unless it is deferred. */
+  readonly service: ServiceId | null;
+  readonly deferral: Deferral | undefined;
+  readonly error: string;
+  /** Monotonic time at which its own back-off ends. */
+  dueAt: number;
+  /** Monotonic time from which it may be granted: later while its service is held. */
+  eligibleAt: number;
 }
 
 export class RetryBackoff {
   readonly #prng: Prng;
   readonly #byJob = new Map<JobId, JobRetries>();
+  readonly #heldUntil: (job: JobId, service: ServiceId) => number;
 
-  constructor(prng: Prng) {
+  constructor(prng: Prng, heldUntil: (job: JobId, service: ServiceId) => number) {
     this.#prng = prng;
+    this.#heldUntil = heldUntil;
   }
 
   /**
@@ -42,10 +58,26 @@ export class RetryBackoff {
       if (known !== undefined) this.#byJob.delete(spec.id);
       return null;
     }
-    const retries = known ?? new JobRetries(this.#prng, pointsOf(spec));
+    const retries = known ?? new JobRetries(this.#prng, pointsOf(spec), spec.options);
     if (known === undefined) this.#byJob.set(spec.id, retries);
     retries.follow(tried, now);
-    return retries.next;
+    return retries.next((service) => this.#heldUntil(spec.id, service));
+  }
+
+  /** As the last call of `next` has found it. Changes nothing, so it may be asked for a status. */
+  first(job: JobId): RetryRange | null {
+    return this.#byJob.get(job)?.first ?? null;
+  }
+
+  /** The hold of a service may end earlier than it was said. */
+  holdShortened(job: JobId, service: ServiceId): void {
+    this.#byJob.get(job)?.holdShortened(service);
+  }
+
+  /** All ranges of the job are due now. */
+  lift(job: JobView, now: number): void {
+    this.next(job, now);
+    this.#byJob.get(job.spec.id)?.lift(now);
   }
 
   /** A grant of the range is in flight. */
@@ -66,19 +98,51 @@ export class RetryBackoff {
 class JobRetries {
   readonly #prng: Prng;
   readonly #points: JobPoints;
+  readonly #options: BackoffOptions;
   /** Such a list never changes, and its unchanged ranges are the same objects in the next list. */
   #ranges: readonly Returned[] = [];
   readonly #tried = new Map<Point, RetryRange>();
   /** Those that are not in flight. */
   readonly #queue = new IndexedHeap<RetryRange>(isEarlier);
+  /** Those that a hold of their service has moved back. */
+  readonly #held = new Map<ServiceId, Set<RetryRange>>();
 
-  constructor(prng: Prng, points: JobPoints) {
+  constructor(prng: Prng, points: JobPoints, options: BackoffOptions) {
     this.#prng = prng;
     this.#points = points;
+    this.#options = options;
   }
 
-  get next(): RetryRange | null {
+  get first(): RetryRange | null {
     return this.#queue.first ?? null;
+  }
+
+  /** A range learns of a hold only when it is first, so a hold costs nothing for those that wait longer anyway. */
+  next(heldUntil: HeldUntil): RetryRange | null {
+    for (let range = this.first; range !== null; range = this.first) {
+      if (range.service === null || heldUntil(range.service) <= range.eligibleAt) return range;
+      this.#move(range, heldUntil(range.service));
+      this.#held.set(range.service, (this.#held.get(range.service) ?? new Set()).add(range));
+    }
+    return null;
+  }
+
+  holdShortened(service: ServiceId): void {
+    for (const range of this.#held.get(service) ?? []) this.#move(range, range.dueAt);
+    this.#held.delete(service);
+  }
+
+  lift(now: number): void {
+    for (const range of this.#tried.values()) {
+      range.dueAt = Math.min(range.dueAt, now);
+      this.#move(range, range.dueAt);
+    }
+    this.#held.clear();
+  }
+
+  #move(range: RetryRange, eligibleAt: number): void {
+    range.eligibleAt = eligibleAt;
+    if (this.#queue.has(range)) this.#queue.set(range);
   }
 
   follow(ranges: readonly Returned[], now: number): void {
@@ -110,23 +174,44 @@ class JobRetries {
     if (range === undefined) return;
     this.#tried.delete(start);
     this.#queue.delete(range);
+    const held = range.service === null ? undefined : this.#held.get(range.service);
+    if (held?.delete(range) === true && held.size === 0 && range.service !== null) this.#held.delete(range.service);
     gone.set(start, range);
   }
 
-  #add({ start, end, attempts }: Returned, gone: ReadonlyMap<Point, RetryRange>, now: number): void {
+  #add({ start, end, attempts, error, deferral }: Returned, gone: ReadonlyMap<Point, RetryRange>, now: number): void {
     const points = this.#points.count(start, end);
     const before = gone.get(start);
     // It was granted again and came back without another failure, because its worker was lost or drained.
-    const isSame = before !== undefined && before.attempts === attempts && before.points === points;
-    const eligibleAt = isSame ? before.eligibleAt : now + backOffMs(this.#prng, attempts, RETRY_MS_MAX);
-    const range = { start, points, attempts, eligibleAt };
+    const isSame =
+      before !== undefined && before.attempts === attempts && before.points === points && before.deferral === deferral;
+    const dueAt = isSame ? before.dueAt : now + (deferral?.waitMs ?? retryDelayMs(this.#prng, this.#options, attempts));
+    const range = {
+      start,
+      points,
+      attempts,
+      service: deferral?.service ?? null,
+      deferral,
+      error,
+      dueAt,
+      eligibleAt: dueAt,
+    };
     this.#tried.set(start, range);
     this.#queue.set(range);
   }
 }
 
 function isEarlier(one: RetryRange, other: RetryRange): boolean {
-  return one.eligibleAt === other.eligibleAt ? one.start < other.start : one.eligibleAt < other.eligibleAt;
+  if (one.eligibleAt !== other.eligibleAt) return one.eligibleAt < other.eligibleAt;
+  return one.dueAt === other.dueAt ? one.start < other.start : one.dueAt < other.dueAt;
+}
+
+/** The delay after so many attempts, by the options of a job. A first delay that the job sets is a lower bound of all. */
+export function retryDelayMs(prng: Prng, { backoffMs, backoffMaxMs }: BackoffOptions, attempts: number): number {
+  if (backoffMs === null) return backOffMs(prng, attempts, backoffMaxMs ?? RETRY_MS_MAX);
+  const delayMsMax = backoffMaxMs ?? Math.min(BACKOFF_MS_MAX, (backoffMs * RETRY_MS_MAX) / RETRY_MS_MIN);
+  const least = Math.min(delayMsMax, backoffMs * 2 ** (attempts - 1));
+  return Math.min(delayMsMax, least * (1 + prng.next() / 4));
 }
 
 /** Half of the delay is random, so that tasks that failed together are not retried together. */

@@ -7,11 +7,13 @@
  * Tasks are recalled only if their code takes points one by one: they stop after the current point, and the others are
  * granted again. Programs run to their end, because stopping them would mean to repeat them.
  */
+
 import { BUCKET_BURST_MS } from '../../base/limits.ts';
-import { type RetryAfter, readRetryAfter } from '../../base/retry-after.ts';
+import { RETRY_AFTER_MS_MIN, type RetryAfter, readRetryAfter } from '../../base/retry-after.ts';
+import { DEFERRALS_SINCE, type ServiceOrder, type ServiceRefusal } from '../../base/services.ts';
 import { readPause, TASK_PAUSES_SINCE } from '../../base/task-pause.ts';
 import type { Epoch, JobId, LogIndex, NodeId, Point } from '../../base/types.ts';
-import type { Command, Outcome, StateEvent } from '../../state/model/commands.ts';
+import type { Command, Outcome, StateEvent, TaskEnding } from '../../state/model/commands.ts';
 import { countPoints, inPlaces, placeOf, pointsOf } from '../../state/model/selection.ts';
 import { isOutdated } from '../../state/model/spec-changes.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
@@ -29,6 +31,9 @@ import { WorkerQueues } from './worker-queues.ts';
 
 /** After this time without progress, a task is named in the status of its job. Much longer than most points take. */
 export const TASK_STILL_MS = 5 * 60_000;
+
+/** How a task ends whose points a service has refused. */
+export type DeferredEnd = Required<Pick<TaskEnding, 'how' | 'error' | 'deferral'>>;
 
 export interface TaskDispatcherOptions {
   readonly env: Env;
@@ -108,7 +113,18 @@ export class TaskDispatcher {
       holds.blockedReason(job, this.#options.env.clock.now()) ??
       outages.blockedReason(job) ??
       this.#quotaReason(job) ??
+      this.#retryReason(job) ??
       this.#rowsReason(job)
+    );
+  }
+
+  #retryReason(id: JobId): string | null {
+    const { env, table, stamp } = this.#options;
+    const job = table.job(id);
+    if (job === undefined || job.tried.length === 0) return null;
+    const now = env.clock.now();
+    return (
+      this.#grantPlanner.refusals.blockedReason(id, now) ?? this.#grantPlanner.retryReason(job, { now, at: stamp() })
     );
   }
 
@@ -131,19 +147,59 @@ export class TaskDispatcher {
     return quotas.slots !== null && used.slots >= quotas.slots;
   }
 
-  /** A worker gives a task back, because its code cannot reach a service, was asked by it to wait, or pauses the job. */
-  serviceUnavailable(task: Task, reason: string): void {
-    const { env, stamp, table, leaseNotifier } = this.#options;
+  /** What a task must know of the services of its job; null if its points cannot be deferred. */
+  servicesFor(job: JobView, task: Task): ServiceOrder | null {
+    const { env, table } = this.#options;
+    if (table.protocol < DEFERRALS_SINCE || job.spec.exposure !== 'window') return null;
+    return this.#grantPlanner.refusals.orderFor(job, task, env.clock.now());
+  }
+
+  /**
+   * A worker gives a task back, because its code cannot reach a service, was asked by it to wait, or pauses the job.
+   *
+   * @returns null if the task is released like any other
+   */
+  serviceUnavailable(task: Task, reason: string, refusal: ServiceRefusal | null = null): DeferredEnd | null {
+    const { stamp, table } = this.#options;
+    const job = table.job(task.job);
+    if (job === undefined) return null;
+    if (refusal !== null && table.protocol >= DEFERRALS_SINCE) return this.#refused(job, task, refusal, reason);
     // The code may have waited because of metadata that the job no longer has.
-    if (isOutdated(table.job(task.job)?.spec ?? {}, task.epoch)) return;
+    if (isOutdated(job.spec, task.epoch)) return null;
     const pause = table.protocol >= TASK_PAUSES_SINCE ? readPause(reason) : null;
     if (pause !== null) {
       // If the proposal is lost, the next task of the job asks again.
       this.#options.propose({ kind: 'task-paused', at: stamp(), epoch: task.epoch, reason: pause }, () => {});
-      return;
+      return null;
     }
     const retryAfter = readRetryAfter(reason);
-    if (retryAfter !== null) return this.#hold(task.job, retryAfter);
+    if (retryAfter === null) this.#outage(task, reason);
+    else this.#hold(task.job, retryAfter);
+    return null;
+  }
+
+  #refused(job: JobView, task: Task, refusal: ServiceRefusal, text: string): DeferredEnd | null {
+    const { env, stamp, table, isBehind } = this.#options;
+    const { service, isOnly, waitMs, outcome } = refusal;
+    const reason = readRetryAfter(text)?.reason ?? text;
+    const { epochMax } = table;
+    const isUncertain = outcome === 'unknown' && job.spec.options.delivery === 'at-most-once';
+    if (isOutdated(job.spec, task.epoch)) {
+      const deferral = { service, refusals: outcome === 'held' ? 0 : 1, mark: epochMax, waitMs: 0 };
+      return isUncertain ? null : { how: 'release', error: reason, deferral };
+    }
+    const moment = { epochMax, now: env.clock.now(), wallNow: stamp() };
+    const { kind, deferral } = this.#grantPlanner.refusals.refused({
+      ...{ job, task, refusal, reason, isBehind: isBehind(job) },
+      ...moment,
+    });
+    if (isOnly && waitMs !== null) this.#hold(task.job, { ms: Math.max(waitMs, RETRY_AFTER_MS_MIN), reason });
+    else if (kind === 'avoid-worker' || (isOnly && kind === 'defer')) this.#outage(task, reason);
+    return isUncertain ? null : { how: kind === 'fail' ? 'fail' : 'release', error: reason, deferral };
+  }
+
+  #outage(task: Task, reason: string): void {
+    const { env, stamp, table, leaseNotifier } = this.#options;
     this.#grantPlanner.outages.reported(task, reason, env.clock.now(), stamp());
     // Those that wait there would only find the same.
     for (const other of table.job(task.job)?.tasks ?? []) {
@@ -161,7 +217,10 @@ export class TaskDispatcher {
 
   #recallHeld(id: JobId): void {
     const job = this.#options.table.job(id);
-    if (job !== undefined && this.#isHeld(id)) this.#recall(job, job.tasks.length);
+    if (job === undefined || !this.#isHeld(id)) return;
+    // A recall would make the requests that are under way uncertain. These tasks stop at their own refusal.
+    const isSelfStopping = job.spec.options.delivery === 'at-most-once' && this.#grantPlanner.refusals.has(id);
+    if (!isSelfStopping) this.#recall(job, job.tasks.length);
   }
 
   #isHeld(job: JobId): boolean {
@@ -220,6 +279,7 @@ export class TaskDispatcher {
       const leased = table.task(report.epoch);
       if (leased === undefined || leased.worker !== worker) continue;
       const job = table.job(leased.job);
+      if (this.#grantPlanner.refusals.reported(leased, report, env.clock.now())) this.#needsPlan = true;
       const task = this.#inPlaces(leased);
       const begun = this.#placeOf(task.job, report.begun);
       if (report.ending === null) {
@@ -234,7 +294,12 @@ export class TaskDispatcher {
       if (job !== undefined && mayProbe(job)) {
         this.#grantPlanner.holes.reported(task, this.#placeOf(task.job, report.cursor), skipped);
       }
-      this.#grantPlanner.refund(task.job, this.#budgets.skipped(task, { ...report, begun }), env.clock.now());
+      // Points of a host that waits take nothing of the rate of the others.
+      const refusal = report.services?.refusal;
+      const unused =
+        refusal?.isOnly === false ? Math.max(0, (this.#budgets.of(task.epoch) ?? 0) - refusal.sentPoints) : 0;
+      const refund = Math.max(unused, this.#budgets.skipped(task, { ...report, begun }));
+      this.#grantPlanner.refund(task.job, refund, env.clock.now());
     }
   }
 
@@ -257,6 +322,7 @@ export class TaskDispatcher {
           this.#rates.forgetWorker(event.worker);
           this.#budgets.forgetWorker(event.worker);
           this.#grantPlanner.holes.forgetWorker(event.worker);
+          this.#grantPlanner.refusals.forgetWorker(event.worker);
           this.#queues.forget(event.worker);
         }
         return this.workerReady(event.worker, true);

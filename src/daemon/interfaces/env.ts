@@ -11,6 +11,7 @@
 import type { Handle } from '../../base/handle.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
+import type { ServiceReport } from '../../base/services.ts';
 import type { Address, Epoch, JobId, LogIndex, NodeId, Point, Range, Term } from '../../base/types.ts';
 import type { TraceEvent } from '../../raft/types.ts';
 import type { StateEvent } from '../../state/model/commands.ts';
@@ -67,6 +68,8 @@ export interface ExecutorEnding {
   readonly workedUs?: number;
   /** It failed, and no further attempt at these points can succeed; absent: false. */
   readonly nonRetryable?: boolean;
+  /** What its code has learnt of the services that it calls; absent: nothing. */
+  readonly services?: ServiceReport;
 }
 
 export interface ExecutorHandler {

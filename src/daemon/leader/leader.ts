@@ -126,6 +126,7 @@ export class Leader {
       wake,
       session: (worker) => this.#sessions.get(worker),
       pointsMax: (task) => this.#dispatcher.pointsMax(task),
+      services: (job, task) => this.#dispatcher.servicesFor(job, task),
     });
     this.#reports = new ReportBatcher({
       table,
@@ -134,7 +135,7 @@ export class Leader {
       wake,
       propose,
       send,
-      unavailable: (task, reason) => this.#dispatcher.serviceUnavailable(task, reason),
+      unavailable: (task, reason, refusal) => this.#dispatcher.serviceUnavailable(task, reason, refusal),
     });
     this.#completionNotifier = new CompletionNotifier({ table, clock, prng, hooks, executor, log, stamp, propose });
     this.#progressNotifier = new ProgressNotifier({ table, clock, executor, log });

@@ -5,7 +5,9 @@
  * message lists all its leases and the orders for new ones. It also asks for tasks to be released, because their job is
  * paused, over its limit or has other metadata, and for tasks to be shortened, so that other workers can take part of a job's last points.
  */
+
 import { ORDERS_PER_MESSAGE_MAX } from '../../base/limits.ts';
+import type { ServiceOrder } from '../../base/services.ts';
 import type { Epoch, NodeId } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import type { Controls, JobOptions } from '../../state/model/job-types.ts';
@@ -25,6 +27,7 @@ export const ORDER_BYTES_MAX = 1 * MIB;
 
 /** What a slice of a stream takes in a message: mostly the hash of its blob. */
 const SLICE_BYTES = 128;
+const SERVICE_BYTES = 9;
 
 export interface LeaseNotifierOptions {
   readonly table: StateView;
@@ -32,6 +35,8 @@ export interface LeaseNotifierOptions {
   readonly session: (worker: NodeId) => Session | undefined;
   /** How many points of a task its job's rate limit allows; null without a bound. */
   readonly pointsMax: (task: Task) => number | null;
+  /** What a task must know of the services of its job; null if its points cannot be deferred. */
+  readonly services: (job: JobView, task: Task) => ServiceOrder | null;
   /** Requests another turn, because not everything fitted into one message. */
   readonly wake: () => void;
 }
@@ -111,8 +116,10 @@ export class LeaseNotifier {
           continue;
         }
         const rows = streamRowsFor(table, job, task);
-        orders.push({ ...orderOf(job, task, this.#options.pointsMax(task)), ...rows });
+        const services = this.#options.services(job, task);
+        orders.push({ ...orderOf(job, task, this.#options.pointsMax(task)), ...rows, ...(services && { services }) });
         bytes += SLICE_BYTES * (rows?.slices?.length ?? 0) + COLUMN_NAME_BYTES_MAX * (rows?.columns?.length ?? 0);
+        bytes += SERVICE_BYTES * (services?.held.length ?? 0);
         // Others have the metadata once for orders that follow each other.
         if (isOld || job !== last) bytes += orderBytes(job);
         bytes += orders.at(-1)?.points?.length ?? 0;

@@ -14,6 +14,7 @@ import {
   OUTPUTS_PER_REPORT_MAX,
 } from '../../base/limits.ts';
 import { isRunner } from '../../base/runner-id.ts';
+import type { ServiceRefusal } from '../../base/services.ts';
 import type { Epoch, Incarnation, LogIndex, NodeId, Point } from '../../base/types.ts';
 import { goesFurther } from '../../state/job/checkpoints.ts';
 import { freshOutputs } from '../../state/job/outputs.ts';
@@ -21,6 +22,7 @@ import type { Command, Headway, Outcome, TaskEnding } from '../../state/model/co
 import type { StampedCheckpoint } from '../../state/model/job-types.ts';
 import type { StateView, Task } from '../../state/model/views.ts';
 import type { LeaderMessage, ReportResult, TaskReport } from '../../wire/messages.ts';
+import type { DeferredEnd } from '../dispatch/task-dispatcher.ts';
 import type { Timers } from '../interfaces/env.ts';
 import type { Done } from '../interfaces/node-api.ts';
 
@@ -64,7 +66,7 @@ export interface ReportBatcherOptions {
   readonly propose: (command: Command, done: Done<Outcome>) => LogIndex | null;
   readonly send: (to: NodeId, message: LeaderMessage) => void;
   /** A task is released because its code cannot reach a service. Called before the release is proposed. */
-  readonly unavailable: (task: Task, reason: string) => void;
+  readonly unavailable: (task: Task, reason: string, refusal: ServiceRefusal | null) => DeferredEnd | null;
 }
 
 export class ReportBatcher {
@@ -310,13 +312,16 @@ export class ReportBatcher {
     if (underWay !== undefined) return underWay;
     this.#gathered.delete(epoch);
     if (this.#gatheredEnds.has(epoch)) return 0;
-    if (how === 'release' && error !== '') this.#options.unavailable({ ...task, cursor }, error);
+    const isUnavailable = how === 'release' && error !== '';
+    const refusal = report.services?.refusal ?? null;
+    const deferred = isUnavailable ? this.#options.unavailable({ ...task, cursor }, error, refusal) : null;
     // Until all members know the field, it is an ordinary failure.
     const isFinal =
       how === 'fail' && report.nonRetryable === true && this.#options.table.protocol >= NON_RETRYABLE_SINCE;
     const ending: TaskEnding = {
       ...{ how, epoch, cursor, begun, error: how === 'fail' ? error : '', outputs },
       ...(isFinal && { nonRetryable: true }),
+      ...deferred,
     };
     this.#gatheredEnds.set(epoch, { worker: task.worker, ending });
     return 0;

@@ -15,9 +15,11 @@
  * lost lease · an at-most-once task begins no point whose claim is not committed · a crash repeats at most `commitEvery`
  * points per slot.
  */
+
 import type { RunnerAnswer } from '../../api/runner-api.ts';
 import { unreachable } from '../../base/assert.ts';
 import { OUTPUTS_PER_REPORT_MAX, SLOTS_MAX } from '../../base/limits.ts';
+import type { ServiceReport } from '../../base/services.ts';
 import type { Epoch, Point } from '../../base/types.ts';
 import { forward, windowEnd } from '../../state/job/lease.ts';
 import type { JobOptions, StampedCheckpoint, StampedOutput } from '../../state/model/job-types.ts';
@@ -82,6 +84,7 @@ interface Lease<Order extends LeaseOrder> {
   error: string;
   /** Set when it has ended. */
   nonRetryable: boolean;
+  services: ServiceReport | null;
   skipped: number;
   workedUs: number | null;
   readonly pending: PendingOutputs;
@@ -326,6 +329,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       // Code that was stopped from outside did not fail.
       const wasStopped = (lease.isFenced || lease.isRefused) && ending !== 'complete';
       if (wasStopped) lease.begun = Math.max(lease.begun, this.#exposedEnd(lease));
+      lease.services = wasStopped ? null : (ended.services ?? null);
       this.#finish(epoch, lease, wasStopped ? 'release' : ending, wasStopped ? '' : error);
     }
     this.#fill(now);
@@ -383,6 +387,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       ...(skipped > 0 && { skipped }),
       ...(workedUs !== null && { workedUs }),
       ...(ending === 'fail' && lease.nonRetryable && { nonRetryable: true }),
+      ...(ending !== null && !lease.isRefused && lease.services !== null && { services: lease.services }),
     };
   }
 
@@ -407,6 +412,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       ending: null,
       error: '',
       nonRetryable: false,
+      services: null,
       skipped: 0,
       workedUs: null,
       pending: new PendingOutputs(),

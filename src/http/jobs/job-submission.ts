@@ -15,6 +15,7 @@ import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { CANDIDATES_MAX, METADATA_BYTES_MAX } from '../../base/limits.ts';
 import { isRunner } from '../../base/runner-id.ts';
+import { DEFERRALS_SINCE } from '../../base/services.ts';
 import { readTraceparent } from '../../base/traceparent.ts';
 import type { JobId } from '../../base/types.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
@@ -127,8 +128,12 @@ export function checkJob({ name, range, input, from, planned, metadata, options,
  */
 export function checkProtocol(api: NodeApi, { spec: { name, options } }: CheckedJob): void {
   const isKeyed = api.types.some((type) => type.name === name && typeof type.partitions === 'number');
-  if (!isKeyed && options.checkpoints === null) return;
-  const refusal = api.refusalBefore(isKeyed ? PARTITIONS_SINCE : CHECKPOINTS_SINCE);
+  const version = Math.max(
+    isKeyed ? PARTITIONS_SINCE : 0,
+    options.checkpoints === null ? 0 : CHECKPOINTS_SINCE,
+    (options.backoffMs ?? options.backoffMaxMs) === null ? 0 : DEFERRALS_SINCE,
+  );
+  const refusal = version === 0 ? null : api.refusalBefore(version);
   if (refusal !== null) throw refusal;
 }
 

@@ -11,10 +11,12 @@
  * - After `work()` threw, the thread is terminated before the attempt ends, because parts of a `Promise.all` may still
  *   run.
  */
+
 import { Worker } from 'node:worker_threads';
 import { assert, must, unreachable } from '../../base/assert.ts';
 import { errorText, outageReason } from '../../base/errors.ts';
 import { ABORT_GRACE_MS, JOB_LOG_LINES_PER_SECOND, TERMINATE_GRACE_MS } from '../../base/limits.ts';
+import type { ServiceReport } from '../../base/services.ts';
 import type { Epoch, JobId, Point } from '../../base/types.ts';
 import { uptimeMs } from '../../base/uptime.ts';
 import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
@@ -54,6 +56,7 @@ interface Outcome {
   readonly ending: ExecutorEnding['ending'];
   readonly error: string;
   readonly nonRetryable?: boolean;
+  readonly services?: ServiceReport;
 }
 
 const RELEASED: Outcome = { ending: 'release', error: '' };
@@ -334,8 +337,9 @@ export class JobThread {
   }
 
   #reportedEnd(attempt: ThreadAttempt, report: Extract<ThreadReport, { type: 'ended' }>): void {
-    const { ending, error, nonRetryable, threw, tookMs } = report;
+    const { ending, error, nonRetryable, services, threw, tookMs } = report;
     attempt.outcome = nonRetryable ? { ending, error, nonRetryable } : { ending, error };
+    if (services !== undefined) attempt.outcome = { ...attempt.outcome, services };
     if (threw) this.terminate(attempt, FAILED_THREAD_EXIT_MS);
     else if (this.#terminating === null) this.#end(attempt, attempt.outcome, tookMs);
   }

@@ -10,6 +10,7 @@
  */
 
 import type { ErrorCode } from '../../base/errors.ts';
+import type { ServiceReport } from '../../base/services.ts';
 import type { Epoch, JobId, NodeId, Point, Range } from '../../base/types.ts';
 import type { ExecutorEnding, MasterCall, PreflightOrder, SinkQuestion } from '../../daemon/interfaces/env.ts';
 import type { JobTypeKind } from '../../jobtype/exported-type.ts';
@@ -151,6 +152,7 @@ export type ThreadReport =
       readonly ending: ExecutorEnding['ending'];
       readonly error: string;
       readonly nonRetryable: boolean;
+      readonly services?: ServiceReport | undefined;
       /** `work` threw, so parts of a `Promise.all` may still be running. */
       readonly threw: boolean;
       readonly tookMs: number;

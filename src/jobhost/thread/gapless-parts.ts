@@ -17,7 +17,7 @@ export function* gaplessParts(options: RunningTaskOptions): Generator<RunningTas
   const selection = selectionOf(order);
   if (selection === null) return yield options;
   const { epoch, job, attempts, metadata, traceparent, pointsMax = Number.POSITIVE_INFINITY } = order;
-  const { worker, codeHash, isWhole, skipsBeyondWindow = false, log } = options;
+  const { worker, codeHash, isWhole, skipsBeyondWindow = false, services = null, log } = options;
   const traced = traceparent === undefined ? null : { traceparent };
   const lease = new Lease(options);
   const nudge = () => lease.nudge();
@@ -48,6 +48,7 @@ export function* gaplessParts(options: RunningTaskOptions): Generator<RunningTas
           codeHash,
           isWhole,
           skipsBeyondWindow,
+          services,
           log,
           nudge,
           data: options.data === null ? null : () => new PartData(lease, shift),

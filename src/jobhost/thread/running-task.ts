@@ -19,6 +19,7 @@ import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { NonRetryableError } from '../../base/non-retryable.ts';
 import { retryAfterText } from '../../base/retry-after.ts';
+import type { TaskServices } from '../../base/services.ts';
 import { pauseText } from '../../base/task-pause.ts';
 import type { Epoch, JobId, Json, NodeId, Point, Range } from '../../base/types.ts';
 import type { CheckpointPolicy } from '../../jobtype/checkpoint-plan.ts';
@@ -57,6 +58,8 @@ export interface RunningTaskOptions {
   readonly isWhole: boolean;
   /** Whether points beyond the window can be skipped at once; a runner may not report a cursor there. */
   readonly skipsBeyondWindow?: boolean;
+  /** Absent: points cannot be deferred. */
+  readonly services?: TaskServices | null;
 }
 
 /** The last job whose code was told why its pieces are smaller than it asked. */
@@ -193,6 +196,11 @@ export class RunningTask implements BatchTask {
     this.acknowledge();
     const reached = await this.#await(() => this.#options.progress.committed >= this.#cursor);
     if (!reached) throw this.#signal.reason;
+  }
+
+  /** For the job type `http`; not part of the public `TaskContext`. */
+  get services(): TaskServices | null {
+    return this.#options.services ?? null;
   }
 
   get codeHash(): string {

@@ -10,6 +10,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { assert, must, unreachable } from '../../base/assert.ts';
 import { errorText, outageReason, PolarisError } from '../../base/errors.ts';
 import { isNonRetryable } from '../../base/non-retryable.ts';
+import { TaskServices } from '../../base/services.ts';
 import type { JobId } from '../../base/types.ts';
 import { type ClientClass, exportedType } from '../../jobtype/exported-type.ts';
 import { type PartitionType, requirePartitions, routingOf } from '../../jobtype/partition-type.ts';
@@ -83,7 +84,9 @@ async function runAll(): Promise<void> {
     const progress = new SharedProgress(setup.progress, order.cell);
     if (!progress.take(order.ticket)) continue;
     const begunAt = performance.now();
-    const { ending, error, nonRetryable, threw } = await attempt(order, progress);
+    const { epoch, services: known } = order.order;
+    const called = known === undefined ? null : new TaskServices(known);
+    const { ending, error, nonRetryable, threw } = await attempt(order, progress, called);
     output.end();
     progress.detach();
     running = null;
@@ -93,7 +96,17 @@ async function runAll(): Promise<void> {
     const isBusy = setup.reuse !== 'never' && (module.isUsedUp || leftSomething());
     const tookMs = performance.now() - begunAt;
     // Not with a spread: V8 of Node.js 20 takes 1 µs for each property after it.
-    endings.push({ type: 'ended', epoch: order.order.epoch, ending, error, nonRetryable, threw, tookMs, isBusy });
+    endings.push({
+      type: 'ended',
+      epoch,
+      ending,
+      error,
+      nonRetryable,
+      services: called?.report,
+      threw,
+      tookMs,
+      isBusy,
+    });
     isOver = threw;
     if (isOver) break;
     // A task that only resolves promises never lets the event loop run.
@@ -104,8 +117,8 @@ async function runAll(): Promise<void> {
 
 type Outcome = Pick<Ended, 'ending' | 'error' | 'nonRetryable' | 'threw'>;
 
-async function attempt(order: RunOrder, progress: SharedProgress): Promise<Outcome> {
-  for (const part of gaplessParts(optionsOf(order, progress))) {
+async function attempt(order: RunOrder, progress: SharedProgress, services: TaskServices | null): Promise<Outcome> {
+  for (const part of gaplessParts(optionsOf(order, progress, services))) {
     running = new RunningTask(part);
     const outcome = await work(running, order);
     if (outcome.ending !== 'complete') return outcome;
@@ -125,8 +138,11 @@ async function work(task: RunningTask, { order }: RunOrder): Promise<Outcome> {
     return { ending, error, nonRetryable: false, threw: false };
   } catch (thrown) {
     task.close();
-    if (task.stopped) return { ending: 'release', error: '', nonRetryable: false, threw: true };
     const outage = outageReason(thrown);
+    // Code that names a refusal has ended its requests, so the thread can take the next task.
+    if (outage !== null && task.services?.refusal)
+      return { ending: 'release', error: outage, nonRetryable: false, threw: false };
+    if (task.stopped) return { ending: 'release', error: '', nonRetryable: false, threw: true };
     if (outage !== null) return { ending: 'release', error: outage, nonRetryable: false, threw: true };
     if (thrown instanceof Error && thrown.stack !== undefined) task.log(thrown.stack);
     const error = errorText(thrown) || 'work() threw something without a message';
@@ -134,10 +150,11 @@ async function work(task: RunningTask, { order }: RunOrder): Promise<Outcome> {
   }
 }
 
-function optionsOf({ order }: RunOrder, progress: SharedProgress): RunningTaskOptions {
+function optionsOf({ order }: RunOrder, progress: SharedProgress, services: TaskServices | null): RunningTaskOptions {
   return {
     order,
     progress,
+    services,
     worker: setup.worker,
     codeHash: setup.codeHash,
     isWhole: setup.isWhole,

@@ -62,6 +62,7 @@ import {
   controls,
   datasetName,
   decodeLog,
+  deferral,
   handle,
   id,
   jobSpec,
@@ -171,6 +172,7 @@ const endings = checked(
     struct<TaskEnding>({
       ...{ ...ending, how: oneOf('complete', 'fail', 'release'), error: clippedErrorText },
       nonRetryable: since(4, optional(bit), undefined),
+      deferral,
     }),
     ENDINGS_PER_ENTRY_MAX,
   ),

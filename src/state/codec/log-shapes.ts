@@ -28,6 +28,7 @@ import {
 } from '../../base/limits.ts';
 import { isRunner, runnerId } from '../../base/runner-id.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
+import { DEFERRALS_SINCE } from '../../base/services.ts';
 import {
   text as anyText,
   binary,
@@ -93,6 +94,7 @@ import { LOST_RANGES_MAX, SINKS_SINCE, type SinkAnswer, type SinkView } from '..
 import { SPEC_CHANGES_SINCE } from '../model/spec-changes.ts';
 import { OPEN_END } from '../model/stream-types.ts';
 import { clipText, isWellFormed, utf8Length } from '../model/text.ts';
+import type { Deferral } from '../model/views.ts';
 import { isWorkerLabel, WORKER_LABEL_LENGTH_MAX, WORKER_LABELS_MAX } from '../model/worker-labels.ts';
 import { DEFAULT_NAMESPACE, isNamespace, NAMESPACE_LENGTH_MAX, partsOf, qualified } from '../namespaces/namespace.ts';
 
@@ -322,8 +324,16 @@ export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<J
     resultMaxAgeMs: since(PARTITIONS_SINCE, nullable(numberOption('resultMaxAgeMs')), null),
     resultMaxBytes: since(PARTITIONS_SINCE, nullable(numberOption('resultMaxBytes')), null),
     checkpoints: since(CHECKPOINTS_SINCE, nullable(checkpoints), null),
+    backoffMs: since(DEFERRALS_SINCE, nullable(numberOption('backoffMs')), null),
+    backoffMaxMs: since(DEFERRALS_SINCE, nullable(numberOption('backoffMaxMs')), null),
   });
 }
+
+export const deferral = since(
+  DEFERRALS_SINCE,
+  optional(struct<Deferral>({ service: natural, refusals: natural, mark: natural, waitMs: natural })),
+  undefined,
+);
 
 export const partitionCount = since(PARTITIONS_SINCE, optional(integer(1, PARTITIONS_MAX)), undefined);
 export const routing = since(ROUTING_SINCE, optional(text(ROUTING_LENGTH, ROUTING_LENGTH)), undefined);

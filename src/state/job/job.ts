@@ -38,7 +38,7 @@ import type { PartitionFailure, PartitionsView } from '../model/partition-types.
 import { type JobPoints, pointsOf } from '../model/selection.ts';
 import { LOST_BY_SINK, LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
 import { clipApplied } from '../model/text.ts';
-import type { JobView, MasterView, Returned } from '../model/views.ts';
+import type { Deferral, JobView, MasterView, Returned } from '../model/views.ts';
 import { newPartitions, PartitionTable } from '../partitions/partition-table.ts';
 import { failureText, isStuck, smallestPosition } from '../partitions/positions.ts';
 import type { Stream } from '../streams/stream.ts';
@@ -94,7 +94,7 @@ export interface GrantRequest {
 export type RowSource = Pick<Stream, 'start' | 'end' | 'isSealed' | 'endOfChunks' | 'columnChanges'>;
 
 /** `nonRetryable` is only set for failures. */
-type FailedEnding = Ending & Pick<TaskEnding, 'nonRetryable'>;
+type FailedEnding = Ending & Pick<TaskEnding, 'nonRetryable' | 'deferral'> & { readonly error?: string };
 
 export class Job implements JobView, JobImage {
   #spec: JobSpec;
@@ -371,13 +371,21 @@ export class Job implements JobView, JobImage {
     if (request.at < (this.spec.options.at ?? 0) || this.spec.awaits !== undefined) return null;
     const picked = this.#pickRange(request);
     if (picked === null) return null;
-    const { touched, attempts, error, checkpoint, lostSessions } = picked;
+    const { touched, attempts, error, checkpoint, lostSessions, deferral } = picked;
     const { start, end } = this.#points.trim(picked.start, picked.end);
     this.#cover(picked.start, start);
     this.#cover(end, picked.end);
     const { epoch, worker, incarnation } = request;
     const { id: job } = this.spec;
-    const from = { cursor: start, claimed: start, attempts, error, checkpoint, ...(lostSessions && { lostSessions }) };
+    const from = {
+      cursor: start,
+      claimed: start,
+      attempts,
+      error,
+      checkpoint,
+      ...(lostSessions && { lostSessions }),
+      ...(deferral && { deferral }),
+    };
     const lease: Lease = { epoch, job, start, end, worker, incarnation, ...from };
     this.#leases.set(lease);
     if (touched > start) this.#failures.addReexecuted(this.#points.trim(start, Math.min(touched, end)), worker);
@@ -414,8 +422,9 @@ export class Job implements JobView, JobImage {
     return this.#end(ending, clipApplied(error, ERROR_TEXT_MAX), at, emit, () => 'failed');
   }
 
-  release(ending: Ending, at: number, emit: Emit): Outcome {
-    return this.#end(ending, '', at, emit, () => 'released');
+  release(ending: FailedEnding, at: number, emit: Emit): Outcome {
+    const error = ending.deferral === undefined ? '' : clipApplied(ending.error ?? '', ERROR_TEXT_MAX);
+    return this.#end(ending, error, at, emit, () => 'released');
   }
 
   /**
@@ -945,8 +954,9 @@ export class Job implements JobView, JobImage {
       if (moved.code !== 'STALE_EPOCH') this.#closeRefused(lease, ending, moved, at, emit);
       return moved;
     }
-    const { nonRetryable = false } = ending;
-    this.#close(moved, { how: howOf(moved), touched: begunEnd(moved, ending), error, nonRetryable, at }, emit);
+    const { nonRetryable = false, deferral } = ending;
+    const touched = begunEnd(moved, ending);
+    this.#close(moved, { how: howOf(moved), touched, error, nonRetryable, deferral, at }, emit);
     return OK;
   }
 
@@ -1018,12 +1028,18 @@ export class Job implements JobView, JobImage {
 
   /** Handles the points after the cursor of an ended lease: uncertain, failed or returned. */
   #handleRemaining(lease: Lease, closing: LeaseEnd, emit: Emit): void {
-    const { cursor, end, attempts, error, checkpoint, lostSessions } = lease;
+    const { start, cursor, end, attempts, checkpoint, lostSessions, deferral } = lease;
+    if (closing.deferral !== undefined && closing.touched > cursor && checkpoint === null) {
+      return this.#handleRefused(lease, closing, closing.deferral, emit);
+    }
     if (this.#isAtMostOnce) return this.#handleClaimed(lease, closing, emit);
     if (closing.how === 'failed') return this.#handleFailed(lease, closing, emit);
     if (closing.how === 'expired' && closing.error !== '') return this.#handleLost(lease, closing, emit);
     const { touched } = closing;
-    this.#giveBack({ start: cursor, end, touched, attempts, error, checkpoint, ...(lostSessions && { lostSessions }) });
+    const isDeferred = deferral !== undefined && cursor === start;
+    const error = attempts > 0 || isDeferred ? lease.error : '';
+    const marks = { ...(lostSessions && { lostSessions }), ...(isDeferred && { deferral }) };
+    this.#giveBack({ start: cursor, end, touched, attempts, error, checkpoint, ...marks });
   }
 
   /** Counts the lost session against the points of the lease. */
@@ -1031,6 +1047,18 @@ export class Job implements JobView, JobImage {
     const split = splitLostLease(this.#points, lease, closing, this.spec.options.maxAttempts, this.#maySplitInThree);
     if (split.isAttempt) this.#failures.taskFailed();
     this.#applySplit(lease, split, closing, emit);
+  }
+
+  /** Points that a service has refused are deferred, or fail as a whole. The rest is returned. */
+  #handleRefused(lease: Lease, { how, touched: begun, error, at }: LeaseEnd, deferral: Deferral, emit: Emit): void {
+    const { cursor: start } = lease;
+    const end = this.#returned.count + this.#leases.count + 2 <= OPEN_RANGES_MAX ? begun : lease.end;
+    if (end < lease.end) this.#giveBack(untried({ start: end, end: lease.end }, end));
+    const touched = this.#isAtMostOnce || deferral.refusals === 0 ? start : begun;
+    const attempts = start > lease.start ? 0 : lease.attempts;
+    if (how === 'failed' && end === begun) {
+      this.#recordFailed(lease, { start, end, attempts: attempts + deferral.refusals }, { touched, error, at }, emit);
+    } else this.#giveBack({ start, end, touched, attempts, error, checkpoint: null, deferral });
   }
 
   /** At-most-once: points that were started and not acknowledged become uncertain. The rest is returned. */
@@ -1061,7 +1089,15 @@ export class Job implements JobView, JobImage {
 
   #applySplit(lease: Lease, { back, failed }: FailedLeaseSplit, { touched, error, at }: LeaseEnd, emit: Emit): void {
     for (const range of back) this.#giveBack(range);
-    if (failed === null) return;
+    if (failed !== null) this.#recordFailed(lease, failed, { touched, error, at }, emit);
+  }
+
+  #recordFailed(
+    lease: Lease,
+    failed: Range & { readonly attempts: number },
+    { touched, error, at }: Pick<LeaseEnd, 'touched' | 'error' | 'at'>,
+    emit: Emit,
+  ): void {
     const { attempts } = failed;
     const { start, end } = this.#points.trim(failed.start, failed.end);
     this.#cover(end, failed.end);

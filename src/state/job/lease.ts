@@ -10,7 +10,7 @@ import type { Epoch, Point } from '../../base/types.ts';
 import type { Ending, StateEvent } from '../model/commands.ts';
 import type { JobOptions, JobSpec } from '../model/job-types.ts';
 import { ALL_POINTS, type JobPoints, pointsOf } from '../model/selection.ts';
-import type { Task } from '../model/views.ts';
+import type { Deferral, Task } from '../model/views.ts';
 
 /** A task with the error of its last failure, which is kept if the worker is lost. */
 export interface Lease extends Task {
@@ -26,10 +26,12 @@ export interface LeaseEnd {
   readonly how: How;
   /** First point after all that may have run. */
   readonly touched: Point;
-  /** Error of a failure, else empty. */
+  /** Error of a failure or deferral, else empty. */
   readonly error: string;
   /** A failure that no further attempt can change. */
   readonly nonRetryable?: boolean;
+  /** A service has refused the points that were started. */
+  readonly deferral?: Deferral | undefined;
   readonly at: number;
 }
 

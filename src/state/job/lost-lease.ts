@@ -32,10 +32,13 @@ export function splitLostLease(
   maxAttempts: number,
   maySplit: boolean,
 ): LostLeaseSplit {
-  const { cursor, end, attempts, checkpoint } = lease;
+  const { start, cursor, end, attempts, checkpoint, deferral } = lease;
   const lostSessions = (lease.lostSessions ?? 0) + 1;
-  const rest: Returned = { start: cursor, end, touched, attempts, error: lease.error, checkpoint, lostSessions };
+  const former = attempts > 0 ? lease.error : '';
+  const rest: Returned = { start: cursor, end, touched, attempts, error: former, checkpoint, lostSessions };
   const uncounted = (...back: readonly Returned[]): LostLeaseSplit => ({ back, failed: null, isAttempt: false });
+  if (!isSuspect(rest) && deferral !== undefined && cursor === start)
+    return uncounted({ ...rest, error: lease.error, deferral });
   if (!isSuspect(rest) || !maySplit) return uncounted(rest);
   if (checkpoint !== null) {
     if (!isSuspect(lease)) return uncounted(rest);

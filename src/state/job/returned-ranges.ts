@@ -2,14 +2,14 @@
  * ReturnedRanges: ranges that leases left behind, waiting for the next lease.
  *
  * Fresh ranges, whose worker was lost or released them, can be granted at once and in parts, and adjacent ones are
- * merged. Tried ranges have failed: each keeps its attempts and its error, and is granted as a whole when the leader's
+ * merged. Tried ranges have failed or are deferred: each keeps its attempts and its error, and is granted as a whole when the leader's
  * back-off has elapsed. Suspects (lost-lease.ts) are granted like fresh ranges, but only to an idle worker, and never merged.
  *
  * Points of [start, touched) may have run. Adjacent ranges are merged only if one such number still describes the
  * result exactly; otherwise the next grant would count points as re-executed that never ran.
  *
  * Invariants: each range has a point of the job · all lists are sorted · start <= touched <= end · fresh ranges have no
- * attempts, tried ones at least one.
+ * attempts and no deferral, tried ones have one of them.
  */
 import { assert } from '../../base/assert.ts';
 import type { Point, Range } from '../../base/types.ts';
@@ -80,7 +80,7 @@ export class ReturnedRanges {
 
   /** Adds a range, merging it with adjacent fresh ones if possible. */
   add(range: Returned): void {
-    if (range.attempts > 0 || isSuspect(range)) {
+    if (isTried(range) || isSuspect(range)) {
       this.restore(range);
       return;
     }
@@ -109,7 +109,7 @@ export class ReturnedRanges {
   restore(range: Returned): void {
     checkReturned(range);
     const points = this.#count(range);
-    const ordinary = range.attempts > 0 ? this.#tried : this.#fresh;
+    const ordinary = isTried(range) ? this.#tried : this.#fresh;
     const list = isSuspect(range) ? this.#suspects : ordinary;
     list.splice(firstFrom(list, range.start), 0, range);
     if (list === this.#suspects) this.#suspectPoints += points;
@@ -212,6 +212,10 @@ export interface Taking {
 /** Progress clears the count of lost sessions. */
 export function withoutLosses<T extends Pick<Returned, 'lostSessions'>>(range: T): T {
   return range.lostSessions === undefined ? range : { ...range, lostSessions: undefined };
+}
+
+export function isTried({ attempts, deferral }: Pick<Returned, 'attempts' | 'deferral'>): boolean {
+  return attempts > 0 || deferral !== undefined;
 }
 
 /** A range without a failure, of which points of [start, touched) may have run. */

@@ -36,6 +36,7 @@ import type { Quotas } from './quotas.ts';
 import type { AuditAction, Requester } from './requester.ts';
 import type { SinkAnswer } from './sink-types.ts';
 import type { AppendGroup, AppendOutcome, Retention, SchemaChange } from './stream-types.ts';
+import type { Deferral } from './views.ts';
 
 /** The end of a task, reported by its worker. `begun` is the first point that was not started: `cursor <= begun <= end`. */
 export interface Ending {
@@ -73,12 +74,14 @@ export interface Grant {
   readonly overGaps?: boolean;
 }
 
-/** One of many ends of tasks. `error` is empty unless the task failed. */
+/** One of many ends of tasks. `error` is empty unless the task failed or has a deferral. */
 export interface TaskEnding extends Ending {
   readonly how: 'complete' | 'fail' | 'release';
   readonly error: string;
   /** No further attempt at the points that failed can succeed. Absent: false. */
   readonly nonRetryable?: boolean;
+  /** A service has refused the begun points: a release defers them, a failure gives them up. With at-most-once they had no effect. */
+  readonly deferral?: Deferral;
 }
 
 /**

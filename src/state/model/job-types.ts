@@ -108,6 +108,10 @@ export interface JobOptions {
   readonly resultMaxBytes: number | null;
   /** For a pipeline: replaces the policy of its class; null: that policy. */
   readonly checkpoints: Checkpoints | null;
+  /** Delay before the first retry of a point, doubled for each further one; null: 500. */
+  readonly backoffMs: number | null;
+  /** The longest such delay; null: 60 times the first, and at most a day. */
+  readonly backoffMaxMs: number | null;
 }
 
 /** What the Master of a job must do when the job starts: `preflight` alone, or also `plan`. */

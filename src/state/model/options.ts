@@ -33,6 +33,9 @@ export const COMMIT_INTERVAL_MS_MIN = 10;
 export const COMMIT_INTERVAL_MS_MAX = 60_000;
 export const MAX_ATTEMPTS_DEFAULT = 3;
 export const MAX_ATTEMPTS_MAX = 100;
+/** Retries without a pause would write log entries in a tight loop. A point that waits for more than a day is better failed. */
+export const BACKOFF_MS_MIN = 10;
+export const BACKOFF_MS_MAX = 24 * 3_600_000;
 
 interface OptionRow {
   readonly min: number;
@@ -56,6 +59,8 @@ export const NUMBER_OPTIONS = {
   at: { min: 0, max: Number.MAX_SAFE_INTEGER, fallback: null },
   resultMaxAgeMs: { min: 1, max: Number.MAX_SAFE_INTEGER, fallback: null },
   resultMaxBytes: { min: 1, max: Number.MAX_SAFE_INTEGER, fallback: null },
+  backoffMs: { min: BACKOFF_MS_MIN, max: BACKOFF_MS_MAX, fallback: null },
+  backoffMaxMs: { min: BACKOFF_MS_MIN, max: BACKOFF_MS_MAX, fallback: null },
 } as const satisfies { readonly [name in keyof JobOptions]?: OptionRow };
 
 type NumberOption = keyof typeof NUMBER_OPTIONS;
@@ -100,6 +105,10 @@ export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOpti
   const nullable = (name: Exclude<NumberOption, BoundedOption>): number | null => {
     return (given(name) ?? null) === null ? null : checkNumber(name, given(name));
   };
+  const [backoffMs, backoffMaxMs] = [nullable('backoffMs'), nullable('backoffMaxMs')];
+  if (backoffMs !== null && backoffMaxMs !== null && backoffMs > backoffMaxMs) {
+    throw bad(`backoffMs (${backoffMs}) must not be more than backoffMaxMs (${backoffMaxMs})`);
+  }
   return {
     delivery: checkDelivery(given('delivery') ?? 'at-least-once'),
     commitEvery: bounded('commitEvery'),
@@ -124,6 +133,8 @@ export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOpti
     resultMaxAgeMs: nullable('resultMaxAgeMs'),
     resultMaxBytes: nullable('resultMaxBytes'),
     checkpoints: checkCheckpoints(given('checkpoints') ?? null),
+    backoffMs,
+    backoffMaxMs,
   };
 }
 

@@ -9,6 +9,7 @@
  */
 
 import type { BlobHash, Handle } from '../../base/handle.ts';
+import type { ServiceId } from '../../base/services.ts';
 import type {
   Address,
   Epoch,
@@ -87,6 +88,19 @@ export interface Task {
   readonly lostSessions?: number | undefined;
   /** For the complete range; null once a point of it is covered. */
   readonly checkpoint: StageCheckpoint | null;
+  /** Of the range when it was granted. Absent: it was not deferred. */
+  readonly deferral?: Deferral;
+}
+
+/** Points wait for a service, without losing an attempt (daemon/dispatch/service-refusals.ts). */
+export interface Deferral {
+  readonly service: ServiceId;
+  /** Its first refusal of these points, and the later ones that count against them; 0 if it was not called for them. */
+  readonly refusals: number;
+  /** Tasks up to this epoch were granted before the last of those refusals. */
+  readonly mark: Epoch;
+  /** Each leader waits so long before it grants them. */
+  readonly waitMs: number;
 }
 
 /** A range of an ended task that is not covered. Points of [start, touched) may have run. */
@@ -96,12 +110,14 @@ export interface Returned {
   readonly touched: Point;
   /** Failed attempts. */
   readonly attempts: number;
-  /** Of the last failure; empty without one. */
+  /** Of the last failure or refusal; empty without one. */
   readonly error: string;
   /** Sessions that ended in a row while a lease of these points made no progress. Absent: none. */
   readonly lostSessions?: number | undefined;
   /** For the complete range, which is then granted as one task. */
   readonly checkpoint: StageCheckpoint | null;
+  /** Absent: it is not deferred. */
+  readonly deferral?: Deferral;
 }
 
 export interface FailedRange {

@@ -10,10 +10,9 @@ import { type HttpMetadata, METADATA_SCHEMA } from '../../../jobs/http/metadata.
 import { resultBatch } from '../../../jobs/http/results.ts';
 import { rowsOf } from '../../../jobs/http/rows.ts';
 import { parseRules } from '../../../jobs/http/rules.ts';
-import { actionFor, retryAfterMs } from '../../../jobs/http/verdict.ts';
+import { actionFor } from '../../../jobs/http/verdict.ts';
 import { cut } from '../../../jobs/http/work.ts';
 import { must } from '../../../src/base/assert.ts';
-import { RETRY_AFTER_MS_MAX } from '../../../src/base/retry-after.ts';
 import { schemaViolation } from '../../../src/http/jobs/metadata-check.ts';
 import { plainBatches } from '../../../src/jobhost/thread/plain-batches.ts';
 import { blockList, plainAddress, refusalOf } from '../../../src/outbound/addresses.ts';
@@ -278,23 +277,6 @@ describe('an answer', () => {
       'fail',
       'retry',
     ]);
-  });
-
-  test.each([
-    ['30', 30_000],
-    ['1.5', 1_500],
-    ['Wed, 21 Oct 2026 07:28:30 GMT', 30_000],
-    ['Wednesday, 21-Oct-26 07:28:30 GMT', 30_000],
-    ['Wed, 21 Oct 2026 07:27:00 GMT', null],
-    ['0', null],
-    ['soon', null],
-    ['-5', null],
-    [undefined, null],
-    ['99999999999999', RETRY_AFTER_MS_MAX],
-  ])('that asks to retry after %s means so many milliseconds: %s', (header, ms) => {
-    // The clock of the service is an hour ahead of this one.
-    const date = 'Wed, 21 Oct 2026 07:28:00 GMT';
-    expect(retryAfterMs(header, date, Date.parse(date) - 3_600_000)).toBe(ms);
   });
 
   test('gives the chosen fields of its body', () => {

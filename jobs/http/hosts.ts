@@ -1,0 +1,67 @@
+/**
+ * The hosts of a task as the leader knows them: which are held, which have answered, and the error that defers points.
+ */
+import { createHash } from 'node:crypto';
+import { PolarisError } from '../../src/base/errors.ts';
+import { retryAfterText } from '../../src/base/retry-after.ts';
+import type { ServiceId, ServiceRefusal, TaskServices } from '../../src/base/services.ts';
+import type { TaskContext } from '../../src/jobtype/client.ts';
+import type { HttpMetadata } from './metadata.ts';
+
+/** A URL whose scheme, host and port have no placeholder. */
+const ONE_HOST = /^https?:\/\/[^/?#{]*([/?#]|$)/;
+
+type Refusal = Pick<ServiceRefusal, 'waitMs' | 'outcome' | 'sentPoints'>;
+
+export class Hosts {
+  /** All requests of the job go to the same host. */
+  readonly isOnly: boolean;
+  /** Null on a runner, and while the cluster is upgraded: any refusal then holds the whole job. */
+  readonly #services: TaskServices | null;
+  #lastReached: string | null = null;
+
+  constructor(task: TaskContext<HttpMetadata> & { readonly services?: TaskServices | null }) {
+    this.isOnly = ONE_HOST.test(task.metadata.url);
+    this.#services = task.services ?? null;
+  }
+
+  get canDefer(): boolean {
+    return this.#services !== null;
+  }
+
+  get isDeferred(): boolean {
+    return this.#services?.order.isDeferred === true;
+  }
+
+  /** A call of the job was done, in this task or in any other. */
+  get hasSucceeded(): boolean {
+    return this.#lastReached !== null || this.#services?.order.hasSucceeded === true;
+  }
+
+  get hasHeld(): boolean {
+    return (this.#services?.order.held.length ?? 0) > 0;
+  }
+
+  isHeld(origin: string): boolean {
+    return this.#services?.order.held.includes(idOf(origin)) === true;
+  }
+
+  reached(origin: string): void {
+    if (origin !== this.#lastReached) this.#services?.reached(idOf(origin));
+    this.#lastReached = origin;
+  }
+
+  /** The error that ends the task, and gives back the points that it has not acknowledged. */
+  refusal(origin: string, reason: string, refusal: Refusal): Error {
+    const { isOnly } = this;
+    const waitMs = refusal.waitMs === null ? null : Math.ceil(refusal.waitMs);
+    if (this.#services !== null) this.#services.refusal = { ...refusal, service: idOf(origin), isOnly, waitMs };
+    const holdsJob = waitMs !== null && (isOnly || !this.canDefer);
+    return new PolarisError('SERVICE_UNAVAILABLE', holdsJob ? retryAfterText(waitMs, reason) : reason);
+  }
+}
+
+/** 48 bits: two hosts that collide would only wait for each other. */
+function idOf(origin: string): ServiceId {
+  return createHash('sha256').update(origin).digest().readUIntBE(0, 6);
+}

@@ -1,0 +1,264 @@
+/**
+ * ServiceRefusals: what becomes of points that a service refuses, and which services of a job are held.
+ *
+ * Refused points are deferred: they keep their attempts and wait, while the other points continue. In a job with several services
+ * the one that refused is held, and one deferred range at a time probes it. A job with one service is held as a whole
+ * (job-holds.ts, outage-tracker.ts).
+ *
+ * The hard part is to tell a bad item from a service that is down or busy. A refusal counts against its points only if other
+ * points have succeeded since the last one that counted, and the count starts again when the service accepts points that it had
+ * refused. In doubt the points wait.
+ *
+ * The count is in the replicated state, the rest in the leader's memory. Epochs serve as the clock: a success counts if its task
+ * was granted after the refusal.
+ */
+import { isoTime } from '../../base/iso-time.ts';
+import { RETURNED_RANGES_MAX } from '../../base/limits.ts';
+import type { Prng } from '../../base/prng.ts';
+import {
+  HELD_SERVICES_MAX,
+  type ServiceId,
+  type ServiceOrder,
+  type ServiceRefusal,
+  type ServiceReport,
+} from '../../base/services.ts';
+import type { Epoch, JobId, NodeId, Point } from '../../base/types.ts';
+import { countPoints } from '../../state/model/selection.ts';
+import type { Deferral, JobView, Task } from '../../state/model/views.ts';
+import { OUTAGE_PAUSE_MS_MAX } from './outage-tracker.ts';
+import { retryDelayMs } from './retry-backoff.ts';
+
+/** Refusals that count, after which points fail, unless `maxAttempts` is larger: one to two minutes by the default back-off. */
+export const REFUSALS_MAX = 10;
+/** Of one job. The oldest is forgotten, which costs one more request to it. */
+const SERVICES_MAX = 1_000;
+
+interface Hold {
+  /** Monotonic time from which the service may be called. */
+  until: number;
+  /** The part of it that the service asked for, which no success shortens. */
+  readonly askedUntil: number;
+  /** The same as epoch ms, for display. */
+  readonly wallUntil: number;
+  readonly reason: string;
+  /** Probes that it refused in a row, and those of them that counted. */
+  readonly pauses: number;
+  readonly refusals: number;
+  /** Tasks up to this epoch were granted before the hold. */
+  readonly mark: Epoch;
+}
+
+interface JobServices {
+  readonly holds: Map<ServiceId, Hold>;
+  /** Services that have accepted a request, with the last task in which they accepted one that they had refused; 0 without. */
+  readonly reached: Map<ServiceId, Epoch>;
+  /** The last task of each worker that made progress. */
+  readonly succeeded: Map<NodeId, Epoch>;
+  /** Points were refused again, so new points are next: without them no success could show that the others are bad. */
+  prefersFresh: boolean;
+}
+
+export interface Refused {
+  readonly job: JobView;
+  /** With the cursor of its report. */
+  readonly task: Task;
+  readonly refusal: ServiceRefusal;
+  readonly reason: string;
+  /** No new points may be granted until earlier ones are done. */
+  readonly isBehind: boolean;
+  readonly epochMax: Epoch;
+  /** Monotonic time, and epoch ms for display. */
+  readonly now: number;
+  readonly wallNow: number;
+}
+
+export interface Verdict {
+  /** `avoid-worker`: the points are deferred, and the cause may be the worker, which has not reached any service. */
+  readonly kind: 'defer' | 'avoid-worker' | 'fail';
+  readonly deferral: Deferral;
+}
+
+export class ServiceRefusals {
+  readonly #prng: Prng;
+  readonly #shortened: (job: JobId, service: ServiceId) => void;
+  readonly #byJob = new Map<JobId, JobServices>();
+
+  /** @param shortened the hold of a service may end earlier than `heldUntil` has said */
+  constructor(prng: Prng, shortened: (job: JobId, service: ServiceId) => void) {
+    this.#prng = prng;
+    this.#shortened = shortened;
+  }
+
+  /** Monotonic time from which deferred points may call the service. */
+  heldUntil(job: JobId, service: ServiceId): number {
+    return this.#byJob.get(job)?.holds.get(service)?.until ?? Number.NEGATIVE_INFINITY;
+  }
+
+  /** Whether the code of the job names its services. */
+  has(job: JobId): boolean {
+    return this.#byJob.has(job);
+  }
+
+  prefersFresh(job: JobId): boolean {
+    return this.#byJob.get(job)?.prefersFresh === true;
+  }
+
+  orderFor(job: JobView, { deferral }: Task, now: number): ServiceOrder {
+    const held = [...(this.#byJob.get(job.spec.id)?.holds ?? [])]
+      .filter(([service, hold]) => (service === deferral?.service ? hold.askedUntil : hold.until) > now)
+      .sort(([, one], [, other]) => other.until - one.until)
+      .slice(0, HELD_SERVICES_MAX)
+      .map(([service]) => service);
+    return { held, isDeferred: deferral !== undefined, hasSucceeded: succeededPoints(job) > 0 };
+  }
+
+  /** The longest hold that a service has asked for; null without one. */
+  blockedReason(job: JobId, now: number): string | null {
+    const asked = [...(this.#byJob.get(job)?.holds.values() ?? [])].filter(({ askedUntil }) => askedUntil > now);
+    const [last] = asked.sort((one, other) => other.askedUntil - one.askedUntil);
+    if (last === undefined) return null;
+    const hosts = asked.length === 1 ? 'a host is' : `${asked.length} hosts are`;
+    return `${hosts} held until ${isoTime(last.wallUntil)}: ${last.reason}`;
+  }
+
+  /** A grant is planned: of new points, or of a range that was tried, with the service that it waits for. */
+  planned(job: JobView, retry: { readonly service: ServiceId | null } | null, now: number): void {
+    const services = this.#byJob.get(job.spec.id);
+    if (services === undefined) return;
+    if (retry === null) services.prefersFresh = false;
+    const hold = retry === null || retry.service === null ? undefined : services.holds.get(retry.service);
+    // Its first point may take hours. If it reports nothing for so long, another probe may begin.
+    if (hold !== undefined && !isGivenUp(job, hold)) hold.until = now + OUTAGE_PAUSE_MS_MAX;
+  }
+
+  /** Any report of a task, before `refused` for its end; it may be repeated. True if deferred points may have become due. */
+  reported(task: Task, report: { cursor: Point; ending: unknown; services?: ServiceReport }, now: number): boolean {
+    const { job, worker, epoch, deferral } = task;
+    const services = report.services === undefined ? this.#byJob.get(job) : this.#servicesOf(job);
+    if (services === undefined) return false;
+    const { holds, reached, succeeded } = services;
+    const hasProgress = report.cursor > task.start;
+    if (hasProgress) succeeded.set(worker, Math.max(epoch, succeeded.get(worker) ?? 0));
+    for (const service of report.services?.reached ?? []) {
+      const hasRecovered = deferral?.service === service && deferral.refusals > 0;
+      setBounded(reached, service, Math.max(hasRecovered ? epoch : 0, reached.get(service) ?? 0));
+      const hold = holds.get(service);
+      if (hold === undefined || epoch <= hold.mark || hold.askedUntil > now) continue;
+      holds.delete(service);
+      this.#shortened(job, service);
+    }
+    const probed = deferral === undefined ? undefined : holds.get(deferral.service);
+    if (deferral === undefined || probed === undefined || epoch <= probed.mark) return false;
+    if (!hasProgress && report.ending === null) return false;
+    probed.until = probed.askedUntil;
+    this.#shortened(job, deferral.service);
+    return true;
+  }
+
+  /** A task ends at points that their service refuses. */
+  refused(refused: Refused): Verdict {
+    const { job, task, refusal, epochMax } = refused;
+    const { service, isOnly, waitMs, outcome } = refusal;
+    const services = this.#servicesOf(task.job);
+    const before = task.cursor === task.start && task.deferral?.service === service ? task.deferral : undefined;
+    const same = { service, refusals: before?.refusals ?? 0, mark: before?.mark ?? epochMax };
+    if (outcome === 'held') {
+      // The next leader does not know the hold.
+      const leftMs = (services.holds.get(service)?.askedUntil ?? 0) - refused.now;
+      return { kind: 'defer', deferral: { ...same, waitMs: Math.ceil(Math.max(0, leftMs)) } };
+    }
+    if (before !== undefined) services.prefersFresh = true;
+    if (waitMs === null && services.succeeded.size > 0 && !services.succeeded.has(task.worker)) {
+      return { kind: 'avoid-worker', deferral: { ...same, refusals: Math.max(1, same.refusals), waitMs: 0 } };
+    }
+    const counts = before !== undefined && countsAgainstPoints(services, refused, before);
+    const hasRecovered = (services.reached.get(service) ?? 0) > same.mark;
+    const own = hasRecovered ? 1 : Math.max(1, same.refusals + (counts ? 1 : 0));
+    const hold = isOnly ? null : this.#hold(services, refused, counts);
+    const refusals = counts ? Math.max(own, hold?.refusals ?? 0) : own;
+    const backOffMs = waitMs !== null && refusals === 1 ? 0 : retryDelayMs(this.#prng, job.spec.options, refusals);
+    // With one service, the wait of the points begins when the hold of their job ends.
+    const ownMs = Math.ceil(Math.max(backOffMs, isOnly ? 0 : (waitMs ?? 0)));
+    const deferral = { service, refusals, mark: counts || same.refusals === 0 ? epochMax : same.mark, waitMs: ownMs };
+    return { kind: counts && refusals >= refusalsMax(job) ? 'fail' : 'defer', deferral };
+  }
+
+  /** The job tries its services again at once. */
+  lift(job: JobId): void {
+    this.#byJob.get(job)?.holds.clear();
+  }
+
+  forgetWorker(worker: NodeId): void {
+    for (const { succeeded } of this.#byJob.values()) succeeded.delete(worker);
+  }
+
+  forget(job: JobId): void {
+    this.#byJob.delete(job);
+  }
+
+  #hold({ holds }: JobServices, refused: Refused, counts: boolean): Hold {
+    const { job, task, refusal, reason, epochMax: mark, now, wallNow } = refused;
+    const known = holds.get(refusal.service);
+    // Tasks that ran when the hold began are refused, too, but say nothing about its length.
+    const isProbe = known === undefined || task.epoch > known.mark;
+    const askedUntil = Math.max(now + (refusal.waitMs ?? 0), known?.askedUntil ?? now);
+    const pauses = (known?.pauses ?? 0) + (isProbe ? 1 : 0);
+    const refusals = (known?.refusals ?? 1) + (isProbe && counts ? 1 : 0);
+    const hold = {
+      ...{ until: askedUntil, askedUntil, wallUntil: wallNow + askedUntil - now, reason, pauses, refusals },
+      mark: isProbe ? mark : known.mark,
+    };
+    const isAsked = refusal.waitMs !== null && refusals === 1;
+    if (!isProbe) hold.until = Math.max(askedUntil, known.until);
+    else if (!isAsked && !isGivenUp(job, hold)) {
+      const delayMs = retryDelayMs(this.#prng, job.spec.options, refusal.waitMs === null ? pauses : refusals);
+      hold.until = Math.max(askedUntil, now + delayMs);
+    }
+    setBounded(holds, refusal.service, hold);
+    this.#shortened(task.job, refusal.service);
+    return hold;
+  }
+
+  #servicesOf(job: JobId): JobServices {
+    const known = this.#byJob.get(job);
+    const services = known ?? { holds: new Map(), reached: new Map(), succeeded: new Map(), prefersFresh: false };
+    this.#byJob.set(job, services);
+    return services;
+  }
+}
+
+/** Whether points that are refused again are the cause, and not an outage of their service or of the worker. */
+function countsAgainstPoints({ succeeded, reached }: JobServices, refused: Refused, before: Deferral): boolean {
+  const { job, task, refusal, isBehind } = refused;
+  if ((succeeded.get(task.worker) ?? 0) > before.mark) return true;
+  const { ahead, open } = countPoints(job);
+  const mayGrantNew = ahead > 0 && !isBehind && job.tried.length < RETURNED_RANGES_MAX;
+  if (mayGrantNew || job.freshPoints > 0) return false;
+  // No other point is left that could succeed. Each of these signs alone also occurs in an outage.
+  const signs = [
+    before.refusals > 1 || [...succeeded.values()].some((epoch) => epoch > before.mark),
+    !refusal.isOnly && reached.size > 0 && !reached.has(refusal.service),
+    open - ahead <= succeededPoints(job),
+  ];
+  return signs.filter(Boolean).length >= 2;
+}
+
+/** Each of its ranges gets one more request, without a pause between them. */
+function isGivenUp(job: JobView, { refusals }: Hold): boolean {
+  return refusals >= refusalsMax(job);
+}
+
+function refusalsMax({ spec }: JobView): number {
+  return Math.max(REFUSALS_MAX, spec.options.maxAttempts);
+}
+
+function succeededPoints({ coveredPoints, uncertainPoints }: JobView): number {
+  return coveredPoints - uncertainPoints;
+}
+
+function setBounded<T>(map: Map<ServiceId, T>, service: ServiceId, value: T): void {
+  map.delete(service);
+  map.set(service, value);
+  const [oldest] = map.keys();
+  if (map.size > SERVICES_MAX && oldest !== undefined) map.delete(oldest);
+}
