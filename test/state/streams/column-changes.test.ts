@@ -4,13 +4,13 @@ import type { AppliedColumnChange, ColumnChange } from '../../../src/state/model
 import { COLUMN_CHANGES_MAX, rulesOfTask } from '../../../src/state/streams/column-rules.ts';
 import { MERGED_MIN, nextMerge } from '../../../src/state/streams/merge-plan.ts';
 import { handleOf } from '../fixtures.ts';
-import { StreamPen } from './pen.ts';
+import { KeyedPen } from '../partitions/pen.ts';
 
 const [A, B, C] = ['a'.repeat(16), 'b'.repeat(16), 'c'.repeat(16)];
 const ADD: ColumnChange = { name: 'coupon', type: 'int64', isNew: true };
 const WIDEN: ColumnChange = { name: 'price', type: 'float64', isNew: false };
 
-class ColumnPen extends StreamPen {
+class ColumnPen extends KeyedPen {
   row(schema: string) {
     return this.group([{ producer: null, sequence: 0, rows: 1 }], 'lines', schema)[0];
   }
@@ -39,7 +39,7 @@ test('a change of former columns, one too many, and one of a sealed stream are r
   expect(pen.change(B, C, ...new Array(COLUMN_CHANGES_MAX).fill(ADD))).toMatchObject({ code: 'WRONG_STATE' });
   pen.seal();
   expect(pen.change(B, C, WIDEN)).toMatchObject({ code: 'STREAM_SEALED' });
-  expect(pen.stream).toMatchObject({ schema: B, columnChanges: [{ ...ADD, row: 1, from: A }] });
+  expect(pen.restored().stream('lines')).toMatchObject({ schema: B, columnChanges: [{ ...ADD, row: 1, from: A }] });
 });
 
 test('only chunks with the same columns are merged', () => {
@@ -67,4 +67,21 @@ test('a job keeps the columns of its submit, but for a widened one from the row 
   expect(types(0, 10)).toEqual(['coupon null', 'price float64']);
   expect(types(1, 9)).toEqual(['coupon int64']);
   expect(types(3, 1)).toEqual(['coupon utf8', 'price float64']);
+});
+
+test.each([
+  [{ partitions: 2 }, 2],
+  [{}, 1],
+])('only outputs for partitions may have other columns after a widening: %j', (spec, outputCount) => {
+  const pen = new ColumnPen();
+  pen.join();
+  pen.row(A);
+  pen.work(0, spec);
+  pen.change(A, B, WIDEN);
+  pen.row(B);
+  for (const [start, schema] of [A, B].entries()) {
+    const outputs = [{ start, end: start + 1, handle: pen.blob(1, schema), stamp: pen.table.appliedIndex }];
+    pen.apply({ kind: 'complete', epoch: pen.grant(2), cursor: start + 1, begun: start + 1, outputs });
+  }
+  expect(pen.job().outputs).toHaveLength(outputCount);
 });
