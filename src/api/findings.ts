@@ -5,7 +5,7 @@ import { PROTOCOL } from '../base/limits.ts';
 import type { NodeId } from '../base/types.ts';
 import { AWAITS_APPROVAL, PAUSED_BY_REQUEST } from '../state/model/job-types.ts';
 import type { ClusterStatus, MemberStatus, WorkerJson } from './cluster.ts';
-import type { JobJson, ScheduleJson } from './jobs.ts';
+import type { JobJson, ScheduleJson, UndeliveredJson } from './jobs.ts';
 
 export type FindingCode =
   | 'not-formed'
@@ -21,6 +21,7 @@ export type FindingCode =
   | 'job-unapproved'
   | 'job-has-failures'
   | 'job-stuck'
+  | 'notice-undelivered'
   | 'schedule-refused';
 
 export interface Finding {
@@ -129,6 +130,24 @@ export function jobFindings(jobs: readonly ExaminedJob[], now: number): readonly
     const problem = `Job ${id} (${title ?? name}) is ${state}. ${failed}${reason ?? ''}`.trimEnd();
     return [finding(trouble.code, problem, trouble.next, { job: id })];
   });
+}
+
+export type NoticedJob = Pick<JobJson, 'id' | 'name' | 'title' | 'undelivered'>;
+
+export function noticeFindings(jobs: readonly NoticedJob[]): readonly Finding[] {
+  return jobs.flatMap(({ id, name, title, undelivered }) => {
+    if (undelivered === undefined) return [];
+    const problem = `Job ${id} (${title ?? name}): ${undeliveredText(undelivered)}.`;
+    const receiver = undelivered.to === 'webhook' ? 'the receiver at its onDone' : 'onComplete of its Master';
+    return [finding('notice-undelivered', problem, `repair ${receiver}; the notice is repeated`, { job: id })];
+  });
+}
+
+export function undeliveredText({ to, run, state, error, attempts, nextAttemptAt }: UndeliveredJson): string {
+  const subject = state === 'paused' ? 'its pause' : `the end of run ${run}`;
+  const tried = attempts === 0 ? '' : ` in ${attempts} ${attempts === 1 ? 'attempt' : 'attempts'}`;
+  const receiver = to === 'webhook' ? 'onDone' : 'the Master';
+  return `${subject} was not delivered to ${receiver}${tried}: ${error}; next attempt at ${nextAttemptAt}`;
 }
 
 export function scheduleFindings(schedules: readonly Pick<ScheduleJson, 'key' | 'lastError'>[]): readonly Finding[] {

@@ -84,6 +84,8 @@ export interface JobJson {
   readonly awaitsApproval?: true;
   /** Why the job is paused, failed or makes no progress; otherwise null. */
   readonly reason: string | null;
+  /** Present while `onDone` or the Master fails to accept a notice, and only in answers of the leader. */
+  readonly undelivered?: UndeliveredJson;
   readonly progress: ProgressJson;
   /** 1, plus the number of retries after the job had ended. */
   readonly run: number;
@@ -98,6 +100,20 @@ export interface JobJson {
    * the other fields are those of a job without points, created in 1970.
    */
   readonly deleted?: true;
+}
+
+/** A notice of the end or the pause of a job that is being repeated. */
+export interface UndeliveredJson {
+  readonly to: 'master' | 'webhook';
+  /** The run and the state that it reports. */
+  readonly run: number;
+  readonly state: JobState;
+  /** Of the last attempt. */
+  readonly error: string;
+  /** Failed ones of the present leader; 0 if the notice waits because of the answer to another job. */
+  readonly attempts: number;
+  /** ISO 8601. */
+  readonly nextAttemptAt: string;
 }
 
 /** What the sink of an exactly-once job has said. */

@@ -160,6 +160,8 @@ export interface ListOptions {
   readonly until?: string;
   /** Only jobs whose id begins with each of these words, or whose job type, title or labels have it; in any case. */
   readonly search?: string;
+  /** Only jobs whose Master or `onDone` has yet to accept a notice. */
+  readonly notices?: 'undelivered';
 }
 
 export interface MapOptions {

@@ -32,6 +32,7 @@ import type {
   MetadataChange,
   NamespaceChange,
   NodeApi,
+  NoticeFailure,
   RowMerge,
   ScheduleError,
   StreamChange,
@@ -233,6 +234,10 @@ export class NamespaceApi implements NodeApi {
 
   blockedReason(id: JobId): string | null {
     return this.#all.blockedReason(id);
+  }
+
+  noticeFailure(id: JobId): NoticeFailure | null {
+    return this.#all.noticeFailure(id);
   }
 
   scheduleError(key: string): ScheduleError | null {

@@ -33,6 +33,7 @@ import type {
   MetadataChange,
   NamespaceChange,
   NodeApi,
+  NoticeFailure,
   RowMerge,
   ScheduleError,
   StreamChange,
@@ -353,6 +354,10 @@ export class NodeRequests implements NodeApi {
 
   blockedReason(id: JobId): string | null {
     return this.#node.leadership()?.leader.blockedReason(id) ?? null;
+  }
+
+  noticeFailure(id: JobId): NoticeFailure | null {
+    return this.#node.leadership()?.leader.noticeFailure(id) ?? null;
   }
 
   scheduleError(key: string): ScheduleError | null {

@@ -22,6 +22,7 @@ import { fits } from './job/job-failures.ts';
 import { isFinished } from './job/job-lifecycle.ts';
 import { skippedPoints } from './job/skipped-rows.ts';
 import { IntervalSet } from './model/interval-set.ts';
+import { wantsPauseNotices } from './model/pause-notices.ts';
 import { type JobPoints, pointsOf } from './model/selection.ts';
 import type { JobView, StateView } from './model/views.ts';
 import { partsOf } from './namespaces/namespace.ts';
@@ -278,6 +279,8 @@ function checkState(job: JobView): void {
     'only jobs with a receiver have notices',
   );
   assert(untold.length <= UNTOLD_RUNS_MAX, 'undelivered notices are bounded');
+  const { count, delivered } = job.pauseNotices;
+  assert(delivered <= count && (count === 0 || wantsPauseNotices(spec.options)), 'notices belong to reported pauses');
   const last = isFinished(state) ? run : run - 1;
   assert(
     untold.every((end, at) => end.run > (untold[at - 1]?.run ?? 0) && end.run <= last),

@@ -43,6 +43,7 @@ import { type Dataset, DatasetRegistry, type ExpectedVersion, expiresAt } from '
 import { epochMaxAt, epochOf } from './model/epochs.ts';
 import { sameSpec } from './model/job-spec.ts';
 import type { JobSpec, JobState } from './model/job-types.ts';
+import { hasPausedItself, PAUSE_NOTICES_SINCE } from './model/pause-notices.ts';
 import type { Namespace } from './model/quotas.ts';
 import type { AuditRecord } from './model/requester.ts';
 import type { StreamView } from './model/stream-types.ts';
@@ -351,6 +352,7 @@ export class StateMachine implements ReplicatedState {
       case 'set-job':
       case 'annotate-job':
       case 'job-notified':
+      case 'pause-notified':
         return this.#changeJobs(command);
       case 'start-job':
       case 'start-failed':
@@ -451,7 +453,14 @@ export class StateMachine implements ReplicatedState {
 
   #changeJobs(
     command: CommandOf<
-      'submit-job' | 'control-job' | 'approve-job' | 'retry-job' | 'set-job' | 'annotate-job' | 'job-notified'
+      | 'submit-job'
+      | 'control-job'
+      | 'approve-job'
+      | 'retry-job'
+      | 'set-job'
+      | 'annotate-job'
+      | 'job-notified'
+      | 'pause-notified'
     >,
   ): Outcome {
     switch (command.kind) {
@@ -469,6 +478,8 @@ export class StateMachine implements ReplicatedState {
         return this.#annotate(command);
       case 'job-notified':
         return this.#jobs.change(command.id)?.noticeDelivered(command.run) ? OK : NOTHING;
+      case 'pause-notified':
+        return this.#jobs.change(command.id)?.pauseNoticeDelivered(command.pause) ? OK : NOTHING;
       default:
         return unreachable(command);
     }
@@ -1046,6 +1057,8 @@ export class StateMachine implements ReplicatedState {
       this.#streamOf(spec)?.jobFinished(event.job);
       this.#keyedJobs.finished(event.job);
       this.#namespaces.count(this.#namespaceOf(event.job), 'openJobs', -1);
+    } else if (event.kind === 'job-state' && hasPausedItself(event)) {
+      if (this.#protocol >= PAUSE_NOTICES_SINCE) this.#jobs.change(event.job)?.countPause();
     } else if (event.kind === 'job-finished') {
       this.#startDependents(event.job);
     } else if (event.kind === 'outputs-added') {

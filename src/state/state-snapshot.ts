@@ -91,6 +91,7 @@ import { type ClusterLimits, DEFAULT_LIMITS } from './model/cluster-limits.ts';
 import type { Dataset } from './model/dataset-registry.ts';
 import type { Controls, Output, OutputSchema, RunEnd, ScheduleSpec, StageCheckpoint } from './model/job-types.ts';
 import { PARTITIONS_SINCE } from './model/partition-types.ts';
+import { NO_PAUSE_NOTICES, PAUSE_NOTICES_SINCE, type PauseNotices } from './model/pause-notices.ts';
 import type { Quotas } from './model/quotas.ts';
 import { SINKS_SINCE } from './model/sink-types.ts';
 import { SUSPECTS_SINCE } from './model/suspects.ts';
@@ -211,6 +212,11 @@ const storedJob = struct<StoredJob>({
   submitter: since(4, nullable(id), null),
   partitions: since(PARTITIONS_SINCE, nullable(partitions), null),
   sink: since(SINKS_SINCE, nullable(sink), null),
+  pauseNotices: since(
+    PAUSE_NOTICES_SINCE,
+    struct<PauseNotices>({ count: natural, delivered: natural }),
+    NO_PAUSE_NOTICES,
+  ),
 });
 
 const job = mapped<JobImage, StoredJob>(storedJob, {

@@ -38,6 +38,18 @@ test('it exits with 1 if there is a problem, and with 5 without a leader, when i
   expect(client.calls).toEqual([['cluster']]);
 });
 
+test('a notice that is not accepted shows here and in job show', async () => {
+  const client = new FakeClient();
+  client.status = statusOf();
+  const failure = { error: 'it answered 404', attempts: 5, nextAttemptAt: '2026-01-01T03:00:00.000Z' };
+  const job = jobOf({ state: 'done', undelivered: { to: 'webhook', run: 1, state: 'done', ...failure } });
+  client.list = async (options) => (options?.notices === 'undelivered' ? [job] : []);
+  client.show = async () => job;
+  const stdout = expect.stringContaining('the end of run 1 was not delivered to onDone in 5 attempts: it answered 404');
+  expect(await run(['doctor'], { client })).toMatchObject({ exit: 1, stdout });
+  expect(await run(['job', 'show', ID], { client })).toMatchObject({ exit: 0, stdout });
+});
+
 test('a schedule whose submit was refused is named', async () => {
   const client = new FakeClient();
   client.status = statusOf();

@@ -4,6 +4,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import type { JobJson } from '../../src/api/jobs.ts';
 import { jobsFor, startCluster, voters } from './harness.ts';
 
 interface Notice {
@@ -33,6 +34,11 @@ test('the next leader repeats a refused completion notice with the same key', as
   await cluster.until('the notice of the next leader', async () =>
     notices().some(({ pid }) => pid !== first?.pid) ? true : null,
   );
+  const failing = await cluster.until('the failure', async () => {
+    const { body } = await fixture.ask('GET', '/v1/jobs?notices=undelivered');
+    return (body as { jobs: JobJson[] }).jobs[0]?.undelivered ?? null;
+  });
+  expect(failing).toMatchObject({ to: 'master', run: 1, state: 'done' });
   writeFileSync(gate, '');
   await fixture.loggedByAny('the accepted notice', (record) => record.msg === 'notice-taken' && record['job'] === id);
   expect(new Set(notices().map(({ key }) => key))).toEqual(new Set([`${id}/1`]));

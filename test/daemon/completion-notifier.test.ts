@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { SILENT } from '../../src/base/logger.ts';
@@ -12,7 +12,9 @@ import {
   NOTICES_ASKING_MAX,
 } from '../../src/daemon/masters/completion-notifier.ts';
 import type { Command, Outcome } from '../../src/state/model/commands.ts';
-import { jobId, Pen } from '../state/fixtures.ts';
+import { PAUSE_NOTICES_SINCE } from '../../src/state/model/pause-notices.ts';
+import { StateMachine } from '../../src/state/state-machine.ts';
+import { jobId, Pen, type SpecChanges } from '../state/fixtures.ts';
 import { FINISHED_JOBS_AGE_MS } from '../support/kept-jobs.ts';
 import { answered, FakeExecutor, FakeHookClient, ManualTime } from './fakes.ts';
 
@@ -52,7 +54,7 @@ class NotifierBench {
   }
 
   /** A finished job with a receiver. */
-  finish(id = jobId(1), more: { readonly overseen?: boolean; readonly traceparent?: string } = {}): void {
+  finish(id = jobId(1), more: SpecChanges = {}): void {
     this.pen.submit({ id, end: 10, options: { onDone }, ...more });
     this.pen.complete(this.pen.grant(10, { job: id }));
     this.notices.follow(this.pen.job(id));
@@ -263,7 +265,7 @@ test('unreachable receivers do not block others, and all are tried in turn', () 
   asked.clear();
   for (let rounds = 0; rounds < 3; rounds++) {
     expect(bench.tryOn(1)).toBe(NOTICES_AGAIN_MAX);
-    bench.finish(jobId(silent + 1 + rounds));
+    bench.finish(jobId(silent + 1 + rounds), { options: { onDone: `${onDone}/${rounds}` } });
     expect(bench.tryOn(1)).toBe(1);
     for (let each = 0; each <= NOTICES_AGAIN_MAX; each++) refuse();
   }
@@ -285,4 +287,130 @@ test('consecutive runs are reported one after the other, each with its own resul
   bench.commit();
   bench.pass(20);
   expect(told()).toMatchObject({ run: 2, state: 'done' });
+});
+
+test('a webhook has 30 s, and its status is the answer', () => {
+  const bench = new NotifierBench();
+  bench.finish();
+  bench.pass(20);
+  expect(bench.hooks.asked[0]?.request).toMatchObject({ timeoutMs: 30_000, textBytesMax: 0 });
+});
+
+test('a webhook that asks to wait gets no notice of any job until then, and others do', () => {
+  const bench = new NotifierBench();
+  for (const number of [1, 2, 3]) bench.finish(jobId(number));
+  bench.pass(20);
+  bench.hooks.reply({ kind: 'answered', status: 429, text: '', waitMs: 600_000 });
+  // Answers to requests that were under way end no wait.
+  bench.hooks.reply(answered(500));
+  bench.hooks.reply(answered(200));
+  bench.finish(jobId(4));
+  bench.finish(jobId(5), { options: { onDone: 'http://chat/done' } });
+  expect(bench.pass(599_980)).toBe(1);
+  expect(bench.notices.failureOf(jobId(4))).toMatchObject({ error: 'it answered 429', attempts: 0, waitMs: 20 });
+  expect(bench.pass(20)).toBe(3);
+});
+
+test('first notices for a webhook that fails leave room for others', () => {
+  const bench = new NotifierBench();
+  for (let number = 1; number <= 3 * NOTICES_ASKING_MAX; number++) bench.finish(jobId(number));
+  bench.pass(20);
+  while (bench.hooks.asked.length > 0) bench.hooks.reply({ kind: 'unreachable', why: 'no answer' });
+  expect(bench.pass(20)).toBe(NOTICES_AGAIN_MAX);
+  bench.finish(jobId(99), { options: { onDone: 'http://chat/done' } });
+  expect(bench.pass(20)).toBe(1);
+});
+
+test('the failure of a notice is known until it is accepted, without the text of the answer', () => {
+  const bench = new NotifierBench();
+  bench.finish();
+  bench.pass(20);
+  expect(bench.notices.failureOf(jobId(1))).toBeNull();
+  bench.hooks.reply(answered(404, 'internal'));
+  expect(bench.notices.failureOf(jobId(1))).toEqual({
+    ...{ to: 'webhook', run: 1, state: 'done', error: 'it answered 404', attempts: 1 },
+    waitMs: expect.any(Number),
+  });
+  bench.tryOn(1);
+  bench.hooks.reply(answered(200));
+  expect(bench.notices.failureOf(jobId(1))).toBeNull();
+});
+
+describe('a job that pauses itself', () => {
+  function pausedJob(options: object, protocol = PAUSE_NOTICES_SINCE): NotifierBench {
+    const bench = new NotifierBench();
+    bench.pen.apply({ kind: 'set-protocol', protocol });
+    bench.pen.submit({ overseen: true, options: { onDone, maxAttempts: 1, tolerate: 0, ...options } });
+    failPoint(bench);
+    return bench;
+  }
+
+  function failPoint({ pen, notices }: NotifierBench): void {
+    const point = pen.job().frontier;
+    pen.fail(pen.grant(1), point, point + 1);
+    expect(pen.job().state).toBe('paused');
+    notices.follow(pen.job());
+  }
+
+  function control(bench: NotifierBench, action: 'pause' | 'resume' | 'cancel'): void {
+    bench.pen.control(action);
+    bench.notices.follow(bench.pen.job());
+  }
+
+  test.each([
+    [{ onDoneFormat: 'slack' }, 1],
+    [{ onDoneFormat: 'text' }, 1],
+    [{ onDoneFormat: 'slack', notifyPauses: false }, 0],
+    [{ onDoneFormat: 'json' }, 0],
+    [{ onDoneFormat: 'json', notifyPauses: true }, 1],
+    [{ onDone: null, notifyPauses: true }, 0],
+  ])('with %j sends %i notices, and none to its Master', (options, count) => {
+    const bench = pausedJob(options);
+    expect([bench.pass(1_000), bench.executor.overseen]).toEqual([count, []]);
+  });
+
+  test('sends none while a voter could not record it', () => {
+    const bench = pausedJob({ onDoneFormat: 'slack' }, PAUSE_NOTICES_SINCE - 1);
+    expect([bench.pass(1_000), bench.pen.job().pauseNotices.count]).toEqual([0, 0]);
+  });
+
+  test('is reported with the reason and a key of its own, across leaders until it is accepted', () => {
+    const bench = pausedJob({ notifyPauses: true });
+    bench.lead();
+    bench.pass(20);
+    const { headers, body } = must(bench.hooks.asked[0]?.request, 'a notice was sent');
+    const { reason } = bench.pen.job();
+    expect(headers['idempotency-key']).toBe(`${jobId(1)}/pause/1`);
+    expect(JSON.parse(body ?? '')).toMatchObject({
+      ...{ job: jobId(1), run: 1, state: 'paused', reason },
+      text: `mail 00000000 is paused: 0 of 100 points are done, 1 failed: 0. Reason: ${reason}. See: polaris job show ${jobId(1)}`,
+    });
+    bench.hooks.reply(answered(200));
+    expect(bench.commit()).toMatchObject({ kind: 'pause-notified', pause: 1 });
+    bench.lead();
+    expect(bench.tryOn(2)).toBe(0);
+    const restored = new StateMachine();
+    restored.restore(bench.pen.table.appliedIndex, bench.pen.table.snapshot());
+    expect(restored.job(jobId(1))?.pauseNotices).toEqual({ count: 1, delivered: 1 });
+  });
+
+  test('again is reported again, also if the first notice is recorded only then', () => {
+    const bench = pausedJob({ notifyPauses: true });
+    bench.pass(20);
+    bench.hooks.reply(answered(200));
+    control(bench, 'resume');
+    failPoint(bench);
+    bench.commit();
+    expect(bench.pass(20)).toBe(1);
+    expect(bench.hooks.asked[0]?.request?.headers['idempotency-key']).toBe(`${jobId(1)}/pause/2`);
+  });
+
+  test('is not reported once it is resumed, nor is a pause by request', () => {
+    const bench = pausedJob({ notifyPauses: true });
+    bench.pass(20);
+    bench.hooks.reply(answered(500));
+    control(bench, 'resume');
+    control(bench, 'pause');
+    expect([bench.tryOn(2), bench.notices.failureOf(jobId(1))]).toEqual([0, null]);
+  });
 });

@@ -157,23 +157,24 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
     const { namespace, ...named } = stored.spec;
     const { onDoneFormat, dryRun, requires, skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints, ...before7 } =
       named.options;
-    const { backoffMs, backoffMaxMs, ...older } = before7;
+    const { backoffMs, backoffMaxMs, notifyPauses, ...older } = before7;
     const options = {
       ...older,
       ...(onDoneFormat !== 'json' && { onDoneFormat }),
       ...(dryRun && { dryRun }),
       ...(requires.length > 0 && { requires }),
       ...(table.protocol >= 6 && { skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints }),
-      ...(table.protocol >= 7 && { backoffMs, backoffMaxMs }),
+      ...(table.protocol >= 7 && { backoffMs, backoffMaxMs, notifyPauses }),
     };
     const spec = { ...named, options };
-    const { annotations, submitter, partitions, sink, ...others } = stored;
+    const { annotations, submitter, partitions, sink, pauseNotices, ...others } = stored;
     const known = {
       ...others,
       ...(isAnnotated(annotations) && { annotations }),
       ...(submitter !== null && { submitter }),
       ...(partitions !== null && { partitions }),
       ...(sink !== null && { sink }),
+      ...(pauseNotices.count > 0 && { pauseNotices }),
     };
     return { ...known, spec: namespace === 'default' ? spec : { ...spec, namespace } };
   });

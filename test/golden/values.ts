@@ -81,6 +81,7 @@ const OPTIONS = {
   after: null,
   at: 1_767_225_600_000,
   onDoneFormat: 'json',
+  notifyPauses: null,
   dryRun: false,
   requires: [],
   ...{ skipFailed: false, resultMaxAgeMs: null, resultMaxBytes: null, checkpoints: null },
@@ -278,6 +279,7 @@ export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
   },
   'approve-job': { kind: 'approve-job', at: AT + 10, id: JOB_1, by: BY },
   'job-notified': { kind: 'job-notified', at: AT + 11, id: JOB_1, run: 1 },
+  'pause-notified': { kind: 'pause-notified', at: AT + 11, id: JOB_1, pause: 2 },
   'put-schedule': {
     ...{ kind: 'put-schedule', at: AT + 12, nextAt: AT + 60_000 },
     schedule: { key: 'nightly', cron: '0 3 * * *', timeZone: 'Europe/Berlin', spec: work() },
@@ -603,7 +605,7 @@ export function messagesOf(version: number): readonly WireMessage[] {
         ...(version >= 5 && added),
         ...(version >= 6 && { partitions: 300, options: { ...OPTIONS, ...OPTIONS_6 } }),
         ...(version >= 7 && {
-          options: { ...OPTIONS, ...OPTIONS_6, backoffMs: 60_000, backoffMaxMs: 7_200_000 },
+          options: { ...OPTIONS, ...OPTIONS_6, backoffMs: 60_000, backoffMaxMs: 7_200_000, notifyPauses: true },
           services: { held: [SERVICE], isDeferred: true, hasSucceeded: false },
         }),
       };
@@ -642,6 +644,7 @@ const SINCE: { readonly [kind: string]: number } = {
   'sink-answered': 7,
   'sink-counted': 7,
   'sink-failed': 7,
+  'pause-notified': 7,
   'start-job': 7,
   'start-failed': 7,
   'set-metadata': 7,

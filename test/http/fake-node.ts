@@ -21,6 +21,7 @@ import type {
   MetadataChange,
   NamespaceChange,
   NodeApi,
+  NoticeFailure,
   RowMerge,
   ScheduleError,
   StreamChange,
@@ -81,6 +82,7 @@ export class FakeNode implements NodeApi {
   throttled: string | null = null;
   readonly draining = new Set<NodeId>();
   /** By key, with that of the namespace. */
+  readonly noticeFailures = new Map<JobId, NoticeFailure>();
   readonly scheduleErrors = new Map<string, ScheduleError>();
   waits = 0;
 
@@ -242,6 +244,10 @@ export class FakeNode implements NodeApi {
 
   blockedReason(): string | null {
     return this.throttled;
+  }
+
+  noticeFailure(id: JobId): NoticeFailure | null {
+    return this.noticeFailures.get(id) ?? null;
   }
 
   scheduleError(key: string): ScheduleError | null {

@@ -114,6 +114,7 @@ describe('submit', () => {
         onDoneFormat: 'json',
         after: null,
         at: null,
+        notifyPauses: null,
         dryRun: false,
         requires: [],
         skipFailed: false,

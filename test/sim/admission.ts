@@ -3,8 +3,10 @@
  *
  * Most seeds have none of it, and the random numbers come from a PRNG of their own, so that other parts of a seed do not change.
  */
+
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import type { JobSpec } from '../../src/state/model/job-types.ts';
+import { TOLERATE_DEFAULT } from '../../src/state/model/options.ts';
 import type { JobPlan, SeedPlan } from './plan.ts';
 
 /** The protocol version that brought all of it. */
@@ -25,7 +27,18 @@ export function drawAdmission(plan: SeedPlan): SeedPlan {
   const prng = createPrng(plan.seed ^ 0xad31);
   const labelled = prng.chance(CHANCE) ? drawLabels(prng, plan) : plan;
   const reviewed = prng.chance(CHANCE) ? drawReviews(prng, labelled) : labelled;
-  return prng.chance(CHANCE) ? drawDryRuns(prng, reviewed) : reviewed;
+  return withPauseNotices(prng.chance(CHANCE) ? drawDryRuns(prng, reviewed) : reviewed);
+}
+
+/** For the jobs with a webhook that are likely to pause themselves. A voter of an older build would refuse the option. */
+function withPauseNotices(plan: SeedPlan): SeedPlan {
+  if (plan.nodes.some(({ oldLives = 0 }) => oldLives > 0)) return plan;
+  const jobs = plan.jobs.map((job) => {
+    const { onDone, after, tolerate } = job.spec.options;
+    const mayPause = after !== null || tolerate !== TOLERATE_DEFAULT;
+    return onDone !== null && mayPause ? withOptions(job, { notifyPauses: true }) : job;
+  });
+  return { ...plan, jobs };
 }
 
 function drawLabels(prng: Prng, plan: SeedPlan): SeedPlan {

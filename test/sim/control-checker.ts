@@ -4,7 +4,7 @@
  * Checked: a job starts only when its predecessor is done, or when an operator resumes it, and is paused with a reason
  * when the predecessor ends otherwise · no task is granted before the start time of its job · the jobs of one schedule
  * do not overlap, and each due time creates a job or is counted as skipped · a notice is about a run that has ended,
- * with the idempotency key of that run · a notice counts as delivered only when its receiver accepted it · in the end
+ * with the idempotency key of that run, or about a pause that no user asked for, with a key of its own · a notice counts as delivered only when its receiver accepted it · in the end
  * all notices are delivered.
  *
  * The checker keeps its own records, and does not read the fields of the state machine that have the same purpose.
@@ -13,7 +13,7 @@ import { must } from '../../src/base/assert.ts';
 import type { JobId } from '../../src/base/types.ts';
 import { isFinished } from '../../src/state/job/job-lifecycle.ts';
 import type { Command, StateEvent } from '../../src/state/model/commands.ts';
-import type { JobState } from '../../src/state/model/job-types.ts';
+import { AWAITS_APPROVAL, type JobState, PAUSED_BY_REQUEST } from '../../src/state/model/job-types.ts';
 import type { JobView, StateView } from '../../src/state/model/views.ts';
 import type { AppliedCommand, Auditor } from './auditor.ts';
 import type { HookServices, Notice } from './hook-services.ts';
@@ -38,6 +38,8 @@ export class ControlChecker {
   /** Jobs that an operator resumed. */
   readonly #resumed = new Set<JobId>();
   readonly #finishedRuns = new Map<JobId, number>();
+  /** How often a job has paused itself. */
+  readonly #pauses = new Map<JobId, number>();
   readonly #followers = new Map<JobId, JobId[]>();
   readonly #schedules = new Map<string, ScheduleRecord>();
 
@@ -60,12 +62,25 @@ export class ControlChecker {
     return before !== undefined && (before.state === 'paused' || this.isExcused(before, farMs));
   }
 
-  /** Finished jobs with undelivered notices. */
+  /** Jobs with undelivered notices. */
   get untold(): readonly JobId[] {
-    return [...this.#table.jobs()].filter(({ untold }) => untold.length > 0).map(({ spec }) => spec.id);
+    return [...this.#table.jobs()]
+      .filter((job) => job.untold.length > 0 || this.#isPauseUntold(job))
+      .map(({ spec }) => spec.id);
   }
 
-  noticed({ job, run, key }: Notice): void {
+  #isPauseUntold({ spec, state, reason }: JobView): boolean {
+    if (spec.options.notifyPauses !== true || spec.options.onDone === null || !isOwnPause(state, reason)) return false;
+    return !this.#hookServices.hasAccepted(`${spec.id}/pause/${this.#pauses.get(spec.id)}`);
+  }
+
+  noticed({ job, run, state, key }: Notice): void {
+    if (state === 'paused') {
+      const pause = Number(key.replace(`${job}/pause/`, ''));
+      const isWanted = this.#table.job(job)?.spec.options.notifyPauses === true;
+      const isTrue = isWanted && pause >= 1 && pause <= (this.#pauses.get(job) ?? 0);
+      return expectThat(isTrue, () => `a pause of job ${job} is announced with the key ${key}`);
+    }
     expectThat(key === `${job}/${run}`, () => `the end of run ${run} of job ${job} is announced with the key ${key}`);
     const ended = this.#finishedRuns.get(job) ?? 0;
     expectThat(
@@ -78,7 +93,7 @@ export class ControlChecker {
     for (const { spec, state, run, untold } of this.#table.jobs()) {
       if (spec.options.onDone === null || !isFinished(state)) continue;
       // The notice of a job that finished last may still be pending.
-      const isTold = this.#hookServices.hasAccepted(spec.id, run) || untold.some((end) => end.run === run);
+      const isTold = this.#hookServices.hasAccepted(`${spec.id}/${run}`) || untold.some((end) => end.run === run);
       expectThat(isTold, () => `the end of run ${run} of job ${spec.id} was not announced`);
     }
   }
@@ -108,11 +123,16 @@ export class ControlChecker {
       }
       case 'fire-schedule':
         return this.#fired(command, outcome.kind === 'created');
+      case 'pause-notified':
+        return expectThat(
+          this.#hookServices.hasAccepted(`${command.id}/pause/${command.pause}`),
+          () => `pause ${command.pause} of job ${command.id} counts as announced, but no receiver accepted it`,
+        );
       case 'job-notified': {
         const job = this.#table.job(command.id);
         // Notices to Masters are checked in auditor.ts.
         if (!isDone || job === undefined || job.spec.options.onDone === null) return;
-        const isTaken = this.#hookServices.hasAccepted(command.id, command.run);
+        const isTaken = this.#hookServices.hasAccepted(`${command.id}/${command.run}`);
         expectThat(
           isTaken,
           () => `run ${command.run} of job ${command.id} counts as announced, but no receiver accepted it`,
@@ -130,6 +150,7 @@ export class ControlChecker {
         return this.#submitted(event.job);
       case 'job-state':
         this.#states.set(event.job, event.state);
+        if (isOwnPause(event.state, event.reason)) this.#pauses.set(event.job, (this.#pauses.get(event.job) ?? 0) + 1);
         // A job without points starts without a grant.
         if (event.state === 'running') this.#mayBegin(event.job);
         return;
@@ -218,4 +239,8 @@ export class ControlChecker {
       () => `schedule ${key} skipped ${record.skipped} times, but reports ${reported}`,
     );
   }
+}
+
+function isOwnPause(state: JobState, reason: string | null): boolean {
+  return state === 'paused' && reason !== PAUSED_BY_REQUEST && reason !== AWAITS_APPROVAL;
 }

@@ -12,7 +12,7 @@ import type { Prng } from '../../src/base/prng.ts';
 import type { JobId, Term } from '../../src/base/types.ts';
 import type { HookAnswer, HookClient, HookDone, HookRequest } from '../../src/daemon/interfaces/hook-client.ts';
 import { HOOK_TIMEOUT_MS } from '../../src/daemon/system-hook-client.ts';
-import type { Throttle } from '../../src/state/model/job-types.ts';
+import type { JobState, Throttle } from '../../src/state/model/job-types.ts';
 import type { Process } from './process.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Trace } from './trace.ts';
@@ -30,6 +30,7 @@ export interface LastAnswer {
 export interface Notice {
   readonly job: JobId;
   readonly run: number;
+  readonly state: JobState;
   readonly key: string;
   readonly accepted: boolean;
 }
@@ -107,9 +108,9 @@ export class HookServices {
     return this.#lastAnswers.get(nameOf(process, job)) ?? null;
   }
 
-  /** Whether a receiver has accepted the notice. */
-  hasAccepted(job: JobId, run: number): boolean {
-    return this.#accepted.has(`${job}/${run}`);
+  /** Whether a receiver has accepted the notice with this key. */
+  hasAccepted(key: string): boolean {
+    return this.#accepted.has(key);
   }
 
   #ask(
@@ -160,8 +161,8 @@ export class HookServices {
     const random = this.#isHealed ? 1 : prng.next();
     const refuses = random < REFUSES_CHANCE;
     const isAnswerLost = !refuses && random < REFUSES_CHANCE + ANSWER_LOST_CHANCE;
-    const said: { readonly job: JobId; readonly run: number } = JSON.parse(body ?? '{}');
-    const notice = { job: said.job, run: said.run, key: headers['idempotency-key'] ?? '', accepted: !refuses };
+    const { job, run, state }: Notice = JSON.parse(body ?? '{}');
+    const notice = { job, run, state, key: headers['idempotency-key'] ?? '', accepted: !refuses };
     const answer: HookAnswer = isAnswerLost
       ? { kind: 'unreachable', why: 'the answer is lost' }
       : { kind: 'answered', status: refuses ? 503 : 200, text: '' };
@@ -173,7 +174,7 @@ export class HookServices {
   #noticed(notice: Notice, isAnswerLost: boolean): void {
     const { trace, noticed } = this.#options;
     trace.count(`notice ${notice.accepted ? (isAnswerLost ? 'accepted, answer lost' : 'accepted') : 'refused'}`);
-    const name = `${notice.job}/${notice.run}`;
+    const name = notice.key;
     if (notice.accepted && this.#accepted.has(name)) trace.count('notice accepted twice');
     if (notice.accepted) this.#accepted.add(name);
     noticed(notice);

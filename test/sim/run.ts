@@ -319,7 +319,7 @@ function diagnosis(world: World): string {
   const others = misplaced(world);
   if (others.length > 0) return others.join(', ');
   const { untold } = world.control;
-  if (untold.length > 0) return `the end of these jobs was not announced: ${untold.join(', ')}`;
+  if (untold.length > 0) return `the end or the pause of these jobs was not announced: ${untold.join(', ')}`;
   const jobs = unfinished(world).map((id) => {
     const job = must(world.auditor.table.job(id), 'an acknowledged job');
     const tasks = job.tasks.map((task) => `${task.epoch} of ${task.worker} at ${task.cursor} of ${task.end}`);

@@ -64,6 +64,7 @@ describe('options', () => {
       onDoneFormat: 'json',
       after: null,
       at: null,
+      notifyPauses: null,
       dryRun: false,
       skipFailed: false,
       backoffMs: null,

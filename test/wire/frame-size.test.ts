@@ -39,6 +39,7 @@ const order: TaskOrder = {
   metadata: 'm'.repeat(METADATA_BYTES_MAX),
   options: {
     onDoneFormat: 'text',
+    notifyPauses: true,
     dryRun: true,
     skipFailed: true,
     checkpoints: 'every-stage',

@@ -81,6 +81,7 @@ const order = fc.record(
         throttle: fc.constantFrom(null, { kind: 'url', url: 'http://h/', intervalMs: 5_000 }),
         onDone: fc.constantFrom(null, 'http://h/'),
         onDoneFormat: fc.constantFrom('json', 'teams'),
+        notifyPauses: fc.option(fc.boolean()),
         dryRun: fc.boolean(),
         skipFailed: fc.boolean(),
         backoffMs: fc.option(numberOption('backoffMs')),

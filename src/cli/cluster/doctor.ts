@@ -1,9 +1,16 @@
 /**
  * polaris doctor: says what is wrong and what to do next. Exits with 0 if it finds nothing.
  */
-import { clusterFindings, type Finding, jobFindings, scheduleFindings, workerFindings } from '../../api/findings.ts';
+import {
+  clusterFindings,
+  type Finding,
+  jobFindings,
+  noticeFindings,
+  scheduleFindings,
+  workerFindings,
+} from '../../api/findings.ts';
 import type { JobJson } from '../../api/jobs.ts';
-import { ERRORS } from '../../base/errors.ts';
+import { ERRORS, PolarisError } from '../../base/errors.ts';
 import { type CliCommand, clientOf, outputOption, settingOptions, wantsJson } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
@@ -24,6 +31,7 @@ export const doctor: CliCommand = {
     const findings = [...clusterFindings(status)];
     if (status.leader !== null) {
       findings.push(...workerFindings(await client.workers()), ...jobFindings(await currentJobs(io, client), io.now()));
+      findings.push(...noticeFindings(await undeliveredJobs(client)));
       findings.push(...scheduleFindings(await client.schedules()));
     }
     io.stdout.write(wantsJson(args) ? renderJson({ findings }) : renderFindings(findings));
@@ -38,6 +46,16 @@ async function currentJobs(io: CliIo, client: CliClient): Promise<readonly JobJs
   return lists.flat().filter(({ finishedAt }) => {
     return finishedAt === null || io.now() - Date.parse(finishedAt) < ENDED_LATELY_MS;
   });
+}
+
+async function undeliveredJobs(client: CliClient): Promise<readonly JobJson[]> {
+  try {
+    return await client.list({ notices: 'undelivered', limit: JOBS_MAX });
+  } catch (thrown) {
+    // An older node does not know the parameter.
+    if (thrown instanceof PolarisError && thrown.code === 'BAD_REQUEST') return [];
+    throw thrown;
+  }
 }
 
 function renderFindings(findings: readonly Finding[]): string {

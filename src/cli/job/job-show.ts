@@ -2,6 +2,7 @@
  * polaris job show ID
  */
 
+import { undeliveredText } from '../../api/findings.ts';
 import type { InputJson, JobJson, RangesJson } from '../../api/jobs.ts';
 import type { PartitionJson, PartitionSummaryJson } from '../../api/partitions.ts';
 import { changedText, noChangeWarning } from '../../api/sink-text.ts';
@@ -116,11 +117,21 @@ function errorField(range: RangesJson['failed'][number]): readonly [string, stri
 
 /** Options that cannot change after the submit; the others are shown as controls. */
 function fixedOptions({ options, controls, partitions }: JobJson): object {
-  const { at, onDoneFormat, requires = [], dryRun, skipFailed, resultMaxAgeMs, resultMaxBytes, ...others } = options;
+  const {
+    at,
+    onDoneFormat,
+    notifyPauses = null,
+    requires = [],
+    dryRun,
+    skipFailed,
+    resultMaxAgeMs,
+    resultMaxBytes,
+    ...others
+  } = options;
   const { backoffMs, backoffMaxMs, ...fixed } = others;
   const keyed = partitions === undefined ? {} : { skipFailed, resultMaxAgeMs, resultMaxBytes };
   const own = Object.entries(fixed).filter(([name]) => !Object.hasOwn(controls, name));
-  const format = options.onDone === null ? {} : { onDoneFormat };
+  const format = options.onDone === null ? {} : { onDoneFormat, notifyPauses };
   const rare = { ...(requires.length > 0 && { requires: requires.join() }), ...(dryRun && { dryRun }) };
   return {
     ...Object.fromEntries(own),
@@ -162,6 +173,7 @@ function fieldsOf(job: JobJson, coloured: boolean): readonly (readonly [string, 
     ['state', renderState(job.state, coloured)],
     ['run', String(job.run)],
     ['reason', plainText(job.reason ?? '-')],
+    ...(job.undelivered === undefined ? [] : [['notice', plainText(undeliveredText(job.undelivered))] as const]),
     ['progress', `${percentOf(job)} of ${progress.total}`],
     ['done', String(progress.done)],
     ['leased', String(progress.leased)],

@@ -39,6 +39,16 @@ export interface ScheduleError {
   readonly text: string;
 }
 
+/** A notice of the end or the pause of a job that its receiver has not accepted. */
+export interface NoticeFailure extends Pick<JobView, 'run' | 'state'> {
+  readonly to: 'master' | 'webhook';
+  readonly error: string;
+  /** Failed ones of this leader; 0 if the notice waits because of the answer to another job. */
+  readonly attempts: number;
+  /** Until the next attempt. */
+  readonly waitMs: number;
+}
+
 /** A worker according to the leader. */
 export interface WorkerStatus {
   readonly id: NodeId;
@@ -149,6 +159,8 @@ export interface NodeApi {
   blockedReason(id: JobId): string | null;
   /** Null if its last due time was not refused, or this node does not lead. A new leader knows only what it refused itself. */
   scheduleError(key: string): ScheduleError | null;
+  /** Null if no notice of the job has failed, or this node does not lead. */
+  noticeFailure(id: JobId): NoticeFailure | null;
   /** Leader only; BAD_MEMBERSHIP if the change is invalid or would cost the quorum. */
   changeMembers(request: MemberRequest, done: Done<void>, by?: Requester): void;
   /** 'linearizable' is leader only; 'local' works on every voter. `look` runs in the turn of the read. */

@@ -27,7 +27,7 @@ import { qualified, servesNamespace } from '../../state/namespaces/namespace.ts'
 import type { LeaderMessage, WorkerMessage } from '../../wire/messages.ts';
 import { TaskDispatcher } from '../dispatch/task-dispatcher.ts';
 import type { Env } from '../interfaces/env.ts';
-import type { Done, JobPace, ScheduleError, WorkerStatus } from '../interfaces/node-api.ts';
+import type { Done, JobPace, NoticeFailure, ScheduleError, WorkerStatus } from '../interfaces/node-api.ts';
 import { Collector } from '../masters/collector.ts';
 import { CompletionNotifier } from '../masters/completion-notifier.ts';
 import { JobStarter } from '../masters/job-starter.ts';
@@ -287,6 +287,10 @@ export class Leader {
       .flatMap((worker) => (worker.offers.some((offer) => offer.name === name) ? (protocolOf(worker.id) ?? []) : []));
     if (versions.length === 0 || versions.some((version) => version >= workerProtocol)) return null;
     return `no worker that offers "${name}" has protocol version ${workerProtocol}: upgrade the workers`;
+  }
+
+  noticeFailure(id: JobId): NoticeFailure | null {
+    return this.#completionNotifier.failureOf(id);
   }
 
   scheduleError(key: string): ScheduleError | null {

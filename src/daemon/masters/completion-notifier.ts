@@ -1,40 +1,58 @@
 /**
- * CompletionNotifier: reports the end of each run of a job, first to its Master, then to its webhook (`onDone`).
+ * CompletionNotifier: reports the end of each run of a job, first to its Master, then to its webhook (`onDone`). The webhook
+ * alone also gets the pauses that no user has asked for.
  *
- * The state lists the runs with undelivered notices. When all receivers have accepted a notice, a command removes it.
- * Until then it is repeated with a growing delay, for as long as the job is kept. A new leader sends it again, so
- * delivery is at least once. The key `<job>/<run>` is always the same, so that receivers can ignore duplicates.
+ * The state has the undelivered notices. When all receivers have accepted a notice, a command removes it. Until then it
+ * is repeated with a growing delay, for as long as the job is kept or the pause lasts. A new leader sends it again, so
+ * delivery is at least once. Its key is always the same, so that receivers can ignore duplicates.
+ *
+ * Invariant: the notices of a job are sent one after the other, ends before a pause.
  */
+
 import { must } from '../../base/assert.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { JobId } from '../../base/types.ts';
 import type { Command, Outcome } from '../../state/model/commands.ts';
 import type { JobReport } from '../../state/model/job-type.ts';
+import { undeliveredPause } from '../../state/model/pause-notices.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import type { Clock, Executor } from '../interfaces/env.ts';
 import type { HookAnswer, HookClient } from '../interfaces/hook-client.ts';
-import type { Done } from '../interfaces/node-api.ts';
+import type { Done, NoticeFailure } from '../interfaces/node-api.ts';
 import { isOverseenBy, masterCall, reportOf } from './job-report.ts';
 import { noticeBody } from './notice-text.ts';
+import { type WebhookFailure, WebhookFailures } from './webhook-failures.ts';
 
 /** Concurrent notices. */
 export const NOTICES_ASKING_MAX = 16;
-/** Of these, repeated ones: unreachable receivers must not block the notices for others. */
+/** Of these, repeated ones and those for a failing webhook: unreachable receivers must not block the notices for others. */
 export const NOTICES_AGAIN_MAX = 8;
 /** Failed calls of a Master, about three minutes, after which Master and webhook are tried in turn. */
 export const NOTICE_TURNS_AFTER = 10;
 /** Delay between attempts, doubled each time, with jitter. */
 export const NOTICE_RETRY_MS_MIN = 500;
 export const NOTICE_RETRY_MS_MAX = 60_000;
+/** A receiver may do its work before it answers, and would do it again for each repetition. */
+export const WEBHOOK_TIMEOUT_MS = 30_000;
 
-interface Notice {
+/** What a notice reports. */
+interface Subject extends Pick<JobView, 'run' | 'state'> {
+  /** Number of the pause; null for the end of a run. */
+  readonly pause: number | null;
+  readonly key: string;
+}
+
+interface Notice extends Subject {
   readonly job: JobId;
-  readonly run: number;
+  /** Of the webhook; null without one. */
+  readonly url: string | null;
   /** Receivers that have not accepted it, the next one first. Empty if only the command is missing. */
-  readonly left: ('master' | 'webhook')[];
+  readonly left: NoticeFailure['to'][];
   /** Failed attempts. */
   tries: number;
+  /** Of the last attempt, unless that succeeded. */
+  failure: Pick<NoticeFailure, 'to' | 'error'> | null;
   nextTryAt: number;
   /** A request or the command is in flight. */
   busy: boolean;
@@ -54,22 +72,38 @@ export interface CompletionNotifierOptions {
 export class CompletionNotifier {
   readonly #options: CompletionNotifierOptions;
   readonly #notices = new Map<JobId, Notice>();
+  readonly #webhooks = new WebhookFailures();
   #sending = 0;
 
   constructor(options: CompletionNotifierOptions) {
     this.#options = options;
   }
 
-  /** Updates the notice for the job's first undelivered run. */
-  follow({ spec, untold: [first] }: JobView): void {
-    if (first === undefined) {
-      this.#notices.delete(spec.id);
+  /** Updates the notice for the first thing that the job has yet to report. */
+  follow(job: JobView): void {
+    const { id, overseen, options } = job.spec;
+    const subject = subjectOf(job);
+    if (subject === null) {
+      this.#notices.delete(id);
       return;
     }
-    if (this.#notices.get(spec.id)?.run === first.run) return;
-    const left: Notice['left'] = spec.overseen ? ['master'] : [];
-    if (spec.options.onDone !== null) left.push('webhook');
-    this.#notices.set(spec.id, { job: spec.id, run: first.run, left, tries: 0, nextTryAt: 0, busy: false });
+    if (this.#notices.get(id)?.key === subject.key) return;
+    const url = options.onDone;
+    const left: Notice['left'] = overseen && subject.pause === null ? ['master'] : [];
+    if (url !== null) left.push('webhook');
+    this.#notices.set(id, { ...subject, job: id, url, left, tries: 0, failure: null, nextTryAt: 0, busy: false });
+  }
+
+  /** Why the notice of a job is undelivered; null if it has none, or nothing has gone wrong yet. */
+  failureOf(job: JobId): NoticeFailure | null {
+    const notice = this.#notices.get(job);
+    if (notice === undefined) return null;
+    const { run, state, tries, nextTryAt } = notice;
+    const webhook = this.#failingWebhook(notice);
+    const failure = notice.failure ?? (webhook && { to: 'webhook' as const, error: webhook.error });
+    if (failure === undefined) return null;
+    const waitMs = Math.max(0, Math.max(nextTryAt, webhook?.notBefore ?? 0) - this.#options.clock.now());
+    return { ...failure, run, state, attempts: tries, waitMs };
   }
 
   /** The job was evicted. Its undelivered notices are lost. */
@@ -82,11 +116,13 @@ export class CompletionNotifier {
   }
 
   tick(): void {
-    if (this.#notices.size === 0) return;
     const now = this.#options.clock.now();
+    this.#webhooks.prune(now);
     for (const notice of this.#notices.values()) {
       if (notice.busy || now < notice.nextTryAt) continue;
-      const askingMax = notice.tries === 0 ? NOTICES_ASKING_MAX : NOTICES_AGAIN_MAX;
+      const failing = this.#failingWebhook(notice);
+      if (failing !== undefined && now < failing.notBefore) continue;
+      const askingMax = notice.tries === 0 && failing === undefined ? NOTICES_ASKING_MAX : NOTICES_AGAIN_MAX;
       if (notice.left.length === 0) this.#confirm(notice);
       else if (this.#sending < askingMax) this.#send(notice);
     }
@@ -96,17 +132,21 @@ export class CompletionNotifier {
     this.#notices.clear();
   }
 
+  /** Undefined unless the next receiver is a webhook whose last request has failed. */
+  #failingWebhook({ left, url }: Notice): WebhookFailure | undefined {
+    return left[0] === 'webhook' && url !== null ? this.#webhooks.get(url) : undefined;
+  }
+
   #send(notice: Notice): void {
     const job = this.#options.table.job(notice.job);
-    const end = job?.untold[0];
-    if (job === undefined || end?.run !== notice.run) {
+    if (job === undefined || subjectOf(job)?.key !== notice.key) {
       this.#notices.delete(notice.job);
       return;
     }
     // Move it to the end, so that all notices are sent in turn despite the limit.
     this.#notices.delete(notice.job);
     this.#notices.set(notice.job, notice);
-    const report = reportOf(job, end);
+    const report = reportOf(job, notice);
     notice.busy = true;
     this.#sending++;
     const answered = (refusal: string | null) => {
@@ -115,7 +155,7 @@ export class CompletionNotifier {
       if (this.#notices.get(notice.job) === notice) this.#handleAnswer(notice, refusal);
     };
     if (notice.left[0] === 'master') this.#callMaster(job, report, answered);
-    else this.#post(job, report, answered);
+    else this.#post(job, report, notice.key, answered);
   }
 
   /** Calls `answered` with null, or with the reason why the notice was not accepted. */
@@ -125,21 +165,29 @@ export class CompletionNotifier {
     else answered(`the leader has no Master of the job type "${job.spec.name}"`);
   }
 
-  #post(job: JobView, report: JobReport, answered: (refusal: string | null) => void): void {
+  #post(job: JobView, report: JobReport, key: string, answered: (refusal: string | null) => void): void {
+    const { hooks, clock } = this.#options;
     const { spec } = job;
     const { contentType, body } = noticeBody(job, report);
     const headers = {
       'content-type': contentType,
-      'idempotency-key': `${spec.id}/${report.run}`,
+      'idempotency-key': key,
       ...(spec.traceparent !== undefined && { traceparent: spec.traceparent }),
     };
     const url = must(spec.options.onDone, 'a job without a Master has a webhook');
-    this.#options.hooks.fetch({ method: 'POST', url, headers, body }, (answer) => answered(refusalOf(answer)));
+    hooks.fetch({ method: 'POST', url, headers, body, textBytesMax: 0, timeoutMs: WEBHOOK_TIMEOUT_MS }, (answer) => {
+      const refusal = refusalOf(answer);
+      const waitMs = answer.kind === 'answered' ? (answer.waitMs ?? 0) : 0;
+      if (refusal === null) this.#webhooks.accepted(url, clock.now());
+      else this.#webhooks.failed(url, refusal, clock.now() + waitMs);
+      answered(refusal);
+    });
   }
 
   #handleAnswer(notice: Notice, refusal: string | null): void {
     const { job, run, left } = notice;
     const asked = must(left.shift(), 'a notice in flight has a receiver');
+    notice.failure = refusal === null ? null : { to: asked, error: refusal };
     if (refusal === null) {
       notice.tries = 0;
       if (left.length === 0) this.#confirm(notice);
@@ -155,14 +203,16 @@ export class CompletionNotifier {
   /** Removes a delivered notice from the state. If that fails, the next leader sends it again. */
   #confirm(notice: Notice): void {
     const { propose, stamp, log } = this.#options;
-    const { job: id, run } = notice;
+    const { job: id, run, pause } = notice;
+    const delivered =
+      pause === null ? ({ kind: 'job-notified', run } as const) : ({ kind: 'pause-notified', pause } as const);
     notice.busy = true;
-    propose({ kind: 'job-notified', at: stamp(), id, run }, (result) => {
+    propose({ ...delivered, at: stamp(), id }, (result) => {
       notice.busy = false;
       if (!result.ok) return this.#scheduleRetry(notice);
       log.info({ job: id, run }, 'notice-taken');
       if (this.#notices.get(id) === notice) this.#notices.delete(id);
-      // The notice of a later run may be waiting.
+      // A later notice may be waiting.
       const job = this.#options.table.job(id);
       if (job !== undefined) this.follow(job);
     });
@@ -174,6 +224,17 @@ export class CompletionNotifier {
   }
 }
 
+/** Null if the job has nothing to report. */
+function subjectOf(job: JobView): Subject | null {
+  const { spec, untold, run, state } = job;
+  const [end] = untold;
+  if (end !== undefined) return { ...end, pause: null, key: `${spec.id}/${end.run}` };
+  const pause = undeliveredPause(job);
+  // Another key than that of the run's end, which a receiver would otherwise drop as a duplicate.
+  return pause === null ? null : { run, state, pause, key: `${spec.id}/pause/${pause}` };
+}
+
+/** Without the body of the answer: the URL may lead to what only the leader can reach. */
 function refusalOf(answer: HookAnswer): string | null {
   if (answer.kind === 'unreachable') return answer.why;
   return answer.status >= 200 && answer.status <= 299 ? null : `it answered ${answer.status}`;

@@ -1,14 +1,19 @@
 /**
- * What a webhook receives at the end of a run: the report as JSON, or a sentence in the format of a chat or mail gateway.
+ * What a webhook receives at the end of a run, or at a pause: the report as JSON, or a sentence in the format of a chat or mail gateway.
  *
- * Titles come from users. They are plain text in each format: they mention no channel, and make no link.
+ * Titles come from users, and reasons quote errors. They are plain text in each format: they mention no channel, and make no link.
  */
+
 import { unreachable } from '../../base/assert.ts';
+import { abridged } from '../../base/cut-text.ts';
+import { withoutPasswords } from '../../base/secrets.ts';
 import type { JobReport } from '../../state/model/job-type.ts';
 import type { JobView } from '../../state/model/views.ts';
 
 /** So many failed ranges are named; the message has the command that lists all. */
 const RANGES_SHOWN = 3;
+/** Of the reason of a pause. Discord refuses messages of more than 2,000 characters, and escapes may double the length. */
+const REASON_LENGTH_MAX = 500;
 
 export interface NoticeBody {
   readonly contentType: string;
@@ -19,7 +24,7 @@ export function noticeBody(job: JobView, report: JobReport): NoticeBody {
   const text = noticeText(job, report);
   switch (job.spec.options.onDoneFormat) {
     case 'json':
-      return json({ ...report, ...job.annotations, text });
+      return json({ ...report, ...job.annotations, ...(report.state === 'paused' && { reason: reasonOf(job) }), text });
     case 'slack':
       return json({ text: text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;') });
     case 'mattermost':
@@ -50,8 +55,15 @@ export function noticeText(job: JobView, { state, run, progress }: JobReport): s
     ...(failed > 0 ? [`${grouped(failed)} failed: ${rangesText(job.failed)}`] : []),
     ...(uncertain > 0 ? [`${grouped(uncertain)} of them ran once or not at all`] : []),
   ];
+  if (state === 'paused') {
+    return `${subject} is paused${again}: ${notes.join(', ')}. Reason: ${reasonOf(job)}. See: polaris job show ${id}`;
+  }
   const more = failed > 0 ? ` List them with: polaris job failures ${id}` : '';
   return `${subject} ${tense}${again}${durationText(job)}: ${notes.join(', ')}.${more}`;
+}
+
+function reasonOf({ reason }: JobView): string {
+  return abridged(withoutPasswords(reason ?? '').replace(/\s+/g, ' '), REASON_LENGTH_MAX);
 }
 
 function rangesText(failed: JobView['failed']): string {

@@ -8,6 +8,8 @@ import {
   clusterFindings,
   type ExaminedJob,
   jobFindings,
+  type NoticedJob,
+  noticeFindings,
   scheduleFindings,
   workerFindings,
 } from '../../api/findings.ts';
@@ -15,7 +17,7 @@ import type { OverviewJson } from '../../api/overview.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
-import { type JobReasons, jobReasons } from '../jobs/job-reasons.ts';
+import { type JobReasons, jobReasons, undeliveredOf } from '../jobs/job-reasons.ts';
 import { lastErrorOf } from '../jobs/schedules.ts';
 import { parseConsistency } from '../request/query-parameters.ts';
 import type { HttpRoute } from '../request/route.ts';
@@ -63,6 +65,7 @@ function overviewOf(context: OverviewContext, table: StateView): OverviewJson {
       examined.map((job) => examine(job, reasonOf)),
       now,
     ),
+    ...noticeFindings(undeliveredJobs(api, table)),
     ...scheduleFindings([...table.schedules()].map(({ key }) => ({ key, ...lastErrorOf(key, api) }))),
   ];
   return { jobs, findings };
@@ -84,6 +87,18 @@ function countJobs(
     found.push(job);
   }
   return { jobs, examined: found };
+}
+
+/** The newest, in any state and of any age. */
+function undeliveredJobs(api: OverviewContext['api'], table: StateView): readonly NoticedJob[] {
+  const found: NoticedJob[] = [];
+  for (const job of table.newestJobs(null)) {
+    const undelivered = undeliveredOf(api, job);
+    if (undelivered === null) continue;
+    found.push({ id: job.spec.id, name: job.spec.name, title: job.annotations.title, undelivered });
+    if (found.length === EXAMINED_MAX) break;
+  }
+  return found;
 }
 
 function examine(job: JobView, reasonOf: JobReasons): ExaminedJob {

@@ -13,6 +13,7 @@ import type {
   RangesJson,
   SinkJson,
   UncertainJson,
+  UndeliveredJson,
   VerifyJson,
 } from '../../api/jobs.ts';
 import type { PartitionSummaryJson } from '../../api/partitions.ts';
@@ -34,6 +35,7 @@ interface JobContext {
   readonly speed: JobSpeed | null;
   /** Why it is paused, failed or makes no progress. */
   readonly reason: string | null;
+  readonly undelivered: UndeliveredJson | null;
   /** Of a job over a stream. */
   readonly lag: Pick<ProgressJson, 'lagRows' | 'lagMs'> | null;
 }
@@ -63,6 +65,7 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     state: job.state,
     ...(job.submitter !== null && { awaitsApproval: true as const }),
     reason: context.reason,
+    ...(context.undelivered !== null && { undelivered: context.undelivered }),
     progress: { ...progressJson(job, context.speed), ...context.lag },
     run: job.run,
     createdAt: isoTime(job.createdAt),

@@ -1,6 +1,8 @@
 /**
  * Why jobs are paused, failed or make no progress, as far as this node knows.
  */
+
+import type { UndeliveredJson } from '../../api/jobs.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
 import { shownClipped } from '../../state/model/text.ts';
@@ -44,6 +46,14 @@ function keptRowsReason({ spec, failed, partitions }: JobView, table: StateView)
   const stream = first && table.stream(qualified(spec.namespace, spec.inputName ?? ''));
   if (first === undefined || (stream?.maxBytes ?? stream?.maxAgeMs ?? null) === null) return null;
   return `stream "${spec.inputName}" drops no rows from the failed row ${first.start} on; retry or skip: ${first.error}`;
+}
+
+/** Null unless this node leads, and a notice of the job has failed. */
+export function undeliveredOf(api: NodeApi, { spec }: JobView): UndeliveredJson | null {
+  const failure = api.noticeFailure(spec.id);
+  if (failure === null) return null;
+  const { waitMs, ...rest } = failure;
+  return { ...rest, nextAttemptAt: isoTime(Math.round(api.time() + waitMs)) };
 }
 
 function offeredNames(workers: readonly WorkerView[]): ReadonlySet<string> {

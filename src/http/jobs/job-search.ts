@@ -20,6 +20,7 @@ import {
   repetitionComplaint,
 } from '../../state/model/annotations.ts';
 import type { JobState } from '../../state/model/job-types.ts';
+import { undeliveredPause } from '../../state/model/pause-notices.ts';
 import type { JobQuery, JobView, StateView } from '../../state/model/views.ts';
 import { Page } from '../request/page.ts';
 import { pageSchema } from '../request/query-parameters.ts';
@@ -46,6 +47,7 @@ export const searchSchema = pageSchema.extend({
   since: TIME.transform(Date.parse).optional(),
   until: TIME.transform(Date.parse).optional(),
   search: z.string(ONCE).max(SEARCH_LENGTH_MAX, `may have ${SEARCH_LENGTH_MAX} characters`).default(''),
+  notices: z.literal('undelivered', 'must be undelivered').optional(),
 });
 
 export interface JobSearch {
@@ -58,11 +60,13 @@ export interface JobSearch {
   readonly until: number;
   /** In lower case. Each is in the id, the job type, the title or a label. */
   readonly words: readonly string[];
+  /** Only jobs whose Master or webhook has yet to accept a notice. */
+  readonly isUndelivered: boolean;
 }
 
 /** The query of `GET /v1/jobs`. @throws PolarisError BAD_REQUEST, BAD_LABEL */
 export function parseSearch(query: unknown): JobSearch {
-  const { limit, after, consistency, name, label, state, since, until, search } = parse(
+  const { limit, after, consistency, name, label, state, since, until, search, notices } = parse(
     searchSchema,
     query,
     'the query',
@@ -74,6 +78,7 @@ export function parseSearch(query: unknown): JobSearch {
     query: { name, states: state, labels: labelsOf(labelsIn(label)) },
     since: since ?? Number.NEGATIVE_INFINITY,
     until: until ?? Number.POSITIVE_INFINITY,
+    isUndelivered: notices === 'undelivered',
     words: search
       .toLowerCase()
       .split(/\s+/)
@@ -134,7 +139,8 @@ export class SearchedPage {
   }
 }
 
-function isWanted(job: JobView, { since, until, words }: JobSearch): boolean {
+function isWanted(job: JobView, { since, until, words, isUndelivered }: JobSearch): boolean {
+  if (isUndelivered && job.untold.length === 0 && undeliveredPause(job) === null) return false;
   if (job.createdAt < since || job.createdAt >= until) return false;
   return words.every((word) => {
     const { id, name } = job.spec;

@@ -11,7 +11,7 @@ import type { HttpContext, HttpRoute } from '../request/route.ts';
 import { answerSteps, answerText, pathId, type ReadContext } from '../request/state-reads.ts';
 import { evictedJson, jobJson, rangesJson, verifyJson } from './job-json.ts';
 import type { SubmitContext } from './job-plan.ts';
-import { jobReasons } from './job-reasons.ts';
+import { jobReasons, undeliveredOf } from './job-reasons.ts';
 import { parseSearch, SearchedPage } from './job-search.ts';
 import { jobSpeeds, logTime } from './job-speed.ts';
 import { partitionsJson } from './partition-json.ts';
@@ -45,7 +45,13 @@ function jobViewer({ api, live }: HttpContext, table: StateView): (job: JobView)
   const reasonOf = jobReasons(api, table);
   const speedOf = jobSpeeds(api, table, live?.history ?? null);
   const now = logTime(api, table);
-  return (job) => jobJson(job, { speed: speedOf(job), reason: reasonOf(job), lag: lagOf(job, table, now) });
+  return (job) =>
+    jobJson(job, {
+      speed: speedOf(job),
+      reason: reasonOf(job),
+      undelivered: undeliveredOf(api, job),
+      lag: lagOf(job, table, now),
+    });
 }
 
 async function list(context: ReadContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {

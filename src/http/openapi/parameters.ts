@@ -33,6 +33,7 @@ const MEANINGS: { readonly [name: string]: string } = {
   range: '`START:END`, the end exclusive.',
   reader: 'Name of a reader, which begins where it has committed.',
   search: 'Words that are in the id, the job type, the title or a label.',
+  notices: 'With `undelivered`: only jobs whose webhook or Master has yet to accept a notice.',
   since: 'Not before this time; for events: after this index of the log.',
   start: 'Where it begins.',
   state: 'One state, or several with commas.',

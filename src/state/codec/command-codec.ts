@@ -47,6 +47,7 @@ import type { ClusterLimits } from '../model/cluster-limits.ts';
 import type { Command, Ending, Grant, Headway, TaskEnding } from '../model/commands.ts';
 import type { Controls, StageCheckpoint } from '../model/job-types.ts';
 import { PARTITIONS_SINCE } from '../model/partition-types.ts';
+import { PAUSE_NOTICES_SINCE } from '../model/pause-notices.ts';
 import type { Quotas } from '../model/quotas.ts';
 import { AUDIT_ACTIONS, type Requester } from '../model/requester.ts';
 import { SINKS_SINCE } from '../model/sink-types.ts';
@@ -344,6 +345,7 @@ const command = union<Command, 'kind'>('kind', {
   'retry-job': { number: 11, struct: retryJob },
   'set-job': { number: 12, struct: setJob },
   'job-notified': { number: 13, fields: { at, id, run: natural } },
+  'pause-notified': { number: 75, since: PAUSE_NOTICES_SINCE, fields: { at, id, pause: natural } },
   'put-schedule': { number: 14, fields: { at, schedule: scheduleSpec, nextAt: nullable(natural), by } },
   'drop-schedule': { number: 15, fields: { at, key: scheduleKey, by } },
   'fire-schedule': {

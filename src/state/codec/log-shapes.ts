@@ -86,6 +86,7 @@ import type {
 import { DELIVERIES, NOTICE_FORMATS } from '../model/job-types.ts';
 import { isTolerance, NUMBER_OPTIONS } from '../model/options.ts';
 import { PARTITIONS_MAX, PARTITIONS_SINCE, ROUTING_LENGTH, ROUTING_SINCE } from '../model/partition-types.ts';
+import { PAUSE_NOTICES_SINCE } from '../model/pause-notices.ts';
 import { CHECKPOINTS_SINCE, isCheckpoints } from '../model/pipelines.ts';
 import type { Quotas } from '../model/quotas.ts';
 import type { Requester } from '../model/requester.ts';
@@ -326,6 +327,7 @@ export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<J
     checkpoints: since(CHECKPOINTS_SINCE, nullable(checkpoints), null),
     backoffMs: since(DEFERRALS_SINCE, nullable(numberOption('backoffMs')), null),
     backoffMaxMs: since(DEFERRALS_SINCE, nullable(numberOption('backoffMaxMs')), null),
+    notifyPauses: since(PAUSE_NOTICES_SINCE, nullable(bit), null),
   });
 }
 

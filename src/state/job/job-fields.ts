@@ -11,6 +11,7 @@ const FIELDS: { readonly [K in keyof JobView]: true } = {
   waitsFor: true,
   submitter: true,
   untold: true,
+  pauseNotices: true,
   reason: true,
   createdAt: true,
   startedAt: true,

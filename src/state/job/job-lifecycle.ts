@@ -3,16 +3,18 @@
  *
  * Invariants: a finished job changes only by its next run · only finished jobs have `finishedAt` · one notice per run.
  */
+
 import { assert } from '../../base/assert.ts';
 import type { JobId } from '../../base/types.ts';
 import { AWAITS_APPROVAL, type JobSpec, type JobState, PAUSED_BY_REQUEST, type RunEnd } from '../model/job-types.ts';
+import { NO_PAUSE_NOTICES } from '../model/pause-notices.ts';
 import type { JobView } from '../model/views.ts';
 import type { Emit } from './lease.ts';
 import { isForOutputs } from './outputs.ts';
 
 export type JobLifecycleImage = Pick<
   JobView,
-  'state' | 'reason' | 'startedAt' | 'finishedAt' | 'waitsFor' | 'submitter' | 'untold' | 'run'
+  'state' | 'reason' | 'startedAt' | 'finishedAt' | 'waitsFor' | 'submitter' | 'untold' | 'pauseNotices' | 'run'
 >;
 
 const NONE: readonly RunEnd[] = Object.freeze([]);
@@ -30,6 +32,7 @@ export class JobLifecycle {
     submitter: null,
     run: 1,
     untold: NONE,
+    pauseNotices: NO_PAUSE_NOTICES,
   };
 
   constructor({ id, overseen, options }: JobSpec) {
@@ -45,9 +48,10 @@ export class JobLifecycle {
     return isFinished(this.#now.state);
   }
 
-  restore({ state, reason, startedAt, finishedAt, waitsFor, submitter, untold, run }: JobLifecycleImage): void {
+  restore(image: JobLifecycleImage): void {
+    const { state, reason, startedAt, finishedAt, waitsFor, submitter, untold, pauseNotices, run } = image;
     const notices = untold.length === 0 ? NONE : untold;
-    this.#now = { state, reason, startedAt, finishedAt, waitsFor, submitter, run, untold: notices };
+    this.#now = { state, reason, startedAt, finishedAt, waitsFor, submitter, run, untold: notices, pauseNotices };
   }
 
   /** The job is being worked. Called for every grant; the first one starts the job. */
@@ -132,6 +136,20 @@ export class JobLifecycle {
     const left = untold.filter((end) => end.run !== run);
     if (left.length === untold.length) return false;
     this.#set({ untold: Object.freeze(left) });
+    return true;
+  }
+
+  /** The pause that has just begun needs a notice. */
+  countPause(): void {
+    const { count, delivered } = this.#now.pauseNotices;
+    this.#set({ pauseNotices: { count: count + 1, delivered } });
+  }
+
+  /** The notice of a pause was delivered. False if that was known. */
+  pauseNoticeDelivered(pause: number): boolean {
+    const { count, delivered } = this.#now.pauseNotices;
+    if (pause <= delivered || pause > count) return false;
+    this.#set({ pauseNotices: { count, delivered: pause } });
     return true;
   }
 

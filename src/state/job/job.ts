@@ -35,6 +35,7 @@ import { IntervalSet } from '../model/interval-set.ts';
 import type { Controls, JobSpec, Output, OutputSchema, StampedOutput } from '../model/job-types.ts';
 import { controlsOf, toleratedPoints } from '../model/options.ts';
 import type { PartitionFailure, PartitionsView } from '../model/partition-types.ts';
+import { wantsPauseNotices } from '../model/pause-notices.ts';
 import { type JobPoints, pointsOf } from '../model/selection.ts';
 import { LOST_BY_SINK, LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
 import { clipApplied } from '../model/text.ts';
@@ -233,6 +234,10 @@ export class Job implements JobView, JobImage {
 
   get untold(): JobView['untold'] {
     return this.#lifecycle.now.untold;
+  }
+
+  get pauseNotices(): JobView['pauseNotices'] {
+    return this.#lifecycle.now.pauseNotices;
   }
 
   get state(): JobView['state'] {
@@ -764,6 +769,16 @@ export class Job implements JobView, JobImage {
   /** The completion notice of a run was delivered. False if that was known. */
   noticeDelivered(run: number): boolean {
     return this.#lifecycle.noticeDelivered(run);
+  }
+
+  /** The job has paused itself. */
+  countPause(): void {
+    if (wantsPauseNotices(this.spec.options)) this.#lifecycle.countPause();
+  }
+
+  /** The notice of a pause was delivered. False if that was known. */
+  pauseNoticeDelivered(pause: number): boolean {
+    return this.#lifecycle.pauseNoticeDelivered(pause);
   }
 
   /** @param always also if it is paused until something else happens, which then no longer resumes it. */

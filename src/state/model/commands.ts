@@ -149,6 +149,8 @@ export type Command =
     }
   /** The Master and the completion hook have acknowledged the end of a run. */
   | { readonly kind: 'job-notified'; readonly at: number; readonly id: JobId; readonly run: number }
+  /** The webhook of the job has accepted the notice of the pause with this number. */
+  | { readonly kind: 'pause-notified'; readonly at: number; readonly id: JobId; readonly pause: number }
   /** Replaces a schedule with the same key. */
   | {
       readonly kind: 'put-schedule';

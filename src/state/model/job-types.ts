@@ -92,6 +92,8 @@ export interface JobOptions {
   readonly onDone: string | null;
   /** What it receives. */
   readonly onDoneFormat: NoticeFormat;
+  /** Whether `onDone` is also called when the job pauses itself. Null: with every format but `json`. */
+  readonly notifyPauses: boolean | null;
   /** The job starts when this one is done. */
   readonly after: JobId | null;
   /** Epoch ms before which no task is granted. */

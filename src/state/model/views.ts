@@ -38,6 +38,7 @@ import type {
   StageCheckpoint,
 } from './job-types.ts';
 import type { PartitionsView } from './partition-types.ts';
+import type { PauseNotices } from './pause-notices.ts';
 import type { Namespace } from './quotas.ts';
 import type { AuditRecord } from './requester.ts';
 import type { SinkView } from './sink-types.ts';
@@ -162,6 +163,7 @@ export interface JobView {
   readonly submitter: string | null;
   /** Ends of runs that its Master or completion hook has not acknowledged, oldest first. */
   readonly untold: readonly RunEnd[];
+  readonly pauseNotices: PauseNotices;
   /** Why the job is paused or failed; null otherwise. */
   readonly reason: string | null;
   readonly createdAt: number;
