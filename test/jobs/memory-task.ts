@@ -2,7 +2,9 @@
  * Runs job code in memory: a real `RunningTask` without a job host. What it emits is what a job with this range would
  * have as outputs.
  */
+
 import type { RecordBatch } from 'apache-arrow';
+import type { TaskServices } from '../../src/base/services.ts';
 import type { Range } from '../../src/base/types.ts';
 import { SharedProgress } from '../../src/jobhost/protocol/shared-progress.ts';
 import { plainBatches } from '../../src/jobhost/thread/plain-batches.ts';
@@ -26,6 +28,7 @@ interface TaskOptions extends Range {
   readonly attempts?: number;
   readonly delivery?: Delivery;
   readonly dryRun?: boolean;
+  readonly services?: TaskServices;
   readonly pointsPerSecond?: number;
   readonly log?: (line: string) => void;
 }
@@ -50,6 +53,7 @@ export async function emittedBy(type: unknown, options: TaskOptions): Promise<Re
       options: { delivery, commitEvery, dryRun, pointsPerSecond },
     },
     progress,
+    services: options.services ?? null,
     worker: 'w1',
     nudge: () => {},
     log: options.log ?? (() => {}),

@@ -1,0 +1,211 @@
+/**
+ * Answers that refuse a call without failing it, or fail it with status 200: what is sent again, and what the leader is told.
+ */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Table, Utf8, vectorFromArray } from 'apache-arrow';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { Caller } from '../../../jobs/http/caller.ts';
+import { unmet } from '../../../jobs/http/expectation.ts';
+import { Http } from '../../../jobs/http/index.ts';
+import { RULES_VARIABLE } from '../../../jobs/http/rules.ts';
+import { work } from '../../../jobs/http/work.ts';
+import { type ServiceOrder, TaskServices } from '../../../src/base/services.ts';
+import { blockList } from '../../../src/outbound/addresses.ts';
+import { emittedBy } from '../memory-task.ts';
+import { type Behaviour, FlakyService, OK } from './flaky-service.ts';
+
+const answer = (status: number, headers: Record<string, string> = {}, body = ''): Behaviour => {
+  return { kind: 'answer', status, headers, body };
+};
+const IN_A_MINUTE = { 'retry-after': '60' };
+
+async function serve(behave?: Parameters<typeof FlakyService.start>[0]): Promise<FlakyService> {
+  const service = await FlakyService.start(behave);
+  onTestFinished(() => service.stop());
+  return service;
+}
+
+type TaskOptions = Omit<Parameters<typeof emittedBy>[1], 'start'>;
+
+/** Works a task as on a node, and returns how it ended. */
+async function run(options: TaskOptions, order: Partial<ServiceOrder> = {}, type: unknown = Http) {
+  const services = new TaskServices({ held: [], isDeferred: false, hasSucceeded: false, ...order });
+  const error = await emittedBy(type, { start: 0, ...options, services }).then(
+    () => null,
+    (thrown: Error) => thrown,
+  );
+  return { error, refusal: services.refusal };
+}
+
+describe('after a redirect, with at-most-once', () => {
+  /** The requests of one call, which does not pause. */
+  async function requests(method: string, status: number, target: (count: number) => Behaviour) {
+    let count = 0;
+    const service = await serve(({ path }) =>
+      path === '/there' ? target(count++) : answer(status, { location: '/there' }),
+    );
+    const caller = new Caller({
+      ...{ environment: {}, addresses: { allowed: blockList([]), nodePort: null, own: [] }, metadata: {} },
+      ...{ delivery: 'at-most-once', canDefer: true, mask: String, log: () => {}, pace: null },
+      pause: async () => {},
+    });
+    const call = { start: 1, end: 2, method, url: new URL(service.url), headers: {}, body: null, secretHeaders: [] };
+    const error = await caller.call(call, new AbortController().signal).then(
+      () => null,
+      (thrown: Error) => thrown,
+    );
+    return { error, sent: service.calls.map(({ method, path }) => `${method} ${path}`) };
+  }
+
+  test.each([
+    answer(429),
+    answer(503, { 'retry-after': '1' }),
+    answer(500),
+    { kind: 'reset', hasEffect: false } as const,
+  ])('only the GET of a 303 is repeated after %j', async (first) => {
+    const { error, sent } = await requests('POST', 303, (count) => (count === 0 ? first : OK));
+    expect(error).toBeNull();
+    expect(sent).toEqual(['POST /', 'GET /there', 'GET /there']);
+  });
+
+  test.each([
+    ['POST', 303],
+    ['GET', 302],
+  ])(
+    'a %s that was answered with %i may have had an effect, although the target stays busy',
+    async (method, status) => {
+      const { error, sent } = await requests(method, status, () => answer(429, { 'retry-after': '40' }));
+      expect(error).toMatchObject({
+        mayHaveEffect: true,
+        message: expect.stringContaining(`answered ${status} to ${method}, then`),
+      });
+      expect(sent).toEqual([`${method} /`, 'GET /there', 'GET /there']);
+    },
+  );
+
+  test('a POST that the target of a 307 refuses had no effect', async () => {
+    const { error, sent } = await requests('POST', 307, () => answer(429));
+    expect(error).toMatchObject({ mayHaveEffect: false });
+    expect(sent).toEqual(['POST /', 'POST /there']);
+  });
+});
+
+describe('a time to wait', () => {
+  test.each([
+    [403, 'refused'],
+    [429, 'refused'],
+    [500, 'unknown'],
+    [502, 'unknown'],
+  ])('counts with status %i, after one request whose outcome is %s', async (status, outcome) => {
+    const service = await serve(() => answer(status, IN_A_MINUTE));
+    const { error, refusal } = await run({ end: 3, metadata: { url: service.url }, delivery: 'at-most-once' });
+    expect(error?.message).toMatch(/retry after 60 s/);
+    expect(refusal).toMatchObject({ isOnly: true, waitMs: 60_000, outcome });
+    expect(service.calls).toHaveLength(1);
+  });
+
+  test('does not count with a status that the metadata lets fail', async () => {
+    const service = await serve(() => answer(403, IN_A_MINUTE));
+    const { error } = await run({ end: 1, metadata: { url: service.url, status: { '4xx': 'fail' } } });
+    expect(error).toMatchObject({ nonRetryable: true });
+  });
+
+  test('holds the calls after one that has used up the quota, but not after a 202', async () => {
+    const quota = { 'x-ratelimit-remaining': '0', 'x-ratelimit-reset': '60' };
+    const service = await serve(({ path }) => (path === '/0' ? answer(202, IN_A_MINUTE) : answer(200, quota)));
+    const { refusal } = await run({ end: 5, metadata: { url: `${service.url}/{point}` } });
+    expect(refusal?.waitMs).toBe(60_000);
+    expect(service.calls).toHaveLength(2);
+  });
+});
+
+test('a host that is held gets no request, and those before it in a piece are called', async () => {
+  const [good, busy] = [await serve(), await serve(() => answer(429, IN_A_MINUTE))];
+  const task = (...hosts: readonly FlakyService[]): TaskOptions => ({
+    end: hosts.length,
+    metadata: { url: '{row.url}', concurrency: 10 },
+    input: new Table({
+      url: vectorFromArray(
+        hosts.map(({ url }) => url),
+        new Utf8(),
+      ),
+    }).batches,
+  });
+  const first = await run(task(busy));
+  expect(first.refusal).toMatchObject({ isOnly: false, waitMs: 60_000, outcome: 'refused' });
+  // That text would hold the whole job.
+  expect(first.error?.message).not.toMatch(/retry after/);
+  const held = [first.refusal?.service ?? 0];
+  const { refusal } = await run(task(good, good, busy, busy, good), { held });
+  expect(refusal).toMatchObject({ service: held[0], outcome: 'held', sentPoints: 2 });
+  expect([good.calls.length, busy.calls.length]).toEqual([2, 1]);
+});
+
+describe('a 401', () => {
+  async function unauthorized(
+    options: Partial<TaskOptions>,
+    order: Partial<ServiceOrder>,
+    header = 'Bearer {secret.crm}',
+  ) {
+    const service = await serve(() => answer(401));
+    const folder = mkdtempSync(join(tmpdir(), 'polaris-http-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const rules = join(folder, 'rules.json');
+    writeFileSync(rules, JSON.stringify({ secrets: { crm: { env: 'TOKEN', for: [service.url] } } }));
+    class WithSecret extends Http {
+      override work(task: Parameters<Http['work']>[0]) {
+        return work(task, { [RULES_VARIABLE]: rules, TOKEN: 's3cret' });
+      }
+    }
+    return run(
+      { end: 1, metadata: { url: service.url, headers: { authorization: header } }, ...options },
+      order,
+      WithSecret,
+    );
+  }
+
+  test('to a secret that worked in another task holds the job', async () => {
+    const { error, refusal } = await unauthorized({}, { hasSucceeded: true });
+    expect(error).toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
+    expect(refusal).toMatchObject({ isOnly: true, waitMs: null, outcome: 'refused' });
+  });
+
+  test('to a secret that never worked fails the point at its second attempt', async () => {
+    expect((await unauthorized({}, {})).error).toMatchObject({ isFinal: false });
+    expect((await unauthorized({ attempts: 1 }, {})).error).toMatchObject({ nonRetryable: true });
+  });
+
+  test('without a secret fails the point at once', async () => {
+    expect((await unauthorized({}, { hasSucceeded: true }, 'Bearer x')).error).toMatchObject({ nonRetryable: true });
+  });
+});
+
+describe('expect', () => {
+  test.each([
+    [{ ok: true }, '{"ok":true,"more":1}', null],
+    [{ ok: true }, '{"ok":"true"}', '"ok" is not true'],
+    [{ ok: true }, '[]', '"ok" is not true'],
+    [{ ok: true }, '', 'its body is not JSON'],
+    [{ errors: null }, '{"data":{}}', null],
+    [{ errors: null }, '{"errors":[{}]}', '"errors" is not null'],
+    [{ errors: [] }, '{"errors":[]}', null],
+    [{ errors: [] }, '{"errors":[1]}', '"errors" is not []'],
+    [{ 'items.0': { code: 0 } }, '{"items":[{"code":0,"id":12345678901234567890}]}', null],
+    [{ 'items.0': { code: 0 } }, '{"items":[{"code":7}]}', '"items.0" is not {"code":0}'],
+  ])('%j finds in %j: %s', (expectation, body, complaint) => expect(unmet(expectation, body)).toBe(complaint));
+
+  test('fails a call with status 200 at once, and leaves another status that counts as done', async () => {
+    const service = await serve(({ path }) =>
+      path === '/0' ? answer(409) : answer(200, {}, '{"ok":false,"error":"no channel"}'),
+    );
+    const metadata = { url: `${service.url}/{point}`, expect: { ok: true }, status: { '409': 'done' } };
+    const { error } = await run({ end: 3, metadata });
+    expect(error).toMatchObject({
+      nonRetryable: true,
+      message: expect.stringMatching(/200 OK, but "ok" is not true: .*no channel/),
+    });
+    expect(service.calls).toHaveLength(2);
+  });
+});
