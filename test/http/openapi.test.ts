@@ -67,3 +67,16 @@ test('an answer that it does not describe is found', () => {
   expect(check.complaint({ ...answer, contentType: 'text/csv', body: '' })).toContain('with the type text/csv');
   expect(check.complaint({ ...answer, path: '/data/standing', body: {} })).toBeNull();
 });
+
+test('every object says which fields it takes, so generated clients can pass metadata', () => {
+  const closed: string[] = [];
+  const walk = (value: unknown, path: string): void => {
+    if (typeof value !== 'object' || value === null) return;
+    const { type, properties = {}, additionalProperties } = value as Record<string, object | undefined>;
+    const isSilent = Object.keys(properties).length === 0 && additionalProperties === undefined;
+    if ([type].flat().some((name: unknown) => name === 'object') && isSilent) closed.push(path);
+    for (const [key, inner] of Object.entries(value)) walk(inner, `${path} ${key}`);
+  };
+  walk(openapiDocument(), '');
+  expect(closed).toEqual([]);
+});

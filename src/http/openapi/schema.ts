@@ -43,7 +43,7 @@ const TIMES = /^(at|time|since|until|\w+(At|Since))$/;
 /** Any value. */
 const FREE = 'Json';
 
-/** Adds the integer type and the date format, which follow from `name`: that of the field or of the schema. */
+/** Adds the integer type and the date format, which follow from `name`: that of the field or of the schema. Marks open objects. */
 export function exact(schema: Schema, name: string): Schema {
   if (name === FREE) return schema;
   const made: Record<string, unknown> = {};
@@ -55,6 +55,8 @@ export function exact(schema: Schema, name: string): Schema {
       : 'integer';
   }
   if (types.includes('string') && TIMES.test(name)) made['format'] = 'date-time';
+  // Without it, generators such as openapi-typescript make a type that allows no field.
+  if (types.includes('object') && made['properties'] === undefined) made['additionalProperties'] ??= true;
   // The format says it, and the pattern has 300 characters.
   if (made['format'] === 'date-time') delete made['pattern'];
   return made;
