@@ -138,6 +138,28 @@ test('what happened since an entry, and a gap if the node no longer knows', asyn
   await late.events.return();
 });
 
+test('an id beyond the log of the leader is of a former cluster, and gets a gap and all further events', async () => {
+  const { take, events } = await follow({ since: 500_000 });
+  expect(await take(1)).toEqual([{ event: 'gap', index: 1, from: 1, to: 1 }]);
+  node.pen.submit({ id: jobId(1) });
+  expect(await take(1)).toMatchObject([{ event: 'job-submitted', index: 2 }]);
+  await events.return();
+});
+
+test('an id that only the leader has reached gets no gap, and no event twice', async () => {
+  const behind = new FakeNode('n2');
+  behind.leading = false;
+  behind.leader = url.slice('http://'.length);
+  const second = serve(behind);
+  others.push(second.app);
+  const asked = once(app.server, 'request');
+  const { take, events } = await follow({ since: 2 }, [`http://${await listen(second.app)}`]);
+  await asked;
+  for (const number of [1, 2, 3]) behind.pen.submit({ id: jobId(number) });
+  expect(await take(1)).toMatchObject([{ event: 'job-submitted', index: 3 }]);
+  await events.return();
+});
+
 test('the events of one job, and of one namespace', async () => {
   node.pen.submit({ id: jobId(1) });
   const ofJob = await follow({ job: jobId(1) });

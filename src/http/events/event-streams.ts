@@ -85,6 +85,15 @@ export class EventStreams {
     return output;
   }
 
+  /** The index from which this reader resumed is of another cluster. */
+  restart(reader: EventReader): void {
+    this.#api.read(
+      'local',
+      ({ appliedIndex }) => reader.restart(appliedIndex),
+      () => this.#collect(),
+    );
+  }
+
   /** The node stops: clients go on at another one. */
   close(): void {
     for (const { output } of this.#streams) output.end();

@@ -1,8 +1,11 @@
 /**
  * GET /v1/events: what happens, as server-sent events. Any node with a copy of the state answers; others relay from the leader.
  */
+import type { Writable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
+import type { ClusterStatus } from '../../api/cluster.ts';
 import { TOPICS, type Topic } from '../../api/events.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { LogIndex } from '../../base/types.ts';
@@ -14,12 +17,15 @@ import { mayUse } from '../access/route-roles.ts';
 import type { TokenFinder } from '../access/token-finder.ts';
 import { caughtUp } from '../request/caught-up.ts';
 import { findJob } from '../request/find-job.ts';
-import { onLeader } from '../request/forward.ts';
+import { atLeader, onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { readTable } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
 import type { HttpContext, HttpRoute } from '../request/route.ts';
 import type { EventStreams } from './event-streams.ts';
+
+/** Time between two questions to a leader that does not answer: about one election. */
+const ASK_AGAIN_MS = 500;
 
 const INDEX_RULE = 'must be an index of the log';
 const index = z
@@ -66,7 +72,31 @@ async function follow(context: EventsContext, request: FastifyRequest, reply: Fa
   // nginx passes events on as they arrive, and does not collect them first.
   reply.header('x-accel-buffering', 'no');
   if (request.method === 'HEAD') return reply.send('');
-  return reply.send(context.events.open(reader, () => mayStillRead(context, request)));
+  const output = context.events.open(reader, () => mayStillRead(context, request));
+  if (since !== undefined && reader.beganAhead) {
+    void leaderIndex(context, request, output).then((committed) => {
+      if (committed !== null && since > committed) context.events.restart(reader);
+    });
+  }
+  return reply.send(output);
+}
+
+/**
+ * An index that this node has not applied is either one that it will apply soon, or one of a former cluster at this address. Only
+ * the leader can tell. It is asked for as long as the client follows; null after that.
+ */
+async function leaderIndex(
+  context: EventsContext,
+  request: FastifyRequest,
+  output: Writable,
+): Promise<LogIndex | null> {
+  const question = { request, method: 'GET', path: '/v1/cluster?from=leader', write: false };
+  while (output.writable) {
+    const status = await atLeader<ClusterStatus>(context, question, async () => context.api.status()).catch(() => null);
+    if (status !== null) return status.commitIndex;
+    await sleep(ASK_AGAIN_MS, undefined, { ref: false });
+  }
+  return null;
 }
 
 /** Its token may be revoked or changed while the client follows. */

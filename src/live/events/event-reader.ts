@@ -25,7 +25,9 @@ export class EventReader {
   readonly #log: EventLog;
   readonly filter: EventFilter;
   /** The client has seen the events up to this index, which this node had yet to apply. */
-  readonly #ahead: LogIndex;
+  #ahead: LogIndex;
+  /** The client has seen nothing of this cluster up to `#index`, and has not been told. */
+  #isRestarted = false;
   #place: number;
   /** Of the last entry that was read. */
   #index: LogIndex;
@@ -41,12 +43,25 @@ export class EventReader {
 
   /** Whether there is anything to read, also if this client may not see it. */
   get isBehind(): boolean {
-    return this.#place < this.#log.end || this.#index < this.#log.knownAfter;
+    return this.#isRestarted || this.#place < this.#log.end || this.#index < this.#log.knownAfter;
+  }
+
+  /** Whether the client resumed from an entry that this node had not applied. */
+  get beganAhead(): boolean {
+    return this.#ahead > 0;
   }
 
   /** Of the last entry that the client has seen, or need not see. */
   get index(): LogIndex {
     return this.#index;
+  }
+
+  /** The client's index is of another cluster. It gets a gap up to the entry `now`, and the events after it. */
+  restart(now: LogIndex): void {
+    this.#ahead = 0;
+    this.#index = now;
+    this.#place = this.#log.placeAfter(now);
+    this.#isRestarted = true;
   }
 
   /** The next events; empty if there are none. Stops after `lengthMax` characters and the rest of an entry. */
@@ -86,10 +101,12 @@ export class EventReader {
 
   #gap(): string {
     const { knownAfter } = this.#log;
-    if (this.#index >= knownAfter) return '';
-    const gap = { event: 'gap', index: knownAfter, from: this.#index + 1, to: knownAfter };
-    this.#index = knownAfter;
+    if (this.#index >= knownAfter && !this.#isRestarted) return '';
+    const to = Math.max(knownAfter, this.#index);
+    const gap = { event: 'gap', index: to, from: this.#isRestarted ? 1 : this.#index + 1, to };
+    this.#isRestarted = false;
+    this.#index = to;
     this.#place = Math.max(this.#place, this.#log.start);
-    return eventText('gap', JSON.stringify(gap), knownAfter);
+    return eventText('gap', JSON.stringify(gap), to);
   }
 }
