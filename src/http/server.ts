@@ -48,7 +48,7 @@ import { namespaceRoutes } from './namespaces/namespaces.ts';
 import { openapiRoutes } from './openapi/openapi.ts';
 import { nodeOutputRoutes, sweepOutput } from './output/node-output.ts';
 import type { OutputContext } from './output/output-sources.ts';
-import { abandonBody, limitClient, REQUEST_TIMEOUT_MS } from './request/client-timeouts.ts';
+import { limitClient, REQUEST_TIMEOUT_MS } from './request/client-timeouts.ts';
 import { ConnectionLimiter } from './request/connection-limiter.ts';
 import { isForwarded } from './request/forward.ts';
 import { parseJsonBody } from './request/json-body.ts';
@@ -61,6 +61,7 @@ import type { DataPlane, HttpContext, HttpRoute } from './request/route.ts';
 import { SharedAnswers } from './request/shared-answers.ts';
 import { StreamLimiter } from './request/stream-limiter.ts';
 import { serveTls } from './request/tls-connections.ts';
+import { chunksOf, discardUnread } from './request/unread-body.ts';
 import { keyRoutes } from './results/keys.ts';
 import { resultRoutes } from './results/results.ts';
 import { streamRoutes } from './streams/streams.ts';
@@ -137,6 +138,10 @@ export function createHttpServer(options: ServerContext): FastifyInstance {
     acceptCookie(request);
     limitClient(request, reply);
   });
+  app.addHook('onSend', (request, reply, payload, done) => {
+    discardUnread(request, reply);
+    done(null, payload);
+  });
   const { firstTokenHash = null } = context;
   if (firstTokenHash !== null) announceFirstToken(app, context, firstTokenHash);
   if (options.output !== undefined) sweepOutput(app, { ...context, output: options.output });
@@ -177,7 +182,7 @@ function measureRequests(app: FastifyInstance, metrics: NodeMetrics): void {
 }
 
 function guardRequests(app: FastifyInstance, guard: AccessGuard): void {
-  app.addHook('onRequest', (request, reply) => guard.admit(request, reply));
+  app.addHook('onRequest', (request) => guard.admit(request));
   app.addHook('preHandler', async (request) => guard.checkBody(request));
   app.addHook('onSend', (request, _reply, payload, done) => done(null, guard.visible(request, payload)));
 }
@@ -249,17 +254,12 @@ function addRoutes(app: FastifyInstance, routes: readonly HttpRoute[]): void {
   app.register(async (streaming) => {
     // The handler reads the body itself, whatever its type.
     streaming.removeAllContentTypeParsers();
-    streaming.addContentTypeParser('*', (_request, payload, done) => done(null, payload));
+    streaming.addContentTypeParser('*', (_request, payload, done) => done(null, chunksOf(payload)));
     for (const { method, url, handle } of routes.filter(({ streams }) => streams)) {
-      const handler = (request: FastifyRequest, reply: FastifyReply) =>
-        handle(request, reply).catch((thrown: unknown) => {
-          abandonBody(request, reply);
-          throw thrown;
-        });
       streaming.route({
         method,
         url,
-        handler,
+        handler: handle,
         bodyLimit: BLOB_BYTES_MAX,
         config: { ...accessTo({ method, url }), streams: true },
       });

@@ -1,7 +1,7 @@
 /**
  * AccessGuard: decides for each request, before its route runs, whether its token may use the route.
  */
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyRequest } from 'fastify';
 import type { TokenJson } from '../../api/tokens.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
@@ -10,7 +10,6 @@ import { mustBeNamed } from '../../state/model/named-types.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { takeNamespace } from '../namespaces/choice.ts';
-import { abandonBody } from '../request/client-timeouts.ts';
 import { checkHost } from '../request/origin.ts';
 import { noteToken } from '../request/requester.ts';
 import type { HttpContext } from '../request/route.ts';
@@ -30,17 +29,11 @@ export class AccessGuard {
   }
 
   /** Before the body is read. @throws PolarisError UNAUTHORIZED, FORBIDDEN, FOREIGN_HOST, NO_LEADER */
-  async admit(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async admit(request: FastifyRequest): Promise<void> {
     const access = accessOf(request);
     const { need = 'none' } = access;
     if (need === 'none' || need === 'node') return;
-    try {
-      await this.#admit(request, need, access.isOfCluster === true);
-    } catch (thrown) {
-      // An upload may be larger than any answer is worth.
-      abandonBody(request, reply);
-      throw thrown;
-    }
+    await this.#admit(request, need, access.isOfCluster === true);
   }
 
   /** Requests that need no token concern the whole cluster. */

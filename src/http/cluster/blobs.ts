@@ -14,6 +14,7 @@ import { BYTES_HEADER, STAMP_HEADER } from '../../blobs/blob-peers.ts';
 import { readLocalState } from '../../blobs/local-state.ts';
 import { eachOf } from '../../blobs/small/head.ts';
 import { decodePack, PACK_BYTES_MAX, type SmallBlob } from '../../blobs/small/pack.ts';
+import type { ByteSource } from '../../data/arrow/sources.ts';
 import { changeData } from '../request/node-calls.ts';
 import { checkPeer } from '../request/peers.ts';
 import { parse } from '../request/request-schema.ts';
@@ -80,21 +81,21 @@ async function read({ data }: CopiesContext, request: FastifyRequest, reply: Fas
 async function take({ api, data }: CopiesContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   const expected = hashOf(request);
   const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
-  await data.copies.store.put(request.body as Readable, { stamp, maxBytes: BLOB_BYTES_MAX, expected });
+  await data.copies.store.put(request.body as ByteSource, { stamp, maxBytes: BLOB_BYTES_MAX, expected });
   return reply.code(201).send({ stamp });
 }
 
 /** For nodes that store no blobs: stores the content as if a client had sent it to this node. */
 async function keep({ data }: CopiesContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   const { max = BLOB_BYTES_MAX } = parse(keepSchema, request.query, 'the query');
-  return reply.code(201).send(await data.blobStore.store(request.body as Readable, max));
+  return reply.code(201).send(await data.blobStore.store(request.body as ByteSource, max));
 }
 
 /** Stores content whose hash the sender learns only while it sends. */
 async function copy({ api, data }: CopiesContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   const { max = BLOB_BYTES_MAX } = parse(keepSchema, request.query, 'the query');
   const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
-  const stored = await data.copies.store.put(request.body as Readable, { stamp, maxBytes: max });
+  const stored = await data.copies.store.put(request.body as ByteSource, { stamp, maxBytes: max });
   return reply.code(201).send({ ...stored, stamp });
 }
 

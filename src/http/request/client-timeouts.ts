@@ -8,7 +8,6 @@
 import { Socket } from 'node:net';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
-import { CLOSE_GRACE_MS } from '../../base/limits.ts';
 import { endWith } from './problem.ts';
 
 /** Time for a client to send a request, unless its body is a stream. */
@@ -37,17 +36,6 @@ function limitRequestTime({ raw, routeOptions }: FastifyRequest): void {
   }, REQUEST_TIMEOUT_MS);
   raw.once('close', () => clearTimeout(timer));
   raw.once('end', () => clearTimeout(timer));
-}
-
-/** After an early error the rest of the body is discarded for a short time, so that the client can read the response. */
-export function abandonBody(request: FastifyRequest, reply: FastifyReply): void {
-  const { raw } = request;
-  if (raw.complete || !hasConnection(request)) return;
-  reply.header('connection', 'close');
-  raw.resume();
-  const { socket } = raw;
-  const timer = setTimeout(() => socket.destroy(), CLOSE_GRACE_MS);
-  for (const end of [raw, socket]) end.once('close', () => clearTimeout(timer));
 }
 
 /** False for requests that are injected into the server, which have no socket to close. */
