@@ -332,6 +332,7 @@ export class Node {
   }
 
   #becomeReplica(contents: StoreContents): void {
+    const memberIds = () => this.#membership.members().map(({ id }) => id);
     this.#replica = new Replica({
       env: this.#env,
       id: this.id,
@@ -342,7 +343,10 @@ export class Node {
       stateHashEveryEntries: this.#config.stateHashEveryEntries,
       send: (to, message) => this.#send(to, message),
       protocolMax: this.#config.protocolMax,
-      oldestMember: () => this.#features.oldest(this.#membership.members().map(({ id }) => id)),
+      versions: {
+        level: () => this.#features.level(memberIds()),
+        refusal: (version) => this.#features.refusal(memberIds(), version),
+      },
       wake: () => this.#wake(),
       onApplied: (index, events) => {
         this.#busy();
@@ -395,7 +399,8 @@ export class Node {
     }
     // Later, each tick asks.
     const hasTime = role !== 'leader' || this.#leadership !== null || this.#askClocks(replica, voters);
-    if (leads && hasTime && this.#leadership === null) {
+    // A job that is submitted just before the version rises would lack what that version adds, such as the check of its sink.
+    if (leads && hasTime && this.#leadership === null && !replica.canRaiseProtocol) {
       this.#leadership = this.#lead(replica, term);
       this.#env.log.info({ term }, 'became-leader');
     }

@@ -95,9 +95,9 @@ describe('a cluster', () => {
     expect(life.node.replica?.status().role).toBe('leader');
     expect(life.node.api.leads()).toBe(false);
     expect(life.node.api.leaderAddress()).toBeNull();
+    life.heldWrites = null;
     writes.pop()?.();
-    cluster.time.settle();
-    expect(life.node.api.leads()).toBe(true);
+    expect(cluster.awaitLeader()).toBe(life);
   });
 
   test('a leader without a quorum steps down and fails its open requests', () => {

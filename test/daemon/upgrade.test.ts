@@ -156,6 +156,23 @@ describe('a rolling upgrade', () => {
     expect(append()).toMatchObject({ ok: true, value: [{ kind: 'appended', start: 0, rows: 7 }] });
   });
 
+  test('of one build never asks for an upgrade while it starts, and has no leader before its version is in effect', () => {
+    const cluster = new NodeCluster(...VOTERS);
+    const codes = new Set<string | undefined>();
+    const isRaised = (): boolean => {
+      for (const { node } of cluster.lives.values()) {
+        codes.add(node.api.refusalBefore(PROTOCOL)?.code);
+        if (node.api.leads()) expect(node.api.status().protocol).toBe(PROTOCOL);
+      }
+      return protocols(cluster).every((protocol) => protocol === PROTOCOL);
+    };
+    for (const id of VOTERS) cluster.start(id);
+    cluster.until(isRaised, 'the version is raised');
+    for (const id of VOTERS) restart(cluster, id);
+    cluster.until(isRaised, 'the version is in effect again');
+    expect(codes).toEqual(new Set([undefined, 'OVERLOADED']));
+  });
+
   test('does not raise the version while a learner is old', () => {
     const cluster = new NodeCluster('n1');
     cluster.start('n1', OLD);

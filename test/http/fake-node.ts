@@ -198,7 +198,7 @@ export class FakeNode implements NodeApi {
     done({ ok: true, value: outcome.kind === 'appended-many' ? (outcome.groups[0] ?? []) : [] });
   }
 
-  refusalBefore(): PolarisError | null {
+  refusalBefore(_version: number): PolarisError | null {
     return null;
   }
 
@@ -331,4 +331,10 @@ export async function listen(app: FastifyInstance): Promise<Address> {
   const address = app.server.address();
   if (address === null || typeof address === 'string') throw new Error('the server has no port');
   return `127.0.0.1:${address.port}`;
+}
+
+/** Refuses what is newer than the protocol version of its state, with this code. */
+export function gated(node: FakeNode, code: ErrorCode = 'NOT_UNDERSTOOD'): FakeNode {
+  node.refusalBefore = (version) => (node.pen.table.protocol >= version ? null : new PolarisError(code));
+  return node;
 }

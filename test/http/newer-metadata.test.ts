@@ -1,10 +1,10 @@
 /** Metadata that workers of older builds would ignore. */
 import { expect, test } from 'vitest';
 import { exec } from '../../jobs/exec/index.ts';
-import { FakeNode, ID_1, serverOf } from './fake-node.ts';
+import { FakeNode, gated, ID_1, serverOf } from './fake-node.ts';
 
 test('a field that is newer than a member of the cluster is refused until all are upgraded', async () => {
-  const node = new FakeNode();
+  const node = gated(new FakeNode());
   node.types = [{ ...node.types[0]!, name: 'exec', isBundled: true, metadataSchema: exec.metadata }];
   node.pen.join('w', ['exec']);
   const app = serverOf(node);
@@ -22,7 +22,7 @@ test('a field that is newer than a member of the cluster is refused until all ar
 });
 
 test('what only workers of version 7 know of sql waits for that version, and then gets only such workers', async () => {
-  const node = new FakeNode();
+  const node = gated(new FakeNode());
   node.types = [{ ...node.types[0]!, name: 'sql', isBundled: true, metadataSchema: null }];
   const app = serverOf(node);
   const submit = async (fields: object) => {
@@ -49,5 +49,19 @@ test('what only workers of version 7 know of sql waits for that version, and the
   }
   node.pen.apply({ kind: 'set-protocol', protocol: 7 });
   for (const fields of [{}, ...newer]) expect(await neededBy(fields)).toBe(7);
+  await app.close();
+});
+
+test('a node that is starting answers 503 to newer metadata and to an empty range', async () => {
+  const node = gated(new FakeNode(), 'OVERLOADED');
+  node.types = [{ ...node.types[0]!, name: 'exec', isBundled: true, metadataSchema: exec.metadata }];
+  const app = serverOf(node);
+  for (const [end, fields] of [
+    [1, { stdin: 'csv' }],
+    [0, {}],
+  ] as const) {
+    const payload = { name: 'exec', start: 0, end, metadata: { command: ['wc'], ...fields } };
+    expect((await app.inject({ method: 'POST', url: '/v1/jobs', payload })).statusCode).toBe(503);
+  }
   await app.close();
 });

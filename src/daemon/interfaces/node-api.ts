@@ -170,8 +170,8 @@ export interface NodeApi {
   /** Null where this node does not lead. */
   pace(job: JobView): JobPace | null;
   /**
-   * NOT_UNDERSTOOD, with the member that must be upgraded, while this protocol version is not in effect; otherwise null. An older
-   * leader would not know the request. Also null on a worker-role node, which has no state.
+   * While this protocol version is not in effect: NOT_UNDERSTOOD with the member that must be upgraded, or OVERLOADED if none is
+   * known, as at a start. Otherwise null, also on a worker-role node, which has no state. An older leader would not know the request.
    */
   refusalBefore(version: number): PolarisError | null;
   /** The job types that this node has. */

@@ -6,6 +6,7 @@
  * counts as the oldest version, so a version can take effect late but not too early. Workers are not counted: they do not
  * read the log.
  */
+import { PolarisError } from '../../base/errors.ts';
 import { MEMBERS_MAX, PROTOCOL, PROTOCOL_MIN } from '../../base/limits.ts';
 import type { NodeId } from '../../base/types.ts';
 import type { Hello } from '../../wire/messages.ts';
@@ -36,16 +37,25 @@ export class Features {
 
   /** The lowest version of these members and of this node. */
   level(members: readonly NodeId[]): number {
-    return this.oldest(members).protocol;
+    return Math.min(this.#own, ...members.map((id) => this.#versionOf(id) ?? PROTOCOL_MIN));
   }
 
-  /** The member with the lowest version. */
-  oldest(members: readonly NodeId[]): { readonly id: NodeId; readonly protocol: number } {
-    let oldest = { id: this.#id, protocol: this.#own };
-    for (const id of members) {
-      const protocol = id === this.#id ? this.#own : (this.#announced.get(id) ?? PROTOCOL_MIN);
-      if (protocol < oldest.protocol) oldest = { id, protocol };
+  /**
+   * Why a version is not in effect on this node. Only a member that has announced an older one needs an upgrade. Otherwise the
+   * node or its cluster is starting, and the answer is a 503, which clients and proxies repeat.
+   */
+  refusal(members: readonly NodeId[], version: number): PolarisError {
+    for (const id of [this.#id, ...members]) {
+      const known = this.#versionOf(id);
+      if (known === undefined || known >= version) continue;
+      return new PolarisError('NOT_UNDERSTOOD', `member ${id} knows only protocol version ${known}: upgrade it first`);
     }
-    return oldest;
+    const silent = members.find((id) => this.#versionOf(id) === undefined);
+    const why = silent === undefined ? `${this.#id} is starting` : `member ${silent} has not connected to ${this.#id}`;
+    return new PolarisError('OVERLOADED', `${why}, and protocol version ${version} is not in effect yet; try again`);
+  }
+
+  #versionOf(id: NodeId): number | undefined {
+    return id === this.#id ? this.#own : this.#announced.get(id);
   }
 }

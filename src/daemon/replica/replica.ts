@@ -87,8 +87,8 @@ export interface ReplicaOptions {
   readonly send: (to: NodeId, message: ReplicaMessage) => void;
   /** The highest protocol version that this node knows. Lower than PROTOCOL in tests of upgrades. */
   readonly protocolMax?: number | undefined;
-  /** The member with the lowest protocol version. Without it, the version in effect does not change. */
-  readonly oldestMember?: () => { readonly id: NodeId; readonly protocol: number };
+  /** What the members know (`features.ts`). Without it, the version in effect does not change. */
+  readonly versions?: { level(): number; refusal(version: number): PolarisError };
   /** Requests a call of `pump`. */
   readonly wake: () => void;
   readonly onApplied: (index: LogIndex, events: readonly StateEvent[]) => void;
@@ -253,20 +253,17 @@ export class Replica {
       return encodeCommand(command, this.table.protocol);
     } catch (thrown) {
       if (!(thrown instanceof PolarisError)) throw thrown;
-      return thrown.code === 'NOT_UNDERSTOOD' ? this.#notUnderstood() : thrown;
+      return thrown.code === 'NOT_UNDERSTOOD' ? this.#notInEffect(versionFor(command, this.table.protocol)) : thrown;
     }
   }
 
   /** Why nothing can be used that came with this protocol version; null if it is in effect. */
   refusalBefore(version: number): PolarisError | null {
-    return this.table.protocol >= version ? null : this.#notUnderstood();
+    return this.table.protocol >= version ? null : this.#notInEffect(version);
   }
 
-  #notUnderstood(): PolarisError {
-    const oldest = this.#options.oldestMember?.();
-    if (oldest === undefined || oldest.protocol >= PROTOCOL) return new PolarisError('NOT_UNDERSTOOD');
-    const detail = `member ${oldest.id} knows only protocol version ${oldest.protocol}: upgrade it first`;
-    return new PolarisError('NOT_UNDERSTOOD', detail);
+  #notInEffect(version: number): PolarisError {
+    return this.#options.versions?.refusal(version) ?? new PolarisError('NOT_UNDERSTOOD');
   }
 
   #proposeEntry(payload: Uint8Array, done: Done<Outcome>): LogIndex | null {
@@ -352,6 +349,11 @@ export class Replica {
     this.#raiseProtocol();
   }
 
+  /** Whether all members know a newer protocol version than the one in effect. */
+  get canRaiseProtocol(): boolean {
+    return (this.#options.versions?.level() ?? 0) > this.table.protocol;
+  }
+
   /**
    * Puts a newer protocol version into effect once all members know it. It waits for a pending membership change, because
    * only the versions of applied members are checked.
@@ -360,7 +362,7 @@ export class Replica {
     const { role, term } = this.raft.basicStatus();
     if (role !== 'leader' || this.#appliedTerm !== term || this.#raisingProtocol) return;
     if (this.#memberChangeIndex > this.table.appliedIndex) return;
-    const protocol = this.#options.oldestMember?.().protocol ?? this.table.protocol;
+    const protocol = this.#options.versions?.level() ?? this.table.protocol;
     if (protocol <= this.table.protocol) return;
     this.#raisingProtocol = true;
     this.#proposeEntry(encodeCommand({ kind: 'set-protocol', protocol }, protocol), (result) => {
@@ -563,4 +565,17 @@ export class Replica {
 /** A thrown error ends the turn and stops the node. */
 function endIf(error: PolarisError | null): void {
   if (error !== null) throw error;
+}
+
+/** The first protocol version above `inEffect` that has the command with all its fields. */
+function versionFor(command: Command, inEffect: number): number {
+  for (let version = inEffect + 1; version < PROTOCOL; version++) {
+    try {
+      encodeCommand(command, version);
+      return version;
+    } catch (thrown) {
+      if (!(thrown instanceof PolarisError)) throw thrown;
+    }
+  }
+  return PROTOCOL;
 }

@@ -1,6 +1,8 @@
 /**
  * Which protocol version a worker needs for a job of a bundled job type, whose code is part of its build.
  */
+import { PolarisError } from '../../base/errors.ts';
+import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JsonObject } from '../request/request-schema.ts';
 
@@ -25,6 +27,21 @@ const FIRST_SQL_FIELDS: readonly string[] = [
 ];
 
 const HTTP_SINCE = 7;
+
+/**
+ * A worker of an older build ignores fields that it does not know, and would count points as done that it did not work. So
+ * they wait until all members are upgraded. A worker-role node does not know the version in effect, and leaves this to the leader.
+ *
+ * @throws PolarisError as `refusalBefore`
+ */
+export function checkUnderstood(api: Pick<NodeApi, 'refusalBefore'>, type: JobTypeInfo, metadata: JsonObject): void {
+  for (const { what, since } of featuresOf(type, metadata)) {
+    const refusal = api.refusalBefore(since);
+    if (refusal === null) continue;
+    const need = `${what} of the job type "${type.name}" needs protocol version ${since}`;
+    throw new PolarisError(refusal.code, `${need}; ${refusal.detail}`);
+  }
+}
 
 /** What not all builds know. */
 export function featuresOf({ name, isBundled }: JobTypeInfo, metadata: JsonObject): readonly Feature[] {

@@ -60,7 +60,7 @@ export async function withPlan(
   const refusal = made.metadata === undefined ? null : api.refusalBefore(SPEC_CHANGES_SINCE);
   if (refusal !== null && made.isMetadataOptional !== true) {
     if (made.rowsPath !== undefined) await rm(made.rowsPath, { force: true });
-    throw new PolarisError('NOT_UNDERSTOOD', `the plan of this job has metadata: ${refusal.detail}`);
+    throw new PolarisError(refusal.code, `the plan of this job has metadata: ${refusal.detail}`);
   }
   if (made.rowsPath !== undefined) {
     const { data } = context;

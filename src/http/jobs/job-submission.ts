@@ -41,7 +41,7 @@ import {
 } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import type { HttpContext } from '../request/route.ts';
-import { workerProtocolOf } from './bundled-versions.ts';
+import { checkUnderstood, workerProtocolOf } from './bundled-versions.ts';
 import { resolvePoints, startsLater } from './job-plan.ts';
 import { loadFailures } from './load-failures.ts';
 import { checkForType, deliveryOf } from './type-check.ts';
@@ -137,6 +137,12 @@ export function checkProtocol(api: NodeApi, { spec: { name, options } }: Checked
   if (refusal !== null) throw refusal;
 }
 
+function refuseEmpty(api: NodeApi): never {
+  const refusal = api.refusalBefore(EMPTY_JOBS_SINCE);
+  if (refusal !== null && refusal.code !== 'NOT_UNDERSTOOD') throw refusal;
+  throw new PolarisError('BAD_RANGE', 'the range is empty; upgrade all members of the cluster to run such a job');
+}
+
 /** The request as a JSON body, to forward it. */
 export function requestBody(job: ParsedJob): JsonObject {
   const { name, range, input, from, planned, metadata, options, annotations } = job;
@@ -175,8 +181,8 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   if (known.before === undefined) checkPipeline(spec, type, known.onRunners);
   const delivery = (job.hasDelivery ? undefined : known.before?.options.delivery) ?? deliveryOf(type, job);
   if (type !== undefined && known.before === undefined) {
-    const { checkPlannedFields, checkUnderstood } = await import('./metadata-check.ts');
-    checkUnderstood(type, metadata, known.protocol);
+    checkUnderstood(context.api, type, metadata);
+    const { checkPlannedFields } = await import('./metadata-check.ts');
     if (job.planned?.metadata !== undefined) checkPlannedFields(type, metadata, job.planned.metadata);
   }
   await checkForType(type, { name: spec.name, metadata, delivery, memoryMb: spec.options.memoryMb });
@@ -196,9 +202,7 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   const awaits = mayAwait ? await awaitedStep(context, type, job, id === null) : null;
   const points = awaits === 'plan' ? UNPLANNED : await resolvePoints(context, job, known.before);
   const workerProtocol = workerProtocolOf(type, known.protocol, metadata);
-  if (points.start === points.end && known.protocol < EMPTY_JOBS_SINCE) {
-    throw new PolarisError('BAD_RANGE', 'the range is empty; upgrade all members of the cluster to run such a job');
-  }
+  if (points.start === points.end && known.protocol < EMPTY_JOBS_SINCE) refuseEmpty(context.api);
   const { namespace = DEFAULT_NAMESPACE } = context;
   return {
     ...spec,

@@ -7,7 +7,6 @@ import { errorText, PolarisError } from '../../base/errors.ts';
 import type { JobTypeInfo, JsonSchema } from '../../state/model/job-type.ts';
 import { mergeFields } from '../../state/model/spec-changes.ts';
 import type { JsonObject } from '../request/request-schema.ts';
-import { featuresOf } from './bundled-versions.ts';
 
 const ajv = new Ajv2020({ strict: false, validateSchema: false, logger: false, verbose: true });
 const validators = new WeakMap<object, ValidateFunction>();
@@ -31,21 +30,6 @@ export function checkPlannedFields(type: JobTypeInfo, metadata: JsonObject, plan
   checkMetadata(
     type,
     mergeFields(metadata, Object.fromEntries(Object.entries(planned).filter(([name]) => isChecked(name)))),
-  );
-}
-
-/**
- * A worker of an older build ignores fields that it does not know, and would count points as done that it did not work. So
- * they wait until all members are upgraded.
- *
- * @throws PolarisError NOT_UNDERSTOOD
- */
-export function checkUnderstood(type: JobTypeInfo, metadata: JsonObject, protocol: number): void {
-  const feature = featuresOf(type, metadata).find(({ since }) => since > protocol);
-  if (feature === undefined) return;
-  throw new PolarisError(
-    'NOT_UNDERSTOOD',
-    `${feature.what} of the job type "${type.name}" needs protocol version ${feature.since}; upgrade all members of the cluster`,
   );
 }
 

@@ -2,12 +2,12 @@
  * Whether a job fits its job type: at its submit, and each time a schedule is due, since the type may have changed meanwhile.
  */
 import { errorText, PolarisError } from '../../base/errors.ts';
-import { PROTOCOL } from '../../base/limits.ts';
 import type { Env } from '../../daemon/interfaces/env.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { Delivery, JobOptions } from '../../state/model/job-types.ts';
 import type { CheckedJob, JsonObject } from '../request/request-schema.ts';
+import { checkUnderstood } from './bundled-versions.ts';
 
 /** Deliveries that need no support from the job type. */
 const DELIVERIES_OF_ALL_TYPES: readonly Delivery[] = ['at-least-once', 'at-most-once'];
@@ -31,9 +31,7 @@ export async function checkForType(type: JobTypeInfo | undefined, job: TypedJob)
 /** Before a Master gets a submitted job. @throws PolarisError BAD_METADATA, BAD_OPTION, NOT_UNDERSTOOD */
 export async function checkTyped(api: NodeApi, type: JobTypeInfo, job: CheckedJob): Promise<void> {
   const { name, options } = job.spec;
-  const { checkUnderstood } = await import('./metadata-check.ts');
-  // A worker-role node does not know the version in effect, and leaves that check to the leader.
-  checkUnderstood(type, job.metadata, api.status().protocol ?? PROTOCOL);
+  checkUnderstood(api, type, job.metadata);
   await checkForType(type, {
     name,
     metadata: job.metadata,
