@@ -6,6 +6,8 @@ import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { PolarisError } from '../../src/base/errors.ts';
 import { BLOB_PIECE_BYTES } from '../../src/base/limits.ts';
 import { openFileBlobs } from '../../src/blobs/files/file-blobs.ts';
+import { StampedBlobStore } from '../../src/blobs/store/stamped-blob-store.ts';
+import { BLOBS_AT_ONCE } from '../../src/cli/cluster/blob-groups.ts';
 import { decodeBackup, encodeBackup } from '../../src/daemon/backup.ts';
 import { encodeImage, foundingRoster } from '../../src/daemon/membership/roster.ts';
 import { BUCKET, keysIn, startS3 } from '../blobs/store/bucket.ts';
@@ -100,6 +102,31 @@ describe('with --datasets', () => {
     expect(restored.exit).toBe(0);
     expect(JSON.parse(restored.stdout).data).toEqual({ restored: 3, missing: 0 });
     await expectBlobs(join(dir, 'data', 'blobs'), [LONG, SHORT, EMPTY]);
+  });
+
+  test('small blobs are copied many at a time, in both directions', async () => {
+    const tiny = Array.from({ length: BLOBS_AT_ONCE + 5 }, (_, at) => content(10 + at, 50));
+    for (const [at, bytes] of tiny.entries()) put(`tiny${at}`, bytes);
+    const most = { backup: 0, restore: 0 };
+    let open = 0;
+    const counted = <T>(way: keyof typeof most, copy: Promise<T>): Promise<T> => {
+      most[way] = Math.max(most[way], ++open);
+      return copy.finally(() => open--);
+    };
+    const read = client.backupBlob.bind(client);
+    client.backupBlob = (hash, start) => counted('backup', read(hash, start));
+    const { put: store } = StampedBlobStore.prototype;
+    const spy = vi.spyOn(StampedBlobStore.prototype, 'put').mockImplementation(function (
+      this: StampedBlobStore,
+      ...args
+    ) {
+      return counted('restore', store.apply(this, args));
+    });
+    await backup('--datasets');
+    await restore();
+    spy.mockRestore();
+    expect(most).toEqual({ backup: BLOBS_AT_ONCE, restore: BLOBS_AT_ONCE });
+    await expectBlobs(join(dir, 'data', 'blobs'), [LONG, SHORT, EMPTY, ...tiny]);
   });
 
   test('the backup can be written to a pipe', async () => {

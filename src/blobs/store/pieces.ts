@@ -72,7 +72,8 @@ export class DigestList {
  */
 export async function* cutPieces(source: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Uint8Array> {
   const limit = Math.min(maxBytes, BLOB_BYTES_MAX);
-  let [piece, other] = [new Uint8Array(BLOB_PIECE_BYTES), new Uint8Array(BLOB_PIECE_BYTES)];
+  const pieceBytes = Math.min(BLOB_PIECE_BYTES, limit);
+  let [piece, other] = [new Uint8Array(pieceBytes), new Uint8Array(pieceBytes)];
   let held = 0;
   let bytes = 0;
   for await (const chunk of source) {

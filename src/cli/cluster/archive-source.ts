@@ -5,7 +5,7 @@
  * blob was gone, and only the blobs that are new in it are copied. This takes less time than nodes wait before they delete
  * unreferenced blobs, so the last state is complete.
  *
- * Invariants: one piece is in memory · the written state refers to no blob that was deleted during the backup.
+ * Invariants: one piece of each blob of a group is in memory · the written state refers to no blob that was deleted during the backup.
  */
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
@@ -13,6 +13,7 @@ import { cutPieces, DigestList, digestOf, hashOfDigests } from '../../blobs/stor
 import { type Backup, decodeBackup, type ReferencedBlobs, referencedBlobs, tableOf } from '../../daemon/backup.ts';
 import type { CliClient } from '../terminal/io.ts';
 import { type ArchivedBlob, archiveEnd, archiveHead } from './blob-archive.ts';
+import { allEnded, groupsOf } from './blob-groups.ts';
 
 /** States that are read at most. Usually the second is complete; a blob that is gone from all of them is lost. */
 export const ARCHIVE_STATES_MAX = 5;
@@ -50,9 +51,10 @@ export class ArchiveSource {
     yield this.#counted(archiveHead());
     for (let states = 1; ; states++) {
       const gone = new Set<BlobHash>();
-      for (const hash of this.referenced.bytes.keys()) {
-        if (this.#archived.has(hash)) continue;
-        for await (const piece of this.#copy(hash, gone)) {
+      const wanted = [...this.referenced.bytes].filter(([hash]) => !this.#archived.has(hash));
+      for (const group of groupsOf(wanted, ([, bytes]) => bytes)) {
+        const hashes = group.map(([hash]) => hash);
+        for await (const piece of this.#copyGroup(hashes, gone)) {
           yield this.#counted(piece);
           onProgress(this.#offset);
         }
@@ -73,15 +75,25 @@ export class ArchiveSource {
     return chunk;
   }
 
-  /** Adds the hash to `gone` if there is no copy. What was read until then stays in the file, and no index names it. */
-  async *#copy(hash: BlobHash, gone: Set<BlobHash>): AsyncGenerator<Uint8Array> {
-    const offset = this.#offset;
+  /** Adds a hash to `gone` if there is no copy. What was read until then stays in the file, and no index names it. */
+  async *#copyGroup(hashes: readonly BlobHash[], gone: Set<BlobHash>): AsyncGenerator<Uint8Array> {
+    const blobs = hashes.map((hash) => ({ hash, pieces: this.#pieces(hash, gone) }));
+    // A small blob is complete with its first piece, so all transfers of the group run at the same time.
+    const begun = await allEnded(blobs.map(async (blob) => ({ ...blob, first: await blob.pieces.next() })));
+    for (const { hash, pieces, first } of begun) {
+      const offset = this.#offset;
+      if (first.done !== true) yield first.value;
+      yield* pieces;
+      if (!gone.has(hash)) this.#archived.set(hash, { offset, bytes: this.#offset - offset });
+    }
+  }
+
+  /** @throws PolarisError BAD_BACKUP after the last piece, if they do not have the hash */
+  async *#pieces(hash: BlobHash, gone: Set<BlobHash>): AsyncGenerator<Uint8Array> {
     const digests = new DigestList();
-    let bytes = 0;
     try {
       for await (const piece of cutPieces(this.#receive(hash), this.referenced.bytes.get(hash) ?? 0)) {
         digests.add(await digestOf(piece));
-        bytes += piece.length;
         // Copied, since the next piece uses the same buffer and a pipe may still hold this one.
         yield new Uint8Array(piece);
       }
@@ -93,7 +105,6 @@ export class ArchiveSource {
     if (hashOfDigests(digests.bytes) !== hash) {
       throw new PolarisError('BAD_BACKUP', `blob ${hash} arrived with other bytes; try again`);
     }
-    this.#archived.set(hash, { offset, bytes });
   }
 
   /** Continues on another node where a transfer broke off. */

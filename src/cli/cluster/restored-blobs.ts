@@ -13,6 +13,7 @@ import { badBackup, referencedBlobs, tableOf } from '../../daemon/backup.ts';
 import { openBlobStore } from '../node/node-storage.ts';
 import type { NodeProcessConfig } from '../terminal/config.ts';
 import type { BackupFile } from './blob-archive.ts';
+import { allEnded, groupsOf } from './blob-groups.ts';
 
 export interface RestoredBlobs {
   /** Blobs that the backup had. */
@@ -54,15 +55,18 @@ export class BlobRestorer {
     const archived = this.#file.blobs ?? new Map();
     const store = this.#shared ?? (archived.size === 0 ? null : await this.#openOwn(unfinished));
     let copied = 0;
-    for (const [hash, blob] of archived) {
-      const counted = async function* (source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-        for await (const chunk of source) {
-          copied += chunk.length;
-          onProgress(copied);
-          yield chunk;
-        }
-      };
-      await store?.put(counted(this.#file.read(blob)), { stamp, maxBytes: blob.bytes, expected: hash }).catch(rethrow);
+    const counted = async function* (source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+      for await (const chunk of source) {
+        copied += chunk.length;
+        onProgress(copied);
+        yield chunk;
+      }
+    };
+    for (const group of groupsOf(archived, ([, { bytes }]) => bytes)) {
+      const puts = group.map(async ([hash, blob]) =>
+        store?.put(counted(this.#file.read(blob)), { stamp, maxBytes: blob.bytes, expected: hash }),
+      );
+      await allEnded(puts).catch(rethrow);
     }
     const missing = new Set(referencedBlobs(tableOf(this.#file.backup)).bytes.keys());
     if (store !== null && missing.size > 0) for await (const { hash } of store.list()) missing.delete(hash);
