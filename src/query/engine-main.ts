@@ -8,10 +8,10 @@
  * Invariants: one query per process; the only files of the node that are open are those of the order; the result file
  * is complete before it is reported.
  */
-import { setPriority } from 'node:os';
+
 import { errorText, PolarisError } from '../base/errors.ts';
-import { HOST_NICE } from '../base/limits.ts';
 import { closeInheritedFiles } from '../jobhost/protocol/inherited-files.ts';
+import { lowerOwnPriority } from '../jobhost/protocol/priority.ts';
 import type { EngineOrder, EngineReport } from './engine-messages.ts';
 import { planExact } from './exact-integers.ts';
 import { loadPolars, queryErrorText, runInto, unite } from './polars.ts';
@@ -35,7 +35,7 @@ async function run({ sql, tables, resultPath }: EngineOrder): Promise<EngineRepo
 function main(): void {
   closeInheritedFiles();
   try {
-    setPriority(HOST_NICE);
+    lowerOwnPriority();
   } catch {
     // Not permitted on every system; the query then runs at the priority of the node.
   }

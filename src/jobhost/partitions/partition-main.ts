@@ -4,14 +4,14 @@
  * It is apart from the job host, so a task that crashes costs no reload of the keys. It needs no lease deadline, since `apply` has
  * no effect before its step is committed.
  */
-import { setPriority } from 'node:os';
+
 import { pathToFileURL } from 'node:url';
 import type { RecordBatch } from 'apache-arrow';
 import { LRUCache } from 'lru-cache';
 import { must } from '../../base/assert.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
-import { BLOB_PIECE_BYTES, HOST_NICE } from '../../base/limits.ts';
+import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
 import { type ArrowFile, readArrowFile, writeArrowFile } from '../../data/arrow/arrow-file.ts';
 import { batchBytes } from '../../data/arrow/batch-cutter.ts';
@@ -19,6 +19,7 @@ import { joinBatches } from '../../data/arrow/batch-joiner.ts';
 import { bytesOf } from '../../data/arrow/sources.ts';
 import { partitionTypeOf, requirePartitions } from '../../jobtype/partition-type.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
+import { lowerOwnPriority } from '../protocol/priority.ts';
 import { showSourceLines } from '../protocol/source-lines.ts';
 import type { PartitionHostOrder, PartitionHostReport } from './partition-host-messages.ts';
 import { PartitionRunner } from './partition-runner.ts';
@@ -147,7 +148,7 @@ function receive(order: PartitionHostOrder): void {
 
 closeInheritedFiles();
 try {
-  setPriority(HOST_NICE);
+  lowerOwnPriority();
 } catch {
   // The job host reports the same error.
 }

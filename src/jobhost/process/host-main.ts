@@ -11,10 +11,10 @@
  * - Signals for the terminal or the supervisor do not end a host before its node.
  * - No file of the node is open in a process that runs job code.
  */
-import { setPriority } from 'node:os';
+
 import { assert, must, unreachable } from '../../base/assert.ts';
 import { errorText } from '../../base/errors.ts';
-import { HOST_MEMORY_CHECK_MS, HOST_NICE, PIPES_CLOSE_MS } from '../../base/limits.ts';
+import { HOST_MEMORY_CHECK_MS, PIPES_CLOSE_MS } from '../../base/limits.ts';
 import type { Epoch } from '../../base/types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import { MasterThread } from '../masters/master-thread.ts';
@@ -29,6 +29,7 @@ import type {
   Position,
 } from '../protocol/host-messages.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
+import { lowerOwnPriority } from '../protocol/priority.ts';
 import { killHostGroups, ProgramRecords } from '../protocol/process-records.ts';
 import { BYTES_PER_MB, memoryReason } from '../protocol/processes.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
@@ -243,7 +244,7 @@ function sendReports(sent: () => void = () => {}): void {
 function main(): void {
   closeInheritedFiles();
   try {
-    setPriority(HOST_NICE);
+    lowerOwnPriority();
   } catch (thrown) {
     report({
       type: 'line',

@@ -17,6 +17,7 @@ import { PIPES_CLOSE_MS, TERMINATE_GRACE_MS } from '../../base/limits.ts';
 import { KIB } from '../../base/units.ts';
 import type { JobLine } from '../protocol/host-messages.ts';
 import { captureOutput, LineSplitter } from '../protocol/log-lines.ts';
+import { lowerSession } from '../protocol/priority.ts';
 import type { ProgramRecords } from '../protocol/process-records.ts';
 import { signalGroup } from '../protocol/processes.ts';
 import { endStarted, killTree, MARK_VARIABLE, type SeenProcess, seenBelow } from '../protocol/started-processes.ts';
@@ -81,7 +82,9 @@ export class ProgramProcess {
     });
     // A program that ends does not read the rest.
     this.#child.stdin?.on('error', () => {});
-    if (this.hasStarted) this.#listen();
+    if (this.#child.pid === undefined) return;
+    this.#listen();
+    lowerSession(this.#child.pid);
   }
 
   get hasStarted(): boolean {

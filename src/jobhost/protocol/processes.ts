@@ -12,6 +12,7 @@ const PAGE_BYTES = 4_096;
 /** Field 22 of /proc/PID/stat, counted after the name in parentheses, which is field 2. */
 const START_TIME_FIELD = 22 - 3;
 const STATE_FIELD = 0;
+const SESSION_FIELD = 6 - 3;
 /** Fields 14 and 15, for user and system time. */
 const CPU_TIME_FIELDS = [14 - 3, 15 - 3] as const;
 /** Clock ticks of /proc have 10 ms on all platforms that Node.js supports. */
@@ -24,6 +25,18 @@ export function startTimeOf(pid: number): string | null {
   const fields = statOf(pid);
   if (fields[STATE_FIELD] === 'Z' || fields[STATE_FIELD] === 'X') return null;
   return fields[START_TIME_FIELD] ?? null;
+}
+
+/** Whether the process with this pid and start time is the leader of a session. */
+export function leadsSession(pid: number, startTime: string): boolean {
+  const fields = statOf(pid);
+  return fields[START_TIME_FIELD] === startTime && fields[SESSION_FIELD] === String(pid);
+}
+
+/** Whether the main thread of the process runs, or waits only for a core or for the disk. */
+export function isRunnable(pid: number): boolean {
+  const state = statOf(pid)[STATE_FIELD];
+  return state === 'R' || state === 'D';
 }
 
 /** CPU time that the process has used, in steps of 10 ms; 0 when it cannot be read. */
