@@ -3,7 +3,7 @@ import { must } from '../../src/base/assert.ts';
 import type { Result } from '../../src/daemon/interfaces/node-api.ts';
 import { DRAIN_MS } from '../../src/daemon/node.ts';
 import { jobId, specOf } from '../state/fixtures.ts';
-import { helloOf } from './fakes.ts';
+import { FakeExecutor, helloOf } from './fakes.ts';
 import { NodeCluster } from './node-cluster.ts';
 
 function answersOf<T>(): { readonly codes: string[]; readonly done: (result: Result<T>) => void } {
@@ -25,6 +25,24 @@ function three(): NodeCluster {
   cluster.awaitLeader();
   return cluster;
 }
+
+test('a job type that is loaded late is offered once the worker has no task, and no task is lost for it', () => {
+  const cluster = alone();
+  const { node, executor } = cluster.life('n1');
+  const { table } = must(node.replica, 'it is formed');
+  node.api.submit(specOf({ id: jobId(1), start: 0, end: 1 }), () => {});
+  cluster.until(() => executor.calls.length > 0, 'a task runs');
+  const { incarnation, epochs } = must(table.worker('n1'), 'it has joined');
+  const [epoch = 0] = epochs;
+  executor.types = new FakeExecutor(['late', 'mail']).types;
+  cluster.time.pass(2_000);
+  expect(table.worker('n1')?.incarnation).toBe(incarnation);
+  executor.handler?.ended({ epoch, cursor: 1, begun: 1, ending: 'complete', error: '', outputs: [] });
+  cluster.until(() => table.everOffered('late'), 'the type is offered');
+  expect(table.job(jobId(1))?.state).toBe('done');
+  node.api.submit(specOf({ id: jobId(2), name: 'late' }), () => {});
+  cluster.until(() => executor.calls.filter((call) => call.startsWith('run')).length > 1, 'its job runs');
+});
 
 describe('a cluster', () => {
   test('forms once and elects a leader that all nodes agree on', () => {

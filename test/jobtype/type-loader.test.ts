@@ -1,7 +1,9 @@
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { SILENT } from '../../src/base/logger.ts';
 import { describeInChild, hashFolder, loadTypes } from '../../src/jobhost/node/type-loader.ts';
+import { retryTypes } from '../../src/jobhost/node/type-retries.ts';
 import { makeDataDir, processEnd } from './harness.ts';
 import { BUNDLED_DIR, DESCRIBER_ENTRY, TYPES_DIR } from './paths.ts';
 
@@ -168,6 +170,24 @@ describe('a directory of job types', () => {
     await expect(describeInChild(DESCRIBER_ENTRY, join(path, 'index.js'), 1_000)).rejects.toThrow(
       'was not loaded after',
     );
+  });
+
+  it('a type that timed out is loaded by a later attempt, and one with an error is not tried again', async () => {
+    const source = `import { existsSync } from 'node:fs';
+      if (!existsSync(new URL('../.calm', import.meta.url))) await new Promise(() => setInterval(() => {}, 1000));
+      export class Late { work() {} }`;
+    write('late', source);
+    const options = { bundledDir: BUNDLED_DIR, userDir: directory, compiledDir: join(directory, '.compiled') };
+    const { broken } = await loadTypes({ ...options, describerEntry: DESCRIBER_ENTRY, describeMs: 1_000 });
+    expect(broken).toMatchObject([{ name: 'late', reason: expect.stringContaining('was not loaded after') }]);
+    const loaded: string[] = [];
+    await retryTypes({
+      broken: [...broken, { name: 'wrong', path: directory, reason: 'a syntax error' }],
+      loaded: ({ info }) => loaded.push(info.name),
+      log: SILENT,
+      wait: async () => writeFileSync(join(directory, '.calm'), ''),
+    });
+    expect(loaded).toEqual(['late']);
   });
 
   it('a type that gets little CPU time may take longer than the limit', async () => {

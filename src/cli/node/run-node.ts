@@ -22,6 +22,7 @@ import { endWith } from '../../http/request/problem.ts';
 import { createHttpServer, type ServerContext } from '../../http/server.ts';
 import { createExecutor } from '../../jobhost/node/executor.ts';
 import { loadTypes } from '../../jobhost/node/type-loader.ts';
+import { retryTypes } from '../../jobhost/node/type-retries.ts';
 import { LiveState } from '../../live/live-state.ts';
 import { NodeMetrics } from '../../metrics/node-metrics.ts';
 import { OutputStore } from '../../output/output-store.ts';
@@ -61,7 +62,7 @@ export async function runNode(config: NodeProcessConfig, firstTokenHash: string 
   const network = createPeers({ log, prng: systemPrng, address, tls, rejectUpgrade: endWith });
   const printed = new OutputStore({ directory: resolve(dataDir, 'output'), log });
   const shared = { slots, dataDir, log, hostEntry: HOST_ENTRY, nodeId: id, output: printed };
-  const executor = createExecutor({ types, brokenTypes: broken, ...shared });
+  const executor = createExecutor({ types, brokenTypes: broken.map(({ retry: _, ...type }) => type), ...shared });
   const metrics = new NodeMetrics();
   const live = new LiveState();
   const env: Env = {
@@ -102,6 +103,7 @@ export async function runNode(config: NodeProcessConfig, firstTokenHash: string 
   port.serve(app.server);
   node.start();
   data.start();
+  void retryTypes({ broken, loaded: (type) => executor.addType(type), log });
   stopOnSignal(output, async () => {
     await data.stop();
     await new Promise<void>((resolve) => node.stop(resolve));

@@ -90,6 +90,7 @@ export interface ExecutorHandler {
 
 /** Runs job code: in job hosts, or in the simulator as a model of them. */
 export interface Executor {
+  /** Grows when a broken type is loaded after all. */
   readonly types: readonly JobTypeInfo[];
   /** Those that cannot be loaded, and therefore are not offered. */
   readonly brokenTypes: readonly BrokenType[];

@@ -144,7 +144,9 @@ export class Leader {
     this.#starter = new JobStarter({ table, clock, prng, executor, log, stamp, propose });
     this.#schedules = new ScheduleTrigger({
       ...{ table, log, stamp, propose },
-      types: executor.types,
+      get types() {
+        return executor.types;
+      },
       checkScheduled: env.checkScheduled,
     });
     const proposed = (stream: string) => this.#streamChanged(stream);

@@ -65,7 +65,11 @@ export class Worker {
   readonly #options: WorkerOptions;
   readonly #leases: LeaseHolder;
   readonly #placed = new PlacedLeases();
-  readonly #types: WorkerTypes;
+  /** As of the last join. */
+  #types: WorkerTypes = { broken: [], overseen: [] };
+  #offerCount = 0;
+  /** Null unless the session is being replaced by one with more job types. */
+  #renewal: { readonly sequence: number; isConfirmed: boolean } | null = null;
   readonly #holds = new KnownHolds();
   readonly #partitions: PartitionHolder;
   #ttlMs: number;
@@ -103,8 +107,6 @@ export class Worker {
       tasksMax: Number.POSITIVE_INFINITY,
       exposure: (jobType) => executor.types.find(({ name }) => name === jobType)?.exposure ?? 'task',
     });
-    const broken = executor.brokenTypes.slice(0, BROKEN_TYPES_MAX);
-    this.#types = { broken, overseen: executor.types.filter((type) => type.overseen).map(({ name }) => name) };
     const turn = (run: () => void) => {
       options.turn(() => {
         run();
@@ -162,6 +164,7 @@ export class Worker {
       this.#leases.repeat();
     }
     this.#act();
+    this.#renew();
     if (now < this.#nextBeatAt) return;
     // A lost join or farewell is repeated soon, even if the session is long.
     const isUrgent = this.#incarnation === null || this.#drained !== null;
@@ -332,10 +335,22 @@ export class Worker {
       incarnation: this.#incarnation,
       sequence,
       epochs: live,
-      draining: isDraining,
+      draining: isDraining || this.#renewal !== null,
       types: this.#types,
     });
     this.#partitions.announce(this.#incarnation);
+  }
+
+  /**
+   * Offers belong to a session, so a job type that was loaded late needs a new one. An idle worker first says that it drains:
+   * once that is answered, no task is on its way here that the end of the session would make uncertain.
+   */
+  #renew(): void {
+    if (this.#incarnation === null || this.#leases.size > 0 || this.#leases.isDraining) return;
+    if (this.#renewal?.isConfirmed === true) return this.#end('this worker has a new job type');
+    if (this.#renewal !== null || this.#options.env.executor.types.length === this.#offerCount) return;
+    this.#renewal = { sequence: this.#sequence + 1, isConfirmed: false };
+    this.#nextBeatAt = 0;
   }
 
   /** A leader that was just named is asked before it is doubted, or two guesses would alternate for ever. */
@@ -351,6 +366,10 @@ export class Worker {
     if (this.#nonce === null) {
       this.#nonce = env.prng.integer(1, 2 ** 31);
       this.#joinSentAt = now;
+      const { types, brokenTypes } = env.executor;
+      const overseen = types.filter((type) => type.overseen).map(({ name }) => name);
+      this.#types = { broken: brokenTypes.slice(0, BROKEN_TYPES_MAX), overseen };
+      this.#offerCount = types.length;
     } else this.#doubt();
     const offers = env.executor.types.map(offerOf);
     this.#options.send({ type: 'join', nonce: this.#nonce, instanceId, address, slots, offers, labels });
@@ -382,6 +401,7 @@ export class Worker {
   #end(reason: string): void {
     this.#options.env.log.warn({ incarnation: this.#incarnation, reason }, 'session-ended');
     this.#incarnation = null;
+    this.#renewal = null;
     this.#nonce = null;
     this.#nextBeatAt = 0;
     this.#leases.close();
@@ -406,7 +426,10 @@ export class Worker {
     const stop = this.#leases.all.filter((epoch) => epoch <= appliedIndex && !live.has(epoch));
     const { isDraining } = this.#leases;
     const orders = message.orders.map((order) => this.#placed.order(order));
-    this.#leases.follow({ ...message, orders, stop }, answered?.isDraining === true, now);
+    if (this.#renewal !== null && sequence >= this.#renewal.sequence) this.#renewal.isConfirmed = true;
+    // A new leader takes the keep-alive of a renewal for that of a drained worker, and repeats it as a request.
+    const drain = message.drain && this.#renewal === null;
+    this.#leases.follow({ ...message, orders, stop, drain }, answered?.isDraining === true, now);
     if (this.#leases.isDraining === isDraining) return;
     this.#options.env.log.info({ draining: message.drain }, 'drain-asked');
     // The leader waits for a keep-alive that confirms it.

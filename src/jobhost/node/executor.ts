@@ -83,7 +83,12 @@ export interface ExecutorOptions {
   readonly output?: OutputSink;
 }
 
-export function createExecutor(options: ExecutorOptions): Executor & Planner {
+export interface NodeExecutor extends Executor, Planner {
+  /** A type that was broken has been loaded. */
+  addType(type: LoadedType): void;
+}
+
+export function createExecutor(options: ExecutorOptions): NodeExecutor {
   return new HostExecutor(options);
 }
 
@@ -100,13 +105,14 @@ function rejectBatches(): never {
   throw new PolarisError('BAD_OPTION', 'this node has no blob store for batches');
 }
 
-class HostExecutor implements Executor, Planner {
-  readonly types: readonly JobTypeInfo[];
-  readonly brokenTypes: readonly BrokenType[];
+class HostExecutor implements NodeExecutor {
+  types: readonly JobTypeInfo[];
+  brokenTypes: readonly BrokenType[];
   /** Tasks that it accepts beyond its slots. */
   readonly ahead = TASKS_AHEAD;
   readonly partitions: PartitionHosts;
   readonly #options: ExecutorOptions;
+  readonly #loaded: Map<string, LoadedType>;
   readonly #recordsDir: string;
   readonly #spoolDir: string;
   #handler: ExecutorHandler | null = null;
@@ -125,6 +131,7 @@ class HostExecutor implements Executor, Planner {
 
   constructor(options: ExecutorOptions) {
     this.#options = options;
+    this.#loaded = new Map(options.types);
     this.types = [...options.types.values()].map((type) => type.info);
     this.brokenTypes = options.brokenTypes ?? [];
     this.#recordsDir = recordsDirOf(options.dataDir);
@@ -136,6 +143,12 @@ class HostExecutor implements Executor, Planner {
     });
     this.#masterPlanner = new MasterPlanner((...call) => this.#askMaster(...call), this.#spoolDir);
     this.partitions = this.#makePartitionHosts();
+  }
+
+  addType(type: LoadedType): void {
+    this.#loaded.set(type.info.name, type);
+    this.types = [...this.types, type.info].sort((left, right) => (left.name < right.name ? -1 : 1));
+    this.brokenTypes = this.brokenTypes.filter(({ name }) => name !== type.info.name);
   }
 
   useBlobs(blobs: TaskBlobs): void {
@@ -151,7 +164,7 @@ class HostExecutor implements Executor, Planner {
   run(order: TaskOrder): void {
     assert(!this.#hostOf.has(order.epoch) && !this.#waiting.has(order.epoch), 'an epoch runs once');
     if (this.#stopped !== null) return;
-    if (this.#options.types.has(order.name)) {
+    if (this.#loaded.has(order.name)) {
       this.#waiting.set(order.epoch, order);
       this.#startWaiting();
     } else {
@@ -175,7 +188,7 @@ class HostExecutor implements Executor, Planner {
 
   oversee(call: MasterCall, done: (error: string | null) => void): void {
     if (this.#stopped !== null) return;
-    const type = must(this.#options.types.get(call.name), 'only nodes with the job type call its Master');
+    const type = must(this.#loaded.get(call.name), 'only nodes with the job type call its Master');
     const host = this.#hostFor({ ...call, job: call.report.job }, type);
     this.#occupy(host);
     const returned = ({ error }: MasterReturn) => {
@@ -186,7 +199,7 @@ class HostExecutor implements Executor, Planner {
 
   inspect(question: SinkQuestion, done: (inspection: Inspection) => void): void {
     if (this.#stopped !== null) return;
-    const type = must(this.#options.types.get(question.name), 'only nodes with the job type call its Master');
+    const type = must(this.#loaded.get(question.name), 'only nodes with the job type call its Master');
     const host = this.#hostFor(question, type);
     this.#occupy(host);
     const returned = (answer: MasterReturn) => {
@@ -246,9 +259,9 @@ class HostExecutor implements Executor, Planner {
   }
 
   #makePartitionHosts(): PartitionHosts {
-    const { types, log, nodeId, output = null } = this.#options;
+    const { log, nodeId, output = null } = this.#options;
     const typeOf = ({ name }: KeyedJob): LoadedType =>
-      must(types.get(name), 'only nodes with the job type own its partitions');
+      must(this.#loaded.get(name), 'only nodes with the job type own its partitions');
     return new PartitionHosts({
       recordsDir: this.#recordsDir,
       log,
@@ -284,7 +297,7 @@ class HostExecutor implements Executor, Planner {
     for (const host of this.#hosts.keys()) free -= host.runningCount;
     for (const order of this.#waiting.values()) {
       const job = { ...order, memoryMb: order.options.memoryMb };
-      const type = must(this.#options.types.get(order.name), 'only tasks of known types wait');
+      const type = must(this.#loaded.get(order.name), 'only tasks of known types wait');
       const atWork = this.#hostOfJob(job, type);
       const waitsInHost = atWork !== null && atWork.runningCount > 0 && canWaitInHost(order, type);
       // Later tasks wait behind it, or a job that always has more would keep all others out.
@@ -326,7 +339,7 @@ class HostExecutor implements Executor, Planner {
 
   /** Keeps the host of a job alive for several orders to its Master. */
   #hostReference(hosted: HostedJob): HostReference {
-    const type = must(this.#options.types.get(hosted.name), 'only nodes with the job type run its Master');
+    const type = must(this.#loaded.get(hosted.name), 'only nodes with the job type run its Master');
     const host = this.#hostFor(hosted, type);
     this.#occupy(host);
     const release = host.retain();
@@ -342,7 +355,7 @@ class HostExecutor implements Executor, Planner {
     order: MasterOrder,
     rows?: PlanRequest['rows'],
   ): Promise<MasterReturn> {
-    const type = must(this.#options.types.get(name), 'only nodes with the job type plan its jobs');
+    const type = must(this.#loaded.get(name), 'only nodes with the job type plan its jobs');
     if (this.#stopped !== null) throw new PolarisError('STOPPING');
     const host = this.#hostFor({ job, name, memoryMb }, type);
     this.#occupy(host);

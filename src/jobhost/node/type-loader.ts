@@ -17,6 +17,7 @@ import type { Dirent } from 'node:fs';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join, relative, resolve, sep } from 'node:path';
 import { z } from 'zod';
+import { must } from '../../base/assert.ts';
 import { tailOf } from '../../base/cut-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { COMMIT_EVERY_MAX, METADATA_BYTES_MAX, NAME_LENGTH_MAX, OFFERS_MAX } from '../../base/limits.ts';
@@ -27,7 +28,7 @@ import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
 import { DELIVERIES } from '../../state/model/job-types.ts';
 import { PARTITIONS_MAX, ROUTING_LENGTH } from '../../state/model/partition-types.ts';
 import type { ThreadReuse } from '../protocol/host-messages.ts';
-import { cpuMsOf } from '../protocol/processes.ts';
+import { cpuMsOf, isRunnable } from '../protocol/processes.ts';
 import { killTree } from '../protocol/started-processes.ts';
 import { loadProblem } from './load-problem.ts';
 import { reuseOf } from './thread-reuse.ts';
@@ -46,7 +47,7 @@ const DESCRIBE_LIMITS_MAX = 6;
  * further answer, the others get processes of their own.
  */
 const DESCRIBE_NEXT_MS = 2_000;
-/** A process that uses a smaller share of a core only waits. */
+/** A process that uses a smaller share of a core, and wants no more, only waits. */
 const BUSY_SHARE_MIN = 0.03;
 /** Folders that are loaded at the same time, so that a few that reach DESCRIBE_MS do not add up. */
 const LOADS_AT_ONCE = 4;
@@ -98,7 +99,11 @@ export type LoadedTypes = ReadonlyMap<string, LoadedType>;
 /** A folder whose job type is disabled. */
 export interface BrokenFolder extends BrokenType {
   readonly path: string;
+  /** Set if loading took too long, which may be due to the machine: loads it again. */
+  readonly retry?: () => Promise<LoadedType | BrokenFolder>;
 }
+
+class LoadTimeout extends Error {}
 
 export interface LoadResult {
   readonly types: LoadedTypes;
@@ -117,6 +122,8 @@ export interface LoadOptions {
   readonly compiledDir: string;
   /** Path of the compiled describe-main.js. Default: next to this file, which must be compiled then. */
   readonly describerEntry?: string;
+  /** Shorter than DESCRIBE_MS in tests. */
+  readonly describeMs?: number;
 }
 
 const NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
@@ -135,12 +142,18 @@ export async function loadTypes(options: LoadOptions): Promise<LoadResult> {
     describerEntry,
     [...modules.values()].flatMap((module) => (module instanceof Error ? [] : [module.path])),
   );
-  const describeUser = async (module: string) => described.get(module) ?? describeInChild(describerEntry, module);
+  const describeAlone = (module: string) => describeInChild(describerEntry, module, options.describeMs);
+  const describeUser = async (module: string) => described.get(module) ?? describeAlone(module);
+  // Compiled again, so that the hash is that of the code which runs.
+  const reload = async (folder: TypeFolder): Promise<LoadedType | BrokenFolder> => {
+    const [module] = (await typeModules([folder], options.compiledDir)).values();
+    return load(folder, must(module, 'each folder has a module'), describeAlone, reload).finally(stopCompiler);
+  };
   const loads = Array.from(
     modules,
     ([folder, module]) =>
       () =>
-        load(folder, module, describeUser),
+        load(folder, module, describeUser, reload),
   );
   const types = new Map(bundled.flatMap((type) => (userNames.has(type.info.name) ? [] : [[type.info.name, type]])));
   const broken: BrokenFolder[] = [];
@@ -194,6 +207,7 @@ async function load(
   folder: TypeFolder,
   found: TypeModule | Error,
   describe: (module: string) => Promise<Description>,
+  reload?: (folder: TypeFolder) => Promise<LoadedType | BrokenFolder>,
 ): Promise<LoadedType | BrokenFolder> {
   const { name, path, entry } = folder;
   if (!NAME_PATTERN.test(name) || name.length > NAME_LENGTH_MAX) {
@@ -210,7 +224,13 @@ async function load(
     // No bundled module keeps anything between tasks.
     return { info, kind, module, reuse: source === null ? 'module' : reuseOf(source) };
   } catch (thrown) {
-    return { name, path, reason: await loadProblem(path, entry, thrown) };
+    const mayRetry = thrown instanceof LoadTimeout && reload !== undefined;
+    return {
+      name,
+      path,
+      reason: await loadProblem(path, entry, thrown),
+      ...(mayRetry && { retry: () => reload(folder) }),
+    };
   }
 }
 
@@ -268,9 +288,11 @@ async function runDescriber(
     };
     const watch = () =>
       whenStuck(child.pid ?? 0, limitMs, (afterMs) => {
-        reject(new Error(`it was not loaded after ${Math.ceil(afterMs / 1_000)} s`));
+        reject(new LoadTimeout(`it was not loaded after ${Math.ceil(afterMs / 1_000)} s`));
         end();
       });
+    // A module that loops would outlive a node that stops.
+    process.once('exit', end);
     let timer = watch();
     let left = modules.length;
     let errorOutput = '';
@@ -291,6 +313,7 @@ async function runDescriber(
     });
     child.once('error', reject);
     child.once('close', (code, signal) => {
+      process.off('exit', end);
       clearInterval(timer);
       reject(new Error(`loading it ended its process (${signal ?? `exit ${code}`}) ${errorOutput.trim()}`.trim()));
     });
@@ -308,7 +331,7 @@ function whenStuck(pid: number, limitMs: number, stuck: (afterMs: number) => voi
     const usedMs = cpuMsOf(pid) - cpuMsBefore - cpuMs;
     cpuMs += usedMs;
     afterMs += checkMs;
-    waitedMs = usedMs < BUSY_SHARE_MIN * checkMs ? waitedMs + checkMs : 0;
+    waitedMs = usedMs < BUSY_SHARE_MIN * checkMs && !isRunnable(pid) ? waitedMs + checkMs : 0;
     if (cpuMs < limitMs && waitedMs < limitMs && afterMs < DESCRIBE_LIMITS_MAX * limitMs) return;
     clearInterval(timer);
     stuck(afterMs);
