@@ -6,10 +6,12 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { tableFromArrays, tableToIPC } from 'apache-arrow';
 import { afterEach, describe, expect, test, vi } from 'vitest';
+import { must } from '../../src/base/assert.ts';
 import { QUERY_MS_MAX } from '../../src/base/limits.ts';
-import { GIB } from '../../src/base/units.ts';
+import { GIB, MIB } from '../../src/base/units.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { silenceMs } from '../../src/client/transport/upload.ts';
+import { endpointsOf } from '../../src/client/transport/endpoint.ts';
+import { silenceMs, Upload } from '../../src/client/transport/upload.ts';
 import { bytesOf } from '../../src/data/arrow/sources.ts';
 
 const PIECE = new Uint8Array(65_536);
@@ -29,6 +31,10 @@ async function clientOf(
   answer: (request: IncomingMessage, response: ServerResponse) => void,
   options: { readonly timeoutMs?: number } = {},
 ): Promise<PolarisClient> {
+  return new PolarisClient({ urls: [await urlOf(answer)], ...options });
+}
+
+async function urlOf(answer: (request: IncomingMessage, response: ServerResponse) => void): Promise<string> {
   const server = createServer(answer);
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -36,7 +42,7 @@ async function clientOf(
     server.close();
     server.closeAllConnections();
   });
-  return new PolarisClient({ urls: [`http://127.0.0.1:${(server.address() as AddressInfo).port}`], ...options });
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
 function begin(response: ServerResponse, rows = 100): void {
@@ -137,6 +143,33 @@ test('a redirect is not followed, since no node sends one', async () => {
 
 test('a node may need minutes to copy a large upload', () => {
   expect(silenceMs(4_000, 0, 1 * GIB)).toBe(4_000 + 128_000);
+});
+
+describe('a node that is silent after a large upload', () => {
+  const send = async (isAlive: boolean) => {
+    let put: ServerResponse | null = null;
+    let probes = 0;
+    const url = await urlOf((request, response) => {
+      if (request.url !== '/livez') {
+        request.resume();
+        put = response;
+      } else if (isAlive) {
+        response.end('ok');
+        if (++probes === 1) put?.end('{"version":1}');
+      }
+    });
+    const [node] = endpointsOf([url], {});
+    const upload = new Upload(new Uint8Array(2 * MIB), { path: '/v1/datasets/a', headers: {} });
+    return upload.send(must(node, 'a node'), 500);
+  };
+
+  test('is waited for while it answers other requests, as with a slow bucket', async () => {
+    expect(await send(true)).toEqual({ ok: true, value: { version: 1 } });
+  });
+
+  test('is given up if it does not', async () => {
+    expect(await send(false)).toMatchObject({ ok: false, error: { code: 'TIMED_OUT' } });
+  });
 });
 
 test('an answer that becomes a dataset may take as long as its query', async () => {

@@ -17,14 +17,25 @@ export class StallTimer {
     return this.#controller.signal.aborted;
   }
 
-  /** Starts to wait for the other side, for up to `timeoutMs`. */
-  await(timeoutMs: number): void {
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#controller.abort(), Math.ceil(timeoutMs));
+  /**
+   * Starts to wait for the other side, for up to `timeoutMs`.
+   *
+   * @param isWorking asked when that time is over; true extends the wait by as much again
+   */
+  await(timeoutMs: number, isWorking?: () => Promise<boolean>): void {
+    this.pause();
+    const timer = setTimeout(async () => {
+      const waits = isWorking !== undefined && (await isWorking());
+      if (this.#timer !== timer) return;
+      if (waits) timer.refresh();
+      else this.#controller.abort();
+    }, Math.ceil(timeoutMs));
+    this.#timer = timer;
   }
 
   /** Stops waiting: this side is busy. */
   pause(): void {
     clearTimeout(this.#timer);
+    this.#timer = undefined;
   }
 }

@@ -8,15 +8,17 @@ import { text as readText } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { PolarisError } from '../../base/errors.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
-import { MIB } from '../../base/units.ts';
+import { KIB, MIB } from '../../base/units.ts';
 import { whenConnected } from '../../tls/connected.ts';
 import { noAnswer, parseAnswer, problemError, type Tried } from './answers.ts';
 import type { Endpoint } from './endpoint.ts';
-import { openRequest } from './exchange.ts';
+import { ask, openRequest } from './exchange.ts';
 import { StallTimer } from './stall-timer.ts';
 
 /** 8 MiB/s: the slowest rate at which a node may copy the data to others before it responds. */
 const CLIENT_COPY_BYTES_PER_MS = (8 * MIB) / 1_000;
+/** 128 KiB/s: a node that still answers other requests is waited for at this rate, below which it gives up on a bucket itself. */
+const CLIENT_STORE_BYTES_PER_MS = (128 * KIB) / 1_000;
 const KEEP_ALIVE_MS = 10_000;
 
 /** Bytes, a function that returns a new stream for each attempt, or a stream, which can be sent only once. */
@@ -58,7 +60,7 @@ export class Upload {
     try {
       stall.await(tryMs);
       const options = { method, headers, signal: stall.signal };
-      const { status, text } = await request(node, path, options, this.#chunks(stall, tryMs, failed));
+      const { status, text } = await request(node, path, options, this.#chunks(node, stall, tryMs, failed));
       if (status < 300) return { ok: true, value: parseAnswer(text, url) as T };
       return this.#failed(problemError(text, status, url));
     } catch (thrown) {
@@ -81,7 +83,12 @@ export class Upload {
     return this.#source instanceof Uint8Array || typeof this.#source === 'function';
   }
 
-  async *#chunks(stall: StallTimer, tryMs: number, failed: { failure: Failure | null }): AsyncGenerator<Uint8Array> {
+  async *#chunks(
+    node: Endpoint,
+    stall: StallTimer,
+    tryMs: number,
+    failed: { failure: Failure | null },
+  ): AsyncGenerator<Uint8Array> {
     const { answerMs = 0, onProgress } = this.#options;
     const chunks = this.#open();
     let bytes = 0;
@@ -92,7 +99,9 @@ export class Upload {
           failed.failure = { thrown };
           throw thrown;
         });
-        stall.await(silenceMs(tryMs, answerMs, bytes));
+        const waitMs = silenceMs(tryMs, answerMs, bytes);
+        const slowMs = bytes / CLIENT_STORE_BYTES_PER_MS;
+        stall.await(waitMs, slowMs > waitMs ? whileAlive(node, tryMs, slowMs) : undefined);
         if (done === true) return;
         bytes += value.length;
         onProgress?.(bytes);
@@ -114,6 +123,16 @@ export class Upload {
 /** How long the node may be silent: after the last chunk it syncs and copies all data before it responds. */
 export function silenceMs(tryMs: number, answerMs: number, bytes: number): number {
   return tryMs + answerMs + bytes / CLIENT_COPY_BYTES_PER_MS;
+}
+
+/** A node is as silent while it stores an upload in a slow bucket as when it is paused. Only the former answers a second request. */
+function whileAlive(node: Endpoint, tryMs: number, forMs: number): () => Promise<boolean> {
+  const deadline = performance.now() + forMs;
+  return async () => {
+    if (performance.now() > deadline) return false;
+    const tried = await ask(node, { method: 'GET', path: '/livez' }, { timeoutMs: tryMs });
+    return tried.ok && tried.value.status === 200;
+  };
 }
 
 /** A node may need minutes to copy a large upload. TCP keep-alive detects a lost one. */

@@ -152,6 +152,8 @@ export async function commitDataset(
 ): Promise<DatasetJson> {
   let { stamp } = commit;
   for (let tries = 1; ; tries++) {
+    // A client or proxy that gave up on a slow put sends it again, and may have replaced the dataset since.
+    if (request.raw.socket.destroyed) throw new PolarisError('BAD_REQUEST', 'the connection closed during the request');
     try {
       return await commitAtLeader(context, request, name, { ...commit, stamp });
     } catch (thrown) {

@@ -20,8 +20,8 @@ LOOK_SECONDS = 0.25
 """Poll interval of `watch` and `wait`."""
 PLAN_SECONDS = 30.0
 """Added to the timeout of a submit while the Master of the job type plans the range."""
-BYTES_PER_SECOND = 1 << 20
-"""Slowest upload that the timeout of `store` allows for."""
+BYTES_PER_SECOND = 128 << 10
+"""Slowest upload that the timeout of `store` allows for: below it, a node gives up on its bucket."""
 SPEEDS = ("ratePerSecond", "etaSeconds", "etaLowSeconds", "etaHighSeconds")
 BATCH_JOBS, BATCH_BYTES = 100, 504 << 10
 """Of one request: a node accepts so many jobs, and bodies of 512 KiB with the defaults that are added."""
