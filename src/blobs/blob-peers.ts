@@ -30,6 +30,9 @@ export const UPLOAD_SOCKETS_MAX = 64;
 /** Longest response that is buffered in memory. The digests of a blob of BLOB_BYTES_MAX take 2 MiB. */
 export const BLOB_ANSWER_BYTES_MAX = 4 * MIB;
 
+/** Blobs that one request asks about: 270 KB of JSON. */
+export const HASHES_PER_QUESTION_MAX = 4_096;
+
 export const CLUSTER_HEADER = 'polaris-cluster';
 export const STAMP_HEADER = 'polaris-stamp';
 export const BYTES_HEADER = 'polaris-bytes';
@@ -64,6 +67,8 @@ export interface BlobPeers {
   condemn(leader: Address, hashes: readonly BlobHash[]): Promise<void>;
   /** Number of referenced blobs of which the peer has no copy yet. */
   lacking(peer: Address): Promise<number>;
+  /** Those of the blobs of which the peer has no copy; with `fetches`, after it has tried to get them. Older builds answer NOT_FOUND. */
+  lackingOf(peer: Address, hashes: readonly BlobHash[], fetches: boolean): Promise<readonly BlobHash[]>;
   close(): void;
 }
 
@@ -72,9 +77,15 @@ interface PeerRequest {
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: AsyncIterable<Uint8Array> | Uint8Array;
+  readonly idleMs?: number;
 }
 
-export function createBlobPeers(findClusterId: () => ClusterId | null, tls: PeerTls | null = null): BlobPeers {
+/** @param uploadIdleMs how long a peer may be silent while it stores an upload */
+export function createBlobPeers(
+  findClusterId: () => ClusterId | null,
+  tls: PeerTls | null = null,
+  uploadIdleMs = BLOB_IDLE_TIMEOUT_MS,
+): BlobPeers {
   // It never changes, and to find it takes as long as the rest of a small request.
   let known: ClusterId | null = null;
   const clusterId = (): ClusterId | null => {
@@ -90,7 +101,10 @@ export function createBlobPeers(findClusterId: () => ClusterId | null, tls: Peer
     sendToPeer({ agent: through, clusterId: clusterId(), tls }, peer, question);
   const post = async (peer: Address, path: string, body: AsyncIterable<Uint8Array>): Promise<StoredBlob> => {
     const headers = { 'content-type': 'application/octet-stream' };
-    const kept = await jsonOf(peer, await send(peer, { method: 'POST', path, headers, body }, uploads));
+    const kept = await jsonOf(
+      peer,
+      await send(peer, { method: 'POST', path, headers, body, idleMs: uploadIdleMs }, uploads),
+    );
     return { hash: hashIn(kept), bytes: numberOf(kept, 'bytes'), stamp: numberOf(kept, 'stamp') };
   };
   return {
@@ -137,6 +151,13 @@ export function createBlobPeers(findClusterId: () => ClusterId | null, tls: Peer
     async lacking(peer) {
       return numberOf(await jsonOf(peer, await send(peer, { method: 'GET', path: '/data/standing' })), 'lacking');
     },
+    async lackingOf(peer, hashes, fetches) {
+      const body = Buffer.from(JSON.stringify({ hashes, fetches }));
+      const headers = { 'content-type': 'application/json' };
+      const lacking = await jsonOf(peer, await send(peer, { method: 'POST', path: '/data/lacking', headers, body }));
+      if (Array.isArray(lacking)) return lacking.map((hash) => hashIn({ hash }));
+      throw new PolarisError('BAD_FRAME', "a peer's answer is not a list of hashes");
+    },
     close: () => {
       for (const each of [agent, uploads, packs]) each.destroy();
     },
@@ -161,7 +182,7 @@ interface Sender {
 async function sendToPeer(
   { agent, clusterId, tls }: Sender,
   peer: Address,
-  { method, path, headers = {}, body }: PeerRequest,
+  { method, path, headers = {}, body, idleMs = BLOB_IDLE_TIMEOUT_MS }: PeerRequest,
 ): Promise<IncomingMessage> {
   const target = splitAddress(peer);
   if (target === null) throw failed(peer, 'not an address');
@@ -169,7 +190,7 @@ async function sendToPeer(
   const isWhole = body === undefined ? method !== 'GET' && method !== 'HEAD' : body instanceof Uint8Array;
   const length = isWhole ? { 'content-length': String(body instanceof Uint8Array ? body.length : 0) } : {};
   const request = sendRequest({ ...target, agent, method, path, headers: { ...headers, ...own, ...length } });
-  request.setTimeout(BLOB_IDLE_TIMEOUT_MS, () => request.destroy(new Error(`no data for ${BLOB_IDLE_TIMEOUT_MS} ms`)));
+  request.setTimeout(idleMs, () => request.destroy(new Error(`no data for ${idleMs} ms`)));
   const answered = answerTo(request);
   // The peer may refuse a body before it is complete, so the response is awaited while the body is sent.
   answered.catch(() => {});

@@ -29,6 +29,7 @@ import type { Outcome } from '../state/model/commands.ts';
 import { type Dataset, expiresAt } from '../state/model/dataset-registry.ts';
 import type { BlobPeers } from './blob-peers.ts';
 import { readLocalState } from './local-state.ts';
+import { lackingHere, removalBlocker } from './removal-check.ts';
 import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
 import type { BlobEntry, BlobStore } from './store/blob-store.ts';
 
@@ -67,7 +68,7 @@ export interface BlobReconcilerOptions {
   readonly api: Pick<NodeApi, 'id' | 'status' | 'read' | 'leads' | 'leaderAddress' | 'changeData' | 'time'>;
   readonly store: BlobStore;
   readonly blobStore: Pick<ReplicatedBlobStore, 'pull' | 'isBeingStored' | 'isRetained'>;
-  readonly peers: Pick<BlobPeers, 'condemn' | 'lacking'>;
+  readonly peers: Pick<BlobPeers, 'condemn' | 'lacking' | 'lackingOf'>;
   /** Without the time in which the machine is suspended: until then, an upload has no time to be named. */
   readonly clock: Pick<Clock, 'now'>;
   readonly log: Logger;
@@ -150,26 +151,14 @@ export class BlobReconciler {
     return lacking;
   }
 
-  /**
-   * Why removing this member now would risk data, or null. A majority of the remaining voters must have all blobs that
-   * the state refers to.
-   */
+  /** Those of the blobs that have no copy here; with `fetches`, after a short attempt to get them. */
+  lackingOf(hashes: readonly BlobHash[], fetches: boolean): Promise<BlobHash[]> {
+    return lackingHere(this.#options.store, hashes, fetches ? this.#options.blobStore : null);
+  }
+
+  /** Why removing this member now would risk data, or null. A shared place loses no copy with a member. */
   async removalBlocker(leaving: NodeId): Promise<string | null> {
-    const { api, peers } = this.#options;
-    const heldBlobs = await readLocalState(api, (table) => [...table.heldBlobs()].length);
-    const { members } = api.status();
-    const isLearner = members.some(({ id, role }) => id === leaving && role === 'learner');
-    if (heldBlobs === 0 || isLearner) return null;
-    const left = members.filter(({ id, role }) => id !== leaving && role !== 'learner');
-    const lacking = await Promise.all(
-      left.map(async ({ id, address }) => {
-        if (id === api.id) return (await this.lacking()).length;
-        return peers.lacking(address).catch(() => heldBlobs);
-      }),
-    );
-    const complete = lacking.filter((count) => count === 0).length;
-    if (complete >= Math.floor(left.length / 2) + 1) return null;
-    return `${complete} of the ${left.length} remaining voters have all ${heldBlobs} blobs; the others are still fetching them`;
+    return this.#options.isShared ? null : removalBlocker(this.#options, leaving);
   }
 
   /** @throws PolarisError NO_LEADER before the cluster is formed, and errors of the store. */

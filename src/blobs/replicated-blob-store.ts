@@ -230,10 +230,11 @@ export class ReplicatedBlobStore {
     return this.#readerCounts.has(hash);
   }
 
-  /** Fetches a copy from another node and stores it here. */
-  async pull(hash: BlobHash): Promise<void> {
+  /** Fetches a copy from another node and stores it here, unless it is larger than `bytesMax`. */
+  async pull(hash: BlobHash, bytesMax = Number.POSITIVE_INFINITY): Promise<void> {
     const { store, api } = this.#options;
     const { bytes } = await this.#findHolder(hash);
+    if (bytes > bytesMax) return;
     const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
     const small = await this.#fetchIfSmall(hash, bytes);
     const source = small === null ? this.#readRemote(hash, bytes, { start: 0, end: bytes }) : sourceOf(small);

@@ -14,6 +14,7 @@
 import type { BlobHash } from '../../src/base/handle.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { LogIndex, NodeId } from '../../src/base/types.ts';
+import { belowMajority } from '../../src/blobs/removal-rule.ts';
 import type { StateView } from '../../src/state/model/views.ts';
 import type { SimNode, World } from './world.ts';
 
@@ -70,9 +71,15 @@ export class SimBlobStores {
   /** Whether a node has a copy, or can reach a node that has one. */
   isReadable(id: NodeId, hash: BlobHash): boolean {
     if (this.#stamps(id).has(hash) || this.#holders(id, hash).length > 0) return true;
-    // A real member is removed only when others have its blobs. Here it is removed at any time.
+    // A real member is removed only when others have its blobs. Here the removal is forced otherwise.
     const { membership } = this.#options.world.auditor;
     return [...this.#blobStores].some(([other, stamps]) => membership.wasRemoved(other) && stamps.has(hash));
+  }
+
+  /** The rule of a removal (src/blobs/removal-rule.ts), on the copies as they are now. */
+  allowsRemoval(hashes: readonly BlobHash[], remaining: readonly NodeId[]): boolean {
+    const holdings = remaining.map((id) => this.#stamps(id));
+    return belowMajority(hashes, holdings).length === 0;
   }
 
   wipe(id: NodeId): void {

@@ -10,7 +10,9 @@ import type { Prng } from '../../src/base/prng.ts';
 import type { NodeId } from '../../src/base/types.ts';
 import type { NodeConfig } from '../../src/daemon/interfaces/env.ts';
 import type { MemberRequest, Result } from '../../src/daemon/interfaces/node-api.ts';
+import type { Node } from '../../src/daemon/node.ts';
 import { drawHost } from './plan.ts';
+import { expectThat } from './violation.ts';
 import type { SimNode, World } from './world.ts';
 
 export type ChurnKind = 'join' | 'remove' | 'removeLeader' | 'replace' | 'transfer';
@@ -151,6 +153,26 @@ export class Churn {
     return ids[this.#options.prng.integer(0, Math.max(1, ids.length))] ?? null;
   }
 
+  /**
+   * Null if the leader would refuse the removal with BLOBS_MOVING: the operator forces it. Otherwise the check for when it is done:
+   * no blob that the state still refers to has left with the member.
+   */
+  #countCopies({ replica }: Node, leaving: NodeId): (() => void) | null {
+    const { blobStores, auditor, faultBudget, trace } = this.#options.world;
+    const { table } = must(replica, 'a leader has a replica');
+    const remaining = [...auditor.membership.voters].filter((id) => id !== leaving);
+    const hashes = [...table.heldBlobs()];
+    const isAllowed = blobStores.allowsRemoval(hashes, remaining);
+    trace.count(`churn: a removal ${isAllowed ? 'has enough copies' : 'is forced'}`);
+    if (!isAllowed) return null;
+    return () => {
+      for (const hash of hashes.filter((each) => table.isHeld(each))) {
+        const isKept = remaining.some((id) => blobStores.has(id, hash) || faultBudget.isLost(id));
+        expectThat(isKept, () => `blob ${hash} has no copy left after the removal of ${leaving}`);
+      }
+    };
+  }
+
   /** `done` gets 'ok' or the code of the error; it is not called when the leader crashes first. */
   #ask(request: MemberRequest, done: (code: string) => void): void {
     const { world } = this.#options;
@@ -160,7 +182,9 @@ export class Churn {
     world.trace.note(world.now, leader.id, () => `asked to ${JSON.stringify(request)}`);
     const audited = world.audit.request();
     if (request.kind === 'remove') world.audit.removes(request.id, audited);
+    const checkCopies = request.kind === 'remove' ? this.#countCopies(leader, request.id) : null;
     const answer = (result: Result<void>): void => {
+      if (result.ok) checkCopies?.();
       if (request.kind === 'remove' && result.ok) world.audit.removed(request.id);
       done(result.ok ? 'ok' : result.error.code);
     };

@@ -37,6 +37,9 @@ import { s3Account } from './s3-account.ts';
 const BYTES_PER_MIB = 1024 * 1024;
 const ENGINE_ENTRY = builtPath('src/query/engine-main.js');
 
+/** A voter that stores the upload of a worker-role node is silent while the bucket takes its last two parts, each within 1 min. */
+const BUCKET_IDLE_MS = 120_000;
+
 /** The data of a node, whatever its role. */
 export interface NodeData extends DataPlane {
   readonly queries: QueryService;
@@ -59,7 +62,7 @@ export interface NodeDataOptions {
 
 export function createNodeData({ config, log, api, tls, store: unchecked, disk }: NodeDataOptions): NodeData {
   const { dataDir } = config;
-  const peers = createBlobPeers(() => api.status().id, tls);
+  const peers = createBlobPeers(() => api.status().id, tls, config.blobs.kind === 's3' ? BUCKET_IDLE_MS : undefined);
   const cache = new PieceCache({ bytesMax: config.cacheMb * BYTES_PER_MIB });
   const isWorker = config.role === 'worker';
   const place = config.blobs.kind;

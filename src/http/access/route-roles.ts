@@ -121,6 +121,7 @@ export const NEEDS: { readonly [route: string]: Need } = {
   'POST /data/condemn': 'node',
   'POST /data/rows': 'node',
   'GET /data/standing': 'node',
+  'POST /data/lacking': 'node',
   'GET /data/output/:job': 'node',
   'POST /data/output/known': 'node',
 };

@@ -10,7 +10,7 @@ import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import { type BlobHash, isBlobHash } from '../../base/handle.ts';
 import { BLOB_BYTES_MAX, CONDEMNED_PER_ENTRY_MAX } from '../../base/limits.ts';
-import { BYTES_HEADER, STAMP_HEADER } from '../../blobs/blob-peers.ts';
+import { BYTES_HEADER, HASHES_PER_QUESTION_MAX, STAMP_HEADER } from '../../blobs/blob-peers.ts';
 import { readLocalState } from '../../blobs/local-state.ts';
 import { eachOf } from '../../blobs/small/head.ts';
 import { decodePack, PACK_BYTES_MAX, type SmallBlob } from '../../blobs/small/pack.ts';
@@ -35,12 +35,9 @@ const rangeSchema = z.strictObject({
   end: z.coerce.number().int().min(0).max(BLOB_BYTES_MAX).optional(),
 });
 const keepSchema = z.strictObject({ max: z.coerce.number().int().min(0).max(BLOB_BYTES_MAX).optional() });
-const condemnSchema = z.strictObject({
-  hashes: z
-    .array(z.string().refine(isBlobHash, 'must be 64 lower-case hex digits'))
-    .min(1)
-    .max(CONDEMNED_PER_ENTRY_MAX),
-});
+const hashesSchema = z.array(z.string().refine(isBlobHash, 'must be 64 lower-case hex digits')).min(1);
+const condemnSchema = z.strictObject({ hashes: hashesSchema.max(CONDEMNED_PER_ENTRY_MAX) });
+const lackingSchema = z.strictObject({ hashes: hashesSchema.max(HASHES_PER_QUESTION_MAX), fetches: z.boolean() });
 
 export function blobRoutes(context: CopiesContext): readonly HttpRoute[] {
   const route = (method: HttpRoute['method'], url: string, handle: Handle, streams = false): HttpRoute => ({
@@ -62,6 +59,7 @@ export function blobRoutes(context: CopiesContext): readonly HttpRoute[] {
     route('POST', `${ONE}/stamp`, restamp),
     route('POST', '/data/condemn', condemn),
     route('GET', '/data/standing', standing),
+    route('POST', '/data/lacking', lacking),
   ];
 }
 
@@ -144,6 +142,11 @@ async function condemn({ api }: CopiesContext, request: FastifyRequest, reply: F
 
 async function standing({ data }: CopiesContext, _request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   return reply.send({ lacking: (await data.copies.reconciler.lacking()).length });
+}
+
+async function lacking({ data }: CopiesContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+  const { hashes, fetches } = parse(lackingSchema, request.body, 'the body');
+  return reply.send(await data.copies.reconciler.lackingOf(hashes, fetches));
 }
 
 function hashOf(request: FastifyRequest): BlobHash {

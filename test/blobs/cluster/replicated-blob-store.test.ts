@@ -1,6 +1,7 @@
 /**
  * Blobs on several nodes: replication, reads from other nodes, repair and garbage collection.
  */
+import { once } from 'node:events';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { must } from '../../../src/base/assert.ts';
 import { PolarisError } from '../../../src/base/errors.ts';
@@ -393,30 +394,97 @@ test('isStamped checks all reachable copies, and fails when only an unreachable 
 });
 
 describe('removing a member', () => {
-  test('is refused until a majority of the remaining voters have all blobs', async () => {
-    const cluster = await open(3);
-    const leader = cluster.node(0).reconciler;
-    expect(await leader.removalBlocker('n3')).toBeNull();
-    const { hash } = await storeOn(cluster.node(0));
-    name(cluster, 'a', hash);
-    const [, other = 0] = await cluster.holders(hash);
-    const without = cluster.node(3 - other);
-    // Only one of the two remaining voters has a copy, which is not a majority.
-    expect(await leader.removalBlocker(cluster.node(other).id)).toMatch(/^1 of the 2 remaining voters/);
-    expect(await leader.removalBlocker(without.id)).toBeNull();
-    const { address } = cluster.node(0);
-    const remove = (query: string) =>
-      fetch(`http://${address}/v1/cluster/members/${cluster.node(other).id}${query}`, { method: 'DELETE' });
-    const refused = await remove('');
-    expect([refused.status, await refused.json()]).toMatchObject([503, { code: 'BLOBS_MOVING' }]);
-    expect(cluster.node(0).memberRequests).toEqual([]);
-    await without.reconciler.round();
-    expect((await remove('')).status).toBe(200);
-    await without.down();
-    expect((await remove('')).status).toBe(503);
-    expect((await remove('?force=true')).status).toBe(200);
-    expect(cluster.node(0).memberRequests).toHaveLength(2);
+  const remove = (cluster: DataCluster, id: string, query = '') =>
+    fetch(`http://${cluster.node(0).address}/v1/cluster/members/${id}${query}`, { method: 'DELETE' });
+
+  /** Stores a small blob through this node, and names it. */
+  async function write(cluster: DataCluster, through: number, seed: number): Promise<string> {
+    const { hash } = await storeOn(cluster.node(through), content(seed, 100));
+    name(cluster, `d${seed}`, hash);
+    return hash;
+  }
+
+  /** A blob is written through this node before each question of the leader. */
+  function writeMeanwhile(cluster: DataCluster, through: number): string[] {
+    const { peers } = cluster.node(0);
+    const ask = peers.lackingOf;
+    const written: string[] = [];
+    let seed = 100;
+    peers.lackingOf = async (...question) => {
+      written.push(await write(cluster, through, seed++));
+      return ask(...question);
+    };
+    return written;
+  }
+
+  test.each([3, 4, 5])('of %i succeeds beside writes, and leaves earlier blobs on a majority', async (voters) => {
+    const cluster = await open(voters);
+    const leaving = voters - 1;
+    const copiesOf = async (hash: string) => (await cluster.holders(hash)).filter((at) => at !== leaving).length;
+    const earlier = await Promise.all(cluster.nodes.map((_, at) => write(cluster, at, at)));
+    const later = writeMeanwhile(cluster, leaving);
+    expect((await remove(cluster, `n${voters}`)).status).toBe(200);
+    for (const hash of earlier) expect(await copiesOf(hash)).toBeGreaterThan((voters - 1) / 2);
+    for (const hash of later) expect(await copiesOf(hash)).toBeGreaterThanOrEqual((voters - 1) / 2);
   });
+
+  test('is refused while it takes blobs of which it has the only copy', async () => {
+    const cluster = await open(3, 1);
+    await write(cluster, 0, 1);
+    writeMeanwhile(cluster, 2);
+    expect(await cluster.node(0).reconciler.removalBlocker('n3')).toMatch(/blobs have too few copies/);
+  });
+
+  test('is refused while the copies of a voter cannot be counted, unless it is forced or was done before', async () => {
+    const cluster = await open(3);
+    await write(cluster, 0, 1);
+    await cluster.node(1).down();
+    const refused = await remove(cluster, 'n3');
+    const detail = '1 of 1 blobs have too few copies on the 2 remaining voters; no answer from n2';
+    expect([refused.status, await refused.json()]).toMatchObject([503, { code: 'BLOBS_MOVING', detail }]);
+    expect(cluster.node(0).memberRequests).toEqual([]);
+    expect((await remove(cluster, 'n3', '?force=true')).status).toBe(200);
+    expect((await remove(cluster, 'gone')).status).toBe(200);
+  });
+
+  test('is refused if another voter left while the copies were counted', async () => {
+    const cluster = await open(4);
+    await write(cluster, 0, 1);
+    const blocker = cluster.node(0).reconciler.removalBlocker('n3');
+    const left = cluster.nodes.splice(3);
+    expect(await blocker).toMatch(/the voters have changed/);
+    cluster.nodes.push(...left);
+  });
+
+  test('counts on voters of an older build only once they have all blobs', async () => {
+    const cluster = await open(3);
+    const { peers, reconciler } = cluster.node(0);
+    peers.lackingOf = () => Promise.reject(new PolarisError('NOT_FOUND'));
+    const [, other = 0] = await cluster.holders(await write(cluster, 0, 1));
+    expect(await reconciler.removalBlocker(cluster.node(other).id)).toMatch(/^1 of 1 blobs/);
+    await cluster.node(3 - other).reconciler.round();
+    expect(await reconciler.removalBlocker(cluster.node(other).id)).toBeNull();
+  });
+});
+
+test('a put whose client has given up is not committed, so its repetition is the only one', async () => {
+  const cluster = await open(1);
+  const { address, blobStore, app } = cluster.node(0);
+  const put = (signal: AbortSignal | null) =>
+    fetch(`http://${address}/v1/datasets/a`, { method: 'PUT', body: 'a line', signal });
+  const patience = new AbortController();
+  const arrived = once(must(app, 'the node is up').server, 'request');
+  const store = blobStore.store.bind(blobStore);
+  const slow = vi.spyOn(blobStore, 'store').mockImplementationOnce(async (...args) => {
+    const stored = await store(...args);
+    patience.abort();
+    await once((await arrived)[1], 'close');
+    return stored;
+  });
+  await expect(put(patience.signal)).rejects.toThrow();
+  await slow.mock.results[0]?.value;
+  expect(await (await put(null)).json()).toMatchObject({ version: cluster.pen.table.appliedIndex });
+  expect(cluster.pen.table.appliedIndex).toBe(1);
 });
 
 test('disk usage stays bounded while datasets are replaced', async () => {
