@@ -44,11 +44,11 @@ function decoderOf(charset: string): InstanceType<typeof TextDecoder> {
 /** Characters of an answer that become part of an error. */
 const EXCERPT_CHARACTERS = 200;
 
-/** The beginning of an answer on one line, for errors. */
-export function excerptOf(answer: Pick<Answer, 'headers' | 'body'>): string {
+/** The beginning of an answer on one line, for errors. `mask` comes first: it would not find a secret that is cut. */
+export function excerptOf(answer: Pick<Answer, 'headers' | 'body'>, mask: (text: string) => string): string {
   let text: string;
   try {
-    text = answerText(answer);
+    text = mask(answerText(answer));
   } catch {
     return '';
   }

@@ -14,6 +14,7 @@ import { askedWaitMs } from '../../src/base/retry-after.ts';
 import {
   ANSWER_BYTES_MAX,
   type Answer,
+  type ExchangeOptions,
   exchange,
   NoAnswer,
   type Outgoing,
@@ -69,6 +70,8 @@ export class ServiceBusy extends Error {
 export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'timeoutMs' | 'keepAlive' | 'signal'> {
   readonly metadata: Pick<HttpMetadata, 'status' | 'timeoutMs' | 'result' | 'expect'>;
   readonly delivery: Delivery;
+  /** Sends a request of a call with its secrets. Absent: requests are sent as they are. */
+  readonly credentials?: { exchange(call: Call, outgoing: Outgoing, options: ExchangeOptions): Promise<Answer> };
   /** Hides secrets in a text. */
   readonly mask: (text: string) => string;
   readonly log: (line: string) => void;
@@ -163,7 +166,7 @@ export class Caller {
       return await this.#follow(call, hop, signal);
     } catch (thrown) {
       const { host } = hop.outgoing.url;
-      if (thrown instanceof CallFailed) return { kind: 'fail', why: thrown.message };
+      if (thrown instanceof CallFailed) return { kind: 'fail', why: this.#options.mask(thrown.message) };
       // Another worker may allow the address.
       if (thrown instanceof RefusedAddress) return { kind: 'fail-attempt', why: `${host}: ${thrown.message}` };
       if (!(thrown instanceof NoAnswer)) throw thrown;
@@ -174,12 +177,12 @@ export class Caller {
 
   /** Moves `hop` along the redirects. @throws CallFailed for a redirect that would change the request */
   async #follow(call: Call, hop: Hop, signal: AbortSignal): Promise<Outcome> {
-    const { environment, addresses, metadata } = this.#options;
+    const { environment, addresses, metadata, credentials } = this.#options;
     const { timeoutMs = TIMEOUT_MS_DEFAULT } = metadata;
     const options = { environment, addresses, timeoutMs, keepAlive: this.#isRepeatable, signal };
     for (;;) {
       const { outgoing } = hop;
-      const answer = await exchange(outgoing, options);
+      const answer = await (credentials?.exchange(call, outgoing, options) ?? exchange(outgoing, options));
       const { status, headers } = answer;
       const { host } = outgoing.url;
       const next = chosenAction(status, metadata.status) === undefined ? redirected(call, outgoing, answer) : null;
@@ -211,7 +214,7 @@ export class Caller {
     if (action === 'done' && complaint === null) return { kind: 'done', answer };
     const head =
       `${host} answered ${status} ${statusText}`.trimEnd() + (complaint === null ? '' : `, but ${complaint}`);
-    const why = mask([head, excerptOf(answer)].filter((part) => part !== '').join(': '));
+    const why = mask([head, excerptOf(answer, mask)].filter((part) => part !== '').join(': '));
     if (chosenAction(status, metadata.status) === 'fail') return { kind: 'fail', why };
     const waitMs = askedWaitMs(status, headers, Date.now());
     const secret = status === 401 && action === 'fail' && hasSecrets ? unauthorized?.() : undefined;

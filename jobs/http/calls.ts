@@ -1,13 +1,16 @@
 /**
  * From metadata to requests: one for each point, or for each chunk.
  */
+
 import { PolarisError } from '../../src/base/errors.ts';
 import type { Json, Range } from '../../src/base/types.ts';
 import type { Outgoing } from '../../src/outbound/exchange.ts';
 import { ENCODINGS } from './answer-text.ts';
 import { defaultType, fillBody } from './bodies.ts';
 import { checkBraces } from './braces.ts';
+import { MASKED } from './mask.ts';
 import type { HttpMetadata } from './metadata.ts';
+import type { Place } from './rules-file.ts';
 import {
   BadRequest,
   fillText,
@@ -33,7 +36,7 @@ export interface Call extends Range, Outgoing {
 }
 
 /** The value of a secret for an origin, or what stands for it. */
-export type SecretSource = (name: string, origin: string) => string;
+export type SecretSource = (name: string, origin: string, place: Place) => string;
 
 export interface CallContext {
   readonly job: string;
@@ -48,6 +51,8 @@ const CONTROL = /[\u0000-\u0008\u000a-\u001f\u007f]/;
 export class CallPlan {
   /** About texts in braces that may be meant as placeholders. */
   readonly warnings: readonly string[];
+  /** Names of the secrets that each request needs. */
+  readonly secrets: readonly string[];
   readonly #metadata: HttpMetadata;
   readonly #context: CallContext;
   readonly #url: Template;
@@ -60,15 +65,16 @@ export class CallPlan {
     this.#url = parseTemplate(metadata.url);
     const headers = Object.entries(metadata.headers ?? {});
     this.#headers = headers.map(([name, value]) => [name.toLowerCase(), parseTemplate(value)]);
-    for (const placeholder of placeholdersIn([metadata.url, metadata.body ?? null])) this.#check(placeholder, false);
-    for (const placeholder of placeholdersIn(headers.map(([, value]) => value))) this.#check(placeholder, true);
+    const placeholders = placeholdersIn([metadata.url, metadata.body ?? null, headers.map(([, value]) => value)]);
+    for (const placeholder of placeholders) this.#check(placeholder);
+    this.secrets = [...new Set(placeholders.flatMap((one) => (one.kind === 'secret' ? [one.name] : [])))];
     const [brace] = /\{[^{}]*\}/.exec(this.#url.filter((part) => typeof part === 'string').join('')) ?? [];
     if (brace !== undefined) throw refused(`the URL has ${brace}, which is no placeholder`);
     const result = typeof metadata.result === 'object' ? Object.values(metadata.result) : [];
     for (const placeholder of placeholdersIn(result)) {
       if (placeholder.kind === 'secret')
         throw refused(`${nameOf(placeholder)} cannot stand in "result", which is public`);
-      this.#check(placeholder, false);
+      this.#check(placeholder);
     }
     const templates = { headers: metadata.headers ?? null, body: metadata.body ?? null, result };
     this.warnings = Object.entries(templates).flatMap(([field, value]) =>
@@ -84,18 +90,18 @@ export class CallPlan {
   /** @param rows of these points; empty without an input */
   call({ start, end }: Range, rows: readonly InputRow[], secret: SecretSource): Call {
     const values = this.valuesOf({ start, end }, rows);
-    const url = fillUrl(this.#url, values);
+    // No host name can have the mask, so no secret is part of the origin.
+    const masked = fillUrl(
+      this.#url,
+      withSecrets(values, () => MASKED),
+    );
+    const valuesIn = (place: Place) => withSecrets(values, (name) => secret(name, masked.origin, place));
+    const url = hasSecret(this.#url) ? fillUrl(this.#url, valuesIn('url')) : masked;
     const headers = new Map<string, string>(Object.entries(this.#standardHeaders({ start, end })));
-    const secretHeaders: string[] = [];
-    for (const [name, template] of this.#headers) {
-      const filled = fillText(template, (placeholder) => {
-        if (placeholder.kind !== 'secret') return values(placeholder);
-        secretHeaders.push(name);
-        return JSON.stringify(secret(placeholder.name, url.origin));
-      });
-      headers.set(name, headerText(name, filled));
-    }
-    const body = this.#bodyText(values, headers);
+    for (const [name, template] of this.#headers)
+      headers.set(name, headerText(name, fillText(template, valuesIn('headers'))));
+    const secretHeaders = this.#headers.filter(([, template]) => hasSecret(template)).map(([name]) => name);
+    const body = this.#bodyText(valuesIn('body'), headers);
     const method = this.#metadata.method ?? (body === null ? 'GET' : 'POST');
     return {
       ...{ start, end, method, url, secretHeaders },
@@ -144,16 +150,15 @@ export class CallPlan {
           return `[${rows.map((row) => (column === null ? row.object() : row.value(column))).join(',')}]`;
         }
         default:
-          throw refused('{secret.NAME} can only stand in a header');
+          throw refused('{secret.NAME} can only stand in a request');
       }
     };
   }
 
-  #check(placeholder: Placeholder, isHeader: boolean): void {
+  #check(placeholder: Placeholder): void {
     const { kind } = placeholder;
     const name = nameOf(placeholder);
     const isChunk = this.#metadata.chunk !== undefined;
-    if (kind === 'secret' && !isHeader) throw refused(`${name} can only stand in a header`);
     if (isChunk && (kind === 'point' || kind === 'row')) {
       throw refused(`${name} has no value in a chunk of points: use {start} and {end}, or {rows}`);
     }
@@ -163,6 +168,15 @@ export class CallPlan {
 
 function refused(why: string): PolarisError {
   return new PolarisError('BAD_METADATA', why);
+}
+
+function withSecrets(values: Values, secret: (name: string) => string): Values {
+  return (placeholder) =>
+    placeholder.kind === 'secret' ? JSON.stringify(secret(placeholder.name)) : values(placeholder);
+}
+
+function hasSecret(template: Template): boolean {
+  return template.some((part) => typeof part === 'object' && part.kind === 'secret');
 }
 
 function placeholdersIn(value: Json): readonly Placeholder[] {

@@ -33,7 +33,8 @@ export const CONCURRENCY_MAX = 100;
 export const TIMEOUT_MS_DEFAULT = 30_000;
 
 const PLACEHOLDER = '\\{(point|start|end|job|row\\.[^{}]+)\\}';
-const URL_PATTERN = `^(https?://([^/?#@\\s{}]|${PLACEHOLDER})+([/?#]([^{}]|${PLACEHOLDER})*)?|\\{row\\.[^{}]+\\}([^{}]|${PLACEHOLDER})*)$`;
+const AFTER_HOST = `([^{}]|${PLACEHOLDER}|\\{secret\\.[^{}]+\\})*`;
+const URL_PATTERN = `^(https?://([^/?#@\\s{}]|${PLACEHOLDER})+([/?#]${AFTER_HOST})?|\\{row\\.[^{}]+\\}${AFTER_HOST})$`;
 
 export const METADATA_SCHEMA = {
   type: 'object',
@@ -44,7 +45,7 @@ export const METADATA_SCHEMA = {
       type: 'string',
       pattern: URL_PATTERN,
       description:
-        'an http or https URL without user and password, such as http://crm:8080/customers/{point} or {row.url}; placeholders are {point}, {start}, {end}, {job} and {row.COLUMN}',
+        'an http or https URL without user and password, such as http://crm:8080/customers/{point} or {row.url}; placeholders are {point}, {start}, {end}, {job}, {row.COLUMN}, and after the host {secret.NAME}',
     },
     method: {
       type: 'string',

@@ -1,20 +1,24 @@
 /**
- * The file of the operator: secrets for headers, each with the services that may get it, and addresses that jobs may call
- * although they are refused by default.
- *
- *     {
- *       "secrets": { "crm": { "env": "CRM_TOKEN", "for": ["https://crm.example.com"] } },
- *       "allow": ["169.254.170.2"]
- *     }
+ * The rules of the operator: secrets and client certificates, each with the services that may get it, and addresses that jobs may
+ * call although they are refused by default. rules-file.ts has their form.
  *
  * Metadata is public, and anyone who may submit chooses the URL. So a secret is bound to origins: it never leaves for another
  * scheme, host or port.
  */
 import { readFileSync } from 'node:fs';
 import type { BlockList } from 'node:net';
+import { createSecureContext } from 'node:tls';
 import { errorText } from '../../src/base/errors.ts';
-import { blockList } from '../../src/outbound/addresses.ts';
+import type { ClientTls } from '../../src/outbound/exchange.ts';
 import type { Environment } from '../../src/outbound/proxy.ts';
+import {
+  type CertificateEntry,
+  type OAuthEntry,
+  type Place,
+  parseRulesFile,
+  type RulesFile,
+  type Source,
+} from './rules-file.ts';
 
 /** Names the file, on each worker. */
 export const RULES_VARIABLE = 'POLARIS_HTTP_RULES';
@@ -22,96 +26,112 @@ export const RULES_VARIABLE = 'POLARIS_HTTP_RULES';
 /** The file has a mistake, or does not allow what a job wants. */
 export class RulesError extends Error {}
 
-interface Secret {
-  readonly source: { readonly env: string } | { readonly file: string };
-  readonly origins: readonly string[];
-}
-
-export interface Rules {
-  readonly allowed: BlockList;
-  /** @throws RulesError when there is no such secret, or it is not for this origin */
-  secret(name: string, origin: string): string;
+/** With the value of its secret. */
+export interface OAuthClient extends Omit<OAuthEntry, 'clientSecret'> {
+  readonly clientSecret: string | null;
 }
 
 /** The rules of this worker; none without a file. Read for each task, so a change needs no restart. */
 export function readRules(environment: Environment): Rules {
   const path = environment[RULES_VARIABLE] || null;
-  return path === null ? parseRules('{}', `${RULES_VARIABLE} is not set`, environment) : readFile(path, environment);
-}
-
-function readFile(path: string, environment: Environment): Rules {
-  let text: string;
-  try {
-    text = readFileSync(path, 'utf8');
-  } catch (thrown) {
-    throw new RulesError(`${RULES_VARIABLE}: ${errorText(thrown)}`);
-  }
+  if (path === null) return parseRules('{}', `${RULES_VARIABLE} is not set`, environment);
+  const text = explained(RULES_VARIABLE, () => readFileSync(path, 'utf8'));
   return parseRules(text, path, environment);
 }
 
-/** @param place where the text is from, for errors */
-export function parseRules(text: string, place: string, environment: Environment): Rules {
-  const refuse = (what: string): never => {
-    throw new RulesError(`${place}: ${what}`);
-  };
-  let file: unknown;
+/** @param from where the text is from, for errors */
+export function parseRules(text: string, from: string, environment: Environment): Rules {
+  const file = explained(from, () => parseRulesFile(text));
+  return new Rules(file, from, environment);
+}
+
+export class Rules {
+  readonly allowed: BlockList;
+  readonly #file: RulesFile;
+  readonly #from: string;
+  readonly #environment: Environment;
+  readonly #certificates = new Map<CertificateEntry, ClientTls>();
+
+  constructor(file: RulesFile, from: string, environment: Environment) {
+    this.allowed = file.allowed;
+    this.#file = file;
+    this.#from = from;
+    this.#environment = environment;
+  }
+
+  /**
+   * The value of a secret, or the client that gets it from a token service.
+   * @throws RulesError when there is no such secret, or it is not for this origin or place
+   */
+  secret(name: string, origin: string, place: Place = 'headers'): string | OAuthClient {
+    const entry = this.#file.secrets.get(name);
+    if (entry === undefined) throw this.#error(`there is no secret "${name}" on this worker`);
+    if (!this.isFor(name, origin)) throw this.#error(`the secret "${name}" is not for ${origin}`);
+    if (!entry.places.includes(place)) throw this.#error(`the secret "${name}" is not for the ${place} of a request`);
+    const { source } = entry;
+    return 'oauth' in source ? this.#client(name, source.oauth) : this.#read(source, `the secret "${name}"`);
+  }
+
+  isFor(name: string, origin: string): boolean {
+    return this.#file.secrets.get(name)?.origins.includes(origin) === true;
+  }
+
+  /** Null unless the secret is an access token. @throws RulesError */
+  oauthClient(name: string): OAuthClient | null {
+    const source = this.#file.secrets.get(name)?.source;
+    return source !== undefined && 'oauth' in source ? this.#client(name, source.oauth) : null;
+  }
+
+  /** The client certificate and the CA for an origin; empty without any. @throws RulesError */
+  tls(origin: string): ClientTls {
+    const entry = this.#file.certificates.get(origin);
+    if (entry === undefined) return {};
+    const tls = this.#certificates.get(entry) ?? this.#load(entry);
+    this.#certificates.set(entry, tls);
+    return tls;
+  }
+
+  #client(name: string, entry: OAuthEntry): OAuthClient {
+    const { clientSecret } = entry;
+    return { ...entry, clientSecret: clientSecret && this.#read(clientSecret, `the client secret of "${name}"`) };
+  }
+
+  #load({ name, passphrase: source, ...paths }: CertificateEntry): ClientTls {
+    const what = `the certificate "${name}"`;
+    const passphrase = source === null ? undefined : this.#read(source, `the passphrase of ${what}`);
+    const [cert, key, ca] = [paths.cert, paths.key, paths.ca].map((path) =>
+      path === null ? undefined : explained(`${this.#from}: ${what}`, () => readFileSync(path, 'utf8')),
+    );
+    // Node would take any other text for a list without a CA.
+    if (ca?.includes('CERTIFICATE-----') === false) throw this.#error(`"ca" of ${what} has no certificate as PEM`);
+    const tls = { cert, key, ca, passphrase };
+    const wrong = `${this.#from}: ${what} needs PEM files, its own key, and the passphrase of that key`;
+    explained(wrong, () => createSecureContext(tls));
+    return tls;
+  }
+
+  /** A file's text is without the line end that editors and `echo` write. */
+  #read(source: Source, what: string): string {
+    let value: string | undefined;
+    try {
+      value = 'env' in source ? this.#environment[source.env] : readFileSync(source.file, 'utf8').trim();
+    } catch {
+      // The error has the path, which may be a value that was put into the wrong field.
+    }
+    if (value === undefined || value === '') throw this.#error(`${what} is empty or cannot be read`);
+    return value;
+  }
+
+  #error(what: string): RulesError {
+    return new RulesError(`${this.#from}: ${what}`);
+  }
+}
+
+/** Turns an error into a RulesError that begins with `context`. */
+function explained<T>(context: string, run: () => T): T {
   try {
-    file = JSON.parse(text);
+    return run();
   } catch (thrown) {
-    return refuse(errorText(thrown));
+    throw new RulesError(`${context}: ${errorText(thrown)}`);
   }
-  if (!isRecord(file)) return refuse('it must be a JSON object');
-  const { secrets = {}, allow = [], ...others } = file;
-  const [unknown] = Object.keys(others);
-  if (unknown !== undefined) return refuse(`there is no "${unknown}"; there are "secrets" and "allow"`);
-  if (!isRecord(secrets)) return refuse('"secrets" must be an object');
-  if (!isTexts(allow)) return refuse('"allow" must be a list of addresses');
-  const known = new Map<string, Secret>();
-  for (const [name, value] of Object.entries(secrets)) {
-    known.set(name, secretOf(value) ?? refuse(`secrets.${name} must have "for", a list of origins such as ${EXAMPLE}`));
-  }
-  const secret = (name: string, origin: string): string => {
-    const found = known.get(name);
-    if (found === undefined) return refuse(`there is no secret "${name}" on this worker`);
-    if (!found.origins.includes(origin)) return refuse(`the secret "${name}" is not for ${origin}`);
-    return readSecret(found, environment) ?? refuse(`the secret "${name}" is empty or cannot be read`);
-  };
-  try {
-    return { allowed: blockList(allow), secret };
-  } catch (thrown) {
-    return refuse(errorText(thrown));
-  }
-}
-
-const EXAMPLE = '"https://api.example.com", and either "env" or "file"';
-
-function secretOf(value: unknown): Secret | null {
-  if (!isRecord(value)) return null;
-  const { env, file, for: origins } = value;
-  if (!isTexts(origins) || !origins.every(isOrigin)) return null;
-  const plain = origins.map((origin) => new URL(origin).origin);
-  if (typeof env === 'string' && file === undefined) return { source: { env }, origins: plain };
-  return typeof file === 'string' && env === undefined ? { source: { file }, origins: plain } : null;
-}
-
-function isOrigin(text: string): boolean {
-  return URL.canParse(text) && /^https?:\/\/[^/?#@]+\/?$/.test(text);
-}
-
-/** Without the line end that editors and `echo` write. */
-function readSecret({ source }: Secret, environment: Environment): string | null {
-  if ('env' in source) return environment[source.env] || null;
-  try {
-    return readFileSync(source.file, 'utf8').trim() || null;
-  } catch {
-    return null;
-  }
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-function isTexts(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.every((item) => typeof item === 'string');
 }

@@ -22,6 +22,7 @@ import type { Environment } from '../../src/outbound/proxy.ts';
 import { answerText } from './answer-text.ts';
 import { Caller, CallFailed, isFinalFailure, ServiceBusy } from './caller.ts';
 import { type Call, CallPlan, type InputRow } from './calls.ts';
+import { Credentials } from './credentials.ts';
 import { countRequests, describeCall, REQUESTS_SHOWN } from './describe.ts';
 import { Hosts } from './hosts.ts';
 import type { HttpMetadata } from './metadata.ts';
@@ -73,15 +74,13 @@ class TaskRun {
   readonly #task: TaskContext<HttpMetadata>;
   readonly #plan: CallPlan;
   readonly #caller: Caller;
-  readonly #rules: Rules;
+  readonly #credentials: Credentials;
   readonly #pace: Pace;
   readonly #hosts: Hosts;
   /** Null without an input. */
   readonly #rows: Rows | null;
   /** Rows of the next points, which were read to see their hosts. */
   #rowsAhead: readonly InputRow[] = [];
-  /** Values of the secrets that were sent. */
-  readonly #secrets = new Set<string>();
   readonly #misses: PathMisses = new Map();
 
   static async open(task: TaskContext<HttpMetadata>, environment: Environment): Promise<TaskRun> {
@@ -94,7 +93,8 @@ class TaskRun {
     const { job, metadata, delivery } = task;
     this.#task = task;
     this.#rows = rows;
-    this.#rules = readRules(environment);
+    const rules = readRules(environment);
+    this.#credentials = new Credentials(rules, environment);
     this.#plan = new CallPlan(metadata, { job, headers: headersOf(task) });
     for (const warning of this.#plan.warnings) warnOnce(task, warning);
     this.#pace = new Pace({
@@ -106,8 +106,9 @@ class TaskRun {
     this.#hosts = new Hosts(task);
     this.#caller = new Caller({
       ...{ environment, metadata, delivery },
-      addresses: addressRules(this.#rules, environment),
-      mask: (text) => this.#mask(text),
+      addresses: addressRules(rules, environment),
+      credentials: this.#credentials,
+      mask: (text) => this.#credentials.mask(text),
       log: (line) => task.log(line),
       pace: this.#pace,
       canDefer: this.#hosts.canDefer,
@@ -125,12 +126,23 @@ class TaskRun {
       const size = callsMax * chunk - (((next % chunk) + chunk) % chunk);
       // Other requests were sent again instead. These points come back with the next second's worth.
       if (!isFirst && !this.#pace.allows(Math.min(size, this.#task.end - next))) return;
+      if (next < this.#task.end) await this.#getTokens();
       const { points, held } = await this.#nextPiece(next, size);
       const { done, value: piece } = await this.#task.chunks(points).next();
       if (done === true) return;
       if (held !== null) throw this.#refusal(held, `${new URL(held).host} is held after a refusal`, null, 'held');
       await this.#callAll(piece);
       next = piece.end;
+    }
+  }
+
+  /** Before points are taken: without a token none is begun, so none can fail or become uncertain. */
+  async #getTokens(): Promise<void> {
+    try {
+      await this.#credentials.prepare(this.#plan.secrets, this.#task.signal);
+    } catch (thrown) {
+      this.#task.acknowledge();
+      throw thrown;
     }
   }
 
@@ -173,7 +185,7 @@ class TaskRun {
   }
 
   #unauthorized(): 'expired' | 'unsure' | 'wrong' {
-    if (!JSON.stringify(this.#task.metadata).includes('{secret.')) return 'wrong';
+    if (this.#plan.secrets.length === 0) return 'wrong';
     if (this.#hosts.hasSucceeded) return 'expired';
     // The first success of another task may not have been committed when this one was granted.
     return this.#task.attempts === 0 ? 'unsure' : 'wrong';
@@ -194,10 +206,7 @@ class TaskRun {
       REQUESTS_SHOWN,
     )) {
       const rows = (await this.#rows?.take(range.end - range.start)) ?? [];
-      const call = this.#plan.call(range, rows, (name, origin) => {
-        this.#rules.secret(name, origin);
-        return '***';
-      });
+      const call = this.#credentials.call((secret) => this.#plan.call(range, rows, secret));
       for (const line of describeCall(call)) this.#task.log(line);
     }
     if (count > REQUESTS_SHOWN) this.#task.log('…');
@@ -219,7 +228,7 @@ class TaskRun {
     const ending = new Ending(this.#task.signal);
     const calls = ranges.map(async (range): Promise<{ call: Call; answer: Answer }> => {
       const ownRows = rows.slice(range.start - piece.start, range.end - piece.start);
-      const call = this.#plan.call(range, ownRows, (name, origin) => this.#secret(name, origin));
+      const call = this.#credentials.call((secret) => this.#plan.call(range, ownRows, secret));
       try {
         const answer = await this.#caller.call(call, ending.signal);
         this.#hosts.reached(call.url.origin);
@@ -270,23 +279,10 @@ class TaskRun {
     if (columns === undefined) return;
     const { resultBatch } = await import('./results.ts');
     const rows = done.map(({ call: { start, end }, answer }) => {
-      const text = columns === 'status' ? '' : this.#mask(answerText(answer));
+      const text = columns === 'status' ? '' : this.#credentials.mask(answerText(answer));
       return { start, end, status: answer.status, text, values: valuesOf({ start, end }) };
     });
     await this.#task.emit(resultBatch(rows, { columns, isChunked: chunk !== undefined, misses: this.#misses }));
-  }
-
-  #secret(name: string, origin: string): string {
-    const value = this.#rules.secret(name, origin);
-    this.#secrets.add(value);
-    return value;
-  }
-
-  /** A service may repeat what it got, and errors and results are public. */
-  #mask(text: string): string {
-    let masked = text;
-    for (const secret of this.#secrets) masked = masked.replaceAll(secret, '***');
-    return masked;
   }
 }
 

@@ -58,6 +58,7 @@ export function featuresOf({ name, isBundled }: JobTypeInfo, metadata: JsonObjec
 export function workerProtocolOf(type: JobTypeInfo | undefined, protocol: number, metadata: JsonObject): number | null {
   if (type?.isBundled === true && type.name === 'window-sums' && newInWindows(metadata).length > 0)
     return WINDOW_FIELDS_SINCE;
+  if (type?.isBundled === true && type.name === 'http' && newInHttp(metadata).length > 0) return HTTP_SINCE;
   return type?.isBundled === true && type.name === 'sql' && protocol >= SQL_SINCE ? SQL_SINCE : null;
 }
 
@@ -65,10 +66,13 @@ function newInWindows(metadata: JsonObject): readonly string[] {
   return WINDOW_FIELDS.filter((field) => Object.hasOwn(metadata, field)).map((field) => `metadata.${field}`);
 }
 
-/** An older worker would take the placeholder for a path, and leave its column empty. */
-function newInHttp({ result }: JsonObject): readonly string[] {
+/** An older worker would take the placeholder for a path, and leave its column empty. It refuses a secret outside of headers. */
+function newInHttp({ result, url, body }: JsonObject): readonly string[] {
   const paths = typeof result === 'object' && result !== null ? Object.values(result) : [];
-  return paths.some((path) => String(path).includes('{')) ? ['a placeholder in metadata.result'] : [];
+  return [
+    ...(paths.some((path) => String(path).includes('{')) ? ['a placeholder in metadata.result'] : []),
+    ...(JSON.stringify([url, body]).includes('{secret.') ? ['a secret in metadata.url or metadata.body'] : []),
+  ];
 }
 
 function newInSql(metadata: JsonObject): readonly string[] {

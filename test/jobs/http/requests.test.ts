@@ -54,7 +54,7 @@ describe('a URL', () => {
     ['http://crm/customers/{row.dots}', /a segment of dots/],
     ['http://{row.email}/', /no part of a host name/],
     ['http://crm/{pont}', /\{pont\}, which is no placeholder/],
-    ['http://crm/{secret.key}', /can only stand in a header/],
+    ['http://{secret.key}.crm/', /is "\*\*\*", which is no part of a host name/],
     ['http://crm/{row.mail}', /no column "mail"; there are email, age/],
     ['http://crm/{rows.id}', /needs "chunk"/],
   ])('that a value would change is an error: %s', (template, error) => {
@@ -83,7 +83,7 @@ describe('metadata', () => {
     'ftp://crm/',
     'http://me:secret@crm/',
     'http://crm/{pont}',
-    'http://crm/{secret.key}',
+    'http://{secret.key}.crm/',
     'crm/{point}',
     'http://crm/{{point}}',
   ])('with the URL %s is refused at submit, in words', (url) =>

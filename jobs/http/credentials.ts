@@ -1,0 +1,160 @@
+/**
+ * Credentials: puts secrets, access tokens and client certificates into the requests of a task, at the moment they are sent.
+ *
+ * A call has `***` in place of its secrets. So a dry run or an error can show it, and a request that is sent again has the
+ * values of that moment.
+ *
+ * Invariants: a secret leaves only for an origin that the rules name · every value that has left is masked.
+ */
+import { PolarisError } from '../../src/base/errors.ts';
+import { retryAfterText } from '../../src/base/retry-after.ts';
+import { type Answer, type ExchangeOptions, exchange, NoAnswer, type Outgoing } from '../../src/outbound/exchange.ts';
+import type { Environment } from '../../src/outbound/proxy.ts';
+import { CallFailed } from './caller.ts';
+import type { Call, SecretSource } from './calls.ts';
+import { MASKED, Mask } from './mask.ts';
+import { NoToken, type Token, type TokenCache, tokenCacheOf } from './oauth.ts';
+import { type OAuthClient, type Rules, RulesError } from './rules.ts';
+import type { Place } from './rules-file.ts';
+import { BadRequest } from './template.ts';
+
+/** Makes the request of a call with these secrets. */
+export type BuildCall = (secret: SecretSource) => Call;
+
+interface Secured {
+  readonly build: BuildCall;
+  readonly uses: readonly { readonly name: string; readonly place: Place }[];
+}
+
+interface SentToken {
+  readonly cache: TokenCache;
+  readonly token: Token;
+}
+
+export class Credentials {
+  readonly #rules: Rules;
+  readonly #environment: Environment;
+  readonly #mask = new Mask();
+  /** The calls that have secrets. */
+  readonly #secured = new WeakMap<Call, Secured>();
+
+  constructor(rules: Rules, environment: Environment) {
+    this.#rules = rules;
+    this.#environment = environment;
+  }
+
+  mask(text: string): string {
+    return this.#mask.hide(text);
+  }
+
+  /**
+   * Gets the access tokens among these secrets, before a task begins points. All points need them, so an error holds the whole job.
+   * @throws PolarisError SERVICE_UNAVAILABLE
+   */
+  async prepare(names: readonly string[], signal: AbortSignal): Promise<void> {
+    try {
+      for (const name of names) {
+        const client = this.#rules.oauthClient(name);
+        if (client !== null) await this.#token(client, signal);
+      }
+    } catch (thrown) {
+      // The call reports a mistake in the rules, as that of any secret.
+      if (signal.aborted || thrown instanceof RulesError) return;
+      if (!(thrown instanceof NoToken)) throw thrown;
+      const { waitMs, message } = thrown;
+      throw new PolarisError('SERVICE_UNAVAILABLE', waitMs === null ? message : retryAfterText(waitMs, message));
+    }
+  }
+
+  /** The call with its secrets masked. @throws RulesError when the rules do not allow it, or their files cannot be read */
+  call(build: BuildCall): Call {
+    const uses: Secured['uses'][number][] = [];
+    const call = build((name, origin, place) => {
+      this.#rules.secret(name, origin, place);
+      uses.push({ name, place });
+      return MASKED;
+    });
+    this.#rules.tls(call.url.origin);
+    if (uses.length > 0) this.#secured.set(call, { build, uses });
+    return call;
+  }
+
+  /**
+   * Sends one request of a call: the call itself, or one that it was redirected to. After a 401 to an access token, which had no
+   * effect, it sends the request once more with a new token.
+   *
+   * @throws NoAnswer, also without a token; CallFailed for a redirect that would disclose a secret
+   */
+  async exchange(call: Call, outgoing: Outgoing, given: ExchangeOptions): Promise<Answer> {
+    const isOwn = outgoing.url.origin === call.url.origin;
+    const { ca, ...identity } = this.#rules.tls(outgoing.url.origin);
+    // A service must not use the worker's identity at another one by a redirect.
+    const options = { ...given, tls: { ca, ...(isOwn && identity) } };
+    const secured = this.#secured.get(call);
+    if (secured === undefined) return exchange(outgoing, options);
+    if (!isOwn) this.#checkRedirect(call, outgoing, secured);
+    for (let isRenewed = false; ; isRenewed = true) {
+      const { revealed, tokens } = await this.#reveal(call, secured, options.signal);
+      const request = requestOf(call, outgoing, revealed);
+      const answer = await exchange(request, options);
+      const refused = isOwn ? tokens.filter(({ cache, token }) => cache.answered(token, answer.status)) : [];
+      if (refused.length === 0 || isRenewed) return withAbsoluteLocation(answer, request.url);
+    }
+  }
+
+  /** A redirect drops the headers with secrets. It may keep the body, and many copy the query. */
+  #checkRedirect(call: Call, { url, body }: Outgoing, { uses }: Secured): void {
+    const isInBody = body !== null && uses.some(({ place }) => place === 'body');
+    if (!isInBody && this.mask(url.href) === url.href) return;
+    const foreign = uses.find(({ name }) => !this.#rules.isFor(name, url.origin));
+    if (foreign === undefined) return;
+    const target = this.mask(url.origin);
+    throw new CallFailed(
+      `${call.url.host} redirects to ${target}, and the secret "${foreign.name}" is not for it`,
+      true,
+    );
+  }
+
+  async #reveal(
+    call: Call,
+    { build, uses }: Secured,
+    signal: AbortSignal | undefined,
+  ): Promise<{ readonly revealed: Call; readonly tokens: readonly SentToken[] }> {
+    const values = new Map<string, string>();
+    const tokens: SentToken[] = [];
+    try {
+      for (const { name, place } of uses) {
+        if (values.has(name)) continue;
+        const secret = this.#rules.secret(name, call.url.origin, place);
+        const sent = typeof secret === 'string' ? secret : await this.#token(secret, signal);
+        if (typeof sent !== 'string') tokens.push(sent);
+        values.set(name, typeof sent === 'string' ? sent : sent.token.value);
+      }
+      for (const value of values.values()) this.#mask.add(value);
+      return { revealed: build((name) => values.get(name) ?? MASKED), tokens };
+    } catch (thrown) {
+      if (thrown instanceof NoToken) throw new NoAnswer(thrown.message, false);
+      throw thrown instanceof BadRequest ? new BadRequest(this.mask(thrown.message)) : thrown;
+    }
+  }
+
+  async #token(client: OAuthClient, signal: AbortSignal | undefined): Promise<SentToken> {
+    const cache = tokenCacheOf(client);
+    const tls = this.#rules.tls(new URL(client.tokenUrl).origin);
+    return { cache, token: await cache.token({ environment: this.#environment, tls, ...(signal && { signal }) }) };
+  }
+}
+
+/** What redirects have left of a call, with the values of its secrets. */
+function requestOf(call: Call, outgoing: Outgoing, revealed: Call): Outgoing {
+  if (outgoing === call) return revealed;
+  const headers = Object.entries(outgoing.headers).map(([name, value]) => [name, revealed.headers[name] ?? value]);
+  return { ...outgoing, headers: Object.fromEntries(headers), body: outgoing.body === null ? null : revealed.body };
+}
+
+/** A relative one refers to the URL that was sent, not to the masked one. */
+function withAbsoluteLocation(answer: Answer, url: URL): Answer {
+  const { location } = answer.headers;
+  if (location === undefined || !URL.canParse(location, url.href)) return answer;
+  return { ...answer, headers: { ...answer.headers, location: new URL(location, url).href } };
+}
