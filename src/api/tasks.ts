@@ -4,6 +4,7 @@
 import type { Handle } from '../base/handle.ts';
 import type { Epoch, Json, NodeId, Point } from '../base/types.ts';
 import type { Checkpoints, StageCheckpoint, StampedOutput } from '../state/model/job-types.ts';
+import type { ColumnRule, Slice } from '../state/model/stream-types.ts';
 import type { Problem } from './problem.ts';
 import type { RunnerAnswer } from './runner-api.ts';
 
@@ -30,7 +31,7 @@ export interface TaskJson {
   /** The limit of the job for the whole cluster; null without one. Absent in the answer of an older leader. */
   readonly pointsPerSecond?: number | null;
   readonly metadata: { readonly [key: string]: Json };
-  /** The input, of which point p is row p; null if the job has none. */
+  /** The input, of which point p is row p; null if the job has none. Of a stream: the blob with the first row of the task. */
   readonly input: Handle | null;
   /** The header `traceparent` of the submit, if it had one. */
   readonly traceparent?: string;
@@ -81,8 +82,14 @@ export interface LeaseJson {
   readonly cursor: Point;
   /** Failed attempts at these points. Absent in the answer of an older leader. */
   readonly attempts?: number;
-  /** The input, of which point p is row p; null if the job has none. */
+  /** The input, of which point p is row p; null if the job has none, or works a stream. */
   readonly input: Handle | null;
+  /** Where the rows of the task are, if the job works a stream. */
+  readonly slices?: readonly Slice[];
+  /** How they are read, if the columns of the stream have changed. */
+  readonly columns?: readonly ColumnRule[];
+  /** An output of the job, whose columns all others must have. Absent while it has none. */
+  readonly output?: Handle;
   /** The last committed checkpoint, if there is one. */
   readonly checkpoint?: StageCheckpoint;
 }

@@ -326,7 +326,7 @@ export class GrantChecker {
     const { offers = [], labels = [] } = watched.replica.table.worker(worker) ?? {};
     if (!offers.some(({ name }) => name === spec.name) || !fits(labels, spec.options.requires)) return false;
     if (isRunner(worker) && spec.options.delivery === 'exactly-once') return false;
-    // Runners and workers of an older build get none.
+    // Not all runners and workers get these.
     if (spec.options.dryRun || spec.stream !== undefined || spec.partitions !== undefined) return false;
     const back = returned.reduce(
       (points, one) => points + (!isTried(one) ? pointsOf(spec).count(one.start, one.end) : 0),

@@ -261,6 +261,11 @@ class RunnerProcess {
     if (task?.state === 'live') {
       this.#world.check(() => this.#world.auditor.reported([{ ...task, state: 'live' }]));
     }
+    for (const { epoch, job, cursor, end, input } of answer.orders) {
+      if (cursor === end || this.#world.auditor.table.job(job)?.spec.stream === undefined) continue;
+      this.#world.trace.count('runner: task over a stream');
+      if (input === null) this.#world.fail(`the order ${epoch} does not tell its runner to read the rows of a stream`);
+    }
     const json = JSON.parse(answerText(answer));
     this.#process.turn('input', () => this.#run(() => call.answered(json, this.#now)));
   }

@@ -42,7 +42,7 @@ import { DRY_RUNS_SINCE } from './dry-run.ts';
 import { LeaderClock, type LeaderClockOptions } from './leader-clock.ts';
 import { LeaseNotifier } from './lease-notifier.ts';
 import { ReportBatcher } from './report-batcher.ts';
-import { RunnerGateway } from './runner-gateway.ts';
+import { RUNNER_STREAMS_SINCE, RunnerGateway } from './runner-gateway.ts';
 import { ScheduleTrigger } from './schedule-trigger.ts';
 import { type Session, SessionTable, type SessionTimeout } from './session-table.ts';
 import { StreamRetention } from './stream-retention.ts';
@@ -224,8 +224,11 @@ export class Leader {
   #understands(worker: NodeId, spec: JobSpec): boolean {
     const { stream, options, partitions } = spec;
     if (isRunner(worker) && !suitsRunner(spec, this.#options.table.worker(worker))) return false;
-    // Runners have functions without declarations, and read one blob as the input of their job.
-    if (isRunner(worker)) return !options.dryRun && stream === undefined && partitions === undefined;
+    if (isRunner(worker)) {
+      // Runners have functions without declarations, and read their input from any member.
+      const isReadable = stream === undefined || this.#options.table.protocol >= RUNNER_STREAMS_SINCE;
+      return !options.dryRun && isReadable && partitions === undefined;
+    }
     const protocol = this.#options.protocolOf(worker) ?? 0;
     if (protocol < (spec.workerProtocol ?? 0)) return false;
     if (protocol < COLUMN_CHANGES_SINCE && this.#hasChangedColumns(spec)) return false;

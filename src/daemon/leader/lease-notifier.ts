@@ -166,7 +166,7 @@ export function orderBytes({ spec }: JobView): number {
 }
 
 /** The rows that a task still needs; null if its job works no stream. */
-function streamRowsFor(
+export function streamRowsFor(
   table: StateView,
   { spec }: JobView,
   { cursor, end }: Task,

@@ -22,7 +22,7 @@ import type { JobView, StateView, Task, WorkerView } from '../../state/model/vie
 import type { LeaderMessage, ReportResult, TaskOrder, TaskReport, WorkerMessage } from '../../wire/messages.ts';
 import type { Clock } from '../interfaces/env.ts';
 import type { Done } from '../interfaces/node-api.ts';
-import { ORDER_BYTES_MAX, orderBytes, orderOf } from './lease-notifier.ts';
+import { ORDER_BYTES_MAX, orderBytes, orderOf, streamRowsFor } from './lease-notifier.ts';
 import { SingleOrders } from './single-orders.ts';
 
 export interface RunnerSessionOptions {
@@ -344,7 +344,9 @@ export class RunnerSession {
       if (task === undefined || job === undefined || known.has(epoch)) continue;
       // A runner may ignore the tasks in the answer to a report, so the only order goes to a claim.
       if (isAtMostOnce(job) && (kind !== 'claim' || this.#singleOrders.wasSent(epoch))) continue;
-      orders.push(orderOf(job, task, null));
+      // Runners of all builds ask for rows if there is a handle, and name them by their points.
+      const input = job.spec.input ?? streamRowsFor(this.#options.table, job, task)?.slices?.[0]?.handle ?? null;
+      orders.push({ ...orderOf(job, task, null), input });
       bytes += orderBytes(job);
     }
     return orders;

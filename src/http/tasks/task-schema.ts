@@ -197,7 +197,7 @@ const pointText = z
 export const inputQuery = z.strictObject({
   from: pointText.optional(),
   to: pointText.optional(),
-  of: z.enum(['input', 'checkpoint'], 'must be input or checkpoint').optional(),
+  of: z.enum(['input', 'checkpoint', 'columns'], 'must be input, checkpoint or columns').optional(),
 });
 export const outputQuery = z.strictObject({
   start: pointText,
@@ -210,8 +210,8 @@ export interface InputQuery {
   readonly from: Point | null;
   /** Null: the end of the task. */
   readonly to: Point | null;
-  /** The rows of a checkpoint count from 0, and all are meant by default. */
-  readonly of: 'input' | 'checkpoint';
+  /** The rows of a checkpoint count from 0, and all are meant by default. `columns` are those of the result, without rows. */
+  readonly of: 'input' | 'checkpoint' | 'columns';
 }
 
 /** @throws PolarisError BAD_REQUEST */

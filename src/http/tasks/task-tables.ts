@@ -11,13 +11,15 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { LeaseJson, OutputTicket } from '../../api/tasks.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { BlobHash } from '../../base/handle.ts';
 import { RUNNER_OUTPUT_BYTES_MAX } from '../../base/limits.ts';
 import type { Epoch, Range } from '../../base/types.ts';
+import { streamRowsFor } from '../../daemon/leader/lease-notifier.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { ANY_TABLE } from '../../data/table-limits.ts';
 import type { StateView } from '../../state/model/views.ts';
+import { slicesOf } from '../../state/streams/slices.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
+import type { Part } from '../datasets/table-bytes.ts';
 import { atLeader, onLeader } from '../request/forward.ts';
 import { readTable } from '../request/node-calls.ts';
 import { expectNothing } from '../request/request-schema.ts';
@@ -55,41 +57,63 @@ async function show(context: DatasetContext, request: FastifyRequest, reply: Fas
 async function giveInput(context: DatasetContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   const query = parseInputQuery(request.query);
   const lease = await leaseOf(context, request);
-  const { hash, from, to } = query.of === 'input' ? inputRows(lease, query) : checkpointRows(lease, query);
+  const parts = PARTS[query.of](lease, query);
+  const [first, ...rest] = parts;
   const { giveOut } = await import('../datasets/table-bytes.ts');
-  const wish = { first: { hash, from, to } };
+  const wish = { first, ...(rest.length > 0 && { rest }) };
   const { contentType, open } = giveOut(context.data, wish, request.headers.accept);
   reply
     .type(contentType)
     .header('vary', 'accept')
-    .header('polaris-rows', String(to - from));
+    .header('polaris-rows', String(parts.reduce((rows, { from, to }) => rows + to - from, 0)));
   if (request.method === 'HEAD') return reply.send();
   context.streams.enter(reply);
-  return sendBytes(context.data, reply, [hash], open);
+  const hashes = parts.map(({ hash }) => hash);
+  return sendBytes(context.data, reply, hashes, open);
 }
 
-interface Rows {
-  readonly hash: BlobHash;
+interface Rows extends Part {
   readonly from: number;
   readonly to: number;
 }
+type Parts = readonly [Rows, ...Rows[]];
 
-function inputRows(lease: LeaseJson, query: InputQuery): Rows {
-  const { job, input } = lease;
-  if (input === null) throw new PolarisError('NOT_FOUND', `job ${job} has no input: it was submitted without one`);
+const PARTS = { input: inputRows, checkpoint: checkpointRows, columns: resultColumns };
+
+function inputRows(lease: LeaseJson, query: InputQuery): Parts {
+  const { job, input, slices } = lease;
+  if (input === null && slices === undefined) {
+    throw new PolarisError('NOT_FOUND', `job ${job} has no input: it was submitted without one`);
+  }
   const from = query.from ?? lease.cursor;
   const to = query.to ?? lease.end;
   if (from > to) throw new PolarisError('BAD_RANGE', `from ${from} is after to ${to}`);
   checkWithin(lease, { start: from, end: to });
-  return { hash: input.hash, from, to };
+  return input === null ? streamRows(lease, { start: from, end: to }) : [{ hash: input.hash, from, to }];
 }
 
-function checkpointRows({ epoch, checkpoint }: LeaseJson, query: InputQuery): Rows {
+function streamRows({ slices = [], columns }: LeaseJson, range: Range): Parts {
+  const [oldest] = slices;
+  if (oldest === undefined || range.start < oldest.start) {
+    throw new PolarisError('ROWS_DROPPED', `row ${range.start} is done, and its stream has dropped it`);
+  }
+  const [first = { hash: oldest.handle.hash, from: 0, to: 0, columns }, ...rest] = slicesOf(slices, range).map(
+    ({ handle, offset, start, end }) => ({ hash: handle.hash, from: offset, to: offset + end - start, columns }),
+  );
+  return [first, ...rest];
+}
+
+function checkpointRows({ epoch, checkpoint }: LeaseJson, query: InputQuery): Parts {
   if (checkpoint === undefined) throw new PolarisError('NOT_FOUND', `the task of epoch ${epoch} has no checkpoint`);
   const { hash, rows } = checkpoint.handle;
   const [from, to] = [query.from ?? 0, query.to ?? rows];
-  if (from >= 0 && from <= to && to <= rows) return { hash, from, to };
+  if (from >= 0 && from <= to && to <= rows) return [{ hash, from, to }];
   throw new PolarisError('BAD_RANGE', `[${from}, ${to}) is outside of the ${rows} rows of the checkpoint`);
+}
+
+function resultColumns({ job, output }: LeaseJson): Parts {
+  if (output === undefined) throw new PolarisError('NOT_FOUND', `job ${job} has no output`);
+  return [{ hash: output.hash, from: 0, to: 0 }];
 }
 
 async function takeOutput(
@@ -129,6 +153,7 @@ function leaseJson(table: StateView, epoch: Epoch): LeaseJson {
   }
   const { worker, start, end, cursor, attempts, checkpoint } = task;
   const { id, name, input } = job.spec;
+  const [output] = job.outputs;
   return {
     epoch,
     job: id,
@@ -139,6 +164,8 @@ function leaseJson(table: StateView, epoch: Epoch): LeaseJson {
     cursor,
     attempts,
     input,
+    ...streamRowsFor(table, job, { ...task, cursor: start }),
+    ...(output !== undefined && { output: output.handle }),
     ...(checkpoint !== null && { checkpoint }),
   };
 }
