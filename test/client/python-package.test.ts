@@ -2,8 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { PACKAGE_DIR } from '../../src/base/package.ts';
-import { RETRY_AFTER_MS_MAX } from '../../src/base/retry-after.ts';
+import { PACKAGE_DIR, packageVersion } from '../../src/base/package.ts';
 import { pythonRefusal } from '../support/python-worker.ts';
 
 const check = test.skipIf(pythonRefusal() !== null);
@@ -88,61 +87,45 @@ print(next(stream), next(stream))`;
   expect(run(program)).toBe(`${paths.join('')}{'at': 7} {'at': 8}\n`);
 });
 
-/** Python: runs a task of one point without a cluster, and prints its requests. */
-const TASK = `
-from polarisd import RetryAfter
-from polarisd.worker import _Run
-
-class Worker:
-    ttl = 1
-    def may_begin(self): return True
-    def ended(self, epoch): pass
-    @property
-    def nodes(self): return self
-    def once(self, method, path, body, timeout):
-        print(path, body.get("ended"), len(body["lines"]), body["lines"][-1].get("dropped", 0))
-    def ask(self, path, fields, timeout):
-        print(path, fields.get("retryAfterMs"))
-        return {"task": {"limit": 1}}
-
-def run(function, timeout=None):
-    order = {"job": "", "name": "", "metadata": {}, "attempts": 0, "epoch": 7, "cursor": 0, "end": 1, "limit": 1, "input": None,
-             "commitIntervalMs": 1000, "taskTimeoutMs": timeout}
-    _Run(Worker(), order, function, {})._main()
-`;
-
-check('a RetryAfter beyond the bounds of the API is clipped to them', () => {
-  const program = `${TASK}
-for seconds in (-1, 0.5, 1e9):
-    def function(point, task): raise RetryAfter(seconds)
-    run(function)`;
-  expect(run(program)).toBe(`7/release 0\n7/release 500\n7/release ${RETRY_AFTER_MS_MAX}\n`);
+check('errors can be pickled with all their fields', () => {
+  const program = `
+import pickle
+from polarisd import NonRetryable, PolarisError, RetryAfter, ServiceUnavailable
+lost = PolarisError("NO_LEADER", "wait", status=503, retryable=True)
+lost.unsure = True
+for error in (lost, RetryAfter(30), RetryAfter(2, "busy"), NonRetryable("no"), ServiceUnavailable("crm")):
+    copy = pickle.loads(pickle.dumps(error))
+    print((type(copy), str(copy), vars(copy)) == (type(error), str(error), vars(error)))`;
+  expect(run(program)).toBe('True\n'.repeat(5));
 });
 
-check('a point that runs when the time of its task is over has failed', () => {
-  const program = `${TASK}
-import time
-def ask(self, path, fields, timeout):
-    print(path, fields["cursor"], fields["begun"], fields["outputs"], fields["error"])
-    return {"task": {"limit": 1}}
-Worker.ask, Worker.once = ask, lambda *_, **__: None
-def returns(point, task):
-    while not task.stopped: time.sleep(0.01)
-    return {"half": point}
-def raises(point, task):
-    returns(point, task)
-    raise ValueError("stopped")
-for function in (returns, raises):
-    run(function, 100)`;
-  const failed = '7/fail 0 1 [] timed out: the task ran longer than its taskTimeoutMs of 100 ms\n';
-  expect(run(program)).toBe(failed + failed);
+check('the version of the wheel changes with any file of the package', () => {
+  const program = `
+import os, shutil, tempfile, runpy, polarisd
+with tempfile.TemporaryDirectory() as folder:
+    shutil.copytree(os.environ["PYTHONPATH"], folder + "/copy")
+    build = runpy.run_path(folder + "/copy/build_package.py")["build_wheel"]
+    print(polarisd.__version__, build(folder).split("-")[1])
+    with open(folder + "/copy/polarisd/worker/lease.py", "a") as file: file.write("#")
+    print(build(folder).split("-")[1])`;
+  const [installed, same, changed] = run(program).split(/\s/);
+  expect(same).toBe(installed);
+  expect(changed).not.toBe(installed);
+  expect(changed?.split('+')[0]).toBe(packageVersion());
 });
 
-check('the lines of a task fit into one request, which marks those of a failed attempt', () => {
-  const program = `${TASK}
-def function(point, task):
-    for _ in range(4): task.log("x" * 100_000)
-    raise ValueError("odd")
-run(function)`;
-  expect(run(program)).toBe('/v1/tasks/7/logs fail 3 2\n7/fail None\n');
+check('whatever a function returns becomes rows', () => {
+  const program = `
+import collections, dataclasses, datetime, enum
+from polarisd.worker.returns import encode
+Pair, Colour = collections.namedtuple("Pair", "a b"), enum.Enum("Colour", {"RED": "red"})
+Item = dataclasses.make_dataclass("Item", ["id", "pair"])
+for made in (0, False, "", 2**63 - 1, b"\\xff", Colour.RED, datetime.date(2030, 1, 2), (1, "a"), Pair(1, 2), Item(1, Pair(2, 3)),
+             [1, 2], ({"a": 1}, {"a": 2}), ({"a": n} for n in (1, 2)), {1: {2}}, None, [], {}):
+    print(encode(made, {}).lines.decode().replace("\\n", "").replace(" ", ""))`;
+  expect(run(program).split('\n')).toEqual([
+    ...['0', 'false', '""', '9223372036854775807', '"/w=="', '"red"', '"2030-01-02"'].map((one) => `{"value":${one}}`),
+    ...['{"value_0":1,"value_1":"a"}', '{"a":1,"b":2}', '{"id":1,"pair":{"a":2,"b":3}}', '{"value":1}{"value":2}'],
+    ...['{"a":1}{"a":2}', '{"a":1}{"a":2}', '{"1":[2]}', '', '', '', ''],
+  ]);
 });

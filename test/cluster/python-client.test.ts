@@ -105,7 +105,7 @@ afterAll(() => {
 });
 
 test.skipIf(!hasPip)('pip installs it from a node without any index, in the version of the node', async () => {
-  expect(await run('import polarisd; print(polarisd.__version__)')).toBe(`${packageVersion()}\n`);
+  expect((await run('import polarisd; print(polarisd.__version__)')).split('+')[0]).toBe(packageVersion());
 });
 
 check('its types have only fields that the API has', async () => {
@@ -286,6 +286,57 @@ texts = [line["text"] for line in polaris.logs(id)]
 assert "point 9" in texts and any("Traceback" in text for text in texts), texts
 worker.stop()
 thread.join()
+`);
+});
+
+check('a worker with processes works a stream, whose tasks have the rows of several appends', async () => {
+  await run(`
+import threading
+from polarisd import PolarisClient, Worker
+polaris, worker = PolarisClient(), Worker(processes=2)
+${OFFERED}
+worker.task("greet")(lambda point, task: f"{point} {task.row['id']}")
+thread = threading.Thread(target=worker.run)
+thread.start()
+offered("greet")
+def append(*ids): polaris.append("signups", {"id": [2**60 + id for id in ids]})
+for ids in ((0, 1), (2,), (3, 4, 5)): append(*ids)
+id = polaris.submit("greet", input="signups", from_=1, options={"taskSize": 4, "commitEvery": 3})["id"]
+polaris.wait(id, timeout=120, row=5)
+append(6)
+polaris.seal("signups")
+assert polaris.wait(id, timeout=120)["state"] == "done"
+assert polaris.result(id) == [{"value": f"{at} {2**60 + at}"} for at in range(1, 7)], polaris.result(id)
+worker.stop()
+thread.join()
+`);
+});
+
+check('rows are written to fit the columns that another worker has fixed, or their point fails alone', async () => {
+  await run(`
+import threading
+from polarisd import PolarisClient, Worker
+polaris = PolarisClient()
+${OFFERED}
+rows = [{"x": 0.5, "n": 1, "yes": True}, {"n": None, "x": 2}, {"n": 1.5}, {"new": 1}, {"x": 2**60 + 1}, {"yes": False}]
+def work(last):
+    worker = Worker()
+    @worker.task("fit")
+    def fit(point, task):
+        if point == last: worker.stop()
+        return rows[point]
+    worker.run()
+first = threading.Thread(target=work, args=(0,))
+first.start()
+offered("fit")
+id = polaris.submit("fit", 0, 6, options={"taskSize": 1})["id"]
+first.join()
+work(5)
+assert polaris.wait(id, timeout=120)["state"] == "failed"
+made = [tuple(row.values()) for row in polaris.result(id, partial=True)]
+assert made == [(0.5, 1, True), (2.0, None, None), (None, None, False)], made
+errors = [one["error"] for one in polaris.failures(id)["failed"]]
+assert len(errors) == 3 and '{"n": "float64"}' in errors[0] and '{"new": "int64"}' in errors[1] and "2^53" in errors[2], errors
 `);
 });
 

@@ -1,19 +1,21 @@
 """Builds the wheel that pip installs (PEP 517), with the standard library only."""
 
+from __future__ import annotations
+
 import base64
 import hashlib
 import pathlib
-import re
+import runpy
 import zipfile
 
 HERE = pathlib.Path(__file__).parent
 NAME = "polarisd"
 
 
-def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
-    version = re.search(r'__version__ = "(.+)"', (HERE / NAME / "__init__.py").read_text("utf-8")).group(1)
+def build_wheel(wheel_directory: str, config_settings: object = None, metadata_directory: str | None = None) -> str:
+    package = runpy.run_path(str(HERE / NAME / "version.py"))
+    version, files = package["version"](), package["sources"]()
     info = f"{NAME}-{version}.dist-info"
-    files = {f"{NAME}/{path.name}": path.read_bytes() for path in sorted((HERE / NAME).glob("*.py*")) if path.is_file()}
     files[f"{info}/METADATA"] = (
         f"Metadata-Version: 2.1\nName: {NAME}\nVersion: {version}\nRequires-Python: >=3.8\n"
         "Summary: Client and workers for a Polaris cluster\nLicense: Apache-2.0\n"
@@ -28,5 +30,5 @@ def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
     return wheel
 
 
-def _digest(data):
+def _digest(data: bytes) -> str:
     return "sha256=" + base64.urlsafe_b64encode(hashlib.sha256(data).digest()).rstrip(b"=").decode()

@@ -9,10 +9,11 @@
 `Worker` runs the points of jobs in functions of your own program.
 """
 
+from . import version
 from .client import PolarisClient
 from .errors import NonRetryable, PolarisError, RetryAfter, ServiceUnavailable
 from .types import Job, Progress
 from .worker import Task, Worker
 
-__version__ = "0.1.0"
+__version__ = version.version()
 __all__ = ["Job", "NonRetryable", "PolarisClient", "PolarisError", "Progress", "RetryAfter", "ServiceUnavailable", "Task", "Worker"]

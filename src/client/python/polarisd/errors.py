@@ -6,6 +6,11 @@ import json
 from typing import Any, Mapping
 
 
+def _restore(kind: type[BaseException], args: tuple[Any, ...]) -> BaseException:
+    """Unpickles an error without its constructor, whose parameters are not its `args`."""
+    return kind.__new__(kind, *args)
+
+
 class PolarisError(Exception):
     """An error of the cluster, or of the connection to it. Compare `code`, never the text.
 
@@ -27,6 +32,9 @@ class PolarisError(Exception):
         """Whether the same request may succeed later, or on another node."""
         self.unsure = False
         """Whether the request may have taken effect all the same: an attempt at it had no answer."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _restore, (type(self), self.args), vars(self)
 
 
 def error_in(problem: Mapping[str, Any], status: int) -> PolarisError:
@@ -57,6 +65,9 @@ class RetryAfter(Exception):
     def __init__(self, seconds: float, reason: str = "") -> None:
         super().__init__(reason or f"a service asks to wait {seconds:g} s")
         self.seconds = seconds
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _restore, (type(self), self.args), vars(self)
 
 
 class NonRetryable(Exception):

@@ -1,0 +1,24 @@
+"""The version of the package. It changes with the code, since pip keeps an installed package that has the same one."""
+
+from __future__ import annotations
+
+import hashlib
+import pathlib
+
+RELEASE = "0.1.0"
+"""That of the nodes."""
+
+
+def sources() -> dict[str, bytes]:
+    """The files of the package, by their paths in a wheel."""
+    package = pathlib.Path(__file__).parent
+    paths = [*package.rglob("*.py"), *package.glob("py.typed")]
+    return dict(sorted((path.relative_to(package.parent).as_posix(), path.read_bytes()) for path in paths))
+
+
+def version() -> str:
+    """The release, with a digest of the files as its local part (PEP 440)."""
+    digest = hashlib.sha256()
+    for path, content in sources().items():
+        digest.update(f"{path} {len(content)}\n".encode() + content)
+    return f"{RELEASE}+sha{digest.hexdigest()[:12]}"

@@ -1,0 +1,129 @@
+"""One call of a function, and what it means for its point. It is the same in a thread and in a process."""
+
+from __future__ import annotations
+
+import inspect
+import os
+import sys
+import traceback
+from contextlib import suppress
+from typing import Any, Callable, Coroutine, Mapping, NamedTuple, Protocol
+
+from ..errors import NonRetryable, RetryAfter, ServiceUnavailable
+from .returns import NO_ROWS, Encoded, encode
+from .task import Function, Task
+
+ERROR_LENGTH = 2000
+RETRY_AFTER_MAX = 24 * 3600.0
+"""Of the API."""
+
+
+class JobType(NamedTuple):
+    function: Function
+    output: Mapping[str, str]
+
+
+class Outcome(NamedTuple):
+    """`kind` is "done", or the report that ends the task: "release" or "fail", with its `fields`."""
+
+    kind: str
+    fields: Mapping[str, Any]
+    rows: Encoded = NO_ROWS
+
+
+UNFINISHED = Outcome("release", {})
+"""The point runs again, and loses no attempt. With at-most-once it is uncertain."""
+
+
+class Slot(Protocol):
+    """Runs the points of one task. The thread of the task opens, calls and closes it; any thread may end a call."""
+
+    def call(self) -> Outcome:
+        """Runs `task.point`."""
+
+    def revoke(self) -> None:
+        """The lease has ended: ends the call where that is safe."""
+
+    def abort(self) -> None:
+        """The task has timed out: ends the call by all means. It may return later, or never."""
+
+    def close(self) -> None: ...
+
+
+class Executor(Protocol):
+    def open(self, order: Mapping[str, Any], task: Task) -> Slot: ...
+
+    def blocked_slots(self) -> int:
+        """Slots that functions of ended tasks still occupy."""
+
+    def close(self) -> None: ...
+
+
+def call(job_type: JobType, task: Task, wait: Callable[[Coroutine[Any, Any, Any]], Any]) -> Outcome:
+    """@param wait runs a coroutine to its end"""
+    pid = os.getpid()
+    try:
+        made = job_type.function(task.point, task)
+        if made is not None and (inspect.isawaitable(made) or inspect.isasyncgen(made)):
+            made = wait(_resolve(made))
+        rows = encode(made, job_type.output)
+    except BaseException as error:
+        _exit_if_forked(pid, error)
+        return _outcome_of(error, task)
+    _exit_if_forked(pid, None)
+    return UNFINISHED if task._has_seen_stop else Outcome("done", {}, rows)
+
+
+def failure(error: str) -> Outcome:
+    return Outcome("fail", {"error": error[:ERROR_LENGTH]})
+
+
+def final_failure(error: NonRetryable) -> Outcome:
+    return Outcome("fail", {"error": text_of(error), "nonRetryable": True})
+
+
+def text_of(error: BaseException) -> str:
+    text = ""
+    with suppress(Exception):
+        text = str(error)
+    # Names of files may have lone surrogates.
+    return (text or type(error).__name__)[:ERROR_LENGTH].encode("utf-8", "backslashreplace").decode()
+
+
+def flush_output() -> None:
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(AttributeError, OSError, ValueError):
+            stream.flush()
+
+
+async def _resolve(made: Any) -> Any:
+    while inspect.isawaitable(made):
+        made = await made
+    return [item async for item in made] if inspect.isasyncgen(made) else made
+
+
+def _outcome_of(error: BaseException, task: Task) -> Outcome:
+    if isinstance(error, RetryAfter):
+        seconds = min(error.seconds, RETRY_AFTER_MAX) if error.seconds > 0 else 0
+        return Outcome("release", {"error": text_of(error), "retryAfterMs": round(1000 * seconds)})
+    if isinstance(error, ServiceUnavailable):
+        return Outcome("release", {"error": text_of(error)})
+    if isinstance(error, NonRetryable):
+        return final_failure(error)
+    task.log(traceback.format_exc())
+    if task._has_seen_stop:
+        return UNFINISHED
+    if isinstance(error, SystemExit):
+        return failure(f"SystemExit: the function called sys.exit({'' if error.code is None else repr(error.code)})")
+    return failure(f"{type(error).__name__}: {text_of(error)}")
+
+
+def _exit_if_forked(pid: int, error: BaseException | None) -> None:
+    """A process that the function forked must not return into the worker, where it would run the next points too."""
+    if os.getpid() == pid:
+        return
+    code = error.code if isinstance(error, SystemExit) else error
+    if isinstance(code, BaseException):
+        traceback.print_exc()
+    flush_output()
+    os._exit(0 if code is None else code if isinstance(code, int) else 1)

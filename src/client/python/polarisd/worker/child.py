@@ -1,0 +1,101 @@
+"""The process of a slot. It calls functions in its main thread, one point at a time, as the worker orders.
+
+From the worker: ("task", order, late_at), ("point", point, row), ("stop",).
+To the worker: ("ready",), ("log", text), ("stop worker",), ("outcome", outcome).
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Coroutine, Mapping
+
+from .call import JobType, call, flush_output
+from .task import Task
+
+if TYPE_CHECKING:
+    from multiprocessing.connection import Connection
+
+_link: Link | None = None
+"""Set in the process of a slot."""
+
+
+class Link:
+    """The connection to the worker. Threads of a function may share it, and outlive its point."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._lock = threading.RLock()
+        self._pid = os.getpid()
+        self.running: Task | None = None
+
+    def send(self, *message: Any) -> None:
+        if os.getpid() == self._pid:
+            with self._lock:
+                self._connection.send(message)
+
+    def has_stop(self, task: Task) -> bool:
+        """While a point runs, the worker sends nothing else."""
+        if os.getpid() != self._pid:
+            return False
+        with self._lock:
+            return self.running is task and self._connection.poll()
+
+    def end_point(self, *message: Any) -> None:
+        with self._lock:
+            self.running = None
+            self.send(*message)
+
+
+class ChildTask(Task):
+    def __init__(self, order: Mapping[str, Any], late_at: float, link: Link) -> None:
+        super().__init__(order)
+        self._late_at, self._link = late_at, link
+
+    @property
+    def stopped(self) -> bool:
+        self._is_stopping = self._is_stopping or self._link.has_stop(self)
+        return super().stopped
+
+    def log(self, text: object) -> None:
+        # At once, so that a crash does not lose it.
+        if self._link.running is self:
+            self._link.send("log", str(text))
+
+
+def stop_worker() -> None:
+    """Passes on a `worker.stop()` of a function, which reaches only a copy of the worker here."""
+    if _link is not None and _link.running is not None:
+        _link.send("stop worker")
+
+
+def serve(connection: Connection, job_types: Mapping[str, JobType]) -> None:
+    import asyncio
+
+    global _link
+    link = _link = Link(connection)
+    # Python seeds `random` anew in each forked process, and numpy does not.
+    if "numpy.random" in sys.modules:
+        sys.modules["numpy.random"].seed()
+    loop: asyncio.AbstractEventLoop | None = None
+
+    def wait(coroutine: Coroutine[Any, Any, Any]) -> Any:
+        nonlocal loop
+        loop = loop or asyncio.new_event_loop()
+        return loop.run_until_complete(coroutine)
+
+    link.send("ready")
+    task = None
+    with suppress(EOFError, ConnectionError):
+        while True:
+            kind, *fields = connection.recv()
+            if kind == "task":
+                task = ChildTask(fields[0], fields[1], link)
+            elif kind == "point" and task is not None:
+                task.point, task.row = fields
+                link.running = task
+                outcome = call(job_types[task.name], task, wait)
+                flush_output()
+                link.end_point("outcome", outcome)

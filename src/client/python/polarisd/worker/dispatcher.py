@@ -1,0 +1,142 @@
+"""Dispatcher: the loop of `Worker.run`. It keeps a session, claims tasks for the free slots, and passes on what the leader asks."""
+
+from __future__ import annotations
+
+import math
+import queue
+import sys
+from contextlib import suppress
+from typing import Any, Mapping, NamedTuple, Sequence
+
+from ..errors import PolarisError
+from ..transport import PAUSE_MAX
+from .call import Executor, JobType
+from .columns import Kinds
+from .lease import Lease
+from .reports import Reports
+from .session import Session
+from .task import Task
+from .watchdog import Watchdog
+
+WAIT_MAX = 1.0
+"""Of a claim, and so of `stop`."""
+
+
+class Offer(NamedTuple):
+    job_types: Mapping[str, JobType]
+    slots: int
+    labels: Sequence[str]
+    may_rename: bool
+    """Whether it takes another name if its own is in use: that of a forked worker is also that of its siblings."""
+
+
+class Dispatcher:
+    def __init__(self, offer: Offer, session: Session, watchdog: Watchdog, executor: Executor) -> None:
+        self._offer, self._session, self._watchdog, self._executor = offer, session, watchdog, executor
+        self._may_rename = offer.may_rename
+        self._leases: dict[int, Lease] = {}
+        self._columns: dict[str, Kinds] = {}
+        self._told: list[int] = []
+        self._is_stopping = False
+        # Unlike an Event, a signal handler may use it.
+        self._ended: queue.SimpleQueue[tuple[int, BaseException | None] | None] = queue.SimpleQueue()
+
+    def stop(self) -> None:
+        """From any thread, or from a signal handler."""
+        self._is_stopping = True
+        for lease in list(self._leases.values()):
+            lease.stop()
+        self._ended.put(None)
+
+    def run(self) -> None:
+        try:
+            while self._leases or not self._is_stopping:
+                self._turn()
+            self._leave()
+        finally:
+            for lease in self._leases.values():
+                lease.revoke()
+
+    def _turn(self) -> None:
+        try:
+            pause = self._join() if self._session.number is None else self._claim()
+        except PolarisError as error:
+            pause = self._recover(error)
+        self._collect(pause)
+
+    def _recover(self, error: PolarisError) -> float:
+        if error.code == "SESSION_ENDED":
+            self._session.lose()
+            for lease in self._leases.values():
+                lease.revoke()
+        elif error.code == "INSTANCE_MISMATCH" and self._may_rename and self._session.number is None:
+            self._session.name, self._may_rename = self._session.unique(self._session.name), False
+        elif error.retryable:
+            print(f"worker {self._session.name}: {error}", file=sys.stderr)
+            return PAUSE_MAX / 4
+        else:
+            raise error
+        return 0
+
+    def _join(self) -> float:
+        """Returns the seconds until the next turn, as `_claim` does."""
+        if self._leases:
+            return WAIT_MAX
+        job_types, slots, labels, _ = self._offer
+        offers = [{"name": name} for name in job_types]
+        self._session.join({"slots": slots, "offers": offers, **({"labels": labels} if labels else {})})
+        return 0
+
+    def _claim(self) -> float:
+        """Asks for tasks. While all slots are busy it only renews, several times per TTL."""
+        session, held = self._session, list(self._leases)
+        is_open = not self._is_stopping and not session.is_draining
+        free = max(self._offer.slots - len(held) - self._executor.blocked_slots(), 0) if is_open else 0
+        wait = min(session.ttl / 10, WAIT_MAX)
+        fields = {"epochs": held, "max": free, "waitMs": round(1000 * wait) if free > 0 else 0}
+        answer = session.ask("claim", fields, timeout=wait + session.ttl / 3)
+        session.is_draining = answer["drain"]
+        for epoch, lease in self._leases.items():
+            if epoch in answer["stop"]:
+                lease.revoke()
+            elif epoch in answer["release"]:
+                lease.stop()
+        for order in answer["tasks"]:
+            if order["epoch"] not in self._leases:
+                self._begin(order)
+        return wait if free == 0 else 0
+
+    def _begin(self, order: Mapping[str, Any]) -> None:
+        task = Task(order)
+        reports = Reports(self._session, order, task._lines, self._offer.job_types[task.name].output, self._columns)
+        lease = Lease(self._session, order, task, reports, lambda epoch, error: self._ended.put((epoch, error)))
+        self._leases[task.epoch] = lease
+        if self._is_stopping:
+            lease.stop()
+        # Before the function can take the GIL.
+        self._tell_watchdog()
+        lease.start(self._executor)
+
+    def _collect(self, seconds: float) -> None:
+        """Frees the slots of the tasks that have ended, and waits that long for the first."""
+        with suppress(queue.Empty):
+            while True:
+                ended, seconds = self._ended.get(timeout=seconds), 0
+                if ended is not None:
+                    epoch, error = ended
+                    del self._leases[epoch]
+                    if error is not None:
+                        raise error
+        self._tell_watchdog()
+
+    def _tell_watchdog(self) -> None:
+        epochs = list(self._leases)
+        if epochs != self._told:
+            self._told = epochs
+            self._watchdog.tell(epochs=epochs, late_at=min((lease.abort_at for lease in self._leases.values()), default=math.inf))
+
+    def _leave(self) -> None:
+        """Best effort: otherwise the session expires."""
+        self._session.is_draining = True
+        with suppress(PolarisError):
+            self._session.ask("claim", {"epochs": [], "max": 0}, timeout=1)

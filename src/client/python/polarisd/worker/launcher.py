@@ -1,0 +1,167 @@
+"""Starts and ends the processes of slots. Each leads a process group, which also has what its functions start.
+
+A process that is forked while other threads run may inherit a lock that is never released. So the worker forks once, before it
+has threads, and that fork server forks all others. They have the program as it was then, with its closures.
+"""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import pickle
+import signal
+import sys
+from contextlib import suppress
+from multiprocessing import reduction
+from multiprocessing.connection import Connection
+from multiprocessing.process import BaseProcess
+from typing import Any, Mapping
+
+from . import child
+from .call import JobType
+from .watchdog import kill_tree
+
+EXIT_SECONDS = 2.0
+"""For a process that was killed. One that hangs in the kernel is left behind."""
+
+
+def launcher_of(job_types: Mapping[str, JobType]) -> Launcher | ForkServer:
+    """Forks, unless the program has chosen "spawn" or the system needs it: libraries of macOS crash after a fork."""
+    default = "spawn" if sys.platform in ("darwin", "win32") else "fork"
+    if (multiprocessing.get_start_method(allow_none=True) or default) != "spawn":
+        return ForkServer(job_types)
+    for name, job_type in job_types.items():
+        try:
+            pickle.dumps(job_type)
+        except Exception as error:
+            problem = f'processes are spawned here, so the function of "{name}" must be at the top level of a module'
+            raise ValueError(f"{problem}: {error}") from error
+    return Launcher(multiprocessing.get_context("spawn"), job_types, [])
+
+
+class Launcher:
+    """Of children of this process."""
+
+    def __init__(self, context: Any, job_types: Mapping[str, JobType], private: list[Connection]) -> None:
+        """@param private what forked children must close"""
+        self._context, self._job_types, self._private = context, job_types, private
+        self._processes: dict[int, BaseProcess] = {}
+
+    def start(self) -> tuple[int, Connection]:
+        ours, theirs = self._context.Pipe()
+        private = [ours, *self._private] if self._context.get_start_method() == "fork" else []
+        process = self._context.Process(target=_slot_main, args=(theirs, private, self._job_types), daemon=True)
+        with theirs:
+            process.start()
+        self._processes[process.pid] = process
+        return process.pid, ours
+
+    def is_alive(self, pid: int) -> bool:
+        # The children of a fork server that was killed live on, until their connections end.
+        return pid not in self._processes or self._processes[pid].is_alive()
+
+    def end(self, pid: int) -> int | None:
+        """Kills what is left, and returns the exit code: negative for a signal, None if it is not known."""
+        process = self._processes.pop(pid, None)
+        if process is None:
+            return None
+        kill_tree(pid)
+        process.kill()
+        process.join(EXIT_SECONDS)
+        return process.exitcode
+
+    def close(self) -> None:
+        for pid in list(self._processes):
+            self.end(pid)
+
+
+class ForkServer:
+    """A `Launcher` in another process. One thread at a time may use it."""
+
+    def __init__(self, job_types: Mapping[str, JobType]) -> None:
+        self._job_types = job_types
+        self._begin()
+
+    def start(self) -> tuple[int, Connection]:
+        if not self._process.is_alive():
+            self._begin()
+        self._connection.send(("start",))
+        pid = self._connection.recv()
+        if isinstance(pid, OSError):
+            raise pid
+        return pid, Connection(reduction.recv_handle(self._connection))
+
+    def is_alive(self, pid: int) -> bool:
+        return self._ask("is_alive", pid) is not False
+
+    def end(self, pid: int) -> int | None:
+        code: int | None = self._ask("end", pid)
+        if code is None:
+            kill_tree(pid)
+        return code
+
+    def close(self) -> None:
+        self._ask("close")
+        self._connection.close()
+        self._process.kill()
+        self._process.join(EXIT_SECONDS)
+
+    def _begin(self) -> None:
+        context = multiprocessing.get_context("fork")
+        self._connection, theirs = context.Pipe()
+        arguments = (theirs, self._connection, self._job_types, os.getpid())
+        self._process = context.Process(target=_server_main, args=arguments, daemon=True)
+        with theirs:
+            self._process.start()
+
+    def _ask(self, *request: Any) -> Any:
+        try:
+            self._connection.send(request)
+            return self._connection.recv()
+        except (EOFError, OSError):
+            return None
+
+
+def _server_main(connection: Connection, private: Connection, job_types: Mapping[str, JobType], worker: int) -> None:
+    _detach([private])
+    launcher = Launcher(multiprocessing.get_context("fork"), job_types, [connection])
+    with suppress(EOFError, ConnectionError):
+        # Another process that the worker has forked may keep the connection open.
+        while os.getppid() == worker:
+            if connection.poll(1):
+                _answer(connection, launcher, *connection.recv())
+    launcher.close()
+    os._exit(0)
+
+
+def _answer(connection: Connection, launcher: Launcher, method: str, *arguments: Any) -> None:
+    if method != "start":
+        return connection.send(getattr(launcher, method)(*arguments))
+    try:
+        pid, theirs = launcher.start()
+    except OSError as error:
+        return connection.send(error)
+    with theirs:
+        connection.send(pid)
+        reduction.send_handle(connection, theirs.fileno(), os.getppid())
+
+
+def _slot_main(connection: Connection, private: list[Connection], job_types: Mapping[str, JobType]) -> None:
+    _detach(private)
+    if sys.platform != "win32":
+        # The end of the connection tells the worker that this process has ended, so no other may have it.
+        os.set_inheritable(connection.fileno(), False)
+        os.register_at_fork(after_in_child=connection.close)
+    child.serve(connection, job_types)
+
+
+def _detach(private: list[Connection]) -> None:
+    for connection in private:
+        connection.close()
+    # As a daemon it does not delay the exit of the program, but it could not have children.
+    multiprocessing.current_process().daemon = False
+    # Ctrl-C is for the worker alone, which lets the points finish.
+    if sys.platform == "win32":
+        signal.signal(signal.SIGINT, signal.SIG_IGN)
+    else:
+        os.setsid()

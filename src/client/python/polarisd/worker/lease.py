@@ -1,0 +1,179 @@
+"""Lease: works one task, in a thread of its own.
+
+A function may never return, so at the timeout a second thread takes the task over and reports the failure.
+
+Invariants: no point begins at or beyond the limit, after a stop, or once the session may have ended · one thread reports ·
+a task ends with a report, with its lease, or with the worker, since the leader would grant it to this session again.
+"""
+
+from __future__ import annotations
+
+import math
+import threading
+import time
+from typing import Any, Callable, Mapping
+
+from ..errors import NonRetryable, PolarisError
+from ..transport import PAUSE_MIN
+from .call import Executor, Outcome, Slot, failure, final_failure, text_of
+from .clock import now
+from .reports import LeaseEnded, Reports
+from .session import Session
+from .task import Task
+
+OUTPUT_BYTES = 8 << 20
+"""Of rows that are not reported yet; then the worker reports early."""
+GRACE = 0.5
+"""Seconds after the timeout in which a function that watches `task.stopped` can return by itself."""
+
+
+class _TakenOver(BaseException):
+    """The thread of the timeout ends the task."""
+
+
+class Lease:
+    def __init__(
+        self,
+        session: Session,
+        order: Mapping[str, Any],
+        task: Task,
+        reports: Reports,
+        ended: Callable[[int, BaseException | None], None],
+    ) -> None:
+        """@param ended gets the epoch, and the error if the task could not be ended"""
+        self._session, self._order, self._task, self._reports, self._ended = session, order, task, reports, ended
+        self.abort_at = task._late_at + GRACE
+        self._point: int = order["cursor"]
+        """The next one to finish."""
+        self._begun = self._point
+        self._input: list[dict[str, Any]] = []
+        """The next rows, the last one first."""
+        self._slot: Slot | None = None
+        self._lock = threading.Lock()
+        self._is_calling = self._is_taken_over = self._is_revoked = False
+
+    def start(self, executor: Executor) -> None:
+        threading.Thread(target=self._main, args=(executor,), name=f"task {self._task.epoch}", daemon=True).start()
+
+    def stop(self) -> None:
+        """Returns the task after the current point."""
+        self._task._is_stopping = True
+
+    def revoke(self) -> None:
+        """The lease has ended, or is about to."""
+        self.stop()
+        if self._is_taken_over:
+            return
+        with self._lock:
+            self._is_revoked = True
+            if self._slot is not None and self._is_calling:
+                self._slot.revoke()
+
+    def _main(self, executor: Executor) -> None:
+        timer = threading.Timer(min(self.abort_at - now(), threading.TIMEOUT_MAX), self._take_over)
+        timer.daemon = True
+        try:
+            if self.abort_at < math.inf:
+                timer.start()
+            self._slot = executor.open(self._order, self._task)
+            outcome: Outcome | None = self._work(self._slot)
+        except BaseException as error:
+            outcome = None if self._is_taken_over or isinstance(error, LeaseEnded) else self._broken_by(error)
+        timer.cancel()
+        if self._slot is not None:
+            self._slot.close()
+        if not self._is_taken_over:
+            self._end(outcome)
+
+    def _work(self, slot: Slot) -> Outcome:
+        """Returns the report that ends the task."""
+        task, reports = self._task, self._reports
+        interval = self._order["commitIntervalMs"] / 1000
+        due = now() + interval
+        while self._point < self._order["end"]:
+            if task._is_stopping:
+                return Outcome("release", {})
+            if now() >= task._late_at:
+                return self._timed_out()
+            is_due = now() >= due and self._point > reports.cursor
+            if self._point >= reports.limit or is_due or len(reports.rows) >= OUTPUT_BYTES:
+                reports.send("progress", self._point)
+                due = now() + interval
+                if self._point >= reports.limit:
+                    time.sleep(PAUSE_MIN)
+            elif self._order["input"] is not None and not self._input:
+                self._input = reports.read_input(self._point)[::-1]
+            elif not self._session.may_begin():
+                # The dispatcher renews the session, or learns that it has ended.
+                time.sleep(PAUSE_MIN)
+            else:
+                ending = self._run_point(slot)
+                if ending is not None:
+                    return ending
+        return Outcome("complete", {})
+
+    def _run_point(self, slot: Slot) -> Outcome | None:
+        """Returns the report that ends the task, if the point does."""
+        task = self._task
+        with self._lock:
+            if task._is_stopping or now() >= task._late_at:
+                return None
+            task.point, task.row = self._point, self._input.pop() if self._input else None
+            self._begun, self._is_calling = self._point + 1, True
+        try:
+            outcome = slot.call()
+        finally:
+            with self._lock:
+                self._is_calling = False
+        if self._is_taken_over:
+            raise _TakenOver
+        if self._is_revoked and outcome.kind != "done":
+            return Outcome("release", {})
+        if now() >= task._late_at:
+            return self._timed_out()
+        if outcome.kind != "done":
+            return outcome
+        if outcome.rows.lines:
+            try:
+                self._reports.add(outcome.rows)
+            except NonRetryable as misfit:
+                return final_failure(misfit)
+        self._point += 1
+        return None
+
+    def _take_over(self) -> None:
+        with self._lock:
+            # Between two points, the thread of the task sees the time itself.
+            if self._slot is None or not self._is_calling:
+                return
+            self._is_taken_over = True
+            self._slot.abort()
+        self._end(self._timed_out())
+
+    def _timed_out(self) -> Outcome:
+        return failure(f"timed out: the task ran longer than its taskTimeoutMs of {self._order['taskTimeoutMs']} ms")
+
+    def _broken_by(self, error: BaseException) -> Outcome:
+        """Rows cannot be read or stored, so the points since the last report have failed."""
+        self._point = self._reports.cursor
+        self._reports.discard_rows()
+        is_plain = isinstance(error, (PolarisError, NonRetryable))
+        return failure(text_of(error) if is_plain else f"{type(error).__name__}: {text_of(error)}")
+
+    def _end(self, outcome: Outcome | None) -> None:
+        fatal = None
+        try:
+            try:
+                self._report(outcome)
+            except (PolarisError, NonRetryable) as error:
+                self._report(self._broken_by(error))
+        except LeaseEnded:
+            pass
+        except BaseException as error:
+            fatal = error
+        self._ended(self._task.epoch, fatal)
+
+    def _report(self, outcome: Outcome | None) -> None:
+        if outcome is not None:
+            begun = {} if outcome.kind == "complete" else {"begun": self._begun}
+            self._reports.send(outcome.kind, self._point, **begun, **outcome.fields)

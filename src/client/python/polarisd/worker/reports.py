@@ -1,0 +1,147 @@
+"""Reports: the requests about one task, each repeated until it has an answer or the lease has ended.
+
+Invariant: rows are committed by the report that covers their points.
+"""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from typing import Any, Callable, Mapping, TypeVar
+
+from .. import tables
+from ..errors import PolarisError
+from ..transport import PAUSE_MIN, Answer
+from . import columns
+from .columns import Kinds
+from .returns import Encoded
+from .session import Session
+from .task import Lines
+
+T = TypeVar("T")
+
+INPUT_ROWS = 1000
+"""Read at a time."""
+TRANSFER_SECONDS = 60.0
+JOBS_REMEMBERED = 1000
+"""Whose columns a worker knows. It asks again for those of others."""
+
+
+class LeaseEnded(Exception):
+    """Another worker may have the points of the task."""
+
+
+class Reports:
+    def __init__(
+        self, session: Session, order: Mapping[str, Any], lines: Lines, output: Mapping[str, str], known: dict[str, Kinds]
+    ) -> None:
+        """@param known the columns of results by job, for all tasks of the worker"""
+        self._session, self._lines, self._declared, self._known = session, lines, output, known
+        self._epoch: int = order["epoch"]
+        self._job: str = order["job"]
+        self.cursor: int = order["cursor"]
+        """The points below it are committed."""
+        self.limit: int = order["limit"]
+        self.rows = bytearray()
+        """Of the points since the last report."""
+        self._kinds: Kinds = {}
+        self._has_printed = False
+
+    def read_input(self, start: int) -> list[dict[str, Any]]:
+        """The next rows below the limit."""
+        query = {"from": start, "to": min(self.limit, start + INPUT_ROWS)}
+        rows = tables.decode_rows(self._get(query, tables.LINES), lambda: tables.column_types(self._get(query, tables.ARROW)))
+        if len(rows) != query["to"] - start:
+            raise PolarisError("INTERNAL", f"the input has {len(rows)} rows from {start} to {query['to']}")
+        return rows
+
+    def add(self, rows: Encoded) -> None:
+        """@raises NonRetryable if they do not fit the earlier ones"""
+        fixed = self._known.get(self._job)
+        if fixed is not None:
+            columns.check(fixed, rows.kinds)
+        self._kinds = columns.merge(self._kinds, rows.kinds)
+        self.rows += rows.lines
+
+    def discard_rows(self) -> None:
+        self.rows, self._kinds = bytearray(), {}
+
+    def send(self, kind: str, cursor: int, **fields: Any) -> None:
+        """@raises NonRetryable or PolarisError if the rows cannot be stored"""
+        fixed = self._known.get(self._job)
+        if self.rows and fixed is None:
+            self._send_first_rows(cursor)
+            if kind == "progress":
+                return
+        self._commit(kind, cursor, [self._store_rows(cursor, fixed)] if self.rows and fixed else [], fields)
+
+    def _send_first_rows(self, cursor: int) -> None:
+        """Commits them as progress: unlike the end of a task, that can be repeated if another task fixed other columns first."""
+        for is_last in (False, True):
+            fixed = self._columns_of_job() or columns.fix({**self._kinds, **self._declared})
+            try:
+                self._commit("progress", cursor, [self._store_rows(cursor, fixed)], {})
+            except PolarisError as error:
+                if error.code != "SCHEMA_CONFLICT" or is_last:
+                    raise
+            else:
+                return self._remember(fixed)
+
+    def _columns_of_job(self) -> Kinds | None:
+        """None while it has no rows, and from a node of an older build."""
+        try:
+            fixed = columns.of_schema(self._get({"of": "columns"}, tables.ARROW))
+        except PolarisError:
+            return None
+        self._remember(fixed)
+        return fixed
+
+    def _remember(self, fixed: Kinds) -> None:
+        if len(self._known) >= JOBS_REMEMBERED:
+            self._known.clear()
+        self._known[self._job] = fixed
+
+    def _commit(self, kind: str, cursor: int, outputs: list[Any], fields: Mapping[str, Any]) -> None:
+        self._store_lines(kind)
+        body = {"cursor": cursor, "outputs": outputs, **fields}
+        answer = _repeat(lambda: self._session.ask(f"{self._epoch}/{kind}", body, timeout=self._session.ttl / 3))
+        self.cursor, self.limit = cursor, answer["task"]["limit"]
+        self.discard_rows()
+
+    def _get(self, query: Mapping[str, Any], kind: str) -> bytes:
+        return self._transfer("GET", "input", None, query, {"Accept": kind}).body
+
+    def _store_rows(self, cursor: int, fixed: Kinds) -> Any:
+        """Returns the ticket for the next report."""
+        columns.check(fixed, self._kinds)
+        query = {"start": self.cursor, "end": cursor, "types": columns.types_text(fixed)}
+        body = columns.in_order(bytes(self.rows), fixed)
+        return self._transfer("POST", "output", body, query, {"Content-Type": tables.LINES}).json()
+
+    def _transfer(self, method: str, what: str, body: bytes | None, query: Mapping[str, Any], headers: Mapping[str, str]) -> Answer:
+        path, call = f"/v1/tasks/{self._epoch}/{what}", self._session.nodes.call
+        return _repeat(lambda: call(method, path, body, query=query, headers=headers, timeout=TRANSFER_SECONDS, long=True))
+
+    def _store_lines(self, kind: str) -> None:
+        """One attempt: lines are not worth a delay of the points. The last request says how the task ended."""
+        lines = self._lines.take()
+        self._has_printed = self._has_printed or bool(lines)
+        body: dict[str, Any] = {"lines": lines}
+        if kind != "progress" and self._has_printed:
+            body["ended"] = kind
+        elif not lines:
+            return
+        with suppress(PolarisError):
+            self._session.nodes.once("POST", f"/v1/tasks/{self._epoch}/logs", body, timeout=1)
+
+
+def _repeat(attempt: Callable[[], T]) -> T:
+    while True:
+        try:
+            return attempt()
+        except PolarisError as error:
+            if error.code in ("STALE_EPOCH", "SESSION_ENDED"):
+                raise LeaseEnded from error
+            if not error.retryable:
+                raise
+            time.sleep(PAUSE_MIN)

@@ -1,0 +1,89 @@
+"""Session: the identity of one call of `Worker.run`, and the time for which its leases are certain to last."""
+
+from __future__ import annotations
+
+import re
+import socket
+import uuid
+from typing import Any, Mapping
+
+from ..errors import PolarisError
+from ..transport import Nodes
+from .clock import now
+from .watchdog import SAFE, Watchdog
+
+NAME_LENGTH_MAX = 63
+"""Of the API."""
+TELL = 1 / 20
+"""Of the TTL between two renewals that the watchdog is told of."""
+
+
+class Session:
+    """Threads may share it; one of them joins."""
+
+    def __init__(self, nodes: Nodes, watchdog: Watchdog, name: str | None) -> None:
+        self.nodes = nodes
+        self._watchdog = watchdog
+        self._instance = str(uuid.uuid4())
+        # The process id does not tell a restarted container from the one before, whose session may still last.
+        self.name = name or self.unique(re.sub(r"[^A-Za-z0-9._-]", "-", socket.gethostname())[:40])
+        self.number: int | None = None
+        self.ttl = 5.0
+        self.is_draining = False
+        self._former: int | None = None
+        self._renewed_at = self._told_at = self._lapsed_at = float("-inf")
+
+    def unique(self, name: str) -> str:
+        suffix = f"-{self._instance[:8]}"
+        return name[: NAME_LENGTH_MAX - len(suffix)] + suffix
+
+    def join(self, offer: Mapping[str, Any]) -> None:
+        """Ends what is left of the former session, so nothing of that may run any more."""
+        fields = {"worker": self.name, "instance": self._instance, **offer}
+        if self._former is not None:
+            fields["replaces"] = self._former
+        sent = now()
+        answer = self.nodes.once("POST", "/v1/tasks/claim", fields, timeout=self.ttl / 3).json()
+        self.ttl, self.number = answer["sessionTtlMs"] / 1000, answer["session"]
+        self._told_at = float("-inf")
+        self._renewed(sent)
+
+    def ask(self, path: str, fields: Mapping[str, Any], *, timeout: float) -> Any:
+        """A request within the session, which it renews."""
+        sender, sent = self._sender(), now()
+        if sender is None:
+            raise PolarisError("SESSION_ENDED", "the session of this worker has ended")
+        answer = self.nodes.once("POST", f"/v1/tasks/{path}", {**sender, **fields}, timeout=timeout).json()
+        if sender["session"] == self.number:
+            self._renewed(sent)
+        return answer
+
+    def lose(self) -> None:
+        self._former, self.number = self.number, None
+        self._watchdog.tell(sender=None)
+
+    def may_begin(self) -> bool:
+        """Whether a point may begin. Soon after that time another worker may get it."""
+        return now() < self._renewed_at + SAFE * self.ttl
+
+    def has_lapsed(self, since: float) -> bool:
+        """Whether the watchdog may have killed the processes of tasks since then, for lack of a renewal."""
+        return self._lapsed_at >= since or self._is_lapsing()
+
+    def _is_lapsing(self) -> bool:
+        # Earlier than the watchdog, since a renewal takes time to reach it.
+        return now() > self._told_at + (SAFE - TELL) * self.ttl
+
+    def _sender(self) -> dict[str, Any] | None:
+        number = self.number
+        if number is None:
+            return None
+        return {"worker": self.name, "instance": self._instance, "session": number, "draining": self.is_draining}
+
+    def _renewed(self, sent: float) -> None:
+        if self._is_lapsing():
+            self._lapsed_at = now()
+        if sent >= self._told_at + TELL * self.ttl:
+            self._told_at = sent
+            self._watchdog.tell(sender=self._sender(), ttl=self.ttl, renewed_at=sent)
+        self._renewed_at = max(self._renewed_at, sent)

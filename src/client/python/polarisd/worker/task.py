@@ -1,0 +1,76 @@
+"""Task: what a function sees of its lease."""
+
+from __future__ import annotations
+
+import json
+import math
+from typing import Any, Callable, Mapping
+
+from .clock import now
+
+LINES_MAX, LINES_BYTES = 1000, 256 << 10
+"""Of `task.log` between two reports, which fit into one request; further lines are counted as dropped."""
+
+
+class Task:
+    """A range of points that this worker holds."""
+
+    def __init__(self, order: Mapping[str, Any]) -> None:
+        self.job: str = order["job"]
+        """Id of the job."""
+        self.name: str = order["name"]
+        """Name of the job type."""
+        self.metadata: dict[str, Any] = order["metadata"]
+        self.attempts: int = order["attempts"]
+        """Earlier failures at these points."""
+        self.epoch: int = order["epoch"]
+        """Fencing token: a sink that refuses lower ones has no effect of a lost worker."""
+        self.point: int = order["cursor"]
+        """The point that runs now."""
+        self.row: dict[str, Any] | None = None
+        """Its row of the input; None if the job has no input."""
+        timeout = order["taskTimeoutMs"]
+        self._late_at: float = math.inf if timeout is None else now() + timeout / 1000
+        self._is_stopping = False
+        self._has_seen_stop = False
+        self._lines = Lines(order["end"])
+
+    @property
+    def stopped(self) -> bool:
+        """Whether the function should return early: the worker ends, the job was paused, or `taskTimeoutMs` has passed.
+
+        Once the function has read True, its point does not count as done, whatever it returns.
+        """
+        if self._is_stopping or now() >= self._late_at:
+            self._has_seen_stop = True
+        return self._has_seen_stop
+
+    def log(self, text: object) -> None:
+        """Prints a line into the stored output of the job, which `polaris job logs` shows."""
+        self._lines.add(str(text), self.point)
+
+
+Function = Callable[[int, Task], Any]
+
+
+class Lines:
+    """The lines of a task that are not sent yet. It has no lock, which a fork or a timeout could leave held."""
+
+    def __init__(self, end: int) -> None:
+        self._end = end
+        self._lines: list[dict[str, Any]] = []
+        self._bytes = self._dropped = 0
+
+    def add(self, text: str, point: int) -> None:
+        size = len(json.dumps(text))
+        if len(self._lines) >= LINES_MAX or self._bytes + size > LINES_BYTES:
+            self._dropped += 1
+            return
+        self._bytes += size
+        self._lines.append({"text": text, "start": point, "end": min(point + 1, self._end)})
+
+    def take(self) -> list[dict[str, Any]]:
+        lines, self._lines, self._bytes = self._lines, [], 0
+        if self._dropped > 0 and lines:
+            lines[-1]["dropped"], self._dropped = self._dropped, 0
+        return lines

@@ -1,0 +1,199 @@
+/** How the Python worker runs functions and ends them, in threads and in processes. */
+import { once } from 'node:events';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { RETRY_AFTER_MS_MAX } from '../../src/base/retry-after.ts';
+import { pythonRefusal } from '../support/python-worker.ts';
+import { isRunning, ScriptedNode } from './python-scripted-node.ts';
+
+const suite = describe.skipIf(pythonRefusal() !== null || process.platform !== 'linux');
+/** So long that a slow machine costs no session. */
+const TTL_MS = 60_000;
+const SHORT_TTL_MS = 3_000;
+const PATIENT = { timeout: 60_000 };
+const TIMED_OUT = 'timed out: the task ran longer than its taskTimeoutMs of 300 ms';
+
+const FUNCTIONS = `
+def exits(point, task):
+    if point == 1: sys.exit(2)
+async def exits_later(point, task):
+    await asyncio.sleep(0)
+    exits(point, task)
+def waits(point, task): raise RetryAfter(task.metadata["seconds"])
+def chatty(point, task):
+    for _ in range(4): task.log("x" * 100_000)
+    raise ValueError("odd")
+def watches(point, task):
+    say("begun")
+    while point == 1 and not task.stopped: time.sleep(0.01)
+def hangs(point, task):
+    try:
+        while True: time.sleep(0.01)
+    finally: say("interrupted")
+async def hangs_later(point, task):
+    try: await asyncio.sleep(600)
+    finally: say("interrupted")
+def blocks(point, task): time.sleep(600)
+def terminates(point, task):
+    child = multiprocessing.get_context("fork").Process(target=time.sleep, args=(600,))
+    child.start()
+    child.terminate()
+    child.join()
+    assert child.exitcode == -signal.SIGTERM
+def forks(point, task):
+    pid = os.fork()
+    if pid: os.waitpid(pid, 0)
+    say("forked", point)
+def crashes(point, task):
+    task.log("before")
+    if point == 1: eval(task.metadata["how"])
+def holds_gil(point, task):
+    libc = ctypes.PyDLL(None)
+    program = subprocess.Popen(["sleep", "600"]) if task.metadata.get("program") else None
+    line = f"holding {os.getpid()} {program.pid if program else ''}".strip().encode() + b"\\n"
+    libc.write(1, line, len(line))
+    libc.read(int(open("input").read()), ctypes.create_string_buffer(1), 1)
+def stops(point, task): worker.stop()
+if __name__ == "__main__": open("input", "w").write(str(os.dup(0)))
+`;
+
+async function started(ttlMs: number, options = '', main?: string): Promise<ScriptedNode> {
+  const node = await new ScriptedNode(ttlMs).start(FUNCTIONS, options, main);
+  onTestFinished(() => node.close());
+  return node;
+}
+
+async function ended(pids: readonly string[]): Promise<void> {
+  await expect.poll(() => pids.filter(isRunning), PATIENT).toEqual([]);
+}
+
+suite.each([
+  ['threads', 'slots=1', 'worker.run()'],
+  ['forked processes', 'processes=1', 'worker.run()'],
+  ['spawned processes', 'processes=1', 'multiprocessing.set_start_method("spawn"); worker.run()'],
+])('in %s', (mode, options, main) => {
+  const node = new ScriptedNode(TTL_MS);
+  const run = (name: string, fields: object = {}) => node.ending(node.grant(name, fields));
+  beforeAll(() => node.start(FUNCTIONS, options, main));
+  afterAll(() => node.close());
+
+  test.each(['exits', 'exits_later'])('sys.exit() fails its point alone: %s', async (name) => {
+    const error = 'SystemExit: the function called sys.exit(2)';
+    expect(await run(name)).toMatchObject({ kind: 'fail', cursor: 1, begun: 2, error });
+  });
+
+  test('a RetryAfter beyond the bounds of the API is clipped to them', async () => {
+    for (const [seconds, retryAfterMs] of [
+      [-1, 0],
+      [0.5, 500],
+      [1e9, RETRY_AFTER_MS_MAX],
+    ]) {
+      const metadata = { function: 'waits', seconds };
+      expect(await run('', { metadata })).toMatchObject({ kind: 'release', retryAfterMs });
+    }
+  });
+
+  test('the lines of a task fit into one request, which marks those of a failed attempt', async () => {
+    const epoch = node.grant('chatty');
+    await node.ending(epoch);
+    const { body } = node.requests.find(({ path }) => path === `${epoch}/logs`) ?? {};
+    expect(body).toMatchObject({ ended: 'fail', lines: [{}, {}, { dropped: 2 }] });
+  });
+
+  test('a point that returns on task.stopped is released as begun', async () => {
+    const epoch = node.grant('watches');
+    for (const _ of [0, 1]) await node.said('begun');
+    node.instructions = { release: [epoch] };
+    expect(await node.ending(epoch)).toMatchObject({ kind: 'release', cursor: 1, begun: 2 });
+  });
+
+  test('a forked child ends on SIGTERM, and does not go on as a second worker', async () => {
+    expect(await run('terminates')).toMatchObject({ kind: 'complete' });
+    expect(await run('forks')).toMatchObject({ kind: 'complete' });
+    await node.until(() => node.printed.filter((line) => line === 'forked 1').length >= 2);
+    expect(node.printed.filter((line) => line.startsWith('forked'))).toHaveLength(4);
+  });
+
+  test.skipIf(mode === 'threads').each([
+    ['os._exit(3)', 'exited with code 3'],
+    ['os.kill(os.getpid(), signal.SIGKILL)', 'was killed by SIGKILL, perhaps for lack of memory'],
+    ['os.kill(os.getpid(), signal.SIGTERM)', 'was killed by SIGTERM'],
+  ])('%s fails its point alone, and its lines are kept', async (how, cause) => {
+    const epoch = node.grant('', { metadata: { function: 'crashes', how } });
+    const error = `the process of the function ${cause}`;
+    expect(await node.ending(epoch)).toMatchObject({ kind: 'fail', cursor: 1, begun: 2, error });
+    expect(node.requests.find(({ path }) => path === `${epoch}/logs`)?.body['lines']).toHaveLength(2);
+  });
+
+  test.each(mode === 'threads' ? ['hangs', 'hangs_later', 'blocks'] : ['blocks'])(
+    'the timeout fails a task and frees its slot: %s',
+    async (name) => {
+      // The timeout would also count the start of a process.
+      await run('fine');
+      const ending = await run(name, { taskTimeoutMs: 300 });
+      expect(ending).toMatchObject({ kind: 'fail', cursor: 0, error: TIMED_OUT });
+      if (name !== 'blocks' && ending['begun'] === 1) await node.said('interrupted');
+      expect(await run('fine')).toMatchObject({ kind: 'complete' });
+    },
+  );
+
+  test('a function can stop the worker, and its point is done', async () => {
+    const exit = once(node.python, 'exit');
+    expect(await run('stops')).toMatchObject({ kind: 'release', cursor: 1, begun: 1 });
+    expect(await exit).toEqual([0, null]);
+  });
+});
+
+suite('the watchdog', () => {
+  const HOLD = { metadata: { function: 'holds_gil', program: true } };
+
+  test('renews the session, with its epochs, while a function holds the GIL', async () => {
+    const node = await started(SHORT_TTL_MS);
+    const epoch = node.grant('holds_gil', { end: 1 });
+    await node.said('holding');
+    const before = node.requests.length;
+    await node.until(() => node.requests.length >= before + 3);
+    expect(node.requests.at(-1)?.body).toMatchObject({ session: 1, epochs: [epoch], max: 0 });
+    node.python.stdin?.write('\n');
+    expect(await node.ending(epoch)).toMatchObject({ kind: 'complete', cursor: 1 });
+  });
+
+  test('kills a function and its program when no node answers, and when the worker is stopped', async () => {
+    const node = await started(SHORT_TTL_MS, 'processes=1');
+    const first = node.grant('', HOLD);
+    const pids = await node.said('holding');
+    node.isDown = true;
+    await ended(pids);
+    node.isDown = false;
+    expect(await node.ending(first)).toMatchObject({ kind: 'release', cursor: 0, begun: 1 });
+
+    const second = node.grant('', HOLD);
+    const next = await node.said('holding');
+    node.python.kill('SIGSTOP');
+    await ended(next);
+    node.python.kill('SIGCONT');
+    expect(await node.ending(second)).toMatchObject({ kind: 'release', cursor: 0, begun: 1 });
+  });
+
+  test('no function or program outlives its lease, or a worker that was killed', async () => {
+    const node = await started(TTL_MS, 'processes=2');
+    const revoked = node.grant('', HOLD);
+    const pids = await node.said('holding');
+    node.instructions = { stop: [revoked] };
+    await ended(pids);
+
+    node.grant('', HOLD);
+    const next = await node.said('holding');
+    node.python.kill('SIGKILL');
+    await ended(next);
+  });
+});
+
+suite('a forked worker', () => {
+  test.each(['', 'name="mail"'])('has a name and an instance of its own: Worker(%s)', async (options) => {
+    const main = 'threading.Thread(target=worker.run, daemon=True).start() if os.fork() == 0 or os.fork() == 0 else 0';
+    const node = await started(TTL_MS, options, `${main}; sys.stdin.read()`);
+    const joins = () => node.requests.filter(({ body }) => body.session === undefined).map(({ body }) => body);
+    await node.until(() => joins().length === 2);
+    expect(new Set(joins().flatMap(({ worker, instance }) => [worker, instance])).size).toBe(4);
+  });
+});
