@@ -128,7 +128,6 @@ export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOpti
     after: checkAfter(given('after') ?? null),
     at: nullable('at'),
     onDoneFormat: checkFormat(given('onDoneFormat') ?? 'json'),
-    notifyPauses: (given('notifyPauses') ?? null) === null ? null : checkFlag('notifyPauses', given('notifyPauses')),
     dryRun: checkFlag('dryRun', given('dryRun') ?? false),
     requires: checkRequired(given('requires') ?? []),
     skipFailed: checkFlag('skipFailed', given('skipFailed') ?? false),
@@ -137,6 +136,7 @@ export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOpti
     checkpoints: checkCheckpoints(given('checkpoints') ?? null),
     backoffMs,
     backoffMaxMs,
+    notifyPauses: (given('notifyPauses') ?? null) === null ? null : checkFlag('notifyPauses', given('notifyPauses')),
   };
 }
 
