@@ -52,6 +52,9 @@ def holds_gil(point, task):
     line = f"holding {os.getpid()} {program.pid if program else ''}".strip().encode() + b"\\n"
     libc.write(1, line, len(line))
     libc.read(int(open("input").read()), ctypes.create_string_buffer(1), 1)
+def terminates_all(point, task):
+    for pid in (os.getppid(), MAIN, os.getpid()): os.kill(pid, signal.SIGTERM)
+MAIN = os.getpid()
 def stops(point, task): worker.stop()
 if __name__ == "__main__": open("input", "w").write(str(os.dup(0)))
 `;
@@ -185,6 +188,14 @@ suite('the watchdog', () => {
     const next = await node.said('holding');
     node.python.kill('SIGKILL');
     await ended(next);
+  });
+});
+
+suite('a service manager', () => {
+  test('that sends SIGTERM to all processes of a worker costs no attempt', async () => {
+    const node = await started(TTL_MS, 'processes=1');
+    const epoch = node.grant('terminates_all');
+    expect(await node.ending(epoch)).toMatchObject({ kind: 'release', cursor: 0, begun: 1 });
   });
 });
 

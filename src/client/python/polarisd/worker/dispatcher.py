@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import math
-import queue
 import sys
+import threading
+from collections import deque
 from contextlib import suppress
 from typing import Any, Mapping, NamedTuple, Sequence
 
@@ -38,15 +39,16 @@ class Dispatcher:
         self._columns: dict[str, Kinds] = {}
         self._told: list[int] = []
         self._is_stopping = False
-        # Unlike an Event, a signal handler may use it.
-        self._ended: queue.SimpleQueue[tuple[int, BaseException | None] | None] = queue.SimpleQueue()
+        self._ended: deque[tuple[int, BaseException | None]] = deque()
+        # Released to wake the loop. An Event can deadlock in a signal handler, and SimpleQueue.get can miss a short timeout.
+        self._asleep = threading.Lock()
 
     def stop(self) -> None:
         """From any thread, or from a signal handler."""
         self._is_stopping = True
         for lease in list(self._leases.values()):
             lease.stop()
-        self._ended.put(None)
+        self._wake()
 
     def run(self) -> None:
         try:
@@ -109,7 +111,7 @@ class Dispatcher:
     def _begin(self, order: Mapping[str, Any]) -> None:
         task = Task(order)
         reports = Reports(self._session, order, task._lines, self._offer.job_types[task.name].output, self._columns)
-        lease = Lease(self._session, order, task, reports, lambda epoch, error: self._ended.put((epoch, error)))
+        lease = Lease(self._session, order, task, reports, self._end)
         self._leases[task.epoch] = lease
         if self._is_stopping:
             lease.stop()
@@ -117,16 +119,23 @@ class Dispatcher:
         self._tell_watchdog()
         lease.start(self._executor)
 
+    def _end(self, epoch: int, error: BaseException | None) -> None:
+        """In the thread of the task."""
+        self._ended.append((epoch, error))
+        self._wake()
+
+    def _wake(self) -> None:
+        with suppress(RuntimeError):
+            self._asleep.release()
+
     def _collect(self, seconds: float) -> None:
         """Frees the slots of the tasks that have ended, and waits that long for the first."""
-        with suppress(queue.Empty):
-            while True:
-                ended, seconds = self._ended.get(timeout=seconds), 0
-                if ended is not None:
-                    epoch, error = ended
-                    del self._leases[epoch]
-                    if error is not None:
-                        raise error
+        self._asleep.acquire(timeout=seconds)
+        while self._ended:
+            epoch, error = self._ended.popleft()
+            del self._leases[epoch]
+            if error is not None:
+                raise error
         self._tell_watchdog()
 
     def _tell_watchdog(self) -> None:

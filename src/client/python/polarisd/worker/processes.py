@@ -201,8 +201,8 @@ class ProcessSlot:
     def _died(self) -> Outcome:
         self._has_ended = True
         code = self._pool.end(self._child)
-        if code == -signal.SIGTERM:
-            # A service manager signals all processes at once, in any order.
+        if code in (-signal.SIGTERM, None):
+            # A service manager signals all processes at once, in any order. Without the fork server the code is unknown.
             time.sleep(EXIT_SECONDS)
             if self._task._is_stopping:
                 return UNFINISHED
