@@ -7,7 +7,7 @@
  */
 
 export type { AuditJson } from './api/audit.ts';
-export type { CacheJson, ClusterStatus, WorkerJson } from './api/cluster.ts';
+export type { CacheJson, ClusterStatus, DiskJson, WorkerJson } from './api/cluster.ts';
 export type { DatasetJson, PlanJson } from './api/datasets.ts';
 export type { LiveEvent } from './api/events.ts';
 export type { JobMapJson } from './api/job-map.ts';

@@ -30,6 +30,23 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} takes {{ $value }} s for a synced write"
+      - alert: PolarisDiskLow
+        expr: polaris_disk_room_bytes < clamp_max(0.15 * polaris_disk_size_bytes, 10 * 1024 ^ 3)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has room for {{ $value | humanize1024 }}B of data"
+      - alert: PolarisDiskFilling
+        expr: predict_linear(polaris_disk_free_bytes[6h], 24 * 3600) < 0 and polaris_disk_room_bytes < 0.4 * polaris_disk_size_bytes
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "At the rate of the last six hours, the disk of {{ $labels.instance }} is full within a day"
+      - alert: PolarisDiskFull
+        expr: max_over_time(polaris_disk_room_bytes[1m]) < 1024 ^ 2
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} refuses appends, uploads and outputs: enlarge its disk, or drop data"
       - alert: PolarisNoWorkers
         expr: max(polaris_slots) == 0 and max(sum by (instance) (polaris_jobs{state=~"pending|running"})) > 0
         for: 5m

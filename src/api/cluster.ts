@@ -45,6 +45,22 @@ export interface WorkerJson {
   readonly failedAttempts: number | null;
 }
 
+/** The file system that has the data directory of a node. */
+export interface DiskJson {
+  readonly node: NodeId;
+  readonly totalBytes: number;
+  readonly freeBytes: number;
+  /** What data leaves free for the log. */
+  readonly reserveBytes: number;
+  /** What data may still take. At 0 it is refused. */
+  readonly roomBytes: number;
+}
+
+export interface DisksJson {
+  /** By node, without those that do not answer. */
+  readonly disks: readonly DiskJson[];
+}
+
 /** Identity of a node; `cluster add` reads it from the node and sends it to the leader. */
 export interface NodeJson {
   readonly id: string;

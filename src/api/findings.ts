@@ -1,10 +1,12 @@
 /**
  * What keeps a cluster from working as it should, as sentences, each with the next step.
  */
+import { isLow } from '../base/disk-space.ts';
 import { PROTOCOL } from '../base/limits.ts';
 import type { NodeId } from '../base/types.ts';
+import { MIB } from '../base/units.ts';
 import { AWAITS_APPROVAL, PAUSED_BY_REQUEST } from '../state/model/job-types.ts';
-import type { ClusterStatus, MemberStatus, WorkerJson } from './cluster.ts';
+import type { ClusterStatus, DiskJson, MemberStatus, WorkerJson } from './cluster.ts';
 import type { JobJson, ScheduleJson, UndeliveredJson } from './jobs.ts';
 
 export type FindingCode =
@@ -12,6 +14,7 @@ export type FindingCode =
   | 'no-leader'
   | 'member-lost'
   | 'member-trails'
+  | 'disk-low'
   | 'even-voters'
   | 'old-protocol'
   | 'no-workers'
@@ -96,6 +99,15 @@ function lostMember({ id, address, unreachableSince }: MemberStatus): Finding {
   const problem = `${id} (${address}) has not answered since ${unreachableSince}.`;
   const next = `start it again. If its disk is lost, add a node with a new id, then: polaris cluster remove ${id}`;
   return finding('member-lost', problem, next, { node: id });
+}
+
+export function diskFindings(disks: readonly DiskJson[]): readonly Finding[] {
+  return disks.filter(isLow).map(({ node, roomBytes, totalBytes }) => {
+    const [room, total] = [roomBytes, totalBytes].map((bytes) => Math.floor(bytes / MIB));
+    const effect = room === 0 ? 'Appends, uploads and outputs are refused there.' : 'Then data is refused there.';
+    const problem = `The disk of ${node} has room for ${room} MiB of data, of ${total} MiB. ${effect}`;
+    return finding('disk-low', problem, 'enlarge the disk, or drop datasets, streams and finished jobs', { node });
+  });
 }
 
 export function workerFindings(workers: readonly WorkerJson[]): readonly Finding[] {

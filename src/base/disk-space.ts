@@ -52,11 +52,7 @@ export function roomBytes(space: DiskSpace, use: DiskUse = 'data'): number {
 
 /** Whether operators should act. */
 export function isLow(space: DiskSpace): boolean {
-  return roomBytes(space) < lowRoomBytes(space);
-}
-
-export function lowRoomBytes({ totalBytes }: DiskSpace): number {
-  return Math.floor(Math.min(totalBytes * LOW_SHARE, LOW_BYTES_MAX));
+  return roomBytes(space) < Math.min(space.totalBytes * LOW_SHARE, LOW_BYTES_MAX);
 }
 
 /** Whether garbage must be deleted early. Always on a small disk. */

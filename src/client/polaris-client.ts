@@ -9,7 +9,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RecordBatch, Table } from 'apache-arrow';
 import type { AuditJson } from '../api/audit.ts';
-import type { CacheJson, ClusterStatus, NodeJson, WorkerJson } from '../api/cluster.ts';
+import type { CacheJson, ClusterStatus, DiskJson, DisksJson, NodeJson, WorkerJson } from '../api/cluster.ts';
 import type { DatasetJson } from '../api/datasets.ts';
 import type { LiveEvent } from '../api/events.ts';
 import type { JobMapJson } from '../api/job-map.ts';
@@ -913,6 +913,17 @@ export class PolarisClient {
    */
   cacheStats(): Promise<CacheJson> {
     return this.#call({ method: 'GET', path: '/v1/cache' });
+  }
+
+  /**
+   * Returns how full the disks of the nodes are, as far as these answer.
+   *
+   * ```ts
+   * for (const { node, roomBytes } of await client.disks()) console.log(node, roomBytes);
+   * ```
+   */
+  async disks(): Promise<readonly DiskJson[]> {
+    return (await this.#call<DisksJson>({ method: 'GET', path: '/v1/cluster/disks' })).disks;
   }
 
   /**

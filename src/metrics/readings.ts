@@ -4,6 +4,7 @@
 
 import type { CacheCounts, ClusterStatus } from '../api/cluster.ts';
 import { must } from '../base/assert.ts';
+import { type DiskSpace, roomBytes } from '../base/disk-space.ts';
 import type { NodeApi } from '../daemon/interfaces/node-api.ts';
 import { isFinished } from '../state/job/job-lifecycle.ts';
 import type { JobState } from '../state/model/job-types.ts';
@@ -33,6 +34,8 @@ export interface Reading {
   /** Null on a node without a replica. */
   readonly table: StateView | null;
   readonly cache: CacheCounts;
+  /** The file system of the data directory, if it is known. */
+  readonly disk?: DiskSpace | null | undefined;
 }
 
 export const READINGS: readonly MetricSpec[] = [
@@ -73,6 +76,17 @@ export const READINGS: readonly MetricSpec[] = [
   labelled('polaris_namespace_quota', 'Quotas of a namespace', ['namespace', 'resource'], ({ table }) =>
     ofNamespaces(table, ({ quotas }) => quotas),
   ),
+  plain(
+    'polaris_disk_size_bytes',
+    'Size of the file system of the data directory',
+    ({ disk }) => disk?.totalBytes ?? null,
+  ),
+  plain(
+    'polaris_disk_free_bytes',
+    'Its free space, with the reserve of the log',
+    ({ disk }) => disk?.freeBytes ?? null,
+  ),
+  plain('polaris_disk_room_bytes', 'What data may still take of it', ({ disk }) => (disk ? roomBytes(disk) : null)),
   plain('polaris_blob_cache_bytes', 'Bytes in the cache for blobs of other nodes or of S3', ({ cache }) => cache.bytes),
   labelled('polaris_blob_cache_reads_total', 'Reads through that cache', ['result'], ({ cache }) => [
     { labels: { result: 'hit' }, value: cache.hits },

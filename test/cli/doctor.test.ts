@@ -4,7 +4,9 @@
 import { expect, test } from 'vitest';
 import type { ClusterStatus, MemberStatus } from '../../src/api/cluster.ts';
 import { clusterFindings, jobFindings, workerFindings } from '../../src/api/findings.ts';
+import { PolarisError } from '../../src/base/errors.ts';
 import { PROTOCOL } from '../../src/base/limits.ts';
+import { GIB } from '../../src/base/units.ts';
 import { PAUSED_BY_REQUEST } from '../../src/state/model/job-types.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
 import { FakeClient, ID, jobOf, NOW, run, scheduleOf, workerOf } from './fake-io.ts';
@@ -48,6 +50,23 @@ test('a notice that is not accepted shows here and in job show', async () => {
   const stdout = expect.stringContaining('the end of run 1 was not delivered to onDone in 5 attempts: it answered 404');
   expect(await run(['doctor'], { client })).toMatchObject({ exit: 1, stdout });
   expect(await run(['job', 'show', ID], { client })).toMatchObject({ exit: 0, stdout });
+});
+
+test('a disk with little room is named, and a node that does not know the question is not a problem', async () => {
+  const client = new FakeClient();
+  client.status = statusOf();
+  const diskOf = (node: string, roomBytes: number) => {
+    return { node, totalBytes: 100 * GIB, freeBytes: roomBytes + GIB / 2, reserveBytes: GIB / 2, roomBytes };
+  };
+  client.disks = async () => [diskOf('n1', 10 * GIB), diskOf('n2', 9 * GIB), diskOf('n3', 0)];
+  const { exit, stdout } = await run(['doctor'], { client });
+  expect([exit, ...(stdout.match(/^The .*/gm) ?? [])]).toEqual([
+    1,
+    'The disk of n2 has room for 9216 MiB of data, of 102400 MiB. Then data is refused there.',
+    'The disk of n3 has room for 0 MiB of data, of 102400 MiB. Appends, uploads and outputs are refused there.',
+  ]);
+  client.disks = () => Promise.reject(new PolarisError('NOT_FOUND'));
+  expect((await run(['doctor'], { client })).exit).toBe(0);
 });
 
 test('a schedule whose submit was refused is named', async () => {

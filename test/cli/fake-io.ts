@@ -234,6 +234,9 @@ export class FakeClient implements CliClient {
   cluster(...args: Parameters<CliClient['cluster']>): Promise<ClusterStatus> {
     return this.answer('cluster', args, this.status);
   }
+  disks(...args: Parameters<CliClient['disks']>): ReturnType<CliClient['disks']> {
+    return this.answer('disks', args, []);
+  }
   node(...args: Parameters<CliClient['node']>): ReturnType<CliClient['node']> {
     return this.answer('node', args, { id: 'n4', instanceId: 'i4', address: '127.0.0.1:4' });
   }

@@ -3,6 +3,7 @@
  */
 import {
   clusterFindings,
+  diskFindings,
   type Finding,
   jobFindings,
   noticeFindings,
@@ -30,6 +31,7 @@ export const doctor: CliCommand = {
     const status = await client.cluster();
     const findings = [...clusterFindings(status)];
     if (status.leader !== null) {
+      findings.push(...diskFindings(await client.disks().catch(unlessOlderNode)));
       findings.push(...workerFindings(await client.workers()), ...jobFindings(await currentJobs(io, client), io.now()));
       findings.push(...noticeFindings(await undeliveredJobs(client)));
       findings.push(...scheduleFindings(await client.schedules()));
@@ -39,6 +41,11 @@ export const doctor: CliCommand = {
     return findings.length === 0 ? 0 : 1;
   },
 };
+
+function unlessOlderNode(thrown: unknown): never[] {
+  if (thrown instanceof PolarisError && thrown.code === 'NOT_FOUND') return [];
+  throw thrown;
+}
 
 async function currentJobs(io: CliIo, client: CliClient): Promise<readonly JobJson[]> {
   const states = ['running', 'pending', 'paused', 'failed'] as const;

@@ -45,6 +45,7 @@ export type CliClient = Pick<
   | 'approve'
   | 'wait'
   | 'cluster'
+  | 'disks'
   | ControlMethod
   | MemberMethod
   | LimitMethod

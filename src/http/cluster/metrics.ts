@@ -17,7 +17,7 @@ export function metricsRoutes({ api, data, metrics }: MetricsContext): readonly 
   async function scrape(request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
     expectNothing(request.query, 'the query');
     const status = api.status();
-    const node = { status, api, cache: data.cache.counts };
+    const node = { status, api, cache: data.cache.counts, disk: data.disk?.space };
     const hasReplica = status.protocol !== null;
     const text = await (hasReplica
       ? readTable(api, 'local', (table) => metrics.text({ ...node, table }))

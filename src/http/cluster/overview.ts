@@ -4,8 +4,10 @@
  * All jobs are counted at each computation: some ms for 100,000. `SharedAnswers` bounds how often.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { DiskJson } from '../../api/cluster.ts';
 import {
   clusterFindings,
+  diskFindings,
   type ExaminedJob,
   jobFindings,
   type NoticedJob,
@@ -23,6 +25,7 @@ import { parseConsistency } from '../request/query-parameters.ts';
 import type { HttpRoute } from '../request/route.ts';
 import type { SharedAnswers } from '../request/shared-answers.ts';
 import { answerLook, JSON_TYPE, type ReadContext } from '../request/state-reads.ts';
+import { type DisksContext, diskRoutes, recentDisks } from './disks.ts';
 import { workerLook } from './workers.ts';
 
 /** Jobs that ended earlier are left to the list of jobs. */
@@ -31,20 +34,33 @@ const ENDED_LATELY_MS = 24 * 3_600_000;
 const EXAMINED_MAX = 100;
 const EXAMINED: readonly JobState[] = ['running', 'pending', 'paused', 'failed'];
 
-export interface OverviewContext extends ReadContext {
+export interface OverviewContext extends ReadContext, DisksContext {
   readonly answers: SharedAnswers;
 }
 
 export function overviewRoutes(context: OverviewContext): readonly HttpRoute[] {
-  return [{ method: 'GET', url: '/v1/overview', handle: (request, reply) => overview(context, request, reply) }];
+  const disks = recentDisks(context);
+  return [
+    {
+      method: 'GET',
+      url: '/v1/overview',
+      handle: async (request, reply) => overview(context, await disks(), request, reply),
+    },
+    ...diskRoutes(context),
+  ];
 }
 
-async function overview(context: OverviewContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+async function overview(
+  context: OverviewContext,
+  disks: readonly DiskJson[],
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<FastifyReply> {
   const consistency = parseConsistency(request.query);
   const key = `overview ${context.namespace ?? DEFAULT_NAMESPACE}`;
   const look = (table: StateView): Buffer =>
     context.answers.get({ key, consistency, index: table.appliedIndex }, () =>
-      JSON.stringify(overviewOf(context, table)),
+      JSON.stringify(overviewOf(context, table, disks)),
     );
   return answerLook(
     context,
@@ -53,13 +69,14 @@ async function overview(context: OverviewContext, request: FastifyRequest, reply
   );
 }
 
-function overviewOf(context: OverviewContext, table: StateView): OverviewJson {
+function overviewOf(context: OverviewContext, table: StateView, disks: readonly DiskJson[]): OverviewJson {
   const { api } = context;
   const now = api.time();
   const { jobs, examined } = countJobs(table, now);
   const reasonOf = jobReasons(api, table);
   const findings = [
     ...clusterFindings(api.status()),
+    ...diskFindings(disks),
     ...workerFindings([...table.workers()].map(workerLook(context, table))),
     ...jobFindings(
       examined.map((job) => examine(job, reasonOf)),

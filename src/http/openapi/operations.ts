@@ -675,6 +675,12 @@ const CLUSTER: { readonly [route: string]: Operation } = {
     summary: "Returns the counters of this node's cache of remote data",
     answers: answer('CacheJson'),
   },
+  'GET /v1/cluster/disks': {
+    id: 'listDisks',
+    tag: 'Cluster',
+    summary: 'Returns how full the disks of the nodes are',
+    answers: answer('DisksJson'),
+  },
   'GET /v1/cluster/limits': {
     id: 'getLimits',
     tag: 'Cluster',

@@ -1,0 +1,80 @@
+/**
+ * GET /v1/cluster/disks: how full the disks of the nodes are. Each node measures its own, and the one that is asked collects them.
+ *
+ * It needs no leader. A node that does not answer, or runs an older build, is left out.
+ */
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { z } from 'zod';
+import type { DiskJson } from '../../api/cluster.ts';
+import { type DiskSpace, reserveBytes, roomBytes } from '../../base/disk-space.ts';
+import { isRunner } from '../../base/runner-id.ts';
+import type { Address, NodeId } from '../../base/types.ts';
+import { readTable } from '../request/node-calls.ts';
+import { askPeer, checkPeer } from '../request/peers.ts';
+import { expectNothing } from '../request/request-schema.ts';
+import type { DataPlane, HttpContext, HttpRoute } from '../request/route.ts';
+
+const OWN_DISK = '/data/disk';
+/** The answer comes from memory. */
+const ANSWER_MS_MAX = 1_000;
+/** Nodes that are asked at a time, members first. A larger fleet is watched by its metrics. */
+const NODES_MAX = 256;
+/** Open pages ask for the overview each second. */
+const FRESH_MS = 10_000;
+
+const spaceSchema = z.object({ totalBytes: z.number().min(0), freeBytes: z.number().min(0) });
+
+export interface DisksContext extends HttpContext {
+  readonly data?: Pick<DataPlane, 'disk'>;
+}
+
+export function diskRoutes(context: DisksContext): readonly HttpRoute[] {
+  return [
+    { method: 'GET', url: '/v1/cluster/disks', handle: all },
+    { method: 'GET', url: OWN_DISK, handle: own },
+  ];
+
+  async function all(request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+    expectNothing(request.query, 'the query');
+    return reply.send({ disks: await collectDisks(context) });
+  }
+
+  async function own(request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
+    checkPeer(context, request);
+    return reply.send(context.data?.disk?.space ?? {});
+  }
+}
+
+/** For frequent readers, which share one collection for some seconds. */
+export function recentDisks(context: DisksContext): () => Promise<readonly DiskJson[]> {
+  let last: { readonly at: number; readonly disks: Promise<readonly DiskJson[]> } | null = null;
+  return () => {
+    const now = performance.now();
+    if (last === null || now - last.at > FRESH_MS) last = { at: now, disks: collectDisks(context) };
+    return last.disks;
+  };
+}
+
+async function collectDisks(context: DisksContext): Promise<readonly DiskJson[]> {
+  const { api, data } = context;
+  if (data?.disk === undefined) return [];
+  const others = (await otherNodes(context)).map(async ([id, address]) => {
+    const answer = await askPeer(context, address, OWN_DISK, { timeoutMs: ANSWER_MS_MAX }).catch(() => null);
+    return diskOf(id, spaceSchema.safeParse(answer).data ?? null);
+  });
+  const disks = [diskOf(api.id, data.disk.space), ...(await Promise.all(others))].flat();
+  return disks.sort((one, other) => (one.node < other.node ? -1 : 1));
+}
+
+async function otherNodes({ api }: HttpContext): Promise<readonly (readonly [NodeId, Address])[]> {
+  // A node without a state knows only the members.
+  const workers = await readTable(api, 'local', (table) => [...table.workers()]).catch(() => []);
+  const { members } = api.status();
+  const places = new Map([...members, ...workers].map(({ id, address }) => [id, address]));
+  for (const { id, unreachableSince } of members) if (unreachableSince !== undefined) places.delete(id);
+  return [...places].filter(([id]) => id !== api.id && !isRunner(id)).slice(0, NODES_MAX);
+}
+
+function diskOf(node: NodeId, space: DiskSpace | null): readonly DiskJson[] {
+  return space === null ? [] : [{ node, ...space, reserveBytes: reserveBytes(space), roomBytes: roomBytes(space) }];
+}
