@@ -11,11 +11,12 @@ import { POINTS } from './points.ts';
 import { READS } from './reads.ts';
 import { REPLICATION } from './replication.ts';
 import { SNAPSHOTS } from './snapshots.ts';
+import { SPACE } from './space.ts';
 import { STREAMS } from './streams.ts';
 import { THROUGHPUT } from './throughput.ts';
 
 /** 35 classic bugs, and those of scheduling, streams, lists, keyed state and job hosts. */
-export const ROW_COUNT = 56;
+export const ROW_COUNT = 58;
 
 export const MUTANTS: readonly Mutant[] = [
   ...ELECTIONS,
@@ -29,4 +30,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...POINTS,
   ...PARTITIONS,
   ...THROUGHPUT,
+  ...SPACE,
 ].sort((left, right) => left.row - right.row);

@@ -1,7 +1,7 @@
 /**
  * SimBlobStores: the blob copies of each node, and the reconciler that fetches and deletes them.
  *
- * A model of ReplicatedBlobStore and BlobReconciler (src/blobs), which need promises and files. A copy is a stamp here;
+ * A model of ReplicatedBlobStore, BlobReconciler and SpaceReclaimer (src/blobs), which need promises and files. A copy is a stamp here;
  * storing or deleting one is a turn of its node. As there, time passes between a look and the action: the stamp is read
  * before the content arrives, and garbage is deleted a little later, if its stamp has not changed. Small blobs that share a
  * sync there appear one by one here, which allows more orders.
@@ -11,9 +11,12 @@
  * Invariants: copies survive a crash of their node and are lost with its disk or its database · only the state of the node itself
  * decides what it may delete · `deleted` is called for each deletion.
  */
+import { garbageGraceMs } from '../../src/base/disk-space.ts';
 import type { BlobHash } from '../../src/base/handle.ts';
+import { CONDEMNED_PER_ENTRY_MAX } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { LogIndex, NodeId } from '../../src/base/types.ts';
+import { GIB, KIB } from '../../src/base/units.ts';
 import { belowMajority } from '../../src/blobs/removal-rule.ts';
 import type { StateView } from '../../src/state/model/views.ts';
 import type { SimNode, World } from './world.ts';
@@ -26,6 +29,11 @@ const TIMEOUT_MS = 3_000;
 const LOST_DATABASES = 0.05;
 /** Other nodes that must have each blob of a lost database: one of them may lose its disk before the blob is fetched. */
 const OTHER_COPIES_MIN = 2;
+/** What the copy of any blob takes of its disk. */
+const COPY_BYTES = 4 * KIB;
+/** The first blobs of a flood; the later ones are smaller. */
+const FLOOD_BYTES_MAX = 16 * GIB;
+const RECLAIM_EVERY_MS = 250;
 
 /** Copies of one blob on enough voters, made for a client that is about to name it. */
 export interface Stored {
@@ -42,7 +50,7 @@ interface Copy {
 }
 
 export interface SimBlobStoresOptions {
-  readonly world: Pick<World, 'nodes' | 'node' | 'scheduler' | 'trace' | 'links' | 'check' | 'auditor'>;
+  readonly world: Pick<World, 'nodes' | 'node' | 'scheduler' | 'trace' | 'links' | 'check' | 'auditor' | 'leader'>;
   readonly prng: Prng;
   /** Puts back a bug: reconcilers delete every blob that was ever condemned, whatever the stamp of the copy. */
   readonly deletesByHash: boolean;
@@ -58,6 +66,9 @@ export class SimBlobStores {
   readonly #reconciledIn = new Map<NodeId, number>();
   /** Copies that a fault has removed, and that were not fetched again yet. */
   readonly #lost = new Map<NodeId, Set<BlobHash>>();
+  /** Nodes whose disks are short of room. */
+  readonly #reclaiming = new Set<NodeId>();
+  #floodCount = 0;
 
   constructor(options: SimBlobStoresOptions) {
     this.#options = options;
@@ -97,6 +108,7 @@ export class SimBlobStores {
     this.#trace(id, 'its database of small blobs is lost');
     world.trace.count('blobs: database lost');
     this.#lost.set(id, new Set(copies.keys()));
+    for (const hash of copies.keys()) world.node(id).disk.volume.delete(hash);
     copies.clear();
   }
 
@@ -153,17 +165,78 @@ export class SimBlobStores {
   #place(id: NodeId, hash: BlobHash, placed: (copy: Copy) => void): void {
     this.#turn(id, (sim, table) => {
       const stamp = table.appliedIndex;
-      this.#later(sim, () => placed(this.#put(id, hash, stamp)));
+      this.#later(sim, () => {
+        const copy = this.#put(id, hash, stamp);
+        if (copy === null) this.#options.world.trace.count('space: copy refused');
+        else placed(copy);
+      });
     });
   }
 
-  /** The copy keeps the later stamp, and the caller gets the earlier one. */
-  #put(id: NodeId, hash: BlobHash, stamp: LogIndex): Copy {
+  /** The copy keeps the later stamp, and the caller gets the earlier one. Null when the disk has no room. */
+  #put(id: NodeId, hash: BlobHash, stamp: LogIndex, bytes = COPY_BYTES): Copy | null {
+    const { world } = this.#options;
+    if (!world.node(id).disk.volume.store(hash, bytes)) return null;
     const stamps = this.#stamps(id);
     this.#lost.get(id)?.delete(hash);
     stamps.set(hash, Math.max(stamp, stamps.get(hash) ?? 0));
     this.#trace(id, `copy of ${short(hash)} stored at ${stamp}`);
     return { stamp, stamps };
+  }
+
+  // ---- full disks ---------------------------------------------------------------------------------------------------
+
+  /** Sends a node blobs that nothing will refer to, like the dropped rows of a stream, until it refuses a single byte. */
+  flood(id: NodeId): void {
+    this.#turn(id, (_sim, { appliedIndex }) => {
+      const nextHash = (): BlobHash => (++this.#floodCount).toString(16).padStart(32, '0').padStart(64, 'f');
+      for (let bytes = FLOOD_BYTES_MAX; bytes >= 1; bytes /= 2) {
+        while (this.#put(id, nextHash(), appliedIndex, bytes) !== null);
+      }
+      this.#options.world.trace.count('space: filled with data');
+    });
+  }
+
+  /** The rounds of the reclaimer of a node, until its disk has room again. */
+  reclaim(id: NodeId): void {
+    if (this.#reclaiming.has(id)) return;
+    this.#reclaiming.add(id);
+    const { world } = this.#options;
+    const unreferencedSince = new Map<BlobHash, number>();
+    const round = (): void => {
+      const graceMs = garbageGraceMs(world.node(id).disk.volume.space);
+      if (graceMs === null) return void this.#reclaiming.delete(id);
+      this.#turn(id, (sim, table) => this.#reclaimOnce(sim, table, unreferencedSince, graceMs));
+      world.scheduler.after(RECLAIM_EVERY_MS, round);
+    };
+    world.scheduler.after(RECLAIM_EVERY_MS, round);
+  }
+
+  #reclaimOnce(sim: SimNode, table: StateView, unreferencedSince: Map<BlobHash, number>, graceMs: number): void {
+    const { world } = this.#options;
+    const { id } = sim.plan.config;
+    const { now } = world.scheduler;
+    const hashes: BlobHash[] = [];
+    for (const [hash, seen] of this.#stamps(id)) {
+      const since = unreferencedSince.get(hash) ?? now;
+      unreferencedSince.delete(hash);
+      if (this.#isGarbage(table, hash, seen)) {
+        world.trace.count('space: garbage deleted early');
+        this.#later(sim, () => this.#delete(id, hash, seen));
+      } else if (!table.isHeld(hash)) {
+        const isDue = now - since >= graceMs && hashes.length < CONDEMNED_PER_ENTRY_MAX;
+        if (isDue) hashes.push(hash);
+        unreferencedSince.set(hash, isDue ? now : since);
+      }
+    }
+    if (hashes.length > 0) world.scheduler.after(0, () => this.#condemn(id, hashes));
+  }
+
+  #condemn(id: NodeId, hashes: readonly BlobHash[]): void {
+    const { world } = this.#options;
+    const api = world.leader?.api;
+    if (api === undefined || world.links.blocked(id, api.id) || world.auditor.membership.wasRemoved(id)) return;
+    world.node(api.id).process?.turn('input', () => api.changeData({ kind: 'condemn', hashes }, () => {}));
   }
 
   // ---- reconciling --------------------------------------------------------------------------------------------------
@@ -193,6 +266,7 @@ export class SimBlobStores {
     if (stamp === undefined) return;
     if (stamp > seen && !deletesByHash) return world.trace.count('reconciler: a copy got a later stamp meanwhile');
     this.#stamps(id).delete(hash);
+    world.node(id).disk.volume.delete(hash);
     this.#trace(id, `copy of ${short(hash)} deleted, stamped ${stamp}`);
     world.trace.count('reconciler: copy deleted');
     deleted(id, hash, stamp);

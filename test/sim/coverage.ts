@@ -65,7 +65,10 @@ const BRANCHES = [
   'branch: committed before the leader has synced it',
   'branch: entries that were synced are overwritten',
   'start refused LOG_DAMAGED',
-  'start refused DISK_FAILED',
+  'space: filled with data',
+  'space: copy refused',
+  'space: garbage deleted early',
+  'space: start on a full disk',
   'ended INSTANCE_MISMATCH',
 ] as const;
 

@@ -68,12 +68,18 @@ export class DiskFaults {
     this.#options.bootAfter(id, delay + DOWN_MS_MAX);
   }
 
-  /** A node that writes ends itself, and cannot restart before there is room again. */
+  /** By data that the node takes, or by another program: then a node that writes ends itself, and may restart on the full disk. */
   #fill(sim: SimNode): boolean {
-    if (sim.disk.full) return false;
-    sim.disk.fill();
-    this.#bootTwice(sim);
-    this.#options.world.scheduler.after(this.#options.duration(DOWN_MS_MAX), () => sim.disk.free());
+    const { world, prng, duration } = this.#options;
+    const { id } = sim.plan.config;
+    const { volume } = sim.disk;
+    if (prng.chance(0.5)) world.blobStores.flood(id);
+    else {
+      volume.fill();
+      this.#bootTwice(sim);
+      world.scheduler.after(duration(DOWN_MS_MAX), () => volume.free());
+    }
+    world.blobStores.reclaim(id);
     return true;
   }
 

@@ -2,7 +2,7 @@
  * SimDisk: the store in memory, with write times, and a copy of the durable log for the checkers.
  *
  * A write becomes durable some time after it was requested, and its process is notified then. A crash before that, like
- * a write error, may lose the write or complete it unnoticed. Permanent damage is in damage.ts.
+ * a write error, may lose the write or complete it unnoticed. Permanent damage is in damage.ts, space in volume.ts.
  *
  * Invariants: the copy holds exactly what the process knows to be durable, until the next open · a process starts with
  * exactly the bytes that were written, or the store refuses to open.
@@ -16,6 +16,7 @@ import { type Damage, damageCells, ignoreChecksums, misdirect } from './damage.t
 import type { Process } from './process.ts';
 import type { Scheduler } from './scheduler.ts';
 import { expectThat } from './violation.ts';
+import { SimVolume } from './volume.ts';
 
 export interface DiskSpeed {
   readonly writeMsMin: number;
@@ -29,6 +30,9 @@ export const FAIR_DISK: DiskSpeed = { writeMsMin: 0.2, writeMsMax: 0.8, stall: 0
 
 /** Probability that a write torn by a power cut leaves bytes that recovery cannot read. */
 const TORN_CHANCE = 0.4;
+
+/** Of a batch without its entries and snapshot: keys, HardState and the frame of LevelDB. */
+const BATCH_BYTES = 100;
 
 /** The known contents of a disk. */
 export class DurableLog {
@@ -125,9 +129,14 @@ interface OpenWrite {
   readonly startedAt: number;
 }
 
+function bytesOf({ entries = [], snapshot }: StoreBatch): number {
+  return entries.reduce((sum, { record }) => sum + record.length, BATCH_BYTES + (snapshot?.data.length ?? 0));
+}
+
 export class SimDisk {
   readonly #options: SimDiskOptions;
   #disk = new MemoryDisk();
+  #volume = new SimVolume();
   speed: DiskSpeed;
   #log = new DurableLog();
   /** Batches that became durable without an acknowledgement. */
@@ -156,17 +165,19 @@ export class SimDisk {
     return this.#write?.startedAt ?? null;
   }
 
-  get full(): boolean {
-    return this.#disk.full;
+  get volume(): SimVolume {
+    return this.#volume;
   }
 
   /**
    * Opens the disk for a new process.
    *
-   * @throws PolarisError LOG_DAMAGED, or DISK_FAILED when it is full.
+   * @throws PolarisError LOG_DAMAGED
    */
   open(process: Process): { store: Store; contents: StoreContents } {
     const { scheduler, prng, ignoresChecksums, ignoresMark } = this.#options;
+    this.#volume.start();
+    this.#disk.full = false;
     if (ignoresChecksums) ignoreChecksums(this.#disk);
     if (ignoresMark) this.#disk.mark = null;
     const { store, contents } = openMemoryStore(this.#disk, {
@@ -206,6 +217,7 @@ export class SimDisk {
   /** Replaces the disk by an empty one. */
   wipe(): void {
     this.#disk = new MemoryDisk();
+    this.#volume = new SimVolume();
     this.#log = new DurableLog();
     this.#unacknowledged = [];
     this.#isDamaged = false;
@@ -215,11 +227,6 @@ export class SimDisk {
   failNextWrite(): void {
     this.#failure = this.#options.prng.chance(0.5) ? 'lost' : 'kept';
     this.#disk.failNextWrite(this.#failure);
-  }
-
-  /** ENOSPC: neither writes nor starts succeed until there is room again. */
-  fill(): void {
-    this.#disk.full = true;
   }
 
   /** No write completes for so long. */
@@ -248,14 +255,9 @@ export class SimDisk {
     return true;
   }
 
-  /** Makes room again. */
-  free(): void {
-    this.#disk.full = false;
-  }
-
   /** Ends all faults; permanent damage stays. */
   repair(): void {
-    this.free();
+    this.#volume.free();
     this.#disk.takeFailure();
     this.#failure = null;
     this.#misdirectsNext = false;
@@ -293,6 +295,7 @@ export class SimDisk {
   #begin(store: Store, batch: StoreBatch, done: (error: Error | null) => void): void {
     this.#write = { batch, startedAt: this.#options.scheduler.now };
     this.#onWrite?.(batch);
+    this.#disk.full = !this.#volume.writeLog(bytesOf(batch));
     const misdirectEntry = this.#misdirectsNext ? misdirect(this.#disk, batch) : null;
     store.write(batch, (error) => {
       this.#write = null;

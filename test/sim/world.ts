@@ -375,9 +375,10 @@ export class World {
     });
   }
 
-  /** Null when the store refuses to open, which it may only with a full or damaged disk. */
+  /** Null when the store refuses to open, which it may only with a damaged disk. */
   #openDisk(sim: SimNode, process: Process): ReturnType<SimDisk['open']> | null {
     const { id, role } = sim.plan.config;
+    if (sim.disk.volume.space.freeBytes === 0) this.trace.count('space: start on a full disk');
     try {
       const opened = sim.disk.open(process);
       expectThat(!sim.refused, () => `${id} starts on a disk that was found damaged before`);
@@ -390,10 +391,9 @@ export class World {
       if (!(error instanceof PolarisError)) throw error;
       this.trace.line(this.now, id, `start refused: ${errorText(error)}`);
       const isDamaged = error.code === 'LOG_DAMAGED' && this.faultBudget.isLost(id);
-      const isFull = error.code === 'DISK_FAILED' && sim.disk.full;
-      expectThat(isDamaged || isFull, () => `${id} refuses to start on a good disk: ${errorText(error)}`);
+      expectThat(isDamaged, () => `${id} refuses to start on a good disk: ${errorText(error)}`);
       this.trace.count(`start refused ${error.code}`);
-      if (isDamaged) sim.refused = true;
+      sim.refused = true;
       return null;
     }
   }
