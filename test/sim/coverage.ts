@@ -76,6 +76,7 @@ const BRANCHES = [
 const CONTROL = [
   'applied set-job',
   'applied job-notified',
+  'applied pause-notified',
   'applied put-schedule',
   'applied drop-schedule',
   'applied fire-schedule',
