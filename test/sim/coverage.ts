@@ -313,6 +313,7 @@ const EVENTS = [
   'applied fail',
   'attempt ended by the deadline',
   'task given back in an outage',
+  'points deferred',
   'task failed for good',
   'points repeated',
   'points skipped',
