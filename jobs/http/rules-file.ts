@@ -69,7 +69,7 @@ export function parseRulesFile(text: string): RulesFile {
 }
 
 function secretOf(value: unknown, path: string): SecretEntry {
-  const { for: origins, in: places = PLACES, oauth, env, file } = fieldsOf(value, path);
+  const { for: origins, in: places = ['headers'], oauth, env, file } = fieldsOf(value, path);
   const known = isTexts(places) ? places.flatMap((name) => PLACES.filter((place) => place === name)) : [];
   if (!isTexts(places) || known.length < places.length) {
     throw new Error(`${path}.in must be a list with some of ${PLACES.join(', ')}`);

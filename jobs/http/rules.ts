@@ -67,7 +67,9 @@ export class Rules {
     const entry = this.#file.secrets.get(name);
     if (entry === undefined) throw this.#error(`there is no secret "${name}" on this worker`);
     if (!this.isFor(name, origin)) throw this.#error(`the secret "${name}" is not for ${origin}`);
-    if (!entry.places.includes(place)) throw this.#error(`the secret "${name}" is not for the ${place} of a request`);
+    if (!entry.places.includes(place)) {
+      throw this.#error(`the secret "${name}" is not for the ${place} of a request; add "${place}" to its list "in"`);
+    }
     const { source } = entry;
     return 'oauth' in source ? this.#client(name, source.oauth) : this.#read(source, `the secret "${name}"`);
   }

@@ -54,7 +54,9 @@ async function runTask(rules: object, metadata: object, { environment, ...option
   return { rows, error, shown: [...lines, error?.message, ...rows.flatMap(Object.values)].join('\n') };
 }
 
-const keyFor = (...origins: readonly string[]) => ({ secrets: { key: { env: 'KEY', for: origins } } });
+const keyFor = (...origins: readonly string[]) => ({
+  secrets: { key: { env: 'KEY', for: origins, in: ['headers', 'url', 'body'] } },
+});
 
 describe('a secret', () => {
   test('arrives exactly in query, JSON and form, and is masked where the service repeats it', async () => {
@@ -86,7 +88,7 @@ describe('a secret', () => {
   test('is sent neither to another origin nor in a place that the rules leave out', async () => {
     const service = await serve();
     const inQuery = { url: `${service.url}/?key={secret.key}` };
-    const headersOnly = { secrets: { key: { env: 'KEY', for: [service.url], in: ['headers'] } } };
+    const headersOnly = { secrets: { key: { env: 'KEY', for: [service.url] } } };
     expect((await runTask(keyFor('http://crm.invalid'), inQuery)).shown).toContain(`is not for ${service.url}`);
     expect((await runTask(headersOnly, inQuery)).shown).toContain('is not for the url of a request');
     expect((await runTask(headersOnly, { url: service.url, body: '{secret.key}' })).shown).toContain('for the body');
