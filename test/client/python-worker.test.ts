@@ -1,10 +1,9 @@
-/** Runs the Python workers of the guide: for points only, and with input and output rows. */
+/** Runs the Python worker of the guide with input and output rows. test/conformance runs the one for points only. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { DatasetJson } from '../../src/api/datasets.ts';
 import type { RunnerReport } from '../../src/api/runner-api.ts';
@@ -53,15 +52,11 @@ afterEach(async () => {
   rmSync(directory, { recursive: true });
 });
 
-/** Runs a program of the guide and returns the lines that it prints. */
-function start(text: string): string[] {
+/** Runs a program of the guide. */
+function start(text: string): void {
   writeFileSync(join(directory, 'worker.py'), text);
   const urls = cluster.nodes.map(({ address }) => `http://${address}`).join(',');
-  const child = spawn('python3', [join(directory, 'worker.py'), urls, 'py'], { stdio: ['ignore', 'pipe', 'inherit'] });
-  python = child;
-  const lines: string[] = [];
-  createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));
-  return lines;
+  python = spawn('python3', [join(directory, 'worker.py'), urls, 'py'], { stdio: ['ignore', 'ignore', 'inherit'] });
 }
 
 function submit(changes: object): void {
@@ -88,16 +83,6 @@ test('the worker has forty short lines', () => {
   const lines = pythonWorkers().points.trimEnd().split('\n');
   expect(lines.length).toBeLessThanOrEqual(LINES_MAX);
   expect(lines.filter((line) => line.length > LINE_WIDTH_MAX)).toEqual([]);
-});
-
-test.skipIf(refusal !== null)(`for points only runs each point once with at-most-once${why}`, async () => {
-  const lines = start(pythonWorkers().points);
-  submit({ options: { commitEvery: 3, taskSize: 5, delivery: 'at-most-once' } });
-  await expect.poll(() => bench.pen.job().state, { timeout: 60_000 }).toBe('done');
-  expect(bench.pen.job()).toMatchObject({ reexecuted: [], uncertain: [] });
-  await expect.poll(() => lines.length).toBe(WORDS.length);
-  const points = lines.map((line) => Number(line.split(' ')[0]));
-  expect(points.sort((left, right) => left - right)).toEqual(WORDS.map((_word, at) => at));
 });
 
 test.skipIf(refusal !== null)(`reads the row of each point and emits one output row${why}`, async () => {
