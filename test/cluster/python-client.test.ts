@@ -318,7 +318,8 @@ import threading
 from polarisd import PolarisClient, Worker
 polaris = PolarisClient()
 ${OFFERED}
-rows = [{"x": 0.5, "n": 1, "yes": True}, {"n": None, "x": 2}, {"n": 1.5}, {"new": 1}, {"x": 2**60 + 1}, {"yes": False}]
+rows = [{"x": 0.5, "n": 1, "text": None}, {"n": 2.0, "x": 2}, {"n": 1.5}, {"new": 1}, {"x": 2**60 + 1}, {"text": 1},
+        [{"text": "a"}, {"text": 2}]]
 def work(last):
     worker = Worker()
     @worker.task("fit")
@@ -329,14 +330,15 @@ def work(last):
 first = threading.Thread(target=work, args=(0,))
 first.start()
 offered("fit")
-id = polaris.submit("fit", 0, 6, options={"taskSize": 1})["id"]
+id = polaris.submit("fit", 0, 7, options={"taskSize": 1})["id"]
 first.join()
-work(5)
+work(6)
 assert polaris.wait(id, timeout=120)["state"] == "failed"
 made = [tuple(row.values()) for row in polaris.result(id, partial=True)]
-assert made == [(0.5, 1, True), (2.0, None, None), (None, None, False)], made
+assert made == [(0.5, 1, None), (2.0, 2, None), (None, None, "a"), (None, None, "2")], made
 errors = [one["error"] for one in polaris.failures(id)["failed"]]
-assert len(errors) == 3 and '{"n": "float64"}' in errors[0] and '{"new": "int64"}' in errors[1] and "2^53" in errors[2], errors
+advice = [error.partition("output=")[2].partition(")")[0] for error in errors]
+assert advice == ['{"n": "float64"}', '{"new": "int64"}', '{"x": "utf8"}', '{"text": "int64"}'], errors
 `);
 });
 

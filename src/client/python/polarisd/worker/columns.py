@@ -1,4 +1,8 @@
-"""The columns of a job's result. The first rows that are committed fix them, and later rows are written to fit."""
+"""The columns of a job's result. The first rows that are committed fix them, and later rows are written to fit.
+
+A node converts values to the types that it is given, or refuses all rows of a report. The usual misfits are found here, so that
+their point fails alone and the error says what to declare.
+"""
 
 from __future__ import annotations
 
@@ -9,14 +13,18 @@ from .. import tables
 from ..errors import NonRetryable
 
 Kinds = Dict[str, Optional[str]]
-"""By column, in order: a type that a node can be given, or one of the two below. None: it has had only None."""
+"""By column, in order: a type that a node can be given, or one of the three below. None: no value was seen; it is stored as text."""
 WIDE = "wide"
 """An int64 with more digits than a float keeps."""
+WHOLE = "whole"
+"""A float without a fraction, which also fits a column of integers."""
 OTHER = "other"
 """Lists, dictionaries and larger integers, whose types the node infers."""
 
-_MERGED = {frozenset(("int64", "float64")): "float64", frozenset(("int64", WIDE)): WIDE}
-_WORDS = {"int64": "integers", WIDE: "integers beyond 2^53", "float64": "floats", "bool": "booleans", "utf8": "text"}
+_NUMBERS = ("int64", WHOLE, "float64", WIDE)
+"""Of two, the later one holds both, but for the last two."""
+_TYPES = {WIDE: "int64", WHOLE: "float64"}
+_WORDS = {"int64": "integers", WIDE: "integers beyond 2^53", WHOLE: "floats", "float64": "floats", "bool": "booleans"}
 
 
 def kind_of(value: Any) -> str | None:
@@ -27,55 +35,58 @@ def kind_of(value: Any) -> str | None:
     if isinstance(value, int):
         return "int64" if abs(value) <= 1 << 53 else WIDE if -(1 << 63) <= value < 1 << 63 else OTHER
     if isinstance(value, float):
-        return "float64"
+        return WHOLE if value.is_integer() and abs(value) < 1 << 53 else "float64"
     return OTHER if isinstance(value, (list, dict)) else "utf8"
 
 
 def merge(earlier: Kinds, later: Kinds) -> Kinds:
-    """The kinds that fit the rows of both. @raises NonRetryable"""
+    """Numbers widen a column, and otherwise its first value decides. @raises NonRetryable"""
     if earlier == later:
         return earlier
     merged = dict(earlier)
     for name, kind in later.items():
         before = merged.get(name)
-        if before is None or kind is None or kind == before:
-            merged[name] = before or kind
-        elif OTHER in (before, kind):
-            merged[name] = OTHER
-        elif frozenset((before, kind)) in _MERGED:
-            merged[name] = _MERGED[frozenset((before, kind))]
+        if before not in _NUMBERS or kind not in _NUMBERS:
+            merged[name] = OTHER if kind == OTHER and before != "utf8" else before or kind
+        elif {before, kind} == {"float64", WIDE}:
+            raise _misfit(name, str(before), str(kind), "utf8")
         else:
-            raise _misfit(name, before, kind)
+            merged[name] = max(str(before), str(kind), key=_NUMBERS.index)
     return merged
 
 
-def check(fixed: Kinds, kinds: Kinds) -> None:
-    """@raises NonRetryable if rows of these kinds do not fit the columns of the job"""
+def fit(fixed: Kinds, kinds: Kinds) -> Kinds:
+    """The columns of the job after rows of these kinds. @raises NonRetryable if they do not fit"""
     for name, kind in kinds.items():
         if name not in fixed:
-            advice = _declare(name, kind if kind in ("int64", "float64", "bool") else "utf8")
-            raise NonRetryable(f"the earlier rows of the job have no column {name!r}: {advice}")
+            raise NonRetryable(f"the earlier rows of the job have no column {name!r}: {_declare(name, kind)}")
         before = fixed[name]
-        fits = kind in (None, before, OTHER) or before == OTHER or (before, kind) in (("float64", "int64"), ("int64", WIDE))
-        if not fits:
-            raise _misfit(name, str(before), str(kind))
+        if before is None and kind == "utf8":
+            fixed = {**fixed, name: kind}
+        elif before is None and kind in _WORDS:
+            raise NonRetryable(f"column {name!r} has {_WORDS[kind]}, but earlier rows have only None or text: {_declare(name, kind)}")
+        elif (before, kind) == ("int64", "float64"):
+            raise _misfit(name, "int64", "float64", "float64")
+        elif (before, kind) == ("float64", WIDE):
+            raise _misfit(name, "float64", WIDE, "utf8")
+    return fixed
 
 
 def fix(kinds: Kinds) -> Kinds:
-    """The columns that a node makes of such rows."""
-    return {name: "int64" if kind == WIDE else kind or "utf8" for name, kind in kinds.items()}
+    """The columns of a job whose first rows have these kinds."""
+    return {name: kind and _TYPES.get(kind, kind) for name, kind in kinds.items()}
 
 
 def of_schema(stream: bytes) -> Kinds:
-    """The columns of an Arrow stream."""
+    """The columns of an Arrow stream. One of text may have had only None, and numbers must not become text for that reason."""
     # Of the union `Type` in the Arrow format (Schema.fbs).
-    types = {2: "int64", 3: "float64", 5: "utf8", 6: "bool"}
+    types = {2: "int64", 3: "float64", 5: None, 6: "bool"}
     return {name: types.get(column.kind, OTHER) for name, column in tables.column_types(stream).items()}
 
 
 def types_text(fixed: Kinds) -> str | None:
     """For the query `types`."""
-    types = {name: kind for name, kind in fixed.items() if kind != OTHER}
+    types = {name: kind or "utf8" for name, kind in fixed.items() if kind != OTHER}
     return json.dumps(types) if types else None
 
 
@@ -85,12 +96,12 @@ def in_order(lines: bytes, fixed: Kinds) -> bytes:
     return tables.encode_rows([{**dict.fromkeys(fixed), **json.loads(first)}]) + rest
 
 
-def _misfit(name: str, before: str, kind: str) -> NonRetryable:
-    problem = f"column {name!r} has {_WORDS.get(kind, kind)}, but earlier rows have {_WORDS.get(before, before)}"
-    if before == "utf8":
-        return NonRetryable(f"{problem} or only None: {_declare(name, 'int64' if kind == WIDE else kind)}")
-    return NonRetryable(f"{problem}: {_declare(name, _MERGED.get(frozenset((before, kind)), 'utf8'))}")
+def _misfit(name: str, before: str, kind: str, fitting: str) -> NonRetryable:
+    return NonRetryable(f"column {name!r} has {_WORDS[kind]}, but earlier rows have {_WORDS[before]}: {_declare(name, fitting)}")
 
 
-def _declare(name: str, kind: str) -> str:
-    return f"declare it with @worker.task(…, output={json.dumps({name: kind}, ensure_ascii=False)})"
+def _declare(name: str, kind: str | None) -> str:
+    if kind == OTHER:
+        return "give it a value in every row"
+    output = json.dumps({name: _TYPES.get(kind, kind) if kind else "utf8"}, ensure_ascii=False)
+    return f"declare it with @worker.task(…, output={output}), and submit the job again"

@@ -57,10 +57,10 @@ class Reports:
 
     def add(self, rows: Encoded) -> None:
         """@raises NonRetryable if they do not fit the earlier ones"""
-        fixed = self._known.get(self._job)
-        if fixed is not None:
-            columns.check(fixed, rows.kinds)
-        self._kinds = columns.merge(self._kinds, rows.kinds)
+        kinds, fixed = columns.merge(self._kinds, rows.kinds), self._known.get(self._job)
+        if fixed is not None and kinds is not self._kinds:
+            self._known[self._job] = columns.fit(fixed, kinds)
+        self._kinds = kinds
         self.rows += rows.lines
 
     def discard_rows(self) -> None:
@@ -78,7 +78,7 @@ class Reports:
     def _send_first_rows(self, cursor: int) -> None:
         """Commits them as progress: unlike the end of a task, that can be repeated if another task fixed other columns first."""
         for is_last in (False, True):
-            fixed = self._columns_of_job() or columns.fix({**self._kinds, **self._declared})
+            fixed = columns.fit(self._columns_of_job() or columns.fix({**self._kinds, **self._declared}), self._kinds)
             try:
                 self._commit("progress", cursor, [self._store_rows(cursor, fixed)], {})
             except PolarisError as error:
@@ -113,7 +113,7 @@ class Reports:
 
     def _store_rows(self, cursor: int, fixed: Kinds) -> Any:
         """Returns the ticket for the next report."""
-        columns.check(fixed, self._kinds)
+        columns.fit(fixed, self._kinds)
         query = {"start": self.cursor, "end": cursor, "types": columns.types_text(fixed)}
         body = columns.in_order(bytes(self.rows), fixed)
         return self._transfer("POST", "output", body, query, {"Content-Type": tables.LINES}).json()
