@@ -169,6 +169,8 @@ describe('with several hosts', () => {
     expect(bench.dispatcher.blockedReason(jobId(1))).toMatch(/^a host is held until /);
     bench.newLeader();
     expect(bench.run(11 * MINUTE).pen.job().state).toBe('done');
+    // What is refunded was not sent: no call is earlier than the rate allows.
+    expect(bench.calls.filter(({ at }, count) => count + 1 > (20 * at) / 1_000)).toEqual([]);
     expect(bench.calls.filter(({ point, at }) => hostOf(point) === 0 && at < 10 * MINUTE)).toHaveLength(1);
   });
 

@@ -603,7 +603,7 @@ export class SimExecutor implements Executor {
     const { epoch } = attempt.order;
     const begun = attempt.begun(scheduler.now);
     const error = this.#options.outageError(epoch);
-    const refusal = outageRefusal(attempt.order, error, begun);
+    const refusal = outageRefusal(attempt.order, error);
     if (refusal !== null) trace.count('points deferred');
     this.#finish(running, {
       epoch,

@@ -29,16 +29,13 @@ export function outageError(epoch: Epoch): string {
 }
 
 /** As the job type `http` does, with one host or with several. */
-export function outageRefusal(
-  { job, cursor, services }: TaskOrder,
-  error: string,
-  begun: number,
-): ServiceRefusal | null {
+export function outageRefusal({ job, start, end, services }: TaskOrder, error: string): ServiceRefusal | null {
   const kind = Number.parseInt(job.slice(-1), 16) % 4;
   if (services === undefined || kind > 1) return null;
   const waitMs = readRetryAfter(error)?.ms ?? null;
   const isOnly = kind === 0 || waitMs !== null;
-  return { service: 1, isOnly, waitMs: waitMs && Math.ceil(waitMs), outcome: 'unknown', sentPoints: begun - cursor };
+  // All points count as sent: the bucket of grant-checker.ts sees grants only, and would miss a refund.
+  return { service: 1, isOnly, waitMs: waitMs && Math.ceil(waitMs), outcome: 'unknown', sentPoints: end - start };
 }
 
 export class Outages {
