@@ -89,6 +89,14 @@ export function ballastBytes(space: DiskSpace, present: number, unsortedBytes: n
   return Math.max(present, Math.min(wanted, available, Math.ceil((available + START_BYTES) / 2)));
 }
 
+/**
+ * Whether the log may grow by another job. A snapshot and its compaction write the state up to three more times. A small log
+ * is never the cause of a full disk: its node had better end, so that another one leads.
+ */
+export function admitsJobs(space: DiskSpace, logBytes: number): boolean {
+  return !isTight(space) || logBytes <= reserveBytes(space) / 3 || space.freeBytes >= 3 * logBytes;
+}
+
 /** Task output takes a quarter of the room, and on a full disk enough of the reserve for the last failures. @param present its bytes now */
 export function outputBytesMax(space: DiskSpace, present: number): number {
   const reserve = reserveBytes(space);

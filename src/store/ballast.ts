@@ -41,10 +41,15 @@ async function unsortedBytes(dataDir: string): Promise<number> {
 }
 
 /** Of the LevelDB in this directory: what it writes again as tables when it is opened. */
-export async function writeAheadBytes(directory: string): Promise<number> {
+export function writeAheadBytes(directory: string): Promise<number> {
+  return bytesIn(directory, '.log');
+}
+
+/** Of the files in this directory whose names end so. */
+export async function bytesIn(directory: string, ending = ''): Promise<number> {
   let sum = 0;
   for (const name of await readdir(directory).catch(() => [])) {
-    if (name.endsWith('.log')) sum += await sizeOf(join(directory, name));
+    if (name.endsWith(ending)) sum += await sizeOf(join(directory, name));
   }
   return sum;
 }

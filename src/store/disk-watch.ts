@@ -1,10 +1,12 @@
 /**
  * DiskWatch: measures the file system of a data directory, keeps its ballast, and logs when its room gets low.
  */
-import { type DiskSpace, isLow, roomBytes } from '../base/disk-space.ts';
-import { errorText } from '../base/errors.ts';
+import { join } from 'node:path';
+import { admitsJobs, type DiskSpace, isLow, isTight, roomBytes } from '../base/disk-space.ts';
+import { errorText, PolarisError } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
-import { growBallast } from './ballast.ts';
+import { MIB } from '../base/units.ts';
+import { bytesIn, growBallast } from './ballast.ts';
 import { measureDisk } from './disk-room.ts';
 
 /** A look takes some ten system calls. */
@@ -28,6 +30,16 @@ export class DiskWatch {
   /** At the last look; null before the first, and if the file system does not tell. */
   get space(): DiskSpace | null {
     return this.#space;
+  }
+
+  /** Why the log takes no further job, or null. On a tight disk it is measured now, since submits can fill that between two looks. */
+  async refusalOfJobs(): Promise<PolarisError | null> {
+    if (this.#space === null || !isTight(this.#space)) return null;
+    const [space, logBytes] = await Promise.all([measureDisk(this.#dataDir), bytesIn(join(this.#dataDir, 'log'))]);
+    if (space === null || admitsJobs(space, logBytes)) return null;
+    const [log, free] = [logBytes, space.freeBytes].map((bytes) => (bytes / MIB).toFixed(1));
+    const detail = `the disk of the leader has no room for more jobs: its log has ${log} MiB, and ${free} MiB are free`;
+    return new PolarisError('BLOB_STORE_FULL', detail);
   }
 
   /** Resolves after the first look. */

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import {
+  admitsJobs,
   ballastBytes,
   garbageGraceMs,
   isLow,
@@ -52,6 +53,15 @@ test.each([START_BYTES, 300 * KIB, 4 * MIB])(
     expect(ballast).toBe(START_BYTES + (freeBytes - ballast));
   },
 );
+
+test('jobs are refused when the log could no longer be compacted, but not because of a small log on a full disk', () => {
+  const admits = (freeBytes: number, logBytes: number) => admitsJobs({ totalBytes: 100 * GIB, freeBytes }, logBytes);
+  expect([admits(600 * MIB, 200 * MIB), admits(599 * MIB, 200 * MIB), admits(0, 10 * MIB)]).toEqual([
+    true,
+    false,
+    true,
+  ]);
+});
 
 test('task output has space on any disk that has some, and leaves most of it', () => {
   const bytesMax = (freeBytes: number) => outputBytesMax({ totalBytes: 100 * GIB, freeBytes }, 0);

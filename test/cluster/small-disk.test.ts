@@ -1,7 +1,7 @@
 /**
  * A voter on a disk of 16 MiB: a limited stream passes through it, data that stays is refused, and operators are warned.
  */
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { mountSmall, unmount } from '../../chaos/disk-faults.ts';
 import type { DiskJson } from '../../src/api/cluster.ts';
@@ -12,8 +12,14 @@ import { prepareCluster } from './harness.ts';
 
 const APPEND_BYTES = 512 * KIB;
 
+/** With a record of some 60 KB that does not compress. */
+function waitingJob(): object {
+  const metadata = { command: ['true', randomBytes(45_000).toString('base64')] };
+  return { id: randomUUID(), name: 'exec', start: 0, end: 1, metadata, options: { at: 4e12 } };
+}
+
 test.skipIf(CANNOT_MOUNT)(
-  'a limited stream takes more than the disk holds, and an unlimited one leaves the reserve',
+  'a limited stream takes more than the disk holds, and neither an unlimited one nor jobs fill it',
   async () => {
     const { cluster } = await prepareCluster([
       { id: 'n1', role: 'voter', slots: 0 },
@@ -51,6 +57,17 @@ test.skipIf(CANNOT_MOUNT)(
       const metrics = await (await fetch(`${cluster.url('n1')}/metrics`)).text();
       expect(metrics).toContain(`\npolaris_disk_size_bytes ${16 * MIB}\n`);
       expect(Number(/^polaris_disk_room_bytes (\d+)$/m.exec(metrics)?.[1])).toBeLessThan(MIB);
+
+      const submit = (job: object) => cluster.request('n1', 'POST', '/v1/jobs', job);
+      const first = waitingJob();
+      expect((await submit(first)).status).toBe(201);
+      let answer = await submit(waitingJob());
+      while (answer.status === 201) answer = await submit(waitingJob());
+      expect(answer.body).toMatchObject({
+        code: 'BLOB_STORE_FULL',
+        detail: expect.stringContaining('no room for more jobs'),
+      });
+      expect((await submit(first)).status).toBe(200);
     } finally {
       await cluster.stop();
       unmount(disk);

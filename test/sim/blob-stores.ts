@@ -194,6 +194,7 @@ export class SimBlobStores {
         while (this.#put(id, nextHash(), appliedIndex, bytes) !== null);
       }
       this.#options.world.trace.count('space: filled with data');
+      this.reclaim(id);
     });
   }
 

@@ -78,8 +78,8 @@ export class DiskFaults {
       volume.fill();
       this.#bootTwice(sim);
       world.scheduler.after(duration(DOWN_MS_MAX), () => volume.free());
+      world.blobStores.reclaim(id);
     }
-    world.blobStores.reclaim(id);
     return true;
   }
 

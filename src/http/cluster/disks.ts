@@ -12,7 +12,7 @@ import type { Address, NodeId } from '../../base/types.ts';
 import { readTable } from '../request/node-calls.ts';
 import { askPeer, checkPeer } from '../request/peers.ts';
 import { expectNothing } from '../request/request-schema.ts';
-import type { DataPlane, HttpContext, HttpRoute } from '../request/route.ts';
+import type { HttpContext, HttpRoute } from '../request/route.ts';
 
 const OWN_DISK = '/data/disk';
 /** The answer comes from memory. */
@@ -24,11 +24,7 @@ const FRESH_MS = 10_000;
 
 const spaceSchema = z.object({ totalBytes: z.number().min(0), freeBytes: z.number().min(0) });
 
-export interface DisksContext extends HttpContext {
-  readonly data?: Pick<DataPlane, 'disk'>;
-}
-
-export function diskRoutes(context: DisksContext): readonly HttpRoute[] {
+export function diskRoutes(context: HttpContext): readonly HttpRoute[] {
   return [
     { method: 'GET', url: '/v1/cluster/disks', handle: all },
     { method: 'GET', url: OWN_DISK, handle: own },
@@ -46,7 +42,7 @@ export function diskRoutes(context: DisksContext): readonly HttpRoute[] {
 }
 
 /** For frequent readers, which share one collection for some seconds. */
-export function recentDisks(context: DisksContext): () => Promise<readonly DiskJson[]> {
+export function recentDisks(context: HttpContext): () => Promise<readonly DiskJson[]> {
   let last: { readonly at: number; readonly disks: Promise<readonly DiskJson[]> } | null = null;
   return () => {
     const now = performance.now();
@@ -55,7 +51,7 @@ export function recentDisks(context: DisksContext): () => Promise<readonly DiskJ
   };
 }
 
-async function collectDisks(context: DisksContext): Promise<readonly DiskJson[]> {
+async function collectDisks(context: HttpContext): Promise<readonly DiskJson[]> {
   const { api, data } = context;
   if (data?.disk === undefined) return [];
   const others = (await otherNodes(context)).map(async ([id, address]) => {

@@ -25,7 +25,7 @@ import { parseConsistency } from '../request/query-parameters.ts';
 import type { HttpRoute } from '../request/route.ts';
 import type { SharedAnswers } from '../request/shared-answers.ts';
 import { answerLook, JSON_TYPE, type ReadContext } from '../request/state-reads.ts';
-import { type DisksContext, diskRoutes, recentDisks } from './disks.ts';
+import { diskRoutes, recentDisks } from './disks.ts';
 import { workerLook } from './workers.ts';
 
 /** Jobs that ended earlier are left to the list of jobs. */
@@ -34,7 +34,7 @@ const ENDED_LATELY_MS = 24 * 3_600_000;
 const EXAMINED_MAX = 100;
 const EXAMINED: readonly JobState[] = ['running', 'pending', 'paused', 'failed'];
 
-export interface OverviewContext extends ReadContext, DisksContext {
+export interface OverviewContext extends ReadContext {
   readonly answers: SharedAnswers;
 }
 

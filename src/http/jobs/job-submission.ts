@@ -68,6 +68,9 @@ export async function submitOnLeader(
   const traceparent = readTraceparent(request.headers['traceparent']);
   const traced = traceparent === undefined ? {} : { traceparent };
   const by = requesterOf(context, request);
+  const full = (await context.data?.disk?.refusalOfJobs()) ?? null;
+  // A repeated submit gets its job.
+  if (full !== null && (await readTable(context.api, 'local', (table) => table.job(id) === undefined))) throw full;
   const submit = async () => {
     const admitted = { id, ...(await admitJob(context, job, id)), ...traced, ...(points && { points }) };
     const spec =

@@ -3,7 +3,6 @@
  */
 
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { DiskSpace } from '../../base/disk-space.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { BlobReconciler } from '../../blobs/blob-reconciler.ts';
@@ -14,6 +13,7 @@ import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
 import type { TableLimits } from '../../data/table-limits.ts';
 import type { Planner } from '../../jobhost/masters/master-planner.ts';
 import type { LiveState } from '../../live/live-state.ts';
+import type { DiskWatch } from '../../store/disk-watch.ts';
 import type { PeerTls } from '../../tls/peer-tls.ts';
 import type { LeaderAgents } from './leader-agents.ts';
 
@@ -36,6 +36,8 @@ export interface HttpContext {
   readonly allowedHosts?: readonly string[];
   /** By default connections without TLS. */
   readonly agents?: LeaderAgents;
+  /** Absent in tests without data. */
+  readonly data?: Pick<DataPlane, 'disk'>;
 }
 
 /** Access to stored data, on this node and on others. */
@@ -44,7 +46,7 @@ export interface DataPlane {
   /** For uploads that must be read to their end before they can be converted; emptied at each start. */
   readonly spoolDir: string;
   /** The file system of the data directory. */
-  readonly disk?: { readonly space: DiskSpace | null } | undefined;
+  readonly disk?: Pick<DiskWatch, 'refusalOfJobs' | 'space'> | undefined;
   /** For datasets that clients upload. */
   readonly tableLimits?: TableLimits | undefined;
   /** Data of other nodes or of S3. */
