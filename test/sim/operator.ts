@@ -125,12 +125,12 @@ export class Operator {
     const life = sim.lives;
     this.#drained.add(id);
     const undrains = this.#undrainCounts.get(id) ?? 0;
+    // While a node restarts, the session of its last process may confirm.
+    const isOfThisLife = (world.auditor.table.worker(id)?.incarnation ?? 0) > sim.bootIndex;
     client.drainWorker(id, true, (code) => {
       world.trace.count(`drain request ${code}`);
       // A later request to end the drain has priority.
       const isUndrained = undrains !== (this.#undrainCounts.get(id) ?? 0);
-      // While a node restarts, the session of its last process may confirm.
-      const isOfThisLife = (world.auditor.table.worker(id)?.incarnation ?? 0) > sim.bootIndex;
       const isAlive = sim.lives === life && sim.process !== null;
       if (code === 'ok' && !isUndrained && isAlive && isOfThisLife) world.grants.drained(id, life);
     });
