@@ -6,7 +6,7 @@
  * of the request.
  */
 
-import type { ErrorCode } from '../../src/base/errors.ts';
+import { type ErrorCode, PolarisError } from '../../src/base/errors.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { JobId, NodeId, Range } from '../../src/base/types.ts';
 import type { DataChange, Result, TokenChange } from '../../src/daemon/interfaces/node-api.ts';
@@ -272,11 +272,17 @@ export class Client {
       this.#world.check(() => done(result));
     };
     const timeout = this.#world.scheduler.after(ANSWER_MS_MAX, () => settle(null));
-    const run = (node: Node): void => ask(node, (result) => this.#route.later(() => settle(result)));
+    const run = (node: Node): void => ask(node, (result) => this.#route.later(() => settle(gated(result))));
     const refused = () => settle(null);
     if (staysThere) this.#route.to(this.#route.anyVoter(), run, refused);
     else this.#route.toLeader(run, refused);
   }
+}
+
+/** Clients give up on a protocol version that is not in effect: a member that the leader has not heard from may be lost for good. */
+function gated<T>(result: Result<T>): Result<T> {
+  if (result.ok || !result.error.detail.includes('is not in effect yet')) return result;
+  return { ok: false, error: new PolarisError('NOT_UNDERSTOOD', result.error.detail) };
 }
 
 /** Without an answer, or with one that leaves it open, the outcome is unknown. */
