@@ -65,3 +65,21 @@ test('a node that is starting answers 503 to newer metadata and to an empty rang
   }
   await app.close();
 });
+
+test.each([
+  ['http', { expect: { ok: true } }],
+  ['http', { result: { id: '{row.id}' } }],
+  ['http', { body: '{secret.key}' }],
+  ['window-sums', { aheadSeconds: 60 }],
+])('%s with %j waits for version 7, and then gets only such workers', async (name, metadata) => {
+  const node = gated(new FakeNode());
+  node.types = [{ ...node.types[0]!, name, isBundled: true, metadataSchema: null }];
+  const app = serverOf(node);
+  const payload = { name, start: 0, end: 1, metadata };
+  const submit = async () => (await app.inject({ method: 'POST', url: '/v1/jobs', payload })).json();
+  node.pen.apply({ kind: 'set-protocol', protocol: 6 });
+  expect(await submit()).toMatchObject({ code: 'NOT_UNDERSTOOD' });
+  node.pen.apply({ kind: 'set-protocol', protocol: 7 });
+  expect(node.pen.job((await submit()).id).spec.workerProtocol).toBe(7);
+  await app.close();
+});

@@ -66,10 +66,11 @@ function newInWindows(metadata: JsonObject): readonly string[] {
   return WINDOW_FIELDS.filter((field) => Object.hasOwn(metadata, field)).map((field) => `metadata.${field}`);
 }
 
-/** An older worker would take the placeholder for a path, and leave its column empty. It refuses a secret outside of headers. */
-function newInHttp({ result, url, body }: JsonObject): readonly string[] {
+/** An older worker would ignore `expect`, leave the column of a placeholder empty, and refuse a secret outside of headers. */
+function newInHttp({ expect, result, url, body }: JsonObject): readonly string[] {
   const paths = typeof result === 'object' && result !== null ? Object.values(result) : [];
   return [
+    ...(expect === undefined ? [] : ['metadata.expect']),
     ...(paths.some((path) => String(path).includes('{')) ? ['a placeholder in metadata.result'] : []),
     ...(JSON.stringify([url, body]).includes('{secret.') ? ['a secret in metadata.url or metadata.body'] : []),
   ];

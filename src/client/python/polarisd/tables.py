@@ -10,7 +10,6 @@ import http.client
 import importlib.util
 import io
 import json
-import math
 import re
 import struct
 import warnings
@@ -219,14 +218,3 @@ def fetch_types(nodes: Nodes, path: str, query: Mapping[str, Any]) -> dict[str, 
             return column_types(prefix + response.read(int.from_bytes(prefix[4:], "little")))
     except (http.client.HTTPException, OSError, struct.error) as error:
         raise PolarisError("TRANSFER_BROKEN", f"the answer broke off: {error!r}", retryable=True) from error
-
-
-def type_of(value: Any) -> str | None:
-    """Column type of a value that code has made; None if it does not tell."""
-    if isinstance(value, bool):
-        return "bool"
-    if isinstance(value, int):
-        return "int64"
-    if isinstance(value, float):
-        return "float64" if not math.isnan(value) else None
-    return "utf8" if isinstance(value, str) else None
