@@ -36,6 +36,8 @@ interface Observed {
   readonly added: readonly string[];
 }
 
+/** Beside an application that inserts and deletes rows, two measurements can differ in the same way by chance. */
+const MEASUREMENTS_MAX = 5;
 const TRIAL: Limits = { lockMs: 100, statementMs: 500 };
 /** No further trial begins after this time. */
 const TRIALS_MS = 6_000;
@@ -245,6 +247,10 @@ class Trials {
       return isCounted(query) && (parts < whole || (parts > whole && (updates(query) || isCut(query))));
     });
     if (at < 0 || String((await measure())[at]) !== String(once[at])) return;
+    for (let count = 2; count < MEASUREMENTS_MAX; count++) {
+      const again = await measure().catch((thrown) => (thrown instanceof Inconclusive ? once : Promise.reject(thrown)));
+      if (String(again[at]) !== String(once[at])) return;
+    }
     const [whole, parts] = once[at]!;
     const why = `${statements[at]?.label} changes ${whole} rows from ${keyText(first)} to ${keyText(last)} in one batch, and ${parts} in two`;
     if (parts < whole) return refuse('range', `${why}, so rows would be left out; write ${rightRange(table)}`);
