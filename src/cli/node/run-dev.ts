@@ -113,11 +113,11 @@ async function reloadTypes(
   await watchTypes(directory, files, reload, ended);
 }
 
-/** Prints the addresses of the nodes once one of them knows a leader. */
+/** Prints the addresses of the nodes once the first that runs knows a leader: it is the one that clients ask. */
 async function announceLeader(io: CliIo, nodes: readonly DevNode[], ended: AbortSignal): Promise<void> {
   while (!ended.aborted) {
-    for (const node of nodes) {
-      if (!(await knowsLeader(node.url, ended))) continue;
+    const node = nodes.find(({ isRunning }) => isRunning);
+    if (node !== undefined && (await knowsLeader(node.url, ended))) {
       io.stdout.write(nodes.map(({ url }) => `${url}\n`).join(''));
       const url = nodes[0]?.url ?? node.url;
       io.stderr.write(`The cluster is up: see it at ${url}/ in a browser. Ctrl-C ends it. Try:\n${exampleFor(url)}\n`);
