@@ -1,7 +1,7 @@
 /**
  * The text of an answer: decompressed, and decoded with its own character set.
  */
-import { brotliDecompressSync, gunzipSync, inflateSync } from 'node:zlib';
+import { brotliDecompressSync, gunzipSync, inflateRawSync, inflateSync } from 'node:zlib';
 import { abridged } from '../../src/base/cut-text.ts';
 import { ANSWER_BYTES_MAX, type Answer } from '../../src/outbound/exchange.ts';
 
@@ -14,8 +14,26 @@ const TEXT_BYTES_MAX = 16 * ANSWER_BYTES_MAX;
 export function answerText({ headers, body }: Pick<Answer, 'headers' | 'body'>): string {
   const limit = { maxOutputLength: TEXT_BYTES_MAX };
   const unpacked = unpack(body, headers['content-encoding']?.trim().toLowerCase() ?? '', limit);
-  const [, charset = 'utf-8'] = /charset="?([^";\s]+)/i.exec(headers['content-type'] ?? '') ?? [];
-  return decoderOf(charset).decode(unpacked);
+  const decoder = decoderOf(charsetOf(unpacked, headers['content-type'] ?? ''));
+  // Without `stream`, some versions of Node.js read windows-1252 as Latin-1.
+  return decoder.decode(unpacked, { stream: true }) + decoder.decode();
+}
+
+const BYTE_ORDER_MARKS = { '\xef\xbb\xbf': 'utf-8', '\xff\xfe': 'utf-16le', '\xfe\xff': 'utf-16be' };
+/** HTML has to declare its character set within so many bytes. */
+const HEAD_BYTES = 1_024;
+
+/** In the order of browsers: a byte order mark, the header, the declaration of XML or HTML. */
+function charsetOf(body: Buffer, type: string): string {
+  const head = body.toString('latin1', 0, HEAD_BYTES);
+  const declaration = /html/i.test(type) ? /<meta[^>]+charset=["']?([\w-]+)/i : /^<\?xml[^>]+encoding=["']([\w-]+)/;
+  return (
+    Object.entries(BYTE_ORDER_MARKS).find(([mark]) => head.startsWith(mark))?.[1] ??
+    /charset="?([^";\s]+)/i.exec(type)?.[1] ??
+    // What can be read as ASCII is not UTF-16, whatever it says.
+    declaration.exec(head)?.[1]?.replace(/^utf-16.*/i, 'utf-8') ??
+    'utf-8'
+  );
 }
 
 function unpack(body: Buffer, encoding: string, limit: { readonly maxOutputLength: number }): Buffer {
@@ -25,7 +43,8 @@ function unpack(body: Buffer, encoding: string, limit: { readonly maxOutputLengt
     case 'x-gzip':
       return gunzipSync(body, limit);
     case 'deflate':
-      return inflateSync(body, limit);
+      // RFC 9110, 8.4.1.2: some servers leave out the zlib header, whose first byte names the method 8.
+      return (body.readUInt8(0) & 0x0f) === 8 ? inflateSync(body, limit) : inflateRawSync(body, limit);
     case 'br':
       return brotliDecompressSync(body, limit);
     default:

@@ -31,7 +31,8 @@ export function checkBraces(field: string, texts: readonly string[], allowed: re
     const found = `"${field}" has ${text}, which is not a placeholder`;
     const otherwise = `if it is meant so, list it in "allowBraces"`;
     if (meant !== null) throw new PolarisError('BAD_METADATA', `${found}: write ${meant}, or ${otherwise}`);
-    return `${found} and stays as it is: for a column write {row.${text.slice(1)}, or ${otherwise}`;
+    const column = /([^{}. ]+)[ }]*$/.exec(text)?.[1];
+    return `${found} and stays as it is: for a column write {row.${column}}, or ${otherwise}`;
   });
   return [...new Set(warnings)];
 }
@@ -41,10 +42,11 @@ function bracesIn(text: string): readonly Brace[] {
     const isDouble = open !== '' && close !== '';
     const text = isDouble ? found : found.slice(open?.length, close === '' ? undefined : -1);
     const meant = field === undefined ? wordLike(name.toLowerCase()) : columnLike(name.toLowerCase(), field);
-    // `{ start }` is usual in GraphQL.
-    const isForeign = field === undefined ? space !== '' || (isDouble && meant === null) : meant === null;
+    // Such as `{color:red}` of CSS.
+    const isForeign = field !== undefined && meant === null && !text.includes(`${name}.`);
     const isPlaceholder = parseTemplate(text).every((part) => typeof part === 'object');
-    return isForeign || isPlaceholder ? [] : [{ text, meant }];
+    // `{ start }` is usual in GraphQL, so it is no error.
+    return isForeign || isPlaceholder ? [] : [{ text, meant: field === undefined && space !== '' ? null : meant }];
   });
 }
 

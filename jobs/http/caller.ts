@@ -28,7 +28,7 @@ import type { HttpMetadata } from './metadata.ts';
 import { TIMEOUT_MS_DEFAULT } from './metadata.ts';
 import type { Pace } from './pace.ts';
 import { BadRequest } from './template.ts';
-import { actionFor, chosenAction } from './verdict.ts';
+import { actionFor, chosenAction, waitMsOf } from './verdict.ts';
 
 /** How often one attempt sends a request. After that the point is tried again like any other, after a longer pause. */
 export const SENDS_MAX = 3;
@@ -46,9 +46,12 @@ const REDIRECTS_MAX = 10;
 export class CallFailed extends Error {
   /** Another attempt would get the same answer. */
   readonly isFinal: boolean;
+  /** False if its last request was not sent, or the service has said that it is a bad one. */
+  readonly mayHaveEffect: boolean;
 
-  constructor(message: string, isFinal: boolean) {
+  constructor(message: string, isFinal: boolean, mayHaveEffect = true) {
     super(message);
+    this.mayHaveEffect = mayHaveEffect;
     this.isFinal = isFinal;
   }
 }
@@ -87,9 +90,12 @@ export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'tim
 /** What one request led to. */
 type Outcome =
   | { readonly kind: 'done'; readonly answer: Answer }
-  | { readonly kind: 'fail' | 'fail-attempt' | 'retry'; readonly why: string }
+  | { readonly kind: 'fail' | 'fail-attempt'; readonly why: string; readonly isRefused?: boolean }
+  | { readonly kind: 'retry'; readonly why: string; readonly sends?: number }
   | { readonly kind: 'redirect'; readonly why: string; readonly waitMs: number }
   | { readonly kind: 'wait'; readonly why: string; readonly waitMs: number | null; readonly mayHaveEffect: boolean };
+
+type Sending = Pick<ExchangeOptions, 'keepAlive' | 'signal'>;
 
 /** Where a call stands in a chain of redirects. */
 interface Hop {
@@ -123,9 +129,10 @@ export class Caller {
     const points = call.end - call.start;
     const hop: Hop = { outgoing: call, redirects: 0, processed: null, isSafe: false };
     let waitedMs = 0;
-    for (let sends = 1, waits = 0; ; ) {
+    for (let sends = 0, waits = 0; ; ) {
       await pace?.turn(points, signal);
-      const outcome = await this.#send(call, hop, signal);
+      // An idle connection that turns out to be closed takes two sends, so only the first one uses it.
+      const outcome = await this.#send(call, hop, { signal, keepAlive: this.#isRepeatable && sends === 0 });
       signal.throwIfAborted();
       if (outcome.kind === 'done') return outcome.answer;
       const why = hop.processed === null ? outcome.why : `${hop.processed}, then ${outcome.why}`;
@@ -133,12 +140,19 @@ export class Caller {
       switch (outcome.kind) {
         case 'fail':
         case 'fail-attempt':
-          throw new CallFailed(why, outcome.kind === 'fail');
-        case 'retry':
-          if (!mayRepeat || sends === SENDS_MAX || pace?.allows(points) === false) throw new CallFailed(why, false);
-          await pause(pauseMs(sends), signal);
-          sends++;
+          throw new CallFailed(why, outcome.kind === 'fail', outcome.isRefused !== true || hop.processed !== null);
+        case 'retry': {
+          sends += outcome.sends ?? 1;
+          const ms = pauseMs(sends);
+          // Another attempt would repeat a request that was processed, so its answer is worth a longer wait.
+          if (hop.isSafe) waitedMs += ms;
+          const isOver = hop.isSafe
+            ? waitedMs > TARGET_WAITING_MS_MAX
+            : sends >= SENDS_MAX || pace?.allows(points) === false;
+          if (!mayRepeat || isOver) throw new CallFailed(why, false);
+          await pause(ms, signal);
           break;
+        }
         case 'redirect':
         case 'wait': {
           const mayHaveEffect = outcome.kind === 'wait' && outcome.mayHaveEffect;
@@ -161,25 +175,26 @@ export class Caller {
     return processed !== null || kind === 'redirect' ? TARGET_WAITING_MS_MAX : 0;
   }
 
-  async #send(call: Call, hop: Hop, signal: AbortSignal): Promise<Outcome> {
+  async #send(call: Call, hop: Hop, sending: Sending): Promise<Outcome> {
     try {
-      return await this.#follow(call, hop, signal);
+      return await this.#follow(call, hop, sending);
     } catch (thrown) {
       const { host } = hop.outgoing.url;
       if (thrown instanceof CallFailed) return { kind: 'fail', why: this.#options.mask(thrown.message) };
       // Another worker may allow the address.
-      if (thrown instanceof RefusedAddress) return { kind: 'fail-attempt', why: `${host}: ${thrown.message}` };
+      if (thrown instanceof RefusedAddress)
+        return { kind: 'fail-attempt', why: `${host}: ${thrown.message}`, isRefused: true };
       if (!(thrown instanceof NoAnswer)) throw thrown;
-      if (thrown.isSent) return { kind: 'retry', why: `${host}: ${thrown.message}` };
+      if (thrown.isSent) return { kind: 'retry', why: `${host}: ${thrown.message}`, sends: thrown.sends };
       return { kind: 'wait', why: `${host} cannot be reached: ${thrown.message}`, waitMs: null, mayHaveEffect: false };
     }
   }
 
   /** Moves `hop` along the redirects. @throws CallFailed for a redirect that would change the request */
-  async #follow(call: Call, hop: Hop, signal: AbortSignal): Promise<Outcome> {
+  async #follow(call: Call, hop: Hop, sending: Sending): Promise<Outcome> {
     const { environment, addresses, metadata, credentials } = this.#options;
     const { timeoutMs = TIMEOUT_MS_DEFAULT } = metadata;
-    const options = { environment, addresses, timeoutMs, keepAlive: this.#isRepeatable, signal };
+    const options = { environment, addresses, timeoutMs, ...sending };
     for (;;) {
       const { outgoing } = hop;
       const answer = await (credentials?.exchange(call, outgoing, options) ?? exchange(outgoing, options));
@@ -215,14 +230,15 @@ export class Caller {
     const head =
       `${host} answered ${status} ${statusText}`.trimEnd() + (complaint === null ? '' : `, but ${complaint}`);
     const why = mask([head, excerptOf(answer, mask)].filter((part) => part !== '').join(': '));
-    if (chosenAction(status, metadata.status) === 'fail') return { kind: 'fail', why };
-    const waitMs = askedWaitMs(status, headers, Date.now());
+    const isRefused = action === 'fail' && status >= 400 && status < 500;
+    if (chosenAction(status, metadata.status) === 'fail') return { kind: 'fail', why, isRefused };
+    const waitMs = waitMsOf(status, headers, action);
     const secret = status === 401 && action === 'fail' && hasSecrets ? unauthorized?.() : undefined;
     if (action === 'wait' || waitMs !== null || secret === 'expired') {
       return { kind: 'wait', why, waitMs, mayHaveEffect: action !== 'wait' && status !== 401 && status !== 403 };
     }
-    if (secret === 'unsure') return { kind: 'fail-attempt', why };
-    return { kind: action === 'retry' ? 'retry' : 'fail', why };
+    if (secret === 'unsure') return { kind: 'fail-attempt', why, isRefused };
+    return action === 'retry' ? { kind: 'retry', why } : { kind: 'fail', why, isRefused };
   }
 
   /** Another status that the metadata counts as done, such as 409, has another body. */
@@ -259,7 +275,7 @@ export function redirected(call: Pick<Call, 'secretHeaders'>, outgoing: Outgoing
     throw new CallFailed(`${url.host} answered ${answer.status} to ${method}: use the URL ${target.href}`, true);
   }
   const dropped = [
-    ...(target.origin === url.origin ? [] : [...CREDENTIALS, ...call.secretHeaders]),
+    ...(target.origin === url.origin ? [] : ['host', ...CREDENTIALS, ...call.secretHeaders]),
     ...(keepsRequest ? [] : ['content-type']),
   ];
   const kept = Object.entries(headers).filter(([name]) => !dropped.includes(name));

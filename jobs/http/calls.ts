@@ -56,6 +56,7 @@ export class CallPlan {
   readonly #metadata: HttpMetadata;
   readonly #context: CallContext;
   readonly #url: Template;
+  readonly #ofResult: readonly Placeholder[];
   readonly #headers: readonly (readonly [name: string, value: Template])[];
 
   /** @throws PolarisError BAD_METADATA when a placeholder has no value in its place */
@@ -71,7 +72,8 @@ export class CallPlan {
     const [brace] = /\{[^{}]*\}/.exec(this.#url.filter((part) => typeof part === 'string').join('')) ?? [];
     if (brace !== undefined) throw refused(`the URL has ${brace}, which is no placeholder`);
     const result = typeof metadata.result === 'object' ? Object.values(metadata.result) : [];
-    for (const placeholder of placeholdersIn(result)) {
+    this.#ofResult = placeholdersIn(result);
+    for (const placeholder of this.#ofResult) {
       if (placeholder.kind === 'secret')
         throw refused(`${nameOf(placeholder)} cannot stand in "result", which is public`);
       this.#check(placeholder);
@@ -90,6 +92,8 @@ export class CallPlan {
   /** @param rows of these points; empty without an input */
   call({ start, end }: Range, rows: readonly InputRow[], secret: SecretSource): Call {
     const values = this.valuesOf({ start, end }, rows);
+    // A column that the input lacks must show before the request has an effect.
+    for (const placeholder of this.#ofResult) values(placeholder);
     // No host name can have the mask, so no secret is part of the origin.
     const masked = fillUrl(
       this.#url,

@@ -3,7 +3,8 @@
  */
 import { abridged } from '../../src/base/cut-text.ts';
 import type { Json as Expected } from '../../src/base/types.ts';
-import { isObject, type Json, parseJson, propertyOf } from '../../src/data/text/json-parser.ts';
+import { isObject, type Json, parseJson } from '../../src/data/text/json-parser.ts';
+import { follow } from './paths.ts';
 
 /** Values by their path in a JSON body, such as `data.items.0.ok`. */
 export type Expectation = Readonly<Record<string, Expected>>;
@@ -24,12 +25,8 @@ export function unmet(expectation: Expectation, text: string): string | null {
 }
 
 function valueAt(body: Json, path: string): Json | undefined {
-  return path.split('.').reduce<Json | undefined>(childOf, body);
-}
-
-function childOf(value: Json | undefined, key: string): Json | undefined {
-  if (Array.isArray(value)) return /^\d+$/.test(key) ? value[Number(key)] : undefined;
-  return value !== undefined && isObject(value) ? propertyOf(value, key) : undefined;
+  const { value, isWhole } = follow(body, path);
+  return isWhole ? value : undefined;
 }
 
 /** Null also stands for a missing field, and an object may have further fields. */
@@ -40,5 +37,5 @@ function matches(wanted: Expected, found: Json | undefined): boolean {
   const isAlike = Array.isArray(wanted)
     ? Array.isArray(found) && found.length === wanted.length
     : found !== undefined && isObject(found);
-  return isAlike && Object.entries(wanted).every(([key, value]) => matches(value, childOf(found, key)));
+  return isAlike && Object.entries(wanted).every(([key, value]) => matches(value, valueAt(found ?? null, key)));
 }

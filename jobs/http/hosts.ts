@@ -29,6 +29,11 @@ export class Hosts {
     return this.#services !== null;
   }
 
+  /** What the leader will be told. */
+  get lastRefusal(): ServiceRefusal | null {
+    return this.#services?.refusal ?? null;
+  }
+
   get isDeferred(): boolean {
     return this.#services?.order.isDeferred === true;
   }

@@ -27,30 +27,36 @@ export class Mask {
   }
 }
 
-/** Beside the numeric escapes: those of JSON, XML and forms. */
+/** The backslashes of an escape in JSON, which may be quoted in JSON again: up to three levels. */
+const ESCAPE = String.raw`\\{1,8}`;
+/** The beginning of an entity, which may be escaped as well. */
+const ENTITY = `(?:&|${ESCAPE}u0026)(?:amp;)?`;
+
+/** Beside the numeric escapes: patterns for those of JSON, XML and forms. */
 const NAMED: Readonly<Record<string, readonly string[]>> = {
-  '"': ['\\"', '&quot;'],
-  '\\': ['\\\\'],
-  '/': ['\\/'],
-  '\n': ['\\n'],
-  '\r': ['\\r'],
-  '\t': ['\\t'],
-  '&': ['&amp;'],
-  '<': ['&lt;'],
-  '>': ['&gt;'],
-  "'": ['&apos;'],
-  ' ': ['+'],
+  '"': [`${ESCAPE}"`, `${ENTITY}quot;`],
+  '\\': [8, 4, 2].map((count) => String.raw`\\{${count}}`),
+  '/': [`${ESCAPE}/`],
+  '\n': [`${ESCAPE}n`],
+  '\r': [`${ESCAPE}r`],
+  '\t': [`${ESCAPE}t`],
+  '&': [`${ENTITY}amp;`],
+  '<': [`${ENTITY}lt;`],
+  '>': [`${ENTITY}gt;`],
+  "'": [`${ENTITY}apos;`],
+  ' ': ['\\+'],
 };
 
 /** A pattern for one character. Escapes come first, since some begin with the character itself. */
 function spellingsOf(character: string): string {
   if (/\w/.test(character)) return character;
   const point = character.codePointAt(0) ?? 0;
-  const units = character.split('').map((unit) => `\\\\u${hex(unit.charCodeAt(0), 4)}`);
+  const units = character.split('').map((unit) => `${ESCAPE}u${hex(unit.charCodeAt(0), 4)}`);
   // A URL in the query of another one is escaped twice.
   const bytes = [...Buffer.from(character)].map((byte) => `%(?:25)?${hex(byte, 2)}`);
-  const texts = [...(NAMED[character] ?? []), character].map((text) => text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
-  return `(?:${[units.join(''), bytes.join(''), `&#0*${point};`, `&#x0*${hex(point, 1)};`, ...texts].join('|')})`;
+  const entity = `${ENTITY}#(?:0*${point}|x0*${hex(point, 1)});`;
+  const plain = character.replace(/[\\^$.*+?()[\]{}|]/, '\\$&');
+  return `(?:${[entity, ...(NAMED[character] ?? []), units.join(''), bytes.join(''), plain].join('|')})`;
 }
 
 /** A pattern for the number with digits in either case. */

@@ -6,9 +6,10 @@ import { abridged } from '../../src/base/cut-text.ts';
 import { numbersIn } from '../../src/base/json-numbers.ts';
 import type { Range } from '../../src/base/types.ts';
 import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
-import { isObject, type Json, keysOf, parseJson, propertyOf } from '../../src/data/text/json-parser.ts';
+import { entriesOf, isObject, type Json, keysOf, parseJson } from '../../src/data/text/json-parser.ts';
 import { jsonText } from '../../src/data/text/json-shapes.ts';
 import type { ResultColumns } from './metadata.ts';
+import { follow, type Reached } from './paths.ts';
 import { fillText, parseTemplate, type Values } from './template.ts';
 
 export interface ResultRow extends Range {
@@ -23,17 +24,20 @@ export interface ResultOptions {
   /** Requests are for chunks of points. */
   readonly isChunked: boolean;
   readonly misses: PathMisses;
+  /** Hides secrets. It gets the chosen values, since a masked answer may no longer be JSON. */
+  readonly mask: (text: string) => string;
 }
 
 /** All texts, since the columns of a result are the same in each of its batches and answers differ. */
-export function resultBatch(rows: readonly ResultRow[], { columns, isChunked, misses }: ResultOptions): RecordBatch {
+export function resultBatch(rows: readonly ResultRow[], options: ResultOptions): RecordBatch {
+  const { columns, isChunked, mask } = options;
   const fields = columns === 'status' ? [] : columns === 'body' ? ['body'] : Object.keys(columns);
   const schema = new Schema([
     ...(isChunked ? ['start', 'end'] : ['point']).map((name) => new Field(name, new Int64(), false)),
     new Field('status', new Int32(), false),
     ...fields.map((name) => new Field(name, new Utf8(), true)),
   ]);
-  const texts = rows.map((row) => (typeof columns === 'object' ? chosenFrom(row, columns, misses) : [row.text]));
+  const texts = rows.map((row) => (typeof columns === 'object' ? chosenFrom(row, columns, options) : [mask(row.text)]));
   return batchOf(schema, [
     ...(isChunked ? (['start', 'end'] as const) : (['start'] as const)).map((name) =>
       dataOf(
@@ -61,7 +65,7 @@ export type PathMisses = Map<string, string | null>;
 function chosenFrom(
   { text, values }: ResultRow,
   columns: Readonly<Record<string, string>>,
-  misses: PathMisses,
+  { misses, mask }: ResultOptions,
 ): readonly (string | null)[] {
   const json = jsonOf(text);
   return Object.entries(columns).map(([column, path]) => {
@@ -69,13 +73,13 @@ function chosenFrom(
     const [first] = template;
     if (template.length === 1 && typeof first === 'object' && values(first) === 'null') return null;
     if (template.some((part) => typeof part === 'object')) return fillText(template, values);
-    const field = json === undefined ? 'the answer is not JSON' : fieldAt(json, path.split('.'), []);
-    if (typeof field === 'string') {
-      if (!misses.has(column)) misses.set(column, field);
+    const field = json === undefined ? null : follow(json, path);
+    if (field === null || (!field.isWhole && field.value !== null)) {
+      if (!misses.has(column)) misses.set(column, field === null ? 'the answer is not JSON' : contentsOf(field, mask));
       return null;
     }
     misses.set(column, null);
-    return fieldText(field, text);
+    return field.value === null ? null : mask(fieldText(field, text));
   });
 }
 
@@ -87,35 +91,33 @@ function jsonOf(text: string): Json | undefined {
   }
 }
 
-interface Found {
-  readonly value: Json;
-  readonly keys: readonly string[];
-}
-
 const KEYS_SHOWN_LENGTH_MAX = 200;
 
-/** The field at a path such as `data.items.0.id`, or what the answer has instead. A key may have dots, as `@odata.id`. */
-function fieldAt(value: Json, rest: readonly string[], keys: readonly string[]): Found | string {
-  if (rest.length === 0 || value === null) return { value, keys };
-  for (let count = 1; count <= rest.length; count++) {
-    const key = rest.slice(0, count).join('.');
-    const isIndex = Array.isArray(value) && /^\d+$/.test(key);
-    const inner: Json | undefined = isIndex ? value[Number(key)] : isObject(value) ? propertyOf(value, key) : undefined;
-    if (inner !== undefined) return fieldAt(inner, rest.slice(count), [...keys, key]);
-  }
+/** What the answer has where a path ends too early. */
+function contentsOf({ value, keys }: Reached, mask: ResultOptions['mask']): string {
   const place = keys.length === 0 ? 'the answer' : keys.join('.');
   if (Array.isArray(value)) return `${place} is a list of ${value.length}`;
   if (!isObject(value)) return `${place} has no fields`;
-  return `${place} has the fields ${abridged([...keysOf(value)].join(', '), KEYS_SHOWN_LENGTH_MAX)}`;
+  return `${place} has the fields ${abridged(mask([...keysOf(value)].join(', ')), KEYS_SHOWN_LENGTH_MAX)}`;
 }
 
-/** A number is taken from the text of the answer, where `10.50` has all its digits. */
-function fieldText({ value, keys }: Found, answer: string): string | null {
-  if (value === null || typeof value === 'string') return value;
-  let written: string | null = null;
-  for (const { path, text } of typeof value === 'number' ? numbersIn(answer) : []) {
+/** Numbers are taken from the text of the answer, where `10.50` has all its digits. */
+function fieldText({ value, keys }: Reached, answer: string): string {
+  if (typeof value === 'string') return value;
+  // It also refuses a value that is nested too deeply.
+  const rounded = jsonText(value);
+  const numbers = new Map<string, string>();
+  for (const { path, text } of numbersIn(answer)) {
     // Of equal keys the last one counts.
-    if (path.length === keys.length && path.every((key, at) => String(key) === keys[at])) written = text;
+    if (keys.every((key, at) => at < path.length && String(path[at]) === key))
+      numbers.set(JSON.stringify(path.slice(keys.length)), text);
   }
-  return written ?? jsonText(value);
+  const write = (inner: Json, path: readonly (string | number)[]): string => {
+    if (typeof inner === 'number') return numbers.get(JSON.stringify(path)) ?? jsonText(inner);
+    if (Array.isArray(inner)) return `[${inner.map((item, at) => write(item, [...path, at])).join(',')}]`;
+    if (!isObject(inner)) return jsonText(inner);
+    const fields = [...entriesOf(inner)].map(([key, item]) => `${JSON.stringify(key)}:${write(item, [...path, key])}`);
+    return `{${fields.join(',')}}`;
+  };
+  return numbers.size === 0 ? rounded : write(value, []);
 }

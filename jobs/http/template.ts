@@ -101,8 +101,9 @@ const DOT_SEGMENT = /\/(?:\.|%2e){1,2}(?=\/|$)/i;
 /** @throws BadRequest when a value does not fit its place, and for a URL that is not HTTP */
 export function fillUrl(template: Template, values: Values): URL {
   let text = '';
-  for (const part of template) {
-    text += typeof part === 'string' ? part : urlText(text, textOf(values(part)), nameOf(part));
+  for (const [at, part] of template.entries()) {
+    if (at === 1 && typeof template[0] === 'object') text = continued(text, part, values);
+    else text += typeof part === 'string' ? part : urlText(text, textOf(values(part)), nameOf(part));
   }
   if (!URL.canParse(text)) throw new BadRequest(`${text} is not a URL`);
   const url = new URL(text);
@@ -113,6 +114,16 @@ export function fillUrl(template: Template, values: Values): URL {
   const [path = ''] = text.slice(text.indexOf('://') + 3).split(/[?#]/);
   if (DOT_SEGMENT.test(path)) throw new BadRequest(`the path of ${text} has a segment of dots, which leads elsewhere`);
   return url;
+}
+
+/** An address from the data, and the next part of the template. Their queries are joined; a fragment is never sent. */
+function continued(address: string, part: Template[number], values: Values): string {
+  const [base = ''] = address.split('#');
+  if (base === '') throw new BadRequest(`${JSON.stringify(address)} is not a URL`);
+  const hasQuery = base.includes('?');
+  if (typeof part === 'string' && /^[?&]/.test(part)) return `${base}${hasQuery ? '&' : '?'}${part.slice(1)}`;
+  if (hasQuery) throw new BadRequest(`${address} has a query, so its path cannot be continued`);
+  return base + (typeof part === 'string' ? part : urlText(base, textOf(values(part)), nameOf(part)));
 }
 
 /** A value after the text before it. */

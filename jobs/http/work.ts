@@ -12,7 +12,6 @@ import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../src/base/errors.ts';
 import { NonRetryableError } from '../../src/base/non-retryable.ts';
-import { askedWaitMs } from '../../src/base/retry-after.ts';
 import type { ServiceRefusal } from '../../src/base/services.ts';
 import type { Point, Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
@@ -30,6 +29,7 @@ import { Pace } from './pace.ts';
 import type { PathMisses } from './results.ts';
 import { type Rules, RulesError, readRules } from './rules.ts';
 import { BadRequest, type Values } from './template.ts';
+import { waitMsOf } from './verdict.ts';
 
 /** Calls that are under way when the task must stop get this time to end, which is less than ABORT_GRACE_MS. */
 const LAST_CALLS_MS = 700;
@@ -82,6 +82,8 @@ class TaskRun {
   /** Rows of the next points, which were read to see their hosts. */
   #rowsAhead: readonly InputRow[] = [];
   readonly #misses: PathMisses = new Map();
+  /** Of the calls of the present piece, as far as they have ended. */
+  #hadNoEffect = true;
 
   static async open(task: TaskContext<HttpMetadata>, environment: Environment): Promise<TaskRun> {
     const needsRows = /\{rows?[.}]/.test(JSON.stringify(task.metadata));
@@ -131,9 +133,21 @@ class TaskRun {
       const { done, value: piece } = await this.#task.chunks(points).next();
       if (done === true) return;
       if (held !== null) throw this.#refusal(held, `${new URL(held).host} is held after a refusal`, null, 'held');
-      await this.#callAll(piece);
+      await this.#callAll(piece).catch((thrown) => {
+        throw this.#task.delivery === 'at-most-once' ? this.#atMostOnce(piece, thrown) : thrown;
+      });
       next = piece.end;
     }
+  }
+
+  /** Any error would leave the points uncertain and be lost. So the output gets it, unless it is certain that they failed. */
+  #atMostOnce({ start, end }: Range, thrown: unknown): unknown {
+    const refusal = this.#hosts.lastRefusal;
+    if (refusal !== null && refusal.outcome !== 'unknown') return thrown;
+    if (this.#hosts.canDefer && this.#hadNoEffect) return this.#refusal('', errorText(thrown), null, 'failed');
+    const points = end - start === 1 ? `point ${start} is` : `points [${start}, ${end}) are`;
+    this.#task.log(`${points} uncertain: ${errorText(thrown)}`);
+    return thrown;
   }
 
   /** Before points are taken: without a token none is begun, so none can fail or become uncertain. */
@@ -188,7 +202,9 @@ class TaskRun {
     if (this.#plan.secrets.length === 0) return 'wrong';
     if (this.#hosts.hasSucceeded) return 'expired';
     // The first success of another task may not have been committed when this one was granted.
-    return this.#task.attempts === 0 ? 'unsure' : 'wrong';
+    if (this.#task.delivery !== 'at-most-once') return this.#task.attempts === 0 ? 'unsure' : 'wrong';
+    // There is no second attempt, so the point is deferred once.
+    return this.#hosts.canDefer && !this.#hosts.isDeferred ? 'expired' : 'wrong';
   }
 
   #refusal(origin: string, reason: string, waitMs: number | null, outcome: ServiceRefusal['outcome']): Error {
@@ -222,6 +238,7 @@ class TaskRun {
 
   /** @throws when one of the calls fails, after all have ended */
   async #callAll(piece: Range): Promise<void> {
+    this.#hadNoEffect = true;
     const rows = await this.#takeRows(piece.end - piece.start);
     const busy: { readonly origin: string; readonly error: ServiceBusy }[] = [];
     const ranges = cut(piece, this.#plan.chunk);
@@ -231,9 +248,11 @@ class TaskRun {
       const call = this.#credentials.call((secret) => this.#plan.call(range, ownRows, secret));
       try {
         const answer = await this.#caller.call(call, ending.signal);
+        this.#hadNoEffect = false;
         this.#hosts.reached(call.url.origin);
         return { call, answer };
       } catch (thrown) {
+        if (!(thrown instanceof CallFailed) || thrown.mayHaveEffect) this.#hadNoEffect = false;
         if (thrown instanceof ServiceBusy) busy.push({ origin: call.url.origin, error: thrown });
         // The others would only add to what the service cannot take.
         if (thrown instanceof ServiceBusy && this.#hosts.isOnly) ending.begin();
@@ -256,10 +275,10 @@ class TaskRun {
     for (const one of settled) if (one.status === 'fulfilled') this.#heedWait(one.value);
   }
 
-  /** A call that is done may have used up the quota. With a 202 or a `Location`, `Retry-After` is about fetching its outcome. */
+  /** A call that is done may have used up the quota. */
   #heedWait({ call: { url }, answer: { status, headers } }: { readonly call: Call; readonly answer: Answer }): void {
-    if (!this.#hosts.canDefer || status === 202 || headers.location !== undefined) return;
-    const waitMs = askedWaitMs(status, headers, Date.now());
+    if (!this.#hosts.canDefer) return;
+    const waitMs = waitMsOf(status, headers, 'done');
     if (waitMs === null) return;
     this.#task.acknowledge();
     throw this.#refusal(url.origin, `${url.host} answered ${status} and asks to wait`, waitMs, 'refused');
@@ -278,13 +297,27 @@ class TaskRun {
     const { result: columns, chunk } = this.#task.metadata;
     if (columns === undefined) return;
     const { resultBatch } = await import('./results.ts');
-    const rows = done.map(({ call: { start, end }, answer }) => {
-      const text = columns === 'status' ? '' : this.#credentials.mask(answerText(answer));
+    const rows = done.map(({ call: { start, end, url }, answer }) => {
+      const text = columns === 'status' ? '' : this.#textOf(answer, url.host);
       return { start, end, status: answer.status, text, values: valuesOf({ start, end }) };
     });
-    await this.#task.emit(resultBatch(rows, { columns, isChunked: chunk !== undefined, misses: this.#misses }));
+    const mask = (text: string) => this.#credentials.mask(text);
+    await this.#task.emit(resultBatch(rows, { columns, isChunked: chunk !== undefined, misses: this.#misses, mask }));
+  }
+
+  #textOf(answer: Answer, host: string): string {
+    try {
+      const text = answerText(answer);
+      if (text.includes('\uFFFD')) warnOnce(this.#task, UNDECODED);
+      return text;
+    } catch (thrown) {
+      const why = `${host} answered ${answer.status}, but its body cannot be read (${errorText(thrown)})`;
+      throw this.#task.nonRetryable(why);
+    }
   }
 }
+
+const UNDECODED = 'an answer has U+FFFD in "result", which stands for bytes that are not text in its character set';
 
 /** Ends the calls of a piece some time after the task has to stop, or after one of them met a busy service. */
 class Ending {

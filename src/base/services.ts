@@ -32,8 +32,11 @@ export interface ServiceRefusal {
   readonly isOnly: boolean;
   /** How long it asks to wait; null if it does not say. */
   readonly waitMs: number | null;
-  /** `held`: no request was sent. `refused`: none had an effect. `unknown`: one may have had. */
-  readonly outcome: 'held' | 'refused' | 'unknown';
+  /**
+   * `held`: no request was sent. `refused`: none had an effect. `unknown`: one may have had. `failed`: none had an effect, and
+   * waiting does not help; with at-most-once, the points then fail instead of becoming uncertain.
+   */
+  readonly outcome: 'held' | 'refused' | 'unknown' | 'failed';
   /** Points for which the task has sent requests, repeated ones included. */
   readonly sentPoints: number;
 }

@@ -5,7 +5,7 @@
  * made; after that it may have, so only the receiver's idempotency log makes another try safe.
  *
  * Servers close idle connections, and a request that meets this moment fails although nothing is wrong. It is sent again at
- * once on another connection, as browsers do. With at-most-once each request has a new connection instead.
+ * once on a new connection, as browsers do. With at-most-once each request has a new connection instead.
  */
 import { type LookupAddress, lookup } from 'node:dns';
 import * as http from 'node:http';
@@ -21,8 +21,6 @@ import { bare, type Environment, type HttpProxy, portOf, proxyFor } from './prox
 export const ANSWER_BYTES_MAX = 1 * MIB;
 /** A connection that takes longer is one to a service that is away. */
 const CONNECT_MS_MAX = 10_000;
-/** Idle connections may have been closed by the server at the same moment. */
-const STALE_CONNECTIONS_MAX = 5;
 /** Firewalls drop idle connections without a word, some after a minute. A request on such a one would wait for its timeout. */
 const IDLE_MS_MAX = 30_000;
 /** In TLS 1.3 the server judges the client's certificate after the client has begun to send, and before it reads the request. */
@@ -49,9 +47,12 @@ export interface Answer {
 export class NoAnswer extends Error {
   /** The service may have got the request. */
   readonly isSent: boolean;
+  /** How often it was tried. */
+  readonly sends: number;
 
-  constructor(message: string, isSent: boolean) {
+  constructor(message: string, isSent: boolean, sends = 1) {
     super(message);
+    this.sends = sends;
     this.isSent = isSent;
   }
 }
@@ -79,13 +80,16 @@ export interface ExchangeOptions {
 export async function exchange(outgoing: Outgoing, options: ExchangeOptions): Promise<Answer> {
   const proxy = proxyFor(outgoing.url, options.environment);
   const deadline = performance.now() + options.timeoutMs;
-  for (let stale = 0; ; stale++) {
-    const running = new Exchange(outgoing, proxy, options, deadline);
-    try {
-      return await running.answer;
-    } catch (thrown) {
-      if (!running.wasStale || stale >= STALE_CONNECTIONS_MAX) throw thrown;
-    }
+  const first = new Exchange(outgoing, proxy, options, deadline);
+  try {
+    return await first.answer;
+  } catch (thrown) {
+    if (!first.wasStale) throw thrown;
+  }
+  try {
+    return await new Exchange(outgoing, proxy, { ...options, keepAlive: false }, deadline).answer;
+  } catch (thrown) {
+    throw thrown instanceof NoAnswer ? new NoAnswer(thrown.message, thrown.isSent, 2) : thrown;
   }
 }
 
@@ -180,6 +184,8 @@ class Exchange {
     if (response === null) return;
     this.#settle(() => {
       const { statusCode: status = 0, statusMessage: statusText = '', headers } = response;
+      // Node.js gives each byte as a character, which a URL would take for Latin-1 and encode again.
+      if (headers.location !== undefined) headers.location = headers.location.replace(/[\x80-\xff]/g, escapedByte);
       this.#resolve({ status, statusText, headers, body: Buffer.concat(this.#parts), broken });
     });
   }
@@ -189,6 +195,10 @@ class Exchange {
     this.#options.signal?.removeEventListener('abort', this.#abort);
     report();
   }
+}
+
+function escapedByte(byte: string): string {
+  return `%${byte.charCodeAt(0).toString(16).toUpperCase()}`;
 }
 
 /** @throws RefusedAddress */

@@ -155,7 +155,7 @@ const serviceReport = struct<ServiceReport>({
       service: natural,
       isOnly: flag,
       waitMs: nullable(natural),
-      outcome: oneOf('held', 'refused', 'unknown'),
+      outcome: oneOf('held', 'refused', 'unknown', 'failed'),
       sentPoints: natural,
     }),
   ),

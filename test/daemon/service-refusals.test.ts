@@ -15,7 +15,7 @@ const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 
 /** `ok`, a failed attempt, or a refusal with the time that it asks to wait. */
-type Answer = 'ok' | 'error' | { readonly waitMs: number | null };
+type Answer = 'ok' | 'error' | { readonly waitMs: number | null; readonly outcome?: 'failed' };
 const AWAY = { waitMs: null };
 
 interface Setup {
@@ -222,6 +222,25 @@ test('with at-most-once, a refused point waits and fails, and is never uncertain
   const bench = new Bench({ points: 20, hostOf: (point) => point, answer, options: { delivery: 'at-most-once' } });
   expect(bench.run(3 * MINUTE).failed).toEqual([3]);
   expect(bench.pen.job()).toMatchObject({ state: 'failed', uncertainPoints: 0, reexecutedPoints: 0 });
+});
+
+test('with at-most-once, a point that certainly failed does so at once, and is not uncertain', () => {
+  const answer = ({ point }: Call): Answer => (point === 3 ? { waitMs: null, outcome: 'failed' } : 'ok');
+  const bench = new Bench({ points: 20, answer, options: { delivery: 'at-most-once' } }).run(1_000);
+  expect(bench.pen.job()).toMatchObject({ state: 'failed', failedPoints: 1, uncertainPoints: 0 });
+  expect(bench.timesOf(3)).toHaveLength(1);
+});
+
+test('ten bad points of one host fail as soon as one', () => {
+  const bench = new Bench({ points: 200, answer: ({ point }) => (point % 20 === 3 ? AWAY : 'ok') });
+  expect(bench.run(2.5 * MINUTE).failed).toHaveLength(10);
+});
+
+test('a bad point that is the last call waits, and the reason says what to do', () => {
+  const answer = ({ point }: Call) => (point === 9 ? AWAY : 'ok');
+  const bench = new Bench({ points: 10, answer, options: { maxConcurrency: 1 } });
+  expect(bench.run(5 * MINUTE).failed).toEqual([]);
+  expect(bench.dispatcher.blockedReason(jobId(1))).toMatch(/only refused points are left.*polaris job set/);
 });
 
 describe('the back-off of a job', () => {

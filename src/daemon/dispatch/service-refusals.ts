@@ -76,6 +76,8 @@ export interface Verdict {
   /** `avoid-worker`: the points are deferred, and the cause may be the worker, which has not reached any service. */
   readonly kind: 'defer' | 'avoid-worker' | 'fail';
   readonly deferral: Deferral;
+  /** The refusal is put down to the last points of the job, whose own back-off then is pause enough. */
+  readonly blamesPoints?: boolean;
 }
 
 export class ServiceRefusals {
@@ -162,6 +164,7 @@ export class ServiceRefusals {
     const services = this.#servicesOf(task.job);
     const before = task.cursor === task.start && task.deferral?.service === service ? task.deferral : undefined;
     const same = { service, refusals: before?.refusals ?? 0, mark: before?.mark ?? epochMax };
+    if (outcome === 'failed') return { kind: 'fail', deferral: { ...same, refusals: same.refusals + 1, waitMs: 0 } };
     if (outcome === 'held') {
       // The next leader does not know the hold.
       const leftMs = (services.holds.get(service)?.askedUntil ?? 0) - refused.now;
@@ -180,7 +183,8 @@ export class ServiceRefusals {
     // With one service, the wait of the points begins when the hold of their job ends.
     const ownMs = Math.ceil(Math.max(backOffMs, isOnly ? 0 : (waitMs ?? 0)));
     const deferral = { service, refusals, mark: counts || same.refusals === 0 ? epochMax : same.mark, waitMs: ownMs };
-    return { kind: counts && refusals >= refusalsMax(job) ? 'fail' : 'defer', deferral };
+    const blamesPoints = counts && isAtLastPoints(job);
+    return { kind: counts && refusals >= refusalsMax(job) ? 'fail' : 'defer', deferral, blamesPoints };
   }
 
   /** The job tries its services again at once. */
@@ -241,6 +245,18 @@ function countsAgainstPoints({ succeeded, reached }: JobServices, refused: Refus
     open - ahead <= succeededPoints(job),
   ];
   return signs.filter(Boolean).length >= 2;
+}
+
+/** What the user can do about refused points that may be bad ones, if no other point is left to show that; else empty. */
+export function adviceFor(job: JobView): string {
+  if (!isAtLastPoints(job) || succeededPoints(job) === 0) return '';
+  if (!job.tried.some(({ deferral }) => deferral?.refusals === 1)) return '';
+  const { id } = job.spec;
+  return `; only refused points are left, and they wait as in an outage. If the service is up, let its answer fail them, as with: polaris job set ${id} 'status={"503":"fail"}'`;
+}
+
+function isAtLastPoints(job: JobView): boolean {
+  return job.freshPoints === 0 && countPoints(job).ahead === 0;
 }
 
 /** Each of its ranges gets one more request, without a pause between them. */

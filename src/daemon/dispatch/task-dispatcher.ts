@@ -25,6 +25,7 @@ import { type GrantCommand, GrantPlanner } from './grant-planner.ts';
 import { mayProbe, PROBE_UNSPLIT_MS } from './hole-tracker.ts';
 import { PointBudgets } from './point-budgets.ts';
 import { RateEstimator, type Since } from './rate-estimator.ts';
+import { adviceFor } from './service-refusals.ts';
 import { TaskSplitter } from './task-splitter.ts';
 import { ThrottleMonitor } from './throttle-monitor.ts';
 import { WorkerQueues } from './worker-queues.ts';
@@ -107,15 +108,20 @@ export class TaskDispatcher {
 
   /** Why an open job gets no tasks at the moment, if its state does not show it. */
   blockedReason(job: JobId): string | null {
-    const { holds, outages } = this.#grantPlanner;
     return (
       this.#throttleMonitor.hold(job) ??
-      holds.blockedReason(job, this.#options.env.clock.now()) ??
-      outages.blockedReason(job) ??
+      this.#serviceReason(job) ??
       this.#quotaReason(job) ??
       this.#retryReason(job) ??
       this.#rowsReason(job)
     );
+  }
+
+  #serviceReason(id: JobId): string | null {
+    const { holds, outages } = this.#grantPlanner;
+    const job = this.#options.table.job(id);
+    const reason = holds.blockedReason(id, this.#options.env.clock.now()) ?? outages.blockedReason(id);
+    return reason === null || job === undefined ? reason : reason + adviceFor(job);
   }
 
   #retryReason(id: JobId): string | null {
@@ -189,12 +195,12 @@ export class TaskDispatcher {
       return isUncertain ? null : { how: 'release', error: reason, deferral };
     }
     const moment = { epochMax, now: env.clock.now(), wallNow: stamp() };
-    const { kind, deferral } = this.#grantPlanner.refusals.refused({
+    const { kind, deferral, blamesPoints } = this.#grantPlanner.refusals.refused({
       ...{ job, task, refusal, reason, isBehind: isBehind(job) },
       ...moment,
     });
     if (isOnly && waitMs !== null) this.#hold(task.job, { ms: Math.max(waitMs, RETRY_AFTER_MS_MIN), reason });
-    else if (kind === 'avoid-worker' || (isOnly && kind === 'defer')) this.#outage(task, reason);
+    else if (kind === 'avoid-worker' || (isOnly && kind === 'defer' && !blamesPoints)) this.#outage(task, reason);
     return isUncertain ? null : { how: kind === 'fail' ? 'fail' : 'release', error: reason, deferral };
   }
 

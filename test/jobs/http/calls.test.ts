@@ -211,6 +211,22 @@ async function stopped(): Promise<FlakyService> {
   return Object.create(service, { url: { value: url } });
 }
 
+test('a request that loses its connection is sent three times, however many connections are idle', async () => {
+  const service = await serve(({ key }) => (key === 'bad' ? { kind: 'reset', hasEffect: false } : OK));
+  await Promise.all([1, 2, 3, 4, 5].map(() => callWith(service)));
+  await callWith(service, {}, { headers: { 'idempotency-key': 'bad' } });
+  expect(service.calls.filter(({ key }) => key === 'bad')).toHaveLength(3);
+});
+
+test('the target of a 303 is asked until it stops failing, with its own host and the bytes of its address', async () => {
+  const target = await serve((_call, count) => ({ kind: 'answer', status: count < 4 ? 500 : 200 }));
+  const location = Buffer.from(`${target.url}/café`).toString('latin1');
+  const service = await serve(() => ({ kind: 'answer', status: 303, headers: { location }, body: Buffer.of() }));
+  expect((await callWith(service, {}, { headers: { host: 'first.test' } })).error).toBeNull();
+  expect(service.calls).toHaveLength(1);
+  expect(target.calls[4]).toMatchObject({ path: '/caf%C3%A9', headers: { host: `127.0.0.1:${target.port}` } });
+});
+
 describe('with at-most-once', () => {
   const delivery = 'at-most-once';
 
@@ -299,7 +315,7 @@ test('a connection that the server had closed costs no attempt', async () => {
   const options = { environment: {}, addresses: ADDRESSES, timeoutMs: 10_000, signal: SIGNAL };
   const send = (keepAlive: boolean) =>
     exchange({ method: 'POST', url, headers: {}, body: null }, { ...options, keepAlive });
-  for (let count = 0; count < 3; count++) expect((await send(true)).status).toBe(200);
+  for (let count = 0; count < 4; count++) expect((await send(true)).status).toBe(200);
   expect(resets).toBe(2);
   expect((await send(false)).status).toBe(200);
   expect(resets).toBe(2);

@@ -121,6 +121,29 @@ describe('a time to wait', () => {
   });
 });
 
+test.each([
+  [202, 60_000],
+  [403, 60_000],
+  [422, undefined],
+])('a quota that is used up with status %i is a wait of %s ms', async (status, waitMs) => {
+  const service = await serve(() => answer(status, { 'x-ratelimit-remaining': '0', 'x-ratelimit-reset': '60' }));
+  expect((await run({ end: 2, metadata: { url: service.url } })).refusal?.waitMs).toBe(waitMs);
+});
+
+test.each([
+  [422, {}, 'failed', /answered 422/],
+  [200, { headers: { a: '{secret.typo}' } }, 'failed', /typo/],
+  [500, {}, undefined, /point 0 is uncertain: .*answered 500/],
+  [200, { expect: { ok: true } }, undefined, /point 0 is uncertain: .*not JSON/],
+])('with at-most-once, status %i with %j has the outcome %s and shows why', async (status, more, outcome, why) => {
+  const { url } = await serve(() => answer(status));
+  const lines: string[] = [];
+  const log = (line: string) => lines.push(line);
+  const { error, refusal } = await run({ end: 1, metadata: { url, ...more }, delivery: 'at-most-once', log });
+  expect(refusal?.outcome).toBe(outcome);
+  expect(outcome === undefined ? lines.join() : error?.message).toMatch(why);
+});
+
 test('a host that is held gets no request, and those before it in a piece are called', async () => {
   const [good, busy] = [await serve(), await serve(() => answer(429, IN_A_MINUTE))];
   const task = (...hosts: readonly FlakyService[]): TaskOptions => ({
@@ -177,6 +200,12 @@ describe('a 401', () => {
     expect((await unauthorized({ attempts: 1 }, {})).error).toMatchObject({ nonRetryable: true });
   });
 
+  test('with at-most-once defers the point once, and then fails it', async () => {
+    const options = { delivery: 'at-most-once' } as const;
+    expect((await unauthorized(options, {})).refusal?.outcome).toBe('refused');
+    expect((await unauthorized(options, { isDeferred: true })).refusal?.outcome).toBe('failed');
+  });
+
   test('without a secret fails the point at once', async () => {
     expect((await unauthorized({}, { hasSucceeded: true }, 'Bearer x')).error).toMatchObject({ nonRetryable: true });
   });
@@ -190,6 +219,7 @@ describe('expect', () => {
     [{ ok: true }, '', 'its body is not JSON'],
     [{ errors: null }, '{"data":{}}', null],
     [{ errors: null }, '{"errors":[{}]}', '"errors" is not null'],
+    [{ 'odata.error': null }, '{"odata":null,"odata.error":{}}', '"odata.error" is not null'],
     [{ errors: [] }, '{"errors":[]}', null],
     [{ errors: [] }, '{"errors":[1]}', '"errors" is not []'],
     [{ 'items.0': { code: 0 } }, '{"items":[{"code":0,"id":12345678901234567890}]}', null],

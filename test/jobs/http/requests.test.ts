@@ -286,7 +286,7 @@ describe('an answer', () => {
       { start: 2, end: 3, status: 409, text: 'not JSON', values: String },
     ];
     const columns = { id: 'data.id', tag: 'data.tags.1', tags: 'data.tags', ok: 'ok', none: 'data.none.x' };
-    expect(rowsIn([resultBatch(rows, { columns, isChunked: false, misses: new Map() })])).toEqual([
+    expect(rowsIn([resultBatch(rows, { columns, isChunked: false, misses: new Map(), mask: String })])).toEqual([
       { point: 1n, status: 200, id: '9007199254740993', tag: 'b', tags: '["a","b"]', ok: 'true', none: null },
       { point: 2n, status: 409, id: null, tag: null, tags: null, ok: null, none: null },
     ]);

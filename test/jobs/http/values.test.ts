@@ -1,12 +1,16 @@
 /**
  * Values reach a service, and come back into the result, as they were written.
  */
+import { deflateRawSync } from 'node:zlib';
 import { tableFromArrays } from 'apache-arrow';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { answerText } from '../../../jobs/http/answer-text.ts';
 import { fillBody } from '../../../jobs/http/bodies.ts';
 import { checkBraces } from '../../../jobs/http/braces.ts';
 import { Http } from '../../../jobs/http/index.ts';
-import type { Values } from '../../../jobs/http/template.ts';
+import { Mask } from '../../../jobs/http/mask.ts';
+import { resultBatch } from '../../../jobs/http/results.ts';
+import { fillUrl, parseTemplate, type Values } from '../../../jobs/http/template.ts';
 import type { Json } from '../../../src/base/types.ts';
 import { emittedBy, rowsIn } from '../memory-task.ts';
 import { FlakyService } from './flaky-service.ts';
@@ -69,13 +73,50 @@ describe('a text in braces', () => {
     expect(checkBraces('body', [`a ${text} b`], [text])).toEqual([]);
   });
 
-  test.each([
-    '{"a":{"b":{row.x}}}',
-    '{point} {rows} {rows.id} {secret.crm} {row.a.b} {row.name }',
-    '{ user(id: 1) { start } }',
-    'Hello {{name}}',
-    'p{color:red}',
-  ])('of another language passes: %s', (text) => expect(checkBraces('body', [text], [])).toEqual([]));
+  test.each(['{"a":{"b":{row.x}}}', '{point} {rows} {rows.id} {secret.crm} {row.a.b} {row.name }', 'p{color:red}'])(
+    'of another language passes: %s',
+    (text) => expect(checkBraces('body', [text], [])).toEqual([]),
+  );
+
+  test.each(['{{email}}', '{ start }', '{data.email}'])('that may be meant as a column gets a warning: %s', (text) => {
+    expect(checkBraces('body', [text], [])).toEqual([expect.stringMatching(/write \{row\.(email|start)\},/)]);
+  });
+});
+
+test('an address from the data keeps its query beside that of the template', () => {
+  const url = (template: string, address: string) => fillUrl(parseTemplate(template), () => JSON.stringify(address));
+  expect(url('{row.u}?k=1', 'http://a/b?x=2').href).toBe('http://a/b?x=2&k=1');
+  expect(url('{row.u}&k=1', 'http://a/b#top').href).toBe('http://a/b?k=1');
+  expect(() => url('{row.u}/c', 'http://a/b?x=2')).toThrow(/has a query/);
+});
+
+test.each([
+  [{ 'content-type': 'text/plain; charset=windows-1252' }, Buffer.of(0x80), '€'],
+  [{}, Buffer.from('<?xml version="1.0" encoding="ISO-8859-1"?>ü', 'latin1'), 'ü'],
+  [{ 'content-type': 'text/html' }, Buffer.from('<meta charset=latin1>ü', 'latin1'), 'ü'],
+  [{}, Buffer.from('\uFEFFü', 'utf16le'), 'ü'],
+  [{ 'content-encoding': 'deflate' }, deflateRawSync('ü'), 'ü'],
+])('the text of an answer with %j is read (%#)', (headers, body, last) => {
+  expect(answerText({ headers, body }).at(-1)).toBe(last);
+});
+
+test('a result keeps nested numbers, and hides secrets that are numbers or escaped twice', () => {
+  const mask = new Mask();
+  for (const secret of ['481516', 'a/"b']) mask.add(secret);
+  const quoted = (value: Json) => JSON.stringify(value).replaceAll('/', '\\/');
+  const text = `{"id":481516,"o":{"a":[1.000000000000000001,1e400]},"inner":${quoted(quoted('a/"b'))}}`;
+  const batch = resultBatch([{ start: 0, end: 1, status: 200, text, values: () => '' }], {
+    columns: { id: 'id', o: 'o', inner: 'inner' },
+    ...{ isChunked: false, misses: new Map(), mask: (shown) => mask.hide(shown) },
+  });
+  expect(rowsIn([batch])).toMatchObject([{ id: '***', o: '{"a":[1.000000000000000001,1e400]}', inner: '"***"' }]);
+  expect(mask.hide(text)).toContain('"inner":"\\"***\\""');
+});
+
+test('a column of the result that the input lacks sends nothing', async () => {
+  const { rows, service } = await run('column', { result: { id: '{row.idd}' } });
+  await expect(rows).rejects.toThrow(/no column "idd"/);
+  expect(service.calls).toEqual([]);
 });
 
 async function run(job: string, metadata: object, answer = '{}') {
