@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import * as fulfilment from '../../jobs/fulfilment/index.ts';
 import * as runningTotals from '../../jobs/running-totals/index.ts';
 import * as windowSums from '../../jobs/window-sums/index.ts';
-import { AHEAD_RUN_ROWS } from '../../jobs/window-sums/watermark.ts';
+import { AHEAD_RUN_ROWS, advanced, NO_WATERMARK } from '../../jobs/window-sums/watermark.ts';
 import { describeExports } from '../../src/jobtype/exported-type.ts';
 import { partitionTypeOf, requirePartitions } from '../../src/jobtype/partition-type.ts';
 import { ROUTING_LENGTH } from '../../src/state/model/partition-types.ts';
@@ -107,6 +107,20 @@ describe('window-sums', () => {
     expect((await afterGap(AHEAD_RUN_ROWS)).join()).toContain('true');
   });
 
+  test.each([
+    ['alone', []],
+    ['among old rows', [0]],
+    ['among rows from the future', [9e12]],
+  ])('the watermark catches up with the rows behind a gap, %s', (_, others) => {
+    const times = Array.from({ length: 200 }, (_, at) => 9e6 + 1_000 * at);
+    const rows = [0, 0, ...times.flatMap((time, at) => (at % 50 === 0 ? [...others, time] : [time]))];
+    expect(rows.reduce((mark, time) => advanced(mark, time, 5_000), NO_WATERMARK).time).toBe(times.at(-1));
+  });
+
+  test('milliseconds are refused as seconds', async () => {
+    await expect(sums([1_621_242_010_000], { timeUnit: 's' })).rejects.toThrow('looks like milliseconds');
+  });
+
   test.each([1, 100])(
     'the watermark of the stream closes the window of a quiet key, in batches of %i',
     async (size) => {
@@ -135,6 +149,7 @@ describe('window-sums', () => {
     [47_985.375, 'the day number of a spreadsheet'],
     [1_621_242_010.25, 'looks like seconds since 1970'],
     [1_621_242_010, 'looks like seconds since 1970'],
+    [1_621_242_010_000_000, 'looks like microseconds'],
   ])('the time "%s" is refused', async (time, error) => {
     await expect(sums([time])).rejects.toThrow(error);
   });

@@ -21,6 +21,8 @@ export type ReadCell = (row: number) => Cell;
 const DAY_MS = 86_400_000;
 /** As seconds, the years 1973 to 2969. As milliseconds, all of them would be in 1970. */
 const SECONDS_LIKE = { from: 1e8, to: 365 * DAY_MS };
+/** As microseconds, the years 2001 to 2103. As milliseconds, all of them would be beyond the year 33000. */
+const MICROSECONDS_LIKE = { from: 1e15, to: 4.2e15 };
 
 /** The value type of a dictionary column, or the type itself. */
 export function valueTypeOf(type: DataType): DataType {
@@ -96,13 +98,16 @@ export function timeReader(column: Vector, unit?: WindowsSpec['timeUnit']): (row
   };
 }
 
-/** Rounded down. @throws PolarisError BAD_WINDOWS for a number without a unit that looks like seconds since 1970 */
+/** Rounded down. @throws PolarisError BAD_WINDOWS for a number that looks like a time in another unit */
 export function numberAsTime(time: number, unit: WindowsSpec['timeUnit']): number {
   if (unit === undefined && time >= SECONDS_LIKE.from && time < SECONDS_LIKE.to) {
     const detail = `the time ${time} looks like seconds since 1970: set timeUnit to "s", or to "ms" if it is not`;
     throw new PolarisError('BAD_WINDOWS', detail);
   }
-  return Math.floor(unit === 's' ? time * 1_000 : time);
+  const ms = Math.floor(unit === 's' ? time * 1_000 : time);
+  if (ms < MICROSECONDS_LIKE.from || ms >= MICROSECONDS_LIKE.to || Number.isNaN(ms)) return ms;
+  const advice = unit === 's' ? 'milliseconds: set timeUnit to "ms"' : 'microseconds: divide it by 1000';
+  throw new PolarisError('BAD_WINDOWS', `the time ${time} looks like ${advice}`);
 }
 
 function millisecondsOf(type: DataType, unit: WindowsSpec['timeUnit']): (cell: number | bigint) => number {
