@@ -187,6 +187,8 @@ describe('an error', () => {
     expect(error).toMatchObject({ code: 'NOT_FOUND' });
     expect(error.detail).toBe('there is no dataset "trade"; similar names: "trades", "trades-2026"');
     expect((await errorOf(client.query('SELECT * FROM zzz'))).detail).toBe('there is no dataset "zzz"');
+    await client.streams.set('sales');
+    expect((await errorOf(client.query('SELECT * FROM sales'))).detail).toContain('"sales" is a stream');
     expect((await errorOf(client.query('SELECT * FROM "../../etc"'))).code).toBe('NOT_FOUND');
   });
 

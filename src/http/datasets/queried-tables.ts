@@ -97,6 +97,10 @@ function find(table: StateView, wanted: string): readonly Dataset[] {
   if (!isPattern(wanted)) {
     const dataset = table.dataset(wanted);
     if (dataset !== undefined) return [dataset];
+    if (table.stream(wanted) !== undefined) {
+      const advice = 'write its rows to a file with stream get, and store that as a dataset';
+      throw new PolarisError('NOT_FOUND', `"${wanted}" is a stream, and queries read datasets: ${advice}`);
+    }
     const norJob = KEYS_NAME.test(wanted) ? ', and no job with that id' : '';
     throw new PolarisError('NOT_FOUND', `there is no dataset "${wanted}"${norJob}${hintFor(table, wanted)}`);
   }

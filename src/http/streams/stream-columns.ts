@@ -6,12 +6,19 @@
 import type { Data, DataType, RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { batchOf, dataOf } from '../../data/arrow/column-builder.ts';
-import { typeText } from '../../data/arrow/column-type.ts';
+import { kindOf, typeText } from '../../data/arrow/column-type.ts';
 import { checkSchema, describeSchema, schemaHash } from '../../data/arrow/table-schema.ts';
-import { canWiden, hasType, schemaWithRules, widened } from '../../data/changed-columns.ts';
-import { CELL_TYPES, cellDataType, excerpt, type GivenTypes, typeProblem } from '../../data/text/text-cells.ts';
+import { canWiden, schemaWithRules, widened } from '../../data/changed-columns.ts';
+import {
+  CELL_TYPES,
+  type CellType,
+  cellDataType,
+  excerpt,
+  type GivenTypes,
+  typeProblem,
+} from '../../data/text/text-cells.ts';
 import type { ColumnChange, ColumnRule, SchemaChange } from '../../state/model/stream-types.ts';
-import { withNestedNumbers } from './nested-numbers.ts';
+import { exactlyAs } from './exact-conversion.ts';
 import type { StreamChanges } from './stream-schema.ts';
 
 export interface StreamColumns {
@@ -24,7 +31,7 @@ export interface StreamColumns {
 export function changeTo(schema: Schema, columns: StreamChanges['columns']): SchemaChange | null {
   const changes = columns.flatMap(({ name, type }): ColumnChange[] => {
     const present = schema.fields.find((field) => field.name === name)?.type;
-    if (present !== undefined && hasType(present, type)) return [];
+    if (present !== undefined && isOfType(present, type)) return [];
     if (present === undefined || canWiden(present, type)) return [{ name, type, isNew: present === undefined }];
     throw new PolarisError(
       'BAD_SCHEMA',
@@ -40,10 +47,15 @@ export function changeTo(schema: Schema, columns: StreamChanges['columns']): Sch
 /** The types with which CSV and JSON lines are read, so that `1` is text in a column of texts. */
 export function cellTypesOf({ fields }: Schema): GivenTypes {
   const pairs = fields.flatMap(({ name, type }) => {
-    const known = CELL_TYPES.find((cell) => typeText(cellDataType(cell)) === typeText(type));
+    const known = CELL_TYPES.find((cell) => isOfType(type, cell));
     return known === undefined ? [] : [[name, known] as const];
   });
   return Object.fromEntries(pairs);
+}
+
+/** Large text differs from text only in how it is stored. */
+function isOfType(type: DataType, wanted: CellType): boolean {
+  return wanted === 'utf8' ? kindOf(type) === 'utf8' : typeText(type) === typeText(cellDataType(wanted));
 }
 
 /** An error about the rows of a stream with these columns. */
@@ -78,7 +90,7 @@ function converted(
 ): Data {
   const changed = changes.findLast((change) => change.name === name)?.type ?? null;
   const fitting =
-    changed !== null && canWiden(column.type, changed) ? widened(column, changed) : withNestedNumbers(column, type);
+    changed !== null && canWiden(column.type, changed) ? widened(column, changed) : exactlyAs(column, type);
   if (fitting !== null) return fitting;
   const detail = `column ${excerpt(name)} is ${typeText(column.type)}, but in the stream it is ${typeText(type)}`;
   throw new PolarisError('BAD_SCHEMA', detail);

@@ -1,11 +1,11 @@
-import { type RecordBatch, Schema } from 'apache-arrow';
+import { LargeUtf8, type RecordBatch, Schema, Table, tableFromArrays, vectorFromArray } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
 import { batchValues } from '../../../src/data/arrow/column-values.ts';
 import { sourceOf } from '../../../src/data/arrow/sources.ts';
 import { nullableSchema, schemaHash } from '../../../src/data/arrow/table-schema.ts';
 import { readJsonLines } from '../../../src/data/text/json-reader.ts';
 import { readText } from '../../../src/data/text/text-reader.ts';
-import { cellTypesOf, fitted } from '../../../src/http/streams/stream-columns.ts';
+import { cellTypesOf, changeTo, fitted } from '../../../src/http/streams/stream-columns.ts';
 
 async function batchFrom(source: AsyncIterable<RecordBatch>): Promise<RecordBatch> {
   for await (const batch of source) return batch;
@@ -60,6 +60,26 @@ describe('the columns of a stream', () => {
     ];
     expect(batchValues(fitted(other, schema))).toEqual([[[{ price: 2, count: 3n }]]]);
     expect(() => fitted(inexact, schema)).toThrow('column "items" is');
+  });
+
+  test('take other types of numbers, and nulls, if that is exact', async () => {
+    const schema = nullableSchema((await json('{"count":1,"price":1.5,"name":"a"}')).schema);
+    const taken = (columns: Parameters<typeof tableFromArrays>[0]) =>
+      fitted(tableFromArrays(columns).batches[0]!, schema);
+    expect(rowsOf(taken({ count: [3], price: [2n], name: [null] }))).toEqual([{ count: 3n, price: 2, name: null }]);
+    expect(rowsOf(taken({ count: Int32Array.of(7) }))).toMatchObject([{ count: 7n }]);
+    for (const count of [3.5, Number.NaN, 2 ** 60])
+      expect(() => taken({ count: [count] })).toThrow('column "count" is');
+    expect(() => taken({ price: [2n ** 53n + 1n] })).toThrow('column "price" is');
+  });
+
+  test('take large text for text, and text for large text', async () => {
+    const large = new Table({ name: vectorFromArray(['pen'], new LargeUtf8()) }).batches[0]!;
+    const small = await json('{"name":"ink"}');
+    expect(rowsOf(fitted(large, nullableSchema(small.schema)))).toEqual([{ name: 'pen' }]);
+    expect(rowsOf(fitted(small, nullableSchema(large.schema)))).toEqual([{ name: 'ink' }]);
+    expect(cellTypesOf(large.schema)).toEqual({ name: 'utf8' });
+    expect(changeTo(large.schema, [{ name: 'name', type: 'utf8' }])).toBeNull();
   });
 
   test('are named by the error about others', async () => {

@@ -1,20 +1,22 @@
 /**
- * Numbers within lists and structs of JSON get their type from each append alone, so `10` and `10.0` differ. They are converted to
- * the type that the stream has, where that is exact.
+ * An append often has other types than its stream for the same values: `10` and `10.0`, numbers of JavaScript, a column of nulls,
+ * the large texts of pandas. They are converted to the type that the stream has, where that is exact.
  */
 import { type Data, DataType, type Field } from 'apache-arrow';
 import { dataOf } from '../../data/arrow/column-builder.ts';
-import { typeText } from '../../data/arrow/column-type.ts';
+import { kindOf, typeText } from '../../data/arrow/column-type.ts';
 import { type StructValue, structOf, type Value, valuesOf } from '../../data/arrow/column-values.ts';
-import { hasType } from '../../data/changed-columns.ts';
+import { canWiden, hasType } from '../../data/changed-columns.ts';
 
 class Misfit extends Error {}
 
-/** The column with this type; null unless it is nested, and differs only in numbers that both types have. */
-export function withNestedNumbers(column: Data, type: DataType): Data | null {
-  if (!DataType.isList(type) && !DataType.isStruct(type)) return null;
+/** The column with this type; null unless both types have all of its values. */
+export function exactlyAs(column: Data, type: DataType): Data | null {
+  // apache-arrow takes a column of nulls for one of floats.
+  if (column.nullCount === column.length) return dataOf(type, new Array<null>(column.length).fill(null));
   try {
-    return dataOf(type, valuesOf(column).map(converterOf(column.type, type)));
+    const convert = converterOf(column.type, type);
+    return dataOf(type, valuesOf(column).map(convert));
   } catch (thrown) {
     if (thrown instanceof Misfit) return null;
     throw thrown;
@@ -28,8 +30,10 @@ function converterOf(from: DataType, to: DataType): (value: Value) => Value {
 }
 
 function nonNullConverter(from: DataType, to: DataType): (value: Value) => Value {
-  if (hasType(from, 'int64') && hasType(to, 'float64')) return safeInteger;
-  if (hasType(from, 'float64') && hasType(to, 'int64')) return (value) => BigInt(safeInteger(value));
+  if (DataType.isNull(from) || (kindOf(from) === 'utf8' && kindOf(to) === 'utf8')) return (value) => value;
+  if (hasType(to, 'float64') && canWiden(from, 'float64')) return DataType.isInt(from) ? safeInteger : Number;
+  if (hasType(to, 'int64') && canWiden(from, 'int64')) return (value) => BigInt(value as number);
+  if (hasType(to, 'int64') && canWiden(from, 'float64')) return (value) => BigInt(safeInteger(value));
   if (DataType.isList(from) && DataType.isList(to)) {
     const item = converterOf(from.valueType, to.valueType);
     return (value) => (value as readonly Value[]).map(item);
