@@ -4,6 +4,9 @@
 import type { Handle } from '../base/handle.ts';
 import type { ColumnType } from '../state/model/stream-types.ts';
 
+/** Header of a read with the id of its stream. A request that sends it back is refused if another stream has the name by then. */
+export const STREAM_HEADER = 'polaris-stream';
+
 export interface StreamJson {
   readonly name: string;
   /** ISO 8601. */

@@ -7,13 +7,13 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RecordBatch, Schema } from 'apache-arrow';
 import { MEDIA_TYPES } from '../api/media-types.ts';
-import type { AppendJson, ColumnChangeJson, StreamJson } from '../api/streams.ts';
+import { type AppendJson, type ColumnChangeJson, STREAM_HEADER, type StreamJson } from '../api/streams.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { ReadOptions } from './datasets.ts';
 import { ReaderOffset } from './reader-offset.ts';
 import type { RowAppender } from './row-appender.ts';
 import { type SendOptions, StreamProducer } from './stream-producer.ts';
-import type { TableLike } from './tables.ts';
+import { copyOfColumns, type TableLike } from './tables.ts';
 import { queryText } from './transport/answers.ts';
 import { type Content, download } from './transport/download.ts';
 import type { Call, Retries, Unsure } from './transport/retries.ts';
@@ -84,7 +84,8 @@ export class Streams {
 
   /**
    * Appends rows and resolves with their numbers once they are durable. The first append creates the stream. Rows that are
-   * appended at the same time share a request, so do not await one call before the next if there are many.
+   * appended at the same time share a request, so do not await one call before the next if there are many. Plain columns
+   * are copied by the call; the buffers of an Arrow table must stay as they are until it has settled.
    *
    * ```ts
    * const { start } = await client.streams.append('orders', { article: ['pen'], quantity: [3] });
@@ -94,8 +95,9 @@ export class Streams {
    * the rows may or may not be in the stream
    */
   async append(name: string, rows: TableLike): Promise<AppendJson> {
+    const copy = copyOfColumns(rows);
     this.#appender ??= import('./row-appender.ts').then(({ RowAppender }) => new RowAppender(this.#context.retries));
-    return (await this.#appender).append(name, rows);
+    return (await this.#appender).append(name, copy);
   }
 
   /**
@@ -141,7 +143,7 @@ export class Streams {
    *
    * With a `reader`, rows count as read when the next ones are requested.
    *
-   * @throws PolarisError NOT_FOUND, ROWS_DROPPED with the first row that is left
+   * @throws PolarisError NOT_FOUND, also if the stream is removed meanwhile; ROWS_DROPPED with the first row that is left
    */
   async *read(name: string, options: ReadRowsOptions = {}): AsyncGenerator<StreamRows, void, void> {
     const offset = this.#offsetOf(name, options);
@@ -149,7 +151,7 @@ export class Streams {
       for await (const rows of this.#batches(name, options, offset)) {
         if (rows.batch.numRows > 0) yield rows;
         offset.advance(rows.end);
-        await offset.commitIfDue();
+        await offset.commitWhenDue();
       }
     } finally {
       await offset.commit();
@@ -170,7 +172,7 @@ export class Streams {
     const offset = this.#offsetOf(name, options);
     const commit = () => offset.commit();
     if (options.follow !== true && options.reader === undefined) {
-      return { ...(await this.#download(name, options, accept)), commit };
+      return { ...(await this.#download(name, options, { accept })), commit };
     }
     // Only an Arrow stream has heartbeats while no rows arrive, and only this side knows what was read.
     const [{ formatFor }, { sameSchema }] = await Promise.all([
@@ -201,7 +203,7 @@ export class Streams {
         // An empty batch flushes the writer, so the caller has taken all bytes of these rows when it asks for more.
         yield batch.slice(0, 0);
         offset.advance(end);
-        if (autoCommit) await offset.commitIfDue();
+        if (autoCommit) await offset.commitWhenDue();
       }
     };
     const body = async function* (): AsyncGenerator<Uint8Array> {
@@ -317,7 +319,11 @@ export class Streams {
   }
 
   #offsetOf(name: string, { reader }: ReadRowsOptions): ReaderOffset {
-    return new ReaderOffset(async (row) => reader !== undefined && this.commit(name, reader, row));
+    return new ReaderOffset(async (row, stream) => {
+      if (reader === undefined) return;
+      const headers = sameStream(stream);
+      await this.#context.call({ method: 'PUT', path: readerPath(name, reader), headers, body: { row } });
+    });
   }
 
   /** Also yields the empty batches that a node sends while no rows arrive. */
@@ -329,7 +335,9 @@ export class Streams {
     const { readArrowStream } = await import('../data/arrow/arrow-stream.ts');
     let next: number | null = null;
     for (;;) {
-      const content = await this.#download(name, { ...options, from: next ?? options.from }, MEDIA_TYPES.arrow);
+      const headers = { accept: MEDIA_TYPES.arrow, ...sameStream(offset.stream) };
+      const content = await this.#download(name, { ...options, from: next ?? options.from }, headers);
+      offset.stream ??= content.stream;
       if (next === null) {
         next = content.start;
         // A new reader holds its rows from the beginning.
@@ -353,14 +361,14 @@ export class Streams {
   async #download(
     name: string,
     options: ReadRowsOptions,
-    accept: string,
-  ): Promise<Content & { readonly start: number }> {
+    headers: Readonly<Record<string, string>>,
+  ): Promise<Content & RowsHeading> {
     const { from, follow, reader, consistency, signal } = options;
     const path = `${pathOf(name)}${queryText({ from, follow: follow === true ? 'true' : undefined, reader, consistency })}`;
     for (;;) {
       try {
         const content = await this.#context.retries.run({ signal, isLong: true }, (node, tryMs) =>
-          download(node, tryMs, { path, headers: { accept }, signal }, rowsHeading),
+          download(node, tryMs, { path, headers, signal }, rowsHeading),
         );
         if (content !== null) return content;
         throw new PolarisError('INTERNAL', 'unexpected response 304 for a stream');
@@ -372,8 +380,18 @@ export class Streams {
   }
 }
 
-function rowsHeading({ 'polaris-start': start }: IncomingHttpHeaders): { readonly start: number } | null {
-  return start === undefined ? null : { start: Number(start) };
+interface RowsHeading {
+  readonly start: number;
+  /** Id of the stream; null from an older node. */
+  readonly stream: string | null;
+}
+
+function rowsHeading({ 'polaris-start': start, [STREAM_HEADER]: stream }: IncomingHttpHeaders): RowsHeading | null {
+  return start === undefined ? null : { start: Number(start), stream: typeof stream === 'string' ? stream : null };
+}
+
+function sameStream(id: string | null): Readonly<Record<string, string>> {
+  return id === null ? {} : { [STREAM_HEADER]: id };
 }
 
 function pathOf(name: string): string {

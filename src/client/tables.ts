@@ -122,6 +122,23 @@ export async function tableOf(given: TableLike): Promise<Table> {
   return tableFromArrays(given as Parameters<typeof tableFromArrays>[0]);
 }
 
+/** The values of plain columns as they are now. An Arrow table is returned as it is. */
+export function copyOfColumns(given: TableLike): TableLike {
+  if (isTable(given)) return given;
+  return Object.fromEntries(Object.entries(given).map(([name, column]) => [name, copyOf(column)])) as Columns;
+}
+
+/** `structuredClone` would copy the whole buffer behind a view. */
+function copyOf(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(copyOf);
+  // The `slice` of a Buffer does not copy.
+  if (ArrayBuffer.isView(value)) return Uint8Array.prototype.slice.call(value);
+  if (value instanceof Date) return new Date(value);
+  if (Symbol.iterator in value) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, copyOf(field)]));
+}
+
 function isTable(given: TableLike): given is Table {
   return typeof (given as Partial<Table>).getChild === 'function';
 }

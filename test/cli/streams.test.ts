@@ -1,9 +1,10 @@
 /** polaris stream, with real nodes and files. */
+import { once } from 'node:events';
 import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { takePorts } from '../../chaos/ports.ts';
@@ -129,6 +130,16 @@ test('streams are created, listed and removed', async () => {
   });
 });
 
+test.each(['goes on', 'ends too'])('Ctrl-C leaves out an unfinished line, if the writer %s', async (writer) => {
+  const [control, stdin] = [new AbortController(), new PassThrough()];
+  stdin.write('whole\nhal');
+  const running = stream('append log -', { stdin, interrupt: control.signal });
+  await expect.poll(() => cluster.pen.table.stream('log')?.end).toBe(1);
+  if (writer === 'ends too') await once(stdin.end(), 'end');
+  control.abort();
+  expect(await running).toMatchObject({ exit: 130, stdout: '1 row appended\n' });
+});
+
 describe('stream listen', () => {
   let address: string;
   let running: Promise<Ran>;
@@ -152,7 +163,7 @@ describe('stream listen', () => {
   test('stores the lines of each connection, says how many, and ends with Ctrl-C', async () => {
     const answers = await Promise.all([send('one\ntwo\n'), send('three')]);
     expect(answers.map((answer) => answer.trim().split('\n').at(-1))).toEqual(['2', '1']);
-    const open = send('four\n', false);
+    const open = send('four\nfi', false);
     await expect.poll(() => cluster.pen.table.stream('log')?.end).toBe(4);
     control.abort();
     expect(await open).toBe('1\n');

@@ -95,6 +95,20 @@ describe('a followed result', () => {
     expect(await codeOf(rows.next())).toBe(code);
   });
 
+  test('of a job that failed before has its rows in front of the error, also for a slow reader', async () => {
+    await job.emit(0, 10);
+    await job.emit(10, 20);
+    job.set({ state: 'failed' });
+    let text = '';
+    const read = async () => {
+      const { body } = await client.results.get(job.id, { follow: true, accept: 'text/csv' });
+      await client.results.info(job.id);
+      for await (const chunk of body) text += Buffer.from(chunk).toString();
+    };
+    expect(await codeOf(read())).toBe('FAILED_RANGES');
+    expect(text).toBe(`n\n${numbers(20).join('\n')}\n`);
+  });
+
   test('ends when its signal aborts', async () => {
     const control = new AbortController();
     const waiting = client.results.get(job.id, { follow: true, signal: control.signal });

@@ -44,6 +44,15 @@ describe('append', () => {
     expect(cluster.pen.table.appliedIndex).toBeLessThan(20);
   });
 
+  test('takes the values as they are at the call', async () => {
+    const [cell, buffer] = [new Float64Array(1), [3, 4]];
+    const appends = [1, 2].map((n) => client.streams.append('numbers', { n: cell.fill(n) }));
+    appends.push(client.streams.append('numbers', { n: buffer }));
+    buffer.length = 0;
+    await Promise.all(appends);
+    expect(await numbersOf()).toEqual([1, 2, 3, 4]);
+  });
+
   test('says how long it is, since a node limits the number of others', async () => {
     const lengths: (string | undefined)[] = [];
     const server = createServer((request, response) => {
@@ -126,6 +135,20 @@ describe('read', () => {
     expect((await rows.next()).value).toMatchObject({ start: 2, end: 3 });
     await rows.return();
   });
+
+  test.each([undefined, 'mail'])(
+    'does not go on in a new stream of the same name, with the reader %s',
+    async (reader) => {
+      const { streams } = client;
+      await streams.append('numbers', { n: [1] });
+      const rows = streams.read('numbers', { follow: true, reader });
+      await rows.next();
+      await streams.drop('numbers');
+      await streams.append('numbers', { n: [101, 102] });
+      await expect(rows.next()).rejects.toMatchObject({ code: 'NOT_FOUND' });
+      expect((await streams.info('numbers')).readers).toEqual([]);
+    },
+  );
 
   test('with a name begins after the rows that were read', async () => {
     await client.streams.append('numbers', { n: [1, 2] });

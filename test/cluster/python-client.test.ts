@@ -212,6 +212,31 @@ print(next(polaris.rows("orders", 2)), polaris.wait(job["id"])["progress"]["done
   expect(output.split('\n')).toEqual(['1', '2', '3', rows, "(2, {'article': 'pen 2', 'quantity': 2}) 3", '']);
 });
 
+check('a follower of a stream gets widened text as text, outlasts a silence, and ends with its stream', async () => {
+  const output = await run(`
+import threading
+from polarisd import PolarisClient, PolarisError, streams
+streams.SILENCE_SECONDS = 0.1
+polaris = PolarisClient()
+polaris.append("ids", {"id": 1234567890123456789})
+rows = polaris.rows("ids", follow=True)
+print(next(rows))
+polaris.add_columns("ids", {"id": "utf8"})
+polaris.append("ids", {"id": "0012345678901234567"})
+print(next(rows))
+lines_of, again = streams.lines_of, threading.Event()
+streams.lines_of = lambda answer: again.set() or lines_of(answer)
+threading.Thread(target=lambda: again.wait() and polaris.append("ids", {"id": ["pen"]})).start()
+print(next(rows))
+polaris.request("DELETE", "/v1/streams/ids")
+polaris.append("ids", {"id": [1, 2, 3, 4]})
+try: print(next(rows))
+except PolarisError as error: print(error.code)
+`);
+  const rows = ["(0, {'id': 1234567890123456789})", "(1, {'id': '0012345678901234567'})", "(2, {'id': 'pen'})"];
+  expect(output.split('\n')).toEqual([...rows, 'NOT_FOUND', '']);
+});
+
 check('the worker of the guide shouts each line once, across the loss of the leader', async () => {
   const { cluster } = shared();
   const workers = ['one.py', 'two.py'].map((name) => {

@@ -2,6 +2,7 @@
  * polaris stream append NAME FILE|-: a file is one append, of which all rows are stored or none. The rows of a pipe are sent as they
  * come, and their number is printed at the end, also after Ctrl-C.
  */
+import { setImmediate } from 'node:timers/promises';
 import { type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import {
@@ -89,6 +90,8 @@ async function appendPipe(
       if (!hasWarned) printWarnings(io, answer);
       hasWarned ||= answer.warnings !== undefined;
     }
+  } catch (thrown) {
+    if (!signal.aborted || thrown !== signal.reason) throw thrown;
   } finally {
     release();
     // After an error, too: the rows before it are stored.
@@ -101,22 +104,26 @@ export function rowsText(rows: number): string {
   return `${rows} ${rows === 1 ? 'row' : 'rows'}`;
 }
 
-/** Ends like the source itself, so that what was read is still sent. */
+/** @throws the reason of the signal, so that whole records are still sent, and a begun one is not taken for the last */
 export async function* untilAborted(
   source: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   const pieces = source[Symbol.asyncIterator]();
-  const aborted = new Promise<{ readonly done: true; readonly value: undefined }>((resolve) => {
-    const end = (): void => resolve({ done: true, value: undefined });
-    if (signal.aborted) end();
-    else signal.addEventListener('abort', end, { once: true });
-  });
   for (;;) {
-    const next = await Promise.race([pieces.next(), aborted]);
-    if (next.done === true) return;
+    signal.throwIfAborted();
+    let abort = (): void => {};
+    const next = await new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
+      abort = () => reject(signal.reason);
+      signal.addEventListener('abort', abort);
+      pieces.next().then(resolve, reject);
+    }).finally(() => signal.removeEventListener('abort', abort));
+    if (next.done === true) break;
     yield next.value;
   }
+  // Ctrl-C also ends the writer of a pipe, and Node.js reports signals behind the other events of a turn.
+  await setImmediate();
+  signal.throwIfAborted();
 }
 
 /** Lines of text, unless the option or the extension says otherwise. @throws PolarisError USAGE */

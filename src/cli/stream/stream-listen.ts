@@ -132,6 +132,7 @@ class RowListener {
       }
       socket.end();
     } catch (thrown) {
+      if (thrown === this.#ending.signal.reason) return void socket.end();
       socket.destroy();
       this.#io.stderr.write(`${sender} after ${rowsText(stored)}: ${plainText(errorText(thrown))}\n`);
       if (!(thrown instanceof PolarisError) || !FINAL.includes(thrown.code)) return;

@@ -106,13 +106,19 @@ async function* receive(
   let bytes = 0;
   const broken = (why: string, cause?: unknown) =>
     new PolarisError('TRANSFER_BROKEN', `the transfer from ${url} broke off after ${bytes} bytes: ${why}`, { cause });
-  const next = async () => {
+  let failure: PolarisError | null = null;
+  const next = async (): Promise<IteratorResult<Buffer>> => {
+    if (failure !== null) throw failure;
     stall.await(CONNECTION_SILENCE_MS);
     try {
       return await chunks.next();
     } catch (cause) {
       if (signal?.aborted === true) throw signal.reason;
-      throw broken(stall.isOver ? 'no more data arrived in time' : causeText(cause), cause);
+      failure = broken(stall.isOver ? 'no more data arrived in time' : causeText(cause), cause);
+      // The iterator leaves out what had arrived before the connection closed.
+      const rest: Buffer | null = response.read();
+      if (rest === null) throw failure;
+      return { done: false, value: rest };
     } finally {
       stall.pause();
     }

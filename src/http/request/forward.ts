@@ -38,6 +38,7 @@ const REQUEST_HEADERS = [
   'if-none-match',
   'last-event-id',
   'polaris-start',
+  'polaris-stream',
   'traceparent',
 ] as const;
 const RESPONSE_HEADERS = [
@@ -55,6 +56,7 @@ const RESPONSE_HEADERS = [
   'polaris-ranges',
   'polaris-position',
   'polaris-start',
+  'polaris-stream',
   CODE_HEADER,
 ] as const;
 

@@ -20,3 +20,22 @@ export async function sendBytes(
   if (!reply.raw.destroyed) reply.raw.once('close', data.blobStore.retain(hashes));
   return reply.send(Readable.from(await open(), { objectMode: false }));
 }
+
+/** For a follower. An error closes the connection only behind the bytes before it, since asking again may not get further. */
+export async function sendFollowed(reply: FastifyReply, open: () => Promise<ByteSource>): Promise<FastifyReply> {
+  const { raw } = reply;
+  const source = await open();
+  async function* flushed(): ByteSource {
+    try {
+      yield* source;
+    } catch (thrown) {
+      if (raw.headersSent && !raw.destroyed) {
+        await new Promise((resolve) => raw.once('close', resolve).write('', 'utf8', resolve));
+      }
+      throw thrown;
+    }
+  }
+  // JSON lines have no byte before their next row, and a client or a node that relays them would give up.
+  raw.once('pipe', () => raw.flushHeaders());
+  return reply.send(Readable.from(flushed(), { objectMode: false }));
+}

@@ -21,7 +21,7 @@ import { firstRows } from '../partitions/log-runs.ts';
 import { readJob } from '../request/caught-up.ts';
 import { partitionsOf } from '../request/find-job.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
-import { sendBytes } from '../request/send-bytes.ts';
+import { sendBytes, sendFollowed } from '../request/send-bytes.ts';
 import { enterFollower } from './result-follow.ts';
 import { noResult } from './result-state.ts';
 import { neverComplete, noRowsYet, ResultWatch } from './result-watch.ts';
@@ -84,9 +84,7 @@ export async function followKeyed(
     }
   }
   reply.type(contentType).headers({ 'polaris-job': id, 'polaris-start': next.join() });
-  // JSON lines have no byte before their next row, and a node that relays them would give up.
-  reply.raw.once('pipe', () => reply.raw.flushHeaders());
-  return sendBytes(context.data, reply, [], async () => write(shown(rows(first), numbered)));
+  return sendFollowed(reply, async () => write(shown(rows(first), numbered)));
 }
 
 interface News {

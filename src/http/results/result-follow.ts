@@ -16,7 +16,7 @@ import type { DatasetContext } from '../datasets/dataset-context.ts';
 import type { Part } from '../datasets/table-bytes.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { RetainedBlobs } from '../request/retained-blobs.ts';
-import { sendBytes } from '../request/send-bytes.ts';
+import { sendFollowed } from '../request/send-bytes.ts';
 import { type FollowPosition, followState } from './result-state.ts';
 import { neverComplete, noRowsYet, ResultWatch } from './result-watch.ts';
 
@@ -55,7 +55,7 @@ export async function followOutputs(
   const { giveOut } = await import('../datasets/table-bytes.ts');
   const { contentType, open } = giveOut(context.data, { first, rest: parts, beats: true }, request.headers.accept);
   reply.type(contentType).header('polaris-job', follow.id);
-  return sendBytes(context.data, reply, [], open);
+  return sendFollowed(reply, open);
 }
 
 /** Yields blobs as they are committed, and null as a heartbeat. @throws PolarisError if the result will never be complete */
@@ -77,10 +77,10 @@ async function* partsOf(
       retained.replace(next.parts.map(({ hash }) => hash));
       yield* next.parts;
       if (next.isOver) return;
-      if (next.broken !== null) throw neverComplete(id, next.broken);
     }
     // Also after rows: a format that buffers them must write them now.
     yield null;
+    if (next !== null && next.broken !== null) throw neverComplete(id, next.broken);
   }
 }
 

@@ -11,6 +11,7 @@
  * Invariant: a response that ends without an error has every row of its range once.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { STREAM_HEADER, type StreamJson } from '../../api/streams.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import { READ_WAIT_MS, RESULT_WAIT_MS } from '../../base/limits.ts';
@@ -18,8 +19,8 @@ import type { Point } from '../../base/types.ts';
 import type { StreamView } from '../../state/model/stream-types.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
-import { sendBytes } from '../request/send-bytes.ts';
-import { streamAtLeader } from './stream-json.ts';
+import { sendBytes, sendFollowed } from '../request/send-bytes.ts';
+import { requireSameStream, streamAtLeader, streamJson } from './stream-json.ts';
 import { rowsOf } from './stream-rows.ts';
 import { parseReadQuery, parseStreamName, type ReadRowsQuery } from './stream-schema.ts';
 import { StreamWatch } from './stream-watch.ts';
@@ -46,6 +47,7 @@ export async function readRows(
   const { signal: gone } = goneWith(reply);
   const watch = new StreamWatch(context);
   const stream = await findStream(context, request, { name, query, watch, gone });
+  requireSameStream(request, stream);
   const from = startOf(stream, query);
   const hash = stream.hash ?? (await firstBlob(watch, name, { waitMs: follow ? RESULT_WAIT_MS : 0, gone }));
   const { id, columnChanges: columns } = stream;
@@ -54,14 +56,14 @@ export async function readRows(
   // No rows of the first part, only its columns: the response begins before there are rows.
   const wanted = { first: { hash, from: 0, to: 0, columns }, rest: parts, beats: follow };
   const { contentType, open } = giveOut(context.data, wanted, request.headers.accept);
-  reply.type(contentType).header('vary', 'accept').header('polaris-start', String(from));
+  reply.type(contentType).headers({ vary: 'accept', 'polaris-start': String(from), [STREAM_HEADER]: String(id) });
   if (!follow) reply.header('polaris-rows', String(stream.end - from));
   if (request.method === 'HEAD') return reply.send();
   if (follow) enter(context.open, gone);
   else context.streams.enter(reply);
   // nginx passes rows on as they arrive, and does not collect them first.
   if (follow) reply.header('x-accel-buffering', 'no');
-  return sendBytes(context.data, reply, [], open);
+  return follow ? sendFollowed(reply, open) : sendBytes(context.data, reply, [], open);
 }
 
 /** Counts a follower until it is gone. @throws PolarisError OVERLOADED */
@@ -81,17 +83,19 @@ interface Search {
   readonly gone: AbortSignal;
 }
 
-/** With every row that was acknowledged before, unless the client accepts fewer. @throws PolarisError NOT_FOUND, OVERLOADED */
+/** With every row and commit that was acknowledged before, unless the client accepts fewer. @throws PolarisError NOT_FOUND, OVERLOADED */
 async function findStream(
   context: DatasetContext,
   request: FastifyRequest,
   { name, query, watch, gone }: Search,
 ): Promise<Found> {
   const isLocal = query.consistency === 'local';
-  const { end = 0, columnChanges = [] } = isLocal ? {} : await streamAtLeader(context, request, name);
+  const atLeader = isLocal ? null : await streamAtLeader(context, request, name);
   const look = (stream: StreamView | undefined): Found | null => {
-    if (stream === undefined || stream.end < end || stream.columnChanges.length < columnChanges.length) return null;
-    const position = stream.readers.find((reader) => reader.name === query.reader)?.position ?? null;
+    if (stream === undefined || (atLeader !== null && isBehind(stream, atLeader))) return null;
+    // A reader may also move back, so its position does not tell whether the replica is behind.
+    const { readers } = atLeader ?? streamJson(stream);
+    const position = readers.find((reader) => reader.name === query.reader)?.row ?? null;
     const hash = stream.chunks.at(-1)?.handle.hash ?? null;
     return {
       id: stream.id,
@@ -108,6 +112,12 @@ async function findStream(
   if (isLocal) throw new PolarisError('NOT_FOUND', `there is no stream "${name}"`);
   const detail = `${context.api.id} is more than ${READ_WAIT_MS} ms behind the leader; use another node`;
   throw new PolarisError('OVERLOADED', detail);
+}
+
+/** The replica may still have a former stream with this name. */
+function isBehind(local: StreamView, { createdAt, end, columnChanges = [] }: StreamJson): boolean {
+  const isFormer = local.createdAt < Date.parse(createdAt);
+  return isFormer || local.end < end || local.columnChanges.length < columnChanges.length;
 }
 
 /** @throws PolarisError ROWS_DROPPED */

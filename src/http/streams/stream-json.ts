@@ -2,7 +2,7 @@
  * Streams as JSON, and finding them.
  */
 import type { FastifyRequest } from 'fastify';
-import type { StreamJson } from '../../api/streams.ts';
+import { STREAM_HEADER, type StreamJson } from '../../api/streams.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { StreamView } from '../../state/model/stream-types.ts';
@@ -33,6 +33,13 @@ export function findStream(table: StateView, name: string): StreamView {
   const stream = table.stream(name);
   if (stream === undefined) throw new PolarisError('NOT_FOUND', `there is no stream "${name}"`);
   return stream;
+}
+
+/** @throws PolarisError NOT_FOUND if the request continues a read of a former stream with this name */
+export function requireSameStream({ headers }: FastifyRequest, { id, name }: Pick<StreamView, 'id' | 'name'>): void {
+  const expected = headers[STREAM_HEADER];
+  if (expected === undefined || expected === String(id)) return;
+  throw new PolarisError('NOT_FOUND', `stream "${name}" was removed, and another one has its name now`);
 }
 
 /** As the leader knows it, with every append that was acknowledged before. @throws PolarisError NOT_FOUND, NO_LEADER */

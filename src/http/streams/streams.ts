@@ -3,6 +3,7 @@
  * their rows through the node that got the request, and only numbers and handles go to the leader.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { STREAM_HEADER } from '../../api/streams.ts';
 import type { StreamChange } from '../../daemon/interfaces/node-api.ts';
 import { COLUMN_CHANGES_SINCE, STREAMS_SINCE } from '../../state/codec/stream-shapes.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
@@ -17,7 +18,7 @@ import { answerText, type ReadContext } from '../request/state-reads.ts';
 import { ResultRelays } from '../results/result-relay.ts';
 import { type Appending, appendRoutes, lazyAppending } from './appends.ts';
 import { readRows } from './read-rows.ts';
-import { findStream, streamJson } from './stream-json.ts';
+import { findStream, requireSameStream, streamJson } from './stream-json.ts';
 import { parseChanges, parsePosition, parseReaderName, parseStreamName } from './stream-schema.ts';
 
 const LIST = '/v1/streams';
@@ -71,9 +72,11 @@ async function list(context: ReadContext, request: FastifyRequest, reply: Fastif
 async function show(context: ReadContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   const name = nameOf(request);
   const consistency = parseConsistency(request.query);
-  return answerText(context, { request, reply, consistency }, (table) =>
-    JSON.stringify(streamJson(findStream(table, name))),
-  );
+  return answerText(context, { request, reply, consistency }, (table) => {
+    const stream = findStream(table, name);
+    requireSameStream(request, stream);
+    return JSON.stringify(streamJson(stream));
+  });
 }
 
 /** Creates the stream if there is none, so that a job can wait for its first row. */
@@ -119,11 +122,12 @@ async function drop(context: ReadContext, request: FastifyRequest, reply: Fastif
 
 async function setReader(context: ReadContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   const position = parsePosition(request.body);
-  return change(context, request, reply, {
-    kind: 'set-reader',
-    name: nameOf(request),
-    reader: readerOf(request),
-    position,
+  const [name, reader] = [nameOf(request), readerOf(request)];
+  return changeBy(context, request, reply, async (commit) => {
+    if (STREAM_HEADER in request.headers) {
+      await readTable(context.api, 'linearizable', (table) => requireSameStream(request, findStream(table, name)));
+    }
+    await commit({ kind: 'set-reader', name, reader, position });
   });
 }
 

@@ -421,14 +421,14 @@ class PolarisClient:
     # ---- streams
 
     def append(self, stream: str, table: Any, *, types: Optional[Mapping[str, str]] = None) -> dict[str, Any]:
-        """Appends rows to a stream, each of them once: rows, columns, a pandas.DataFrame or a pyarrow.Table.
+        """Appends rows to a stream, each of them once: a row, rows, columns, a pandas.DataFrame or a pyarrow.Table.
 
         >>> polaris.append("orders", [{"article": "pen", "quantity": 3}])
         {'stream': 'orders', 'start': 0, 'end': 1, 'repeated': False}
 
         The first append creates the stream. `start` and `end` are the numbers of the rows.
         """
-        kind, body = tables.encode(table)
+        kind, body = tables.encode(streams.as_table(table))
         query = {"types": _types(types) if kind != tables.ARROW else None}
         producer = self._producers.setdefault(stream, streams.Producer(self._nodes, stream))
         return producer.append(body, kind, query, self._timeout + len(body) / BYTES_PER_SECOND)

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-import math
 import time
 from typing import Any, Iterator
 
 from .errors import PolarisError
 from .tables import LINES, RowDecoder, fetch_types
-from .transport import Nodes, lines_of
+from .transport import SILENCE_SECONDS, Nodes, lines_of
 
 TRIES = 3
 """Broken transfers of a complete result that brought no new row."""
 RETRY_SECONDS = 0.25
+SKIPPED_BYTES_PER_SECOND = 1_000_000
+"""After a silence it asks again, since the node may be frozen. It waits longer the more known rows it must then skip."""
 
 
 def follow_result(nodes: Nodes, path: str, numbered: bool) -> Iterator[dict[str, Any]]:
@@ -23,12 +24,13 @@ def follow_result(nodes: Nodes, path: str, numbered: bool) -> Iterator[dict[str,
     is_keyed = "partitions" in nodes.call("GET", path).json()
     query = {"follow": True, "numbered": is_keyed or numbered or None}
     starts: list[int] = []
-    known = tries = 0
+    known = known_bytes = tries = 0
     decoder = RowDecoder(lambda: fetch_types(nodes, f"{path}/result", {"numbered": query["numbered"]}))
     while True:
         headers = {"Accept": LINES, **({"polaris-start": ",".join(map(str, starts))} if starts else {})}
+        silence = SILENCE_SECONDS + (0 if is_keyed else known_bytes / SKIPPED_BYTES_PER_SECOND)
         try:
-            answer = nodes.call("GET", f"{path}/result", query=query, headers=headers, stream=math.inf, long=True)
+            answer = nodes.call("GET", f"{path}/result", query=query, headers=headers, stream=silence, long=True)
             if is_keyed:
                 starts = [int(row) for row in answer.headers["polaris-start"].split(",")]
             for at, line in enumerate(lines_of(answer)):
@@ -39,7 +41,7 @@ def follow_result(nodes: Nodes, path: str, numbered: bool) -> Iterator[dict[str,
                     row = row if numbered else dict(own)
                 elif at < known:
                     continue
-                known, tries = known + 1, 0
+                known, known_bytes, tries = known + 1, known_bytes + len(line), 0
                 yield row
             return
         except PolarisError as error:

@@ -2,19 +2,28 @@
 
 from __future__ import annotations
 
-import math
 import uuid
-from typing import Any, Dict, Iterator, Mapping, Optional, Tuple, Union
+from typing import Any, Dict, Iterable, Iterator, Mapping, Optional, Tuple, Union
 from urllib.parse import quote
 
 from .errors import PolarisError
 from .process_local import ProcessLocal
-from .tables import LINES, RowDecoder, fetch_types
+from .tables import LINES, ColumnType, RowDecoder, fetch_types
 from .transport import SILENCE_SECONDS, Nodes, lines_of
 
 
 def path_of(stream: str) -> str:
     return f"/v1/streams/{quote(stream, safe='')}"
+
+
+def as_table(given: Any) -> Any:
+    """A dictionary of single values is one row, as over HTTP. One of lists is columns."""
+    if not isinstance(given, Mapping):
+        return given
+    single = [name for name, value in given.items() if isinstance(value, (str, bytes, Mapping)) or not isinstance(value, Iterable)]
+    if single and len(single) < len(given):
+        raise TypeError(f"{single[0]!r} is one value, and others are lists: give a list of rows, or a list for each column")
+    return [given] if single else given
 
 
 class Producer:
@@ -55,24 +64,56 @@ class Producer:
                 return appended
 
 
+class _Decoder:
+    """Decodes each row with types that are at least as new as it, since a column of numbers may be widened to text."""
+
+    def __init__(self, nodes: Nodes, path: str, headers: Mapping[str, str]) -> None:
+        self._nodes, self._path, self._headers = nodes, path, headers
+        self._types: Mapping[str, ColumnType] = {}
+        self._changes: Optional[int] = None
+        self._end = 0
+        """The types were known to hold when the stream ended at this row."""
+        self._rows = RowDecoder(self._latest_types)
+
+    def decode(self, row: int, line: bytes) -> Dict[str, Any]:
+        if row >= self._end:
+            self._rows = RowDecoder(self._latest_types)
+        return self._rows.decode(line)
+
+    def _latest_types(self) -> Mapping[str, ColumnType]:
+        info = self._nodes.call("GET", f"{self._path}/info", headers=self._headers).json()
+        changes = len(info.get("columnChanges", ()))
+        if changes != self._changes:
+            self._types = fetch_types(self._nodes, self._path, {"from": "end"})
+        self._changes, self._end = changes, info["end"]
+        return self._types
+
+
 def read(nodes: Nodes, stream: str, start: Union[int, str, None], follow: bool) -> Iterator[Tuple[int, Dict[str, Any]]]:
-    """Yields the number and the values of each row. It continues at another node when one is lost."""
+    """Yields the number and the values of each row. It continues at another node when one is lost.
+
+    JSON lines have no heartbeats, so after a long silence it asks again: the node may be frozen.
+    """
+    path = path_of(stream)
     row: Optional[int] = None
-    decoder = RowDecoder(lambda: fetch_types(nodes, path_of(stream), {"from": "end"}))
+    same_stream: Dict[str, str] = {}
     while True:
         query = {"from": start if row is None else row, "follow": follow}
-        silence = math.inf if follow else SILENCE_SECONDS
         try:
-            answer = nodes.call("GET", path_of(stream), query=query, headers={"Accept": LINES}, stream=silence)
+            answer = nodes.call("GET", path, query=query, headers={"Accept": LINES, **same_stream}, stream=SILENCE_SECONDS)
         except PolarisError as error:
             # The stream has no rows yet.
             if follow and error.code == "TIMED_OUT":
                 continue
             raise
         row = int(answer.headers["polaris-start"])
+        # Another stream may get the name. Older nodes do not tell them apart.
+        if "polaris-stream" in answer.headers:
+            same_stream = {"polaris-stream": answer.headers["polaris-stream"]}
+        decoder = _Decoder(nodes, path, same_stream)
         try:
             for line in lines_of(answer):
-                yield row, decoder.decode(line)
+                yield row, decoder.decode(row, line)
                 row += 1
             return
         except PolarisError as error:
