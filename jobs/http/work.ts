@@ -11,6 +11,7 @@
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../src/base/errors.ts';
+import { LAST_CALL_MS } from '../../src/base/limits.ts';
 import { NonRetryableError } from '../../src/base/non-retryable.ts';
 import type { ServiceRefusal } from '../../src/base/services.ts';
 import type { Point, Range } from '../../src/base/types.ts';
@@ -31,8 +32,8 @@ import { type Rules, RulesError, readRules } from './rules.ts';
 import { BadRequest, type Values } from './template.ts';
 import { waitMsOf } from './verdict.ts';
 
-/** Calls that are under way when the task must stop get this time to end, which is less than ABORT_GRACE_MS. */
-const LAST_CALLS_MS = 700;
+/** Calls that are under way when another one meets a busy service get this time to end. */
+const BESIDE_BUSY_MS = 700;
 /** Calls that one task defers without sending them. A deferred range is later worked call by call, in one slot. */
 const DEFERRED_CALLS_MAX = 100;
 /** The port of the node, which its job hosts inherit. */
@@ -255,7 +256,7 @@ class TaskRun {
         if (!(thrown instanceof CallFailed) || thrown.mayHaveEffect) this.#hadNoEffect = false;
         if (thrown instanceof ServiceBusy) busy.push({ origin: call.url.origin, error: thrown });
         // The others would only add to what the service cannot take.
-        if (thrown instanceof ServiceBusy && this.#hosts.isOnly) ending.begin();
+        if (thrown instanceof ServiceBusy && this.#hosts.isOnly) ending.begin(BESIDE_BUSY_MS);
         throw thrown;
       }
     });
@@ -323,21 +324,21 @@ const UNDECODED = 'an answer has U+FFFD in "result", which stands for bytes that
 class Ending {
   readonly #controller = new AbortController();
   readonly #stop: AbortSignal;
-  readonly #begin = () => this.begin();
+  readonly #begin = () => this.begin(LAST_CALL_MS);
   #timer: NodeJS.Timeout | null = null;
 
   constructor(stop: AbortSignal) {
     this.#stop = stop;
     stop.addEventListener('abort', this.#begin);
-    if (stop.aborted) this.begin();
+    if (stop.aborted) this.#begin();
   }
 
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
 
-  begin(): void {
-    this.#timer ??= setTimeout(() => this.#controller.abort(), LAST_CALLS_MS);
+  begin(delayMs: number): void {
+    this.#timer ??= setTimeout(() => this.#controller.abort(), delayMs);
   }
 
   close(): void {

@@ -143,6 +143,8 @@ export const THREAD_HEAP_MB = 512;
 export const HOST_MEMORY_CHECK_MS = 100;
 /** Code that ignores an abort for this long is terminated. */
 export const ABORT_GRACE_MS = 1_000;
+/** Time for a call of the job type `http` to end when its task is released, as by a pause: its default timeout. */
+export const LAST_CALL_MS = 30_000;
 /** A terminated thread that still runs after this time (in a system call) costs its whole job host. Below a third of the least TTL. */
 export const TERMINATE_GRACE_MS = 300;
 /** Output pipes that are still open this long after their process ended are closed. */

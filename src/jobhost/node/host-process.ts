@@ -21,7 +21,7 @@ import type { ExecutorHandler, TaskBlobs } from '../../daemon/interfaces/env.ts'
 import { windowEnd } from '../../state/job/lease.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import { HostedMaster, lostWith, type MasterEvents } from '../masters/hosted-master.ts';
-import { timeoutReason } from '../process/attempt.ts';
+import { releaseGraceMs, timeoutReason } from '../process/attempt.ts';
 import type { AttemptEnding, HostOrder, HostReport, JobLine, MasterOrder } from '../protocol/host-messages.ts';
 import { captureOutput } from '../protocol/log-lines.ts';
 import { killHostGroups, writeRecord } from '../protocol/process-records.ts';
@@ -268,9 +268,10 @@ export class HostProcess {
     this.#send({ type: 'split', epoch });
   }
 
-  /** The host enforces ABORT_GRACE_MS itself; this longer limit is for a host that is stopped or stuck. */
+  /** The host enforces the grace itself; this longer limit is for a host that is stopped or stuck. */
   release(epoch: Epoch): void {
-    this.#stopTask(epoch, { type: 'release', epoch }, 2 * ABORT_GRACE_MS + TERMINATE_GRACE_MS);
+    const graceMs = releaseGraceMs(this.#options.job);
+    this.#stopTask(epoch, { type: 'release', epoch }, graceMs + ABORT_GRACE_MS + TERMINATE_GRACE_MS);
   }
 
   abort(epoch: Epoch): void {

@@ -1,6 +1,7 @@
 /**
  * Attempt: one task that runs in a job host, in a thread (job-thread.ts) or as a program (program.ts).
  */
+import { ABORT_GRACE_MS, LAST_CALL_MS } from '../../base/limits.ts';
 import type { Epoch, Point } from '../../base/types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer, DataRequest } from '../protocol/data-messages.ts';
@@ -40,4 +41,9 @@ export interface AttemptEvents {
 /** The error of an attempt that took too long; both host and node check this. */
 export function timeoutReason(taskTimeoutMs: number): string {
   return `timed out: the task ran longer than its taskTimeoutMs of ${taskTimeoutMs} ms`;
+}
+
+/** Time for code to stop when its task is released. A request that is cut may have had its effect, so `http` gets longer. */
+export function releaseGraceMs({ name }: Pick<TaskOrder, 'name'>): number {
+  return ABORT_GRACE_MS + (name === 'http' ? LAST_CALL_MS : 0);
 }

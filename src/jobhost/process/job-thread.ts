@@ -15,7 +15,7 @@
 import { Worker } from 'node:worker_threads';
 import { assert, must, unreachable } from '../../base/assert.ts';
 import { errorText, outageReason } from '../../base/errors.ts';
-import { ABORT_GRACE_MS, JOB_LOG_LINES_PER_SECOND, TERMINATE_GRACE_MS } from '../../base/limits.ts';
+import { JOB_LOG_LINES_PER_SECOND, TERMINATE_GRACE_MS } from '../../base/limits.ts';
 import type { ServiceReport } from '../../base/services.ts';
 import type { Epoch, JobId, Point } from '../../base/types.ts';
 import { uptimeMs } from '../../base/uptime.ts';
@@ -34,7 +34,7 @@ import type {
 import { captureLines } from '../protocol/log-lines.ts';
 import { SharedProgress } from '../protocol/shared-progress.ts';
 import { endStarted, MARK_VARIABLE } from '../protocol/started-processes.ts';
-import type { Attempt, AttemptEvents } from './attempt.ts';
+import { type Attempt, type AttemptEvents, releaseGraceMs } from './attempt.ts';
 
 /**
  * A terminated thread exits only when its pending system calls return. The longest that a lookup of a host name takes by
@@ -268,7 +268,7 @@ export class JobThread {
     if (!this.#attempts.includes(attempt) || attempt.grace !== null) return;
     attempt.progress.stop();
     this.post({ type: 'stop', epoch: attempt.order.epoch });
-    attempt.grace = setTimeout(() => this.terminate(attempt, TERMINATE_GRACE_MS), ABORT_GRACE_MS);
+    attempt.grace = setTimeout(() => this.terminate(attempt, TERMINATE_GRACE_MS), releaseGraceMs(attempt.order));
   }
 
   /**
