@@ -3,7 +3,11 @@
  * log shows one call for each point, and never more at a time than the job allows.
  */
 
+import { once } from 'node:events';
+import { createServer, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
+import { ABORT_GRACE_MS } from '../../src/base/limits.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { type Behaviour, FlakyService, mostWithin, OK } from '../jobs/http/flaky-service.ts';
 import { report, startCluster, worker } from './harness.ts';
@@ -62,4 +66,28 @@ test('a host that refuses its calls fails alone, and with at-most-once none of t
   const progress = { done: 27, failed: 3, uncertain: 0, reexecuted: 0 };
   expect(await fixture.finished(id)).toMatchObject({ state: 'failed', progress });
   expect(good.calls).toHaveLength(27);
+});
+
+test('a pause lets a slow call end, so that its point is neither uncertain nor sent again', async () => {
+  const fixture = await startCluster([{ id: 'n1', role: 'voter', slots: 1 }]);
+  const calls: ServerResponse[] = [];
+  const service = createServer((_request, response) => calls.push(response)).listen(0, '127.0.0.1');
+  await once(service, 'listening');
+  onTestFinished(() => void service.close().closeAllConnections());
+  const client = new PolarisClient({ urls: [fixture.cluster.url('n1')] });
+  const metadata = { method: 'POST', url: `http://127.0.0.1:${(service.address() as AddressInfo).port}/{point}` };
+  const { id } = await client.submit({
+    name: 'http',
+    start: 0,
+    end: 1,
+    metadata,
+    options: { delivery: 'at-most-once' },
+  });
+  await expect.poll(() => calls.length).toBe(1);
+  await client.pause(id);
+  // Slower than the grace of other job types.
+  setTimeout(() => calls[0]?.end(), 2 * ABORT_GRACE_MS);
+
+  expect(await fixture.finished(id)).toMatchObject({ state: 'done', progress: { done: 1, uncertain: 0 } });
+  expect(calls).toHaveLength(1);
 });
