@@ -99,6 +99,18 @@ test.skipIf(refusal !== null)(`reads the row of each point and emits one output 
   expect(await made()).toEqual(WORDS.map((word, at) => ({ point: BigInt(at), text: word.toUpperCase() })));
 });
 
+test.skipIf(refusal !== null)(`keeps no row of a point that fails after a yield${why}`, async () => {
+  const work = `
+def work(point, row, task):
+    yield {"point": point}
+    if point == 1: raise ValueError("odd")
+`;
+  start(pythonWorkers().rows.replace('offers, lease =', `${work}offers, lease =`));
+  submit({ end: 3, options: { taskSize: 3, maxAttempts: 1 } });
+  await expect.poll(() => bench.pen.job().state, { timeout: 60_000 }).toBe('failed');
+  expect(await made()).toEqual([0n, 2n].map((point) => ({ point, text: null })));
+});
+
 test.skipIf(refusal !== null)(`runs without an input and with at-most-once${why}`, async () => {
   start(pythonWorkers().rows);
   submit({ options: { commitEvery: 3, taskSize: 5, delivery: 'at-most-once' } });

@@ -225,6 +225,38 @@ test('an attempt fails after taskTimeoutMs', async () => {
   expect(bench.pen.job().failed).toMatchObject([{ error: expect.stringMatching(/^timed out/) }]);
 });
 
+test('an attempt fails after taskTimeoutMs also if its code never returns', async () => {
+  bench.submit({ end: 1, options: { taskTimeoutMs: 100, maxAttempts: 1 } });
+  const work: Work = async (task) => {
+    for await (const _ of task.points()) await new Promise(() => {});
+  };
+  await runner({ ...base(), types: { [MAIL]: work }, signal: untilFinished() });
+  expect(bench.pen.job().failed).toMatchObject([{ error: expect.stringMatching(/^timed out/) }]);
+});
+
+test('a thrown object that has no text fails its point', async () => {
+  bench.submit({ end: 1, options: { maxAttempts: 1 } });
+  const work: Work = async (task) => {
+    for await (const _ of task.points()) throw Object.create(null);
+  };
+  await runner({ ...base(), types: { [MAIL]: work }, signal: untilFinished() });
+  expect(bench.pen.job().failed).toMatchObject([{ error: expect.stringMatching(/without a message/) }]);
+});
+
+test('on its signal it ends also if no node answers any more', async () => {
+  bench.leader.close();
+  openBench(SHORT_TTL);
+  bench.submit({ end: 1 });
+  const control = new AbortController();
+  const work: Work = async (task) => {
+    for await (const _ of task.points()) {
+      node.answerRunner = () => {};
+      control.abort();
+    }
+  };
+  expect(await runner({ ...base(), types: { [MAIL]: work }, signal: control.signal })).toBe(0);
+});
+
 test('without answers its tasks stop before the leader grants them to others', async () => {
   bench.leader.close();
   openBench(SHORT_TTL);

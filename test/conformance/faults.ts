@@ -21,7 +21,10 @@ export interface Scene {
 export interface Fault {
   readonly name: string;
   /** What the code does at the point, in each attempt. */
-  readonly metadata: { readonly action: 'none' | 'hold' | 'exit' | 'kill' | 'block'; readonly blockMs?: number };
+  readonly metadata: {
+    readonly action: 'none' | 'hold' | 'exit' | 'kill' | 'block' | 'leave';
+    readonly blockMs?: number;
+  };
   /** For the action 'hold'. The gate is opened afterwards. */
   readonly strike?: (scene: Scene) => Promise<void>;
   /** If the point may fail: what its error must name. */
@@ -99,14 +102,17 @@ export const FAULTS: readonly Fault[] = [
       await fixture.ask('POST', `/v1/jobs/${job}/resume`);
     },
   },
+  { name: 'the code returns while its loop goes on', metadata: { action: 'leave' } },
   { name: 'a fork', metadata: { action: 'none' }, isForked: true },
   { name: 'lost answers', metadata: { action: 'none' }, answers: firstOfEachKind },
 ];
 
 /**
  * A node neither forks nor uses HTTP for its tasks; the simulator loses its messages. Its code cannot block its session, so the
- * longest block is enough.
+ * longest block is enough. In Python the loop over the points belongs to the worker.
  */
-export function appliesTo({ isForked, answers, metadata: { blockMs = TTL_MS } }: Fault, { isNode }: Subject): boolean {
+export function appliesTo({ isForked, answers, metadata }: Fault, { isNode, isPython }: Subject): boolean {
+  const { action, blockMs = TTL_MS } = metadata;
+  if (action === 'leave') return isPython !== true;
   return isNode !== true || (isForked === undefined && answers === undefined && blockMs >= TTL_MS);
 }

@@ -3,13 +3,14 @@
  *
  * It sees the same `TaskContext` as on a node, over the same shared progress; here both sides of that are in one
  * process. So code that ignores its signal cannot be terminated: it gets no further point, and keeps its slot until it
- * returns.
+ * returns, or until its timeout.
  *
  * Invariants: a cursor is reported only with the outputs of all points below it, stored already · `ended` is called
- * once, when the code has returned.
+ * once · no point is begun or acknowledged after the attempt has ended, whatever its code has left running.
  */
 import type { OutputTicket } from '../../api/tasks.ts';
 import { errorText, outageReason } from '../../base/errors.ts';
+import { ABORT_GRACE_MS } from '../../base/limits.ts';
 import { isNonRetryable } from '../../base/non-retryable.ts';
 import type { Point } from '../../base/types.ts';
 import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
@@ -111,16 +112,16 @@ export class RunnerAttempt {
   async run(): Promise<void> {
     const { epoch, options } = this.#options.order;
     const interval = setInterval(() => this.#report(), options.commitIntervalMs);
-    const timer = options.taskTimeoutMs === null ? undefined : setTimeout(() => this.#timeOut(), options.taskTimeoutMs);
-    const ending = await this.#work();
+    const ending = await this.#workInTime();
+    // Not `stop`: code that has finished sees no abort of its signal.
+    this.#progress.stop();
+    this.#task.wake();
     this.#task.close();
     clearInterval(interval);
-    clearTimeout(timer);
     this.#hasReturned = true;
+    // Before any wait: the output of a point that is acknowledged later has been discarded.
+    const { cursor, begun } = this.#progress;
     await this.#reporting;
-    // The cursor first: begun can only have grown meanwhile.
-    const { cursor } = this.#progress;
-    const { begun } = this.#progress;
     const outputs = await this.#store(cursor);
     await this.#output.end(ending.ending);
     if (outputs === null) this.#options.ended({ epoch, cursor: this.#reported, begun, outputs: [], ...RELEASED });
@@ -155,6 +156,24 @@ export class RunnerAttempt {
     return end;
   }
 
+  /** Leaves code behind that has not returned soon after its timeout. */
+  async #workInTime(): Promise<Ending> {
+    const { taskTimeoutMs } = this.#options.order.options;
+    if (taskTimeoutMs === null) return this.#work();
+    let timer: NodeJS.Timeout | undefined;
+    const abandoned = new Promise<Ending>((resolve) => {
+      timer = setTimeout(() => {
+        this.#timeOut();
+        timer = setTimeout(() => resolve(this.#timedOut ? this.#tooLong() : RELEASED), ABORT_GRACE_MS);
+      }, taskTimeoutMs);
+    });
+    try {
+      return await Promise.race([this.#work(), abandoned]);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
   async #work(): Promise<Ending> {
     // Stopped before its first point: there is nothing to run.
     if (this.#task.stopped) return RELEASED;
@@ -172,7 +191,7 @@ export class RunnerAttempt {
       const outage = outageReason(thrown);
       if (outage !== null) return { ending: 'release', error: outage };
       if (thrown instanceof Error && thrown.stack !== undefined) this.#log(thrown.stack);
-      const error = errorText(thrown) || 'the code of the task threw something without a message';
+      const error = messageOf(thrown) || 'the code of the task threw something without a message';
       return { ending: 'fail', error, nonRetryable: isNonRetryable(thrown) };
     }
   }
@@ -217,5 +236,14 @@ export class RunnerAttempt {
       this.#options.failed(thrown);
       return null;
     }
+  }
+}
+
+/** Code may throw anything, also an object that has no text. */
+function messageOf(thrown: unknown): string {
+  try {
+    return String(errorText(thrown));
+  } catch {
+    return '';
   }
 }

@@ -70,7 +70,7 @@ class Runner {
   readonly #attempts = new Map<Epoch, RunnerAttempt>();
   readonly #deadlineTimer = new DeadlineTimer(() => this.#turn(() => this.#protocol.leases.fence(uptimeMs())));
   readonly #log: (line: string) => void;
-  /** Ends transfers after an error that ends the runner. */
+  /** Ends transfers when the runner ends with an error, or without a node. */
   readonly #broken = new AbortController();
   /** Tasks that were stopped because the event loop was blocked beyond the deadline. */
   readonly #blocked = new Set<Epoch>();
@@ -172,11 +172,20 @@ class Runner {
   #tickLater(): void {
     const timer = setTimeout(() => {
       if (this.#isOver) return;
-      this.#turn(() => this.#protocol.tick(uptimeMs()));
+      this.#turn(() => this.#tick(uptimeMs()));
       this.#tickedAt = uptimeMs();
       this.#tickLater();
     }, this.#protocol.tickMs);
     timer.unref();
+  }
+
+  /** A runner that is to end does not wait for a node beyond its session. */
+  #tick(now: number): void {
+    this.#protocol.tick(now);
+    const ttlMs = this.#protocol.tickMs * KEEP_ALIVES_PER_TTL;
+    if (this.#options.signal?.aborted !== true || now < this.#deadline + ttlMs) return;
+    this.#protocol.endSession();
+    this.#broken.abort();
   }
 
   #warn(text: string): void {

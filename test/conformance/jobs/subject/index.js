@@ -18,10 +18,20 @@ export class Subject {
   static deliveries = ['at-least-once', 'at-most-once', 'exactly-once'];
 
   async work(task) {
-    const { log, at } = task.metadata;
+    const { log, at, action } = task.metadata;
+    if (action === 'leave') return new Promise((leave, fail) => goOn(task, leave).then(leave, fail));
     for await (const point of task.points()) {
       appendFileSync(log, `begun ${point} ${task.epoch}\n`);
       if (point !== at || (await act(task))) appendFileSync(log, `finished ${point} ${task.epoch}\n`);
     }
+  }
+}
+
+/** A loop that outlives `work`, which returns after the first point. */
+async function goOn(task, leave) {
+  for await (const point of task.points()) {
+    appendFileSync(task.metadata.log, `begun ${point} ${task.epoch}\nfinished ${point} ${task.epoch}\n`);
+    leave();
+    await sleep(1);
   }
 }
