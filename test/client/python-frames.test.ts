@@ -48,3 +48,29 @@ for frame, kind in (sales.rename_axis("x"), ValueError), (sales.describe(), User
 `);
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
 });
+
+test.skipIf(!hasPandas)('tables, labels and missing values keep their meaning', () => {
+  const { status, stderr } = python(`
+import json, numpy, pandas, pyarrow
+from polarisd import NonRetryable, tables
+from polarisd.worker.returns import encode
+def parsed(lines): return [json.loads(line) for line in lines.splitlines()]
+frame = pandas.DataFrame({"a": [1, 2]})
+for made in frame, (frame[:1], frame[1:]), iter([frame]), pyarrow.table(frame).to_batches(), [row for _, row in frame.iterrows()]:
+    assert parsed(encode(made, {}).lines) == [{"a": 1}, {"a": 2}], made
+made = {"rows": frame[:1], "list": frame.a, "time": numpy.array(["2024-01-02", "NaT"], "datetime64[ns]"), "one": numpy.ones(1)}
+expected = {"rows": [{"a": 1}], "list": [1, 2], "time": ["2024-01-02T00:00:00.000000000", None], "one": [1.0]}
+assert parsed(encode(made, {}).lines) == parsed(tables.encode([made])[1]) == [expected]
+for made in frame.describe(), frame.rename_axis("a"), pandas.concat([frame, frame], axis=1), pandas.Series([1, 2], ["a", "a"]):
+    try:
+        encode(made, {})
+    except NonRetryable:
+        continue
+    raise AssertionError(made)
+gaps = pandas.DataFrame({"s": pandas.array([None], dtype="string"), "t": pandas.to_datetime([None])})
+for table in dict(gaps.items()), gaps.to_dict("records"):
+    assert parsed(tables.encode(table)[1]) == [{"s": None, "t": None}]
+assert tables.decode_arrow(tables.encode(frame, {"a": "float64"})[1]).schema.types == [pyarrow.float64()]
+`);
+  expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
+});

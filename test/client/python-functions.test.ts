@@ -48,14 +48,26 @@ def crashes(point, task):
     if point == 1: eval(task.metadata["how"])
 def holds_gil(point, task):
     libc = ctypes.PyDLL(None)
-    program = subprocess.Popen(["sleep", "600"]) if task.metadata.get("program") else None
+    program = subprocess.Popen(["sleep", "600"], preexec_fn=os.setpgrp) if task.metadata.get("program") else None
     line = f"holding {os.getpid()} {program.pid if program else ''}".strip().encode() + b"\\n"
     libc.write(1, line, len(line))
     libc.read(int(open("input").read()), ctypes.create_string_buffer(1), 1)
 def terminates_all(point, task):
     for pid in (os.getppid(), MAIN, os.getpid()): os.kill(pid, signal.SIGTERM)
 MAIN = os.getpid()
-def stops(point, task): worker.stop()
+def stops(point, task):
+    __import__("atexit").register(say, "exited")
+    worker.stop()
+def interrupted(point, task):
+    worker.stop()
+    raise ValueError("its program has ended")
+def pools(point, task):
+    from concurrent.futures import ThreadPoolExecutor
+    waiting = ThreadPoolExecutor().submit(time.sleep, 600)
+    say("begun")
+    while not task.stopped: time.sleep(0.01)
+    say("stopped")
+    waiting.result()
 if __name__ == "__main__": open("input", "w").write(str(os.dup(0)))
 `;
 
@@ -88,6 +100,7 @@ suite.each([
     for (const [seconds, retryAfterMs] of [
       [-1, 0],
       [0.5, 500],
+      ['2', 2_000],
       [1e9, RETRY_AFTER_MS_MAX],
     ]) {
       const metadata = { function: 'waits', seconds };
@@ -143,6 +156,33 @@ suite.each([
     const exit = once(node.python, 'exit');
     expect(await run('stops')).toMatchObject({ kind: 'release', cursor: 1, begun: 1 });
     expect(await exit).toEqual([0, null]);
+    await node.said('exited');
+  });
+});
+
+suite('a worker that stops', () => {
+  test('counts no failure of a point', async () => {
+    const node = await started(TTL_MS);
+    expect(await node.ending(node.grant('interrupted'))).toMatchObject({ kind: 'release', cursor: 0, begun: 1 });
+  });
+
+  test('ends with its session if no node answers', async () => {
+    const node = await started(SHORT_TTL_MS);
+    node.grant('watches');
+    await node.said('begun');
+    node.isDown = true;
+    node.python.kill('SIGTERM');
+    expect(await once(node.python, 'exit')).toEqual([0, null]);
+  });
+
+  test('does not wait for a pool of threads after a second SIGTERM', async () => {
+    const node = await started(TTL_MS);
+    node.grant('pools');
+    for (const word of ['begun', 'stopped']) {
+      await node.said(word);
+      node.python.kill('SIGTERM');
+    }
+    expect(await once(node.python, 'exit')).toEqual([143, null]);
   });
 });
 

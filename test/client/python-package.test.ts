@@ -129,3 +129,36 @@ for made in (0, False, "", 2**63 - 1, b"\\xff", Colour.RED, datetime.date(2030, 
     ...['{"a":1}{"a":2}', '{"a":1}{"a":2}', '{"1":[2]}', '', '', '', ''],
   ]);
 });
+
+check('a value that would lose something fails its point, and store refuses it', () => {
+  const program = `
+import concurrent.futures, decimal, pathlib, uuid
+from polarisd import NonRetryable, tables
+from polarisd.worker import columns
+from polarisd.worker.returns import encode
+async def send(): pass
+sending = send()
+sending.close()
+def refusal(kind, convert, *arguments):
+    try: return "stored " + str(convert(*arguments))
+    except kind as error: return str(error)
+for made, words in (([sending], "await it"), (concurrent.futures.Future(), "result()"), ({"v": map(str, [1])}, "list()"),
+                    (object(), "type object"), ({object(): 1}, "type object"), ({1: 1, "1": 2}, "two columns"),
+                    ([0, "007"], "has text"), ([True, 1], "have booleans")):
+    assert words in refusal(NonRetryable, encode, made, {}), words
+assert "has text" in refusal(NonRetryable, columns.fit, {"v": "int64"}, {"v": "utf8"})
+for table in {"a": {0: 10}}, {"a": "xyz"}, {"a": 1}, [1], [{"a": object()}], [{"a": b""}]:
+    assert not refusal(TypeError, tables.encode, table).startswith("stored"), table
+print(tables.encode({"a": [decimal.Decimal("1.10"), uuid.UUID(int=0), pathlib.PurePosixPath("a/b")]})[1].decode(), end="")
+print(columns.written_for(b'{"text": NaN, "x": NaN}', {"text": "utf8", "x": "float64"}).decode(), end="")`;
+  const texts = ['1.10', '00000000-0000-0000-0000-000000000000', 'a/b'].map((text) => `{"a": "${text}"}\n`);
+  expect(run(program)).toBe(`${texts.join('')}{"text": null, "x": NaN}\n`);
+});
+
+check('whole floats are read as floats', () => {
+  const program = `
+from polarisd.tables import ColumnType, decode_rows
+types = {"n": ColumnType(2, {}), "x": ColumnType(3, {}), "list": ColumnType(12, {"item": ColumnType(3, {})})}
+print(decode_rows(b'{"n":1,"x":1,"list":[2,-0]}', lambda: types))`;
+  expect(run(program)).toBe("[{'n': 1, 'x': 1.0, 'list': [2.0, -0.0]}]\n");
+});

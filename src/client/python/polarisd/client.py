@@ -15,6 +15,7 @@ from .events import follow
 from .results import follow_result
 from .transport import SILENCE_SECONDS, TIMEOUT, TRY_TIMEOUT, Answer, Nodes, lines_of
 from .types import Job
+from .values import has
 
 LOOK_SECONDS = 0.25
 """Poll interval of `watch` and `wait`."""
@@ -319,14 +320,14 @@ class PolarisClient:
         ttl: Optional[float] = None,
         types: Optional[Mapping[str, str]] = None,
     ) -> dict[str, Any]:
-        """Stores a table as a dataset: rows, columns, a pandas.DataFrame or a pyarrow.Table.
+        """Stores a table as a dataset: rows, columns, or a table of pandas, polars or pyarrow.
 
         >>> polaris.store("words", [{"id": 1, "word": "one"}, {"id": 2, "word": "two"}])
         >>> polaris.store("words", {"id": [1, 2], "word": ["one", "two"]}, ttl=3600)
 
         It is on the disks of a majority when this returns. Column types follow from all rows, or are given: `{"id": "int64"}`.
         """
-        kind, body = tables.encode(table)
+        kind, body = tables.encode(table, types)
         query = {"ttlMs": None if ttl is None else round(ttl * 1000), "types": _types(types) if kind != tables.ARROW else None}
         return self._nodes.call(
             "PUT",
@@ -421,14 +422,14 @@ class PolarisClient:
     # ---- streams
 
     def append(self, stream: str, table: Any, *, types: Optional[Mapping[str, str]] = None) -> dict[str, Any]:
-        """Appends rows to a stream, each of them once: a row, rows, columns, a pandas.DataFrame or a pyarrow.Table.
+        """Appends rows to a stream, each of them once: a row, rows, columns, or a table of pandas, polars or pyarrow.
 
         >>> polaris.append("orders", [{"article": "pen", "quantity": 3}])
         {'stream': 'orders', 'start': 0, 'end': 1, 'repeated': False}
 
         The first append creates the stream. `start` and `end` are the numbers of the rows.
         """
-        kind, body = tables.encode(streams.as_table(table))
+        kind, body = tables.encode(streams.as_table(table), types)
         query = {"types": _types(types) if kind != tables.ARROW else None}
         producer = self._producers.setdefault(stream, streams.Producer(self._nodes, stream))
         return producer.append(body, kind, query, self._timeout + len(body) / BYTES_PER_SECOND)
@@ -455,7 +456,7 @@ class PolarisClient:
         return self.request("POST", f"{streams.path_of(stream)}/seal")
 
     def _table(self, method: str, path: str, body: Any, form: Optional[str], **query: Any) -> tuple[Answer, Any]:
-        form = form or ("pandas" if tables.has("pandas") else "rows")
+        form = form or ("pandas" if has("pandas") else "rows")
         if form not in ("rows", "pandas", "arrow"):
             raise ValueError(f"form must be rows, pandas or arrow, not {form!r}")
 
@@ -465,12 +466,15 @@ class PolarisClient:
         def fetch(kind: str) -> Answer:
             return self._nodes.call(method, path, body, query=query, headers={"Accept": kind}, timeout=timeout, long=True)
 
-        if form == "arrow" or (form == "pandas" and tables.has("pyarrow")):
+        if form == "arrow" or (form == "pandas" and has("pyarrow")):
             answer = fetch(tables.ARROW)
             arrow = tables.decode_arrow(answer.body)
             return answer, arrow if form == "arrow" else tables.frame_of_arrow(arrow)
         answer = fetch(tables.LINES)
-        rows = tables.decode_rows(answer.body, lambda: tables.column_types(fetch(tables.ARROW).body))
+        if body is None:
+            rows = tables.decode_rows(answer.body, lambda: tables.fetch_types(self._nodes, path, query))
+        else:
+            rows = tables.decode_rows(answer.body, lambda: tables.column_types(fetch(tables.ARROW).body), is_costly=True)
         return answer, rows if form == "rows" else tables.frame_of_rows(rows)
 
     def _act(self, id: str, action: str, *aims: str) -> Job:

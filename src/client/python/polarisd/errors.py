@@ -62,7 +62,9 @@ class RetryAfter(Exception):
     >>> raise RetryAfter(30, "crm:8080 answered 429")
     """
 
-    def __init__(self, seconds: float, reason: str = "") -> None:
+    def __init__(self, seconds: float | str, reason: str = "") -> None:
+        # Also the text of a header. What is no number raises here, in the function, and fails only its point.
+        seconds = float(seconds)
         super().__init__(reason or f"a service asks to wait {seconds:g} s")
         self.seconds = seconds
 

@@ -1,23 +1,22 @@
 """Tables as Python has them: rows, pandas and pyarrow.
 
-Without pyarrow they travel as JSON lines. Those have integers beyond 2^53 and floats such as NaN as texts, so the types of
-the columns tell which texts are numbers.
+Without pyarrow they travel as JSON lines. Those have integers beyond 2^53 and floats such as NaN as texts, and whole floats
+without a point, so the types of the columns tell what a value is.
 """
 
 from __future__ import annotations
 
 import http.client
-import importlib.util
 import io
 import json
 import re
 import struct
-import warnings
-from typing import Any, Callable, Iterable, Mapping, NamedTuple
+from typing import Any, Callable, Iterable, Iterator, Mapping, NamedTuple
 
 from .errors import PolarisError
 from .transport import SILENCE_SECONDS, Nodes
 from .types import Rows
+from .values import Unstorable, classes_of, fields_of, has, plain, plain_row, rows_of, with_index, with_nulls
 
 ARROW = "application/vnd.apache.arrow.stream"
 LINES = "application/x-ndjson"
@@ -26,7 +25,9 @@ _INT, _FLOAT, _STRUCT, _MAP, _DURATION = 2, 3, 13, 17, 18
 """Of the union `Type` in the Arrow format (Schema.fbs)."""
 _NUMBER_TEXT = re.compile(r"-?\d{16,20}|NaN|-?Infinity")
 _QUOTED_NUMBER = re.compile(f'"(?:{_NUMBER_TEXT.pattern})"'.encode())
+_INTEGER = re.compile(rb"[:,\[]-?\d+[,\]}]")
 _EXACT_FLOAT_MAX = 2**53
+_ARROW_TABLES = ("pandas.DataFrame", "polars.DataFrame", "pyarrow.Table", "pyarrow.RecordBatch")
 
 
 class ColumnType(NamedTuple):
@@ -37,84 +38,113 @@ class ColumnType(NamedTuple):
 _UNKNOWN = ColumnType(0, {})
 
 
-def has(module: str) -> bool:
-    return importlib.util.find_spec(module) is not None
+def encode(table: Any, types: Mapping[str, str] | None = None) -> tuple[str, bytes]:
+    """Media type and bytes of rows, columns or a table of a library. `types` are applied to Arrow; a node applies them to lines."""
+    if "pandas.Series" in classes_of(table):
+        table = table.to_frame("value" if table.name is None else table.name)
+    classes = classes_of(table)
+    if "pandas.DataFrame" in classes:
+        table = with_index(table, only_warns=True).reset_index(drop=True)
+    if classes.isdisjoint(_ARROW_TABLES) or not has("pyarrow"):
+        return LINES, "".join(f"{_to_json(row)}\n" for row in _plain_rows(table)).encode()
+    import pyarrow
+
+    if "pandas.DataFrame" in classes:
+        table = pyarrow.Table.from_pandas(table, preserve_index=False)
+    elif "polars.DataFrame" in classes:
+        table = table.to_arrow()
+    elif "pyarrow.RecordBatch" in classes:
+        table = pyarrow.Table.from_batches([table])
+    for name, kind in (types or {}).items():
+        table = _with_type(table, name, pyarrow.type_for_alias(kind))
+    sink = io.BytesIO()
+    with pyarrow.ipc.new_stream(sink, table.schema) as writer:
+        writer.write_table(table)
+    return ARROW, sink.getvalue()
 
 
-def encode(table: Any) -> tuple[str, bytes]:
-    """Media type and bytes of rows, columns, a DataFrame or a pyarrow.Table."""
-    module = type(table).__module__.split(".")[0]
-    if module == "pandas":
-        table = _with_index(table)
-    if module in ("pandas", "pyarrow") and has("pyarrow"):
-        import pyarrow
+def _with_type(table: Any, name: str, kind: Any) -> Any:
+    import pyarrow
 
-        arrow = pyarrow.Table.from_pandas(table, preserve_index=False) if module == "pandas" else table
-        sink = io.BytesIO()
-        with pyarrow.ipc.new_stream(sink, arrow.schema) as writer:
-            writer.write_table(arrow)
-        return ARROW, sink.getvalue()
-    if module == "pandas":
-        table = table.astype(object).where(table.notna(), None).to_dict("records")
-    elif isinstance(table, Mapping):
-        columns = {name: list(values) for name, values in table.items()}
+    if name not in table.column_names:
+        return table.append_column(name, pyarrow.nulls(len(table), kind))
+    # By the metadata, pandas would restore the former type.
+    return table.set_column(table.column_names.index(name), name, table[name].cast(kind)).replace_schema_metadata()
+
+
+def _plain_rows(table: Any) -> Iterator[dict[str, Any]]:
+    if isinstance(table, Mapping):
+        columns = {name: _column(name, values) for name, values in table.items()}
         if len({len(values) for values in columns.values()}) > 1:
             raise ValueError("the columns have different lengths")
         table = (dict(zip(columns, row)) for row in zip(*columns.values()))
-    return LINES, encode_rows(table)
+    rows = rows_of(table)
+    for row in table if rows is None else rows:
+        fields = fields_of(row)
+        if fields is None:
+            raise Unstorable(f"a row must be a dictionary, not of type {type(row).__name__}")
+        yield plain_row(fields)
 
 
-def _with_index(frame: Any) -> Any:
-    """The named levels of the index, such as the keys of `groupby`, become the first columns."""
-    for level, name in reversed(list(enumerate(frame.index.names))):
-        values = frame.index.get_level_values(level)
-        if name is None:
-            # Integers are usually the numbers of rows, which a filter has left.
-            if values.dtype.kind not in "iu" and len(values) > 0:
-                warnings.warn("an index without a name is not stored: name it, or use reset_index()", stacklevel=4)
-        elif name not in frame.columns:
-            frame = frame.copy(deep=False)
-            frame.insert(0, name, values)
-        elif not values.equals(frame.set_index(name).index):
-            raise ValueError(f"the index and a column are both called {name!r}: rename one, or use reset_index(drop=True)")
-    return frame
+def _column(name: Any, values: Any) -> list[Any]:
+    if "pandas.Series" in classes_of(values):
+        return list(with_nulls(values))
+    # These would give their keys, their characters, or any order.
+    if isinstance(values, (Mapping, str, bytes, bytearray, set, frozenset)) or not isinstance(values, Iterable):
+        advice = 'pass one row as [row], and a DataFrame itself or its to_dict("list")'
+        raise Unstorable(f"column {name!r} must be a list, not of type {type(values).__name__}: {advice}")
+    column = list(values) if isinstance(values, (list, Iterator)) else plain(values)
+    if not isinstance(column, list):
+        raise Unstorable(f"column {name!r} must be a list, not a single value")
+    return column
 
 
-def encode_rows(rows: Iterable[Mapping[str, Any]]) -> bytes:
-    return "".join(f"{json.dumps(row, default=_plain)}\n" for row in rows).encode()
+def _refuse_bytes(_: bytes) -> None:
+    raise Unstorable("bytes need pyarrow, or a column of base64 text")
 
 
-def _plain(value: Any) -> Any:
-    if hasattr(value, "isoformat"):
-        return value.isoformat()
-    # Numbers of numpy.
-    if hasattr(value, "item"):
-        return value.item()
-    if isinstance(value, (bytes, bytearray)):
-        raise TypeError("bytes need pyarrow, or a column of base64 text")
-    return str(value)
+_to_json = json.JSONEncoder(default=_refuse_bytes).encode
 
 
 class RowDecoder:
-    """Decodes JSON lines. `types` gives the types of the columns; it is called only if a text may be a number."""
+    """Decodes JSON lines. `types` gives the types of the columns; it is called only if a value is ambiguous.
 
-    def __init__(self, types: Callable[[], Mapping[str, ColumnType]]) -> None:
-        self._ask = types
+    `is_costly`: it is not called merely to tell whole floats from integers.
+    """
+
+    def __init__(self, types: Callable[[], Mapping[str, ColumnType]], *, is_costly: bool = False) -> None:
+        self._ask, self._is_costly = types, is_costly
         self._types: dict[str, ColumnType] = {}
+        self._with_floats: list[str] = []
 
     def decode(self, line: bytes) -> dict[str, Any]:
-        row: dict[str, Any] = json.loads(line)
-        if not _QUOTED_NUMBER.search(line):
+        row: dict[str, Any] = json.loads(line, parse_int=_signed_zero if b"-0," in line or b"-0}" in line or b"-0]" in line else None)
+        has_text = _QUOTED_NUMBER.search(line)
+        if not has_text and (self._is_costly or not _INTEGER.search(line)):
             return row
         # A stream may get further columns while it is followed.
         if not row.keys() <= self._types.keys():
             self._types = {**dict.fromkeys(row, _UNKNOWN), **self._ask()}
-        return {name: _typed(value, self._types[name]) for name, value in row.items()}
+            self._with_floats = [name for name, column in self._types.items() if _has_floats(column)]
+        for name in row if has_text else self._with_floats:
+            if name in row:
+                row[name] = _typed(row[name], self._types[name])
+        return row
+
+
+def _signed_zero(text: str) -> float:
+    return -0.0 if text == "-0" else int(text)
+
+
+def _has_floats(column: ColumnType) -> bool:
+    return column.kind == _FLOAT or any(map(_has_floats, column.children.values()))
 
 
 def _typed(value: Any, column: ColumnType) -> Any:
     if isinstance(value, str) and column.kind in (_INT, _FLOAT, _DURATION) and _NUMBER_TEXT.fullmatch(value):
         return int(value) if value[-1].isdigit() else float(value)
+    if type(value) is int and column.kind == _FLOAT:
+        return float(value)
     if isinstance(value, dict):
         return {name: _typed(item, column.children.get(name, _UNKNOWN)) for name, item in value.items()}
     if isinstance(value, list):
@@ -125,9 +155,9 @@ def _typed(value: Any, column: ColumnType) -> Any:
     return value
 
 
-def decode_rows(lines: bytes, types: Callable[[], Mapping[str, ColumnType]]) -> Rows:
-    """@param types as for `RowDecoder`"""
-    decoder = RowDecoder(types)
+def decode_rows(lines: bytes, types: Callable[[], Mapping[str, ColumnType]], *, is_costly: bool = False) -> Rows:
+    """@param types, is_costly as for `RowDecoder`"""
+    decoder = RowDecoder(types, is_costly=is_costly)
     return [decoder.decode(line) for line in lines.splitlines()]
 
 

@@ -7,6 +7,7 @@ their point fails alone and the error says what to declare.
 from __future__ import annotations
 
 import json
+import math
 from typing import Any, Dict, Optional
 
 from .. import tables
@@ -25,6 +26,7 @@ _NUMBERS = ("int64", WHOLE, "float64", WIDE)
 """Of two, the later one holds both, but for the last two."""
 _TYPES = {WIDE: "int64", WHOLE: "float64"}
 _WORDS = {"int64": "integers", WIDE: "integers beyond 2^53", WHOLE: "floats", "float64": "floats", "bool": "booleans"}
+_OTHER_WORDS = {"utf8": "text", OTHER: "lists, dictionaries or integers beyond int64"}
 
 
 def kind_of(value: Any) -> str | None:
@@ -41,18 +43,25 @@ def kind_of(value: Any) -> str | None:
 
 def merge(earlier: Kinds, later: Kinds) -> Kinds:
     """Numbers widen a column, and otherwise its first value decides. @raises NonRetryable"""
-    if earlier == later:
+    if later.items() <= earlier.items():
         return earlier
     merged = dict(earlier)
     for name, kind in later.items():
         before = merged.get(name)
+        _require_alike(name, before, kind)
         if before not in _NUMBERS or kind not in _NUMBERS:
             merged[name] = OTHER if kind == OTHER and before != "utf8" else before or kind
         elif {before, kind} == {"float64", WIDE}:
             raise _misfit(name, str(before), str(kind), "utf8")
         else:
             merged[name] = max(str(before), str(kind), key=_NUMBERS.index)
-    return merged
+    return earlier if merged == earlier else merged
+
+
+def _require_alike(name: str, before: str | None, kind: str | None) -> None:
+    """A column of text holds any value. In others a node would parse text, and make 7 of "007"."""
+    if before is not None and kind is not None and before not in (kind, "utf8") and (kind == "utf8" or "bool" in (before, kind)):
+        raise _misfit(name, before, kind, "utf8")
 
 
 def fit(fixed: Kinds, kinds: Kinds) -> Kinds:
@@ -61,6 +70,7 @@ def fit(fixed: Kinds, kinds: Kinds) -> Kinds:
         if name not in fixed:
             raise NonRetryable(f"the earlier rows of the job have no column {name!r}: {_declare(name, kind)}")
         before = fixed[name]
+        _require_alike(name, before, kind)
         if before is None and kind == "utf8":
             fixed = {**fixed, name: kind}
         elif before is None and kind in _WORDS:
@@ -90,14 +100,40 @@ def types_text(fixed: Kinds) -> str | None:
     return json.dumps(types) if types else None
 
 
-def in_order(lines: bytes, fixed: Kinds) -> bytes:
-    """Gives the first row all columns, since a node orders them as they first occur."""
+def written_for(lines: bytes, fixed: Kinds) -> bytes:
+    """Gives the first row all columns, since a node orders them as they first occur. NaN among text is null, as in pandas."""
+    texts = [name for name, kind in fixed.items() if kind in ("utf8", None)]
+    if texts and (b": NaN" in lines or b"Infinity" in lines):
+        lines = b"".join(_line(_with_finite_texts(json.loads(line), texts)) for line in lines.splitlines())
     first, _, rest = lines.partition(b"\n")
-    return tables.encode_rows([{**dict.fromkeys(fixed), **json.loads(first)}]) + rest
+    return _line({**dict.fromkeys(fixed), **json.loads(first)}) + rest
+
+
+def _with_finite_texts(row: dict[str, Any], texts: list[str]) -> dict[str, Any]:
+    for name in texts:
+        value = row.get(name)
+        if isinstance(value, float) and not math.isfinite(value):
+            row[name] = None if math.isnan(value) else json.dumps(value)
+    return row
+
+
+def _line(row: dict[str, Any]) -> bytes:
+    return f"{json.dumps(row)}\n".encode()
+
+
+def nested_misfit(fixed: Kinds) -> NonRetryable | None:
+    """Explains why a node found other columns than those of the job, if it inferred any."""
+    names = [name for name, kind in fixed.items() if kind == OTHER]
+    if not names:
+        return None
+    problem = f"the values of {' or '.join(map(repr, names))} are all empty, or have other types or keys than in earlier rows"
+    return NonRetryable(f"{problem}; to store them as JSON text, {_declare(names[0], 'utf8')}")
 
 
 def _misfit(name: str, before: str, kind: str, fitting: str) -> NonRetryable:
-    return NonRetryable(f"column {name!r} has {_WORDS[kind]}, but earlier rows have {_WORDS[before]}: {_declare(name, fitting)}")
+    words = {**_WORDS, **_OTHER_WORDS}
+    has, had = words.get(kind, kind), words.get(before, before)
+    return NonRetryable(f"column {name!r} has {has}, but earlier rows have {had}: {_declare(name, fitting)}")
 
 
 def _declare(name: str, kind: str | None) -> str:

@@ -12,6 +12,7 @@ from typing import Any, Mapping, NamedTuple, Sequence
 from ..errors import PolarisError
 from ..transport import PAUSE_MAX
 from .call import Executor, JobType
+from .clock import now
 from .columns import Kinds
 from .lease import Lease
 from .reports import Reports
@@ -39,6 +40,7 @@ class Dispatcher:
         self._columns: dict[str, Kinds] = {}
         self._told: list[int] = []
         self._is_stopping = False
+        self._failing_since = math.inf
         self._ended: deque[tuple[int, BaseException | None]] = deque()
         # Released to wake the loop. An Event can deadlock in a signal handler, and SimpleQueue.get can miss a short timeout.
         self._asleep = threading.Lock()
@@ -62,12 +64,16 @@ class Dispatcher:
     def _turn(self) -> None:
         try:
             pause = self._join() if self._session.number is None else self._claim()
+            self._failing_since = math.inf
         except PolarisError as error:
             pause = self._recover(error)
         self._collect(pause)
 
     def _recover(self, error: PolarisError) -> float:
-        if error.code == "SESSION_ENDED":
+        self._failing_since = min(self._failing_since, now())
+        # A worker that is to end does not wait for a node beyond its session.
+        gives_up = self._is_stopping and error.retryable and now() > self._failing_since + self._session.ttl
+        if error.code == "SESSION_ENDED" or gives_up:
             self._session.lose()
             for lease in self._leases.values():
                 lease.revoke()

@@ -1,4 +1,4 @@
-"""Starts and ends the processes of slots. Each leads a process group, which also has what its functions start.
+"""Starts and ends the processes of slots. Each leads a session, which also has what its functions start.
 
 A process that is forked while other threads run may inherit a lock that is never released. So the worker forks once, before it
 has threads, and that fork server forks all others. They have the program as it was then, with its closures.
@@ -6,13 +6,14 @@ has threads, and that fork server forks all others. They have the program as it 
 
 from __future__ import annotations
 
+import atexit
 import multiprocessing
 import os
 import pickle
 import signal
 import sys
 from contextlib import suppress
-from multiprocessing import reduction
+from multiprocessing import reduction, util
 from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
 from typing import Any, Mapping
@@ -152,7 +153,13 @@ def _slot_main(connection: Connection, private: list[Connection], job_types: Map
         # The end of the connection tells the worker that this process has ended, so no other may have it.
         os.set_inheritable(connection.fileno(), False)
         os.register_at_fork(after_in_child=connection.close)
+    if not private:
+        return child.serve(connection, job_types)
+    # A forked process has the exit handlers of the program, which are not for it, and would end without running its own.
+    atexit._clear()
+    atexit.register(vars(util)["_exit_function"])
     child.serve(connection, job_types)
+    atexit._run_exitfuncs()
 
 
 def _detach(private: list[Connection]) -> None:

@@ -131,6 +131,9 @@ class Lease:
             return Outcome("release", {})
         if now() >= task._late_at:
             return self._timed_out()
+        # Ctrl-C also ends the programs that a function runs, which is no fault of the point.
+        if outcome.kind == "fail" and task._is_stopping and "nonRetryable" not in outcome.fields:
+            return Outcome("release", {})
         if outcome.kind != "done":
             return outcome
         if outcome.rows.lines:

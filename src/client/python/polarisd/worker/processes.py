@@ -26,6 +26,8 @@ TICK = 0.05
 """Until a function learns of a stop."""
 EXIT_SECONDS = 0.2
 """For a process that has closed its connection to finish its exit, so that its code is its own."""
+HANDLERS_SECONDS = 5.0
+"""For the exit handlers of the processes, at the end of the worker."""
 
 
 class Child(NamedTuple):
@@ -77,8 +79,8 @@ class Processes:
             idle, self._idle = self._idle, []
             for child in idle:
                 child.connection.close()
-            # Idle processes now exit by themselves, and flush their queues and files.
-            until = now() + 1
+            # Idle processes now exit by themselves, and run their exit handlers.
+            until = now() + HANDLERS_SECONDS
             while now() < until and any(self._launcher.is_alive(child.pid) for child in idle):
                 time.sleep(0.005)
             for pid in self._pids:

@@ -46,18 +46,23 @@ class Reports:
         """Of the points since the last report."""
         self._kinds: Kinds = {}
         self._has_printed = False
+        self._decoder = tables.RowDecoder(self._input_types)
 
     def read_input(self, start: int) -> list[dict[str, Any]]:
         """The next rows below the limit."""
         query = {"from": start, "to": min(self.limit, start + INPUT_ROWS)}
-        rows = tables.decode_rows(self._get(query, tables.LINES), lambda: tables.column_types(self._get(query, tables.ARROW)))
+        rows = [self._decoder.decode(line) for line in self._get(query, tables.LINES).splitlines()]
         if len(rows) != query["to"] - start:
             raise PolarisError("INTERNAL", f"the input has {len(rows)} rows from {start} to {query['to']}")
         return rows
 
+    def _input_types(self) -> Mapping[str, tables.ColumnType]:
+        return tables.column_types(self._get({"from": self.cursor, "to": self.cursor + 1}, tables.ARROW))
+
     def add(self, rows: Encoded) -> None:
         """@raises NonRetryable if they do not fit the earlier ones"""
-        kinds, fixed = columns.merge(self._kinds, rows.kinds), self._known.get(self._job)
+        fixed = self._known.get(self._job)
+        kinds = columns.merge(self._kinds or fixed or {}, rows.kinds)
         if fixed is not None and kinds is not self._kinds:
             self._known[self._job] = columns.fit(fixed, kinds)
         self._kinds = kinds
@@ -68,9 +73,20 @@ class Reports:
 
     def send(self, kind: str, cursor: int, **fields: Any) -> None:
         """@raises NonRetryable or PolarisError if the rows cannot be stored"""
+        try:
+            self._send(kind, cursor, fields)
+        except PolarisError as error:
+            misfit = columns.nested_misfit(self._known.get(self._job, {})) if error.code == "SCHEMA_CONFLICT" else None
+            raise misfit or error
+
+    def _send(self, kind: str, cursor: int, fields: Mapping[str, Any]) -> None:
         fixed = self._known.get(self._job)
-        if self.rows and fixed is None:
-            self._send_first_rows(cursor)
+        if self.rows and (fixed is None or columns.OTHER in fixed.values()):
+            # As progress, whose refusal comes back here: the leader would fail a task whose last report has other columns.
+            if fixed is None:
+                self._send_first_rows(cursor)
+            else:
+                self._commit("progress", cursor, [self._store_rows(cursor, fixed)], {})
             if kind == "progress":
                 return
         self._commit(kind, cursor, [self._store_rows(cursor, fixed)] if self.rows and fixed else [], fields)
@@ -104,7 +120,7 @@ class Reports:
     def _commit(self, kind: str, cursor: int, outputs: list[Any], fields: Mapping[str, Any]) -> None:
         self._store_lines(kind)
         body = {"cursor": cursor, "outputs": outputs, **fields}
-        answer = _repeat(lambda: self._session.ask(f"{self._epoch}/{kind}", body, timeout=self._session.ttl / 3))
+        answer = self._repeat(lambda: self._session.ask(f"{self._epoch}/{kind}", body, timeout=self._session.ttl / 3))
         self.cursor, self.limit = cursor, answer["task"]["limit"]
         self.discard_rows()
 
@@ -115,12 +131,12 @@ class Reports:
         """Returns the ticket for the next report."""
         columns.fit(fixed, self._kinds)
         query = {"start": self.cursor, "end": cursor, "types": columns.types_text(fixed)}
-        body = columns.in_order(bytes(self.rows), fixed)
+        body = columns.written_for(bytes(self.rows), fixed)
         return self._transfer("POST", "output", body, query, {"Content-Type": tables.LINES}).json()
 
     def _transfer(self, method: str, what: str, body: bytes | None, query: Mapping[str, Any], headers: Mapping[str, str]) -> Answer:
         path, call = f"/v1/tasks/{self._epoch}/{what}", self._session.nodes.call
-        return _repeat(lambda: call(method, path, body, query=query, headers=headers, timeout=TRANSFER_SECONDS, long=True))
+        return self._repeat(lambda: call(method, path, body, query=query, headers=headers, timeout=TRANSFER_SECONDS, long=True))
 
     def _store_lines(self, kind: str) -> None:
         """One attempt: lines are not worth a delay of the points. The last request says how the task ended."""
@@ -134,14 +150,13 @@ class Reports:
         with suppress(PolarisError):
             self._session.nodes.once("POST", f"/v1/tasks/{self._epoch}/logs", body, timeout=1)
 
-
-def _repeat(attempt: Callable[[], T]) -> T:
-    while True:
-        try:
-            return attempt()
-        except PolarisError as error:
-            if error.code in ("STALE_EPOCH", "SESSION_ENDED"):
-                raise LeaseEnded from error
-            if not error.retryable:
-                raise
-            time.sleep(PAUSE_MIN)
+    def _repeat(self, attempt: Callable[[], T]) -> T:
+        while True:
+            try:
+                return attempt()
+            except PolarisError as error:
+                if error.code in ("STALE_EPOCH", "SESSION_ENDED") or self._session.number is None:
+                    raise LeaseEnded from error
+                if not error.retryable:
+                    raise
+                time.sleep(PAUSE_MIN)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import base64
-import dataclasses
-import enum
-from typing import Any, Iterable, Iterator, Mapping, NamedTuple
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, NamedTuple
 
-from .. import tables
 from ..errors import NonRetryable
+from ..values import Unstorable, fields_of, plain, plain_row, rows_of
 from .columns import Kinds, kind_of, merge
 
 VALUE = "value"
@@ -25,91 +25,50 @@ class Encoded(NamedTuple):
 
 
 NO_ROWS = Encoded(b"", {})
+_to_json = json.JSONEncoder(default=lambda data: base64.b64encode(data).decode(), check_circular=False).encode
 
 
 def encode(made: Any, declared: Mapping[str, str]) -> Encoded:
-    """@param declared the types that `output=` gives"""
+    """@param declared the types that `output=` gives. @raises NonRetryable"""
     if made is None:
         return NO_ROWS
     lines = bytearray()
     kinds: Kinds = {}
-    for item in _items(made):
-        row = _row(_plain(item), isinstance(item, tuple))
-        kinds = merge(kinds, {name: declared.get(name) or kind_of(value) for name, value in row.items()})
-        if row:
-            lines += tables.encode_rows([row])
-        if len(lines) > POINT_BYTES_MAX:
-            raise NonRetryable(f"the function returned more than {POINT_BYTES_MAX >> 20} MiB of rows for one point")
+    try:
+        for row in (plain_row(made),) if type(made) is dict else _rows(made):
+            kinds = merge(kinds, {name: declared.get(name) or kind_of(value) for name, value in row.items()})
+            if row:
+                lines += f"{_to_json(row)}\n".encode()
+            if len(lines) > POINT_BYTES_MAX:
+                raise NonRetryable(f"the function returned more than {POINT_BYTES_MAX >> 20} MiB of rows for one point")
+    except Unstorable as error:
+        raise NonRetryable(f"in what the function returned, {error}") from error
     return Encoded(bytes(lines), kinds)
 
 
-def _items(made: Any) -> Iterable[Any]:
-    """One item per row."""
-    library = type(made).__module__.partition(".")[0]
-    if library == "pandas" and hasattr(made, "columns"):
-        return _frame_rows(made)
-    if library == "pandas" and hasattr(made, "to_dict"):
-        return [made.to_dict()]
-    if library == "polars" and hasattr(made, "to_dicts"):
-        return list(made.to_dicts())
-    if library == "pyarrow" and hasattr(made, "to_pylist"):
-        return list(made.to_pylist())
-    if isinstance(made, (str, bytes, bytearray)) or _fields(made) is not None or hasattr(made, "tolist"):
-        return [made]
+def _rows(made: Any) -> Iterator[dict[str, Any]]:
+    for item in made if _is_many(made) else (made,):
+        fields = fields_of(item)
+        if fields is not None:
+            yield plain_row(fields)
+            continue
+        rows = rows_of(item)
+        yield from map(_row, (item,) if rows is None else rows)
+
+
+def _is_many(made: Any) -> bool:
+    """Whether each of its items is a row or a table."""
+    if not isinstance(made, Iterable) or isinstance(made, (str, bytes, bytearray)) or fields_of(made) is not None:
+        return False
     if isinstance(made, tuple):
-        return made if all(_fields(item) is not None for item in made) else [made]
-    return made if isinstance(made, Iterable) else [made]
+        return all(fields_of(item) is not None or hasattr(type(item), "columns") for item in made)
+    is_array_or_table = any(hasattr(type(made), name) for name in ("tolist", "to_list", "columns"))
+    return not is_array_or_table or isinstance(made, Iterator)
 
 
-def _frame_rows(frame: Any) -> Iterator[dict[Any, Any]]:
-    if any(name is not None and name not in frame.columns for name in frame.index.names):
-        frame = frame.reset_index()
-    # As objects, so that integers beside floats or nulls keep their digits.
-    yield from frame.astype(object).where(frame.notna(), None).to_dict("records")
-
-
-def _row(value: Any, is_tuple: bool) -> dict[str, Any]:
+def _row(item: Any) -> dict[str, Any]:
+    value = plain(item)
     if isinstance(value, dict):
         return value
     # The items of a tuple may have different types, and those of a list column may not.
-    return {f"{VALUE}_{at}": item for at, item in enumerate(value)} if is_tuple else {VALUE: value}
-
-
-def _fields(value: Any) -> Mapping[Any, Any] | None:
-    """Of a dictionary, a named tuple, a dataclass or a pydantic model."""
-    if isinstance(value, Mapping):
-        return value
-    if isinstance(value, type):
-        return None
-    if dataclasses.is_dataclass(value):
-        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
-    for method in ("_asdict", "model_dump"):
-        if hasattr(type(value), method):
-            return dict(getattr(value, method)())
-    return None
-
-
-def _plain(value: Any) -> Any:
-    """The value in the types of JSON. Dates and other objects are left to `tables`, which writes them as text."""
-    if value is None or type(value) in (str, int, float, bool):
-        return value
-    fields = _fields(value)
-    if fields is not None:
-        return {_name(name): _plain(item) for name, item in fields.items()}
-    if isinstance(value, (list, tuple, set, frozenset)):
-        return [_plain(item) for item in value]
-    if isinstance(value, (bytes, bytearray)):
-        return base64.b64encode(value).decode()
-    if isinstance(value, enum.Enum):
-        return _plain(value.value)
-    if type(value).__name__ in ("NAType", "NaTType"):
-        return None
-    if hasattr(value, "tolist") and not isinstance(value, type):
-        listed = value.tolist()
-        # numpy.longdouble returns itself.
-        return float(value) if type(listed) is type(value) else _plain(listed)
-    return value
-
-
-def _name(key: Any) -> str:
-    return str(key.value if isinstance(key, enum.Enum) else key)
+    return {f"{VALUE}_{at}": one for at, one in enumerate(value)} if isinstance(item, tuple) else {VALUE: value}

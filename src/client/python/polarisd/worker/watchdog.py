@@ -30,6 +30,8 @@ SILENCE = 1 / 4
 """Of the TTL without a renewal, after which the watchdog renews. The worker itself does every tenth."""
 SAFE = 2 / 3
 """Of the TTL after a renewal was sent, in which no other worker gets the points."""
+KILL_ROUNDS = 10
+"""A process may fork between the listing of all processes and its death."""
 _PROGRAM = (
     "import sys; sys.path[:] = [*filter(None, sys.path), sys.argv[1]]; from polarisd.worker.watchdog import main; main()"
 )
@@ -108,6 +110,23 @@ def kill_tree(pid: int) -> None:
         return
     with suppress(ProcessLookupError, PermissionError):
         os.killpg(pid, signal.SIGKILL)
+    if sys.platform == "linux":
+        _kill_session(pid)
+
+
+def _kill_session(session: int) -> None:
+    """Programs such as `timeout` and shells make process groups of their own."""
+    killed: set[int] = set()
+    for _ in range(KILL_ROUNDS):
+        known = len(killed)
+        with suppress(OSError):
+            for pid in {int(name) for name in os.listdir("/proc") if name.isdigit()} - killed:
+                with suppress(OSError):
+                    if os.getsid(pid) == session:
+                        os.kill(pid, signal.SIGKILL)
+                        killed.add(pid)
+        if len(killed) == known:
+            return
 
 
 # ---- in the process of the watchdog

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import signal
+import threading
 from contextlib import ExitStack
 from typing import Any, Callable, Mapping, Sequence, TypeVar
 
@@ -13,6 +15,9 @@ from .session import Session
 from .watchdog import Access, Watchdog
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+EXIT_SECONDS = 2.0
+"""After a second SIGTERM, for the `finally` blocks and exit handlers of the program."""
 
 
 class Worker:
@@ -114,8 +119,12 @@ class Worker:
 
         return Processes(job_types, self._processes, session, watchdog, self.stop)
 
-    def _interrupt(self, *_: object) -> None:
-        # The second signal does not wait for the points.
-        if self._is_stopping:
-            raise KeyboardInterrupt
-        self.stop()
+    def _interrupt(self, number: int, _: object) -> None:
+        if not self._is_stopping:
+            return self.stop()
+        # The second signal does not wait for the points. Python would, at its exit, if they use a pool of threads.
+        if number == signal.SIGTERM:
+            timer = threading.Timer(EXIT_SECONDS, os._exit, (128 + number,))
+            timer.daemon = True
+            timer.start()
+        raise KeyboardInterrupt

@@ -1,0 +1,221 @@
+"""Python's values in the types of JSON. Only known types are converted: the printed form of any other would look like data."""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import functools
+import importlib.util
+import inspect
+import json
+import os
+import warnings
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set, ValuesView
+from typing import Any
+
+_KEPT = frozenset({type(None), str, int, float, bool, bytes})
+_EXACT_TEXTS = frozenset(
+    {
+        *("builtins.complex", "datetime.timedelta", "decimal.Decimal", "fractions.Fraction", "uuid.UUID"),
+        *("ipaddress._IPAddressBase", "pandas.Interval", "pandas.Period", "bson.ObjectId", "bson.Decimal128"),
+        *("httpx.URL", "pydantic.AnyUrl", "pydantic_core.Url", "yarl.URL"),
+    }
+)
+"""Classes whose `str` has the whole value. By package and name, so that none is imported."""
+
+
+class Unstorable(TypeError, ValueError):
+    """A value that would lose something on its way into a table."""
+
+
+def has(module: str) -> bool:
+    return importlib.util.find_spec(module) is not None
+
+
+def classes_of(value: Any) -> frozenset[str]:
+    """Its class and the bases of that, such as `pandas.DataFrame`."""
+    kind: type = type(value)
+    return _names_of(kind)
+
+
+@functools.lru_cache(maxsize=256)
+def _names_of(kind: type) -> frozenset[str]:
+    return frozenset(f"{base.__module__.partition('.')[0]}.{base.__name__}" for base in kind.__mro__)
+
+
+def plain(value: Any) -> Any:
+    """Bytes are left to the caller. @raises Unstorable"""
+    if type(value) in _KEPT:
+        return value
+    if type(value) is list:
+        return [plain(item) for item in value]
+    if _is_series(value) and _only_counts(value.index):
+        return [plain(item) for item in with_nulls(value)]
+    fields = fields_of(value)
+    if fields is not None:
+        return plain_row(fields)
+    if isinstance(value, enum.Enum):
+        return plain(value.value)
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value)
+    classes = classes_of(value)
+    if not classes.isdisjoint(("numpy.generic", "numpy.ndarray")):
+        return _of_numpy(value)
+    if isinstance(value, (str, int, float)):
+        return value
+    if not classes.isdisjoint(("pandas.NAType", "pandas.NaTType")):
+        return None
+    if hasattr(type(value), "isoformat"):
+        return value.isoformat()
+    if not classes.isdisjoint(_EXACT_TEXTS):
+        return str(value)
+    if isinstance(value, os.PathLike):
+        return os.fsdecode(value)
+    return _of_container(value)
+
+
+def plain_row(fields: Mapping[Any, Any]) -> dict[str, Any]:
+    row = {key if type(key) is str else _name(key): item if type(item) in _KEPT else plain(item) for key, item in fields.items()}
+    if len(row) < len(fields):
+        _require_unique(fields)
+    return row
+
+
+def _of_numpy(value: Any) -> Any:
+    # `tolist` would make integers of nanoseconds, and drop the names of fields.
+    if value.ndim > 0 and (value.dtype.kind in "mM" or value.dtype.names):
+        return [plain(item) for item in value]
+    if value.dtype.names:
+        return {name: plain(value[name]) for name in value.dtype.names}
+    listed = value.tolist()
+    if value.dtype.kind in "mM" and isinstance(listed, int):
+        return str(value)
+    # numpy.longdouble returns itself.
+    if type(listed) is type(value):
+        if value.dtype.kind != "f" or abs(float(value) - value) > 0:
+            raise _unknown(value)
+        return float(value)
+    return plain(listed)
+
+
+def _of_container(value: Any) -> Any:
+    items = rows_of(value)
+    if items is not None:
+        return [plain(item) for item in items]
+    if isinstance(value, (Sequence, Set, ValuesView)):
+        return [plain(item) for item in value]
+    for method in ("tolist", "as_py"):
+        if hasattr(type(value), method):
+            return plain(getattr(value, method)())
+    raise _unknown(value)
+
+
+def _unknown(value: Any) -> Unstorable:
+    kind = type(value)
+    if inspect.isawaitable(value) or inspect.isasyncgen(value):
+        advice = "await it, or many with asyncio.gather()"
+    elif "concurrent.Future" in classes_of(value):
+        advice = "take its result()"
+    elif hasattr(kind, "collect"):
+        advice = "collect() it"
+    elif isinstance(value, Iterator):
+        advice = "make a list() of it"
+    else:
+        advice = "convert it to a number, a text, a list or a dictionary"
+    return Unstorable(f"a value of type {kind.__name__} cannot be stored: {advice}")
+
+
+def _name(key: Any) -> str:
+    name = plain(key)
+    if isinstance(key, tuple) and isinstance(name, list):
+        # As pyarrow names the columns of a DataFrame with several levels.
+        return str(tuple(name))
+    if isinstance(name, (bytes, list, dict)):
+        raise Unstorable(f"a key of type {type(key).__name__} cannot name a column: convert it to a text")
+    return name if isinstance(name, str) else json.dumps(name)
+
+
+def _require_unique(keys: Iterable[Any]) -> None:
+    seen = set()
+    for name in map(_name, keys):
+        if name in seen:
+            raise Unstorable(f"two columns are called {name!r}: rename one")
+        seen.add(name)
+
+
+def fields_of(value: Any) -> Mapping[Any, Any] | None:
+    """Of a dictionary, a named tuple, a dataclass, a pydantic model or a pandas.Series."""
+    if type(value) is dict:
+        return value
+    if type(value) in _KEPT or isinstance(value, type):
+        return None
+    if isinstance(value, Mapping):
+        return value
+    if dataclasses.is_dataclass(value):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    for method in ("_asdict", "model_dump"):
+        if hasattr(type(value), method):
+            return dict(getattr(value, method)())
+    if _is_series(value):
+        _require_unique(value.index)
+        return dict(zip(value.index, with_nulls(value)))
+    return None
+
+
+def _is_series(value: Any) -> bool:
+    return "pandas.Series" in classes_of(value)
+
+
+def rows_of(table: Any) -> list[Any] | None:
+    """Of a table or a column of pandas, polars or pyarrow; None for other values."""
+    classes = classes_of(table)
+    if "pandas.DataFrame" in classes:
+        table = with_index(table, only_warns=False)
+        return [dict(zip(table.columns, row)) for row in with_nulls(table).itertuples(index=False, name=None)]
+    if not classes.isdisjoint(("polars.DataFrame", "polars.Series")):
+        if has("pyarrow"):
+            return rows_of(table.to_arrow())
+        is_frame = "polars.DataFrame" in classes
+        if "time_unit='ns'" in str(table.schema if is_frame else table.dtype):
+            raise Unstorable("polars gives nanoseconds only through pyarrow: install it, or cast them to microseconds")
+        return table.to_dicts() if is_frame else table.to_list()
+    if hasattr(type(table), "to_pylist"):
+        _require_unique(getattr(getattr(table, "schema", None), "names", ()))
+        return table.to_pylist()
+    # Such as a table of dask, which iterates over the names of its columns.
+    if hasattr(type(table), "columns") and not isinstance(table, Iterator):
+        raise _unknown(table)
+    return None
+
+
+def with_nulls(data: Any) -> Any:
+    """A DataFrame or a Series as objects, so that integers beside floats or nulls keep their digits."""
+    return data.astype(object).where(data.notna(), None)
+
+
+def with_index(frame: Any, *, only_warns: bool) -> Any:
+    """The named levels of the index, such as the keys of `groupby`, become the first columns.
+
+    @param only_warns of labels that have no name, instead of refusing them
+    """
+    _require_unique(frame.columns)
+    for level, name in reversed(list(enumerate(frame.index.names))):
+        values = frame.index.get_level_values(level)
+        if name is None:
+            if _only_counts(values):
+                continue
+            problem = "an index without a name is not stored: name it, or use reset_index()"
+            if not only_warns:
+                raise Unstorable(problem)
+            warnings.warn(problem, stacklevel=4)
+        elif name not in frame.columns:
+            frame = frame.copy(deep=False)
+            frame.insert(0, name, values)
+        elif not values.equals(frame.set_index(name).index):
+            raise Unstorable(f"the index and a column are both called {name!r}: rename one, or use reset_index(drop=True)")
+    return frame
+
+
+def _only_counts(index: Any) -> bool:
+    """Integers without a name are usually the numbers of rows, which a filter has left."""
+    return index.name is None and (index.dtype.kind in "iu" or len(index) == 0)
