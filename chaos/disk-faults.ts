@@ -70,9 +70,10 @@ export function mountRefusal(): string | null {
 }
 
 /** Mounts a file system of this size. */
-export function mountSmall(directory: string, kibibytes: number): void {
+export function mountSmall(directory: string, kibibytes: number, inodes?: number): void {
   mkdirSync(directory, { recursive: true });
-  const result = spawnSync('mount', ['-t', 'tmpfs', '-o', `size=${kibibytes}k`, 'tmpfs', directory], {
+  const options = `size=${kibibytes}k${inodes === undefined ? '' : `,nr_inodes=${inodes}`}`;
+  const result = spawnSync('mount', ['-t', 'tmpfs', '-o', options, 'tmpfs', directory], {
     encoding: 'utf8',
   });
   if (result.status !== 0) throw new Error(`mount: ${result.stderr}`);

@@ -54,6 +54,14 @@ export interface DiskJson {
   readonly reserveBytes: number;
   /** What data may still take. At 0 it is refused. */
   readonly roomBytes: number;
+  /** Only if it is shorter of inodes than of blocks. `freeBytes` is then their share of its size. */
+  readonly freeInodes?: number | undefined;
+  /** Only while its log has no room for more jobs. */
+  readonly refusesJobs?: boolean | undefined;
+  /** The file system of `--blobs dir:PATH`. */
+  readonly blobs?:
+    | { readonly totalBytes: number; readonly freeBytes: number; readonly freeInodes?: number | undefined }
+    | undefined;
 }
 
 export interface DisksJson {

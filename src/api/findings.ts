@@ -1,7 +1,7 @@
 /**
  * What keeps a cluster from working as it should, as sentences, each with the next step.
  */
-import { isLow } from '../base/disk-space.ts';
+import { type DiskSpace, freeText, isLow, roomBytes } from '../base/disk-space.ts';
 import { PROTOCOL } from '../base/limits.ts';
 import type { NodeId } from '../base/types.ts';
 import { MIB } from '../base/units.ts';
@@ -102,12 +102,27 @@ function lostMember({ id, address, unreachableSince }: MemberStatus): Finding {
 }
 
 export function diskFindings(disks: readonly DiskJson[]): readonly Finding[] {
-  return disks.filter(isLow).map(({ node, roomBytes, totalBytes }) => {
-    const [room, total] = [roomBytes, totalBytes].map((bytes) => Math.floor(bytes / MIB));
-    const effect = room === 0 ? 'Appends, uploads and outputs are refused there.' : 'Then data is refused there.';
-    const problem = `The disk of ${node} has room for ${room} MiB of data, of ${total} MiB. ${effect}`;
-    return finding('disk-low', problem, 'enlarge the disk, or drop datasets, streams and finished jobs', { node });
-  });
+  const findings = disks.filter(isLow).map((disk) => lowDisk(`The disk of ${disk.node}`, disk, disk.node));
+  // All nodes share that directory.
+  const { blobs, node } = disks.find((disk) => disk.blobs !== undefined && isLow(disk.blobs)) ?? {};
+  if (blobs !== undefined && node !== undefined) findings.push(lowDisk(`The disk of --blobs on ${node}`, blobs, node));
+  for (const { node } of disks.filter(({ refusesJobs }) => refusesJobs)) {
+    const problem = `The disk of ${node} has no room for a larger log. Submits are refused while ${node} leads.`;
+    const next = 'enlarge the disk, or cancel waiting jobs and keep fewer: polaris cluster set finishedJobs=N';
+    findings.push(finding('disk-low', problem, next, { node }));
+  }
+  return findings;
+}
+
+function lowDisk(subject: string, space: DiskSpace, node: NodeId): Finding {
+  const [room, total] = [roomBytes(space), space.totalBytes].map((bytes) => Math.floor(bytes / MIB));
+  const state =
+    space.freeInodes === undefined
+      ? `has room for ${room} MiB of data, of ${total} MiB`
+      : `is short of inodes: ${freeText(space)}`;
+  const effect = room === 0 ? 'Appends, uploads and outputs are refused there.' : 'Then data is refused there.';
+  const next = 'enlarge the disk, drop datasets or streams, or keep fewer jobs: polaris cluster set finishedJobs=N';
+  return finding('disk-low', `${subject} ${state}. ${effect}`, next, { node });
 }
 
 export function workerFindings(workers: readonly WorkerJson[]): readonly Finding[] {
@@ -124,7 +139,8 @@ export function workerFindings(workers: readonly WorkerJson[]): readonly Finding
     }
     for (const { name, reason } of brokenTypes ?? []) {
       const problem = `${id} cannot load the job type ${name}: ${reason}`;
-      findings.push(finding('job-type-broken', problem, `repair the job type, and start ${id} again`, { node: id }));
+      const next = `repair the job type, and start ${id} again; one that only timed out is tried again by itself`;
+      findings.push(finding('job-type-broken', problem, next, { node: id }));
     }
   }
   return findings;

@@ -12,6 +12,8 @@ import { GIB, KIB, MIB } from './units.ts';
 export interface DiskSpace {
   readonly totalBytes: number;
   readonly freeBytes: number;
+  /** Only if it is shorter of inodes than of blocks. `freeBytes` is then their share of its size. */
+  readonly freeInodes?: number | undefined;
 }
 
 /** The entries between two snapshots, and the copy that LevelDB makes while it compacts them. */
@@ -76,6 +78,12 @@ export function logEntriesMax(space: DiskSpace): number {
   return Math.max(1, Math.floor(reserveBytes(space) / 4 / KIB));
 }
 
+/** The same in bytes, for large entries. With those kept before a snapshot, they stay below what `admitsJobs` always allows. */
+export function logBytesMax(space: DiskSpace): { readonly snapshotEveryBytes: number; readonly logTailBytes: number } {
+  const reserve = reserveBytes(space);
+  return { snapshotEveryBytes: Math.ceil(reserve / 8), logTailBytes: Math.ceil(reserve / 16) };
+}
+
 /**
  * The size that the ballast should have. On a nearly full disk it takes half of what is left, so that the node can run, and can
  * start again after its log has filled the other half.
@@ -95,6 +103,21 @@ export function ballastBytes(space: DiskSpace, present: number, unsortedBytes: n
  */
 export function admitsJobs(space: DiskSpace, logBytes: number): boolean {
   return !isTight(space) || logBytes <= reserveBytes(space) / 3 || space.freeBytes >= 3 * logBytes;
+}
+
+/** The largest snapshot with which a log may be made smaller; null if it cannot be written again without filling the disk. */
+export function shrinkingSnapshotBytes({ freeBytes }: DiskSpace, logBytes: number): number | null {
+  return freeBytes >= 1.5 * logBytes ? freeBytes / 4 : null;
+}
+
+/** Files of task output: a quarter of the inodes that others leave. @param present its files now */
+export function outputFilesMax({ freeInodes }: DiskSpace, present: number): number {
+  return freeInodes === undefined ? Number.POSITIVE_INFINITY : Math.floor((freeInodes + present) / 4);
+}
+
+/** For messages: `12.5 MiB are free`, or the inodes if they are what is short. */
+export function freeText({ freeBytes, freeInodes }: DiskSpace): string {
+  return freeInodes === undefined ? `${(freeBytes / MIB).toFixed(1)} MiB are free` : `${freeInodes} inodes are free`;
 }
 
 /** Task output takes a quarter of the room, and on a full disk enough of the reserve for the last failures. @param present its bytes now */

@@ -413,7 +413,7 @@ export const ERRORS = {
     status: 507,
     exit: 1,
     retry: true,
-    text: 'The blob store is full, and nothing was stored; free disk space, or drop datasets and jobs.',
+    text: 'The blob store is full, and nothing was stored; free disk space, or drop datasets and streams.',
   },
   BLOB_STORE_FAILED: {
     status: 503,
@@ -540,6 +540,12 @@ export class PolarisError extends Error {
 export function outageReason(thrown: unknown): string | null {
   if (!(thrown instanceof Error) || !('code' in thrown) || thrown.code !== 'SERVICE_UNAVAILABLE') return null;
   return errorText(thrown).replace(/^SERVICE_UNAVAILABLE: /, '') || 'a service is not available';
+}
+
+/** Why a task that threw this waits, and loses no attempt: a service is away, or a disk has no room. Otherwise null. */
+export function waitReason(thrown: unknown): string | null {
+  const isFull = thrown instanceof Error && 'code' in thrown && thrown.code === 'BLOB_STORE_FULL';
+  return isFull ? errorText(thrown) : outageReason(thrown);
 }
 
 /** The message of any thrown value. */

@@ -31,6 +31,8 @@ export interface SpaceReclaimerOptions extends Pick<BlobReconcilerOptions, 'cloc
   readonly measure: () => Promise<DiskSpace | null>;
   /** Returns the space of deleted copies to the file system, where deleting does not. */
   readonly compact: () => Promise<void>;
+  /** A copy has lost its last reference. */
+  readonly foundGarbage?: () => void;
 }
 
 export class SpaceReclaimer {
@@ -70,6 +72,7 @@ export class SpaceReclaimer {
       this.#clean = copies.length === 0 ? { index, freeBytes: space.freeBytes } : null;
       const now = clock.now();
       const kept = copies.filter(({ isCondemned }) => !isCondemned).map(({ hash }) => hash);
+      if (kept.some((hash) => !this.#unreferencedSince.has(hash))) this.#options.foundGarbage?.();
       this.#unreferencedSince = new Map(kept.map((hash) => [hash, this.#unreferencedSince.get(hash) ?? now]));
       await this.#delete(copies.filter(({ isCondemned }) => isCondemned));
     }

@@ -57,7 +57,9 @@ export class Queries {
     { accept = MEDIA_TYPES.arrow, signal }: QueryOptions & { readonly accept?: string } = {},
   ): Promise<QueryContent> {
     // If the engine process ended, the same query would end the next one, so it is not retried.
-    const options = { signal, isLong: true, timeoutMs: ANSWER_MS, finals: ['QUERY_LOST', 'TIMED_OUT'] as const };
+    const finals = ['QUERY_LOST', 'TIMED_OUT'] as const;
+    // Only other queries are worth as long a wait as the answer.
+    const options = { signal, isLong: true, timeoutMs: ANSWER_MS, finals, lasting: ['OVERLOADED'] as const };
     return this.#retries.run(options, (node, tryMs) => ask(node, tryMs, { sql, accept, signal }));
   }
 

@@ -147,6 +147,11 @@ export class Node {
     this.#wake();
   }
 
+  /** Makes the log smaller by a snapshot, unless that would have more bytes. */
+  snapshotWithin(bytesMax: number): void {
+    this.#turn(() => this.#replica?.snapshotWithin(bytesMax));
+  }
+
   /** Returns the leases, hands the leadership over, then ends. Takes DRAIN_MS at most. */
   stop(done: () => void): void {
     if (this.#phase !== 'running') return done();
@@ -339,6 +344,8 @@ export class Node {
       contents,
       snapshotEveryEntries: this.#config.snapshotEveryEntries,
       logTailEntries: this.#config.logTailEntries,
+      snapshotEveryBytes: this.#config.snapshotEveryBytes,
+      logTailBytes: this.#config.logTailBytes,
       snapshotChunkBytes: this.#config.snapshotChunkBytes,
       stateHashEveryEntries: this.#config.stateHashEveryEntries,
       send: (to, message) => this.#send(to, message),

@@ -9,13 +9,13 @@
  */
 import { mkdirSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { outputBytesMax } from '../base/disk-space.ts';
+import { outputBytesMax, outputFilesMax } from '../base/disk-space.ts';
 import { errorText } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import type { Epoch, JobId } from '../base/types.ts';
 import { GIB, MIB } from '../base/units.ts';
 import { measureDisk } from '../store/disk-room.ts';
-import { JobOutput, type Printed, type Segment } from './job-output.ts';
+import { JobOutput, type Printed, SEGMENT_BYTES, type Segment } from './job-output.ts';
 import type { AttemptEnd } from './record.ts';
 
 /** Output of one job on one node: an editor can still open it, and some jobs fit into the limit of the node. */
@@ -190,23 +190,51 @@ export class OutputStore {
       if (output.bytes > jobBytesMax) await output.shrink(jobBytesMax).catch((error) => this.#failed(error));
     }
     if (performance.now() - this.#checkedAt < CHECK_MS) return;
-    const { bytes } = this;
-    const bytesMax = await this.#bytesMax(bytes);
-    if (bytesMax === this.#options.nodeBytesMax) this.#checkedAt = performance.now();
-    if (bytes > bytesMax) await this.#shrink(0.9 * bytesMax);
+    const { nodeBytesMax } = this.#options;
+    const { bytesMax, filesMax } = await this.#limits();
+    if (bytesMax === nodeBytesMax) this.#checkedAt = performance.now();
+    if (this.bytes > bytesMax) await this.#shrink(0.9 * bytesMax);
+    if (this.#files > filesMax) await this.#removeOldest(0.9 * filesMax).catch((error) => this.#failed(error));
   }
 
-  /** Less on a disk with little room. */
-  async #bytesMax(bytes: number): Promise<number> {
+  get #files(): number {
+    let sum = 0;
+    for (const { segments } of this.#jobs.values()) sum += segments.length;
+    return sum;
+  }
+
+  /** Lower on a disk with little room or few inodes. */
+  async #limits(): Promise<{ readonly bytesMax: number; readonly filesMax: number }> {
     const { nodeBytesMax, directory } = this.#options;
     const space = await measureDisk(directory);
-    return space === null ? nodeBytesMax : Math.min(nodeBytesMax, outputBytesMax(space, bytes));
+    if (space === null) return { bytesMax: nodeBytesMax, filesMax: Number.POSITIVE_INFINITY };
+    const filesMax = outputFilesMax(space, this.#files);
+    // The files of a long output are at least half full.
+    const bytesMax = Math.min(nodeBytesMax, outputBytesMax(space, this.bytes), (filesMax * SEGMENT_BYTES) / 2);
+    return { bytesMax, filesMax };
+  }
+
+  /** Deletes all output of the jobs that printed longest ago. A count of their lines would need an inode as well. */
+  async #removeOldest(filesLeft: number): Promise<void> {
+    this.#failed('the disk is short of inodes');
+    this.#closeIdle();
+    let excess = this.#files - filesLeft;
+    for (const [id, { segments, open }] of this.#oldestFirst()) {
+      if (excess <= 0) return;
+      if (open !== null) continue;
+      excess -= segments.length;
+      await this.#remove(id);
+    }
+  }
+
+  #oldestFirst(): readonly (readonly [JobId, Stored])[] {
+    return [...this.#jobs].sort(([, one], [, other]) => one.writtenAt - other.writtenAt);
   }
 
   /** Drops output of the jobs that printed longest ago: first that of successful attempts, then all. */
   async #shrink(target: number): Promise<void> {
     let excess = this.bytes - target;
-    const oldest = [...this.#jobs].sort(([, one], [, other]) => one.writtenAt - other.writtenAt);
+    const oldest = this.#oldestFirst();
     for (const onlyDone of [true, false]) {
       for (const [id, { segments }] of oldest) {
         if (excess <= 0) return;
@@ -233,8 +261,9 @@ export class OutputStore {
     const stored = this.#jobs.get(id);
     // It may have begun to print again.
     if (stored === undefined || stored.open !== null) return;
-    await this.open(id).remove();
-    this.#jobs.delete(id);
+    const output = this.open(id);
+    await output.remove();
+    if (output.isIdle && !this.#changed.has(id) && stored.segments.length === 0) this.#jobs.delete(id);
   }
 
   #failed(error: Error | string): void {

@@ -17,10 +17,16 @@ import {
   QUERY_ENGINES_MAX,
   QUERY_ERROR_CHARACTERS_MAX,
 } from '../base/limits.ts';
+import { KIB } from '../base/units.ts';
 import { captureLines } from '../jobhost/protocol/log-lines.ts';
 import { removeRecord, writeRecord } from '../jobhost/protocol/process-records.ts';
 import { residentMb, signalGroup } from '../jobhost/protocol/processes.ts';
+import { refusalOfData } from '../store/disk-room.ts';
 import type { EngineOrder, EngineReport } from './engine-messages.ts';
+
+/** A result up to this size is given on any disk: all open queries together take little of the reserve. */
+const SMALL_RESULT_BYTES = 64 * KIB;
+const NO_SPACE = 'the disk has no room for the result of the query';
 
 /** Limits of one query. */
 export interface EngineLimits {
@@ -50,7 +56,7 @@ export interface EngineRun {
 /**
  * Resolves when the result is complete.
  *
- * @throws PolarisError BAD_QUERY, QUERY_TOO_LARGE, QUERY_LOST, NO_QUERY_ENGINE, and those of the signal and of `prepare`
+ * @throws PolarisError BAD_QUERY, QUERY_TOO_LARGE, QUERY_LOST, NO_QUERY_ENGINE, BLOB_STORE_FULL, and those of the signal and of `prepare`
  */
 export function runEngine(run: EngineRun): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -68,7 +74,8 @@ export function runEngine(run: EngineRun): Promise<void> {
     };
     const limitCheck = setInterval(() => {
       const excess = excessOf(child, run);
-      if (excess !== null) end(new PolarisError('QUERY_TOO_LARGE', excess));
+      const error = excess === null ? refusalOfResult(run.resultPath) : new PolarisError('QUERY_TOO_LARGE', excess);
+      if (error !== null) end(error);
     }, HOST_MEMORY_CHECK_MS);
     const finish = (how: string): void => {
       clearInterval(limitCheck);
@@ -124,9 +131,11 @@ function kill(child: ChildProcess): void {
 function outcomeOf(report: EngineReport, { resultPath, limits }: EngineRun): PolarisError | 'done' {
   switch (report?.type) {
     case 'done':
-      if (sizeOf(resultPath) <= limits.resultBytes) return 'done';
+      if (sizeOf(resultPath) <= limits.resultBytes) return refusalOfResult(resultPath) ?? 'done';
       return new PolarisError('QUERY_TOO_LARGE', resultExcess(limits));
     case 'rejected':
+      // The engine may have filled the disk between two checks.
+      if (String(report.text).includes('(os error 28)')) return new PolarisError('BLOB_STORE_FULL', NO_SPACE);
       return new PolarisError('BAD_QUERY', headOf(String(report.text), 2 * QUERY_ERROR_CHARACTERS_MAX));
     case 'no-engine':
       return new PolarisError('NO_QUERY_ENGINE', report.text);
@@ -141,6 +150,10 @@ function excessOf({ pid }: ChildProcess, { resultPath, limits }: EngineRun): str
     return `the query took more than ${limits.memoryMb} MB of memory; read fewer columns or rows, or group by less`;
   }
   return sizeOf(resultPath) > limits.resultBytes ? resultExcess(limits) : null;
+}
+
+function refusalOfResult(path: string): PolarisError | null {
+  return sizeOf(path) > SMALL_RESULT_BYTES ? refusalOfData(path) : null;
 }
 
 function resultExcess({ resultBytes }: EngineLimits): string {

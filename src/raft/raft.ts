@@ -199,6 +199,15 @@ export class Raft implements RaftCore {
     this.#durableState.compacting();
   }
 
+  /** The first of the last entries in [from, to] that have at most `bytesMax` together; `to + 1` if there is none. */
+  firstWithin(from: LogIndex, to: LogIndex, bytesMax: number): LogIndex {
+    let first = from;
+    for (let bytes = this.#log.bytesBetween(from, to); bytes > bytesMax; first++) {
+      bytes -= this.#log.bytesBetween(first, first);
+    }
+    return first;
+  }
+
   compacted(snapshot: Snapshot, keepFrom: LogIndex): void {
     this.#durableState.compacted();
     this.#log.compact(snapshot, Math.min(keepFrom, this.#leadership?.keepFromMax() ?? keepFrom));

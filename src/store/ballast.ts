@@ -3,15 +3,18 @@
  *
  * LevelDB writes while it opens a database, so a node could never start on a disk that another program has filled. A start deletes
  * the file, opens the log, and writes the file again. It is not synced: the file system sets its blocks aside at the write, and
- * what a power cut loses is written again.
+ * what a power cut loses is written again. On a disk that is short of inodes, the empty files in `reserve-inodes` do the same.
  */
 import { randomBytes } from 'node:crypto';
-import { appendFile, readdir, rm, stat } from 'node:fs/promises';
+import { appendFile, mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ballastBytes, type DiskSpace } from '../base/disk-space.ts';
 import { KIB } from '../base/units.ts';
 
 const NAME = 'reserve';
+const INODES_NAME = 'reserve-inodes';
+/** Each database opens with some five new files, and the node makes some folders. */
+const INODES = 16;
 /** The databases of a data directory. */
 const DATABASES = ['log', 'small-blobs'];
 /** Random, and larger than the blocks that ZFS and Btrfs compress by default. */
@@ -20,10 +23,12 @@ const BLOCK_BYTES = 256 * KIB;
 /** Never rejects: a directory that cannot be used is reported when the log is opened. */
 export async function dropBallast(dataDir: string): Promise<void> {
   await rm(join(dataDir, NAME), { force: true }).catch(() => {});
+  await rm(join(dataDir, INODES_NAME), { force: true, recursive: true }).catch(() => {});
 }
 
 /** @throws errors of the file system; what was written until then stays. */
 export async function growBallast(dataDir: string, space: DiskSpace): Promise<void> {
+  if (space.freeInodes !== undefined) await holdInodes(join(dataDir, INODES_NAME), space.freeInodes);
   const path = join(dataDir, NAME);
   const present = await sizeOf(path);
   const wanted = ballastBytes(space, present, await unsortedBytes(dataDir));
@@ -32,6 +37,14 @@ export async function growBallast(dataDir: string, space: DiskSpace): Promise<vo
   for (let size = present; size < wanted; size += block.length) {
     await appendFile(path, block.subarray(0, wanted - size), { mode: 0o600 });
   }
+}
+
+/** At most half of what is left, as with bytes. */
+async function holdInodes(directory: string, free: number): Promise<void> {
+  const { length: present } = await readdir(directory).catch(() => []);
+  const wanted = Math.min(INODES, Math.floor((free + present) / 2));
+  if (present < wanted) await mkdir(directory, { recursive: true, mode: 0o700 });
+  for (let file = present; file < wanted; file++) await appendFile(join(directory, String(file)), '', { mode: 0o600 });
 }
 
 async function unsortedBytes(dataDir: string): Promise<number> {

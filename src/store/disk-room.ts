@@ -10,19 +10,26 @@
 import { type StatsFs, statfsSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type DiskSpace, type DiskUse, reserveBytes, roomBytes } from '../base/disk-space.ts';
+import { type DiskSpace, type DiskUse, freeText, reserveBytes, roomBytes } from '../base/disk-space.ts';
 import { PolarisError } from '../base/errors.ts';
 import { MIB } from '../base/units.ts';
 
 /** Rows are dropped within a second, and their blobs deleted within two more. Half of the silence that a peer waits for. */
 const ROOM_WAIT_MS = 5_000;
+/** After a wait in vain: the time in which SpaceReclaimer notices that something was dropped. */
+const EXHAUSTED_WAIT_MS = 500;
 const ROOM_POLL_MS = 50;
 
 /** Totals of this process. Their difference may not be visible in the free space yet. */
 let admittedBytes = 0;
 let writtenBytes = 0;
-/** A write has waited in vain, and none was admitted since: the disk has no garbage, so the next ones are refused at once. */
+/** A write has waited in vain, and none was admitted since: the disk has no garbage, so the next ones are refused sooner. */
 let isExhausted = false;
+
+/** New garbage was found, so writes without room wait for it. */
+export function expectRoom(): void {
+  isExhausted = false;
+}
 
 /** Null if the file system does not tell, like some that FUSE mounts. */
 export function measureDisk(path: string): Promise<DiskSpace | null> {
@@ -42,7 +49,11 @@ export function spaceOf(stats: Pick<StatsFs, 'bavail' | 'blocks' | 'bsize' | 'ff
   const { bavail, blocks, bsize, ffree, files } = stats;
   if (blocks === 0) return null;
   const freeBlocks = files === 0 ? bavail : Math.min(bavail, Math.floor((ffree / files) * blocks));
-  return { totalBytes: blocks * bsize, freeBytes: freeBlocks * bsize };
+  return {
+    totalBytes: blocks * bsize,
+    freeBytes: freeBlocks * bsize,
+    ...(freeBlocks < bavail && { freeInodes: ffree }),
+  };
 }
 
 /** Runs a write of so many bytes to the existing file at `path`. @throws PolarisError BLOB_STORE_FULL, and errors of `write` */
@@ -80,11 +91,23 @@ function admits(space: DiskSpace | null, bytes: number, use: DiskUse, waitedMs: 
     if (use === 'data') isExhausted = false;
     return true;
   }
-  if (waitedMs < ROOM_WAIT_MS && !isExhausted) return false;
+  if (waitedMs < (isExhausted ? EXHAUSTED_WAIT_MS : ROOM_WAIT_MS)) return false;
   isExhausted = true;
-  const [free, reserve] = [space.freeBytes, reserveBytes(space)].map((size) => (size / MIB).toFixed(1));
-  throw new PolarisError(
-    'BLOB_STORE_FULL',
-    `the disk has no room for data: ${free} MiB are free, and ${reserve} MiB are reserved for the log`,
-  );
+  throw noRoom(space);
+}
+
+/** For a file that is not written through `withRoom`: the refusal if its disk has no room left, or null. */
+export function refusalOfData(path: string): PolarisError | null {
+  const space = measureDiskSync(path);
+  return space === null || roomBytes(space) > 0 ? null : noRoom(space);
+}
+
+function noRoom(space: DiskSpace): PolarisError {
+  const bytes = reserveBytes(space);
+  const reserve =
+    space.freeInodes === undefined
+      ? `${(bytes / MIB).toFixed(1)} MiB`
+      : `${((100 * bytes) / space.totalBytes).toPrecision(2)} % of all inodes`;
+  const detail = `the disk has no room for data: ${freeText(space)}, and ${reserve} are reserved for the log`;
+  return new PolarisError('BLOB_STORE_FULL', detail);
 }

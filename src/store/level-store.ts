@@ -34,11 +34,16 @@ type Database = Level<string, Uint8Array>;
  */
 const PAUSE_FROM_BYTES = 4 * MIB;
 
+export interface CompactingStore extends Store {
+  /** Returns the space of deleted entries and former snapshots to the file system, by writing the rest again. */
+  compact(): Promise<void>;
+}
+
 /** @throws PolarisError LOG_DAMAGED, DATA_DIR_BUSY or DISK_FAILED. */
 export async function openLevelStore(
   directory: string,
   options: { readonly prng: Prng },
-): Promise<{ readonly store: Store; readonly contents: StoreContents }> {
+): Promise<{ readonly store: CompactingStore; readonly contents: StoreContents }> {
   const dir = resolve(directory);
   const logDir = join(dir, 'log');
   const known = existsSync(logDir);
@@ -143,7 +148,7 @@ function recordDamage(dir: string, thrown: unknown): unknown {
   return thrown;
 }
 
-class LevelStore implements Store {
+class LevelStore implements CompactingStore {
   readonly #database: Database;
   readonly #mark: SyncMarkFile;
   #bounds: LogBounds;
@@ -167,6 +172,13 @@ class LevelStore implements Store {
       // Outside the promise, so that an exception of the caller is not taken for a failed write.
       process.nextTick(done, this.#failed);
     });
+  }
+
+  async compact(): Promise<void> {
+    await this.#inFlight;
+    if (this.#closed || this.#failed !== null) return;
+    type Compacting = { compactRange(start: string, end: string): Promise<void> };
+    await (this.#database as unknown as Compacting).compactRange('\0', '\uffff');
   }
 
   async close(): Promise<void> {

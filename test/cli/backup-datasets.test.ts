@@ -7,7 +7,7 @@ import { PolarisError } from '../../src/base/errors.ts';
 import { BLOB_PIECE_BYTES } from '../../src/base/limits.ts';
 import { openFileBlobs } from '../../src/blobs/files/file-blobs.ts';
 import { StampedBlobStore } from '../../src/blobs/store/stamped-blob-store.ts';
-import { BLOBS_AT_ONCE } from '../../src/cli/cluster/blob-groups.ts';
+import { BLOBS_AT_ONCE, groupsOf } from '../../src/cli/cluster/blob-groups.ts';
 import { decodeBackup, encodeBackup } from '../../src/daemon/backup.ts';
 import { encodeImage, foundingRoster } from '../../src/daemon/membership/roster.ts';
 import { BUCKET, keysIn, startS3 } from '../blobs/store/bucket.ts';
@@ -145,6 +145,26 @@ describe('with --datasets', () => {
     expect((await backup('--datasets')).exit).toBe(0);
     await restore();
     await expectBlobs(join(dir, 'data', 'blobs'), [SHORT, EMPTY, content(4, 300)]);
+  });
+
+  test('data that is always replaced before it is copied fails the backup', async () => {
+    const read = client.backupBlob.bind(client);
+    let [seed, busy] = [100, LONG];
+    client.backupBlob = async (hash, start) => {
+      if (hash === hashOf(busy) && client.blobs.delete(hash)) {
+        busy = content(++seed, 300);
+        put('long', busy);
+      }
+      return read(hash, start);
+    };
+    const ran = await backup('--datasets');
+    expect([ran.exit, existsSync(file)]).toEqual([1, false]);
+    expect(ran.stderr).toMatch('faster than it was copied');
+  });
+
+  test('blobs that are copied together have few bytes, so that a slow link carries them in time', () => {
+    const groups = groupsOf(Array<number>(9).fill(BLOB_PIECE_BYTES), (bytes) => bytes);
+    expect([...groups].map(({ length }) => length)).toEqual([4, 4, 1]);
   });
 
   test('a blob that no node has is reported, and all others are in the backup', async () => {

@@ -30,8 +30,16 @@ export class Bench {
   #isWoken = false;
   isAutomatic = true;
 
-  constructor(voters: readonly string[] = ['n1'], options: { disk?: MemoryDisk; snapshotEveryEntries?: number } = {}) {
-    const { disk = new MemoryDisk(), snapshotEveryEntries } = options;
+  constructor(
+    voters: readonly string[] = ['n1'],
+    options: {
+      disk?: MemoryDisk;
+      snapshotEveryEntries?: number;
+      snapshotEveryBytes?: number;
+      logTailBytes?: number;
+    } = {},
+  ) {
+    const { disk = new MemoryDisk(), snapshotEveryEntries, ...bytes } = options;
     const writes: (() => void)[] = [];
     this.writes = writes;
     this.fakes = createFakes({ time: new ManualTime(), disk, schedule: (run) => void writes.push(run) });
@@ -40,6 +48,7 @@ export class Bench {
       id: 'n1',
       contents: formed(this.fakes.contents, voters),
       ...(snapshotEveryEntries === undefined ? {} : { snapshotEveryEntries, logTailEntries: 5 }),
+      ...bytes,
       send: (_to, message) => {
         if (isRaft(message)) this.sent.push(message);
       },

@@ -226,3 +226,33 @@ describe('snapshots', () => {
     expect(bench.replica.status().snapshotIndex).toBeGreaterThan(snapshotIndex + 20);
   });
 });
+
+describe('the log of a small disk', () => {
+  function filled(bytes: { snapshotEveryBytes?: number; logTailBytes: number }): Bench {
+    const bench = new Bench(['n1'], bytes).elect();
+    for (let job = 1; job <= 100; job++) {
+      bench.submit(job);
+      bench.settle();
+    }
+    return bench;
+  }
+
+  test('is limited by bytes, before and after its snapshot', () => {
+    const status = filled({ snapshotEveryBytes: 1_000, logTailBytes: 500 }).replica.raft.basicStatus();
+    expect(status.snapshotIndex).toBeGreaterThan(20);
+    expect(status.firstIndex).toBeLessThanOrEqual(status.snapshotIndex);
+    expect(status.firstIndex).toBeGreaterThan(status.snapshotIndex - 20);
+  });
+
+  test('is replaced by a snapshot on request, unless that is too large', () => {
+    const bench = filled({ logTailBytes: 0 });
+    const entriesAfter = (bytesMax: number): number => {
+      bench.replica.snapshotWithin(bytesMax);
+      bench.settle();
+      const { firstIndex, lastIndex } = bench.replica.raft.basicStatus();
+      return lastIndex + 1 - firstIndex;
+    };
+    expect(entriesAfter(100)).toBeGreaterThanOrEqual(100);
+    expect(entriesAfter(1_000_000)).toBe(0);
+  });
+});

@@ -24,6 +24,7 @@ class TriggerBench {
   readonly checks: { type: string; metadata: string; done: (complaint: string | null) => void }[] = [];
   readonly proposed: { readonly command: Command; readonly done: Done<Outcome> }[] = [];
   now = START;
+  refusal: string | null = null;
   duty = this.lead();
 
   lead(): ScheduleTrigger {
@@ -31,6 +32,7 @@ class TriggerBench {
       table: this.pen.table,
       types: this.types,
       checkScheduled: (type, spec, done) => void this.checks.push({ type: type.hash, metadata: spec.metadata, done }),
+      refusalOfJobs: () => this.refusal,
       log: SILENT,
       stamp: () => this.now,
       propose: (command, done) => void this.proposed.push({ command, done }),
@@ -78,6 +80,16 @@ test('a job is submitted at its time, with an id derived from key and time, and 
   expect(bench.commit()).toMatchObject({ key: 'nightly', due, next: due + 5 * MINUTE, missed: 0, id });
   expect(bench.pen.job(id).spec.name).toBe('mail');
   expect(bench.schedule()).toMatchObject({ nextAt: due + 5 * MINUTE, lastJob: id, skipped: 0 });
+});
+
+test('a schedule submits no job while the disk has no room for it', () => {
+  const bench = new TriggerBench();
+  bench.put('*/5 * * * *');
+  bench.pen.apply({ kind: 'set-protocol', protocol: PROTOCOL });
+  bench.refusal = 'no room';
+  bench.pass(5 * MINUTE);
+  expect(bench.proposed).toMatchObject([{ command: { kind: 'retime-schedule', nextAt: START + 10 * MINUTE } }]);
+  expect(bench.duty.errorOf('nightly')?.text).toBe('no room');
 });
 
 test('a schedule submits no job once its job type needs approvals, and continues with the next time', () => {

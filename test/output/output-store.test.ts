@@ -89,6 +89,17 @@ describe.skipIf(CANNOT_MOUNT)('on a small disk', () => {
     expect(kept.length + dropped).toBe(4_000);
   });
 
+  test('many jobs that print leave most inodes free, and the last ones keep their output', async () => {
+    const directory = smallDisk(16 * MIB, 40);
+    const store = new OutputStore({ directory, log: SILENT });
+    for (let epoch = 1; epoch <= 60; epoch++) {
+      print(store, `job${epoch}`, epoch, 'hi');
+      await store.stop();
+    }
+    expect(readdirSync(directory).length).toBeLessThanOrEqual(10);
+    expect(await read(store, 'job60')).toEqual({ kept: ['hi'], dropped: 0 });
+  });
+
   test('lines that a full disk refuses are counted, and later ones are stored again', async () => {
     const directory = smallDisk(1 * MIB);
     const store = new OutputStore({ directory, log: SILENT });

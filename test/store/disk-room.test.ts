@@ -1,8 +1,9 @@
-import { existsSync, rmSync, statSync } from 'node:fs';
+import { existsSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { appendFile, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Schema } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
+import { waitReason } from '../../src/base/errors.ts';
 import { SILENT } from '../../src/base/logger.ts';
 import { KIB, MIB } from '../../src/base/units.ts';
 import { openFileBlobs } from '../../src/blobs/files/file-blobs.ts';
@@ -10,7 +11,7 @@ import { eachOf } from '../../src/blobs/small/head.ts';
 import { openDataDir } from '../../src/cli/node/data-dir.ts';
 import { CopiedSource, spool, writeAll } from '../../src/data/spool.ts';
 import { SpoolFile } from '../../src/jobhost/thread/spool-file.ts';
-import { spaceOf, withRoom } from '../../src/store/disk-room.ts';
+import { refusalOfData, spaceOf, withRoom } from '../../src/store/disk-room.ts';
 import { CANNOT_MOUNT, fillDisk, freeBytes, smallDisk } from '../support/small-disk.ts';
 
 const FULL = { code: 'BLOB_STORE_FULL', detail: expect.stringContaining('4.0 MiB are reserved for the log') };
@@ -49,10 +50,22 @@ describe.skipIf(CANNOT_MOUNT)('on a small disk', () => {
     await copy[Symbol.asyncDispose]();
     expect(() => new SpoolFile(join(disk, 'segment'), new Schema([]))).toThrow(expect.objectContaining(FULL));
     expect(freeBytes(disk)).toBe(4 * MIB);
+    expect(waitReason(refusalOfData(disk))).toContain('no room for data');
 
     const input = await open(join(disk, 'input'), 'wx');
     await writeAll(input, join(disk, 'input'), piece, 'input').finally(() => input.close());
     expect(freeBytes(disk)).toBe(3 * MIB);
+  });
+
+  test('a data directory opens after another program has taken all inodes, which the refusal of data names', async () => {
+    const disk = smallDisk(64 * MIB, 80);
+    for (let life = 0, file = 0; life < 2; life++) {
+      const { store, disk: watch } = await openDataDir(join(disk, 'data'), SILENT);
+      await watch.stop();
+      await store.close();
+      while (statfsSync(disk).ffree > 0) writeFileSync(join(disk, `other${file++}`), '');
+    }
+    expect(refusalOfData(disk)?.detail).toContain('0 inodes are free');
   });
 
   test('a data directory opens each time that another program has taken all space, and loses its temporary files', async () => {
@@ -62,7 +75,12 @@ describe.skipIf(CANNOT_MOUNT)('on a small disk', () => {
     for (let life = 0; life < 8; life++) {
       const { store, contents, disk: watch, compaction } = await openDataDir(dataDir, SILENT);
       instances.add(contents.instanceId);
-      expect(compaction).toEqual({ snapshotEveryEntries: 1_024, logTailEntries: 205 });
+      expect(compaction).toEqual({
+        snapshotEveryEntries: 1_024,
+        logTailEntries: 205,
+        snapshotEveryBytes: 512 * KIB,
+        logTailBytes: 256 * KIB,
+      });
       expect(statSync(join(dataDir, 'reserve')).size).toBeGreaterThan(0);
       const leftovers = ['spool', 'tasks'].map((folder) => join(dataDir, folder, 'left'));
       expect(leftovers.filter(existsSync)).toEqual([]);

@@ -11,9 +11,9 @@ import { testDirectory } from './test-directory.ts';
 export const CANNOT_MOUNT = mountRefusal() !== null;
 
 /** Its path. It is unmounted when the test has finished. */
-export function smallDisk(bytes: number): string {
+export function smallDisk(bytes: number, inodes?: number): string {
   const path = join(testDirectory(), 'disk');
-  mountSmall(path, bytes / KIB);
+  mountSmall(path, bytes / KIB, inodes);
   onTestFinished(() => unmount(path));
   return path;
 }

@@ -2,8 +2,8 @@
  * ArchiveSource: reads a running cluster as one backup with all blobs.
  *
  * Copying may take hours, and meanwhile datasets are replaced and their old blobs deleted. So the state is read again if a
- * blob was gone, and only the blobs that are new in it are copied. This takes less time than nodes wait before they delete
- * unreferenced blobs, so the last state is complete.
+ * blob was gone, and only the blobs that are new in it are copied. That usually takes less time than nodes wait before they
+ * delete unreferenced blobs. If it never does, the backup fails.
  *
  * Invariants: one piece of each blob of a group is in memory · the written state refers to no blob that was deleted during the backup.
  */
@@ -15,7 +15,7 @@ import type { CliClient } from '../terminal/io.ts';
 import { type ArchivedBlob, archiveEnd, archiveHead } from './blob-archive.ts';
 import { allEnded, groupsOf } from './blob-groups.ts';
 
-/** States that are read at most. Usually the second is complete; a blob that is gone from all of them is lost. */
+/** States that are read at most. Usually the second is complete; a blob that is gone from two in a row is lost. */
 export const ARCHIVE_STATES_MAX = 5;
 /** Attempts in a row that bring no byte of a blob. The client repeats each for some seconds. */
 export const BLOB_TRIES_MAX = 5;
@@ -46,7 +46,7 @@ export class ArchiveSource {
     return this.#offset;
   }
 
-  /** The file. `backup`, `referenced` and `missing` are final when it ends. */
+  /** The file. `backup`, `referenced` and `missing` are final when it ends. @throws PolarisError BAD_BACKUP */
   async *read(onProgress: (copiedBytes: number) => void): AsyncGenerator<Uint8Array> {
     yield this.#counted(archiveHead());
     for (let states = 1; ; states++) {
@@ -61,7 +61,8 @@ export class ArchiveSource {
       }
       const isComplete = [...gone].every((hash) => this.missing.has(hash));
       this.missing = gone;
-      if (isComplete || states === ARCHIVE_STATES_MAX) break;
+      if (isComplete) break;
+      if (states === ARCHIVE_STATES_MAX) throw overtaken();
       this.#state = await this.#client.backup();
       this.backup = decodeBackup(this.#state);
       this.referenced = referencedBlobs(tableOf(this.backup));
@@ -129,4 +130,9 @@ export class ArchiveSource {
       }
     }
   }
+}
+
+function overtaken(): PolarisError {
+  const cause = `data was replaced and deleted faster than it was copied, ${ARCHIVE_STATES_MAX} times in a row`;
+  return new PolarisError('BAD_BACKUP', `${cause}; write to a faster place, or pause the producers`);
 }

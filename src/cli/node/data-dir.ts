@@ -3,7 +3,7 @@
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { type DiskSpace, logEntriesMax } from '../../base/disk-space.ts';
+import { type DiskSpace, logBytesMax, logEntriesMax } from '../../base/disk-space.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { NodeConfig } from '../../daemon/interfaces/env.ts';
 import { LOG_TAIL_ENTRIES, SNAPSHOT_EVERY_ENTRIES } from '../../daemon/replica/replica.ts';
@@ -17,30 +17,35 @@ import { openLevelStore } from '../../store/level-store.ts';
 export interface DataDir extends Awaited<ReturnType<typeof openLevelStore>> {
   readonly disk: DiskWatch;
   /** Settings that keep the log within the reserve of a small disk. */
-  readonly compaction: Pick<NodeConfig, 'logTailEntries' | 'snapshotEveryEntries'>;
+  readonly compaction: Pick<
+    NodeConfig,
+    'logTailBytes' | 'logTailEntries' | 'snapshotEveryBytes' | 'snapshotEveryEntries'
+  >;
 }
 
 /**
  * Locks the data directory and opens its log. The temporary files of the last process are removed before anything else is written.
  *
+ * @param blobDir of `--blobs dir:PATH`, whose disk is watched too
  * @throws PolarisError LOG_DAMAGED, DATA_DIR_BUSY or DISK_FAILED.
  */
-export async function openDataDir(dataDir: string, log: Logger): Promise<DataDir> {
+export async function openDataDir(dataDir: string, log: Logger, blobDir: string | null = null): Promise<DataDir> {
   await dropBallast(dataDir);
   const opened = await openLevelStore(dataDir, { prng: systemPrng });
   await endLeftoverHosts(dataDir);
   emptyUploadSpool(dataDir);
   emptySpool(dataDir);
-  const disk = new DiskWatch(dataDir, log);
+  const disk = new DiskWatch(dataDir, log, blobDir);
   await disk.start();
   return { ...opened, disk, compaction: compactionOn(disk.space) };
 }
 
 function compactionOn(space: DiskSpace | null): DataDir['compaction'] {
-  const entries = space === null ? SNAPSHOT_EVERY_ENTRIES : logEntriesMax(space);
-  if (entries >= SNAPSHOT_EVERY_ENTRIES) return {};
+  if (space === null) return {};
+  const entries = logEntriesMax(space);
+  if (entries >= SNAPSHOT_EVERY_ENTRIES) return logBytesMax(space);
   const logTailEntries = Math.ceil((LOG_TAIL_ENTRIES * entries) / SNAPSHOT_EVERY_ENTRIES);
-  return { snapshotEveryEntries: entries, logTailEntries };
+  return { ...logBytesMax(space), snapshotEveryEntries: entries, logTailEntries };
 }
 
 /** Creates the folder for uploads and queries, without the files of the previous process. */

@@ -27,7 +27,7 @@ import { systemClock, systemPrng } from '../../daemon/system-env.ts';
 import type { DataPlane } from '../../http/request/route.ts';
 import { recordsDirOf } from '../../jobhost/protocol/process-records.ts';
 import { QueryService } from '../../query/query-service.ts';
-import { measureDisk } from '../../store/disk-room.ts';
+import { expectRoom, measureDisk } from '../../store/disk-room.ts';
 import type { DiskWatch } from '../../store/disk-watch.ts';
 import type { PeerTls } from '../../tls/peer-tls.ts';
 import type { NodeProcessConfig } from '../terminal/config.ts';
@@ -90,7 +90,12 @@ export function createNodeData({ config, log, api, tls, store: unchecked, disk }
   const reclaimer =
     isWorker || place === 's3'
       ? null
-      : new SpaceReclaimer({ ...collecting, measure: () => measureDisk(blobDir), compact: async () => own?.compact() });
+      : new SpaceReclaimer({
+          ...collecting,
+          measure: () => measureDisk(blobDir),
+          compact: async () => own?.compact(),
+          foundGarbage: expectRoom,
+        });
   const spoolDir = emptyUploadSpool(dataDir);
   const recordsDir = recordsDirOf(config.dataDir);
   const merger = isWorker ? null : new ChunkMerger({ api, blobStore, log });

@@ -51,7 +51,7 @@ export async function runNode(config: NodeProcessConfig, firstTokenHash: string 
   const { id, role, slots, labels, dataDir, join, promote, sessionTtlMs } = config;
   const output = openLog({ level: config.logLevel, node: id });
   const { log } = output;
-  const { store, contents, disk, compaction } = await openDataDir(dataDir, log);
+  const { store, contents, disk, compaction } = await openDataDir(dataDir, log, blobDirOf(config));
   const { types, broken } = await openTypes(config, log);
   const blobs = await openBlobStore(config, log);
   const tls = await openTls(config, log);
@@ -75,6 +75,7 @@ export async function runNode(config: NodeProcessConfig, firstTokenHash: string 
     executor,
     hooks: createHookClient(),
     checkScheduled,
+    refusalOfJobs: () => disk.refusal?.detail ?? null,
     log,
     ...(config.traceFile === null ? {} : { trace: traceTo(config.traceFile, log) }),
     fatal: (error) => exitFatal(error, output),
@@ -99,10 +100,10 @@ export async function runNode(config: NodeProcessConfig, firstTokenHash: string 
   });
   network.attach(app.server);
   await app.ready();
-
   port.serve(app.server);
   node.start();
   data.start();
+  disk.shrinkWith({ snapshot: (bytesMax) => node.snapshotWithin(bytesMax), compact: () => store.compact() });
   void retryTypes({ broken, loaded: (type) => executor.addType(type), log });
   stopOnSignal(output, async () => {
     await data.stop();
@@ -115,6 +116,11 @@ export async function runNode(config: NodeProcessConfig, firstTokenHash: string 
   // Only now: a supervisor that reads this line may send a signal at once.
   announce(config, address, [...types.keys()], log);
   exitOnFaults(output);
+}
+
+/** The shared directory, if this node stores blobs there. */
+function blobDirOf({ blobs, role }: NodeProcessConfig): string | null {
+  return blobs.kind === 'directory' && role !== 'worker' ? blobs.path : null;
 }
 
 async function openTypes({ jobsDir, dataDir }: NodeProcessConfig, log: Logger): ReturnType<typeof loadTypes> {

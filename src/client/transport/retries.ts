@@ -33,6 +33,8 @@ export interface TryOptions {
   readonly triesMin?: number | undefined;
   /** Retryable codes that the caller handles itself. */
   readonly finals?: readonly ErrorCode[] | undefined;
+  /** Only these codes are retried for all of `timeoutMs`; others for the time of a usual call. Absent: all are. */
+  readonly lasting?: readonly ErrorCode[] | undefined;
   readonly unsure?: Unsure | undefined;
   /** The call changes nothing: if only its last attempt ran out of time, the answer before that says more. */
   readonly isRead?: boolean;
@@ -56,10 +58,11 @@ export class Retries {
   /** @param tryOnce sends the request to `node` with a time limit of `tryMs`. @throws PolarisError of the last attempt */
   async run<T>(options: TryOptions, tryOnce: (node: Endpoint, tryMs: number) => Promise<Tried<T>>): Promise<T> {
     const { nodes } = this;
-    const { signal, triesMin = 0, finals = [], unsure } = options;
+    const { signal, triesMin = 0, finals = [], lasting, unsure } = options;
     const deadline = now() + (options.timeoutMs ?? this.#timeoutMs);
     const unreachableAt =
       options.retriesUnreachable === true ? deadline : Math.min(deadline, now() + CLIENT_UNREACHABLE_MS);
+    let refusedUntil = Number.POSITIVE_INFINITY;
     let reached = false;
     let answer: PolarisError | null = null;
     let pauseMs = CLIENT_RETRY_MS_MIN;
@@ -74,7 +77,9 @@ export class Retries {
       const roundDone = tries % nodes.length === 0;
       const waitMs = roundDone ? pauseMs * (0.5 + Math.random() / 2) : 0;
       if (error.code !== 'UNREACHABLE') reached = true;
-      const isLate = tries >= triesMin && now() + waitMs >= (reached ? deadline : unreachableAt);
+      const isLasting = lasting?.includes(error.code) ?? true;
+      refusedUntil = isLasting ? deadline : Math.min(refusedUntil, deadline, now() + this.#timeoutMs);
+      const isLate = tries >= triesMin && now() + waitMs >= (reached ? refusedUntil : unreachableAt);
       if (final || !error.row.retry || finals.includes(error.code) || isLate) {
         if (error.code !== 'TIMED_OUT' || answer === null) throw error;
         // A write may still take effect, but why the attempts before it were refused helps more than that it took too long.

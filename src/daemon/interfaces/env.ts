@@ -273,6 +273,8 @@ export interface Env {
    * Absent: nothing is checked.
    */
   readonly checkScheduled?: (type: JobTypeInfo, spec: ScheduledSpec, done: (complaint: string | null) => void) => void;
+  /** Why the disk has no room for more jobs, or null. Absent: it always has. */
+  readonly refusalOfJobs?: () => string | null;
   /** An error that the node cannot survive: prints it and exits; the simulator stops the node. */
   readonly fatal: (error: Error) => void;
 }
@@ -297,6 +299,9 @@ export interface NodeConfig {
   readonly logTailEntries?: number;
   readonly snapshotChunkBytes?: number;
   readonly stateHashEveryEntries?: number;
+  /** What the disk allows for the entries after a snapshot, and for those kept before it. Absent: as in replica.ts. */
+  readonly snapshotEveryBytes?: number;
+  readonly logTailBytes?: number;
   /** Smaller in tests, so that partitions move in several pieces. The default is in partitions/warm-up.ts. */
   readonly warmUpPieceRows?: number;
   /** Lower than PROTOCOL in tests of upgrades, where the node behaves like an older build. */

@@ -148,6 +148,7 @@ export class Leader {
         return executor.types;
       },
       checkScheduled: env.checkScheduled,
+      refusalOfJobs: env.refusalOfJobs,
     });
     const proposed = (stream: string) => this.#streamChanged(stream);
     this.appends = new AppendBatcher({ stamp, propose, wake, proposed });

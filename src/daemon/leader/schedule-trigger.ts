@@ -9,7 +9,8 @@
  * one. So a daily job does not run twice, and a job that runs every minute does not pause for hours.
  *
  * A submit can be refused although the schedule was accepted: since then, the job type requires approvals or other metadata, or a
- * quota is used up. Its due times then pass without a job. The last refusal is kept in memory, so a new leader does not know it.
+ * quota or the disk is used up. Its due times then pass without a job. The last refusal is kept in memory, so a new leader does not
+ * know it.
  */
 import { type CronTimes, parseCron } from '../../base/cron.ts';
 import { derivedId } from '../../base/derived-id.ts';
@@ -37,6 +38,7 @@ export interface ScheduleTriggerOptions {
   /** Job types of this node. */
   readonly types: readonly JobTypeInfo[];
   readonly checkScheduled: Env['checkScheduled'];
+  readonly refusalOfJobs?: Env['refusalOfJobs'];
   readonly log: Logger;
   readonly stamp: () => number;
   readonly propose: (command: Command, done: Done<Outcome>) => void;
@@ -118,6 +120,8 @@ export class ScheduleTrigger {
     this.#proposed.add(key);
     const fired = { schedule, due, ...timesAfter(times, due, at) };
     if (mustBeApproved(spec.name, types, table)) return this.#pass(fired, approvalComplaint(spec.name));
+    const full = this.#options.refusalOfJobs?.() ?? null;
+    if (full !== null && table.protocol >= 2) return this.#pass(fired, full);
     const type = types.find(({ name }) => name === spec.name);
     // Members that know only protocol version 1 cannot let a due time pass.
     if (type === undefined || checkScheduled === undefined || table.protocol < 2) return this.#submit(fired);

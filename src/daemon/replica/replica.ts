@@ -82,6 +82,9 @@ export interface ReplicaOptions {
   readonly contents: StoreContents;
   readonly snapshotEveryEntries?: number | undefined;
   readonly logTailEntries?: number | undefined;
+  readonly snapshotEveryBytes?: number | undefined;
+  /** Absent: the entries before a snapshot are limited only by their number. */
+  readonly logTailBytes?: number | undefined;
   readonly snapshotChunkBytes?: number | undefined;
   readonly stateHashEveryEntries?: number | undefined;
   readonly send: (to: NodeId, message: ReplicaMessage) => void;
@@ -392,6 +395,15 @@ export class Replica {
     return this.raft.hasReady();
   }
 
+  /** Takes a snapshot now, to make the log smaller, unless it would have more bytes. */
+  snapshotWithin(bytesMax: number): void {
+    if (this.#ownSnapshot !== null || this.table.appliedIndex <= this.raft.basicStatus().snapshotIndex) return;
+    const { image } = this.image();
+    if (image.length > bytesMax) return;
+    this.#takeSnapshot(image);
+    this.#options.wake();
+  }
+
   /** Fails all waiting proposals and reads, because the node stops. */
   close(): void {
     this.#failProposals(new PolarisError('STOPPING'));
@@ -446,7 +458,9 @@ export class Replica {
     // The leader's snapshot, which arrived in the meantime, is newer.
     if (snapshot.meta.index <= snapshotIndex) return this.#startWrite();
     const tail = this.#options.logTailEntries ?? LOG_TAIL_ENTRIES;
-    const keepFrom = Math.max(firstIndex, snapshot.meta.index + 1 - tail);
+    const tailStart = Math.max(firstIndex, snapshot.meta.index + 1 - tail);
+    const tailBytes = this.#options.logTailBytes ?? Number.POSITIVE_INFINITY;
+    const keepFrom = this.raft.firstWithin(tailStart, snapshot.meta.index, tailBytes);
     this.raft.compacting();
     this.#write({ snapshot, resetLog: false, keepFrom }, () => this.raft.compacted(snapshot, keepFrom));
   }
@@ -532,16 +546,26 @@ export class Replica {
    */
   #considerSnapshot(made: Uint8Array | null = null): void {
     if (this.#ownSnapshot !== null) return;
-    const { snapshotIndex, configuration } = this.raft.basicStatus();
+    const { snapshotIndex } = this.raft.basicStatus();
     const entries = this.table.appliedIndex - snapshotIndex;
     const every = this.#options.snapshotEveryEntries ?? this.#entriesPerSnapshot;
     // An image that was made for a hash is used a little earlier, so that the next ones serve for both.
     const due = entries >= (made === null ? every : every / 2);
-    if (entries === 0 || (!due && this.#appliedBytes < SNAPSHOT_EVERY_BYTES)) return;
+    if (entries === 0 || (!due && this.#appliedBytes < this.#bytesPerSnapshot)) return;
+    this.#takeSnapshot(made ?? this.image().image);
+  }
+
+  #takeSnapshot(data: Uint8Array): void {
+    const { configuration } = this.raft.basicStatus();
     this.#appliedBytes = 0;
-    const data = made ?? this.image().image;
     this.#snapshotBytes = data.length;
     this.#ownSnapshot = { meta: { index: this.table.appliedIndex, term: this.#appliedTerm, configuration }, data };
+  }
+
+  /** Fewer on a small disk, but not fewer than the snapshot has itself. */
+  get #bytesPerSnapshot(): number {
+    const { snapshotEveryBytes = SNAPSHOT_EVERY_BYTES } = this.#options;
+    return Math.min(SNAPSHOT_EVERY_BYTES, Math.max(snapshotEveryBytes, this.#snapshotBytes));
   }
 
   /** More for a large state, so that its snapshots do not take more time and disk than the entries. */

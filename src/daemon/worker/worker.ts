@@ -66,7 +66,7 @@ export class Worker {
   readonly #leases: LeaseHolder;
   readonly #placed = new PlacedLeases();
   /** As of the last join. */
-  #types: WorkerTypes = { broken: [], overseen: [] };
+  #overseen: WorkerTypes['overseen'] = [];
   #offerCount = 0;
   /** Null unless the session is being replaced by one with more job types. */
   #renewal: { readonly sequence: number; isConfirmed: boolean } | null = null;
@@ -336,7 +336,7 @@ export class Worker {
       sequence,
       epochs: live,
       draining: isDraining || this.#renewal !== null,
-      types: this.#types,
+      types: { broken: this.#options.env.executor.brokenTypes.slice(0, BROKEN_TYPES_MAX), overseen: this.#overseen },
     });
     this.#partitions.announce(this.#incarnation);
   }
@@ -366,9 +366,8 @@ export class Worker {
     if (this.#nonce === null) {
       this.#nonce = env.prng.integer(1, 2 ** 31);
       this.#joinSentAt = now;
-      const { types, brokenTypes } = env.executor;
-      const overseen = types.filter((type) => type.overseen).map(({ name }) => name);
-      this.#types = { broken: brokenTypes.slice(0, BROKEN_TYPES_MAX), overseen };
+      const { types } = env.executor;
+      this.#overseen = types.filter((type) => type.overseen).map(({ name }) => name);
       this.#offerCount = types.length;
     } else this.#doubt();
     const offers = env.executor.types.map(offerOf);

@@ -6,7 +6,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import type { DiskJson } from '../../api/cluster.ts';
-import { type DiskSpace, reserveBytes, roomBytes } from '../../base/disk-space.ts';
+import { reserveBytes, roomBytes } from '../../base/disk-space.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import type { Address, NodeId } from '../../base/types.ts';
 import { readTable } from '../request/node-calls.ts';
@@ -22,7 +22,15 @@ const NODES_MAX = 256;
 /** Open pages ask for the overview each second. */
 const FRESH_MS = 10_000;
 
-const spaceSchema = z.object({ totalBytes: z.number().min(0), freeBytes: z.number().min(0) });
+const spaceSchema = z.object({
+  totalBytes: z.number().min(0),
+  freeBytes: z.number().min(0),
+  freeInodes: z.number().min(0).optional(),
+});
+const reportSchema = spaceSchema.extend({ refusesJobs: z.boolean().optional(), blobs: spaceSchema.optional() });
+
+/** What a node says of its own disks. */
+type DiskReport = z.infer<typeof reportSchema>;
 
 export function diskRoutes(context: HttpContext): readonly HttpRoute[] {
   return [
@@ -37,7 +45,7 @@ export function diskRoutes(context: HttpContext): readonly HttpRoute[] {
 
   async function own(request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
     checkPeer(context, request);
-    return reply.send(context.data?.disk?.space ?? {});
+    return reply.send(ownReport(context) ?? {});
   }
 }
 
@@ -56,9 +64,9 @@ async function collectDisks(context: HttpContext): Promise<readonly DiskJson[]> 
   if (data?.disk === undefined) return [];
   const others = (await otherNodes(context)).map(async ([id, address]) => {
     const answer = await askPeer(context, address, OWN_DISK, { timeoutMs: ANSWER_MS_MAX }).catch(() => null);
-    return diskOf(id, spaceSchema.safeParse(answer).data ?? null);
+    return diskOf(id, reportSchema.safeParse(answer).data ?? null);
   });
-  const disks = [diskOf(api.id, data.disk.space), ...(await Promise.all(others))].flat();
+  const disks = [diskOf(api.id, ownReport(context)), ...(await Promise.all(others))].flat();
   return disks.sort((one, other) => (one.node < other.node ? -1 : 1));
 }
 
@@ -71,6 +79,12 @@ async function otherNodes({ api }: HttpContext): Promise<readonly (readonly [Nod
   return [...places].filter(([id]) => id !== api.id && !isRunner(id)).slice(0, NODES_MAX);
 }
 
-function diskOf(node: NodeId, space: DiskSpace | null): readonly DiskJson[] {
+function ownReport({ data }: HttpContext): DiskReport | null {
+  if (data?.disk?.space == null) return null;
+  const { space, refusal, blobSpace } = data.disk;
+  return { ...space, ...(refusal !== null && { refusesJobs: true }), ...(blobSpace !== null && { blobs: blobSpace }) };
+}
+
+function diskOf(node: NodeId, space: DiskReport | null): readonly DiskJson[] {
   return space === null ? [] : [{ node, ...space, reserveBytes: reserveBytes(space), roomBytes: roomBytes(space) }];
 }

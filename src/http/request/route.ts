@@ -46,7 +46,7 @@ export interface DataPlane {
   /** For uploads that must be read to their end before they can be converted; emptied at each start. */
   readonly spoolDir: string;
   /** The file system of the data directory. */
-  readonly disk?: Pick<DiskWatch, 'refusalOfJobs' | 'space'> | undefined;
+  readonly disk?: Pick<DiskWatch, 'blobSpace' | 'refusal' | 'refusalOfJobs' | 'space'> | undefined;
   /** For datasets that clients upload. */
   readonly tableLimits?: TableLimits | undefined;
   /** Data of other nodes or of S3. */

@@ -14,7 +14,7 @@
 
 import { Worker } from 'node:worker_threads';
 import { assert, must, unreachable } from '../../base/assert.ts';
-import { errorText, outageReason } from '../../base/errors.ts';
+import { errorText, waitReason } from '../../base/errors.ts';
 import { JOB_LOG_LINES_PER_SECOND, TERMINATE_GRACE_MS } from '../../base/limits.ts';
 import type { ServiceReport } from '../../base/services.ts';
 import type { Epoch, JobId, Point } from '../../base/types.ts';
@@ -198,7 +198,7 @@ export class JobThread {
     });
     this.#worker.on('error', (error) => {
       this.#error = exitReason(error, setup.heapMb);
-      this.#outage = outageReason(error);
+      this.#outage = waitReason(error);
     });
     this.#worker.once('exit', (code) => void this.#exited(code));
     for (const source of ['stdout', 'stderr'] as const) {

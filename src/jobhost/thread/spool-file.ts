@@ -56,9 +56,9 @@ export class SpoolFile {
     this.#bytes = bytes;
   }
 
-  /** Writes the footer and closes the file. */
+  /** Writes the footer and closes the file. The footer is small and not refused, since finished points would be lost with it. */
   end(): void {
-    this.#write(this.#writing.end());
+    this.#write(this.#writing.end(), false);
     closeSync(this.#file);
   }
 
@@ -67,9 +67,9 @@ export class SpoolFile {
     unlinkSync(this.#path);
   }
 
-  #write(chunks: readonly Uint8Array[]): void {
+  #write(chunks: readonly Uint8Array[], needsRoom = true): void {
     for (const chunk of joinSmall(chunks)) {
-      awaitRoomSync(this.#path, chunk.byteLength);
+      if (needsRoom) awaitRoomSync(this.#path, chunk.byteLength);
       // With an explicit position, since the descriptor's own one is not moved by a rewind.
       for (let at = 0; at < chunk.byteLength; ) {
         const written = writeSync(this.#file, chunk, at, chunk.byteLength - at, this.#bytes);

@@ -8,7 +8,7 @@
 
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, must, unreachable } from '../../base/assert.ts';
-import { errorText, outageReason, PolarisError } from '../../base/errors.ts';
+import { errorText, PolarisError, waitReason } from '../../base/errors.ts';
 import { isNonRetryable } from '../../base/non-retryable.ts';
 import { TaskServices } from '../../base/services.ts';
 import type { JobId } from '../../base/types.ts';
@@ -138,7 +138,7 @@ async function work(task: RunningTask, { order }: RunOrder): Promise<Outcome> {
     return { ending, error, nonRetryable: false, threw: false };
   } catch (thrown) {
     task.close();
-    const outage = outageReason(thrown);
+    const outage = waitReason(thrown);
     // Code that names a refusal has ended its requests, so the thread can take the next task.
     if (outage !== null && task.services?.refusal)
       return { ending: 'release', error: outage, nonRetryable: false, threw: false };
