@@ -137,6 +137,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: 'a job is planned while it still waits for another one',
     seedsMax: 20,
+    firstSeed: 18,
     startChance: 1,
     install: () =>
       replaceMethod(JobStarter.prototype, 'follow', (original) => {
@@ -448,7 +449,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: 'outputs are accepted though their copies may be deleted',
     seedsMax: 60,
-    firstSeed: 53,
+    firstSeed: 189,
     install: () => replaceMethod(Outputs.prototype, 'lost', () => () => null),
   },
   {
@@ -537,7 +538,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: 'granted points are not deducted from the rate of a job',
     seedsMax: 40,
-    firstSeed: 47,
+    firstSeed: 71,
     install: () => replaceMethod(JobRateLimiter.prototype, 'take', () => () => {}),
   },
   {
@@ -707,12 +708,13 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: 'one node applies a command differently',
     seedsMax: 1,
+    firstSeed: 5,
     provoke: (seed) => divergedTable(seed).scenario.world.failure,
   },
   {
     name: 'a namespace may use more than its quota',
     seedsMax: 30,
-    firstSeed: 9,
+    firstSeed: 45,
     install: () => replaceMethod(NamespaceRegistry.prototype, 'refusal', () => () => null),
   },
   {
