@@ -534,11 +534,11 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     },
   },
   { name: 'all jobs have one priority', seedsMax: 20, firstSeed: 5, install: () => replaceControls({ priority: 0 }) },
-  { name: 'all jobs have one weight', seedsMax: 60, firstSeed: 63, install: () => replaceControls({ weight: 1 }) },
+  { name: 'all jobs have one weight', seedsMax: 60, firstSeed: 87, install: () => replaceControls({ weight: 1 }) },
   {
     name: 'granted points are not deducted from the rate of a job',
     seedsMax: 40,
-    firstSeed: 71,
+    firstSeed: 47,
     install: () => replaceMethod(JobRateLimiter.prototype, 'take', () => () => {}),
   },
   {
@@ -704,11 +704,10 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     firstSeed: 23,
     install: () => replaceMethod(DatasetRegistry.prototype, 'conflict', () => () => null),
   },
-  { name: 'a dataset is read from the state of a follower', seedsMax: 20, firstSeed: 4, bugs: { readsLocally: true } },
+  { name: 'a dataset is read from the state of a follower', seedsMax: 20, firstSeed: 8, bugs: { readsLocally: true } },
   {
     name: 'one node applies a command differently',
     seedsMax: 1,
-    firstSeed: 5,
     provoke: (seed) => divergedTable(seed).scenario.world.failure,
   },
   {
