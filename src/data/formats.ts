@@ -16,7 +16,7 @@ import { spool } from './spool.ts';
 import type { ChangedCell } from './text/changed-cells.ts';
 import { inferCsv, readCsv } from './text/csv-reader.ts';
 import { writeCsv } from './text/csv-writer.ts';
-import { inferJson, readJsonLines } from './text/json-reader.ts';
+import { inferJson, type JsonShapes, readJsonLines } from './text/json-reader.ts';
 import { writeJsonLines } from './text/json-writer.ts';
 import type { GivenTypes } from './text/text-cells.ts';
 import { readText } from './text/text-reader.ts';
@@ -29,6 +29,8 @@ export type FormatName = 'arrow' | 'arrow-file' | 'csv' | 'jsonl' | 'parquet' | 
 export interface FormatOptions {
   /** Column types for CSV and JSON lines, which would otherwise be inferred. */
   readonly types?: GivenTypes;
+  /** For JSON: the columns that the rows are likely to have. If one does not fit, the types are inferred. */
+  readonly expected?: JsonShapes | undefined;
   /** Gets the first cell of each CSV column whose spelling is lost, after the last row. */
   readonly onChanged?: (cells: readonly ChangedCell[]) => void;
   /** Encoding of a text that the sender names; null for UTF-8 or what the file itself says. */
@@ -90,7 +92,7 @@ export const FORMATS: readonly Format[] = [
     mediaTypes: ['application/x-ndjson', 'application/jsonl', 'application/jsonlines', 'application/x-jsonlines'],
     extension: '.jsonl',
     isText: true,
-    read: (source, { types }) => readJsonLines(source, types),
+    read: (source, { types, expected }) => readJsonLines(source, types, expected),
     infer: async (source, { types }) => {
       const shapes = await inferJson(source, types);
       return (again) => readJsonLines(again, types, shapes);

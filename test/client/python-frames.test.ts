@@ -74,3 +74,49 @@ assert tables.decode_arrow(tables.encode(frame, {"a": "float64"})[1]).schema.typ
 `);
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
 });
+
+test.skipIf(!hasPandas)('a value is converted exactly, or refused', () => {
+  const { status, stderr } = python(`
+import datetime, json, uuid, numpy, pandas, pyarrow
+from polarisd import NonRetryable, tables
+from polarisd.values import Unstorable, has
+from polarisd.worker import columns
+from polarisd.worker.returns import encode
+def stored(values): return tables.decode_arrow(tables.encode(pandas.DataFrame({"a": values}))[1])["a"].to_pylist()
+def refuses(work, *arguments):
+    try: work(*arguments)
+    except (NonRetryable, Unstorable): return True
+months, day = pandas.period_range("2024-01", periods=1, freq="M"), datetime.date(2024, 1, 2)
+assert stored(months) == ["2024-01"] and stored(pandas.cut([1], [0, 2])) == ["(0, 2]"]
+assert stored([day, datetime.datetime(2024, 1, 2, 3)]) == ["2024-01-02", "2024-01-02T03:00:00"]
+assert stored([uuid.UUID(int=5), None]) == [str(uuid.UUID(int=5)), None]
+assert stored([day, None]) == [day, None] and stored([{"k": [1]}, {"k": []}]) == [{"k": [1]}, {"k": []}]
+assert stored([numpy.ones(1), numpy.ones(0)]) == [[1.0], []]
+assert refuses(stored, ["a", b"b"]) and refuses(stored, [[1.5], [True]])
+periods = pyarrow.table(pandas.DataFrame({"a": months}))
+assert refuses(tables.encode, periods) and refuses(encode, periods, {})
+assert refuses(tables.encode, {"a": pandas.Series({"x": 1, "y": 2}), "b": pandas.Series({"y": 2, "x": 1})})
+assert refuses(encode, pyarrow.table({"a": pyarrow.array([[1]], pyarrow.list_(pyarrow.time64("ns")))}), {})
+assert json.loads(encode({"a": pandas.Series([404, 404, 200]).value_counts()}, {}).lines) == {"a": {"404": 2, "200": 1}}
+assert refuses(encode, {"a": pandas.Series({404: 2})}, {})
+indexed = pandas.DataFrame({"v": [1, 2]}, index=pandas.Index([2**60 + 1, None], name="id", dtype="Int64"))
+assert tables.frame_of_arrow(pyarrow.Table.from_pandas(indexed))["id"][0] == 2**60 + 1
+if has("polars"):
+    import polars
+    objects = polars.DataFrame({"id": [uuid.UUID(int=5)]})
+    assert refuses(tables.encode, objects) and refuses(encode, objects, {})
+    assert json.loads(encode({"a": polars.Series([1])}, {}).lines) == {"a": [1]}
+
+for value, kind in (2.5, "int64"), (2**60 + 1, "float64"), ("007", "int64"), (1, "bool"), ([1], "int64"):
+    assert refuses(encode, {"a": value}, {"a": kind}), value
+for value, kind in (2.0, "int64"), (2**60, "float64"), ("1.50", "float64"), (None, "bool"):
+    assert not refuses(encode, {"a": value}, {"a": kind}), value
+for before in "float64", None:
+    assert refuses(columns.fit, {"a": before}, encode({"a": 2**63 + 1}, {}).kinds)
+assert json.loads(columns.written_for(b'{"a": [Infinity]}', {"a": "utf8"})) == {"a": "[Infinity]"}
+wide = {f"feature_{at}": 1.5 for at in range(768)}
+lines, fixed = json.dumps({**wide, "a": 1}).encode(), dict.fromkeys([*wide, "a"], "float64")
+assert [columns.types_text(fixed, lines, is_first=is_first) for is_first in (True, False)] == ['{"a": "float64"}', None]
+`);
+  expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
+});

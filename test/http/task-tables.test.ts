@@ -125,6 +125,18 @@ describe('an output', () => {
     expect(schemas.size).toBe(1);
   });
 
+  test('is read with the columns of the job, if it fits them', async () => {
+    const store = async (body: string) => (await (await post(0, path(), body, LINES)).json()) as OutputTicket;
+    const first = await store('{"n":1.5,"list":[1],"point":{"x":1,"y":true},"id":18446744073709551615}\n');
+    cluster.pen.progress(epoch, 10, 10, [first]);
+    for (const body of ['{"list":[],"n":1}', '{"list":null,"point":{"y":false},"id":1}']) {
+      expect((await store(body)).handle.schema).toBe(first.handle.schema);
+    }
+    for (const body of ['{"list":[1.5]}', '{"point":{"z":1}}', '{"n":"1"}', '{"more":1}']) {
+      expect((await store(body)).handle.schema).not.toBe(first.handle.schema);
+    }
+  });
+
   test.each([
     ['no range', '', '{"n":1}\n', LINES, 400],
     ['an empty range', 'start=5&end=5', '{"n":1}\n', LINES, 400],

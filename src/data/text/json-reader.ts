@@ -45,7 +45,7 @@ interface JsonRow extends Row<JsonObject> {
 /** What the values of each column are. */
 export type JsonShapes = ReadonlyMap<string, Shape>;
 
-/** @param inferred of the whole file, if it was read before. */
+/** @param inferred of the whole file if it was read before, or of the table that it continues. */
 export async function* readJsonLines(source: ByteSource, types: GivenTypes = {}, inferred?: JsonShapes): BatchSource {
   let columns: Columns | null = null;
   for await (const chunk of chunksOf(readObjects(source))) {

@@ -181,6 +181,28 @@ export function shapeType(shape: Shape): DataType {
   }
 }
 
+/** The reverse of `shapeType`. For a type that is never inferred, that gives another one. */
+export function shapeOfType(type: DataType): Shape {
+  switch (kindOf(type)) {
+    case 'bool':
+      return { kind: 'bool' };
+    case 'int':
+      return { kind: typeText(type) === 'uint64' ? 'uint' : 'int' };
+    case 'float':
+      return { kind: 'float' };
+    case 'list':
+      return { kind: 'list', element: shapeOfType(elementOf(type).type) };
+    case 'struct':
+      return { kind: 'struct', fields: shapesOfFields(type.children) };
+    default:
+      return { kind: 'text' };
+  }
+}
+
+export function shapesOfFields(fields: readonly Field[]): ReadonlyMap<string, Shape> {
+  return new Map(fields.map(({ name, type }) => [name, shapeOfType(type)]));
+}
+
 /** Converts a value to a column type that was inferred. @throws ShapeError when it does not fit. */
 export function toValue(json: Json | undefined, type: DataType): Value {
   if (json === null || json === undefined) return null;

@@ -21,6 +21,8 @@ import { decodeBody } from '../../data/gunzip.ts';
 import { storeTable } from '../../data/store-table.ts';
 import { ANY_TABLE, type TableLimits, withinLimits } from '../../data/table-limits.ts';
 import { type ChangedCell, changeWarning } from '../../data/text/changed-cells.ts';
+import type { JsonShapes } from '../../data/text/json-reader.ts';
+import { shapesOfFields } from '../../data/text/json-shapes.ts';
 import { CELL_TYPES, type CellType, type GivenTypes, givenType } from '../../data/text/text-cells.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { DataPlane } from '../request/route.ts';
@@ -59,14 +61,24 @@ export interface GivenOut {
   open(lends?: boolean): Promise<ByteSource>;
 }
 
+interface TakeOptions {
+  readonly types: string | null;
+  readonly limits?: TableLimits | undefined;
+  /** A table with whose columns JSON is read, if it fits them. */
+  readonly continues?: Part | undefined;
+}
+
 /** Converts and stores a table. @throws PolarisError UNSUPPORTED_MEDIA_TYPE, BAD_ARROW, BAD_DATA, BAD_SCHEMA, TOO_FEW_COPIES */
-export function takeIn(
+export async function takeIn(
   { blobStore, spoolDir }: Pick<DataPlane, 'blobStore' | 'spoolDir'>,
   headers: IncomingHttpHeaders,
   body: ByteSource,
-  { types, limits = ANY_TABLE }: { readonly types: string | null; readonly limits?: TableLimits | undefined },
+  { types, limits = ANY_TABLE, continues }: TakeOptions,
 ): Promise<Warned<TakenIn>> {
-  const options = { format: formatOf(headers['content-type']), types: parseTypes(types), spoolDir, limits };
+  const format = formatOf(headers['content-type']);
+  const earlier = format.name === 'jsonl' && continues !== undefined ? await openFile(blobStore, continues) : null;
+  const expected = earlier === null ? undefined : shapesOfFields(earlier.schema.fields);
+  const options = { format, types: parseTypes(types), expected, spoolDir, limits };
   return readBody(headers, body, options, (batches) => storeBatches({ blobStore, tableLimits: limits }, batches));
 }
 
@@ -76,6 +88,7 @@ interface BodyOptions extends Pick<DataPlane, 'spoolDir'> {
   readonly limits: TableLimits;
   /** The types in the request, where `types` are those of a stream. */
   readonly asked?: GivenTypes;
+  readonly expected?: JsonShapes | undefined;
 }
 
 type Warned<T> = T & { readonly warnings?: readonly string[] };
@@ -84,7 +97,7 @@ type Warned<T> = T & { readonly warnings?: readonly string[] };
 export async function readBody<T extends object>(
   headers: IncomingHttpHeaders,
   body: ByteSource,
-  { format, types, asked = types, spoolDir, limits: { bytes: bytesMax } }: BodyOptions,
+  { format, types, asked = types, expected, spoolDir, limits: { bytes: bytesMax } }: BodyOptions,
   store: (batches: BatchSource) => Promise<T>,
 ): Promise<Warned<T>> {
   const source = decodeBody(body, headers['content-encoding'], bytesMax);
@@ -97,7 +110,7 @@ export async function readBody<T extends object>(
   const stored = await storeTable(
     format,
     source,
-    { types, charset, spoolPath, spoolBytesMax: bytesMax, onChanged },
+    { types, expected, charset, spoolPath, spoolBytesMax: bytesMax, onChanged },
     store,
   );
   return changed.length === 0 ? stored : { ...stored, warnings: [changeWarning(changed, asked !== types)] };

@@ -130,7 +130,7 @@ async function takeOutput(
   try {
     const { takeIn } = await import('../datasets/table-bytes.ts');
     const body = request.body as ByteSource;
-    const options = { types, limits: { ...ANY_TABLE, bytes: RUNNER_OUTPUT_BYTES_MAX } };
+    const options = { types, continues: lease.output, limits: { ...ANY_TABLE, bytes: RUNNER_OUTPUT_BYTES_MAX } };
     const ticket: OutputTicket = { ...range, ...(await takeIn(context.data, request.headers, body, options)) };
     return reply.code(201).send(ticket);
   } finally {

@@ -14,9 +14,10 @@ import struct
 from typing import Any, Callable, Iterable, Iterator, Mapping, NamedTuple
 
 from .errors import PolarisError
+from .frames import arrow_of_pandas
 from .transport import SILENCE_SECONDS, Nodes
 from .types import Rows
-from .values import Unstorable, classes_of, fields_of, has, plain, plain_row, rows_of, with_index, with_nulls
+from .values import Unstorable, arrow_of_polars, classes_of, fields_of, has, leaves, plain, plain_row, rows_of, with_index, with_nulls
 
 ARROW = "application/vnd.apache.arrow.stream"
 LINES = "application/x-ndjson"
@@ -42,6 +43,8 @@ def encode(table: Any, types: Mapping[str, str] | None = None) -> tuple[str, byt
     """Media type and bytes of rows, columns or a table of a library. `types` are applied to Arrow; a node applies them to lines."""
     if "pandas.Series" in classes_of(table):
         table = table.to_frame("value" if table.name is None else table.name)
+    elif "polars.Series" in classes_of(table):
+        table = table.to_frame(table.name or "value")
     classes = classes_of(table)
     if "pandas.DataFrame" in classes:
         table = with_index(table, only_warns=True).reset_index(drop=True)
@@ -50,11 +53,13 @@ def encode(table: Any, types: Mapping[str, str] | None = None) -> tuple[str, byt
     import pyarrow
 
     if "pandas.DataFrame" in classes:
-        table = pyarrow.Table.from_pandas(table, preserve_index=False)
+        table = arrow_of_pandas(table)
     elif "polars.DataFrame" in classes:
-        table = table.to_arrow()
+        table = arrow_of_polars(table)
     elif "pyarrow.RecordBatch" in classes:
         table = pyarrow.Table.from_batches([table])
+    for column in table.columns:
+        list(leaves(column))
     for name, kind in (types or {}).items():
         table = _with_type(table, name, pyarrow.type_for_alias(kind))
     sink = io.BytesIO()
@@ -74,6 +79,9 @@ def _with_type(table: Any, name: str, kind: Any) -> Any:
 
 def _plain_rows(table: Any) -> Iterator[dict[str, Any]]:
     if isinstance(table, Mapping):
+        indexes = [values.index for values in table.values() if "pandas.Series" in classes_of(values)]
+        if not all(index.equals(indexes[0]) for index in indexes):
+            raise Unstorable("the Series have different indexes: pair them by label in a DataFrame, or by place with tolist()")
         columns = {name: _column(name, values) for name, values in table.items()}
         if len({len(values) for values in columns.values()}) > 1:
             raise ValueError("the columns have different lengths")
@@ -180,9 +188,13 @@ def frame_of_arrow(table: Any) -> Any:
     import pyarrow
 
     frame = table.to_pandas()
+    rounded = [name for name, column in zip(table.column_names, table.columns) if _is_rounded(column)]
+    if not all(name in frame.columns for name in rounded):
+        # By the metadata, pandas has made it the index, or has renamed it.
+        frame = table.to_pandas(ignore_metadata=True)
     nullable = {pyarrow.int64(): pandas.Int64Dtype(), pyarrow.uint64(): pandas.UInt64Dtype()}
     for name, column in zip(table.column_names, table.columns):
-        if name in frame.columns and _is_rounded(column):
+        if name in rounded:
             frame[name] = column.to_pandas(types_mapper=nullable.get, integer_object_nulls=True).array
     return frame
 

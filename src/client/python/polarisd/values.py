@@ -9,6 +9,7 @@ import importlib.util
 import inspect
 import json
 import os
+import re
 import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set, ValuesView
 from typing import Any
@@ -22,6 +23,8 @@ _EXACT_TEXTS = frozenset(
     }
 )
 """Classes whose `str` has the whole value. By package and name, so that none is imported."""
+_PLAIN_EXTENSIONS = frozenset({"arrow.json", "arrow.fixed_shape_tensor", "arrow.uuid"})
+"""Extension types of Arrow that are stored as what they mean: text, a list, the bytes of a UUID."""
 
 
 class Unstorable(TypeError, ValueError):
@@ -49,7 +52,9 @@ def plain(value: Any) -> Any:
         return value
     if type(value) is list:
         return [plain(item) for item in value]
-    if _is_series(value) and _only_counts(value.index):
+    if _is_series(value) and _only_counts(value.index) and not _is_tally([value.name], value.index):
+        if not _is_positions(value.index):
+            raise Unstorable("the index of a Series may be keys or numbers of rows: use to_dict() or tolist()")
         return [plain(item) for item in with_nulls(value)]
     fields = fields_of(value)
     if fields is not None:
@@ -173,19 +178,58 @@ def rows_of(table: Any) -> list[Any] | None:
         table = with_index(table, only_warns=False)
         return [dict(zip(table.columns, row)) for row in with_nulls(table).itertuples(index=False, name=None)]
     if not classes.isdisjoint(("polars.DataFrame", "polars.Series")):
-        if has("pyarrow"):
-            return rows_of(table.to_arrow())
         is_frame = "polars.DataFrame" in classes
-        if "time_unit='ns'" in str(table.schema if is_frame else table.dtype):
-            raise Unstorable("polars gives nanoseconds only through pyarrow: install it, or cast them to microseconds")
+        if has("pyarrow"):
+            return rows_of(arrow_of_polars(table) if is_frame else arrow_of_polars(table.to_frame()).column(0))
+        if re.search(r"time_unit='ns'|\bTime\b", str(table.dtypes if is_frame else table.dtype)):
+            raise Unstorable("polars gives nanoseconds only through pyarrow: install it, or cast them to text")
         return table.to_dicts() if is_frame else table.to_list()
     if hasattr(type(table), "to_pylist"):
         _require_unique(getattr(getattr(table, "schema", None), "names", ()))
+        for column in getattr(table, "columns", [table]) if any(name.startswith("pyarrow.") for name in classes) else ():
+            _require_exact_list(column)
         return table.to_pylist()
     # Such as a table of dask, which iterates over the names of its columns.
     if hasattr(type(table), "columns") and not isinstance(table, Iterator):
         raise _unknown(table)
     return None
+
+
+def arrow_of_polars(frame: Any) -> Any:
+    """A pyarrow.Table. Of Python's objects, polars would give the addresses."""
+    for name, kind in frame.schema.items():
+        if re.search(r"\bObject\b(?!')", str(kind)):
+            raise Unstorable(f"column {name!r} has the dtype Object: convert its values to numbers or text")
+    return frame.to_arrow()
+
+
+def leaves(column: Any) -> Iterator[Any]:
+    """The arrays without children in a column of pyarrow. @raises Unstorable for a type that is stored as other values than it means"""
+    import pyarrow
+
+    for array in getattr(column, "chunks", [column]):
+        kind = array.type
+        if isinstance(kind, pyarrow.BaseExtensionType) and kind.extension_name not in _PLAIN_EXTENSIONS:
+            raise Unstorable(f"values of type {kind.extension_name} cannot be stored: convert them to numbers or text")
+        if pyarrow.types.is_struct(kind):
+            children = array.flatten()
+        elif pyarrow.types.is_dictionary(kind):
+            children = [array.dictionary]
+        elif pyarrow.types.is_union(kind):
+            children = [array.field(at) for at in range(kind.num_fields)]
+        elif hasattr(array, "values"):
+            children = [array.values]
+        else:
+            yield array
+            continue
+        for child in children:
+            yield from leaves(child)
+
+
+def _require_exact_list(column: Any) -> None:
+    for array in leaves(column):
+        if str(array.type) == "time64[ns]" and any((nanoseconds or 0) % 1000 for nanoseconds in array.cast("int64").to_pylist()):
+            raise Unstorable("a time of day would lose its nanoseconds: cast it to text")
 
 
 def with_nulls(data: Any) -> Any:
@@ -202,7 +246,7 @@ def with_index(frame: Any, *, only_warns: bool) -> Any:
     for level, name in reversed(list(enumerate(frame.index.names))):
         values = frame.index.get_level_values(level)
         if name is None:
-            if _only_counts(values):
+            if _only_counts(values) and not _is_tally(list(frame.columns), values):
                 continue
             problem = "an index without a name is not stored: name it, or use reset_index()"
             if not only_warns:
@@ -219,3 +263,12 @@ def with_index(frame: Any, *, only_warns: bool) -> Any:
 def _only_counts(index: Any) -> bool:
     """Integers without a name are usually the numbers of rows, which a filter has left."""
     return index.name is None and (index.dtype.kind in "iu" or len(index) == 0)
+
+
+def _is_positions(index: Any) -> bool:
+    return list(index) == list(range(len(index)))
+
+
+def _is_tally(names: list[Any], index: Any) -> bool:
+    """Whether these are the columns of `value_counts`, whose index has the values that were counted."""
+    return names in (["count"], ["proportion"]) and len(index) > 0 and "pandas.RangeIndex" not in classes_of(index)

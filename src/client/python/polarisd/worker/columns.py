@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import json
 import math
-from typing import Any, Dict, Optional
+import re
+from typing import Any, Dict, Mapping, Optional
+from urllib.parse import quote
 
 from .. import tables
 from ..errors import NonRetryable
@@ -20,13 +22,22 @@ WIDE = "wide"
 WHOLE = "whole"
 """A float without a fraction, which also fits a column of integers."""
 OTHER = "other"
-"""Lists, dictionaries and larger integers, whose types the node infers."""
+"""Lists, dictionaries and larger integers, whose types the node infers from the first rows."""
+DECLARABLE = ("int64", "float64", "bool", "utf8")
+TYPES_LENGTH_MAX = 6000
+"""Of the query `types`. Proxies usually refuse a URL of 8 KiB."""
 
 _NUMBERS = ("int64", WHOLE, "float64", WIDE)
 """Of two, the later one holds both, but for the last two."""
 _TYPES = {WIDE: "int64", WHOLE: "float64"}
 _WORDS = {"int64": "integers", WIDE: "integers beyond 2^53", WHOLE: "floats", "float64": "floats", "bool": "booleans"}
 _OTHER_WORDS = {"utf8": "text", OTHER: "lists, dictionaries or integers beyond int64"}
+_TEXTS = {
+    "int64": re.compile(r"-?(0|[1-9][0-9]{0,18})"),
+    "float64": re.compile(r"-?(?!0[0-9])([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]+)?|NaN|-?Infinity"),
+    "bool": re.compile("true|false", re.IGNORECASE),
+}
+"""What a node parses in a declared column, such as the text of a Decimal."""
 
 
 def kind_of(value: Any) -> str | None:
@@ -39,6 +50,25 @@ def kind_of(value: Any) -> str | None:
     if isinstance(value, float):
         return WHOLE if value.is_integer() and abs(value) < 1 << 53 else "float64"
     return OTHER if isinstance(value, (list, dict)) else "utf8"
+
+
+def require_declared(row: Mapping[str, Any], declared: Mapping[str, str]) -> None:
+    """@raises NonRetryable for a value that its declared column would refuse or change"""
+    for name, declared_type in declared.items():
+        value = row.get(name)
+        if value is not None and declared_type != "utf8" and not _holds(declared_type, value):
+            kind = str(kind_of(value))
+            problem = f"column {name!r} has {({**_WORDS, **_OTHER_WORDS})[kind]}, but is declared as {declared_type}"
+            raise NonRetryable(f"{problem}: convert the value, or {_declare(name, 'utf8' if kind in (WIDE, OTHER) else kind)}")
+
+
+def _holds(declared_type: str, value: Any) -> bool:
+    if isinstance(value, str):
+        return bool(_TEXTS[declared_type].fullmatch(value)) and (declared_type != "int64" or kind_of(int(value)) != OTHER)
+    kind = kind_of(value)
+    if declared_type == "float64" and isinstance(value, int) and kind in (WIDE, OTHER):
+        return value.bit_length() < 1024 and float(value) == value
+    return kind in (declared_type, *{"int64": (WIDE, WHOLE), "float64": ("int64", WHOLE)}.get(declared_type, ()))
 
 
 def merge(earlier: Kinds, later: Kinds) -> Kinds:
@@ -74,7 +104,10 @@ def fit(fixed: Kinds, kinds: Kinds) -> Kinds:
         if before is None and kind == "utf8":
             fixed = {**fixed, name: kind}
         elif before is None and kind in _WORDS:
-            raise NonRetryable(f"column {name!r} has {_WORDS[kind]}, but earlier rows have only None or text: {_declare(name, kind)}")
+            problem = f"column {name!r} has {_WORDS[kind]}, but earlier rows have only None or text"
+            raise NonRetryable(f'{problem}: {_declare(name, kind)}; if it has text too, its type is "utf8"')
+        elif kind == OTHER and before not in (OTHER, "utf8"):
+            raise _misfit(name, before or "only None or text", OTHER, "utf8")
         elif (before, kind) == ("int64", "float64"):
             raise _misfit(name, "int64", "float64", "float64")
         elif (before, kind) == ("float64", WIDE):
@@ -94,16 +127,26 @@ def of_schema(stream: bytes) -> Kinds:
     return {name: types.get(column.kind, OTHER) for name, column in tables.column_types(stream).items()}
 
 
-def types_text(fixed: Kinds) -> str | None:
-    """For the query `types`."""
+def types_text(fixed: Kinds, lines: bytes, *, is_first: bool) -> str | None:
+    """For the query `types`. Of many columns it names only those whose type the node would not find in the job or in these rows."""
     types = {name: kind or "utf8" for name, kind in fixed.items() if kind != OTHER}
+    if len(quote(json.dumps(types))) > TYPES_LENGTH_MAX:
+        rows = [json.loads(line) for line in lines.splitlines()]
+        types = {name: kind for name, kind in types.items() if not _is_evident(kind, [row.get(name) for row in rows], is_first)}
     return json.dumps(types) if types else None
+
+
+def _is_evident(kind: str, values: list[Any], is_first: bool) -> bool:
+    found = {_TYPES.get(one, one) for one in map(kind_of, values) if one is not None}
+    if not is_first and kind in _NUMBERS:
+        return "utf8" not in found
+    return found == {kind} or (not found and (kind == "utf8" or not is_first))
 
 
 def written_for(lines: bytes, fixed: Kinds) -> bytes:
     """Gives the first row all columns, since a node orders them as they first occur. NaN among text is null, as in pandas."""
     texts = [name for name, kind in fixed.items() if kind in ("utf8", None)]
-    if texts and (b": NaN" in lines or b"Infinity" in lines):
+    if texts and (b"NaN" in lines or b"Infinity" in lines):
         lines = b"".join(_line(_with_finite_texts(json.loads(line), texts)) for line in lines.splitlines())
     first, _, rest = lines.partition(b"\n")
     return _line({**dict.fromkeys(fixed), **json.loads(first)}) + rest
@@ -114,6 +157,9 @@ def _with_finite_texts(row: dict[str, Any], texts: list[str]) -> dict[str, Any]:
         value = row.get(name)
         if isinstance(value, float) and not math.isfinite(value):
             row[name] = None if math.isnan(value) else json.dumps(value)
+        elif isinstance(value, (list, dict)) and re.search("NaN|Infinity", json.dumps(value)):
+            # A node would write them as null.
+            row[name] = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
     return row
 
 
@@ -126,7 +172,7 @@ def nested_misfit(fixed: Kinds) -> NonRetryable | None:
     names = [name for name, kind in fixed.items() if kind == OTHER]
     if not names:
         return None
-    problem = f"the values of {' or '.join(map(repr, names))} are all empty, or have other types or keys than in earlier rows"
+    problem = f"the values of {' or '.join(map(repr, names))} have other types or further keys than in the first rows"
     return NonRetryable(f"{problem}; to store them as JSON text, {_declare(names[0], 'utf8')}")
 
 

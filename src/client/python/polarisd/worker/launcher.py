@@ -9,6 +9,7 @@ from __future__ import annotations
 import atexit
 import multiprocessing
 import os
+import pathlib
 import pickle
 import signal
 import sys
@@ -30,6 +31,9 @@ def launcher_of(job_types: Mapping[str, JobType]) -> Launcher | ForkServer:
     """Forks, unless the program has chosen "spawn" or the system needs it: libraries of macOS crash after a fork."""
     default = "spawn" if sys.platform in ("darwin", "win32") else "fork"
     if (multiprocessing.get_start_method(allow_none=True) or default) != "spawn":
+        if _has_polars_threads():
+            advice = 'use polars only in functions, or call multiprocessing.set_start_method("spawn")'
+            print(f"polarisd: polars was used before run(), so it will hang in forked processes: {advice}", file=sys.stderr)
         return ForkServer(job_types)
     for name, job_type in job_types.items():
         try:
@@ -38,6 +42,15 @@ def launcher_of(job_types: Mapping[str, JobType]) -> Launcher | ForkServer:
             problem = f'processes are spawned here, so the function of "{name}" must be at the top level of a module'
             raise ValueError(f"{problem}: {error}") from error
     return Launcher(multiprocessing.get_context("spawn"), job_types, [])
+
+
+def _has_polars_threads() -> bool:
+    """polars starts its pool at the first use, and a forked process waits for threads that it does not have."""
+    for name in pathlib.Path("/proc/self/task").glob("*/comm") if "polars" in sys.modules else ():
+        with suppress(OSError):
+            if name.read_bytes().startswith((b"polars-", b"async-executor")):
+                return True
+    return False
 
 
 class Launcher:

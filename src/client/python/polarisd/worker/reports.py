@@ -130,8 +130,8 @@ class Reports:
     def _store_rows(self, cursor: int, fixed: Kinds) -> Any:
         """Returns the ticket for the next report."""
         columns.fit(fixed, self._kinds)
-        query = {"start": self.cursor, "end": cursor, "types": columns.types_text(fixed)}
         body = columns.written_for(bytes(self.rows), fixed)
+        query = {"start": self.cursor, "end": cursor, "types": columns.types_text(fixed, body, is_first=self._job not in self._known)}
         return self._transfer("POST", "output", body, query, {"Content-Type": tables.LINES}).json()
 
     def _transfer(self, method: str, what: str, body: bytes | None, query: Mapping[str, Any], headers: Mapping[str, str]) -> Answer:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import base64
+import enum
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 from ..errors import NonRetryable
 from ..values import Unstorable, fields_of, plain, plain_row, rows_of
-from .columns import Kinds, kind_of, merge
+from .columns import Kinds, kind_of, merge, require_declared
 
 VALUE = "value"
 """The column of a value that has no name."""
@@ -36,6 +37,7 @@ def encode(made: Any, declared: Mapping[str, str]) -> Encoded:
     kinds: Kinds = {}
     try:
         for row in (plain_row(made),) if type(made) is dict else _rows(made):
+            require_declared(row, declared)
             kinds = merge(kinds, {name: declared.get(name) or kind_of(value) for name, value in row.items()})
             if row:
                 lines += f"{_to_json(row)}\n".encode()
@@ -58,7 +60,7 @@ def _rows(made: Any) -> Iterator[dict[str, Any]]:
 
 def _is_many(made: Any) -> bool:
     """Whether each of its items is a row or a table."""
-    if not isinstance(made, Iterable) or isinstance(made, (str, bytes, bytearray)) or fields_of(made) is not None:
+    if not isinstance(made, Iterable) or isinstance(made, (str, bytes, bytearray, enum.Enum)) or fields_of(made) is not None:
         return False
     if isinstance(made, tuple):
         return all(fields_of(item) is not None or hasattr(type(item), "columns") for item in made)

@@ -10,6 +10,7 @@ from typing import Any, Callable, Mapping, Sequence, TypeVar
 
 from . import child, signals
 from .call import Executor, JobType
+from .columns import DECLARABLE
 from .dispatcher import Dispatcher, Offer
 from .session import Session
 from .watchdog import Access, Watchdog
@@ -63,6 +64,7 @@ class Worker:
         self._pid = os.getpid()
         self._job_types: dict[str, JobType] = {}
         self._dispatchers: list[Dispatcher] = []
+        self._runs: list[Offer] = []
         self._is_stopping = False
 
     def task(self, job_type: str, *, output: Mapping[str, str] | None = None) -> Callable[[F], F]:
@@ -74,6 +76,9 @@ class Worker:
 
         `output` has the types of the columns that it returns. Without it they follow from the first rows.
         """
+        for name, kind in (output or {}).items():
+            if kind not in DECLARABLE:
+                raise ValueError(f"output: column {name!r} has the type {kind!r}; use one of {', '.join(DECLARABLE)}")
 
         def decorate(function: F) -> F:
             self._job_types[job_type] = JobType(function, dict(output or {}))
@@ -97,6 +102,8 @@ class Worker:
             raise ValueError("decorate a function with @worker.task(NAME) first")
         offer = Offer(dict(self._job_types), self._slots, self._labels, may_rename=os.getpid() != self._pid)
         with ExitStack() as stack:
+            self._runs.append(offer)
+            stack.callback(self._end_run)
             stack.enter_context(signals.handled_by(self._interrupt))
             watchdog = Watchdog(self._access)
             stack.callback(watchdog.close)
@@ -108,6 +115,12 @@ class Worker:
             stack.callback(self._dispatchers.remove, dispatcher)
             if not self._is_stopping:
                 dispatcher.run()
+
+    def _end_run(self) -> None:
+        """A stop holds until all calls of `run` have ended, so that a later one works again."""
+        self._runs.pop()
+        if not self._runs:
+            self._is_stopping = False
 
     def _executor(self, job_types: Mapping[str, JobType], session: Session, watchdog: Watchdog) -> Executor:
         # Imported here, since asyncio and multiprocessing would double the time that a client takes to start.
