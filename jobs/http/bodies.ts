@@ -6,6 +6,7 @@
 import { abridged } from '../../src/base/cut-text.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import type { Json } from '../../src/base/types.ts';
+import { encode } from './charsets.ts';
 import {
   BadRequest,
   fillJson,
@@ -42,6 +43,23 @@ export function fillBody(body: Json, type: string, values: Values): string {
   if (JSON_TEXT.test(type)) return fillJsonText(template, values);
   // A single placeholder is the whole document.
   return MARKUP.test(type) && template.length > 1 ? fillMarkup(template, values) : fillText(template, values);
+}
+
+/**
+ * The bytes of a body in the character set that its type names, or else its XML declaration.
+ * @throws BadRequest when it has a character that cannot be written in it
+ */
+export function encodeBody(text: string, type: string): Buffer {
+  const declared = /;\s*charset="?([^";\s]+)/i.exec(type) ?? /^<\?xml[^>]+encoding=["']([\w-]+)/.exec(text);
+  const charset = declared?.[1] ?? 'utf-8';
+  if (/^utf-?8$/i.test(charset)) return Buffer.from(text);
+  if (!FORM.test(type)) return encode(text, charset);
+  // The values of a form were escaped as UTF-8.
+  const escaped = text.replace(/%[C-F][\dA-F](%[89AB][\dA-F])+/g, (escapes) => {
+    const letter = Buffer.from(escapes.replaceAll('%', ''), 'hex').toString();
+    return encode(letter, charset).toString('hex').toUpperCase().replace(/../g, '%$&');
+  });
+  return encode(escaped, charset);
 }
 
 /** Between quotes a value is text. Elsewhere it is JSON: a text such as `10.50` or `{"a":1}` stands there as it is. */

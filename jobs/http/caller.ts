@@ -42,16 +42,18 @@ const TARGET_WAITING_MS_MAX = 60_000;
 /** As in browsers and curl, a chain that is longer is a loop. */
 const REDIRECTS_MAX = 10;
 
+/** `none`: the request was not sent, or the service has said that it is a bad one. `accepted`: only its answer is missing. */
+export type Effect = 'none' | 'unknown' | 'accepted';
+
 /** The call has failed. */
 export class CallFailed extends Error {
   /** Another attempt would get the same answer. */
   readonly isFinal: boolean;
-  /** False if its last request was not sent, or the service has said that it is a bad one. */
-  readonly mayHaveEffect: boolean;
+  readonly effect: Effect;
 
-  constructor(message: string, isFinal: boolean, mayHaveEffect = true) {
+  constructor(message: string, isFinal: boolean, effect: Effect) {
     super(message);
-    this.mayHaveEffect = mayHaveEffect;
+    this.effect = effect;
     this.isFinal = isFinal;
   }
 }
@@ -74,7 +76,9 @@ export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'tim
   readonly metadata: Pick<HttpMetadata, 'status' | 'timeoutMs' | 'result' | 'expect'>;
   readonly delivery: Delivery;
   /** Sends a request of a call with its secrets. Absent: requests are sent as they are. */
-  readonly credentials?: { exchange(call: Call, outgoing: Outgoing, options: ExchangeOptions): Promise<Answer> };
+  readonly credentials?: {
+    exchange(call: Call, outgoing: Outgoing, options: ExchangeOptions, isOwn: boolean): Promise<Answer>;
+  };
   /** Hides secrets in a text. */
   readonly mask: (text: string) => string;
   readonly log: (line: string) => void;
@@ -84,14 +88,16 @@ export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'tim
   readonly canDefer?: boolean;
   /** What a 401 means: `expired` if the secret has worked, `unsure` if another task may just have found that. Absent: `wrong`. */
   readonly unauthorized?: () => 'expired' | 'unsure' | 'wrong';
+  /** Aborts when the task must stop. A request that is under way may end, but it is not sent again. */
+  readonly stop?: AbortSignal;
   readonly pause?: (delayMs: number, signal: AbortSignal) => Promise<unknown>;
 }
 
 /** What one request led to. */
 type Outcome =
   | { readonly kind: 'done'; readonly answer: Answer }
-  | { readonly kind: 'fail' | 'fail-attempt'; readonly why: string; readonly isRefused?: boolean }
-  | { readonly kind: 'retry'; readonly why: string; readonly sends?: number }
+  | { readonly kind: 'fail' | 'fail-attempt'; readonly why: string; readonly effect: Effect }
+  | { readonly kind: 'retry'; readonly why: string; readonly effect: Effect; readonly sends?: number }
   | { readonly kind: 'redirect'; readonly why: string; readonly waitMs: number }
   | { readonly kind: 'wait'; readonly why: string; readonly waitMs: number | null; readonly mayHaveEffect: boolean };
 
@@ -105,6 +111,8 @@ interface Hop {
   processed: string | null;
   /** The request only fetches the answer to an earlier one, so it may be repeated with any delivery. */
   isSafe: boolean;
+  /** All its requests went to the origin of the call. Any other could choose what the worker's credentials are used for. */
+  isOwn: boolean;
 }
 
 export class Caller {
@@ -125,9 +133,9 @@ export class Caller {
    * @throws CallFailed, ServiceBusy; the reason of `signal`
    */
   async call(call: Call, signal: AbortSignal): Promise<Answer> {
-    const { pause = wait, pace } = this.#options;
+    const { pace } = this.#options;
     const points = call.end - call.start;
-    const hop: Hop = { outgoing: call, redirects: 0, processed: null, isSafe: false };
+    const hop: Hop = { outgoing: call, redirects: 0, processed: null, isSafe: false, isOwn: true };
     let waitedMs = 0;
     for (let sends = 0, waits = 0; ; ) {
       await pace?.turn(points, signal);
@@ -137,10 +145,12 @@ export class Caller {
       if (outcome.kind === 'done') return outcome.answer;
       const why = hop.processed === null ? outcome.why : `${hop.processed}, then ${outcome.why}`;
       const mayRepeat = this.#isRepeatable || hop.isSafe;
+      const failure = (isFinal: boolean, effect: Effect) =>
+        new CallFailed(why, isFinal, hop.processed === null ? effect : 'accepted');
       switch (outcome.kind) {
         case 'fail':
         case 'fail-attempt':
-          throw new CallFailed(why, outcome.kind === 'fail', outcome.isRefused !== true || hop.processed !== null);
+          throw failure(outcome.kind === 'fail' || hop.processed !== null, outcome.effect);
         case 'retry': {
           sends += outcome.sends ?? 1;
           const ms = pauseMs(sends);
@@ -149,8 +159,8 @@ export class Caller {
           const isOver = hop.isSafe
             ? waitedMs > TARGET_WAITING_MS_MAX
             : sends >= SENDS_MAX || pace?.allows(points) === false;
-          if (!mayRepeat || isOver) throw new CallFailed(why, false);
-          await pause(ms, signal);
+          if (!mayRepeat || isOver) throw failure(false, outcome.effect);
+          if (!(await this.#pause(ms, hop, signal))) throw this.#options.stop?.reason;
           break;
         }
         case 'redirect':
@@ -159,14 +169,22 @@ export class Caller {
           const ms = Math.max(outcome.waitMs ?? pauseMs(waits + 1), hop.processed === null ? 0 : PAUSE_MS);
           waits++;
           waitedMs += ms;
-          if ((mayHaveEffect && !mayRepeat) || waitedMs > this.#waitingMsMax(hop, outcome)) {
-            throw new ServiceBusy(why, outcome.waitMs, mayHaveEffect || hop.processed !== null);
-          }
+          const busy = new ServiceBusy(why, outcome.waitMs, mayHaveEffect || hop.processed !== null);
+          if ((mayHaveEffect && !mayRepeat) || waitedMs > this.#waitingMsMax(hop, outcome)) throw busy;
           if (waits === 1) this.#options.log(`waits for the service: ${why}`);
-          await pause(ms, signal);
+          if (!(await this.#pause(ms, hop, signal))) throw busy;
         }
       }
     }
+  }
+
+  /** False if the task must stop instead. The answer to a request that was processed is still fetched. */
+  async #pause(delayMs: number, { processed }: Hop, signal: AbortSignal): Promise<boolean> {
+    const { pause = wait, stop } = this.#options;
+    const ends = stop === undefined || processed !== null ? signal : AbortSignal.any([signal, stop]);
+    await pause(delayMs, ends).catch(() => {});
+    signal.throwIfAborted();
+    return !ends.aborted;
   }
 
   /** A call waits by itself only where giving its point back would repeat a request, or leave the point uncertain. */
@@ -180,12 +198,14 @@ export class Caller {
       return await this.#follow(call, hop, sending);
     } catch (thrown) {
       const { host } = hop.outgoing.url;
-      if (thrown instanceof CallFailed) return { kind: 'fail', why: this.#options.mask(thrown.message) };
+      if (thrown instanceof CallFailed)
+        return { kind: 'fail', why: this.#options.mask(thrown.message), effect: thrown.effect };
       // Another worker may allow the address.
       if (thrown instanceof RefusedAddress)
-        return { kind: 'fail-attempt', why: `${host}: ${thrown.message}`, isRefused: true };
+        return { kind: 'fail-attempt', why: `${host}: ${thrown.message}`, effect: 'none' };
       if (!(thrown instanceof NoAnswer)) throw thrown;
-      if (thrown.isSent) return { kind: 'retry', why: `${host}: ${thrown.message}`, sends: thrown.sends };
+      if (thrown.isSent)
+        return { kind: 'retry', why: `${host}: ${thrown.message}`, effect: 'unknown', sends: thrown.sends };
       return { kind: 'wait', why: `${host} cannot be reached: ${thrown.message}`, waitMs: null, mayHaveEffect: false };
     }
   }
@@ -197,17 +217,18 @@ export class Caller {
     const options = { environment, addresses, timeoutMs, ...sending };
     for (;;) {
       const { outgoing } = hop;
-      const answer = await (credentials?.exchange(call, outgoing, options) ?? exchange(outgoing, options));
+      const answer = await (credentials?.exchange(call, outgoing, options, hop.isOwn) ?? exchange(outgoing, options));
       const { status, headers } = answer;
       const { host } = outgoing.url;
       const next = chosenAction(status, metadata.status) === undefined ? redirected(call, outgoing, answer) : null;
-      if (next === null) return this.#judge(answer, host, outgoing.url.origin === call.url.origin);
+      if (next === null) return this.#judge(answer, host, hop.isOwn);
       if (hop.redirects === REDIRECTS_MAX)
-        throw new CallFailed(`${host} redirects more than ${REDIRECTS_MAX} times`, true);
+        throw new CallFailed(`${host} redirects more than ${REDIRECTS_MAX} times`, true, effectOf(status));
       const why = `${host} answered ${status} to ${outgoing.method}`;
       // RFC 9110, 15.4.4: a 303 says that the request was processed. Only 307 and 308 say that it was not.
       hop.isSafe ||= next.method !== outgoing.method;
       if (hop.isSafe || (!this.#isRepeatable && status < 307)) hop.processed ??= why;
+      hop.isOwn &&= next.url.origin === call.url.origin;
       hop.outgoing = next;
       hop.redirects++;
       const waitMs = headers['retry-after'] === undefined ? null : askedWaitMs(status, headers, Date.now());
@@ -223,7 +244,7 @@ export class Caller {
     if (action === 'done' && broken !== null && this.#wantsBody) {
       // The next answer would be too large as well.
       const kind = body.length === ANSWER_BYTES_MAX ? 'fail' : 'retry';
-      return { kind, why: `${host} answered ${status}, and the answer is incomplete: ${broken}` };
+      return { kind, why: `${host} answered ${status}, and the answer is incomplete: ${broken}`, effect: 'accepted' };
     }
     const complaint = action === 'done' ? this.#complaintAbout(answer) : null;
     if (action === 'done' && complaint === null) return { kind: 'done', answer };
@@ -231,14 +252,17 @@ export class Caller {
       `${host} answered ${status} ${statusText}`.trimEnd() + (complaint === null ? '' : `, but ${complaint}`);
     const why = mask([head, excerptOf(answer, mask)].filter((part) => part !== '').join(': '));
     const isRefused = action === 'fail' && status >= 400 && status < 500;
-    if (chosenAction(status, metadata.status) === 'fail') return { kind: 'fail', why, isRefused };
+    const effect = isRefused ? 'none' : complaint?.startsWith(UNREADABLE) ? 'accepted' : 'unknown';
+    if (chosenAction(status, metadata.status) === 'fail') return { kind: 'fail', why, effect };
     const waitMs = waitMsOf(status, headers, action);
     const secret = status === 401 && action === 'fail' && hasSecrets ? unauthorized?.() : undefined;
     if (action === 'wait' || waitMs !== null || secret === 'expired') {
       return { kind: 'wait', why, waitMs, mayHaveEffect: action !== 'wait' && status !== 401 && status !== 403 };
     }
-    if (secret === 'unsure') return { kind: 'fail-attempt', why, isRefused };
-    return action === 'retry' ? { kind: 'retry', why } : { kind: 'fail', why, isRefused };
+    if (secret === 'unsure') return { kind: 'fail-attempt', why, effect };
+    // A time that is over does not hold the job, since some CDNs send `Retry-After: 0` with each 403.
+    const isTimeOver = status === 403 && headers['retry-after'] !== undefined;
+    return action === 'retry' || isTimeOver ? { kind: 'retry', why, effect } : { kind: 'fail', why, effect };
   }
 
   /** Another status that the metadata counts as done, such as 409, has another body. */
@@ -248,11 +272,12 @@ export class Caller {
     try {
       return unmet(expect, answerText(answer));
     } catch (thrown) {
-      return `its body cannot be read (${errorText(thrown)})`;
+      return `${UNREADABLE} (${errorText(thrown)})`;
     }
   }
 }
 
+const UNREADABLE = 'its body cannot be read';
 const REDIRECTS = [301, 302, 303, 307, 308];
 /** Other services must not get them. */
 const CREDENTIALS = ['authorization', 'cookie', 'proxy-authorization'];
@@ -262,17 +287,22 @@ export function redirected(call: Pick<Call, 'secretHeaders'>, outgoing: Outgoing
   const { location } = answer.headers;
   const { method, url, headers, body } = outgoing;
   if (!REDIRECTS.includes(answer.status) || location === undefined) return null;
+  const effect = effectOf(answer.status);
   if (!URL.canParse(location, url.href))
-    throw new CallFailed(`${url.host} redirects to ${location}, which is not a URL`, true);
+    throw new CallFailed(`${url.host} redirects to ${location}, which is not a URL`, true, effect);
   const target = new URL(location, url);
   if (target.protocol !== 'http:' && target.protocol !== 'https:') {
-    throw new CallFailed(`${url.host} redirects to ${target.protocol}, which is not HTTP`, true);
+    throw new CallFailed(`${url.host} redirects to ${target.protocol}, which is not HTTP`, true, effect);
   }
   const isRead = method === 'GET' || method === 'HEAD';
   const keepsRequest = isRead || answer.status === 307 || answer.status === 308;
   // Browsers would go on with GET, and the call would be lost without an error.
   if (!keepsRequest && answer.status !== 303) {
-    throw new CallFailed(`${url.host} answered ${answer.status} to ${method}: use the URL ${target.href}`, true);
+    throw new CallFailed(
+      `${url.host} answered ${answer.status} to ${method}: use the URL ${target.href}`,
+      true,
+      effect,
+    );
   }
   const dropped = [
     ...(target.origin === url.origin ? [] : ['host', ...CREDENTIALS, ...call.secretHeaders]),
@@ -285,6 +315,12 @@ export function redirected(call: Pick<Call, 'secretHeaders'>, outgoing: Outgoing
     headers: Object.fromEntries(kept),
     body: keepsRequest ? body : null,
   };
+}
+
+/** Of a request whose redirect is not followed. Many services answer 302 where they mean 303. */
+function effectOf(status: number): Effect {
+  if (status === 303) return 'accepted';
+  return status === 302 ? 'unknown' : 'none';
 }
 
 /** Doubles, and differs from call to call, so that many do not come back at the same moment. */

@@ -6,7 +6,7 @@ import { PolarisError } from '../../src/base/errors.ts';
 import type { Json, Range } from '../../src/base/types.ts';
 import type { Outgoing } from '../../src/outbound/exchange.ts';
 import { ENCODINGS } from './answer-text.ts';
-import { defaultType, fillBody } from './bodies.ts';
+import { defaultType, encodeBody, fillBody } from './bodies.ts';
 import { checkBraces } from './braces.ts';
 import { MASKED } from './mask.ts';
 import type { HttpMetadata } from './metadata.ts';
@@ -19,6 +19,7 @@ import {
   type Placeholder,
   parseTemplate,
   type Template,
+  textOf,
   type Values,
 } from './template.ts';
 
@@ -47,6 +48,9 @@ export interface CallContext {
 /** They would end the header, or begin another one. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are looked for
 const CONTROL = /[\u0000-\u0008\u000a-\u001f\u007f]/;
+
+/** Such as `Idempotency-Key` and `X-Idempotency-Token`. A service applies only the first of the calls that share a value. */
+const KEY_HEADER = /idempoten/;
 
 export class CallPlan {
   /** About texts in braces that may be meant as placeholders. */
@@ -79,9 +83,13 @@ export class CallPlan {
       this.#check(placeholder);
     }
     const templates = { headers: metadata.headers ?? null, body: metadata.body ?? null, result };
-    this.warnings = Object.entries(templates).flatMap(([field, value]) =>
-      checkBraces(field, textsIn(value), metadata.allowBraces ?? []),
-    );
+    const sharedKeys = this.#headers.filter(([name, template]) => KEY_HEADER.test(name) && !template.some(isOfPoints));
+    this.warnings = [
+      ...Object.entries(templates).flatMap(([field, value]) =>
+        checkBraces(field, textsIn(value), metadata.allowBraces ?? []),
+      ),
+      ...sharedKeys.map(([name]) => `the header ${name} is the same in all calls, so the service may apply only one`),
+    ];
   }
 
   /** Points of one request. */
@@ -102,15 +110,17 @@ export class CallPlan {
     const valuesIn = (place: Place) => withSecrets(values, (name) => secret(name, masked.origin, place));
     const url = hasSecret(this.#url) ? fillUrl(this.#url, valuesIn('url')) : masked;
     const headers = new Map<string, string>(Object.entries(this.#standardHeaders({ start, end })));
-    for (const [name, template] of this.#headers)
+    for (const [name, template] of this.#headers) {
+      if (KEY_HEADER.test(name)) checkKey(name, template, values);
       headers.set(name, headerText(name, fillText(template, valuesIn('headers'))));
+    }
     const secretHeaders = this.#headers.filter(([, template]) => hasSecret(template)).map(([name]) => name);
-    const body = this.#bodyText(valuesIn('body'), headers);
+    const body = this.#body(valuesIn('body'), headers);
     const method = this.#metadata.method ?? (body === null ? 'GET' : 'POST');
     return {
       ...{ start, end, method, url, secretHeaders },
       headers: Object.fromEntries(headers),
-      body: body === null ? null : Buffer.from(body),
+      body,
     };
   }
 
@@ -128,12 +138,12 @@ export class CallPlan {
   }
 
   /** Sets the content type unless there is one. */
-  #bodyText(values: Values, headers: Map<string, string>): string | null {
+  #body(values: Values, headers: Map<string, string>): Buffer | null {
     const { body } = this.#metadata;
     if (body === undefined) return null;
     const type = headers.get('content-type') ?? defaultType(body);
     headers.set('content-type', type);
-    return fillBody(body, type, values);
+    return encodeBody(fillBody(body, type, values), type);
   }
 
   /** The values of placeholders for these points. */
@@ -181,6 +191,16 @@ function withSecrets(values: Values, secret: (name: string) => string): Values {
 
 function hasSecret(template: Template): boolean {
   return template.some((part) => typeof part === 'object' && part.kind === 'secret');
+}
+
+function isOfPoints(part: Template[number]): part is Placeholder {
+  return typeof part === 'object' && part.kind !== 'job' && part.kind !== 'secret';
+}
+
+/** @throws BadRequest when the key would be that of all rows without the value */
+function checkKey(header: string, template: Template, values: Values): void {
+  const empty = template.filter(isOfPoints).find((part) => textOf(values(part)).trim() === '');
+  if (empty !== undefined) throw new BadRequest(`${nameOf(empty)} is empty, and the header ${header} needs it`);
 }
 
 function placeholdersIn(value: Json): readonly Placeholder[] {

@@ -83,10 +83,10 @@ export class Credentials {
    * Sends one request of a call: the call itself, or one that it was redirected to. After a 401 to an access token, which had no
    * effect, it sends the request once more with a new token.
    *
+   * @param isOwn no redirect has led the call to another origin, even if a later one has led back
    * @throws NoAnswer, also without a token; CallFailed for a redirect that would disclose a secret
    */
-  async exchange(call: Call, outgoing: Outgoing, given: ExchangeOptions): Promise<Answer> {
-    const isOwn = outgoing.url.origin === call.url.origin;
+  async exchange(call: Call, outgoing: Outgoing, given: ExchangeOptions, isOwn: boolean): Promise<Answer> {
     const { ca, ...identity } = this.#rules.tls(outgoing.url.origin);
     // A service must not use the worker's identity at another one by a redirect.
     const options = { ...given, tls: { ca, ...(isOwn && identity) } };
@@ -112,6 +112,7 @@ export class Credentials {
     throw new CallFailed(
       `${call.url.host} redirects to ${target}, and the secret "${foreign.name}" is not for it`,
       true,
+      'none',
     );
   }
 

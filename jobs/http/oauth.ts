@@ -15,6 +15,8 @@ const TIMEOUT_MS = 30_000;
 const MARGIN_MS = 60_000;
 /** For an answer without `expires_in`. The usual value of those with one. */
 const LIFETIME_MS_DEFAULT = 3_600_000;
+/** `expires_in: 0` means less than a second. Some services mean "no end" by it, and must not be asked for each call. */
+const LIFETIME_MS_MIN = 1_000;
 /** Between renewals that have not helped: the service refuses the new token too, or the token service fails. */
 export const RENEWAL_PAUSE_MS = 5_000;
 /** Each change of a client's secret or scope leaves an entry behind. */
@@ -153,8 +155,8 @@ async function requestToken(
     throw new NoToken(`${service} answered ${status} without JSON that has an "access_token"`);
   }
   // Some services send the number as a string.
-  const seconds = Number(expiresIn);
-  return { value, lifetimeMs: seconds > 0 ? seconds * 1_000 : LIFETIME_MS_DEFAULT };
+  const seconds = Number.parseFloat(String(expiresIn));
+  return { value, lifetimeMs: seconds >= 0 ? Math.max(seconds * 1_000, LIFETIME_MS_MIN) : LIFETIME_MS_DEFAULT };
 }
 
 function authenticationOf(client: OAuthClient): { readonly form: URLSearchParams; readonly basic: string | null } {

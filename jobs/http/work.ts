@@ -114,6 +114,7 @@ class TaskRun {
       mask: (text) => this.#credentials.mask(text),
       log: (line) => task.log(line),
       pace: this.#pace,
+      stop: task.signal,
       canDefer: this.#hosts.canDefer,
       unauthorized: () => this.#unauthorized(),
     });
@@ -135,10 +136,25 @@ class TaskRun {
       if (done === true) return;
       if (held !== null) throw this.#refusal(held, `${new URL(held).host} is held after a refusal`, null, 'held');
       await this.#callAll(piece).catch((thrown) => {
-        throw this.#task.delivery === 'at-most-once' ? this.#atMostOnce(piece, thrown) : thrown;
+        throw this.#task.delivery === 'at-most-once'
+          ? this.#atMostOnce(piece, thrown)
+          : this.#atLeastOnce(piece, thrown);
       });
       next = piece.end;
     }
+  }
+
+  /** The leader halves points that fail, and the parts of a chunk have other keys. That must not happen to one that was accepted. */
+  #atLeastOnce(piece: Range, thrown: unknown): unknown {
+    if (!(thrown instanceof CallFailed || thrown instanceof BadRequest)) return thrown;
+    const { chunk } = this.#plan;
+    const calls = countRequests(piece, chunk);
+    const why = calls === 1 ? thrown.message : `at least one of ${calls} concurrent calls failed: ${thrown.message}`;
+    // The next attempt makes these calls one by one.
+    if (calls > 1 && chunk > 1) return new CallFailed(why, false, 'unknown');
+    const isAccepted = thrown instanceof CallFailed && thrown.effect === 'accepted';
+    if (isAccepted && chunk > 1 && this.#hosts.canDefer) return this.#refusal('', why, null, 'failed');
+    return isFinalFailure(thrown) ? this.#task.nonRetryable(why) : new CallFailed(why, false, 'unknown');
   }
 
   /** Any error would leave the points uncertain and be lost. So the output gets it, unless it is certain that they failed. */
@@ -148,7 +164,7 @@ class TaskRun {
     if (this.#hosts.canDefer && this.#hadNoEffect) return this.#refusal('', errorText(thrown), null, 'failed');
     const points = end - start === 1 ? `point ${start} is` : `points [${start}, ${end}) are`;
     this.#task.log(`${points} uncertain: ${errorText(thrown)}`);
-    return thrown;
+    return isFinalFailure(thrown) ? this.#task.nonRetryable(errorText(thrown)) : thrown;
   }
 
   /** Before points are taken: without a token none is begun, so none can fail or become uncertain. */
@@ -253,7 +269,7 @@ class TaskRun {
         this.#hosts.reached(call.url.origin);
         return { call, answer };
       } catch (thrown) {
-        if (!(thrown instanceof CallFailed) || thrown.mayHaveEffect) this.#hadNoEffect = false;
+        if (!(thrown instanceof CallFailed) || thrown.effect !== 'none') this.#hadNoEffect = false;
         if (thrown instanceof ServiceBusy) busy.push({ origin: call.url.origin, error: thrown });
         // The others would only add to what the service cannot take.
         if (thrown instanceof ServiceBusy && this.#hosts.isOnly) ending.begin(BESIDE_BUSY_MS);
@@ -268,7 +284,8 @@ class TaskRun {
       const { message, waitMs, mayHaveEffect } = longest.error;
       throw this.#refusal(longest.origin, message, waitMs, mayHaveEffect || ranges.length > 1 ? 'unknown' : 'refused');
     }
-    if (failures.length > 0) throw this.#errorOf(failures);
+    // The one that another attempt may change comes first: with it, the piece is not lost.
+    if (failures.length > 0) throw failures.find((thrown) => !isFinalFailure(thrown)) ?? failures[0];
     await this.#collect(
       settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : [])),
       (range) => this.#plan.valuesOf(range, rows.slice(range.start - piece.start, range.end - piece.start)),
@@ -283,12 +300,6 @@ class TaskRun {
     if (waitMs === null) return;
     this.#task.acknowledge();
     throw this.#refusal(url.origin, `${url.host} answered ${status} and asks to wait`, waitMs, 'refused');
-  }
-
-  /** The error for the whole piece. */
-  #errorOf(failures: readonly unknown[]): unknown {
-    // The one that another attempt may change comes first: with it, the piece is not lost.
-    return failures.find((thrown) => !isFinalFailure(thrown)) ?? this.#task.nonRetryable(errorText(failures[0]));
   }
 
   async #collect(
@@ -313,7 +324,7 @@ class TaskRun {
       return text;
     } catch (thrown) {
       const why = `${host} answered ${answer.status}, but its body cannot be read (${errorText(thrown)})`;
-      throw this.#task.nonRetryable(why);
+      throw new CallFailed(why, true, 'accepted');
     }
   }
 }

@@ -10,6 +10,9 @@ export const RETRY_AFTER_MS_MAX = 24 * 60 * 60_000;
 /** For `Retry-After: 0`, which is common: a retry without a pause would write log entries in a tight loop. */
 export const RETRY_AFTER_MS_MIN = 100;
 
+/** Resets are named in whole seconds, so one that seems to be over may be so far ahead. */
+const RESET_PRECISION_MS = 1_000;
+
 const PATTERN = /^retry after (\d{1,5}(?:\.\d{1,3})?) s(?:: |$)/;
 
 export interface RetryAfter {
@@ -38,7 +41,8 @@ export type AnswerHeaders = Readonly<Record<string, string | readonly string[] |
  * How long an HTTP answer asks to wait, at most RETRY_AFTER_MS_MAX; null when it names no time in the future.
  *
  * `Retry-After` counts with any status. Many services send the reset time of a quota with every answer, so that counts only if
- * the quota is used up, or with a 429 that does not say what is left. Of several quotas, the last reset counts.
+ * the quota is used up, or with a 429 that does not say what is left. Of several quotas, the last reset counts. A 403
+ * with a quota that is used up always asks to wait, since it would otherwise be taken for a lack of permission.
  *
  * @param now epoch ms. Dates are compared with the header `Date` if there is one, since that is the clock they were made with.
  */
@@ -48,12 +52,13 @@ export function askedWaitMs(status: number, headers: AnswerHeaders, now: number)
   const retryAfter = header('retry-after');
   const resets = quotasOf(Object.keys(headers), header)
     .filter(({ remaining }) => (remaining === null ? status === 429 : remaining <= 0))
-    .map(({ reset }) => resetMs(reset, sentAt) ?? 0);
+    .flatMap(({ reset }) => resetMs(reset, sentAt) ?? []);
   const ms = [
     decimal(header('retry-after-ms')),
     decimal(header('x-ms-retry-after-ms')),
     resetMs(retryAfter, sentAt),
     Math.max(0, ...resets),
+    status === 403 && resets.length > 0 ? RESET_PRECISION_MS : null,
   ].find((candidate) => candidate !== null && candidate > 0);
   return ms === undefined || ms === null ? null : Math.min(ms, RETRY_AFTER_MS_MAX);
 }
@@ -70,10 +75,13 @@ const RESET_HEADER = /rate-?limit.*-reset/;
 function quotasOf(names: readonly string[], header: (name: string) => string): readonly Quota[] {
   const named = names
     .filter((name) => RESET_HEADER.test(name))
-    .map((name) => ({
-      remaining: decimal(header(name.replace(/-reset(-after|-ms)?/, '-remaining')).replace(/^-\d+$/, '0')),
-      reset: name.endsWith('-ms') ? `${header(name)}ms` : header(name),
-    }));
+    .flatMap((name) => {
+      const remaining = valuesOf(header(name.replace(/-reset(-after|-ms)?/, '-remaining')));
+      return valuesOf(header(name)).map((reset, at) => ({
+        remaining: decimal((remaining[at] ?? '').replace(/^-\d+$/, '0')),
+        reset: name.endsWith('-ms') ? `${reset}ms` : reset,
+      }));
+    });
   // draft-ietf-httpapi-ratelimit-headers: `remaining=0, reset=30` up to its version 7, then a list of `"name";r=0;t=30`.
   const field = header('ratelimit').replace(/"[^"]*"/g, '');
   const listed = (/\breset=/.test(field) ? [field] : field.split(',')).map((item) => ({
@@ -81,6 +89,11 @@ function quotasOf(names: readonly string[], header: (name: string) => string): r
     reset: /\b(?:t|reset)=([\d.]+)/.exec(item)?.[1] ?? '',
   }));
   return [...named, ...listed];
+}
+
+/** A list of numbers has one for each window of a quota. A date has a comma, too. */
+function valuesOf(header: string): readonly string[] {
+  return /^[-\d., ]+$/.test(header) ? header.split(/ *, */) : [header];
 }
 
 /** From here on a number is seconds since 1970, and from a thousand times as much milliseconds: no wait is 31 years long. */

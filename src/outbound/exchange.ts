@@ -19,6 +19,8 @@ import { bare, type Environment, type HttpProxy, portOf, proxyFor } from './prox
 
 /** Bytes of an answer that are read: some hundred answers at a time fit into the heap of a job thread. */
 export const ANSWER_BYTES_MAX = 1 * MIB;
+/** Node's 16 KiB are meant for requests. Answers with cookies and policies have more; this is the limit of Chromium. */
+const HEADER_BYTES_MAX = 256 * 1_024;
 /** A connection that takes longer is one to a service that is away. */
 const CONNECT_MS_MAX = 10_000;
 /** Firewalls drop idle connections without a word, some after a minute. A request on such a one would wait for its timeout. */
@@ -143,6 +145,14 @@ class Exchange {
         });
     });
     request.on('error', (error) => this.#fail(error));
+    // After a 101, and after any answer to CONNECT, Node.js hands the connection over and emits no `response`.
+    for (const event of ['upgrade', 'connect']) {
+      request.once(event, (response: http.IncomingMessage, socket: Duplex) => {
+        this.#response = response;
+        socket.destroy();
+        this.#end(null);
+      });
+    }
     request.once('response', (response) => {
       this.#response = response;
       response.on('data', (part: Buffer) => this.#add(part));
@@ -155,8 +165,8 @@ class Exchange {
   #stop(why: string): void {
     const error = new Error(why);
     this.#request.destroy(error);
-    // Without a socket there is no event `error` until a proxy has answered.
-    if (this.#request.socket === null) this.#fail(error);
+    // There is no event `error` while a proxy has not answered, or if the socket is gone.
+    this.#fail(error);
   }
 
   #fail(error: NodeJS.ErrnoException): void {
@@ -212,7 +222,7 @@ function startRequest(outgoing: Outgoing, proxy: HttpProxy | null, options: Exch
   const path = `${url.pathname}${url.search}`;
   const length = outgoing.body?.length ?? (method === 'GET' || method === 'HEAD' ? null : 0);
   const sent = { host: url.host, ...headers, ...(length === null ? {} : { 'content-length': String(length) }) };
-  const common = { method, headers: sent, host, port, path };
+  const common = { method, headers: sent, host, port, path, maxHeaderSize: HEADER_BYTES_MAX };
   if (proxy === null) {
     const lookup = lookupFor(port, addresses);
     return isSecure
@@ -224,7 +234,7 @@ function startRequest(outgoing: Outgoing, proxy: HttpProxy | null, options: Exch
   const authorization = proxy.authorization === null ? {} : { 'proxy-authorization': proxy.authorization };
   return http.request({
     ...{
-      method,
+      ...common,
       host: proxy.host,
       port: proxy.port,
       path: `${url.origin}${path}`,

@@ -68,6 +68,11 @@ test.each<[number, Record<string, string>, number | null]>([
   [429, { 'retry-after': 'soon 2031' }, null],
   [429, { 'retry-after': 'Thu, 01 Foo 2026 07:29:00 GMT' }, null],
   [429, { 'retry-after': 'Thu, 01 Oct 2026 07:27:00 GMT' }, null],
+  [403, { 'x-ratelimit-reset': String(NOW / 1_000), 'x-ratelimit-remaining': '0' }, 1_000],
+  [200, { 'x-ratelimit-reset': '0', 'x-ratelimit-remaining': '0' }, null],
+  [200, { 'x-ratelimit-reset': '3, 1419704', 'x-ratelimit-remaining': '0, 1999' }, 3_000],
+  [429, { 'x-ratelimit-reset': '1,600', 'x-ratelimit-remaining': '1,0' }, 600_000],
+  [429, { 'x-ratelimit-reset': 'Thu, 01 Oct 2026 07:29:00 GMT' }, 60_000],
   [429, {}, null],
 ])('an answer %i with %j asks to wait %j ms', (status, headers, ms) => {
   expect(askedWaitMs(status, headers, NOW)).toBe(ms);

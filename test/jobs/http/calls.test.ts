@@ -115,6 +115,31 @@ describe('a request is sent again with the same key after', () => {
   });
 });
 
+test('a 403 whose time to wait is over is sent again', async () => {
+  const service = await serve(once({ kind: 'answer', status: 403, headers: { 'retry-after': '0' } }));
+  expect((await callWith(service)).answer?.status).toBe(200);
+});
+
+test.each([
+  [500, 1],
+  [307, 1],
+  [303, 2],
+])('in a task that must stop, a call that is answered with %i has %i requests', async (status, requests) => {
+  const service = await serve(
+    once({ kind: 'answer', status, headers: { location: '/there', 'retry-after': status === 500 ? '0' : '8' } }),
+  );
+  await callWith(service, { stop: AbortSignal.abort() });
+  expect(service.calls).toHaveLength(requests);
+});
+
+test('a switch of protocols fails the call, and long headers do not', async () => {
+  const headers = { connection: 'upgrade', upgrade: 'websocket' };
+  const switching = await serve(() => ({ kind: 'answer', status: 101, headers }));
+  expect((await callWith(switching)).error?.message).toMatch(/answered 101/);
+  const service = await serve(() => ({ kind: 'answer', headers: { policy: 'a'.repeat(17_000) } }));
+  expect((await callWith(service)).answer?.status).toBe(200);
+});
+
 test('a call that keeps failing ends the attempt with the answer', async () => {
   const service = await serve(() => ({
     kind: 'answer',

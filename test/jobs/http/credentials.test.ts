@@ -246,7 +246,7 @@ describe('a client certificate', () => {
       rejectUnauthorized,
     };
     const server = createSecureServer(tls, ({ url = '', socket }, response) => {
-      const [, location] = url.split('?');
+      const location = /\?(.+)/.exec(url)?.[1];
       response.writeHead(location === undefined ? 200 : 307, { connection: 'close', ...(location && { location }) });
       response.end((socket as TLSSocket).getPeerCertificate().subject?.CN ?? 'anonymous');
     });
@@ -272,6 +272,12 @@ describe('a client certificate', () => {
   test('is not shown after a redirect from another origin', async () => {
     const [first, other] = [await bank(), await bank(false)];
     const { rows } = await runTask(rulesFor([first, other]), { url: `${first}/?${other}`, result: 'body' });
+    expect(rows).toMatchObject([{ body: 'anonymous' }]);
+  });
+
+  test('is not shown when another origin redirects back', async () => {
+    const [first, other] = [await bank(false), await bank(false)];
+    const { rows } = await runTask(rulesFor([first, other]), { url: `${first}/?${other}/?${first}`, result: 'body' });
     expect(rows).toMatchObject([{ body: 'anonymous' }]);
   });
 

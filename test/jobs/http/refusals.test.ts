@@ -144,6 +144,34 @@ test.each([
   expect(outcome === undefined ? lines.join() : error?.message).toMatch(why);
 });
 
+test.each([
+  [301, 'failed'],
+  [302, undefined],
+])('with at-most-once, a POST that is answered with %i has the outcome %s', async (status, outcome) => {
+  const { url } = await serve(() => answer(status, { location: '/new' }));
+  const { refusal } = await run({ end: 1, metadata: { url, body: {} }, delivery: 'at-most-once' });
+  expect(refusal?.outcome).toBe(outcome);
+});
+
+describe('a chunk', () => {
+  test.each([
+    ['is too large', answer(200, {}, ' '.repeat(2 ** 21)), 'failed'],
+    ['cannot be read', answer(200, { 'content-encoding': 'gzip' }, 'plain'), 'failed'],
+    ['is missing after a 303', answer(303, { location: '/there' }), 'failed'],
+    ['refuses it', answer(200, {}, '{"ok":false}'), undefined],
+  ])('whose answer %s is given up whole only if it was accepted', async (_what, first, outcome) => {
+    const { url } = await serve(({ method }) => (method === 'POST' ? first : answer(404)));
+    const { refusal } = await run({ end: 4, metadata: { url, body: {}, chunk: 4, expect: { ok: true } } });
+    expect(refusal?.outcome).toBe(outcome);
+  });
+
+  test('is not halved because another one fails beside it', async () => {
+    const { url } = await serve(({ path }) => (path === '/0' ? answer(404) : OK));
+    const { error } = await run({ end: 6, metadata: { url: `${url}/{start}`, chunk: 2, concurrency: 3 } });
+    expect(error).toMatchObject({ isFinal: false, message: expect.stringContaining('one of 3 concurrent calls') });
+  });
+});
+
 test('a host that is held gets no request, and those before it in a piece are called', async () => {
   const [good, busy] = [await serve(), await serve(() => answer(429, IN_A_MINUTE))];
   const task = (...hosts: readonly FlakyService[]): TaskOptions => ({

@@ -2,10 +2,10 @@
  * Values reach a service, and come back into the result, as they were written.
  */
 import { deflateRawSync } from 'node:zlib';
-import { tableFromArrays } from 'apache-arrow';
+import { Table, tableFromArrays, Utf8, vectorFromArray } from 'apache-arrow';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { answerText } from '../../../jobs/http/answer-text.ts';
-import { fillBody } from '../../../jobs/http/bodies.ts';
+import { encodeBody, fillBody } from '../../../jobs/http/bodies.ts';
 import { checkBraces } from '../../../jobs/http/braces.ts';
 import { Http } from '../../../jobs/http/index.ts';
 import { Mask } from '../../../jobs/http/mask.ts';
@@ -22,6 +22,38 @@ function filled(type: string, body: Json, value: Json): string {
   const values: Values = () => JSON.stringify(value);
   return fillBody(body, type, values);
 }
+
+describe('the character set of a body', () => {
+  test.each([
+    ['text/xml; charset=ISO-8859-1', 'Mü', 'M\xfc'],
+    ['text/xml', '<?xml version="1.0" encoding="latin1"?>ü', '<?xml version="1.0" encoding="latin1"?>\xfc'],
+    ['text/plain; charset="windows-1252"', '€', '\x80'],
+    ['text/plain; charset=Shift_JIS', 'abc', 'abc'],
+    [`${FORM}; charset=ISO-8859-1`, 'a=%C3%BC%26&b=%FC', 'a=%FC%26&b=%FC'],
+    ['application/json', '"ü"', '"\xc3\xbc"'],
+  ])('%s writes %s', (type, text, bytes) => expect(encodeBody(text, type).toString('latin1')).toBe(bytes));
+
+  test.each([
+    ['ISO-8859-1', '€'],
+    ['us-ascii', 'ü'],
+    ['Shift_JIS', '京'],
+    ['UTF-16', 'a'],
+  ])('%s refuses %s', (charset, text) => {
+    expect(() => encodeBody(text, `text/plain; charset=${charset}`)).toThrow(`cannot be sent as ${charset}`);
+  });
+});
+
+test('a row without a value for its key is not sent, and a key of all calls gives a warning', async () => {
+  const service = await FlakyService.start();
+  onTestFinished(() => service.stop());
+  const { batches: input } = new Table({ id: vectorFromArray(['7', ''], new Utf8()) });
+  const lines: string[] = [];
+  const headers = { 'Idempotency-Key': 'bill/{row.id}', 'X-Idempotency-Token': '{job}' };
+  const options = { start: 0, end: 2, metadata: { url: service.url, headers }, input };
+  await expect(emittedBy(Http, { ...options, log: (line) => lines.push(line) })).rejects.toThrow('{row.id} is empty');
+  expect(service.calls.map(({ key }) => key)).toEqual(['bill/7']);
+  expect(lines).toEqual([expect.stringContaining('x-idempotency-token is the same in all calls')]);
+});
 
 describe('a body', () => {
   test.each<[string, Json, Json, string]>([
