@@ -33,7 +33,8 @@ export const ADMISSION: readonly Mutant[] = [
         replace: 'if (id === approver) {',
       },
     ],
-    catchers: [SEEDS],
+    // Few seeds have an access token before their first submit.
+    catchers: [{ ...SEEDS, from: 45 }],
   },
   {
     row: 38,
