@@ -102,7 +102,11 @@ assert refuses(encode, {"a": pandas.Series({404: 2})}, {})
 indexed = pandas.DataFrame({"v": [1, 2]}, index=pandas.Index([2**60 + 1, None], name="id", dtype="Int64"))
 assert tables.frame_of_arrow(pyarrow.Table.from_pandas(indexed))["id"][0] == 2**60 + 1
 if has("polars"):
-    import polars
+    import polars, sys
+    from polarisd.worker.launcher import _has_polars_threads
+    assert not _has_polars_threads()
+    polars.DataFrame({"k": [1, 2]}).group_by("k").len()
+    assert _has_polars_threads() or sys.platform != "linux"
     objects = polars.DataFrame({"id": [uuid.UUID(int=5)]})
     assert refuses(tables.encode, objects) and refuses(encode, objects, {})
     assert json.loads(encode({"a": polars.Series([1])}, {}).lines) == {"a": [1]}

@@ -11,6 +11,7 @@ import multiprocessing
 import os
 import pathlib
 import pickle
+import re
 import signal
 import sys
 from contextlib import suppress
@@ -48,7 +49,7 @@ def _has_polars_threads() -> bool:
     """polars starts its pool at the first use, and a forked process waits for threads that it does not have."""
     for name in pathlib.Path("/proc/self/task").glob("*/comm") if "polars" in sys.modules else ():
         with suppress(OSError):
-            if name.read_bytes().startswith((b"polars-", b"async-executor")):
+            if re.match(rb"polars-\d|async-executor", name.read_bytes()):
                 return True
     return False
 
