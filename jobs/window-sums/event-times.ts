@@ -11,6 +11,8 @@ const YEAR_FIRST = /^(?<year>\d{4})[-/.](?<month>\d\d?)[-/.](?<day>\d\d?)/;
 const DAY_FIRST = /^(?<day>\d\d?)\.(?<month>\d\d?)\.(?<year>\d{4})/;
 const AMBIGUOUS = /^\d\d?[-/]\d\d?[-/]\d{2,4}/;
 const NUMBER = /^-?\d+(\.\d+)?$/;
+/** The years 2001 to 2286. No date is written with 13 digits. */
+const MILLISECONDS = /^\d{13}(\.\d+)?$/;
 const CLOCK = /^(?:[T ]+(\d\d?):(\d\d)(?::(\d\d(?:\.\d+)?))? ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)?)?$/i;
 
 export type TimeUnit = 's' | 'ms';
@@ -33,7 +35,9 @@ function readerOf(column: Data, unit: TimeUnit | undefined): (row: number) => nu
     if (isNumber) return millisecondsOf(Number(values[row] ?? Number.NaN), unit);
     const text = String(values[row] ?? '').trim();
     // A column of numbers may be text, to keep their digits. Without a unit, 20310517 could be a date.
-    return unit !== undefined && NUMBER.test(text) ? millisecondsOf(Number(text), unit) : parseTime(text);
+    return (unit === undefined ? MILLISECONDS : NUMBER).test(text)
+      ? millisecondsOf(Number(text), unit)
+      : parseTime(text);
   };
 }
 

@@ -1,29 +1,32 @@
 /**
  * RowAppender: sends tables that are appended at the same time in one request.
  *
- * Invariant: the rows of a stream that have the same columns are stored in the order of the calls.
+ * Invariants: the rows of a stream are stored in the order of the calls; rows that do not fit fail only their own call.
  *
  * Loaded on demand, because it needs Arrow.
  */
-import type { RecordBatch } from 'apache-arrow';
+import { type Data, type Field, type RecordBatch, Schema, tableFromArrays } from 'apache-arrow';
 import { MEDIA_TYPES } from '../api/media-types.ts';
 import type { AppendJson } from '../api/streams.ts';
+import { assert } from '../base/assert.ts';
+import { errorText, PolarisError } from '../base/errors.ts';
 import { GroupCollector, type GroupLimits } from '../base/group-collector.ts';
 import { MIB } from '../base/units.ts';
 import { writeArrowStream } from '../data/arrow/arrow-stream.ts';
 import { batchBytes } from '../data/arrow/batch-cutter.ts';
 import { joinBatches } from '../data/arrow/batch-joiner.ts';
-import { emptyBatch } from '../data/arrow/column-builder.ts';
+import { batchOf, dataOf, emptyBatch } from '../data/arrow/column-builder.ts';
+import { typeText } from '../data/arrow/column-type.ts';
 import { plainBatch } from '../data/arrow/plain-columns.ts';
 import { bytesOf } from '../data/arrow/sources.ts';
-import { nullableSchema, plainSchema, schemaHash } from '../data/arrow/table-schema.ts';
-import { StreamProducer } from './stream-producer.ts';
-import { type TableLike, tableOf } from './tables.ts';
+import { checkSchema, nullableSchema, plainSchema } from '../data/arrow/table-schema.ts';
+import { isMisfit, StreamProducer } from './stream-producer.ts';
+import { type TableLike, tableWith } from './tables.ts';
 import type { Retries } from './transport/retries.ts';
 
 /** A request of this size takes some ms. A program that does not await its appends fails when 64 MiB wait. */
 const GROUP: GroupLimits = { items: 10_000, bytes: 1 * MIB, waitingBytes: 64 * MIB };
-/** Streams and columns to which a program appends at the same time. The producers of others are forgotten. */
+/** Streams to which a program appends at the same time. The producers of others are forgotten. */
 const COLLECTORS_MAX = 1_000;
 
 interface Rows {
@@ -34,7 +37,7 @@ interface Rows {
 
 export class RowAppender {
   readonly #retries: Retries;
-  /** By stream and columns, the one that was used last at the end. */
+  /** By stream, the one that was used last at the end. */
   readonly #collectors = new Map<string, GroupCollector<Rows, AppendJson>>();
 
   constructor(retries: Retries) {
@@ -43,39 +46,92 @@ export class RowAppender {
 
   /** @throws PolarisError BAD_DATA, OVERLOADED, and what the cluster answers */
   async append(stream: string, given: TableLike): Promise<AppendJson> {
-    const table = await tableOf(given);
+    // Nothing is awaited before the rows are queued, so no call overtakes another.
+    const table = tableWith(tableFromArrays, given);
     const schema = nullableSchema(plainSchema(table.schema));
+    checkSchema(schema);
     // An empty batch of apache-arrow may lack its columns.
     const filled = table.batches.filter(({ numRows }) => numRows > 0).map((batch) => plainBatch(batch, schema));
     const batches = filled.length > 0 ? filled : [emptyBatch(schema)];
     const bytes = batches.reduce((sum, batch) => sum + batchBytes(batch), 0);
-    return this.#collectorOf(stream, schemaHash(schema)).add({ batches, rows: table.numRows, bytes });
+    return this.#collectorOf(stream).add({ batches, rows: table.numRows, bytes });
   }
 
-  #collectorOf(stream: string, columns: string): GroupCollector<Rows, AppendJson> {
-    const key = `${stream} ${columns}`;
-    const collector = this.#collectors.get(key) ?? this.#collector(stream);
-    this.#collectors.delete(key);
-    this.#collectors.set(key, collector);
+  #collectorOf(stream: string): GroupCollector<Rows, AppendJson> {
+    const collector = this.#collectors.get(stream) ?? this.#collector(stream);
+    this.#collectors.delete(stream);
+    this.#collectors.set(stream, collector);
     for (const [other, { isIdle }] of this.#collectors) {
       if (this.#collectors.size <= COLLECTORS_MAX) break;
-      if (isIdle && other !== key) this.#collectors.delete(other);
+      if (isIdle && other !== stream) this.#collectors.delete(other);
     }
     return collector;
   }
 
   #collector(stream: string): GroupCollector<Rows, AppendJson> {
     const producer = new StreamProducer(this.#retries, stream);
-    return new GroupCollector(GROUP, async (group) => {
-      const batches = joinBatches(group.flatMap((one) => one.batches));
-      const body = await bytesOf(writeArrowStream(batches));
-      const answer = await producer.send(body, { contentType: MEDIA_TYPES.arrow });
-      let start = answer.start;
-      return group.map(({ rows }) => {
-        const own = { ...answer, start, end: start === null ? null : start + rows };
-        start = own.end;
-        return own;
-      });
-    });
+    return new GroupCollector(GROUP, (group) => sendInParts(producer, group));
   }
+}
+
+/** Halves a group that cannot share a request, or is refused for its rows: at most two requests for each append. */
+async function sendInParts(producer: StreamProducer, group: readonly Rows[]): Promise<(AppendJson | PolarisError)[]> {
+  const answers: (AppendJson | PolarisError)[] = [];
+  const parts = [group];
+  for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
+    try {
+      const batches = withCommonColumns(part.flatMap((one) => one.batches));
+      if (batches !== null) {
+        const body = await bytesOf(writeArrowStream(joinBatches(batches)));
+        answers.push(...sharesOf(await producer.send(body, { contentType: MEDIA_TYPES.arrow }), part));
+        continue;
+      }
+    } catch (thrown) {
+      const error =
+        thrown instanceof PolarisError ? thrown : new PolarisError('INTERNAL', errorText(thrown), { cause: thrown });
+      if (!isMisfit(error)) return group.map((_, at) => answers[at] ?? error);
+      if (part.length === 1) {
+        answers.push(error);
+        continue;
+      }
+    }
+    assert(part.length > 1, 'the batches of one append have the same columns');
+    parts.push(part.slice(part.length >> 1), part.slice(0, part.length >> 1));
+  }
+  return answers;
+}
+
+function sharesOf(answer: AppendJson, part: readonly Rows[]): AppendJson[] {
+  let { start } = answer;
+  return part.map(({ rows }) => {
+    const own = { ...answer, start, end: start === null ? null : start + rows };
+    start = own.end;
+    return own;
+  });
+}
+
+/** A column that a batch lacks, or in which it has only nulls, gets its type from the others. Null if values differ in type. */
+function withCommonColumns(batches: readonly RecordBatch[]): RecordBatch[] | null {
+  const fields = new Map<string, { readonly field: Field; readonly hasValues: boolean }>();
+  for (const { schema, data } of batches) {
+    for (const [at, field] of schema.fields.entries()) {
+      const [known, hasValues] = [fields.get(field.name), !isAllNull(data.children[at]!)];
+      if (known === undefined || (hasValues && !known.hasValues)) fields.set(field.name, { field, hasValues });
+      else if (hasValues && typeText(field.type) !== typeText(known.field.type)) return null;
+    }
+  }
+  const common = new Schema(Array.from(fields.values(), ({ field }) => field));
+  return batches.map(({ schema, data, numRows }) => {
+    const own = new Map(schema.fields.map(({ name }, at) => [name, data.children[at]]));
+    const columns = common.fields.map(({ name, type }) => {
+      const column = own.get(name);
+      const fits = column !== undefined && (!isAllNull(column) || typeText(column.type) === typeText(type));
+      return fits ? column : dataOf(type, new Array<null>(numRows).fill(null));
+    });
+    return batchOf(common, columns, numRows);
+  });
+}
+
+function isAllNull({ nullCount, length }: Data): boolean {
+  return nullCount === length;
 }

@@ -22,6 +22,11 @@ export interface SendOptions {
   readonly onProgress?: ((bytes: number) => void) | undefined;
 }
 
+/** Whether rows were refused for their values or columns. None of them is stored then. */
+export function isMisfit(thrown: unknown): thrown is PolarisError {
+  return thrown instanceof PolarisError && (thrown.code === 'BAD_SCHEMA' || thrown.code === 'BAD_DATA');
+}
+
 export class StreamProducer {
   readonly #retries: Retries;
   readonly #stream: string;
@@ -54,6 +59,10 @@ export class StreamProducer {
       this.#begin();
       // The cluster forgets producers that are silent for long.
       if (isRefused && isFirstTry) return this.#send(source, options, false);
+      if (unsure.outcome && isMisfit(thrown)) {
+        const detail = `a try got no answer, and the next was refused: ${thrown.detail}`;
+        throw new PolarisError('OUTCOME_UNKNOWN', detail, { cause: thrown });
+      }
       throw thrown;
     }
   }

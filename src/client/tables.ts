@@ -3,7 +3,7 @@
  *
  * Received data is parsed by the same reader as on the nodes, which trusts no length or offset in it.
  */
-import type { RecordBatch, Table } from 'apache-arrow';
+import type { RecordBatch, Table, tableFromArrays } from 'apache-arrow';
 import type { DatasetJson } from '../api/datasets.ts';
 import { MEDIA_TYPES } from '../api/media-types.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
@@ -107,19 +107,34 @@ export class Tables {
   }
 }
 
-/** @throws PolarisError BAD_DATA without columns, or if their lengths differ: Arrow would pad them with nulls */
+/** @throws PolarisError as `tableWith` */
 export async function tableOf(given: TableLike): Promise<Table> {
+  return tableWith((await import('apache-arrow')).tableFromArrays, given);
+}
+
+/** @throws PolarisError BAD_DATA unless there are lists of one length: Arrow would pad them, and take a text for its letters */
+export function tableWith(fromArrays: typeof tableFromArrays, given: TableLike): Table {
   // Checked by its methods: the program may use another copy of apache-arrow, with other classes.
   if (isTable(given)) return given;
   const columns = Object.entries(given);
   if (columns.length === 0) throw new PolarisError('BAD_DATA', 'a table needs at least one column');
+  const [single] = columns.find(([, column]) => !isList(column)) ?? [];
+  if (single !== undefined) {
+    throw new PolarisError(
+      'BAD_DATA',
+      `"${single}" is not a list: give one for each column, as in { article: ['pen'] }`,
+    );
+  }
   const lengths = new Set(columns.map(([, { length }]) => length));
   if (lengths.size > 1) {
     const found = columns.map(([name, { length }]) => `${name} has ${length}`).join(', ');
     throw new PolarisError('BAD_DATA', `all columns of a table must have the same length: ${found}`);
   }
-  const { tableFromArrays } = await import('apache-arrow');
-  return tableFromArrays(given as Parameters<typeof tableFromArrays>[0]);
+  return fromArrays(given as Parameters<typeof tableFromArrays>[0]);
+}
+
+function isList(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && 'length' in value && Symbol.iterator in value;
 }
 
 /** The values of plain columns as they are now. An Arrow table is returned as it is. */

@@ -31,6 +31,8 @@ export interface FormatOptions {
   readonly types?: GivenTypes;
   /** For JSON: the columns that the rows are likely to have. If one does not fit, the types are inferred. */
   readonly expected?: JsonShapes | undefined;
+  /** Whether `types` are those of a table that gets these rows. They may then lack columns, and no integer is rounded. */
+  readonly isAppend?: boolean;
   /** Gets the first cell of each CSV column whose spelling is lost, after the last row. */
   readonly onChanged?: (cells: readonly ChangedCell[]) => void;
   /** Encoding of a text that the sender names; null for UTF-8 or what the file itself says. */
@@ -80,10 +82,10 @@ export const FORMATS: readonly Format[] = [
     mediaTypes: ['text/csv', 'application/csv', 'text/tab-separated-values'],
     extension: '.csv',
     isText: true,
-    read: (source, { types, onChanged }) => readCsv(source, types, undefined, onChanged),
-    infer: async (source, { types, onChanged }) => {
-      const kinds = await inferCsv(source, types);
-      return (again) => readCsv(again, types, kinds, onChanged);
+    read: (source, { types, onChanged, isAppend }) => readCsv(source, types, undefined, onChanged, isAppend),
+    infer: async (source, { types, onChanged, isAppend }) => {
+      const kinds = await inferCsv(source, types, isAppend);
+      return (again) => readCsv(again, types, kinds, onChanged, isAppend);
     },
     write: writeCsv,
   },
@@ -92,10 +94,10 @@ export const FORMATS: readonly Format[] = [
     mediaTypes: ['application/x-ndjson', 'application/jsonl', 'application/jsonlines', 'application/x-jsonlines'],
     extension: '.jsonl',
     isText: true,
-    read: (source, { types, expected }) => readJsonLines(source, types, expected),
-    infer: async (source, { types }) => {
+    read: (source, { types, expected, isAppend }) => readJsonLines(source, types, expected, isAppend),
+    infer: async (source, { types, isAppend }) => {
       const shapes = await inferJson(source, types);
-      return (again) => readJsonLines(again, types, shapes);
+      return (again) => readJsonLines(again, types, shapes, isAppend);
     },
     write: writeJsonLines,
   },

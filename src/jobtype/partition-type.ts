@@ -76,11 +76,15 @@ export function requirePartitions(
   }
   const moved =
     found === null || routing === undefined ? null : movedProbe((key) => found.partitionOf(key, {}), routing);
-  if (moved !== null) throw movedKeyError(moved);
+  if (moved !== null)
+    throw movedKeyError(moved, 'restore the former function and continue the job, or submit a new one');
 }
 
-export function movedKeyError(key: string): Error {
-  const advice = 'restore the former function and continue the job, or submit a new one';
+/** A stored key or a row in the wrong partition does not tell which of the two functions is in use. */
+const MISPLACED_ADVICE =
+  'continue the job with the function of its submit; if that is in use, another has routed rows meanwhile, and only a new job helps';
+
+export function movedKeyError(key: string, advice = MISPLACED_ADVICE): Error {
   return new Error(`partitionOf has changed, and gives the key ${shownKey(key)} another partition: ${advice}`);
 }
 

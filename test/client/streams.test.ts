@@ -44,6 +44,44 @@ describe('append', () => {
     expect(cluster.pen.table.appliedIndex).toBeLessThan(20);
   });
 
+  test('keeps the order and shares requests, also with nulls and missing columns', async () => {
+    await client.streams.append('numbers', { n: [0], coupon: ['x'] });
+    const coupons = [{ coupon: [null] }, { coupon: ['x'] }, {}];
+    const all = Array.from({ length: 90 }, (_, n) => n);
+    await Promise.all(all.map((n) => client.streams.append('numbers', { n: [n], ...coupons[n % 3] })));
+    expect(await numbersOf({ from: 1 })).toEqual(all);
+    expect(cluster.pen.table.appliedIndex).toBeLessThan(20);
+  });
+
+  test('that does not fit fails alone', async () => {
+    await client.streams.append('numbers', { n: [0n] });
+    const tables = [{ n: [1] }, { n: [2] }, { n: [2.5] }, { n: [3n] }, { other: [1] }, { n: [4] }];
+    const settled = await Promise.allSettled(tables.map((table) => client.streams.append('numbers', table)));
+    const outcomes = settled.map((one) => (one.status === 'fulfilled' ? one.value.start : one.reason.code));
+    expect(outcomes).toEqual([1, 2, 'BAD_SCHEMA', 3, 'BAD_SCHEMA', 4]);
+    expect(await numbersOf()).toEqual([0, 1, 2, 3, 4]);
+  });
+
+  test.each([{ line: 'pen' }, { n: 1 }, { n: null }, [{ n: 1 }]])('refuses %j, which is no columns', async (rows) => {
+    await expect(client.streams.append('numbers', rows as never)).rejects.toThrow('is not a list');
+  });
+
+  test('rounds no integer in any format, and CSV may lack an added column', async () => {
+    const { streams } = client;
+    const send = (contentType: string, rows: string) =>
+      streams.appendFile('numbers', Buffer.from(rows), { contentType });
+    await streams.append('numbers', { n: [0.5] });
+    await streams.set('numbers', { addColumns: [{ name: 'added', type: 'float64' }] });
+    await expect(streams.append('numbers', { added: [2n ** 53n + 1n] })).rejects.toThrow('"added" is int64');
+    for (const digits of ['9007199254740993', '123456789012345678901234']) {
+      await expect(send('text/csv', `n\n${digits}\n`)).rejects.toThrow('would be rounded');
+      await expect(send('application/x-ndjson', `{"n":${digits}}`)).rejects.toThrow('would be rounded');
+    }
+    await send('text/csv', 'n\n9007199254740992\n');
+    await send('application/x-ndjson', JSON.stringify({ n: 1.2345678901234567e20 }));
+    expect(await numbersOf()).toEqual([0.5, 2 ** 53, 1.2345678901234567e20]);
+  });
+
   test('takes the values as they are at the call', async () => {
     const [cell, buffer] = [new Float64Array(1), [3, 4]];
     const appends = [1, 2].map((n) => client.streams.append('numbers', { n: cell.fill(n) }));
@@ -149,6 +187,14 @@ describe('read', () => {
       expect((await streams.info('numbers')).readers).toEqual([]);
     },
   );
+
+  test('does not go on in the same stream of a restored cluster', async () => {
+    await client.streams.append('numbers', { n: [1] });
+    const url = `http://${cluster.node(0).address}/v1/streams/numbers`;
+    const tag = (await fetch(url, { method: 'HEAD' })).headers.get('polaris-stream') ?? '';
+    const statusWith = async (id: string) => (await fetch(`${url}/info`, { headers: { 'polaris-stream': id } })).status;
+    expect([await statusWith(tag), await statusWith(tag.replace(/^.+\./, 'former.'))]).toEqual([200, 404]);
+  });
 
   test('with a name begins after the rows that were read', async () => {
     await client.streams.append('numbers', { n: [1, 2] });

@@ -117,6 +117,10 @@ describe('window-sums', () => {
     expect(rows.reduce((mark, time) => advanced(mark, time, 5_000), NO_WATERMARK).time).toBe(times.at(-1));
   });
 
+  test('milliseconds stay times in a column that was widened to text', async () => {
+    expect(await sums(['1621242010000'])).toEqual(['a 1621242010000 1621242011000 1 1 false']);
+  });
+
   test('milliseconds are refused as seconds', async () => {
     await expect(sums([1_621_242_010_000], { timeUnit: 's' })).rejects.toThrow('looks like milliseconds');
   });

@@ -17,6 +17,7 @@ import {
   cellError,
   cellKind,
   isCommaFloat,
+  isRounded,
   mergeKinds,
   parseCell,
   parseCommaFloat,
@@ -77,6 +78,8 @@ interface CsvColumnOptions {
   readonly kind: CellKind;
   readonly hasCommas: boolean;
   readonly hasSemicolons: boolean;
+  /** Whether a given `float64` refuses an integer that it would round. */
+  readonly isExact: boolean;
 }
 
 export class CsvColumn {
@@ -85,19 +88,21 @@ export class CsvColumn {
   readonly #at: number;
   readonly #isGiven: boolean;
   readonly #hasCommas: boolean;
+  readonly #isExact: boolean;
   readonly #thousands: ThousandsPoints | null;
   #kind: CellKind;
   /** The first cell whose comma may mean two things. */
   #doubtful: { readonly line: number; readonly cell: string } | null = null;
   #changed: ChangedCell | null = null;
 
-  constructor({ name, at, given, kind, hasCommas, hasSemicolons }: CsvColumnOptions) {
+  constructor({ name, at, given, kind, hasCommas, hasSemicolons, isExact }: CsvColumnOptions) {
     this.name = name;
     this.type = given ?? typeOfKind(kind);
     this.#at = at;
     this.#isGiven = given !== undefined;
     this.#kind = kind;
     this.#hasCommas = hasCommas;
+    this.#isExact = isExact;
     this.#thousands = hasSemicolons && !this.#isGiven && kind === 'float' ? new ThousandsPoints() : null;
   }
 
@@ -230,6 +235,7 @@ export class CsvColumn {
       if (typeOfKind(this.#kind) !== type) throw new LateTypeError(error());
       if (this.#kind === 'comma-doubt' && cell.includes(',')) this.#doubtful ??= { line: lines[row]!, cell };
     }
+    if (this.#isExact && this.#isGiven && type === 'float64' && isRounded(cell)) throw error();
     const isComma = type === 'float64' && this.#kind === 'comma-float' && /[.,]/.test(cell);
     const value = isComma ? parseCommaFloat(cell) : parseCell(type, cell);
     if (value !== undefined) {

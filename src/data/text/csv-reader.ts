@@ -26,14 +26,16 @@ export type CsvKinds = readonly CellKind[];
 /**
  * @param inferred of the whole file, if it was read before.
  * @param onChanged is called after the last row.
+ * @param isAppend as in `FormatOptions`.
  */
 export async function* readCsv(
   source: ByteSource,
   types: GivenTypes = {},
   inferred?: CsvKinds,
   onChanged?: (cells: readonly ChangedCell[]) => void,
+  isAppend = false,
 ): BatchSource {
-  const table = new CsvTable(types);
+  const table = new CsvTable(types, isAppend);
   let columns: readonly CsvColumn[] = [];
   let read: ((rows: CsvRows) => RecordBatch) | null = null;
   for await (const rows of table.rows(source)) {
@@ -49,8 +51,8 @@ export async function* readCsv(
   onChanged?.(columns.flatMap(({ changed }) => changed ?? []));
 }
 
-export async function inferCsv(source: ByteSource, types: GivenTypes = {}): Promise<CsvKinds> {
-  const table = new CsvTable(types);
+export async function inferCsv(source: ByteSource, types: GivenTypes = {}, isAppend = false): Promise<CsvKinds> {
+  const table = new CsvTable(types, isAppend);
   let kinds: CsvKinds = [];
   for await (const rows of table.rows(source)) kinds = table.kindsOf(rows, kinds);
   return kinds;
@@ -73,6 +75,7 @@ function schemaOf(columns: readonly CsvColumn[]): Schema {
 /** The names and rows of a file, without what stands above the header. */
 class CsvTable {
   readonly #types: GivenTypes;
+  readonly #isAppend: boolean;
   #layout: CsvLayout | null = null;
   #header: { readonly line: number; readonly cells: Cells } | null = null;
   #names: Cells = [];
@@ -81,8 +84,9 @@ class CsvTable {
   #count = 0;
   #countMax = INFER_ROWS_MAX;
 
-  constructor(types: GivenTypes) {
+  constructor(types: GivenTypes, isAppend: boolean) {
     this.#types = types;
+    this.#isAppend = isAppend;
   }
 
   /** Adds the cells of these rows to what is known of each column. */
@@ -95,7 +99,15 @@ class CsvTable {
     return this.#names.map((name, at) => {
       const given = givenType(this.#types, name);
       const kind = kinds[at] ?? 'empty';
-      return new CsvColumn({ name, at, given, kind, hasCommas: this.#hasCommas(name), hasSemicolons });
+      return new CsvColumn({
+        name,
+        at,
+        given,
+        kind,
+        hasCommas: this.#hasCommas(name),
+        hasSemicolons,
+        isExact: this.#isAppend,
+      });
     });
   }
 
@@ -164,7 +176,7 @@ class CsvTable {
       if (line < headerLine || count === 0) continue;
       this.#header = { line, cells };
       this.#names = namesOf(cells);
-      requireKnownColumns(this.#types, this.#names);
+      if (!this.#isAppend) requireKnownColumns(this.#types, this.#names);
       return count;
     }
     return null;

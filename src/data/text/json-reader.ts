@@ -32,8 +32,10 @@ import {
   type CellType,
   cellDataType,
   excerpt,
+  floatProblem,
   type GivenTypes,
   givenType,
+  isRounded,
   parseCell,
   typesHint,
 } from './text-cells.ts';
@@ -45,12 +47,20 @@ interface JsonRow extends Row<JsonObject> {
 /** What the values of each column are. */
 export type JsonShapes = ReadonlyMap<string, Shape>;
 
-/** @param inferred of the whole file if it was read before, or of the table that it continues. */
-export async function* readJsonLines(source: ByteSource, types: GivenTypes = {}, inferred?: JsonShapes): BatchSource {
+/**
+ * @param inferred of the whole file if it was read before, or of the table that it continues.
+ * @param isAppend as in `FormatOptions`.
+ */
+export async function* readJsonLines(
+  source: ByteSource,
+  types: GivenTypes = {},
+  inferred?: JsonShapes,
+  isAppend = false,
+): BatchSource {
   let columns: Columns | null = null;
   for await (const chunk of chunksOf(readObjects(source))) {
     columns ??= columnsOf(types, inferred ?? shapesOf(types, chunk));
-    yield batch(columns, chunk);
+    yield batch(columns, chunk, isAppend);
   }
   if (columns === null) yield emptyBatch(columnsOf(types, new Map()).schema);
 }
@@ -146,7 +156,7 @@ function columnError(line: number, name: string, why: string): PolarisError {
   return new PolarisError('BAD_DATA', `${location}: ${why}; ${typesHint(name, 'utf8')}.`);
 }
 
-function batch({ schema, given, names }: Columns, rows: readonly JsonRow[]): RecordBatch {
+function batch({ schema, given, names }: Columns, rows: readonly JsonRow[], isExact: boolean): RecordBatch {
   for (const { row, line } of rows) {
     for (const name of keysOf(row)) {
       if (!names.has(name)) throw new LateTypeError(columnError(line, name, 'the first rows do not have this column'));
@@ -155,7 +165,7 @@ function batch({ schema, given, names }: Columns, rows: readonly JsonRow[]): Rec
   const columns = schema.fields.map((field, at) => {
     const type = given[at];
     const convert = (json: Json | undefined) =>
-      type === undefined ? toValue(json, field.type) : toGivenType(json, type);
+      type === undefined ? toValue(json, field.type) : toGivenType(json, type, isExact);
     const values = rows.map(({ row, line }) => {
       try {
         return withLocation(line, field.name, () => convert(propertyOf(row, field.name)));
@@ -169,9 +179,17 @@ function batch({ schema, given, names }: Columns, rows: readonly JsonRow[]): Rec
 }
 
 /** Converts a value to a type given by the user. `utf8` accepts any value, as JSON text, and `float64` any number. */
-function toGivenType(json: Json | undefined, type: CellType): Value {
+function toGivenType(json: Json | undefined, type: CellType, isExact: boolean): Value {
   if (json === null || json === undefined) return null;
   if (type === 'utf8') return typeof json === 'string' ? json : jsonText(json);
+  if (
+    isExact &&
+    type === 'float64' &&
+    (typeof json === 'bigint' || typeof json === 'string') &&
+    isRounded(String(json))
+  ) {
+    throw new ShapeError(`${excerpt(String(json))} ${floatProblem(String(json))}`);
+  }
   if (type === 'float64' && typeof json === 'bigint') return Number(json);
   if (typeof json !== 'string') return toValue(json, cellDataType(type));
   const value = parseCell(type, json);

@@ -128,6 +128,12 @@ export function keepsDigits(integer: string): boolean {
   return String(Number(integer)) === integer;
 }
 
+/** Whether this is an integer that a float neither holds nor is written as. */
+export function isRounded(text: string): boolean {
+  if (text.length <= SAFE_DIGITS || !/^-?\d+$/.test(text) || keepsDigits(text)) return false;
+  return !Number.isFinite(Number(text)) || BigInt(Number(text)) !== BigInt(text);
+}
+
 /** The kind of a column with two different kinds of cells, in alphabetical order. All other pairs are text. */
 const MERGED_KINDS: Readonly<Record<string, CellKind>> = {
   'int wide-int': 'wide-int',
@@ -169,12 +175,14 @@ interface InvalidCell {
 export function cellError({ line, column, cell, type }: InvalidCell): PolarisError {
   const kind = cellKind(cell, true);
   const fitting = type === 'int64' && (kind === 'float' || kind === 'comma-float') ? 'float64' : 'utf8';
-  const why = type === 'float64' && isCommaFloat(cell) ? commaProblem(cell) : `is not ${type}`;
+  const why = type === 'float64' ? floatProblem(cell) : `is not ${type}`;
   const location = `Line ${line}, column ${excerpt(column)}`;
   return new PolarisError('BAD_DATA', `${location}: ${excerpt(cell)} ${why}; ${typesHint(column, fitting)}.`);
 }
 
-function commaProblem(cell: string): string {
+export function floatProblem(cell: string): string {
+  if (isRounded(cell)) return 'would be rounded as float64';
+  if (!isCommaFloat(cell)) return 'is not float64';
   if (!isDoubtful(cell)) return 'has a decimal comma, and other cells of the column have a point; write all alike';
   const [decimal, whole] = [cell.replace(',', '.'), cell.replace(',', '')];
   return `may be ${decimal} or ${whole}, and no other cell of the column tells which; write it with a point`;

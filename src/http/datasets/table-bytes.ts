@@ -89,6 +89,8 @@ interface BodyOptions extends Pick<DataPlane, 'spoolDir'> {
   /** The types in the request, where `types` are those of a stream. */
   readonly asked?: GivenTypes;
   readonly expected?: JsonShapes | undefined;
+  /** As in `FormatOptions`. */
+  readonly isAppend?: boolean;
 }
 
 type Warned<T> = T & { readonly warnings?: readonly string[] };
@@ -97,7 +99,7 @@ type Warned<T> = T & { readonly warnings?: readonly string[] };
 export async function readBody<T extends object>(
   headers: IncomingHttpHeaders,
   body: ByteSource,
-  { format, types, asked = types, expected, spoolDir, limits: { bytes: bytesMax } }: BodyOptions,
+  { format, types, asked = types, expected, isAppend = false, spoolDir, limits: { bytes: bytesMax } }: BodyOptions,
   store: (batches: BatchSource) => Promise<T>,
 ): Promise<Warned<T>> {
   const source = decodeBody(body, headers['content-encoding'], bytesMax);
@@ -110,7 +112,7 @@ export async function readBody<T extends object>(
   const stored = await storeTable(
     format,
     source,
-    { types, expected, charset, spoolPath, spoolBytesMax: bytesMax, onChanged },
+    { types, expected, isAppend, charset, spoolPath, spoolBytesMax: bytesMax, onChanged },
     store,
   );
   return changed.length === 0 ? stored : { ...stored, warnings: [changeWarning(changed, asked !== types)] };

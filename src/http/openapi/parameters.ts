@@ -54,7 +54,7 @@ export const HEADERS = {
   'polaris-producer': 'Name of the client that appends, for appends that may be repeated.',
   'polaris-sequence': '1 for the first append of a producer, then one more for each.',
   'polaris-start': 'With partitions: the first row to read of each, with commas.',
-  'polaris-stream': 'As in the answer to a read; 404 if that stream was removed, also if another has its name.',
+  'polaris-stream': 'As in the answer to a read; 404 if that stream was removed or restored from a backup.',
   'Last-Event-ID': '`id` of the last event that the client has.',
   traceparent: 'W3C Trace Context of the submit, which job code gets.',
 } as const;

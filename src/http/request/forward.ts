@@ -22,6 +22,7 @@ import { type LeaderAgents, leaderAgents } from './leader-agents.ts';
 import { CODE_HEADER } from './problem.ts';
 import { addressOf, CLIENT_HEADER } from './requester.ts';
 import type { HttpContext } from './route.ts';
+import { arrivedBytes, sendFollowed } from './send-bytes.ts';
 
 /** A request waits this long for a leader, then gets 503. */
 export const LEADER_WAIT_MS = 500;
@@ -57,6 +58,7 @@ const RESPONSE_HEADERS = [
   'polaris-position',
   'polaris-start',
   'polaris-stream',
+  'x-accel-buffering',
   CODE_HEADER,
 ] as const;
 
@@ -117,7 +119,10 @@ export async function onLeader(
     ...(body === undefined ? {} : { body }),
   };
   const response = await requestLeader(context, forwarded, isForwarded(request));
-  return response === null ? handle() : streamResponse(reply, response);
+  if (response === null) return handle();
+  takeHead(reply, response);
+  const mayBeFollowed = patient?.kind === 'result' && response.headers['transfer-encoding'] === 'chunked';
+  return mayBeFollowed ? sendFollowed(reply, async () => arrivedBytes(response)) : reply.send(response);
 }
 
 /**
@@ -315,10 +320,10 @@ function headersFor(context: HttpContext, request: LeaderRequest, body: string):
   return headers;
 }
 
-function streamResponse(reply: FastifyReply, response: IncomingMessage): FastifyReply {
+function takeHead(reply: FastifyReply, response: IncomingMessage): void {
   for (const name of RESPONSE_HEADERS) {
     const value = response.headers[name];
     if (typeof value === 'string') reply.header(name, value);
   }
-  return reply.code(response.statusCode ?? 500).send(response);
+  reply.code(response.statusCode ?? 500);
 }

@@ -39,3 +39,13 @@ export async function sendFollowed(reply: FastifyReply, open: () => Promise<Byte
   raw.once('pipe', () => raw.flushHeaders());
   return reply.send(Readable.from(flushed(), { objectMode: false }));
 }
+
+/** Also the bytes that are buffered when the source breaks off, which its own iterator drops. */
+export async function* arrivedBytes(source: Readable): ByteSource {
+  try {
+    yield* source;
+  } catch (thrown) {
+    for (let bytes = source.read(); bytes !== null; bytes = source.read()) yield bytes;
+    throw thrown;
+  }
+}

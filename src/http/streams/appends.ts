@@ -81,7 +81,8 @@ async function append(
     const given = known === null ? asked : cellTypesOf(known.schema);
     try {
       const store = (batches: BatchSource) => appends.append(name, producer, withinLimits(batches, limits), known);
-      return reply.send(await readBody(headers, body, { format, types: given, asked, spoolDir, limits }, store));
+      const options = { format, types: given, asked, isAppend: known !== null, spoolDir, limits };
+      return reply.send(await readBody(headers, body, options, store));
     } catch (thrown) {
       throw known === null ? thrown : explained(thrown, known.schema);
     }

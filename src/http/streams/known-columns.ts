@@ -8,7 +8,7 @@ import type { FastifyRequest } from 'fastify';
 import { LRUCache } from 'lru-cache';
 import type { StreamJson } from '../../api/streams.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { SchemaHash } from '../../base/handle.ts';
+import type { Handle, SchemaHash } from '../../base/handle.ts';
 import { schemaWithRules } from '../../data/changed-columns.ts';
 import { openFile } from '../datasets/table-bytes.ts';
 import { readTable } from '../request/node-calls.ts';
@@ -36,20 +36,32 @@ export class KnownColumns {
       return { handle: stream?.chunks.at(-1)?.handle ?? null, columnChanges: stream?.columnChanges ?? [] };
     });
     // A node with the worker role has no state.
-    return (await this.#of(await look.catch(nullIf('NO_LEADER')))) ?? this.latest(request, name);
+    return (await this.#of(name, await look.catch(nullIf('NO_LEADER')))) ?? this.latest(request, name);
   }
 
   /** With every change that was acknowledged before. */
   async latest(request: FastifyRequest, name: string): Promise<StreamColumns | null> {
-    return this.#of(await streamAtLeader(this.#context, request, name).catch(nullIf('NOT_FOUND')));
+    return this.#of(name, await streamAtLeader(this.#context, request, name).catch(nullIf('NOT_FOUND')));
   }
 
-  async #of(stream: Described | null): Promise<StreamColumns | null> {
+  async #of(name: string, stream: Described | null): Promise<StreamColumns | null> {
     const { handle = null, columnChanges: changes = [] } = stream ?? {};
     if (handle === null) return null;
-    const stored = this.#kept.get(handle.schema) ?? (await openFile(this.#context.data.blobStore, handle)).schema;
+    const stored = this.#kept.get(handle.schema) ?? (await this.#stored(name, handle));
     this.#kept.set(handle.schema, stored);
     return { schema: changes.length === 0 ? stored : schemaWithRules(stored, changes), changes };
+  }
+
+  async #stored(name: string, handle: Handle): Promise<Schema> {
+    try {
+      return (await openFile(this.#context.data.blobStore, handle)).schema;
+    } catch (thrown) {
+      if (!(thrown instanceof PolarisError) || thrown.code !== 'BLOB_MISSING') throw thrown;
+      const advice =
+        'If they are lost, as after a restore without --datasets, remove it with stream rm and append again';
+      const detail = `the columns of stream "${name}" are stored with its last rows: ${thrown.detail}. ${advice}`;
+      throw new PolarisError('BLOB_MISSING', detail, { cause: thrown });
+    }
   }
 }
 

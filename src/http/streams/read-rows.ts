@@ -20,7 +20,7 @@ import type { StreamView } from '../../state/model/stream-types.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { sendBytes, sendFollowed } from '../request/send-bytes.ts';
-import { requireSameStream, streamAtLeader, streamJson } from './stream-json.ts';
+import { requireSameStream, streamAtLeader, streamJson, streamTag } from './stream-json.ts';
 import { rowsOf } from './stream-rows.ts';
 import { parseReadQuery, parseStreamName, type ReadRowsQuery } from './stream-schema.ts';
 import { StreamWatch } from './stream-watch.ts';
@@ -47,7 +47,7 @@ export async function readRows(
   const { signal: gone } = goneWith(reply);
   const watch = new StreamWatch(context);
   const stream = await findStream(context, request, { name, query, watch, gone });
-  requireSameStream(request, stream);
+  requireSameStream(context, request, stream);
   const from = startOf(stream, query);
   const hash = stream.hash ?? (await firstBlob(watch, name, { waitMs: follow ? RESULT_WAIT_MS : 0, gone }));
   const { id, columnChanges: columns } = stream;
@@ -56,7 +56,9 @@ export async function readRows(
   // No rows of the first part, only its columns: the response begins before there are rows.
   const wanted = { first: { hash, from: 0, to: 0, columns }, rest: parts, beats: follow };
   const { contentType, open } = giveOut(context.data, wanted, request.headers.accept);
-  reply.type(contentType).headers({ vary: 'accept', 'polaris-start': String(from), [STREAM_HEADER]: String(id) });
+  reply
+    .type(contentType)
+    .headers({ vary: 'accept', 'polaris-start': String(from), [STREAM_HEADER]: streamTag(context, id) });
   if (!follow) reply.header('polaris-rows', String(stream.end - from));
   if (request.method === 'HEAD') return reply.send();
   if (follow) enter(context.open, gone);

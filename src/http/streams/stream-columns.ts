@@ -82,7 +82,7 @@ export function fitted(batch: RecordBatch, schema: Schema, changes: readonly Col
   return batchOf(schema, columns, batch.numRows);
 }
 
-/** Producers go on with the former type of a widened column. */
+/** Producers go on with the former type of a column that was widened to text. */
 function converted(
   column: Data,
   { name, type }: { readonly name: string; readonly type: DataType },
@@ -90,7 +90,7 @@ function converted(
 ): Data {
   const changed = changes.findLast((change) => change.name === name)?.type ?? null;
   const fitting =
-    changed !== null && canWiden(column.type, changed) ? widened(column, changed) : exactlyAs(column, type);
+    changed === 'utf8' && canWiden(column.type, changed) ? widened(column, changed) : exactlyAs(column, type);
   if (fitting !== null) return fitting;
   const detail = `column ${excerpt(name)} is ${typeText(column.type)}, but in the stream it is ${typeText(type)}`;
   throw new PolarisError('BAD_SCHEMA', detail);

@@ -35,11 +35,20 @@ export function findStream(table: StateView, name: string): StreamView {
   return stream;
 }
 
+/** A restored stream keeps its id, and gives other rows the numbers behind the backup. Its cluster has a new id. */
+export function streamTag({ api }: Pick<HttpContext, 'api'>, id: StreamView['id']): string {
+  return `${api.status().id}.${id}`;
+}
+
 /** @throws PolarisError NOT_FOUND if the request continues a read of a former stream with this name */
-export function requireSameStream({ headers }: FastifyRequest, { id, name }: Pick<StreamView, 'id' | 'name'>): void {
+export function requireSameStream(
+  context: Pick<HttpContext, 'api'>,
+  { headers }: FastifyRequest,
+  { id, name }: Pick<StreamView, 'id' | 'name'>,
+): void {
   const expected = headers[STREAM_HEADER];
-  if (expected === undefined || expected === String(id)) return;
-  throw new PolarisError('NOT_FOUND', `stream "${name}" was removed, and another one has its name now`);
+  if (expected === undefined || expected === streamTag(context, id)) return;
+  throw new PolarisError('NOT_FOUND', `stream "${name}" was removed and made again, or restored from a backup`);
 }
 
 /** As the leader knows it, with every append that was acknowledged before. @throws PolarisError NOT_FOUND, NO_LEADER */

@@ -74,7 +74,7 @@ async function show(context: ReadContext, request: FastifyRequest, reply: Fastif
   const consistency = parseConsistency(request.query);
   return answerText(context, { request, reply, consistency }, (table) => {
     const stream = findStream(table, name);
-    requireSameStream(request, stream);
+    requireSameStream(context, request, stream);
     return JSON.stringify(streamJson(stream));
   });
 }
@@ -125,7 +125,9 @@ async function setReader(context: ReadContext, request: FastifyRequest, reply: F
   const [name, reader] = [nameOf(request), readerOf(request)];
   return changeBy(context, request, reply, async (commit) => {
     if (STREAM_HEADER in request.headers) {
-      await readTable(context.api, 'linearizable', (table) => requireSameStream(request, findStream(table, name)));
+      await readTable(context.api, 'linearizable', (table) =>
+        requireSameStream(context, request, findStream(table, name)),
+      );
     }
     await commit({ kind: 'set-reader', name, reader, position });
   });

@@ -84,8 +84,8 @@ describe('an append', () => {
     const columns = 'the columns of the stream are shop: utf8, price: float64';
     const text = ask(1, '/sales', { method: 'POST', body: '{"price":"x"}', headers: JSONL });
     expect(await refusal(text)).toBe(`BAD_DATA: Line 1, column "price": the value "x" is not float64; ${columns}`);
-    const csv = ask(1, '/sales', { method: 'POST', body: 'price\n1\n', headers: { 'content-type': 'text/csv' } });
-    expect(await refusal(csv)).toBe(`BAD_DATA: The header has no column "shop"; ${columns}`);
+    const csv = ask(1, '/sales', { method: 'POST', body: 'prize\n1\n', headers: { 'content-type': 'text/csv' } });
+    expect(await refusal(csv)).toContain('BAD_SCHEMA: the stream has no column "prize"');
   });
 
   test('of many clients at once shares blobs and keeps each row', async () => {
