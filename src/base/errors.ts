@@ -553,7 +553,7 @@ export function errorText(thrown: unknown): string {
   if (!(thrown instanceof Error)) {
     // An object without a prototype has no `toString`.
     const isBare = typeof thrown === 'object' && thrown !== null && !('toString' in thrown);
-    return isBare ? '[object Object]' : String(thrown);
+    return isBare ? '' : String(thrown);
   }
   // Node tries all addresses of a host, and then throws an error with their errors and no message.
   if (thrown instanceof AggregateError && thrown.message === '') return thrown.errors.map(errorText).join('; ');

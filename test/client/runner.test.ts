@@ -368,3 +368,13 @@ function aborted({ signal }: TaskContext): Promise<void> {
     else signal.addEventListener('abort', () => resolve(), { once: true });
   });
 }
+
+test('an error after the loop fails the last point, so the job is not done', async () => {
+  bench.submit({ end: 4, options: { maxAttempts: 1, taskSize: 4 } });
+  const work: Work = async (task) => {
+    for await (const _ of task.points());
+    throw new Error('the flush failed');
+  };
+  await runner({ ...base(), types: { [MAIL]: work }, signal: untilFinished() });
+  expect(bench.pen.job()).toMatchObject({ state: 'failed', failed: [{ start: 3, end: 4, error: 'the flush failed' }] });
+});

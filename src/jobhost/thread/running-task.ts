@@ -8,6 +8,8 @@
  * A point whose last `emit` failed is not acknowledged. A point with a pending `emit` waits for it, so code that does
  * not await it loses no output.
  *
+ * The last point of a task is acknowledged only when `work` returns, so that an error after the loop has a point to fail.
+ *
  * Code that has asked for the signal may leave a point early when it aborts, and that looks like the end of the point. So after the
  * abort, only an explicit `acknowledge` or `commit` of such code acknowledges.
  *
@@ -84,6 +86,8 @@ export class RunningTask implements BatchTask {
   #isStopped = false;
   /** The code has the means to notice that the task must stop. */
   #isWatching = false;
+  /** The code has asked for a point after the last one. */
+  #isExhausted = false;
   #data: TaskData | null = null;
   readonly #first: Point;
   #cursor: Point;
@@ -236,7 +240,7 @@ export class RunningTask implements BatchTask {
 
   async emit(batch: RecordBatch | Table): Promise<void> {
     const work = { start: this.#cursor, end: this.#begun };
-    if (work.start === work.end) {
+    if (work.start === work.end || this.#isExhausted) {
       throw new PolarisError(
         'BAD_OPTION',
         'emit() needs a current point: take one first, and emit before it is acknowledged',
@@ -266,7 +270,7 @@ export class RunningTask implements BatchTask {
 
   /** The points that the code is working on: the current one or the current piece; undefined between them. */
   get workedPoints(): Range | undefined {
-    return this.#cursor === this.#begun ? undefined : { start: this.#cursor, end: this.#begun };
+    return this.#cursor === this.#begun || this.#isExhausted ? undefined : { start: this.#cursor, end: this.#begun };
   }
 
   /** Aborts the signal and ends all waits. */
@@ -290,7 +294,7 @@ export class RunningTask implements BatchTask {
 
   /** Whether the code may have left its current points unfinished. */
   get #isInterrupted(): boolean {
-    return this.#isStopped && this.#isWatching && this.#begun > this.#cursor;
+    return this.#isStopped && this.#isWatching && this.#begun > this.#cursor && !this.#isExhausted;
   }
 
   /** Waits for pending emits after `work` returned. @throws the error of an emit that was not awaited */
@@ -321,6 +325,9 @@ export class RunningTask implements BatchTask {
       if (isPending) throw new PolarisError('BAD_OPTION', 'next() was called again before the last call resolved');
       if (this.#emits.size > 0 || this.#emitFailure !== null) await this.#awaitEmits();
       if (this.#isInterrupted) return { done: true, value: undefined };
+      this.#isExhausted =
+        this.#nextPoint === null && this.#pieceEnd(size, this.#options.progress.endSeen) === this.#begun;
+      if (this.#isExhausted) return { done: true, value: undefined };
       this.#acknowledge(this.#begun);
       this.#skip();
       let end = this.#pieceEnd(size, this.#options.progress.endSeen);
