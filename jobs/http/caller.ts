@@ -35,7 +35,7 @@ export const SENDS_MAX = 3;
 /** Before the second request; doubled before each further one. */
 const PAUSE_MS = 500;
 const PAUSE_MS_MAX = 30_000;
-/** How long a call waits by itself for a service, with at-most-once where its point cannot be deferred. */
+/** How long a call waits by itself for a service, with at-most-once where its point cannot be deferred, and if a redirect asks for it. */
 const WAITING_MS_MAX = 3_600_000;
 /** How long it waits for the target of a redirect. Its slot serves no other host meanwhile. */
 const TARGET_WAITING_MS_MAX = 60_000;
@@ -137,13 +137,16 @@ export class Caller {
     const points = call.end - call.start;
     const hop: Hop = { outgoing: call, redirects: 0, processed: null, isSafe: false, isOwn: true };
     let waitedMs = 0;
+    // The times that redirects name after the request was processed. They leave the target its own time.
+    let namedMs = 0;
     for (let sends = 0, waits = 0; ; ) {
       await pace?.turn(points, signal);
       // An idle connection that turns out to be closed takes two sends, so only the first one uses it.
       const outcome = await this.#send(call, hop, { signal, keepAlive: this.#isRepeatable && sends === 0 });
       signal.throwIfAborted();
       if (outcome.kind === 'done') return outcome.answer;
-      const why = hop.processed === null ? outcome.why : `${hop.processed}, then ${outcome.why}`;
+      const why =
+        hop.processed === null || hop.processed === outcome.why ? outcome.why : `${hop.processed}, then ${outcome.why}`;
       const mayRepeat = this.#isRepeatable || hop.isSafe;
       const failure = (isFinal: boolean, effect: Effect) =>
         new CallFailed(why, isFinal, hop.processed === null ? effect : 'accepted');
@@ -168,7 +171,8 @@ export class Caller {
           const mayHaveEffect = outcome.kind === 'wait' && outcome.mayHaveEffect;
           const ms = Math.max(outcome.waitMs ?? pauseMs(waits + 1), hop.processed === null ? 0 : PAUSE_MS);
           waits++;
-          waitedMs += ms;
+          if (outcome.kind === 'redirect' && hop.processed !== null && namedMs + ms <= WAITING_MS_MAX) namedMs += ms;
+          else waitedMs += ms;
           const busy = new ServiceBusy(why, outcome.waitMs, mayHaveEffect || hop.processed !== null);
           if ((mayHaveEffect && !mayRepeat) || waitedMs > this.#waitingMsMax(hop, outcome)) throw busy;
           if (waits === 1) this.#options.log(`waits for the service: ${why}`);
@@ -257,7 +261,12 @@ export class Caller {
     const waitMs = waitMsOf(status, headers, action);
     const secret = status === 401 && action === 'fail' && hasSecrets ? unauthorized?.() : undefined;
     if (action === 'wait' || waitMs !== null || secret === 'expired') {
-      return { kind: 'wait', why, waitMs, mayHaveEffect: action !== 'wait' && status !== 401 && status !== 403 };
+      return {
+        kind: 'wait',
+        why,
+        waitMs,
+        mayHaveEffect: action !== 'wait' && !isRefused && status !== 401 && status !== 403,
+      };
     }
     if (secret === 'unsure') return { kind: 'fail-attempt', why, effect };
     // A time that is over does not hold the job, since some CDNs send `Retry-After: 0` with each 403.

@@ -8,6 +8,7 @@ import type { Outgoing } from '../../src/outbound/exchange.ts';
 import { ENCODINGS } from './answer-text.ts';
 import { defaultType, encodeBody, fillBody } from './bodies.ts';
 import { checkBraces } from './braces.ts';
+import { type Expectation, foreignPath } from './expectation.ts';
 import { MASKED } from './mask.ts';
 import type { HttpMetadata } from './metadata.ts';
 import type { Place } from './rules-file.ts';
@@ -82,6 +83,7 @@ export class CallPlan {
         throw refused(`${nameOf(placeholder)} cannot stand in "result", which is public`);
       this.#check(placeholder);
     }
+    checkExpectation(metadata.expect ?? {});
     const templates = { headers: metadata.headers ?? null, body: metadata.body ?? null, result };
     const sharedKeys = this.#headers.filter(([name, template]) => KEY_HEADER.test(name) && !template.some(isOfPoints));
     this.warnings = [
@@ -182,6 +184,14 @@ export class CallPlan {
 
 function refused(why: string): PolarisError {
   return new PolarisError('BAD_METADATA', why);
+}
+
+function checkExpectation(expectation: Expectation): void {
+  const path = foreignPath(expectation);
+  if (path !== undefined)
+    throw refused(`"${path}" in "expect" is not a path: join names and indexes with dots, as in items.0.error`);
+  const [placeholder] = placeholdersIn(expectation);
+  if (placeholder !== undefined) throw refused(`${nameOf(placeholder)} cannot stand in "expect", which is not filled`);
 }
 
 function withSecrets(values: Values, secret: (name: string) => string): Values {

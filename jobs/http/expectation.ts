@@ -12,6 +12,17 @@ export type Expectation = Readonly<Record<string, Expected>>;
 /** Characters of an expected value that become part of an error. */
 const VALUE_CHARACTERS = 100;
 
+/** As in JSONPath, jq and JSON Pointer: `$.a`, `.a`, `/a`, `a[0]`, `a[]`, `a.*.b`. */
+const OTHER_SYNTAX = /^(?:\$?\.|\/)|\[(?:-?\d*|\*)\]|(?:^|\.)\*(?:\.|$)/;
+
+/** The first path that is written in another syntax. It would find nothing, which `null` matches. */
+export function foreignPath(wanted: Expected): string | undefined {
+  if (typeof wanted !== 'object' || wanted === null) return undefined;
+  return Object.entries(wanted)
+    .map(([path, value]) => (OTHER_SYNTAX.test(path) ? path : foreignPath(value)))
+    .find((path) => path !== undefined);
+}
+
 /** Why a body is not as expected; null if it is. */
 export function unmet(expectation: Expectation, text: string): string | null {
   let body: Json;

@@ -7,12 +7,16 @@
 export const MASKED = '***';
 /** A task that runs for days renews its tokens many times, and no call outlives so many renewals. */
 const SECRETS_MAX = 100;
+/** A whole value of `Authorization`, of which a service repeats only the token. A short one would hide ordinary words. */
+const AFTER_SCHEME = /^[A-Za-z][\w-]* +(\S{8,})$/;
 
 export class Mask {
   /** By value, the last used one last. */
   readonly #patterns = new Map<string, RegExp>();
 
   add(secret: string): void {
+    const [, token] = AFTER_SCHEME.exec(secret) ?? [];
+    if (token !== undefined) this.add(token);
     const pattern = this.#patterns.get(secret) ?? new RegExp([...secret].map(spellingsOf).join(''), 'g');
     this.#patterns.delete(secret);
     this.#patterns.set(secret, pattern);

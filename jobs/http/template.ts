@@ -109,7 +109,7 @@ export function fillUrl(template: Template, values: Values): URL {
   const url = new URL(text);
   if (url.protocol !== 'http:' && url.protocol !== 'https:') throw new BadRequest(`${text} is not an HTTP URL`);
   if (url.username !== '' || url.password !== '') {
-    throw new BadRequest('the URL has a user or password: use the header Authorization with a secret');
+    throw new BadRequest('the URL has a user or password; use the header Authorization with a secret');
   }
   const [path = ''] = text.slice(text.indexOf('://') + 3).split(/[?#]/);
   if (DOT_SEGMENT.test(path)) throw new BadRequest(`the path of ${text} has a segment of dots, which leads elsewhere`);

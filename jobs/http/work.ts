@@ -124,7 +124,9 @@ class TaskRun {
     const { chunk } = this.#plan;
     const { concurrency = 1 } = this.#task.metadata;
     const isCareful = this.#task.attempts > 0 || this.#hosts.isDeferred || this.#task.delivery === 'at-most-once';
-    const callsMax = isCareful ? 1 : concurrency;
+    // A piece has at most `commitEvery` points, and must not end within a chunk.
+    const wholeChunks = Math.max(1, Math.floor(this.#task.commitEvery / chunk));
+    const callsMax = isCareful ? 1 : Math.min(concurrency, wholeChunks);
     for (let next = this.#task.start, isFirst = true; ; isFirst = false) {
       // Chunks end at multiples of their size, so that the next attempt cuts them in the same places.
       const size = callsMax * chunk - (((next % chunk) + chunk) % chunk);

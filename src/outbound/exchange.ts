@@ -126,7 +126,9 @@ class Exchange {
     options.signal?.addEventListener('abort', this.#abort);
     if (options.signal?.aborted) this.#abort();
     this.#listen(outgoing.url.protocol === 'https:');
-    this.#request.end(outgoing.body ?? undefined);
+    // With the body as the argument of `end`, Node.js changes the bytes beyond ASCII in Content-Disposition.
+    if (outgoing.body) this.#request.write(outgoing.body);
+    this.#request.end();
   }
 
   /** The server had closed the connection before it could get the request. */

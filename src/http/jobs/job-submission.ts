@@ -42,6 +42,7 @@ import {
 import { requesterOf } from '../request/requester.ts';
 import type { HttpContext } from '../request/route.ts';
 import { checkUnderstood, workerProtocolOf } from './bundled-versions.ts';
+import { defaultTaskSize } from './default-task-size.ts';
 import { resolvePoints, startsLater } from './job-plan.ts';
 import { loadFailures } from './load-failures.ts';
 import { checkForType, deliveryOf } from './type-check.ts';
@@ -201,6 +202,8 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   const confirms = known.before === undefined ? hasSink && known.protocol >= SINKS_SINCE : known.before.confirms;
   const typeDefault = known.before?.options.commitEvery ?? type?.commitEvery ?? spec.options.commitEvery;
   const commitEvery = job.hasCommitEvery ? spec.options.commitEvery : typeDefault;
+  const wasAdapted = known.before?.options.taskSize === null;
+  const taskSize = spec.options.taskSize ?? (wasAdapted ? null : defaultTaskSize(type, metadata, commitEvery));
   const mayAwait = known.before === undefined && known.protocol >= SPEC_CHANGES_SINCE;
   const awaits = mayAwait ? await awaitedStep(context, type, job, id === null) : null;
   const points = awaits === 'plan' ? UNPLANNED : await resolvePoints(context, job, known.before);
@@ -209,7 +212,7 @@ export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId 
   const { namespace = DEFAULT_NAMESPACE } = context;
   return {
     ...spec,
-    options: { ...spec.options, delivery, commitEvery },
+    options: { ...spec.options, delivery, commitEvery, taskSize },
     ...points,
     exposure,
     overseen,

@@ -41,10 +41,10 @@ async function run(options: TaskOptions, order: Partial<ServiceOrder> = {}, type
 
 describe('after a redirect, with at-most-once', () => {
   /** The requests of one call, which does not pause. */
-  async function requests(method: string, status: number, target: (count: number) => Behaviour) {
+  async function requests(method: string, status: number, target: (count: number) => Behaviour, headers = {}) {
     let count = 0;
     const service = await serve(({ path }) =>
-      path === '/there' ? target(count++) : answer(status, { location: '/there' }),
+      path === '/there' ? target(count++) : answer(status, { location: '/there', ...headers }),
     );
     const caller = new Caller({
       ...{ environment: {}, addresses: { allowed: blockList([]), nodePort: null, own: [] }, metadata: {} },
@@ -58,6 +58,13 @@ describe('after a redirect, with at-most-once', () => {
     );
     return { error, sent: service.calls.map(({ method, path }) => `${method} ${path}`) };
   }
+
+  test('the target is fetched after a long time that the 303 names, and still has its minute', async () => {
+    const target = (count: number) => (count === 0 ? answer(429) : OK);
+    const { error, sent } = await requests('POST', 303, target, { 'retry-after': '61' });
+    expect(error).toBeNull();
+    expect(sent).toEqual(['POST /', 'GET /there', 'GET /there']);
+  });
 
   test.each([
     answer(429),
@@ -95,6 +102,7 @@ describe('after a redirect, with at-most-once', () => {
 describe('a time to wait', () => {
   test.each([
     [403, 'refused'],
+    [420, 'refused'],
     [429, 'refused'],
     [500, 'unknown'],
     [502, 'unknown'],
@@ -163,6 +171,12 @@ describe('a chunk', () => {
     const { url } = await serve(({ method }) => (method === 'POST' ? first : answer(404)));
     const { refusal } = await run({ end: 4, metadata: { url, body: {}, chunk: 4, expect: { ok: true } } });
     expect(refusal?.outcome).toBe(outcome);
+  });
+
+  test('is full although not all concurrent ones fit into commitEvery', async () => {
+    const { url, calls } = await serve();
+    await run({ end: 150, commitEvery: 100, metadata: { url: `${url}/{start}`, chunk: 30, concurrency: 4 } });
+    expect(calls.map(({ path }) => path).sort()).toEqual(['/0', '/120', '/30', '/60', '/90']);
   });
 
   test('is not halved because another one fails beside it', async () => {

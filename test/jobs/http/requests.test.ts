@@ -292,3 +292,17 @@ describe('an answer', () => {
     ]);
   });
 });
+
+test.each(['items[0].error', '$.error', '.error', '/error', 'items.*.error', 'items[].error'])(
+  'the path %s of an expectation is refused, since null would always match it',
+  (path) => {
+    for (const wanted of [{ [path]: null }, { data: { [path]: null } }])
+      expect(() => callOf({ url: 'http://crm/', expect: wanted })).toThrow(`"${path}" in "expect" is not a path`);
+  },
+);
+
+test('an expectation may have unusual names, but no placeholder', () => {
+  const url = 'http://crm/';
+  expect(callOf({ url, expect: { $id: 1, '@odata.id': 'a', 'user[email]': null } }).url.href).toBe(url);
+  expect(() => callOf({ url, expect: { id: '{point}' } })).toThrow('{point} cannot stand in "expect"');
+});

@@ -189,3 +189,18 @@ test('a secret cannot become part of a result', async () => {
   const { rows } = await run('secret', { result: { key: '{secret.crm}' } });
   await expect(rows).rejects.toThrow(/cannot stand in "result"/);
 });
+
+test('the token of a secret with a scheme is hidden alone, too', () => {
+  const mask = new Mask();
+  mask.add('Bearer madeUpToken');
+  expect(mask.hide('Bearer madeUpToken: madeUpToken lacks a scope')).toBe('***: *** lacks a scope');
+});
+
+test('a file name in Content-Disposition is sent as UTF-8', async () => {
+  const service = await FlakyService.start();
+  onTestFinished(() => service.stop());
+  const value = 'attachment; filename="Zoë 報告.txt"';
+  const metadata = { url: service.url, body: 'x', headers: { 'Content-Disposition': value } };
+  await emittedBy(Http, { start: 0, end: 1, metadata });
+  expect(service.calls[0]?.headers['content-disposition']).toBe(Buffer.from(value).toString('latin1'));
+});
