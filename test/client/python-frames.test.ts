@@ -36,6 +36,13 @@ sums = sales.groupby(["shop", "day"]).sum()
 warnings.simplefilter("error")
 assert [list(row.items()) for row in stored(sums)] == [[("shop", "a"), ("day", 1), ("x", 3)]]
 assert list(sums.columns) == ["x"]
+assert tables.encode({"sum": sums.x})[1] == b'{"shop": "a", "day": 1, "sum": 3}\\n'
+assert list(tables.frame_of_rows([], lambda: ["k"]).columns) == ["k"]
+ranged = pyarrow.Table.from_pandas(sales.rename_axis("id"))
+with warnings.catch_warnings(record=True) as said:
+    warnings.simplefilter("always")
+    stored(ranged)
+assert "'id' is no column" in str(said[0].message)
 assert stored(sales.set_index("shop", drop=False)) == stored(sales)
 assert stored(sales[sales.x > 1]) == [{"shop": "a", "day": 1, "x": 2}]
 for frame, kind in (sales.rename_axis("x"), ValueError), (sales.describe(), UserWarning):

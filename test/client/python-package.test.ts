@@ -155,6 +155,54 @@ print(columns.written_for(b'{"text": NaN, "x": NaN}', {"text": "utf8", "x": "flo
   expect(run(program)).toBe(`${texts.join('')}{"text": null, "x": NaN}\n`);
 });
 
+check('buffers and rows of databases are whole, and a row that is too long fails its point', () => {
+  const program = `
+import io, os, sqlite3
+from polarisd import NonRetryable
+from polarisd.worker.returns import encode
+buffer, database = io.BytesIO(), sqlite3.connect(":memory:")
+buffer.write(b"a\\nb")
+database.row_factory = sqlite3.Row
+rows = database.execute("select 1 as id, 20 as age").fetchall()
+with open(os.devnull) as file:
+    for made in buffer, io.StringIO("a"), rows[0], rows, file, "x" * (8 << 20):
+        try: print(encode(made, {}).lines.decode(), end="")
+        except NonRetryable as error: print(str(error).split(": ")[1])
+database.close()`;
+  expect(run(program).split('\n')).toEqual([
+    ...['{"value": "YQpi"}', '{"value": "a"}', '{"id": 1, "age": 20}', '{"id": 1, "age": 20}'],
+    ...['read() it', 'split it, or return the path of a file', ''],
+  ]);
+});
+
+check('NaN among text is null, and an append refuses a text that would change as a number', () => {
+  const program = `
+from polarisd import streams, tables
+producer = streams.Producer(None, "orders")
+producer._kinds = lambda: print("asked") or {"text": 5, "n": 3}
+def append(row, **types):
+    try: print(producer.fitted(tables.encode([row])[1], types).decode(), end="")
+    except ValueError: print("refused")
+append({"n": "7"}), append({"n": "007"}), append({"n": "1.10"}), append({"n": "1.10"}, n="float64")
+append({"text": "007"}), append({"text": float("nan"), "n": float("nan")})
+print(tables.encode({"a": [float("nan"), float("inf")]}, {"a": "utf8"})[1].decode(), end="")`;
+  expect(run(program).split('\n')).toEqual([
+    ...['{"n": "7"}', 'asked', 'refused', 'asked', 'refused', '{"n": "1.10"}', '{"text": "007"}'],
+    ...['asked', '{"text": null, "n": NaN}', '{"a": null}', '{"a": "Infinity"}', ''],
+  ]);
+});
+
+check('threads that a fork would lack are noticed', () => {
+  const program = `
+from concurrent.futures import ThreadPoolExecutor
+from polarisd.worker.launcher import _other_threads
+print(_other_threads())
+with ThreadPoolExecutor(1, "pool") as pool:
+    pool.submit(int).result()
+    print(_other_threads() == ["pool_0"] or __import__("sys").version_info < (3, 9))`;
+  expect(run(program)).toBe('[]\nTrue\n');
+});
+
 check('whole floats are read as floats', () => {
   const program = `
 from polarisd.tables import ColumnType, decode_rows

@@ -102,6 +102,16 @@ test('gives each point its row, and hands in each output once, with the report t
   }
 });
 
+test('an array may be filled again after its emit', async () => {
+  bench.submit({ end: 4, options: { taskSize: 4 } });
+  const work: Work = async (task) => {
+    const n = new Int32Array(1);
+    for await (const point of task.points()) await task.emit(tableFromArrays({ n: n.fill(point) }));
+  };
+  await runner({ ...base(), types: { [MAIL]: work }, maxTasks: 1 });
+  expect((await handedIn()).flatMap(({ rows }) => rows)).toEqual([0, 1, 2, 3]);
+});
+
 test('a report names no output of points that it does not pass', async () => {
   bench.submit({ end: 60, options: { taskSize: 60, commitEvery: 5 } });
   const work: Work = async (task) => {

@@ -10,6 +10,7 @@
  */
 import type { RecordBatch, Schema } from 'apache-arrow';
 import type { TaskJson } from '../../api/tasks.ts';
+import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
@@ -43,7 +44,8 @@ export interface RunnerDataOptions {
 /** The batches of one piece. */
 interface Emitted {
   readonly work: Range;
-  readonly batches: RecordBatch[];
+  /** Encoded at once, since the caller may fill its arrays again. */
+  readonly messages: Uint8Array[];
   bytes: number;
 }
 
@@ -75,10 +77,11 @@ export class RunnerData implements TaskData {
   }
 
   async emit(given: unknown, work: Range): Promise<void> {
-    const [{ plainBatches }, { requireSameSchema }, { batchBytes }] = await Promise.all([
+    const [{ plainBatches }, { requireSameSchema }, { batchBytes, cutBatch }, { ArrowEncoder }] = await Promise.all([
       import('../../jobhost/thread/plain-batches.ts'),
       import('../../data/arrow/table-schema.ts'),
       import('../../data/arrow/batch-cutter.ts'),
+      import('../../data/arrow/arrow-writer.ts'),
     ]);
     if (this.#isOver) throw new PolarisError('WRONG_STATE', 'the task has ended: it emits nothing more');
     const batches = plainBatches(given);
@@ -93,8 +96,13 @@ export class RunnerData implements TaskData {
     if (bytes > RUNNER_EMIT_BYTES_MAX) {
       throw new PolarisError('BLOB_TOO_LARGE', `one point, or one piece, may emit ${RUNNER_EMIT_BYTES_MAX} bytes`);
     }
+    const encoder = ArrowEncoder.stream(schema);
+    // The output has the schema only once.
+    encoder.start();
+    const parts = filled.flatMap((batch) => [...cutBatch(batch)]);
+    const messages = parts.map((part) => Buffer.concat(encoder.batch(part)));
     if (emitted.bytes === 0) this.#emitted.push(emitted);
-    emitted.batches.push(...filled);
+    emitted.messages.push(...messages);
     emitted.bytes = bytes;
     await this.#room();
   }
@@ -123,13 +131,14 @@ export class RunnerData implements TaskData {
     const [first, last] = [taken[0], taken.at(-1)];
     if (first === undefined || last === undefined) return null;
     this.#emitted = this.#emitted.filter(({ work }) => work.end > cursor);
-    const batches = taken.flatMap((one) => one.batches);
-    return { start: first.work.start, end: last.work.end, source: () => streamOf(batches) };
+    const schema = must(this.#schema, 'the first emit sets the schema');
+    const messages = taken.flatMap((one) => one.messages);
+    return { start: first.work.start, end: last.work.end, source: () => streamOfMessages(schema, messages) };
   }
 
   #emittedFor(work: Range): Emitted {
     const last = this.#emitted.at(-1);
-    return last !== undefined && last.work.start === work.start ? last : { work, batches: [], bytes: 0 };
+    return last !== undefined && last.work.start === work.start ? last : { work, messages: [], bytes: 0 };
   }
 
   /**
@@ -173,6 +182,14 @@ export async function* readRows(
       if (!isBroken || next === before) throw thrown;
     }
   }
+}
+
+async function* streamOfMessages(schema: Schema, messages: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+  const { ArrowEncoder } = await import('../../data/arrow/arrow-writer.ts');
+  const encoder = ArrowEncoder.stream(schema);
+  yield Buffer.concat(encoder.start());
+  yield* messages;
+  yield Buffer.concat(encoder.end());
 }
 
 export async function* streamOf(batches: readonly RecordBatch[]): AsyncGenerator<Uint8Array> {

@@ -432,6 +432,8 @@ class PolarisClient:
         kind, body = tables.encode(streams.as_table(table), types)
         query = {"types": _types(types) if kind != tables.ARROW else None}
         producer = self._producers.setdefault(stream, streams.Producer(self._nodes, stream))
+        if kind != tables.ARROW:
+            body = producer.fitted(body, types or {})
         return producer.append(body, kind, query, self._timeout + len(body) / BYTES_PER_SECOND)
 
     def rows(
@@ -466,16 +468,16 @@ class PolarisClient:
         def fetch(kind: str) -> Answer:
             return self._nodes.call(method, path, body, query=query, headers={"Accept": kind}, timeout=timeout, long=True)
 
+        def types() -> Mapping[str, tables.ColumnType]:
+            return tables.fetch_types(self._nodes, path, query) if body is None else tables.column_types(fetch(tables.ARROW).body)
+
         if form == "arrow" or (form == "pandas" and has("pyarrow")):
             answer = fetch(tables.ARROW)
             arrow = tables.decode_arrow(answer.body)
             return answer, arrow if form == "arrow" else tables.frame_of_arrow(arrow)
         answer = fetch(tables.LINES)
-        if body is None:
-            rows = tables.decode_rows(answer.body, lambda: tables.fetch_types(self._nodes, path, query))
-        else:
-            rows = tables.decode_rows(answer.body, lambda: tables.column_types(fetch(tables.ARROW).body), is_costly=True)
-        return answer, rows if form == "rows" else tables.frame_of_rows(rows)
+        rows = tables.decode_rows(answer.body, types, is_costly=body is not None)
+        return answer, rows if form == "rows" else tables.frame_of_rows(rows, types)
 
     def _act(self, id: str, action: str, *aims: str) -> Job:
         try:

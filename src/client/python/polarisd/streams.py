@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
+import json
+import re
 import uuid
 from typing import Any, Dict, Iterable, Iterator, Mapping, Optional, Tuple, Union
 from urllib.parse import quote
 
 from .errors import PolarisError
 from .process_local import ProcessLocal
-from .tables import LINES, ColumnType, RowDecoder, fetch_types
+from .tables import LINES, ColumnType, RowDecoder, fetch_types, with_finite_texts
 from .transport import SILENCE_SECONDS, Nodes, lines_of
+from .values import Unstorable
+
+_NUMBERS, _TEXTS = (2, 3), (5, 20)
+"""Of the union `Type` in the Arrow format (Schema.fbs)."""
+_NUMBER = re.compile(r"[+-]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][+-]?[0-9]+)?")
+_DOUBTFUL = re.compile(f'NaN|Infinity|: "{_NUMBER.pattern}"'.encode())
 
 
 def path_of(stream: str) -> str:
@@ -26,6 +34,13 @@ def as_table(given: Any) -> Any:
     return [given] if single else given
 
 
+def _is_respelled(value: Any) -> bool:
+    """Whether it is a text such as "007" or "1.10", which a column of numbers would give back in another way."""
+    if not isinstance(value, str) or not _NUMBER.fullmatch(value):
+        return False
+    return not re.fullmatch("0|-?[1-9][0-9]*", value) and repr(float(value)) != value
+
+
 class Producer:
     """Numbers the appends to one stream, so that one that is repeated adds no rows.
 
@@ -38,6 +53,35 @@ class Producer:
         self._nodes, self._path = nodes, path_of(stream)
         self._idle: ProcessLocal[list[tuple[str, int]]] = ProcessLocal(list)
         """Names with the number of their last append: at most as many as appends ran at the same time."""
+        self._texts: list[str] = []
+        """Columns that are known to have text. No change of a stream gives them another type."""
+
+    def fitted(self, lines: bytes, given: Mapping[str, str]) -> bytes:
+        """A node reads JSON lines with the types of the stream. They are fetched only for a value that this could change.
+
+        @param given the types that the caller asks for. @raises Unstorable
+        """
+        if not _DOUBTFUL.search(lines):
+            return lines
+        cells = [cell for line in lines.splitlines() for cell in json.loads(line).items() if cell[0] not in self._texts]
+        spelled = {name: value for name, value in cells if _is_respelled(value) and given.get(name, "utf8") == "utf8"}
+        if spelled or re.search("NaN|Infinity", json.dumps(cells)):
+            kinds = self._kinds()
+            self._texts = [name for name, kind in kinds.items() if kind in _TEXTS]
+            for name, value in spelled.items():
+                if kinds.get(name) in _NUMBERS:
+                    advice = "convert it, or widen the column to utf8 with add_columns()"
+                    raise Unstorable(f"column {name!r} of the stream has numbers, and {value[:60]!r} is text: {advice}")
+        return with_finite_texts(lines, self._texts)
+
+    def _kinds(self) -> dict[str, int]:
+        """Empty for a stream without columns, and for a token that may not read it."""
+        try:
+            return {name: column.kind for name, column in fetch_types(self._nodes, self._path, {"from": "end"}).items()}
+        except PolarisError as error:
+            if error.retryable:
+                raise
+            return {}
 
     def append(self, body: bytes, kind: str, query: Mapping[str, Any], timeout: float) -> Dict[str, Any]:
         idle = self._idle.get()

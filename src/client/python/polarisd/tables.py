@@ -9,8 +9,10 @@ from __future__ import annotations
 import http.client
 import io
 import json
+import math
 import re
 import struct
+import warnings
 from typing import Any, Callable, Iterable, Iterator, Mapping, NamedTuple
 
 from .errors import PolarisError
@@ -49,7 +51,8 @@ def encode(table: Any, types: Mapping[str, str] | None = None) -> tuple[str, byt
     if "pandas.DataFrame" in classes:
         table = with_index(table, only_warns=True).reset_index(drop=True)
     if classes.isdisjoint(_ARROW_TABLES) or not has("pyarrow"):
-        return LINES, "".join(f"{_to_json(row)}\n" for row in _plain_rows(table)).encode()
+        texts = [name for name, kind in (types or {}).items() if kind == "utf8"]
+        return LINES, with_finite_texts(_lines(_plain_rows(table)), texts)
     import pyarrow
 
     if "pandas.DataFrame" in classes:
@@ -58,6 +61,9 @@ def encode(table: Any, types: Mapping[str, str] | None = None) -> tuple[str, byt
         table = arrow_of_polars(table)
     elif "pyarrow.RecordBatch" in classes:
         table = pyarrow.Table.from_batches([table])
+    for index in (table.schema.pandas_metadata or {}).get("index_columns", ()):
+        if isinstance(index, dict) and index.get("name") is not None:
+            warnings.warn(f"the index {index['name']!r} is no column: use from_pandas(preserve_index=True)", stacklevel=3)
     for column in table.columns:
         list(leaves(column))
     for name, kind in (types or {}).items():
@@ -66,6 +72,27 @@ def encode(table: Any, types: Mapping[str, str] | None = None) -> tuple[str, byt
     with pyarrow.ipc.new_stream(sink, table.schema) as writer:
         writer.write_table(table)
     return ARROW, sink.getvalue()
+
+
+def _lines(rows: Iterable[Mapping[str, Any]]) -> bytes:
+    return "".join(f"{_to_json(row)}\n" for row in rows).encode()
+
+
+def with_finite_texts(lines: bytes, texts: list[str]) -> bytes:
+    """In these columns of text, NaN is null, as in pandas. A node would write it, and the infinities, as the word "null"."""
+    if not texts or (b"NaN" not in lines and b"Infinity" not in lines):
+        return lines
+    return _lines(_with_finite_texts(json.loads(line), texts) for line in lines.splitlines())
+
+
+def _with_finite_texts(row: dict[str, Any], texts: list[str]) -> dict[str, Any]:
+    for name in texts:
+        value = row.get(name)
+        if isinstance(value, float) and not math.isfinite(value):
+            row[name] = None if math.isnan(value) else json.dumps(value)
+        elif isinstance(value, (list, dict)) and re.search("NaN|Infinity", json.dumps(value)):
+            row[name] = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    return row
 
 
 def _with_type(table: Any, name: str, kind: Any) -> Any:
@@ -85,6 +112,8 @@ def _plain_rows(table: Any) -> Iterator[dict[str, Any]]:
         columns = {name: _column(name, values) for name, values in table.items()}
         if len({len(values) for values in columns.values()}) > 1:
             raise ValueError("the columns have different lengths")
+        if indexes:
+            columns = _with_labels(columns, indexes[0])
         table = (dict(zip(columns, row)) for row in zip(*columns.values()))
     rows = rows_of(table)
     for row in table if rows is None else rows:
@@ -92,6 +121,17 @@ def _plain_rows(table: Any) -> Iterator[dict[str, Any]]:
         if fields is None:
             raise Unstorable(f"a row must be a dictionary, not of type {type(row).__name__}")
         yield plain_row(fields)
+
+
+def _with_labels(columns: dict[Any, list[Any]], index: Any) -> dict[Any, list[Any]]:
+    """The named levels of the index become the first columns, as those of a DataFrame."""
+    import pandas
+
+    labels = {name: _column(name, values) for name, values in with_index(pandas.DataFrame(index=index), only_warns=True).items()}
+    for name in labels.keys() & columns.keys():
+        if plain(labels[name]) != plain(columns[name]):
+            raise Unstorable(f"the index and a column are both called {name!r}: rename one, or use reset_index(drop=True)")
+    return {**labels, **columns}
 
 
 def _column(name: Any, values: Any) -> list[Any]:
@@ -169,11 +209,11 @@ def decode_rows(lines: bytes, types: Callable[[], Mapping[str, ColumnType]], *, 
     return [decoder.decode(line) for line in lines.splitlines()]
 
 
-def frame_of_rows(rows: Rows) -> Any:
-    """A pandas.DataFrame, with integers as by `frame_of_arrow`."""
+def frame_of_rows(rows: Rows, names: Callable[[], Iterable[str]] = list) -> Any:
+    """A pandas.DataFrame, with integers as by `frame_of_arrow`. @param names of the columns; called only if there are no rows"""
     import pandas
 
-    frame = pandas.DataFrame(rows)
+    frame = pandas.DataFrame(rows, columns=None if rows else list(names()))
     for name in frame.select_dtypes("float").columns:
         values = [row[name] for row in rows]
         if any(isinstance(value, int) and abs(value) > _EXACT_FLOAT_MAX for value in values):

@@ -7,6 +7,7 @@ import enum
 import functools
 import importlib.util
 import inspect
+import io
 import json
 import os
 import re
@@ -23,6 +24,8 @@ _EXACT_TEXTS = frozenset(
     }
 )
 """Classes whose `str` has the whole value. By package and name, so that none is imported."""
+_RECORDS = frozenset({"sqlite3.Row", "asyncpg.Record", "psycopg2.DictRow"})
+"""Rows of databases, which have `keys()` and iterate over their values."""
 _PLAIN_EXTENSIONS = frozenset({"arrow.json", "arrow.fixed_shape_tensor", "arrow.uuid"})
 """Extension types of Arrow that are stored as what they mean: text, a list, the bytes of a UUID."""
 
@@ -104,6 +107,8 @@ def _of_numpy(value: Any) -> Any:
 
 
 def _of_container(value: Any) -> Any:
+    if isinstance(value, (io.BytesIO, io.StringIO)):
+        return value.getvalue()
     items = rows_of(value)
     if items is not None:
         return [plain(item) for item in items]
@@ -123,6 +128,8 @@ def _unknown(value: Any) -> Unstorable:
         advice = "take its result()"
     elif hasattr(kind, "collect"):
         advice = "collect() it"
+    elif hasattr(value, "read"):
+        advice = "read() it"
     elif isinstance(value, Iterator):
         advice = "make a list() of it"
     else:
@@ -149,7 +156,7 @@ def _require_unique(keys: Iterable[Any]) -> None:
 
 
 def fields_of(value: Any) -> Mapping[Any, Any] | None:
-    """Of a dictionary, a named tuple, a dataclass, a pydantic model or a pandas.Series."""
+    """Of a dictionary, a named tuple, a dataclass, a pydantic model, a row of a database or a pandas.Series."""
     if type(value) is dict:
         return value
     if type(value) in _KEPT or isinstance(value, type):
@@ -161,6 +168,12 @@ def fields_of(value: Any) -> Mapping[Any, Any] | None:
     for method in ("_asdict", "model_dump"):
         if hasattr(type(value), method):
             return dict(getattr(value, method)())
+    if not classes_of(value).isdisjoint(_RECORDS):
+        _require_unique(value.keys())
+        return dict(zip(value.keys(), value))
+    # Version 1 has no `model_dump`.
+    if "pydantic.BaseModel" in classes_of(value):
+        return dict(value.dict())
     if _is_series(value):
         _require_unique(value.index)
         return dict(zip(value.index, with_nulls(value)))

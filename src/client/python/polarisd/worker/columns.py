@@ -7,7 +7,6 @@ their point fails alone and the error says what to declare.
 from __future__ import annotations
 
 import json
-import math
 import re
 from typing import Any, Dict, Mapping, Optional
 from urllib.parse import quote
@@ -144,27 +143,10 @@ def _is_evident(kind: str, values: list[Any], is_first: bool) -> bool:
 
 
 def written_for(lines: bytes, fixed: Kinds) -> bytes:
-    """Gives the first row all columns, since a node orders them as they first occur. NaN among text is null, as in pandas."""
+    """Gives the first row all columns, since a node orders them as they first occur."""
     texts = [name for name, kind in fixed.items() if kind in ("utf8", None)]
-    if texts and (b"NaN" in lines or b"Infinity" in lines):
-        lines = b"".join(_line(_with_finite_texts(json.loads(line), texts)) for line in lines.splitlines())
-    first, _, rest = lines.partition(b"\n")
-    return _line({**dict.fromkeys(fixed), **json.loads(first)}) + rest
-
-
-def _with_finite_texts(row: dict[str, Any], texts: list[str]) -> dict[str, Any]:
-    for name in texts:
-        value = row.get(name)
-        if isinstance(value, float) and not math.isfinite(value):
-            row[name] = None if math.isnan(value) else json.dumps(value)
-        elif isinstance(value, (list, dict)) and re.search("NaN|Infinity", json.dumps(value)):
-            # A node would write them as null.
-            row[name] = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
-    return row
-
-
-def _line(row: dict[str, Any]) -> bytes:
-    return f"{json.dumps(row)}\n".encode()
+    first, _, rest = tables.with_finite_texts(lines, texts).partition(b"\n")
+    return f"{json.dumps({**dict.fromkeys(fixed), **json.loads(first)})}\n".encode() + rest
 
 
 def nested_misfit(fixed: Kinds) -> NonRetryable | None:

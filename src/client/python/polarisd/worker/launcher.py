@@ -14,6 +14,7 @@ import pickle
 import re
 import signal
 import sys
+import threading
 from contextlib import suppress
 from multiprocessing import reduction, util
 from multiprocessing.connection import Connection
@@ -35,6 +36,9 @@ def launcher_of(job_types: Mapping[str, JobType]) -> Launcher | ForkServer:
         if _has_polars_threads():
             advice = 'use polars only in functions, or call multiprocessing.set_start_method("spawn")'
             print(f"polarisd: polars was used before run(), so it will hang in forked processes: {advice}", file=sys.stderr)
+        if names := _other_threads():
+            problem = f"forked processes lack the threads of the program ({names[0]}), so a function that waits for one hangs"
+            print(f"polarisd: {problem}: create pools of threads in functions, not before run()", file=sys.stderr)
         return ForkServer(job_types)
     for name, job_type in job_types.items():
         try:
@@ -43,6 +47,12 @@ def launcher_of(job_types: Mapping[str, JobType]) -> Launcher | ForkServer:
             problem = f'processes are spawned here, so the function of "{name}" must be at the top level of a module'
             raise ValueError(f"{problem}: {error}") from error
     return Launcher(multiprocessing.get_context("spawn"), job_types, [])
+
+
+def _other_threads() -> list[str]:
+    """Such as those of a ThreadPoolExecutor. Daemons are left out, since every notebook has some."""
+    ours = (threading.current_thread(), threading.main_thread())
+    return [thread.name for thread in threading.enumerate() if not thread.daemon and thread not in ours]
 
 
 def _has_polars_threads() -> bool:

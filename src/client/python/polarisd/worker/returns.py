@@ -16,6 +16,8 @@ VALUE = "value"
 """The column of a value that has no name."""
 POINT_BYTES_MAX = 1 << 30
 """What a node stores as one output. It also ends a generator that has no end."""
+ROW_BYTES_MAX = 8 << 20
+"""Of a JSON line. For a longer one, a node would refuse the rows of all points of the report."""
 
 
 class Encoded(NamedTuple):
@@ -40,7 +42,10 @@ def encode(made: Any, declared: Mapping[str, str]) -> Encoded:
             require_declared(row, declared)
             kinds = merge(kinds, {name: declared.get(name) or kind_of(value) for name, value in row.items()})
             if row:
-                lines += f"{_to_json(row)}\n".encode()
+                line = f"{_to_json(row)}\n".encode()
+                if len(line) > ROW_BYTES_MAX:
+                    raise Unstorable(f"a row has more than {ROW_BYTES_MAX >> 20} MiB as JSON: split it, or return the path of a file")
+                lines += line
             if len(lines) > POINT_BYTES_MAX:
                 raise NonRetryable(f"the function returned more than {POINT_BYTES_MAX >> 20} MiB of rows for one point")
     except Unstorable as error:
@@ -61,6 +66,9 @@ def _rows(made: Any) -> Iterator[dict[str, Any]]:
 def _is_many(made: Any) -> bool:
     """Whether each of its items is a row or a table."""
     if not isinstance(made, Iterable) or isinstance(made, (str, bytes, bytearray, enum.Enum)) or fields_of(made) is not None:
+        return False
+    # A file iterates over its lines, and only from where it was last read or written.
+    if hasattr(made, "read"):
         return False
     if isinstance(made, tuple):
         return all(fields_of(item) is not None or hasattr(type(item), "columns") for item in made)
