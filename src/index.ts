@@ -78,7 +78,8 @@ export type {
   StreamRows,
   Streams,
 } from './client/streams.ts';
-export { type Columns, StoreBatchError, type StoreOptions, type TableLike } from './client/tables.ts';
+export type { Columns, TableLike } from './client/table-like.ts';
+export { StoreBatchError, type StoreOptions } from './client/tables.ts';
 export type { Content, DatasetContent } from './client/transport/download.ts';
 export type { TlsOptions } from './client/transport/endpoint.ts';
 export type { DataSource } from './client/transport/upload.ts';

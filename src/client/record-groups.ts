@@ -9,25 +9,24 @@ import { PolarisError } from '../base/errors.ts';
 import { LINE_BYTES_MAX } from '../base/limits.ts';
 import { MIB } from '../base/units.ts';
 import type { ByteSource } from '../data/arrow/sources.ts';
+import { CsvCutter } from './csv-cutter.ts';
 
 /** A group of this size is taken as fast as it is read. */
 const HELD_BYTES_MAX = 4 * MIB;
 
 const LINE_FEED = 0x0a;
-const QUOTE = 0x22;
 
 /** Finds the end of the last complete record. */
 export class RecordCutter {
-  readonly #isCsv: boolean;
+  readonly #csv: CsvCutter | null;
   #header: Uint8Array | null = null;
   #held: Uint8Array[] = [];
   /** Bytes up to the end of the last complete record. */
   #complete = 0;
   #bytes = 0;
-  #isQuoted = false;
 
   constructor(isCsv: boolean) {
-    this.#isCsv = isCsv;
+    this.#csv = isCsv ? new CsvCutter() : null;
   }
 
   /** Of all records that are held, also of an incomplete one. */
@@ -37,7 +36,7 @@ export class RecordCutter {
 
   add(piece: Uint8Array): void {
     this.#held.push(piece);
-    const end = this.#isCsv ? this.#endOfCsv(piece) : piece.lastIndexOf(LINE_FEED) + 1;
+    const end = this.#csv?.add(piece) ?? piece.lastIndexOf(LINE_FEED) + 1;
     if (end > 0) this.#complete = this.#bytes + end;
     this.#bytes += piece.length;
     if (this.#bytes - this.#complete > LINE_BYTES_MAX) {
@@ -52,30 +51,11 @@ export class RecordCutter {
     const taken = whole.subarray(0, isEnd ? whole.length : this.#complete);
     const rest = whole.subarray(taken.length);
     [this.#held, this.#bytes, this.#complete] = [[rest], rest.length, 0];
-    if (!this.#isCsv) return taken;
+    if (this.#csv === null) return taken;
     if (this.#header !== null) return Buffer.concat([this.#header, taken]);
-    this.#header = headerOf(taken);
+    this.#header = Buffer.from(taken.subarray(0, this.#csv.headerBytes));
     return taken;
   }
-
-  /** A line end within quotes belongs to a cell. A doubled quote closes and opens it again. */
-  #endOfCsv(piece: Uint8Array): number {
-    let end = 0;
-    for (let at = 0; at < piece.length; at++) {
-      if (piece[at] === QUOTE) this.#isQuoted = !this.#isQuoted;
-      else if (piece[at] === LINE_FEED && !this.#isQuoted) end = at + 1;
-    }
-    return end;
-  }
-}
-
-function headerOf(csv: Uint8Array): Uint8Array {
-  let isQuoted = false;
-  const end = csv.findIndex((byte) => {
-    if (byte === QUOTE) isQuoted = !isQuoted;
-    return byte === LINE_FEED && !isQuoted;
-  });
-  return end < 0 ? Buffer.concat([csv, Uint8Array.of(LINE_FEED)]) : csv.slice(0, end + 1);
 }
 
 /** Reads the source while the consumer is busy with the last group. @throws errors of the source, after the records before it */

@@ -5,7 +5,7 @@
  *
  * Loaded on demand, because it needs Arrow.
  */
-import { type Data, type Field, type RecordBatch, Schema, tableFromArrays } from 'apache-arrow';
+import { type Data, type Field, type RecordBatch, Schema } from 'apache-arrow';
 import { MEDIA_TYPES } from '../api/media-types.ts';
 import type { AppendJson } from '../api/streams.ts';
 import { assert } from '../base/assert.ts';
@@ -20,8 +20,9 @@ import { typeText } from '../data/arrow/column-type.ts';
 import { plainBatch } from '../data/arrow/plain-columns.ts';
 import { bytesOf } from '../data/arrow/sources.ts';
 import { checkSchema, nullableSchema, plainSchema } from '../data/arrow/table-schema.ts';
+import { tableOf } from './plain-table.ts';
 import { isMisfit, StreamProducer } from './stream-producer.ts';
-import { type TableLike, tableWith } from './tables.ts';
+import type { TableLike } from './table-like.ts';
 import type { Retries } from './transport/retries.ts';
 
 /** A request of this size takes some ms. A program that does not await its appends fails when 64 MiB wait. */
@@ -47,7 +48,7 @@ export class RowAppender {
   /** @throws PolarisError BAD_DATA, OVERLOADED, and what the cluster answers */
   async append(stream: string, given: TableLike): Promise<AppendJson> {
     // Nothing is awaited before the rows are queued, so no call overtakes another.
-    const table = tableWith(tableFromArrays, given);
+    const table = tableOf(given);
     const schema = nullableSchema(plainSchema(table.schema));
     checkSchema(schema);
     // An empty batch of apache-arrow may lack its columns.

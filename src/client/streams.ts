@@ -13,7 +13,7 @@ import type { ReadOptions } from './datasets.ts';
 import { ReaderOffset } from './reader-offset.ts';
 import type { RowAppender } from './row-appender.ts';
 import { type SendOptions, StreamProducer } from './stream-producer.ts';
-import { copyOfColumns, type TableLike } from './tables.ts';
+import { copyOfColumns, type TableLike } from './table-like.ts';
 import { queryText } from './transport/answers.ts';
 import { type Content, download } from './transport/download.ts';
 import type { Call, Retries, Unsure } from './transport/retries.ts';

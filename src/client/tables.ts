@@ -3,23 +3,16 @@
  *
  * Received data is parsed by the same reader as on the nodes, which trusts no length or offset in it.
  */
-import type { RecordBatch, Table, tableFromArrays } from 'apache-arrow';
+import type { RecordBatch, Table } from 'apache-arrow';
 import type { DatasetJson } from '../api/datasets.ts';
 import { MEDIA_TYPES } from '../api/media-types.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
 import { CLIENT_LOAD_TRIES_MAX, TABLES_PER_REQUEST_MAX } from '../base/limits.ts';
 import type { Datasets, KeepOptions, ReadOptions } from './datasets.ts';
 import { type SizedTable, sendTables } from './table-batch.ts';
+import type { TableLike } from './table-like.ts';
 import type { DatasetContent } from './transport/download.ts';
 import type { Retries } from './transport/retries.ts';
-
-/** Columns of equal length by name, such as `{ id: [1, 2] }`. Numbers become float64, bigints int64 and strings utf8. */
-export interface Columns {
-  readonly [column: string]: readonly unknown[] | (ArrayBufferView & { readonly length: number });
-}
-
-/** An Arrow table or plain columns. */
-export type TableLike = Table | Columns;
 
 export interface StoreOptions extends KeepOptions {
   /** Name of the dataset. By default a random UUID, so that two programs that store equal tables do not share a name. */
@@ -107,55 +100,9 @@ export class Tables {
   }
 }
 
-/** @throws PolarisError as `tableWith` */
-export async function tableOf(given: TableLike): Promise<Table> {
-  return tableWith((await import('apache-arrow')).tableFromArrays, given);
-}
-
-/** @throws PolarisError BAD_DATA unless there are lists of one length: Arrow would pad them, and take a text for its letters */
-export function tableWith(fromArrays: typeof tableFromArrays, given: TableLike): Table {
-  // Checked by its methods: the program may use another copy of apache-arrow, with other classes.
-  if (isTable(given)) return given;
-  const columns = Object.entries(given);
-  if (columns.length === 0) throw new PolarisError('BAD_DATA', 'a table needs at least one column');
-  const [single] = columns.find(([, column]) => !isList(column)) ?? [];
-  if (single !== undefined) {
-    throw new PolarisError(
-      'BAD_DATA',
-      `"${single}" is not a list: give one for each column, as in { article: ['pen'] }`,
-    );
-  }
-  const lengths = new Set(columns.map(([, { length }]) => length));
-  if (lengths.size > 1) {
-    const found = columns.map(([name, { length }]) => `${name} has ${length}`).join(', ');
-    throw new PolarisError('BAD_DATA', `all columns of a table must have the same length: ${found}`);
-  }
-  return fromArrays(given as Parameters<typeof tableFromArrays>[0]);
-}
-
-function isList(value: unknown): boolean {
-  return typeof value === 'object' && value !== null && 'length' in value && Symbol.iterator in value;
-}
-
-/** The values of plain columns as they are now. An Arrow table is returned as it is. */
-export function copyOfColumns(given: TableLike): TableLike {
-  if (isTable(given)) return given;
-  return Object.fromEntries(Object.entries(given).map(([name, column]) => [name, copyOf(column)])) as Columns;
-}
-
-/** `structuredClone` would copy the whole buffer behind a view. */
-function copyOf(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map(copyOf);
-  // The `slice` of a Buffer does not copy.
-  if (ArrayBuffer.isView(value)) return Uint8Array.prototype.slice.call(value);
-  if (value instanceof Date) return new Date(value);
-  if (Symbol.iterator in value) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, copyOf(field)]));
-}
-
-function isTable(given: TableLike): given is Table {
-  return typeof (given as Partial<Table>).getChild === 'function';
+/** @throws PolarisError BAD_DATA */
+async function tableOf(given: TableLike): Promise<Table> {
+  return (await import('./plain-table.ts')).tableOf(given);
 }
 
 /** @throws PolarisError TRANSFER_BROKEN */

@@ -26,7 +26,19 @@ describe('groups of records', () => {
 
   test('of CSV begin with the header, and quoted cells may have line ends', async () => {
     const pipe = pipeOf('a,b\n1,"x\n', 'y"\n2,"""', '\n"\n3,z\n');
-    expect(await groupsOf(pipe, true)).toEqual(['a,b\n', 'a,b\n1,"x\ny"\n', 'a,b\n2,"""\n"\n3,z\n']);
+    expect(await groupsOf(pipe, true)).toEqual(['a,b\n1,"x\ny"\n', 'a,b\n2,"""\n"\n3,z\n']);
+  });
+
+  test.each([
+    ['a,b\n', '1,5" nail\n'],
+    ['a,b\n', '1,x;"y\n'],
+    ['a;b\r\n', '1;"x\ny"\r\n'],
+    ['a, b\n', '1, "x\ny"\n'],
+    ['\n\r\na,b\n', '1,x\n'],
+    ['\ufeff"a\nb",c\n', '1,x\n'],
+  ])('of CSV with the header %j wait for the row %j, and no longer', async (header, row) => {
+    expect(await groupsOf(pipeOf(...header, ...row, ...row), true)).toEqual([header + row, header + row]);
+    expect(await groupsOf(pipeOf(header), true)).toEqual([header]);
   });
 
   test('have what has arrived while the consumer was busy', async () => {

@@ -82,6 +82,23 @@ describe('append', () => {
     expect(await numbersOf()).toEqual([0.5, 2 ** 53, 1.2345678901234567e20]);
   });
 
+  test('takes 1.0 from CSV as an integer, but not what may be a thousand', async () => {
+    const send = (rows: string) => client.streams.appendFile('numbers', Buffer.from(rows), { contentType: 'text/csv' });
+    await send('n\n1\n');
+    await send('n\n20.0\n');
+    for (const cell of ['1.000', '1.5']) await expect(send(`n\n${cell}\n`)).rejects.toMatchObject({ code: 'BAD_DATA' });
+    expect(await numbersOf()).toEqual([1, 20]);
+  });
+
+  test('takes nested nulls and empty lists for any type', async () => {
+    const { streams } = client;
+    await streams.append('nested', { tags: [['a']], v: [{ a: 'x' }] });
+    await streams.append('nested', { tags: [[null]], v: [{ a: null, b: null }] });
+    await streams.append('nested', { tags: [[]] });
+    const lines = await text((await streams.get('nested', { accept: 'application/x-ndjson', from: 1 })).body);
+    expect(lines).toBe('{"tags":[null],"v":{"a":null}}\n{"tags":[],"v":null}\n');
+  });
+
   test('takes the values as they are at the call', async () => {
     const [cell, buffer] = [new Float64Array(1), [3, 4]];
     const appends = [1, 2].map((n) => client.streams.append('numbers', { n: cell.fill(n) }));
@@ -156,6 +173,14 @@ describe('read', () => {
     for (const n of [1, 2, 3]) await client.streams.append('numbers', { n: [n] });
     await client.streams.seal('numbers');
     expect(await followed).toEqual([1, 2, 3]);
+  });
+
+  test('ends at the seal, also if no row ever came', async () => {
+    await client.streams.set('numbers');
+    const followed = numbersOf({ follow: true });
+    await client.streams.seal('numbers');
+    expect([await followed, await numbersOf({ reader: 'mail' })]).toEqual([[], []]);
+    expect(await text((await client.streams.get('numbers', { accept: 'application/x-ndjson' })).body)).toBe('');
   });
 
   test('continues at the next row when its node is lost', async () => {

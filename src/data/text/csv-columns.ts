@@ -78,7 +78,7 @@ interface CsvColumnOptions {
   readonly kind: CellKind;
   readonly hasCommas: boolean;
   readonly hasSemicolons: boolean;
-  /** Whether a given `float64` refuses an integer that it would round. */
+  /** Whether a given `float64` refuses an integer that it would round, and a given `int64` takes `1.0`. */
   readonly isExact: boolean;
 }
 
@@ -237,7 +237,8 @@ export class CsvColumn {
     }
     if (this.#isExact && this.#isGiven && type === 'float64' && isRounded(cell)) throw error();
     const isComma = type === 'float64' && this.#kind === 'comma-float' && /[.,]/.test(cell);
-    const value = isComma ? parseCommaFloat(cell) : parseCell(type, cell);
+    const digits = this.#isExact && this.#isGiven && type === 'int64' ? cell.replace(ZERO_FRACTION, '') : cell;
+    const value = isComma ? parseCommaFloat(cell) : parseCell(type, digits);
     if (value !== undefined) {
       if (this.#changed === null && type !== 'utf8') this.#compare(rows, row, value);
       return value;
@@ -249,6 +250,9 @@ export class CsvColumn {
 }
 
 type CellValue = string | number | bigint | boolean | null;
+
+/** As pandas writes integers beside a null. Three zeros may be thousands. */
+const ZERO_FRACTION = /(?<=\d)\.00?$/;
 
 /** Below it, JavaScript writes a number with an exponent. */
 const PLAIN_FLOAT_MIN = 1e-6;

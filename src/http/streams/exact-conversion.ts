@@ -38,12 +38,23 @@ function nonNullConverter(from: DataType, to: DataType): (value: Value) => Value
     const item = converterOf(from.valueType, to.valueType);
     return (value) => (value as readonly Value[]).map(item);
   }
-  if (!DataType.isStruct(from) || !DataType.isStruct(to)) throw new Misfit();
+  if (!DataType.isStruct(from) || !DataType.isStruct(to)) return misfit;
   const [given, wanted] = [from.children as Field[], to.children as Field[]];
   const names = wanted.map(({ name }) => name);
-  if (given.length !== names.length || given.some(({ name }, at) => name !== names[at])) throw new Misfit();
-  const fields = given.map(({ type }, at) => converterOf(type, wanted[at]!.type));
-  return (value) => structOf(names, (at) => fields[at]!((value as StructValue)[names[at]!]!));
+  const others = given.filter(({ name }) => !names.includes(name));
+  const types = new Map(given.map(({ name, type }) => [name, type]));
+  const fields = wanted.map(({ name, type }) => converterOf(types.get(name) ?? type, type));
+  // A missing field is null, and one that is null may be left out.
+  return (value) => {
+    const struct = value as StructValue;
+    if (others.some(({ name }) => struct[name] !== null)) misfit();
+    return structOf(names, (at) => fields[at]!(struct[names[at]!] ?? null));
+  };
+}
+
+/** Only values do not fit: nulls fit any type. */
+function misfit(): never {
+  throw new Misfit();
 }
 
 function safeInteger(value: Value): number {

@@ -52,10 +52,16 @@ export async function readRows(
   const hash = stream.hash ?? (await firstBlob(watch, name, { waitMs: follow ? RESULT_WAIT_MS : 0, gone }));
   const { id, columnChanges: columns } = stream;
   const parts = rowsOf(context, watch, { name, id, from, to: follow ? null : stream.end, columns }, gone);
-  const { giveOut } = await import('../datasets/table-bytes.ts');
+  const [{ giveOut }, { giveOutNothing }] = await Promise.all([
+    import('../datasets/table-bytes.ts'),
+    import('./stream-columns.ts'),
+  ]);
+  const { accept } = request.headers;
   // No rows of the first part, only its columns: the response begins before there are rows.
-  const wanted = { first: { hash, from: 0, to: 0, columns }, rest: parts, beats: follow };
-  const { contentType, open } = giveOut(context.data, wanted, request.headers.accept);
+  const { contentType, open } =
+    hash === null
+      ? giveOutNothing(accept)
+      : giveOut(context.data, { first: { hash, from: 0, to: 0, columns }, rest: parts, beats: follow }, accept);
   reply
     .type(contentType)
     .headers({ vary: 'accept', 'polaris-start': String(from), [STREAM_HEADER]: streamTag(context, id) });
@@ -132,14 +138,22 @@ function startOf({ name, start, end, position }: Found, { from }: ReadRowsQuery)
   return row;
 }
 
-/** Waits for the first append: before it the columns are unknown, so no response can begin. @throws PolarisError TIMED_OUT */
+/**
+ * Waits for the first append: before it the columns are unknown, so no response can begin. Null if the stream is sealed without one.
+ *
+ * @throws PolarisError TIMED_OUT
+ */
 async function firstBlob(
   watch: StreamWatch,
   name: string,
   patience: { waitMs: number; gone: AbortSignal },
-): Promise<BlobHash> {
-  const hash = await watch.until(name, (stream) => stream?.chunks.at(-1)?.handle.hash ?? null, patience);
-  if (hash !== null) return hash;
+): Promise<BlobHash | null> {
+  const look = (stream: StreamView | undefined): Pick<Found, 'hash'> | null => {
+    const hash = stream?.chunks.at(-1)?.handle.hash ?? null;
+    return hash !== null || stream?.isSealed === true ? { hash } : null;
+  };
+  const found = await watch.until(name, look, patience);
+  if (found !== null) return found.hash;
   if (patience.waitMs > 0) throw new PolarisError('TIMED_OUT', `stream "${name}" has no rows yet; try again`);
   throw new PolarisError('WRONG_STATE', `stream "${name}" has no columns before its first append; follow it to wait`);
 }

@@ -3,10 +3,11 @@
  *
  * Loaded on demand, because it needs Arrow.
  */
-import type { Data, DataType, RecordBatch, Schema } from 'apache-arrow';
+import { type Data, type DataType, type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import { batchOf, dataOf } from '../../data/arrow/column-builder.ts';
+import { batchOf, dataOf, emptyBatch } from '../../data/arrow/column-builder.ts';
 import { kindOf, typeText } from '../../data/arrow/column-type.ts';
+import type { BatchSource } from '../../data/arrow/sources.ts';
 import { checkSchema, describeSchema, schemaHash } from '../../data/arrow/table-schema.ts';
 import { canWiden, schemaWithRules, widened } from '../../data/changed-columns.ts';
 import {
@@ -18,6 +19,7 @@ import {
   typeProblem,
 } from '../../data/text/text-cells.ts';
 import type { ColumnChange, ColumnRule, SchemaChange } from '../../state/model/stream-types.ts';
+import { type GivenOut, writerFor } from '../datasets/table-bytes.ts';
 import { exactlyAs } from './exact-conversion.ts';
 import type { StreamChanges } from './stream-schema.ts';
 
@@ -56,6 +58,15 @@ export function cellTypesOf({ fields }: Schema): GivenTypes {
 /** Large text differs from text only in how it is stored. */
 function isOfType(type: DataType, wanted: CellType): boolean {
   return wanted === 'utf8' ? kindOf(type) === 'utf8' : typeText(type) === typeText(cellDataType(wanted));
+}
+
+/** A stream that was sealed before its first append is a table without columns. @throws PolarisError NOT_ACCEPTABLE */
+export function giveOutNothing(accept: string | undefined): GivenOut {
+  const { contentType, write } = writerFor(accept);
+  const nothing = async function* (): BatchSource {
+    yield emptyBatch(new Schema([]));
+  };
+  return { contentType, open: async () => write(nothing()) };
 }
 
 /** An error about the rows of a stream with these columns. */

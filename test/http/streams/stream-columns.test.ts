@@ -62,6 +62,13 @@ describe('the columns of a stream', () => {
     expect(() => fitted(inexact, schema)).toThrow('column "items" is');
   });
 
+  test('take objects that lack a field, but none with another one', async () => {
+    const schema = nullableSchema((await json('{"v":{"a":1,"b":"x"}}')).schema);
+    expect(batchValues(fitted(await json('{"v":{"b":"y"}}'), schema))).toEqual([[{ a: null, b: 'y' }]]);
+    const other = await json('{"v":{"a":1,"c":2}}');
+    expect(() => fitted(other, schema)).toThrow('column "v" is');
+  });
+
   test('take other types of numbers, and nulls, if that is exact', async () => {
     const schema = nullableSchema((await json('{"count":1,"price":1.5,"name":"a"}')).schema);
     const taken = (columns: Parameters<typeof tableFromArrays>[0]) =>

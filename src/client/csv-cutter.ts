@@ -1,0 +1,55 @@
+/**
+ * CsvCutter: finds where the header and the records of CSV end, as its pieces arrive.
+ *
+ * A line end within quotes belongs to a cell. As in csv-records.ts, a quote opens a cell only at its start.
+ */
+
+const [TAB, LINE_FEED, RETURN, SPACE, QUOTE] = [0x09, 0x0a, 0x0d, 0x20, 0x22];
+const SEPARATORS: ReadonlySet<number> = new Set(Buffer.from(',;\t|'));
+const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
+
+export class CsvCutter {
+  /** Bytes up to the end of the header, with the empty lines above it; 0 until it is complete. */
+  headerBytes = 0;
+  /** Of all pieces before the current one. */
+  #bytes = 0;
+  /** In the current cell. A doubled quote closes and opens it again. */
+  #place: 'start' | 'plain' | 'quoted' | 'closed' = 'start';
+  /** Those that the header has. */
+  readonly #separators = new Set<number>();
+  /** Whether the header has spaces after a separator. */
+  #isSpaced = false;
+  #isBlank = true;
+  #hasRow = false;
+
+  /** The end of the last complete record in this piece, or 0. A header counts only with a row, from which the types are inferred. */
+  add(piece: Uint8Array): number {
+    let end = 0;
+    for (let at = 0; at < piece.length; at++) {
+      const position = this.#bytes + at;
+      if (position < BYTE_ORDER_MARK.length && piece[at] === BYTE_ORDER_MARK[position]) continue;
+      if (!this.#endsRecord(piece[at]!)) continue;
+      if (!this.#isBlank && this.headerBytes === 0) this.headerBytes = position + 1;
+      else if (!this.#isBlank) this.#hasRow = true;
+      this.#isBlank = true;
+      if (this.#hasRow) end = at + 1;
+    }
+    this.#bytes += piece.length;
+    return end;
+  }
+
+  #endsRecord(byte: number): boolean {
+    const [place, isHeader] = [this.#place, this.headerBytes === 0];
+    if (byte !== LINE_FEED && byte !== RETURN && byte !== SPACE && byte !== TAB) this.#isBlank = false;
+    if (place === 'quoted') {
+      if (byte === QUOTE) this.#place = 'closed';
+      return false;
+    }
+    if (isHeader && SEPARATORS.has(byte)) this.#separators.add(byte);
+    if (isHeader && byte === SPACE && place === 'start' && !this.#isBlank) this.#isSpaced = true;
+    if (byte === QUOTE && place !== 'plain') this.#place = 'quoted';
+    else if (byte === LINE_FEED || this.#separators.has(byte)) this.#place = 'start';
+    else if (byte !== SPACE || place !== 'start' || !this.#isSpaced) this.#place = 'plain';
+    return byte === LINE_FEED;
+  }
+}
