@@ -657,8 +657,9 @@ export class SimExecutor implements Executor {
     scheduler.after(PIPE_MS, () => process.turn('input', () => send(handler)));
   }
 
-  /** Adds the points that were begun since the last call to the execution log. */
-  #record({ attempt }: Running): void {
+  /** Adds the points that were begun since the last call to the execution log. Code that has ended begins none. */
+  #record({ attempt, isOver }: Running): void {
+    if (isOver) return;
     const { scheduler, process, executionLog, trace } = this.#options;
     const to = attempt.begun(scheduler.now);
     if (to <= attempt.recorded) return;
