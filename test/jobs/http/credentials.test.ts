@@ -293,7 +293,8 @@ describe('a client certificate', () => {
   test.each([
     [
       { passphrase: { env: 'WRONG' } },
-      /"bank" needs PEM files, its own key, and the passphrase of that key: .*decrypt/,
+      // Once in 256 keys, a wrong passphrase gives valid padding, and OpenSSL fails to decode the result.
+      /"bank" needs PEM files, its own key, and the passphrase of that key: .*(decrypt|DECODER)/,
     ],
     [{ key: certificates.path('bank.key') }, /its own key.*mismatch/],
     [{ cert: '/nonexistent.crt' }, /the certificate "bank": ENOENT/],
