@@ -35,6 +35,10 @@ export interface WorkerJson {
   readonly draining: boolean | null;
   /** Names of the job types that it offers. */
   readonly jobTypes: readonly string[];
+  /** The version of each job type that the user has installed on it, by name. Absent: none, as for runners. */
+  readonly versions?: { readonly [jobType: string]: string };
+  /** Whether it runs code that is sent with jobs. Absent in the answers of older nodes. */
+  readonly takesCode?: boolean;
   /** Labels such as `gpu` and `region=eu`, for jobs that require them. */
   readonly labels: readonly string[];
   /** Job types that it has and cannot load. Null if the responding node is not the leader, or does not know. */

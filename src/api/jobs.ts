@@ -8,6 +8,7 @@ import type { Labels } from '../state/model/annotations.ts';
 import type { Controls, JobOptions, JobState } from '../state/model/job-types.ts';
 import type { Skipped } from '../state/model/partition-types.ts';
 import type { FailedRange, Reexecuted, Uncertain } from '../state/model/views.ts';
+import type { CodeJson, VersionRangeJson } from './code.ts';
 import type { PartitionFailuresJson, PartitionSummaryJson } from './partitions.ts';
 import type { Problem } from './problem.ts';
 
@@ -45,6 +46,10 @@ export interface JobJson {
   readonly id: string;
   /** Name of the job type. */
   readonly name: string;
+  /** Present if the job runs code that was sent: that of its submit, or of the last retry or resume that changed it. */
+  readonly code?: CodeJson;
+  /** The versions of sent code or of the user's job type that have run its done points. Absent: none is known. */
+  readonly versions?: readonly string[];
   /** Null without one. */
   readonly title: string | null;
   readonly labels: Labels;
@@ -175,6 +180,8 @@ export interface VerifyJson {
   readonly proof?: { readonly by: 'sink' | 'workers'; readonly at: string | null };
   /** Present if a sink confirms the job. `lost` has the ranges of `lostPoints`. */
   readonly sink?: SinkJson & { readonly lost: readonly RangeJson[] };
+  /** Which version of the code has run the done points, in their order. Absent: none is known. */
+  readonly versions?: readonly VersionRangeJson[];
   /** Present for a dry run, of which all points are missing. */
   readonly dryRun?: true;
   /** What this proves about the job, as a sentence. */
@@ -221,6 +228,7 @@ export interface ScheduleJson {
   /** The job that it submits. */
   readonly job: {
     readonly name: string;
+    readonly code?: CodeJson;
     readonly start: number;
     readonly end: number;
     readonly metadata: Json;

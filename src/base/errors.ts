@@ -53,6 +53,30 @@ export const ERRORS = {
     retry: false,
     text: 'No worker has offered this job type, or the nodes that have it cannot load it; the detail says why. Start a node with --jobs DIR, or a runner that offers it.',
   },
+  BAD_CODE: {
+    status: 400,
+    exit: 2,
+    retry: false,
+    text: 'The code of the job does not compile, cannot be sent, or does not fit the job; the detail says what and where.',
+  },
+  CODE_TOO_LARGE: {
+    status: 413,
+    exit: 2,
+    retry: false,
+    text: 'The code has too many files or bytes; leave data out with .gitignore, and pass it as an input.',
+  },
+  CODE_MISSING: {
+    status: 409,
+    exit: 1,
+    retry: false,
+    text: 'The cluster does not have this version of the code, and nothing was changed; upload it, and send the request again.',
+  },
+  CODE_DISABLED: {
+    status: 409,
+    exit: 1,
+    retry: false,
+    text: 'The nodes that would have to run the sent code do not take any; start them without --no-code, or install the job type with --jobs.',
+  },
   BAD_ARROW: {
     status: 400,
     exit: 1,
