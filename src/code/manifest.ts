@@ -1,0 +1,42 @@
+/**
+ * Code that is sent with a job: a list of files, and a manifest that says how they are run.
+ */
+import { PolarisError } from '../base/errors.ts';
+import { NAME_LENGTH_MAX } from '../base/limits.ts';
+import type { Description } from '../jobtype/exported-type.ts';
+
+export const CODE_KINDS = ['function', 'python', 'type', 'files'] as const;
+
+/** A job is named `./LABEL`. */
+export const LABEL_LENGTH_MAX = NAME_LENGTH_MAX - './'.length;
+
+export interface CodeManifest {
+  /** `function`: a default export. `python`: a Python function. `type`: a job type. `files`: the folder of a program. */
+  readonly kind: (typeof CODE_KINDS)[number];
+  /** The path of the bundled module; `score.py:score` for `python`; empty for `files`. */
+  readonly entry: string;
+  /** What the user named: `score.ts`, `score.py:score`, `resize`. */
+  readonly label: string;
+  /** Of a `type`, and of no other kind. */
+  readonly description?: Description | undefined;
+}
+
+/** Paths are relative, with `/`. A link's target is relative to the folder of the link. */
+export type CodeFile =
+  | { readonly path: string; readonly content: Uint8Array; readonly executable: boolean }
+  | { readonly path: string; readonly link: string };
+
+export interface Code {
+  readonly manifest: CodeManifest;
+  readonly files: readonly CodeFile[];
+}
+
+/** File and function of `lib/score.py:score`; null for any other text. */
+export function pythonEntry(entry: string): { readonly file: string; readonly name: string } | null {
+  const [, file, name] = /^(.+\.py):([^\s:/\\.]+)$/.exec(entry) ?? [];
+  return file === undefined || name === undefined ? null : { file, name };
+}
+
+export function badCode(detail: string, cause?: unknown): PolarisError {
+  return new PolarisError('BAD_CODE', detail, { cause });
+}
