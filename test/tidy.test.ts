@@ -24,6 +24,7 @@ const LAYERS = [
   'blobs',
   'output',
   'jobtype',
+  'code',
   'jobhost',
   'query',
   'metrics',
