@@ -1,0 +1,37 @@
+/**
+ * What the builds of the library and of the program have in common.
+ */
+import type { BuildOptions, Plugin } from 'esbuild';
+import { PACKAGE_DIR } from '../src/base/package.ts';
+
+/**
+ * Native addons, packages that read their own files at run time, and CommonJS packages that are imported on demand: bundled,
+ * those would lose the names of their exports.
+ */
+export const UNBUNDLED = ['esbuild', 'nodejs-polars', 'level', 'msgpackr', 'ioredis', 'pg', 'mysql2'];
+
+export const COMMON = {
+  absWorkingDir: PACKAGE_DIR,
+  bundle: true,
+  platform: 'node',
+  target: 'node20.19',
+  // ES modules where a package has both: less is left of them.
+  mainFields: ['module', 'main'],
+  logLevel: 'warning',
+} as const satisfies BuildOptions;
+
+/** Translated error texts of zod, and what Fastify uses for schemas and in tests. They would be half of a node's memory for code. */
+const UNUSED =
+  /\/node_modules\/(zod\/v4\/locales\/index\.js|(@fastify\/ajv-compiler|@fastify\/fast-json-stringify-compiler|light-my-request)\/index\.js)$/;
+
+export const withoutUnused: Plugin = {
+  name: 'without-unused',
+  setup({ onResolve, onLoad }) {
+    onLoad({ filter: UNUSED }, () => ({ contents: '' }));
+    // Fastify loads it at once, for an option.
+    onResolve({ filter: /^node:http2$/ }, ({ path, importer }) =>
+      importer.includes('/fastify/') ? { path, namespace: 'unused' } : undefined,
+    );
+    onLoad({ filter: /.*/, namespace: 'unused' }, () => ({ contents: '' }));
+  },
+};
