@@ -1,0 +1,11 @@
+/**
+ * Sent code as a job host has it: in a folder of its own, which no other job uses.
+ */
+import type { CodeManifest } from '../../code/manifest.ts';
+
+export interface UnpackedCode {
+  /** Absolute, without links. The job may write into it, and it is removed when the host ends. */
+  readonly directory: string;
+  readonly manifest: CodeManifest;
+  readonly version: string;
+}
