@@ -1,0 +1,58 @@
+/**
+ * Callee: a user's function, as the loop of a task sees it. It runs in the thread, or in a process that the thread has started.
+ *
+ * A call may take less time than a promise or a message. So the loop hands over a series of calls, sized by the time of earlier
+ * ones, and the callee ends a series early when its calls turn out to be slow.
+ */
+import type { RecordBatch } from 'apache-arrow';
+import type { Point, Range } from '../../base/types.ts';
+import type { TaskContext } from '../../jobtype/client.ts';
+import type { FunctionMetadata } from './description.ts';
+
+/** What the context of a call has of its task. */
+export type CallingTask = Pick<
+  TaskContext<FunctionMetadata>,
+  'job' | 'attempts' | 'delivery' | 'metadata' | 'log' | 'secret' | 'retryAfter' | 'pauseJob' | 'nonRetryable'
+>;
+
+/**
+ * Calls for the points `[start, end)`, to be made one after the other. With `chunk` it is one call with a list of all of them.
+ * Each call that was begun gets one of `returned`, `threw` and `lost`, in the order of the points.
+ */
+export interface Series extends Range {
+  readonly task: CallingTask;
+  /** Series of the task that may be in progress at once. */
+  readonly width: number;
+  /** One row for each point; null if the job has no input, and the function gets the points. */
+  readonly batches: readonly RecordBatch[] | null;
+  /** After so long no further call of the series begins. */
+  readonly budgetMs: number;
+  /** The task must stop, or the present call has timed out. No further call begins. */
+  readonly signal: AbortSignal;
+  /** Takes a value, a row, a list of rows or nothing, and copies it. With `chunk`: a list of those, or nothing. Never throws. */
+  returned(value: unknown): void;
+  /**
+   * Errors of the task's `retryAfter`, `pauseJob` and `nonRetryable` have their meaning; the `stack` of any other is logged. A call
+   * that may have returned early because of the signal counts as having thrown.
+   */
+  threw(thrown: unknown): void;
+  /** The call may have run, and its answer was lost through no fault of its own. It costs no attempt. */
+  lost(): void;
+}
+
+export interface Callee {
+  /**
+   * Resolves when no call of the series is in progress, and at least one was answered unless the signal has aborted. The others
+   * were not begun, and come again in another series.
+   *
+   * @throws what ends the task, such as a failed set-up. Calls without an answer were not begun.
+   */
+  call(series: Series): Promise<void>;
+  /** Gives up the calls in progress, which have timed out. Further series may follow. */
+  abandon(): void;
+}
+
+/** The same in every attempt at these points. Only a chunk has an `end`. */
+export function idempotencyKey(job: string, start: Point, end: Point | null): string {
+  return end === null ? `${job}/${start}` : `${job}/${start}-${end}`;
+}
