@@ -100,7 +100,7 @@ export const SINCE = {
   hookSecrets: 7,
   /** Outputs are merged also in jobs without a stream. */
   rangeMerges: 7,
-  /** The control `parallel`, the widths of leases, and points that a task sets aside. */
+  /** The control `parallel`, the widths of leases, leases that share a slot, and points that a task sets aside. */
   widths: 7,
   /** Results are followed by point, and a merge of outputs keeps the points of their rows. */
   resultPages: 7,

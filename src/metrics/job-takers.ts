@@ -43,6 +43,6 @@ function summaryOf(workers: readonly WorkerView[]): Takers | null {
   return {
     kind: nodes.length > 0 ? 'node' : 'runner',
     meanSlots: counted.reduce((sum, { slots }) => sum + slots, 0) / counted.length,
-    hasFreeSlot: workers.some(({ slots, leaseCount }) => leaseCount < slots),
+    hasFreeSlot: workers.some(({ slots, leaseCount, sharingCount }) => leaseCount - sharingCount < slots),
   };
 }

@@ -44,6 +44,7 @@ import {
   points,
   routing,
   setAside,
+  sharesSlot,
   stampedOutputs,
   width,
   workerLabels,
@@ -191,6 +192,7 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   columns: columnRules,
   services: since(SINCE.deferrals, optional(serviceOrder), undefined),
   width,
+  sharesSlot,
 };
 
 /** Before version 2, each order had all its fields. */
@@ -218,6 +220,7 @@ const singleOrders = list(
     services: ofTask.services,
     namespace: ofJob.namespace,
     width,
+    sharesSlot,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );

@@ -62,6 +62,8 @@ export interface TaskOrder {
   readonly services?: ServiceOrder;
   /** Calls or programs that it may have in progress at once (state/model/width.ts). Absent: as its metadata says. */
   readonly width?: number;
+  /** It begins at once, and takes no slot. Absent: false. */
+  readonly sharesSlot?: boolean;
 }
 
 /** Progress of a task. `ending` is null while it runs. */

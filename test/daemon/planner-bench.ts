@@ -36,6 +36,7 @@ export class PlannerBench {
     keepsQueue: () => this.keepsQueue,
     understands: () => true,
     keepsWidth: () => true,
+    isAvailable: () => true,
     skipsGaps: () => false,
   });
   now = 0;

@@ -182,8 +182,9 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
     };
     return { ...known, spec: namespace === 'default' ? spec : { ...spec, namespace } };
   });
-  const workers = [...table.workers()].map(({ labels, ...worker }) => ({
+  const workers = [...table.workers()].map(({ labels, sharingCount, ...worker }) => ({
     ...worker,
+    ...(sharingCount > 0 && { sharingCount }),
     ...(labels.length > 0 && { labels }),
   }));
   // Versions before 5 have no streams.

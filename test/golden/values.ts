@@ -710,7 +710,10 @@ function withNewFields(version: number, command: Command): Command {
     case 'grants': {
       const [first, ...others] = command.grants;
       return version >= 5 && first !== undefined
-        ? { ...command, grants: [{ ...first, overGaps: true, ...(version >= 7 && { width: 8 }) }, ...others] }
+        ? {
+            ...command,
+            grants: [{ ...first, overGaps: true, ...(version >= 7 && { width: 8, sharesSlot: true }) }, ...others],
+          }
         : command;
     }
     case 'endings': {

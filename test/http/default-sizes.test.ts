@@ -36,7 +36,9 @@ test.each([
     { commitEvery: 3 },
     /only 3 .*commitEvery=3.*maxConcurrency is 1/,
   ],
-  ['sql', {}, { parallel: 50 }, { commitEvery: 100 }, /only \d+ will run at a time, not 50: each needs a slot/],
+  ['sql', {}, { parallel: 50 }, { commitEvery: 100 }, /only \d+ .* not 50: a worker runs 32 beyond its slots/],
+  ['sql', {}, { parallel: 30 }, { commitEvery: 100 }, null],
+  ['mail', {}, { parallel: 30 }, { commitEvery: 100 }, /only \d+ will run at a time, not 30: each needs a slot/],
 ])('%s with %j and %j gets the options %j, and the warning %s', async (name, metadata, options, filled, warning) => {
   const node = new FakeNode();
   node.types = [{ ...node.types[0]!, name, metadataSchema: null }];

@@ -370,6 +370,7 @@ export class Auditor {
     let windows = 0;
     let begun = 0;
     for (const epoch of view.epochs) {
+      if (this.table.task(epoch)?.sharesSlot) continue;
       const lease = must(this.leases.get(epoch), 'a live lease');
       const { spec } = must(this.table.job(lease.job), 'a job with a lease');
       if (lease.begun > lease.cursor) begun++;

@@ -46,7 +46,7 @@ import type { SimEvent } from './scheduler.ts';
 import type { SimSinks } from './sinks.ts';
 import type { SimStarts } from './starts.ts';
 import type { Trace } from './trace.ts';
-import { type CallCounter, WIDE_TYPE } from './widths.ts';
+import { type CallCounter, SHARING_TYPE, WIDE_TYPE } from './widths.ts';
 
 /** The longest call of a Master. */
 const MASTER_MS_MAX = 2_000;
@@ -82,6 +82,7 @@ const TYPE = {
 export const SIM_TYPES: readonly JobTypeInfo[] = [
   { ...TYPE, name: 'points' },
   { ...TYPE, name: WIDE_TYPE },
+  { ...TYPE, name: SHARING_TYPE },
   { ...TYPE, name: 'program', exposure: 'task', overseen: false },
   // Their Masters collect what points emit, in range order or as committed.
   { ...TYPE, name: 'roll', collects: 'in-order' },
@@ -210,11 +211,16 @@ export class SimExecutor implements Executor {
   run(order: TaskOrder): void {
     if (this.#gone) return;
     const { slots, ahead, trace } = this.#options;
-    assert(this.#running.size + this.#waiting.size < slots + ahead, 'a worker runs at most one task per slot');
     assert(!this.#running.has(order.epoch) && !this.#waiting.has(order.epoch), 'an epoch runs once');
-    if (this.#running.size < slots) return this.#begin(order);
+    if (order.sharesSlot) return this.#begin(order);
+    assert(this.#slotsInUse + this.#waiting.size < slots + ahead, 'a worker runs at most one task per slot');
+    if (this.#slotsInUse < slots) return this.#begin(order);
     trace.count('task taken ahead');
     this.#waiting.set(order.epoch, order);
+  }
+
+  get #slotsInUse(): number {
+    return [...this.#running.values()].filter(({ attempt }) => !attempt.order.sharesSlot).length;
   }
 
   #begin(order: TaskOrder): void {
@@ -321,7 +327,7 @@ export class SimExecutor implements Executor {
   /** A slot is free. */
   #beginNext(): void {
     for (const [epoch, order] of this.#waiting) {
-      if (this.#running.size >= this.#options.slots) return;
+      if (this.#slotsInUse >= this.#options.slots) return;
       this.#waiting.delete(epoch);
       this.#begin(order);
     }

@@ -175,19 +175,28 @@ export class GrantChecker {
     const isFree = maxConcurrency === null || slots < maxConcurrency;
     expectThat(isFree, () => `job ${grant.job} may have ${maxConcurrency} tasks, has ${slots} and is given one more`);
     if (maxConcurrency === slots + 1) this.#options.trace.count('grant: the last that its limit allows');
-    this.#mayWait(watched, job, grant);
     this.#isWithinRate(watched, job, grant);
     this.#hookAllows(watched, job);
+    if (grant.sharesSlot) return this.#mayShare(watched, job, grant);
+    this.#mayWait(watched, job, grant);
+    const own = slots - this.#leases(watched, job).filter(({ sharesSlot }) => sharesSlot).length;
     for (const { spec } of watched.replica.table.jobs()) {
       const other = must(watched.replica.table.job(spec.id), 'a job of the table');
-      if (other.spec.id !== grant.job) this.#isInOrder(watched, { job, slots }, other, grant);
+      if (other.spec.id !== grant.job) this.#isInOrder(watched, { job, slots: own }, other, grant);
     }
+  }
+
+  #mayShare(watched: LeaderTerm, job: JobView, { worker }: Grant): void {
+    const hasSlot = this.#leases(watched, job).some((one) => one.worker === worker && !one.sharesSlot);
+    expectThat(hasSlot && job.controls.parallel !== null, () => `job ${job.spec.id} has no slot to share on ${worker}`);
+    this.#options.trace.count('grant: shares a slot');
   }
 
   /** Only tasks that may start at any time wait for a slot, and only on nodes that start them by themselves. */
   #mayWait({ replica, underWay }: LeaderTerm, { spec, controls }: JobView, { worker }: Grant): void {
-    const { slots, epochs } = must(replica.table.worker(worker), 'a worker that is granted a task');
-    const leases = epochs.length + [...underWay].filter((one) => one.worker === worker).length;
+    const { slots, epochs, sharingCount } = must(replica.table.worker(worker), 'a worker that is granted a task');
+    const leases =
+      epochs.length - sharingCount + [...underWay].filter((one) => one.worker === worker && !one.sharesSlot).length;
     if (leases < slots) return;
     const isAny = controls.pointsPerSecond === null && spec.options.throttle === null && !isRunner(worker);
     expectThat(isAny, () => `${worker} has ${leases} leases for ${slots} slots and is given another one of ${spec.id}`);
@@ -202,8 +211,12 @@ export class GrantChecker {
   }
 
   /** Live tasks and pending grants. */
-  #slots({ underWay }: LeaderTerm, { spec, tasks }: JobView): number {
-    return tasks.length + [...underWay].filter((one) => one.job === spec.id).length;
+  #leases({ underWay }: LeaderTerm, { spec, tasks }: JobView): readonly Pick<Grant, 'worker' | 'sharesSlot'>[] {
+    return [...tasks, ...[...underWay].filter((one) => one.job === spec.id)];
+  }
+
+  #slots(watched: LeaderTerm, job: JobView): number {
+    return this.#leases(watched, job).length;
   }
 
   // ---- Rates ---------------------------------------------------------------------------------------------------------

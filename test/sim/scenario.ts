@@ -143,6 +143,7 @@ export class Scenario {
     commitEvery?: number;
     /** Its tasks then get widths. */
     parallel?: number;
+    name?: string;
     stallMs?: number;
     poison?: Point[];
     delivery?: Delivery;
@@ -152,7 +153,7 @@ export class Scenario {
     const { step = 1 } = job;
     let spec: JobSpec = {
       id: uuidv4({ random: this.world.prng.bytes(16) }),
-      name: job.parallel === undefined ? 'points' : WIDE_TYPE,
+      name: job.name ?? (job.parallel === undefined ? 'points' : WIDE_TYPE),
       start: 0,
       end: job.points - ((job.points - 1) % step),
       metadata: '{}',

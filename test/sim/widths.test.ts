@@ -4,7 +4,7 @@ import { must } from '../../src/base/assert.ts';
 import { LeaseHolder } from '../../src/daemon/worker/lease-holder.ts';
 import { Job } from '../../src/state/job/job.ts';
 import { Scenario, TTL_MS } from './scenario.ts';
-import { widthInUse } from './widths.ts';
+import { SHARING_TYPE, widthInUse } from './widths.ts';
 
 const SOON_MS = 1_000;
 
@@ -95,4 +95,29 @@ it('a worker that forgets what was set aside is found', () => {
     const { scenario, id } = atWork([2], { points: 300, pointMs: 1, poison: [7] });
     scenario.untilState(id, 'done');
   }).toThrow('acknowledged point 7, which threw');
+});
+
+const SHARING = { name: SHARING_TYPE, parallel: 12, commitEvery: 100 };
+
+it.each([[[1]], [[2, 2]]])('tasks share the slots %j to reach it, also under a new leader', (slots) => {
+  const { scenario, id, view } = atWork(slots, SHARING);
+  const untilCalls = (count: number) =>
+    scenario.until(`${count} tasks work`, () => scenario.world.auditor.calls.count(id) === count, 2 * TTL_MS);
+  untilCalls(12);
+  expect(view().tasks.filter(({ sharesSlot }) => !sharesSlot)).toHaveLength(slots.reduce((sum, n) => sum + n));
+  for (const parallel of [2, 20]) {
+    scenario.client.set(id, { parallel });
+    untilCalls(parallel);
+  }
+  const { epochMax } = scenario.world.auditor.table;
+  scenario.world.crash(scenario.untilLeader());
+  scenario.until('all tasks are new', () => view().tasks.every(({ epoch }) => epoch > epochMax), 60 * SOON_MS);
+  untilCalls(20);
+});
+
+it('a job that shares its slot loses all tasks to one with a higher priority', () => {
+  const { scenario, view, untilWidth } = atWork([1], SHARING);
+  untilWidth(12);
+  scenario.client.set(scenario.submit({ points: 1e6, pointMs: 10 }), { priority: 5 });
+  scenario.until('the first job has no task', () => view().taskCount === 0, 60 * SOON_MS);
 });

@@ -12,6 +12,9 @@ import { expectThat } from './violation.ts';
 /** Its tasks get widths, and those above 1 set their poison points aside. */
 export const WIDE_TYPE = 'http';
 
+/** Its tasks share slots. */
+export const SHARING_TYPE = 'exec';
+
 const CHANCE = 0.25;
 const STALL_MS_MAX = 1_000;
 
@@ -24,10 +27,11 @@ export function drawWidths(plan: SeedPlan): SeedPlan {
   const prng = createPrng(plan.seed ^ 0x71d7);
   const hasOldVoter = plan.nodes.some(({ config, oldLives = 0 }) => oldLives > 0 && config.role !== 'worker');
   if (hasOldVoter || !prng.chance(CHANCE)) return plan;
+  const sharing = createPrng(plan.seed ^ 0x5107);
   const jobs = plan.jobs.map((job) => {
     const { spec, model } = job;
     const isPlain = model.data === undefined && model.hole === undefined && spec.options.delivery !== 'exactly-once';
-    const name = spec.name === 'points' && isPlain ? WIDE_TYPE : spec.name;
+    const name = spec.name === 'points' && isPlain ? (sharing.chance(0.3) ? SHARING_TYPE : WIDE_TYPE) : spec.name;
     const options = { ...spec.options, parallel: drawParallel(prng) };
     const slow = name === WIDE_TYPE && prng.chance(0.5) && { stallMs: prng.integer(1, STALL_MS_MAX) };
     return { ...job, spec: { ...spec, name, options }, model: { ...model, ...slow } };

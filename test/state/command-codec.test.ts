@@ -44,6 +44,7 @@ const grant = fc.record(
     size: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
     retry: fc.option(point),
     width,
+    sharesSlot: fc.constant(true),
   },
   { requiredKeys: ['job', 'worker', 'incarnation', 'size', 'retry'] },
 );
@@ -423,7 +424,7 @@ describe('the command codec', () => {
       [6.5],
       ['6', 1, 'j', 'w', 2, 3, null],
       good.slice(0, -1),
-      [...good, 1, 1, 1],
+      [...good, 1, 1, 1, 1],
       [6, -1, 'j', 'w', 2, 3, null],
       [6, 1, ['j'], 'w', 2, 3, null],
       [6, 1, 'j', 'w', 2, 2 ** 53, null],

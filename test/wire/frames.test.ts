@@ -67,7 +67,7 @@ describe('frames', () => {
   });
 
   test('orders of one job share its fields in a frame, except for old nodes, and keep their order', () => {
-    const one = orderOf(1, { job: jobId(1), metadata: JSON.stringify({ text: 'x'.repeat(500) }) });
+    const one = orderOf(1, { job: jobId(1), metadata: JSON.stringify({ text: 'x'.repeat(600) }) });
     const other = orderOf(3, { job: jobId(2) });
     const orders = [one, { ...one, epoch: 2, start: 7, pointsMax: 5 }, other, { ...one, epoch: 4 }];
     const lists = { epochs: [1, 2, 3, 4], release: [], shrink: [] };

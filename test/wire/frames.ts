@@ -98,6 +98,7 @@ const order = fc.record(
     ),
     attempts: count,
     width: numberOption('parallel'),
+    sharesSlot: fc.constant(true),
     partitions: partition.map((last) => last + 1),
     input: fc.option(handle),
     checkpoint: fc.option(fc.record(checkpoint)),

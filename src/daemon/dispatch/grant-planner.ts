@@ -18,14 +18,14 @@
 
 import { IndexedHeap } from '../../base/indexed-heap.ts';
 import { isoTime } from '../../base/iso-time.ts';
-import { RETURNED_RANGES_MAX } from '../../base/limits.ts';
+import { RETURNED_RANGES_MAX, SLOTS_MAX } from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { RetryAfter } from '../../base/retry-after.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
 import type { Command } from '../../state/commands/table.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
-import { countCalls } from '../../state/model/width.ts';
+import { countCalls, mayShareSlots } from '../../state/model/width.ts';
 import type { FreeSlots } from './free-slots.ts';
 import { HoleTracker, PROBE_POINTS } from './hole-tracker.ts';
 import { JobHolds } from './job-holds.ts';
@@ -36,7 +36,8 @@ import type { RateEstimator } from './rate-estimator.ts';
 import { type Candidate, ReadyJobs } from './ready-jobs.ts';
 import { RETRY_MS_MAX, RetryBackoff, type RetryRange } from './retry-backoff.ts';
 import { ServiceRefusals } from './service-refusals.ts';
-import { type Deal, isWide, WidthDealer, wideTaskSize } from './width-dealer.ts';
+import { SlotSharer } from './slot-sharer.ts';
+import { type Deal, isWide, UNDEALT, WidthDealer, wideTaskSize } from './width-dealer.ts';
 import { boundedMs, type WorkerQueues } from './worker-queues.ts';
 
 /** Grants proposed and not yet applied: enough for one synced batch. */
@@ -85,6 +86,8 @@ export interface GrantPlannerOptions {
   readonly isBehind: (job: JobView) => boolean;
   /** Rows that an entry in flight adds to the stream of the job. */
   readonly expectedRows: (job: JobView) => number;
+  /** Whether a worker can take a task now. */
+  readonly isAvailable: (worker: WorkerView) => boolean;
   /** Maximal number of leases of a worker: its slots, or fewer. */
   readonly leasesMax: (worker: WorkerView) => number;
   /** Whether the worker starts tasks that waited for a slot by itself. */
@@ -115,6 +118,7 @@ export class GrantPlanner {
   readonly #charges = new Map<GrantCommand, number>();
   readonly #backoff: RetryBackoff;
   readonly #widths: WidthDealer;
+  readonly #sharer: SlotSharer;
   /** Jobs whose last grant was empty, and until when they are skipped, so that a wrong plan is not repeated at once. */
   readonly #heldUntil = new Map<JobId, number>();
   /** Rate limiters, for jobs with a rate. */
@@ -147,7 +151,12 @@ export class GrantPlanner {
       freeSlots: (worker) => this.freeSlots(worker),
       keepsWidth: options.keepsWidth,
     });
-    for (const { spec } of options.table.jobs()) this.#changed.add(spec.id);
+    this.#sharer = new SlotSharer({
+      table: options.table,
+      inFlightOfJob: (job) => this.#widths.inFlightOf(job),
+      inFlightOf: (worker) => this.inFlightOf(worker),
+    });
+    for (const { spec } of options.table.jobs()) this.jobChanged(spec.id);
   }
 
   /** Monotonic time at which another plan is useful without any event; infinite if there is none. */
@@ -158,6 +167,7 @@ export class GrantPlanner {
   /** Something has changed that may decide whether the job can be granted. */
   jobChanged(job: JobId): void {
     this.#changed.add(job);
+    this.#sharer.jobChanged(job);
   }
 
   /** The grants to propose now. */
@@ -166,12 +176,12 @@ export class GrantPlanner {
     if (this.#inFlight >= GRANTS_IN_FLIGHT_MAX) return [];
     const { freeSlots } = this.#options;
     // Without a free slot, time alone is no reason for another plan.
-    if (freeSlots.isFull) return [];
+    if (freeSlots.isFull && this.#sharer.jobs.size === 0) return [];
     this.#examineChanged(moment);
     this.#room = this.#roomOfNamespaces();
     const planned = this.#fill(freeSlots.free(), (worker) => this.freeSlots(worker) > 0, moment);
     const waiting = this.#fill(freeSlots.withRoom(), (worker) => this.hasRoom(worker, moment.now), moment);
-    planned.push(...waiting);
+    planned.push(...waiting, ...this.#share(moment));
     if (this.#changed.size > 0) this.#planAgainAt(moment.now);
     this.#planAgainAt(this.#later.first?.nextLookAt ?? Number.POSITIVE_INFINITY);
     const starting = this.#starting.first;
@@ -196,6 +206,28 @@ export class GrantPlanner {
     }
   }
 
+  /** Grants what the slots leave of the `parallel` of jobs. */
+  *#share(moment: Moment): Generator<GrantCommand> {
+    for (const id of [...this.#sharer.jobs]) {
+      const candidate = this.#candidates.get(id);
+      if (candidate === undefined) continue;
+      const { job } = candidate;
+      while (this.#ready.has(candidate) && (this.#room.get(job.spec.namespace) ?? 1) > 0) {
+        const worker = this.#inFlight < GRANTS_IN_FLIGHT_MAX ? this.sharingWorker(job, moment.now) : null;
+        if (worker === null) break;
+        const piece = this.#pieceFor(candidate, worker.id, UNDEALT, moment.now);
+        yield this.#grant(candidate, worker, piece, { sharesSlot: true }, moment);
+      }
+    }
+  }
+
+  /** Where another task of the job could begin without a slot; null if nowhere. */
+  sharingWorker(job: JobView, now: number): WorkerView | null {
+    const { isAvailable, keepsWidth } = this.#options;
+    const mayRun = (worker: WorkerView) => keepsWidth(worker) && isAvailable(worker) && this.#mayRun(worker, job, now);
+    return this.#sharer.workerFor(job, mayRun);
+  }
+
   /** A namespace that holds all slots of its quota gets none, and the others go on. */
   #roomOfNamespaces(): Map<string, number> {
     const { table } = this.#options;
@@ -214,8 +246,8 @@ export class GrantPlanner {
 
   /** A grant was applied and returned this task; null if it was empty or its proposal failed. */
   settled(grant: GrantCommand, task: Pick<Task, 'epoch' | 'start' | 'end'> | null, now: number): void {
-    this.#count(grant, -1);
     this.#widths.settled(grant);
+    this.#count(grant, -1);
     this.jobChanged(grant.job);
     if (this.#probes.delete(grant)) this.holes.granted(grant.job, task?.epoch ?? null);
     if (task === null) {
@@ -261,7 +293,9 @@ export class GrantPlanner {
   }
 
   freeSlots(worker: WorkerView): number {
-    return this.#options.leasesMax(worker) - worker.leaseCount - this.inFlightOf(worker.id);
+    const sharing = worker.sharingCount + this.#sharer.inFlightOf(worker.id);
+    const leasesMax = Math.min(SLOTS_MAX, this.#options.leasesMax(worker) + sharing);
+    return leasesMax - worker.leaseCount - this.inFlightOf(worker.id);
   }
 
   /** Whether a worker without a free slot may get a task that waits for one. */
@@ -326,6 +360,7 @@ export class GrantPlanner {
   #count(grant: GrantCommand, by: 1 | -1, expectedMs = 0): void {
     const { worker, job, size, retry } = grant;
     this.#inFlight += by;
+    this.#sharer.count(grant, by);
     const ofWorker = this.#inFlightOfWorker.get(worker) ?? { count: 0, ms: 0 };
     ofWorker.count += by;
     // Too high at times, until nothing is in flight.
@@ -379,7 +414,7 @@ export class GrantPlanner {
     if (this.#isReady(candidate, moment)) {
       const { priority, weight } = job.controls;
       candidate.priority = priority;
-      candidate.share = this.#slotsOf(job) / weight;
+      candidate.share = (this.#slotsOf(job) - this.#sharer.countOf(job)) / weight;
       this.#ready.set(candidate);
     } else this.#ready.delete(candidate);
     if (candidate.nextLookAt === Number.POSITIVE_INFINITY) this.#later.delete(candidate);
@@ -457,20 +492,32 @@ export class GrantPlanner {
 
   /** The next grant for a worker; null if no job can have it. */
   #pick(worker: WorkerView, moment: Moment): GrantCommand | null {
-    const { now, at } = moment;
+    const { now } = moment;
     const dealOf = ({ job }: Candidate) => this.#widths.deal(job, worker, () => this.#takers(job, now));
     const mayRun = (candidate: Candidate) => this.#mayRun(worker, candidate.job, now) && dealOf(candidate) !== null;
     const best = this.#ready.bestFor(worker, mayRun, (namespace) => (this.#room.get(namespace) ?? 1) <= 0);
     const deal = best === null ? null : dealOf(best);
     if (best === null || deal === null) return null;
+    const piece = this.#pieceFor(best, worker.id, deal, now);
+    if (this.freeSlots(worker) <= 0 && !this.#mayWait(best.job, worker, piece.size)) return null;
+    const width = deal.width !== undefined && { width: Math.min(deal.width, countCalls(best.job.spec, piece.size)) };
+    return this.#grant(best, worker, piece, { ...width }, moment);
+  }
+
+  /** Counts the grant against every limit. */
+  #grant(
+    best: Candidate,
+    worker: WorkerView,
+    { size, retry, charge, isProbe = false }: Piece,
+    calls: Pick<GrantCommand, 'width' | 'sharesSlot'>,
+    moment: Moment,
+  ): GrantCommand {
+    const { now, at } = moment;
     const { id: job, namespace } = best.job.spec;
     const limiter = this.#rateLimiters.get(job) ?? null;
-    const { size, retry, charge, isProbe = false } = this.#pieceFor(best, limiter, worker.id, deal, now);
-    if (this.freeSlots(worker) <= 0 && !this.#mayWait(best.job, worker, size)) return null;
     const { id, incarnation } = worker;
     const overGaps = this.#options.skipsGaps(worker, best.job) && { overGaps: true };
-    const width = deal.width !== undefined && { width: Math.min(deal.width, countCalls(best.job.spec, size)) };
-    const grant: GrantCommand = { kind: 'grant', at, job, worker: id, incarnation, size, retry, ...overGaps, ...width };
+    const grant: GrantCommand = { kind: 'grant', at, job, worker: id, incarnation, size, retry, ...overGaps, ...calls };
     this.#widths.planned(grant);
     this.outages.planned(job, id, now);
     if (isProbe) {
@@ -504,17 +551,18 @@ export class GrantPlanner {
 
   /** Whether a task of the job may wait for a slot: it is short, may start at any time, and holds no width meanwhile. */
   #mayWait({ spec, controls }: JobView, worker: WorkerView, size: number): boolean {
-    if (isWide({ spec, controls })) return false;
+    if (isWide({ spec, controls }) || mayShareSlots({ spec, controls })) return false;
     if (controls.pointsPerSecond !== null || spec.options.throttle !== null || this.outages.has(spec.id)) return false;
     return this.#options.rates.expectedMs(spec, worker.id, size) < this.#options.queues.waitingMs;
   }
 
   /** The next task of a candidate. */
-  #pieceFor(candidate: Candidate, limiter: JobRateLimiter | null, worker: NodeId, deal: Deal, now: number): Piece {
+  #pieceFor(candidate: Candidate, worker: NodeId, deal: Deal, now: number): Piece {
     const { job, fresh } = candidate;
     const { budgets } = this.#options;
     const { id, options, start, end } = job.spec;
     if (options.dryRun) return { size: end - start, retry: null, charge: 0 };
+    const limiter = this.#rateLimiters.get(id) ?? null;
     const keepsBudget = budgets.keeps(id, worker);
     const next = this.#backoff.next(job, now);
     const mayGrantFresh = fresh > 0 && (limiter === null || limiter.offer(wanted(candidate), now) > 0);
@@ -538,7 +586,7 @@ export class GrantPlanner {
     const { parallel } = job.controls;
     if (isWide(job)) return wideTaskSize(job, width, fresh, rates.size(job.spec, worker, fresh, parallel ?? 1));
     if (parallel === null) return rates.size(job.spec, worker, fresh, freeSlots.slots);
-    const tasks = Math.min(parallel, freeSlots.slots);
+    const tasks = mayShareSlots(job) ? parallel : Math.min(parallel, freeSlots.slots);
     // Few points are spread too, also where the last job of the type was so fast that one task would do.
     const share = Math.ceil(fresh / Math.max(1, tasks - this.#slotsOf(job)));
     return Math.min(share, rates.size(job.spec, worker, fresh, tasks));

@@ -41,6 +41,10 @@ export class ReadyJobs {
     return this.#groups.size === 0;
   }
 
+  has(candidate: Candidate): boolean {
+    return this.#groups.get(keyOf(candidate.job.spec))?.jobs.has(candidate) === true;
+  }
+
   /** Adds a job, or moves it after a change of its slots or controls. */
   set(candidate: Candidate): void {
     const { spec } = candidate.job;

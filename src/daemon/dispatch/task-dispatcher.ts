@@ -102,7 +102,7 @@ export class TaskDispatcher {
     this.#throttleMonitor = throttleMonitor;
     const measured = { rates: this.#rates, budgets: this.#budgets, queues: this.#queues };
     const limits = { isHeld, isBehind, expectedRows, leasesMax, keepsQueue, keepsWidth, understands, skipsGaps };
-    this.#grantPlanner = new GrantPlanner({ table, ...measured, prng, freeSlots, ...limits });
+    this.#grantPlanner = new GrantPlanner({ table, ...measured, prng, freeSlots, isAvailable, ...limits });
     this.#taskSplitter = new TaskSplitter({ table, rates: this.#rates, wantsMore: (job) => this.#wantsMore(job) });
     for (const worker of table.workers())
       for (const epoch of worker.epochs) this.#taskGranted(epoch, clock.now(), 'found');
@@ -402,7 +402,7 @@ export class TaskDispatcher {
     if (leased === undefined || worker === undefined || job === undefined) return;
     const task = inPlaces(job.spec, leased);
     const expectedMs = this.#rates.expectedMs(job.spec, worker.id, task.end - task.cursor);
-    if (this.#queues.granted(worker, epoch, expectedMs, now)) this.#rates.granted(task, now, since);
+    if (task.sharesSlot || this.#queues.granted(worker, epoch, expectedMs, now)) this.#rates.granted(task, now, since);
   }
 
   #measure({ job, worker, epoch, how }: Extract<StateEvent, { kind: 'task-ended' }>, now: number): void {
@@ -532,7 +532,10 @@ export class TaskDispatcher {
     if (isWide(job) && callsOf(spec).points !== 1) return false;
     const probe = tasks.find(({ epoch }) => this.#grantPlanner.holes.isProbe(spec.id, epoch));
     if (probe && this.#rates.idleMs(probe.epoch, this.#options.env.clock.now()) < PROBE_UNSPLIT_MS) return false;
-    return !this.#isAtQuota(job) && this.#freeSlots.hasFor(spec);
+    if (this.#isAtQuota(job)) return false;
+    return (
+      this.#freeSlots.hasFor(spec) || this.#grantPlanner.sharingWorker(job, this.#options.env.clock.now()) !== null
+    );
   }
 
   #forgetJob(id: JobId): void {

@@ -30,7 +30,7 @@ export interface Deal {
   readonly isLast: boolean;
 }
 
-const UNDEALT: Deal = { isLast: false };
+export const UNDEALT: Deal = { isLast: false };
 
 export class WidthDealer {
   readonly #options: WidthDealerOptions;
@@ -48,6 +48,10 @@ export class WidthDealer {
   settled(grant: Grant): void {
     const grants = this.#inFlight.get(grant.job);
     if (grants?.delete(grant) === true && grants.size === 0) this.#inFlight.delete(grant.job);
+  }
+
+  inFlightOf(job: JobId): Iterable<Grant> {
+    return this.#inFlight.get(job) ?? [];
   }
 
   /** Infinite for a job without `parallel`. */

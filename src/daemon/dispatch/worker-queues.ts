@@ -78,11 +78,15 @@ export class WorkerQueues {
   }
 
   /** Whether the worker may get a lease beyond its slots. `planned` are grants that are not applied yet. */
-  hasRoom({ id, slots }: WorkerView, planned: { readonly count: number; readonly ms: number }, now: number): boolean {
+  hasRoom(
+    { id, slots, leaseCount }: WorkerView,
+    planned: { readonly count: number; readonly ms: number },
+    now: number,
+  ): boolean {
     const queue = this.#queues.get(id);
     if (queue === undefined) return false;
     const count = queue.waiting.size + planned.count;
-    if (count >= WAITING_MAX || queue.running.size + count >= SLOTS_MAX) return false;
+    if (count >= WAITING_MAX || leaseCount + planned.count >= SLOTS_MAX) return false;
     let ms = queue.waitingMs + planned.ms;
     // A slot whose task takes long has no room for others.
     for (const { since, expectedMs } of queue.running.values()) {

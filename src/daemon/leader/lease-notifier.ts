@@ -193,13 +193,14 @@ function presentOptions({ spec: { options }, controls }: JobView): JobOptions {
 export function orderOf(job: JobView, task: Task, pointsMax: number | null): TaskOrder {
   const { id, name, metadata, input, traceparent, partitions, routing, namespace } = job.spec;
   const options = presentOptions(job);
-  const { epoch, start, end, cursor, claimed, attempts, checkpoint, width } = task;
+  const { epoch, start, end, cursor, claimed, attempts, checkpoint, width, sharesSlot } = task;
   const selection = selectionOf(job.spec);
   const hasGaps = selection !== null && selection.count(start, end) < end - start;
   return {
     ...{ epoch, job: id, name, start, end, cursor, claimed, metadata, options, attempts, input, checkpoint, namespace },
     ...(pointsMax !== null && { pointsMax }),
     ...(width !== undefined && { width }),
+    ...(sharesSlot && { sharesSlot }),
     ...(traceparent !== undefined && { traceparent }),
     ...(partitions !== undefined && { partitions }),
     ...(routing !== undefined && { routing }),

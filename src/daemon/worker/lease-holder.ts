@@ -9,7 +9,7 @@
  *
  * A lease beyond the slots waits, and starts by itself when a slot is free. So code may have run of tasks whose ends are
  * not committed, and a crash repeats those. A waiting task therefore starts only while all uncommitted points together
- * fit into the windows of the slots.
+ * fit into the windows of the slots. A lease that shares a slot starts at once, and counts for none of this.
  *
  * Invariants: an epoch is run at most once · the executor has at most `slots` + `ahead` tasks · nothing is reported of a
  * lost lease · an at-most-once task begins no point whose claim is not committed · a crash repeats at most `commitEvery`
@@ -237,8 +237,8 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   tick(now: number): void {
     if (this.#leases.size <= this.#options.slots) return;
     let slotsLeft = this.#options.slots;
-    for (const [epoch, { phase, since }] of this.#leases) {
-      if (phase === 'ended') continue;
+    for (const [epoch, { phase, since, order }] of this.#leases) {
+      if (phase === 'ended' || order.sharesSlot) continue;
       // The executor begins tasks in order, so the first ones have the slots, and lost ones until their code has stopped.
       const isWaiting = phase === 'waiting' || --slotsLeft < 0;
       if (isWaiting && now - since >= WAITING_MS_MAX) this.release(epoch);
@@ -360,6 +360,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     let running = 0;
     let windows = 0;
     for (const lease of this.#leases.values()) {
+      if (lease.order.sharesSlot) return false;
       if (lease.phase === 'running') running++;
       else if (lease.phase === 'ended') windows += windowShareOf(lease);
     }
@@ -439,8 +440,9 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     let running = 0;
     let begun = 0;
     let windows = 0;
-    for (const lease of this.#leases.values()) {
-      if (lease.phase === 'waiting') continue;
+    for (const [epoch, lease] of this.#leases) {
+      if (lease.order.sharesSlot && lease.phase === 'waiting') this.#start(epoch, lease);
+      if (lease.order.sharesSlot || lease.phase === 'waiting') continue;
       if (lease.phase !== 'ended') running++;
       begun++;
       windows += windowShareOf(lease);
@@ -455,11 +457,15 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       if (begun >= slots && windows > slots) return;
       running++;
       begun++;
-      lease.phase = 'running';
-      this.#actions.push({ type: 'run', order: lease.order });
-      // It begins nothing before its first claim is committed.
-      if (lease.order.options.delivery === 'at-most-once') this.#due.add(epoch);
+      this.#start(epoch, lease);
     }
+  }
+
+  #start(epoch: Epoch, lease: Lease<Order>): void {
+    lease.phase = 'running';
+    this.#actions.push({ type: 'run', order: lease.order });
+    // It begins nothing before its first claim is committed.
+    if (lease.order.options.delivery === 'at-most-once') this.#due.add(epoch);
   }
 
   /** Stops a task whose end still counts. */

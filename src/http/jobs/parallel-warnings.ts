@@ -4,7 +4,7 @@
 import { isRunner } from '../../base/runner-id.ts';
 import type { JobId } from '../../base/types.ts';
 import type { StateView } from '../../state/model/views.ts';
-import { callsOf, widthMax } from '../../state/model/width.ts';
+import { callsOf, mayShareSlots, SHARING_LEASES_MAX, widthMax } from '../../state/model/width.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
 import { servesNamespace } from '../../state/namespaces/namespace.ts';
 
@@ -20,16 +20,21 @@ export function parallelWarnings(table: StateView, id: JobId): readonly string[]
   });
   const slots = workers.reduce((sum, worker) => sum + worker.slots, 0);
   const quota = table.namespace(spec.namespace).quotas.slots;
-  const tasks = Math.min(slots, quota ?? slots, controls.maxConcurrency ?? slots);
-  const isWide = callsOf(spec).points !== null && workers.some((worker) => !isRunner(worker.id));
+  const nodes = workers.filter((worker) => !isRunner(worker.id)).length;
+  const sharing = mayShareSlots(job) ? nodes * SHARING_LEASES_MAX : 0;
+  const room = slots + sharing;
+  const tasks = Math.min(room, quota ?? room, controls.maxConcurrency ?? room);
+  const isWide = callsOf(spec).points !== null && nodes > 0;
   const width = isWide ? widthMax(spec) : 1;
   if (tasks === 0 || tasks * width >= parallel) return [];
   const limit =
-    tasks === slots
+    tasks === room
       ? `its workers have ${slots} slots`
       : `${tasks === quota ? 'the quota of slots' : 'maxConcurrency'} is ${tasks}`;
   const { commitEvery, taskSize } = spec.options;
   const option = taskSize !== null && taskSize < commitEvery ? `taskSize=${taskSize}` : `commitEvery=${commitEvery}`;
-  const each = isWide ? `${option} allows ${width} in a slot` : 'each needs a slot';
+  const alone =
+    sharing > 0 && tasks === room ? `a worker runs ${SHARING_LEASES_MAX} beyond its slots` : 'each needs a slot';
+  const each = isWide ? `${option} allows ${width} in a slot` : alone;
   return [`only ${tasks * width} will run at a time, not ${parallel}: ${each}, and ${limit}`];
 }

@@ -9,7 +9,7 @@
  *
  * Invariants:
  * - No job code runs in this process.
- * - No more tasks run than there are slots.
+ * - No more tasks run than there are slots, apart from those that share one.
  * - `ended` is called exactly once for each `run`, and never from within `run`.
  * - At the deadline every task stops: the host enforces it with its own clock, and this class kills a host that does
  *   not.
@@ -126,6 +126,8 @@ class HostExecutor implements NodeExecutor {
   readonly #hostOf = new Map<Epoch, HostProcess>();
   /** Of the tasks that run programs. */
   readonly #slotsOf = new Map<Epoch, readonly number[]>();
+  /** Tasks that share a slot and have a host. */
+  readonly #sharing = new Set<Epoch>();
   /** Tasks without a host, in the order in which they came. */
   readonly #waiting = new Map<Epoch, TaskOrder>();
   #deadline = Number.POSITIVE_INFINITY;
@@ -310,23 +312,25 @@ class HostExecutor implements NodeExecutor {
 
   /** Gives waiting tasks to hosts, as far as there are free slots or the host of their job is at work. */
   #startWaiting(): void {
-    let free = this.#options.slots;
+    let free = this.#options.slots + this.#sharing.size;
     for (const host of this.#hosts.keys()) free -= host.runningCount;
-    for (const order of this.#waiting.values()) {
+    const waiting = [...this.#waiting.values()];
+    for (const order of waiting.sort((one, other) => Number(!one.sharesSlot) - Number(!other.sharesSlot))) {
       const job = { ...order, memoryMb: order.options.memoryMb };
       const type = must(this.#loaded.get(order.name), 'only tasks of known types wait');
       const atWork = this.#hostOfJob(job, type);
       const waitsInHost = atWork !== null && atWork.runningCount > 0 && canWaitInHost(order, type);
       // Later tasks wait behind it, or a job that always has more would keep all others out.
-      if (free <= 0 && !waitsInHost) break;
+      if (free <= 0 && !waitsInHost && !order.sharesSlot) break;
       const host = atWork ?? this.#hostFor(job, type);
       this.#waiting.delete(order.epoch);
       this.#occupy(host);
       this.#hostOf.set(order.epoch, host);
-      const begins = free > 0 ? 1 : 0;
+      const begins = free > 0 || order.sharesSlot ? 1 : 0;
       // Also when it only waits: the host may have had more slots before.
       host.lanes = host.runningCount + begins;
-      free -= begins;
+      if (order.sharesSlot) this.#sharing.add(order.epoch);
+      else free -= begins;
       host.run(order, type.kind === 'program' ? this.#takeSlots(order) : undefined);
     }
     for (const host of this.#hosts.keys()) {
@@ -475,6 +479,7 @@ class HostExecutor implements NodeExecutor {
     if (host !== undefined) this.#options.output?.ended(host.job, ending.epoch, isStopped ? 'release' : ending.ending);
     this.#hostOf.delete(ending.epoch);
     this.#slotsOf.delete(ending.epoch);
+    this.#sharing.delete(ending.epoch);
     if (this.#stopped !== null) return;
     must(this.#handler, 'the executor is started before it runs tasks').ended(ending);
     if (this.#waiting.size > 0 || this.#hostOf.size > 0) this.#startWaiting();

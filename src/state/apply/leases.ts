@@ -62,7 +62,7 @@ export const LEASE_HANDLERS: Handlers<typeof LEASE_COMMANDS> = {
 };
 
 function lease(state: State, epoch: Epoch, at: number, grant: Grant): Outcome {
-  const { worker, incarnation, size, retry, width, overGaps = false } = grant;
+  const { worker, incarnation, size, retry, width, sharesSlot, overGaps = false } = grant;
   const job = state.jobs.change(grant.job);
   const session = state.workers.current(worker, incarnation);
   if (job === undefined || session === undefined || !session.offersType(job.spec.name)) return NOTHING;
@@ -72,7 +72,8 @@ function lease(state: State, epoch: Epoch, at: number, grant: Grant): Outcome {
   if (!servesNamespace(worker, namespace) || state.namespaces.refusal(namespace, 'slots', 1) !== null) return NOTHING;
   if (runsSuspects(state, session.view)) return NOTHING;
   const isAlone = session.view.leaseCount === 0;
-  const granted = job.grant({ epoch, worker, incarnation, size, retry, width, overGaps, isAlone, at }, state.emit);
+  const request = { epoch, worker, incarnation, size, retry, width, sharesSlot, overGaps, isAlone, at };
+  const granted = job.grant(request, state.emit);
   return granted === null ? NOTHING : { kind: 'granted', epoch: granted.epoch };
 }
 

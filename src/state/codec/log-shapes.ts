@@ -314,6 +314,7 @@ const { parallel, ...firstControls } = controls;
 
 /** Of a grant, a lease or an order. */
 export const width = since(SINCE.widths, optional(numberOption('parallel')), undefined);
+export const sharesSlot = since(SINCE.widths, optional(bit), undefined);
 
 /** Messages between nodes have another encoding of `tolerate` than the log. */
 export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<JobOptions> {

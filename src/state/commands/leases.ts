@@ -30,6 +30,7 @@ import {
   deferral,
   id,
   setAside,
+  sharesSlot,
   stampedOutputs,
   width,
 } from '../codec/log-shapes.ts';
@@ -47,9 +48,10 @@ const grant: Fields<Grant> = {
   retry: nullable(point),
   overGaps: since(SINCE.gaps, optional(bit), undefined),
   width,
+  sharesSlot,
 };
 
-interface GrantRow extends Pick<Grant, 'size' | 'retry' | 'overGaps' | 'width'> {
+interface GrantRow extends Pick<Grant, 'size' | 'retry' | 'overGaps' | 'width' | 'sharesSlot'> {
   readonly job: number;
   readonly worker: number;
 }
@@ -74,6 +76,7 @@ const grants = mapped<readonly Grant[], StoredGrants>(
         retry: grant.retry,
         overGaps: grant.overGaps,
         width,
+        sharesSlot,
       }),
       EPOCHS_PER_ENTRY,
     ),

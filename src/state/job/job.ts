@@ -86,6 +86,7 @@ export interface GrantRequest {
   readonly retry: Point | null;
   readonly overGaps: boolean;
   readonly width?: number | undefined;
+  readonly sharesSlot?: boolean | undefined;
   /** The worker has no other lease. */
   readonly isAlone: boolean;
   readonly at: number;
@@ -378,7 +379,7 @@ export class Job implements JobView, JobImage {
     const { state, waitsFor } = this.#lifecycle.now;
     if ((state !== 'pending' && state !== 'running') || waitsFor !== null) return null;
     if (request.at < (this.spec.options.at ?? 0) || this.spec.awaits !== undefined) return null;
-    const { width } = request;
+    const { width, sharesSlot } = request;
     if (widthOf(this.spec, request) > freeWidth(this)) return null;
     const picked = this.#pickRange(request);
     if (picked === null) return null;
@@ -397,6 +398,7 @@ export class Job implements JobView, JobImage {
       ...(lostSessions && { lostSessions }),
       ...(deferral && { deferral }),
       ...(width && { width: Math.min(width, countCalls(this.spec, this.#points.count(start, end))) }),
+      ...(sharesSlot && { sharesSlot }),
     };
     const lease: Lease = { epoch, job, start, end, worker, incarnation, ...from };
     this.#leases.set(lease);

@@ -44,6 +44,8 @@ export interface Grant {
   readonly overGaps?: boolean;
   /** The lease gets this width, or less if its range has fewer calls (width.ts). Absent: none. */
   readonly width?: number;
+  /** The lease takes no slot (width.ts). Absent: false. */
+  readonly sharesSlot?: boolean;
 }
 
 /** One of many ends of tasks. `error` is empty unless the task failed or has a deferral. */

@@ -95,6 +95,8 @@ export interface Task {
   readonly deferral?: Deferral;
   /** Its share of the job's `parallel` (width.ts). Absent: it was given none. */
   readonly width?: number;
+  /** It takes no slot of its own (width.ts). Absent: false. */
+  readonly sharesSlot?: boolean;
 }
 
 /** Points wait for a service, without losing an attempt (daemon/dispatch/service-refusals.ts). */
@@ -231,6 +233,8 @@ export interface WorkerView {
   readonly epochs: readonly Epoch[];
   /** Number of its live tasks. */
   readonly leaseCount: number;
+  /** Those of them that share a slot. */
+  readonly sharingCount: number;
 }
 
 /** What a job must have. What is absent or empty does not matter. */

@@ -2,6 +2,8 @@
  * Width: how many calls a task may have in progress at once. A call is what the control `parallel` counts: a request of `http`,
  * a program of `exec`, and the whole task of any other job type.
  *
+ * Where a call is a task, a job reaches its `parallel` with leases that share the slot of another of its leases.
+ *
  * The width of a lease is in the replicated state, so a new leader knows what the last one has dealt out.
  *
  * Invariant: no grant takes the widths of a job's leases above its `parallel`.
@@ -43,6 +45,15 @@ function countIn(value: unknown): number {
 /** Only tasks that can have several calls in progress set points aside (set-aside.ts). */
 export function maySetAside(spec: Typed): boolean {
   return callsOf(spec).points !== null;
+}
+
+/** Leases on one worker that share a slot. Each is a program, or a thread with a connection that takes some 15 MiB of its job host. */
+export const SHARING_LEASES_MAX = 32;
+
+/** Batches of `sql` and programs for ranges. The code of other job types gets the slots that the operator has given it. */
+export function mayShareSlots({ spec, controls }: Pick<JobView, 'spec' | 'controls'>): boolean {
+  if (controls.parallel === null || spec.options.dryRun || spec.isOwnType === true) return false;
+  return spec.name === 'sql' || (spec.name === 'exec' && callsOf(spec).points === null);
 }
 
 export function countCalls(spec: Typed, points: number): number {

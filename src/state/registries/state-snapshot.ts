@@ -71,6 +71,7 @@ import {
   range,
   scheduleSpec,
   schemaHash,
+  sharesSlot,
   sink,
   text,
   token,
@@ -242,6 +243,7 @@ const lease = struct<Omit<Lease, 'job'>>({
   lostSessions,
   deferral,
   width,
+  sharesSlot,
 });
 
 type StoredJob = Omit<JobImage, 'tasks'> & { readonly tasks: readonly Omit<Lease, 'job'>[] };

@@ -284,6 +284,6 @@ export class State {
     this.#jobOfEpoch.set(task.epoch, job);
     this.namespaces.count(job.spec.namespace, 'slots', 1);
     const worker = this.workers.current(task.worker, task.incarnation);
-    must(worker, 'the worker of a lease has a session').addLease(task.epoch);
+    must(worker, 'the worker of a lease has a session').addLease(task);
   }
 }

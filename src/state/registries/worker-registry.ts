@@ -11,16 +11,17 @@ import { assert, must } from '../../base/assert.ts';
 import { SUSPECT_QUARTERS_MAX } from '../../base/limits.ts';
 import type { Epoch, Incarnation, NodeId } from '../../base/types.ts';
 import { requirementsOf } from '../model/requirements.ts';
-import type { WorkerView } from '../model/views.ts';
+import type { Task, WorkerView } from '../model/views.ts';
 import { servesNamespace } from '../namespaces/namespace.ts';
 
 /** What a snapshot contains of a worker: everything that cannot be derived from the leases. */
-export type WorkerRecordImage = Omit<WorkerView, 'epochs' | 'leaseCount'>;
+export type WorkerRecordImage = Omit<WorkerView, 'epochs' | 'leaseCount' | 'sharingCount'>;
 
 export class WorkerRecord {
   readonly view: WorkerView;
   readonly #names: ReadonlySet<string>;
   readonly #epochs = new Set<Epoch>();
+  readonly #sharing = new Set<Epoch>();
   /** The list for readers, until the leases change. */
   #list: readonly Epoch[] | null = null;
   #suspectQuarters: number;
@@ -47,6 +48,9 @@ export class WorkerRecord {
       get leaseCount() {
         return worker.#epochs.size;
       },
+      get sharingCount() {
+        return worker.#sharing.size;
+      },
     });
   }
 
@@ -70,14 +74,16 @@ export class WorkerRecord {
     for (const epoch of epochs) this.#epochs.add(epoch);
   }
 
-  addLease(epoch: Epoch): void {
+  addLease({ epoch, sharesSlot }: Pick<Task, 'epoch' | 'sharesSlot'>): void {
     assert(!this.#epochs.has(epoch), 'an epoch is granted once');
     this.#epochs.add(epoch);
+    if (sharesSlot) this.#sharing.add(epoch);
     this.#list = null;
   }
 
   removeLease(epoch: Epoch): void {
     assert(this.#epochs.delete(epoch), 'a lease ends at the worker that has it');
+    this.#sharing.delete(epoch);
     this.#list = null;
   }
 }

@@ -56,6 +56,17 @@ test('a failed row leaves the others printed, and only it runs again after the s
   expect((await clientOf().show(idIn(failed))).controls.parallel).toBe(3);
 });
 
+test('-j runs more programs for ranges than there are slots', async () => {
+  // None ends before all have begun.
+  const work = program('until test $(wc -l < log) -ge 9; do sleep 0.02; done');
+  const range = ['--start', '0', '--end', '9', '-j', '9'];
+  const ran = await run(['run', ...range, '--', join(work.dir, 'work'), '{start}'], {
+    client: clientOf(),
+    environment: { POLARIS_URL: fixture().cluster.url('n1') },
+  });
+  expect([ran.exit, work.calls()]).toEqual([0, '012345678']);
+});
+
 test('a finished command runs nothing until --again, whose job is then the one that it prints', async () => {
   const work = program();
   const first = await work.run();
