@@ -9,7 +9,7 @@ import { jobTypeJson } from '../../src/api/job-types.ts';
 import { type ErrorCode, PolarisError } from '../../src/base/errors.ts';
 import { COMMANDS } from '../../src/cli/commands.ts';
 import { submissionOf } from '../../src/cli/job/job-request.ts';
-import { bundledTypes } from '../../src/cli/job/request/known-types.ts';
+import { bundledTypes, localTypes } from '../../src/cli/job/request/known-types.ts';
 import { createParser } from '../../src/cli/parser.ts';
 import { declaredBy, plainCall } from '../../src/cli/plain-call.ts';
 import { expandDashes } from '../../src/cli/terminal/command.ts';
@@ -67,7 +67,7 @@ test('each bundled type describes itself and its fields without a node, and its 
     expect([name, description]).toEqual([name, expect.any(String)]);
     expect(fields.filter(([, field]) => field.description === undefined && field.readOnly !== true)).toEqual([]);
     const own = calls.filter((words) => words[2] === name).map((words) => plainCall(COMMANDS, words)?.args ?? {});
-    const requests = await Promise.all(own.map((args) => submissionOf(io, args, null)));
+    const requests = await Promise.all(own.map((args) => submissionOf(io, args, localTypes({}))));
     expect(requests.map(({ metadata }) => metadata)).toEqual(schema['examples'] ?? [{}]);
     for (const { metadata } of requests) expect(schemaViolation(schema, name, Object(metadata))).toBeNull();
   }

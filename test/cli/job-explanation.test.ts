@@ -52,3 +52,15 @@ test('the exit code stays if the errors cannot be read', async () => {
   const { exit, stderr } = await run(['job', 'wait', ID], { client });
   expect([exit, stderr]).toEqual([3, expect.stringContaining(`polaris job failures ${ID}`)]);
 });
+
+test.each([['job', 'wait', ID], ['job', 'show', ID], ['doctor']])(
+  'one failed point is in the singular: %s %s',
+  async (...words) => {
+    const client = new FakeClient();
+    const reason = '1 points failed and 1 are uncertain, more than it tolerates (1)';
+    client.jobs = [jobOf({ state: 'paused', reason, progress: { failed: 1, uncertain: 1 } })];
+    const { stdout, stderr } = await run(words, { client });
+    expect(stdout + stderr).toContain('1 point failed and 1 is uncertain');
+    expect(stdout + stderr).not.toMatch(/\b1 (points|are)|point is uncertain: they/);
+  },
+);

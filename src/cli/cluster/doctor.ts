@@ -6,6 +6,7 @@ import { jobFindings } from '../../api/job-findings.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import { DEFAULT_NAMESPACE, partsOf } from '../../state/namespaces/namespace.ts';
+import { reasonText } from '../../web/text/sentences.ts';
 import { type CliCommand, clientOf, outputOption, settingOptions, wantsJson } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type CliClient, type CliIo, hint, inNamespace } from '../terminal/io.ts';
@@ -76,9 +77,10 @@ async function undeliveredJobs(client: CliClient): Promise<readonly JobJson[]> {
 
 function renderFindings(io: CliIo, findings: readonly Located[]): string {
   if (findings.length === 0) return 'Nothing is wrong.\n';
-  const lines = findings.map(({ problem, next, remedy, namespace }) => {
+  const lines = findings.map(({ problem, detail = '', next, remedy, namespace }) => {
+    const shown = problem.replace(detail, () => reasonText(detail));
     const then = remedy === undefined ? '' : `  then: ${remedy}\n`;
-    return hint(inNamespace(io, namespace), `${plainText(problem)}\n  next: ${next}\n${then}`);
+    return hint(inNamespace(io, namespace), `${plainText(shown)}\n  next: ${next}\n${then}`);
   });
   const first = findings.find(({ job }) => job !== null);
   if (first === undefined) return lines.join('');

@@ -15,7 +15,7 @@ import { parseMoment } from '../terminal/typed-values.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { INPUT_OPTIONS, isStdin } from './job-input.ts';
 import { LABEL_OPTIONS, namingOf } from './job-labels.ts';
-import { knownTypes } from './request/known-types.ts';
+import type { TypeSource } from './request/known-types.ts';
 
 /** Some millions of lines, which may be few ranges. */
 const POINT_FILE_BYTES_MAX = 64 * MIB;
@@ -79,9 +79,6 @@ export const FIELDS = {
   array: true,
   describe: 'Metadata of the job: field=value, a.b=value or field=@FILE',
 } as const;
-
-/** Knows the schemas of job types; null: only the bundled ones. */
-type TypeSource = Pick<CliClient, 'jobTypes'> | null;
 
 /** The job of a schedule, whose range may come from its Master. @throws PolarisError USAGE, BAD_RANGE, BAD_METADATA */
 export async function requestOf(io: CliIo, args: CliArguments, types: TypeSource): Promise<ScheduleRequest['job']> {
@@ -179,7 +176,7 @@ async function metadataOf(io: CliIo, args: CliArguments, name: string, types: Ty
   const base = given === null ? {} : parseMetadata(given);
   const words = Array.isArray(args['fields']) ? args['fields'].map(String) : [];
   if (words.length === 0) return base;
-  const type = (await knownTypes(types)).find((known) => known.name === name) ?? { name, metadataSchema: null };
+  const type = (await types(name)) ?? { name, metadataSchema: null };
   // With the job options it loads zod, which other commands need not wait for.
   const { withFields } = await import('./request/fields.ts');
   const { metadata, warnings } = withFields(base, words, type);

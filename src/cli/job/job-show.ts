@@ -25,6 +25,7 @@ import { errorsText, nextSteps } from '../terminal/job-explanation.ts';
 import {
   percentOf,
   plainText,
+  pointsOf,
   renderFields,
   renderJson,
   renderLabels,
@@ -92,7 +93,7 @@ function sinkFields(job: JobJson): readonly (readonly [string, string])[] {
   const { sink } = job;
   if (sink === undefined) return [];
   const effect = noChangeWarning(job) ?? changedText(sink);
-  const lost = sink.lostPoints === 0 ? '' : `; it had lost ${sink.lostPoints} points`;
+  const lost = sink.lostPoints === 0 ? '' : `; it had lost ${pointsOf(sink.lostPoints)}`;
   return [
     ...(effect === null ? [] : [['effect', effect] as const]),
     ['sink', `${sink.confirmedAt === null ? 'not confirmed' : `confirmed at ${sink.confirmedAt}`}${lost}`],

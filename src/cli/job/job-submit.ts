@@ -27,6 +27,7 @@ import { dryRun } from './job-dry-run.ts';
 import { fileOptionOf, missingInput, namesFile, readInput } from './job-input.ts';
 import { FIELDS, REQUEST_OPTIONS, requestOf, SUBMIT_OPTIONS, submissionOf, withStart } from './job-request.ts';
 import { createOutputView } from './output-view.ts';
+import { clusterTypes } from './request/known-types.ts';
 
 export const jobSubmit: CliCommand = {
   command: 'submit <name> [fields..]',
@@ -64,7 +65,7 @@ export const jobSubmit: CliCommand = {
     const cron = textOf(args, 'every');
     if (cron !== null) return schedule(io, args, cron);
     const client = await clientOf(io, args);
-    const request = await withStart(io, args, client, await submissionOf(io, args, client));
+    const request = await withStart(io, args, client, await submissionOf(io, args, clusterTypes(client)));
     if (args['dry-run'] === true) {
       return withInput(io, args, client, request, (complete) => dryRun(io, client, complete, timeoutMs));
     }
@@ -105,7 +106,11 @@ function checkCombination(args: CliArguments): void {
 async function schedule(io: CliIo, args: CliArguments, cron: string): Promise<number> {
   const timeZone = textOf(args, 'time-zone');
   const client = await clientOf(io, args);
-  const wanted = { cron, job: await requestOf(io, args, client), ...(timeZone === null ? {} : { timeZone }) };
+  const wanted = {
+    cron,
+    job: await requestOf(io, args, clusterTypes(client)),
+    ...(timeZone === null ? {} : { timeZone }),
+  };
   const put = await client.putSchedule(textOf(args, 'key') ?? '', wanted);
   printWarnings(io, put);
   io.stdout.write(wantsJson(args) ? renderJson(put) : `${put.key}\n`);

@@ -20,7 +20,7 @@ import { helpWidth } from '../terminal/help-text.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { renderJson } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
-import { bundledTypes, knownTypes } from './request/known-types.ts';
+import { bundledTypes, knownTypes, localTypes } from './request/known-types.ts';
 
 /** Without `--url` there may be no node, and the list should not wait for one. */
 const DEFAULT_NODE_MS = 500;
@@ -60,11 +60,12 @@ export async function typeHelp(io: CliIo, args: CliArguments, name: string, comm
   return describeType(await typeNamed(io, args, name), command, helpWidth(io.stdout));
 }
 
-/** A bundled type needs no node, unless the call names a cluster, where it may be another version. */
+/** A type of this build or of `--jobs` needs no node, unless the call names a cluster, where it may be another version. */
 async function typeNamed(io: CliIo, args: CliArguments, name: string): Promise<JobTypeJson> {
   const isNamed = (type: JobTypeJson): boolean => type.name === name;
-  const bundled = settingsOf(io, args).url === undefined ? bundledTypes().find(isNamed) : undefined;
-  const types = bundled === undefined ? await typesOf(io, args) : [bundled];
+  const settings = settingsOf(io, args);
+  const local = settings.url === undefined ? await localTypes(settings)(name) : undefined;
+  const types = local === undefined ? await typesOf(io, args) : [local];
   const type = types.find(isNamed);
   if (type !== undefined) return type;
   const nearest = nearestName(

@@ -27,6 +27,7 @@ import {
 } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { FIELDS, REQUEST_OPTIONS, requestOf } from './job-request.ts';
+import { clusterTypes } from './request/known-types.ts';
 
 const KEY = requiredArgument('Name of the schedule');
 
@@ -57,7 +58,11 @@ export const schedulePut: CliCommand = {
     const timeZone = textOf(args, 'time-zone');
     const cron = positionalOf(args, 'cron');
     const client = await clientOf(io, args);
-    const wanted = { cron, job: await requestOf(io, args, client), ...(timeZone === null ? {} : { timeZone }) };
+    const wanted = {
+      cron,
+      job: await requestOf(io, args, clusterTypes(client)),
+      ...(timeZone === null ? {} : { timeZone }),
+    };
     const schedule = await client.putSchedule(positionalOf(args, 'key'), wanted);
     printWarnings(io, schedule);
     io.stdout.write(wantsJson(args) ? renderJson(schedule) : `${schedule.key} ${schedule.nextAt ?? 'never'}\n`);

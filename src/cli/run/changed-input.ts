@@ -4,10 +4,10 @@
  */
 import { PolarisError } from '../../base/errors.ts';
 import type { CliIo } from '../terminal/io.ts';
+import { countOf, pointsOf } from '../terminal/render.ts';
 import { isFinished } from './folder/clean-up.ts';
 import type { RunFolder } from './folder/run-folder.ts';
 import { jobsOfRun } from './folder/visit-run.ts';
-import { countOf, pointsOf } from './proof.ts';
 
 /**
  * The warning for a new job of the run `id`; null if there is none. Only the last other run of the command counts: a failed one is

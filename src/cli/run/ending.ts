@@ -8,12 +8,12 @@ import { styled } from '../terminal/escape-codes.ts';
 import { colours, hint } from '../terminal/io.ts';
 import { exitOf } from '../terminal/job-exit.ts';
 import { explainEnd } from '../terminal/job-explanation.ts';
-import { plainText, renderSeconds } from '../terminal/render.ts';
+import { countOf, plainText, pointsOf, renderSeconds } from '../terminal/render.ts';
 import { exitAfter } from '../terminal/stops.ts';
 import type { Followed } from './follow-job.ts';
 import type { Call, Start } from './job-start.ts';
 import type { Interruption } from './place.ts';
-import { countOf, isProven, pointsOf, proofLine } from './proof.ts';
+import { isProven, proofLine } from './proof.ts';
 
 /** For a job that has ended or paused itself. */
 export async function conclude(call: Call, { job, isWritten }: Followed, { how }: Start): Promise<number> {
@@ -63,11 +63,17 @@ export async function stop(call: Call, start: Start, cause: Interruption): Promi
 }
 
 function sayNothingRan({ io, place }: Call, job: JobJson): void {
+  // The user has come to continue it, as after a kill, and `--again` would repeat what must not be repeated.
+  if (job.progress.uncertain > 0) {
+    io.stderr.write('No point is left to run: this is the stored result of the same command.\n');
+    return;
+  }
   const endedAt = Date.parse(job.finishedAt ?? '');
   const ended = `${job.state === 'cancelled' ? 'was cancelled' : 'ended'} ${renderSeconds((io.now() - endedAt) / 1_000)} ago`;
   const edited = place.scope === null ? programEditedAfter(job, endedAt) : undefined;
   const before = edited === undefined ? '' : `, before ${plainText(edited)} was edited`;
-  const text = `NOTHING RAN: this is the stored result of the same command, which ${ended}${before}. --again starts anew.`;
+  const again = job.options.delivery === 'at-least-once' ? 'starts anew' : 'would repeat all of its effects';
+  const text = `NOTHING RAN: this is the stored result of the same command, which ${ended}${before}. --again ${again}.`;
   io.stderr.write(`${colours(io, io.stderr) ? styled('yellow', text) : text}\n`);
 }
 

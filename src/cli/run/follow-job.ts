@@ -7,6 +7,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { followResult, type ResultChoice } from '../job/result-output.ts';
 import { withHintedReason } from '../terminal/io.ts';
 import { causeOf } from '../terminal/stops.ts';
+import { WaitNotes } from '../terminal/wait-notes.ts';
 import type { Call } from './job-start.ts';
 import type { Interruption } from './place.ts';
 import type { RunScreen } from './run-screen.ts';
@@ -39,10 +40,17 @@ export async function followJob(
   let lookNow = (): void => {};
   // The end of the result is the first sign of the end of the job.
   const written = followResult(io, engine.client, id, { ...wishes.result, signal }).finally(() => lookNow());
+  const notes = new WaitNotes(io, engine.client);
   const ended = engine.client.wait(id, {
     signal,
     untilStalled: true,
-    onLook: (job) => (job.finishedAt === null ? screen.show(withHintedReason(io, job)) : undefined),
+    async onLook(job) {
+      if (job.finishedAt !== null) return;
+      const shown = withHintedReason(io, job);
+      const note = await notes.noteFor(shown);
+      if (note !== '') io.stderr.write(note);
+      screen.show(shown);
+    },
     changed: (waitMs) =>
       new Promise((resolve, reject) => {
         lookNow = resolve;

@@ -12,7 +12,7 @@ import { isEarlierProgress } from '../../api/sink-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { SubmitRequest } from '../../client/polaris-client.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import { renderSettings } from '../terminal/render.ts';
+import { countOf, pointsOf, renderSettings } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { adjustmentsOf } from './adjustments.ts';
 import { refuseUnfinished, tableOf } from './backfills.ts';
@@ -167,7 +167,7 @@ async function cancelOpen(io: CliIo, client: CliClient, jobs: readonly JobJson[]
     const { state, progress } = await unlessEnded(client, job, () => client.cancel(job.id));
     if (state !== 'cancelled') continue;
     io.stderr.write(
-      `The earlier job ${job.id} is cancelled, with ${progress.done} of ${progress.total} points done.\n`,
+      `The earlier job ${job.id} is cancelled, with ${countOf(progress.done)} of ${pointsOf(progress.total)} done.\n`,
     );
   }
 }

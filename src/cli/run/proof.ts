@@ -3,6 +3,7 @@
  */
 import type { JobJson, VerifyJson } from '../../api/jobs.ts';
 import { changedText } from '../../api/sink-text.ts';
+import { countOf, pointsOf } from '../terminal/render.ts';
 
 /** Uncertain points count as covered, but their rows are not in the result. */
 export function isProven({ covered, failed, uncertain, skipped = [] }: VerifyJson): boolean {
@@ -31,13 +32,4 @@ function repeatsOf({ options, progress }: JobJson, { proof }: VerifyJson): strin
     return proof?.by === 'sink' ? 'each exactly once, confirmed by the sink' : 'each exactly once';
   }
   return progress.reexecuted === 0 ? 'none ran twice' : `up to ${countOf(progress.reexecuted)} ran again`;
-}
-
-export function pointsOf(count: number): string {
-  return `${countOf(count)} ${count === 1 ? 'point' : 'points'}`;
-}
-
-/** `toLocaleString` would load the locale data, which takes 20 ms of the start. */
-export function countOf(count: number): string {
-  return String(count).replace(/\B(?=(\d{3})+$)/g, ',');
 }

@@ -8,15 +8,15 @@ import type { SubmitRequest } from '../../client/polaris-client.ts';
 import { UUID_V4 } from '../../state/model/options.ts';
 import { fileOptionOf, type Input, namesFile, readInput } from '../job/job-input.ts';
 import { submissionOf, withStart } from '../job/job-request.ts';
-import { type CliArguments, textOf } from '../terminal/command.ts';
+import { clusterTypes, localTypes } from '../job/request/known-types.ts';
+import { type CliArguments, settingsOf, textOf } from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { FOLDER } from '../terminal/local-runs.ts';
-import { plainText } from '../terminal/render.ts';
+import { countOf, plainText } from '../terminal/render.ts';
 import { isOwnPath } from './folder/own-paths.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { keyOf } from './identity.ts';
 import { withProgramDefaults } from './program-defaults.ts';
-import { countOf } from './proof.ts';
 
 export interface Work {
   readonly request: SubmitRequest;
@@ -47,7 +47,8 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
   const id = textOf(args, 'id')?.toLowerCase();
   if (id !== undefined && isAgain) throw new PolarisError('USAGE', '--again needs a new id: leave out --id');
   if (id !== undefined && !UUID_V4.test(id)) throw new PolarisError('USAGE', '--id must be a UUIDv4');
-  const submission = await submissionOf(io, withType(args), scope?.client ?? null);
+  const types = scope === null ? localTypes(settingsOf(io, args)) : clusterTypes(scope.client);
+  const submission = await submissionOf(io, withType(args), types);
   const typed = await withStart(io, { ...args, id }, scope?.client ?? NO_OTHER_JOBS, submission);
   const source = typed.input ?? defaultSource(io, typed);
   const request = typed.name === 'exec' ? withProgramDefaults(typed, source !== null) : typed;

@@ -8,6 +8,7 @@ import { withOptions } from '../../base/shell.ts';
 import type { PolarisClient } from '../../client/polaris-client.ts';
 import type { Access, Relocate } from '../../client/transport/endpoint.ts';
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
+import { reasonText } from '../../web/text/sentences.ts';
 import type { Settings } from './config.ts';
 import { abortOnSignals, Stopped } from './stops.ts';
 
@@ -162,9 +163,10 @@ export function inNamespace(io: CliIo, namespace = DEFAULT_NAMESPACE): CliIo {
   return { ...io, clientOptions: [...others, '--namespace', namespace] };
 }
 
-/** The reason of a job may name a command. */
+/** With its reason as it is shown, which may name a command. */
 export function withHintedReason(io: CliIo, job: JobJson): JobJson {
-  return typeof job.reason === 'string' ? { ...job, reason: hint(inNamespace(io, job.namespace), job.reason) } : job;
+  if (typeof job.reason !== 'string') return job;
+  return { ...job, reason: hint(inNamespace(io, job.namespace), reasonText(job.reason)) };
 }
 
 /** Whether output may be coloured (https://no-color.org). */

@@ -5,11 +5,13 @@
 import type { JobJson } from '../../api/jobs.ts';
 import { ERRORS } from '../../base/errors.ts';
 import { isRowDone } from '../../client/row-wait.ts';
+import { CLEAR_LINE } from './escape-codes.ts';
 import { type CliClient, type CliIo, hint, withHintedReason } from './io.ts';
 import { JobChanges } from './job-changes.ts';
 import { commandLine, explainEnd } from './job-explanation.ts';
 import type { ProgressView } from './job-progress.ts';
 import { plainText, stateText } from './render.ts';
+import { WaitNotes } from './wait-notes.ts';
 
 /** 128 + SIGINT, as in shells. */
 export const EXIT_INTERRUPTED = 130;
@@ -39,12 +41,19 @@ export async function waitForJob(
 ): Promise<{ readonly exit: number; readonly job: JobJson | null }> {
   const { signal, release } = io.interruptible();
   const changes = options.byEvents === true ? new JobChanges(client, id, signal) : null;
+  // `job watch` has the reason on a line of its own.
+  const notes = options.byEvents === true ? null : new WaitNotes(io, client);
   try {
     const job = await client.wait(id, {
       signal,
       untilStalled: true,
       ...(options.row !== undefined && { row: options.row }),
-      onLook: (seen) => options.view.show(withHintedReason(io, seen)),
+      async onLook(seen) {
+        const shown = withHintedReason(io, seen);
+        const note = (await notes?.noteFor(shown)) ?? '';
+        if (note !== '') io.stderr.write(io.stderr.isTTY === true ? CLEAR_LINE + note : note);
+        await options.view.show(shown);
+      },
       ...(changes === null ? {} : { changed: (waitMs: number) => changes.next(waitMs) }),
       ...(options.timeoutMs === null ? {} : { timeoutMs: options.timeoutMs }),
     });

@@ -12,6 +12,7 @@ import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { shellWord } from '../../base/shell.ts';
+import { reasonText } from '../../web/text/sentences.ts';
 import { type CliClient, type CliIo, hint, inNamespace } from './io.ts';
 import { plainText } from './render.ts';
 
@@ -40,7 +41,8 @@ export async function explainEnd(
 ): Promise<void> {
   const warning = noChangeWarning(job);
   const own = inNamespace(io, job.namespace);
-  const reason = job.state === 'paused' && !job.awaitsApproval ? plainText(job.reason ?? 'no reason given') : null;
+  const reason =
+    job.state === 'paused' && !job.awaitsApproval ? plainText(reasonText(job.reason ?? 'no reason given')) : null;
   const text = [
     warning === null ? '' : `WARNING: ${warning}\n`,
     reason === null ? '' : `The job is paused: ${hint(own, reason)}\n`,
@@ -70,7 +72,7 @@ export async function errorsText(client: CliClient, job: JobJson): Promise<strin
     ...(await Promise.all(lines)),
     more > 0 ? `  and ${more} other ${more === 1 ? 'error' : 'errors'}\n` : '',
     uncertain > 0
-      ? `${uncertain} ${uncertain === 1 ? 'point is' : 'points are'} uncertain: they ran once or not at all.\n`
+      ? `${uncertain} ${uncertain === 1 ? 'point is uncertain: it' : 'points are uncertain: they'} ran once or not at all.\n`
       : '',
   ].join('');
 }

@@ -35,7 +35,9 @@ function progressText(job: JobJson, coloured: boolean): string {
     lagRows > 0 ? `lag ${renderLag(job.progress)}` : '',
     plainText(job.reason ?? ''),
   ].filter((note) => note !== '');
-  const share = job.options.dryRun ? `of ${total} points, none worked` : `${percentOf(job)} ${done}/${total}`;
+  const share = job.options.dryRun
+    ? `of ${total} ${total === 1 ? 'point' : 'points'}, none worked`
+    : `${percentOf(job)} ${done}/${total}`;
   const counts = `${renderState(job, coloured)} ${share}`;
   // A finished job has neither a rate nor an estimated end.
   const speed = job.finishedAt === null ? [`${renderRate(job)} eta ${renderSeconds(job.progress.etaSeconds)}`] : [];

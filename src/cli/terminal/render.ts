@@ -67,6 +67,15 @@ export function plainText(text: string): string {
   return withoutPasswords(text).replace(/\p{Cc}/gu, ' ');
 }
 
+export function pointsOf(count: number): string {
+  return `${countOf(count)} ${count === 1 ? 'point' : 'points'}`;
+}
+
+/** `toLocaleString` would load the locale data, which takes 20 ms of the start. */
+export function countOf(count: number): string {
+  return String(count).replace(/\B(?=(\d{3})+$)/g, ',');
+}
+
 type Progressing = Pick<JobJson, 'state' | 'progress'> & Partial<Pick<JobJson, 'options'>>;
 
 /** Covered points as a share of all points. Failed ones are not covered. A job without points is covered when it is done. */

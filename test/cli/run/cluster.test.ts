@@ -112,7 +112,14 @@ test('uncertain points are not repeated, and are no success', async () => {
     const { exit, stdout, stderr } = await work.run(['--delivery', 'at-most-once', '-j', '1']);
     expect([exit, stdout, work.calls()]).toEqual([3, '<a>\n<c>\n', 'abc']);
     expect(stderr).toMatch(/--uncertain.*^Incomplete: 2 of 3 points done, 1 uncertain/ms);
+    expect(stderr).not.toMatch(/NOTHING RAN|--again/);
   }
+});
+
+test('a finished at-most-once run warns of --again', async () => {
+  const work = program();
+  await work.run(['--delivery', 'at-most-once']);
+  expect((await work.run()).stderr).toMatch(/^NOTHING RAN: .*--again would repeat all of its effects\.$/m);
 });
 
 test('neither Ctrl-C nor the same command lets a job start before the one that it follows', async () => {

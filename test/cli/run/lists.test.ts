@@ -91,3 +91,18 @@ test('only the last run of the same command is named, and only if it is unfinish
   add(3, 'same', 'done');
   expect(await warning()).toBeNull();
 });
+
+test('the fields of a type of --jobs have the types of its schema', async () => {
+  const dir = testDirectory();
+  mkdirSync(join(dir, 'jobs/zip'), { recursive: true });
+  const schema = { type: 'object', properties: { zip: { type: 'string' }, to: { type: 'array' } } };
+  writeFileSync(
+    join(dir, 'jobs/zip/index.ts'),
+    `export class Zip { static metadata = ${JSON.stringify(schema)}; async work(task) { for await (const _ of task.points()) task.log(JSON.stringify(task.metadata)); } }`,
+  );
+  const line = `${RUN} zip --jobs jobs --start 0 --end 1 zip=12345 to=a`;
+  expect(await new Call(dir, ['sh', '-c', line]).ended).toMatchObject({
+    exit: 0,
+    stderr: expect.stringContaining('{"to":["a"],"zip":"12345"}'),
+  });
+});

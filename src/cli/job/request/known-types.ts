@@ -1,12 +1,28 @@
 /**
- * The job types that a command can know: those of a cluster, or without one those of this build.
+ * The job types that a command can know: those of a cluster, or without one those of this build and of `--jobs`.
  */
 import { readFileSync } from 'node:fs';
 import { type JobTypeJson, jobTypeJson } from '../../../api/job-types.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import { builtPath } from '../../../base/package.ts';
 import type { JobTypeInfo } from '../../../state/model/job-type.ts';
+import type { Settings } from '../../terminal/config.ts';
 import type { CliClient } from '../../terminal/io.ts';
+
+/** Finds a job type by its name. */
+export type TypeSource = (name: string) => Promise<JobTypeJson | undefined>;
+
+export function clusterTypes(client: Pick<CliClient, 'jobTypes'>): TypeSource {
+  return async (name) => (await knownTypes(client)).find((type) => type.name === name);
+}
+
+/** Those that a local run would have. The source throws as `typeInFolder`. */
+export function localTypes({ jobs }: Settings): TypeSource {
+  return async (name) => {
+    const own = typeof jobs === 'string' ? await (await import('./folder-types.ts')).typeInFolder(jobs, name) : null;
+    return own ?? bundledTypes().find((type) => type.name === name);
+  };
+}
 
 /** As the build has described them. */
 export function bundledTypes(): readonly JobTypeJson[] {
@@ -18,11 +34,11 @@ export function bundledTypes(): readonly JobTypeJson[] {
 
 /** The cluster is asked also for a bundled name, since a user's type may have taken its place. */
 export async function knownTypes(
-  client: Pick<CliClient, 'jobTypes'> | null,
+  client: Pick<CliClient, 'jobTypes'>,
   options: { readonly timeoutMs?: number } = {},
 ): Promise<readonly JobTypeJson[]> {
   try {
-    return client === null ? bundledTypes() : await client.jobTypes(options);
+    return await client.jobTypes(options);
   } catch (thrown) {
     const lacksRoute = thrown instanceof PolarisError && ['NOT_FOUND', 'NOT_UNDERSTOOD'].includes(thrown.code);
     if (lacksRoute) return bundledTypes();

@@ -1,0 +1,76 @@
+/**
+ * WaitNotes: what a command says when the job that it follows is held up. A progress bar has no room for the reason, and the reason
+ * does not say which points wait, or for how long they will.
+ */
+import { errorPattern } from '../../api/error-groups.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { isOrdinaryWait } from '../../state/model/ordinary-waits.ts';
+import type { CliClient, CliIo } from './io.ts';
+import { plainText, pointsOf, renderRanges, renderSeconds } from './render.ts';
+
+/** A shorter wait needs no explanation. */
+const FIRST_NOTE_MS = 2_000;
+/** Later notes come at twice the time of the last one, and no earlier than this, so that a night of waiting takes ten lines. */
+const REPEAT_MS_MIN = 60_000;
+const RANGES_SHOWN = 3;
+/** The reason of a job whose tasks were given back, as after exit code 75 or in an outage of a database. */
+const HELD = /^held on .+? since \S+Z: (.*)$/s;
+
+interface Wait {
+  /** Equal while the job waits for the same thing. */
+  readonly key: string;
+  /** Epoch ms, as is the next. */
+  readonly since: number;
+  noteAt: number;
+}
+
+export class WaitNotes {
+  readonly #io: Pick<CliIo, 'now' | 'stderr'>;
+  readonly #client: Pick<CliClient, 'ranges'>;
+  #wait: Wait | null = null;
+
+  constructor(io: Pick<CliIo, 'now' | 'stderr'>, client: Pick<CliClient, 'ranges'>) {
+    this.#io = io;
+    this.#client = client;
+  }
+
+  /** Complete lines; mostly none. */
+  async noteFor(job: JobJson): Promise<string> {
+    const { state, reason, progress } = job;
+    if (reason === null || isOrdinaryWait(reason) || (state !== 'running' && state !== 'pending')) {
+      this.#wait = null;
+      return '';
+    }
+    const [now, cause] = [this.#io.now(), HELD.exec(reason)?.[1]];
+    // Points that are held while others succeed are not what the job waits for.
+    const key = cause === undefined ? errorPattern(reason) : `held at ${progress.done}`;
+    if (this.#wait?.key !== key) this.#wait = { key, since: now, noteAt: now + FIRST_NOTE_MS };
+    const wait = this.#wait;
+    if (now < wait.noteAt) return '';
+    const waitedMs = now - wait.since;
+    wait.noteAt = wait.since + Math.max(REPEAT_MS_MIN, 2 * waitedMs);
+    // Outside of a terminal the line of the progress has all of the reason.
+    if (cause === undefined) return this.#io.stderr.isTTY === true ? `${plainText(reason)}\n` : '';
+    return (
+      `Waited ${renderSeconds(waitedMs / 1_000)} for ${await this.#pointsLeft(job)}: ${plainText(cause)}\n` +
+      'It is tried again every few seconds and costs no attempt, so this may last until Ctrl-C or --timeout.\n'
+    );
+  }
+
+  async #pointsLeft({ id, points, progress: { leased, pending } }: JobJson): Promise<string> {
+    const count = pointsOf(leased + pending);
+    // The ranges of a job with only some points include their gaps.
+    if (points !== undefined) return count;
+    try {
+      const { tasks, pending: free } = await this.#client.ranges(id);
+      const open = [...tasks.map(({ cursor, end }) => [cursor, end] as const), ...free].sort(([a], [b]) => a - b);
+      const [[start, end] = [0, 0]] = open;
+      if (open.length === 1 && end - start === 1) return `point ${start}, the last one`;
+      return open.length === 0 ? count : `${count} (${renderRanges(open, RANGES_SHOWN)})`;
+    } catch (thrown) {
+      if (thrown instanceof PolarisError) return count;
+      throw thrown;
+    }
+  }
+}
