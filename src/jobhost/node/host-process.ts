@@ -29,7 +29,7 @@ import { releaseGraceMs, timeoutOfTask, timeoutReason } from '../process/attempt
 import type { AttemptEnding, HostOrder, HostReport, JobLine, MasterOrder } from '../protocol/host-messages.ts';
 import { captureOutput, type PassLines } from '../protocol/log-lines.ts';
 import { killHostGroups, writeRecord } from '../protocol/process-records.ts';
-import { memoryReason, residentMb } from '../protocol/processes.ts';
+import { memoryReason, residentLimitMb, residentMb } from '../protocol/processes.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { endStarted, killTree, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
 import { type HostVariables, hostVariables } from './host-environment.ts';
@@ -120,6 +120,7 @@ export class HostProcess {
   /** Orders of this turn of the event loop. They are sent together, since a message costs more than a small task. */
   #orders: HostOrder[] = [];
   #lanes = 0;
+  #lanesMax = 0;
   /** Every task so far ended by itself. Otherwise its code may have left something behind. */
   #isClean = true;
   /** Why the host was killed or ended itself. */
@@ -203,6 +204,7 @@ export class HostProcess {
   set lanes(count: number) {
     if (count === this.#lanes) return;
     this.#lanes = count;
+    this.#lanesMax = Math.max(this.#lanesMax, count);
     this.#send({ type: 'lanes', count });
   }
 
@@ -345,7 +347,7 @@ export class HostProcess {
   checkMemory(): void {
     const { pid } = this.#child;
     if (pid === undefined || !this.open) return;
-    const limitMb = this.#options.residentMb;
+    const limitMb = residentLimitMb(this.#options.residentMb, this.#lanesMax);
     if ((residentMb(pid) ?? 0) > limitMb) this.kill(memoryReason(limitMb));
   }
 

@@ -34,7 +34,7 @@ import type {
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
 import { lowerOwnPriority } from '../protocol/priority.ts';
 import { killHostGroups, ProgramRecords } from '../protocol/process-records.ts';
-import { BYTES_PER_MB, memoryReason } from '../protocol/processes.ts';
+import { BYTES_PER_MB, memoryReason, residentLimitMb } from '../protocol/processes.ts';
 import { HostSecrets } from '../protocol/revealed-secrets.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { killMarked, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
@@ -62,6 +62,7 @@ class Host {
   };
   readonly #secrets: HostSecrets;
   readonly #threads: JobThreads;
+  #lanesMax = 0;
   readonly #standingPrograms: StandingPrograms;
   readonly #records: ProgramRecords;
   #markCount = 0;
@@ -142,6 +143,7 @@ class Host {
         break;
       case 'lanes':
         this.#threads.lanes = order.count;
+        this.#lanesMax = Math.max(this.#lanesMax, order.count);
         break;
       case 'master':
         this.#runMaster(order.id, order.order);
@@ -235,7 +237,7 @@ class Host {
   }
 
   #checkMemory(): void {
-    const { residentMb } = this.#setup;
+    const residentMb = residentLimitMb(this.#setup.residentMb, this.#lanesMax);
     if (process.memoryUsage.rss() > residentMb * BYTES_PER_MB) this.#dieWith(memoryReason(residentMb));
   }
 

@@ -80,3 +80,11 @@ function read(path: string): string | null {
     return null;
   }
 }
+
+/** A thread with the driver of a database and its connection takes some 22 MiB. */
+export const THREAD_RESIDENT_MB = 64;
+
+/** The limit of a host that has had this many tasks at once. Their threads stay, so it never falls. */
+export function residentLimitMb(limitMb: number, tasks: number): number {
+  return Math.max(limitMb, tasks * THREAD_RESIDENT_MB);
+}

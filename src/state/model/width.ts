@@ -47,7 +47,7 @@ export function maySetAside(spec: Typed): boolean {
   return callsOf(spec).points !== null;
 }
 
-/** Leases on one worker that share a slot. Each is a program, or a thread with a connection that takes some 15 MiB of its job host. */
+/** Leases on one worker that share a slot. Each is a program, or a thread with a connection to a database. */
 export const SHARING_LEASES_MAX = 32;
 
 /** Batches of `sql` and programs for ranges. The code of other job types gets the slots that the operator has given it. */
