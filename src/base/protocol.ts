@@ -104,6 +104,10 @@ export const SINCE = {
   widths: 7,
   /** Results are followed by point, and a merge of outputs keeps the points of their rows. */
   resultPages: 7,
+  /** Jobs and schedules hold their code; a retry or a resume changes it. */
+  code: 7,
+  /** Leases and covered ranges have the version of their code. */
+  codeVersions: 7,
 } as const;
 
 /**
@@ -145,5 +149,7 @@ export const AUDIT_ACTIONS = [
   'job verify --sink',
   'cluster forget-type',
   'job acknowledge',
+  'job retry --code',
+  'job resume --code',
 ] as const;
 export type AuditAction = (typeof AUDIT_ACTIONS)[number];

@@ -11,7 +11,7 @@ import { assert } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import { ID_LENGTH_MAX } from '../base/limits.ts';
 import { runnerId } from '../base/runner-id.ts';
-import type { Address, InstanceId, JobId, NodeId, Range } from '../base/types.ts';
+import type { Address, InstanceId, JobId, LogIndex, NodeId, Range } from '../base/types.ts';
 import type { Scope } from '../state/commands/row.ts';
 import { type Change, COMMANDS } from '../state/commands/table.ts';
 import type { Annotations } from '../state/model/annotations.ts';
@@ -56,9 +56,10 @@ export class NamespaceApi implements NodeApi {
     done: Done<Extract<Outcome, { kind: 'created' | 'exists' }>>,
     by?: Requester,
     annotations?: Annotations,
+    codeStamp?: LogIndex,
   ): void {
     assert(spec.namespace === this.#namespace, 'a job is submitted to the namespace of its client');
-    this.#all.submit(spec, done, by, annotations);
+    this.#all.submit(spec, done, by, annotations, codeStamp);
   }
 
   change(change: Change, done: Done<Outcome>, by?: Requester): void {
@@ -77,8 +78,8 @@ export class NamespaceApi implements NodeApi {
     this.#ofJob(id, done, () => this.#all.inspectSink(id, done, by));
   }
 
-  putSchedule(schedule: ScheduleSpec, done: Done<void>, by?: Requester): void {
-    this.#all.putSchedule({ ...schedule, key: qualified(this.#namespace, schedule.key) }, done, by);
+  putSchedule(schedule: ScheduleSpec, done: Done<void>, by?: Requester, codeStamp?: LogIndex): void {
+    this.#all.putSchedule({ ...schedule, key: qualified(this.#namespace, schedule.key) }, done, by, codeStamp);
   }
 
   appendRows(group: AppendGroup, done: Done<readonly AppendOutcome[]>): void {
@@ -148,6 +149,10 @@ export class NamespaceApi implements NodeApi {
 
   get brokenTypes(): readonly BrokenType[] {
     return this.#all.brokenTypes;
+  }
+
+  get takesCode(): boolean {
+    return this.#all.takesCode === true;
   }
 
   leads(): boolean {

@@ -11,7 +11,7 @@ import { assert, must } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import { isoTime } from '../base/iso-time.ts';
 import { SINCE } from '../base/protocol.ts';
-import type { Address, InstanceId, JobId, NodeId, Range, Term } from '../base/types.ts';
+import type { Address, InstanceId, JobId, LogIndex, NodeId, Range, Term } from '../base/types.ts';
 import type { RaftStatus } from '../raft/types.ts';
 import type { Command } from '../state/commands/table.ts';
 import { type Change, COMMANDS, encodeCommand } from '../state/commands/table.ts';
@@ -94,6 +94,10 @@ export class NodeRequests implements NodeApi {
 
   get brokenTypes(): readonly BrokenType[] {
     return this.#node.env.executor.brokenTypes;
+  }
+
+  get takesCode(): boolean {
+    return this.#node.env.executor.takesCode === true;
   }
 
   status(): ClusterStatus {
@@ -195,6 +199,7 @@ export class NodeRequests implements NodeApi {
     done: Done<Extract<Outcome, { kind: 'created' | 'exists' }>>,
     by?: Requester,
     annotations?: Annotations,
+    codeStamp?: LogIndex,
   ): void {
     const isKnown = this.#protocol >= SINCE.traces;
     let admitted = spec;
@@ -213,6 +218,7 @@ export class NodeRequests implements NodeApi {
         spec: this.#marked(isKnown ? admitted : untraced),
         stamp: null,
         ...(annotations && { annotations }),
+        ...(codeStamp !== undefined && { codeStamp }),
         ...(!spec.options.dryRun && this.#needsApproval(spec.name) && { needsApproval: true }),
       }),
       (result) => {
@@ -238,7 +244,7 @@ export class NodeRequests implements NodeApi {
     this.#lead(done, ({ leader }) => leader.sinks.request(id, done, by));
   }
 
-  putSchedule(schedule: ScheduleSpec, done: Done<void>, by?: Requester): void {
+  putSchedule(schedule: ScheduleSpec, done: Done<void>, by?: Requester, codeStamp?: LogIndex): void {
     if (schedule.spec.options.dryRun) {
       return done({ ok: false, error: new PolarisError('BAD_OPTION', 'the job of a schedule cannot be a dry run') });
     }
@@ -253,6 +259,7 @@ export class NodeRequests implements NodeApi {
         at,
         schedule: { ...schedule, spec: this.#marked(schedule.spec) },
         nextAt: times.next(at),
+        ...(codeStamp !== undefined && { codeStamp }),
       }),
       (result) => done(result.ok ? { ok: true, value: undefined } : result),
       by,

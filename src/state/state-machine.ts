@@ -9,6 +9,7 @@
  * lost it · a job is done if and only if it is covered · open jobs, finished jobs and workers are bounded.
  */
 
+import type { JobCode } from './model/job-code.ts';
 import { assert, InvariantError } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { BlobHash } from '../base/handle.ts';
@@ -160,6 +161,10 @@ export class StateMachine implements ReplicatedState {
 
   datasets(): Iterable<Dataset> {
     return this.#state.datasets.inOrder();
+  }
+
+  code(version: string, namespace: string = DEFAULT_NAMESPACE): JobCode | undefined {
+    return this.#state.code.find(version, namespace);
   }
 
   stream(name: string): StreamView | undefined {

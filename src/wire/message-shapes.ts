@@ -37,6 +37,7 @@ import {
 import type { Configuration, Entry, SnapshotMeta } from '../raft/types.ts';
 import {
   checkpoint,
+  code,
   handle,
   jobNamespace,
   jobOptions,
@@ -166,7 +167,7 @@ const serviceReport = struct<ServiceReport>({
 });
 
 /** The fields of an order that are the same for all tasks of a job. */
-const ofJob: Fields<Pick<TaskOrder, 'job' | 'name' | 'metadata' | 'options' | 'input' | 'traceparent' | 'namespace'>> =
+const ofJob: Fields<Pick<TaskOrder, 'job' | 'name' | 'metadata' | 'options' | 'input' | 'traceparent' | 'namespace' | 'code'>> =
   {
     job: token,
     name: typeName,
@@ -175,6 +176,7 @@ const ofJob: Fields<Pick<TaskOrder, 'job' | 'name' | 'metadata' | 'options' | 'i
     input: nullable(handle),
     traceparent: optional(token),
     namespace: jobNamespace,
+    code,
   };
 const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   epoch: natural,
@@ -221,6 +223,7 @@ const singleOrders = list(
     namespace: ofJob.namespace,
     width,
     sharesSlot,
+    code,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );
@@ -229,9 +232,9 @@ type JobOrders = Pick<TaskOrder, keyof typeof ofJob> & {
   readonly tasks: readonly Omit<TaskOrder, keyof typeof ofJob>[];
 };
 /** Newer fields follow all older ones. */
-const { namespace, ...firstOfJob } = ofJob;
+const { namespace, code: _, ...firstOfJob } = ofJob;
 const jobOrders = list(
-  struct<JobOrders>({ ...firstOfJob, tasks: list(struct(ofTask), limits.ORDERS_PER_MESSAGE_MAX), namespace }),
+  struct<JobOrders>({ ...firstOfJob, tasks: list(struct(ofTask), limits.ORDERS_PER_MESSAGE_MAX), namespace, code }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );
 
@@ -282,6 +285,7 @@ const report = struct<TaskReport>({
   nonRetryable: since(SINCE.nonRetryable, optional(flag), undefined),
   services: since(SINCE.deferrals, optional(serviceReport), undefined),
   setAside,
+  setUp: since(SINCE.code, optional(oneOf('lasting', 'transient')), undefined),
 });
 
 const result = struct<ReportResult>({

@@ -3,6 +3,7 @@
  * leader and its workers. `message-shapes.ts` has their encoding.
  */
 
+import type { JobCode } from '../state/model/job-code.ts';
 import type { Handle } from '../base/handle.ts';
 import type { ServiceOrder, ServiceReport } from '../base/services.ts';
 import type {
@@ -64,7 +65,15 @@ export interface TaskOrder {
   readonly width?: number;
   /** It begins at once, and takes no slot. Absent: false. */
   readonly sharesSlot?: boolean;
+  /** The task runs this code and no other. Absent: the installed type. */
+  readonly code?: JobCode;
 }
+
+/**
+ * Why a worker could not set up the code of a task. 'lasting': it would fail again, as an import does. 'transient': it may
+ * succeed later, as a fetch may.
+ */
+export type SetUpFailure = 'lasting' | 'transient';
 
 /** Progress of a task. `ending` is null while it runs. */
 export interface TaskReport {
@@ -91,6 +100,8 @@ export interface TaskReport {
   readonly services?: ServiceReport;
   /** Points below the cursor that are not done, until their commit is confirmed. Absent: none. */
   readonly setAside?: readonly SetAside[];
+  /** The task is released untouched, and `error` is the cause. Absent: its code was set up, or the task has not ended. */
+  readonly setUp?: SetUpFailure;
 }
 
 /**

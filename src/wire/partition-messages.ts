@@ -5,6 +5,7 @@
  * leader repeats an order until it is answered. Orders that are late, doubled or from a deposed leader cost time and change nothing.
  */
 
+import type { JobCode } from '../state/model/job-code.ts';
 import type { SchemaHash } from '../base/handle.ts';
 import { METADATA_BYTES_MAX } from '../base/limits.ts';
 import { SINCE } from '../base/protocol.ts';
@@ -24,6 +25,7 @@ import {
 import type { Incarnation, JobId, LogIndex, Point, Range } from '../base/types.ts';
 import {
   clippedErrorText,
+  code,
   id,
   jobNamespace,
   output,
@@ -55,6 +57,8 @@ export interface KeyedJob {
   readonly routing?: string;
   /** As in the orders of its tasks, for which a job host is started in advance. */
   readonly namespace?: string;
+  /** Absent: the installed type. */
+  readonly code?: JobCode;
 }
 
 /** A partition as it is committed. */
@@ -151,6 +155,7 @@ const job = struct<KeyedJob>({
   partitions: natural,
   routing,
   namespace: jobNamespace,
+  code,
 });
 const committed: Fields<CommittedPart> = { partition, lastStep: natural, changes: struct(rowRange) };
 const loadPart = struct<LoadPart>({ ...committed, slices: list(struct(slice), LOG_CHUNKS_MAX) });

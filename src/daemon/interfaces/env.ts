@@ -8,6 +8,7 @@
  * implementations for production are in system-env.ts and system-hook-client.ts.
  */
 
+import type { JobCode } from '../../state/model/job-code.ts';
 import type { Handle } from '../../base/handle.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
@@ -28,7 +29,7 @@ import type { SetAside } from '../../state/model/set-aside.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { Store } from '../../store/types.ts';
-import type { TaskOrder } from '../../wire/messages.ts';
+import type { SetUpFailure, TaskOrder } from '../../wire/messages.ts';
 import type { Network } from '../../wire/network.ts';
 import type { HookClient } from './hook-client.ts';
 import type { PartitionExecutor } from './partition-executor.ts';
@@ -71,6 +72,8 @@ export interface ExecutorEnding {
   readonly nonRetryable?: boolean;
   /** What its code has learnt of the services that it calls; absent: nothing. */
   readonly services?: ServiceReport;
+  /** Its code could not be set up: it is released with the cause as `error`, and no point was begun. Absent: it could. */
+  readonly setUp?: SetUpFailure;
 }
 
 export interface ExecutorHandler {
@@ -99,6 +102,8 @@ export interface Executor {
   readonly types: readonly JobTypeInfo[];
   /** Those that cannot be loaded, and therefore are not offered. */
   readonly brokenTypes: readonly BrokenType[];
+  /** Whether it runs sent code. Otherwise it gets no order with `code`. Absent: no. */
+  readonly takesCode?: boolean;
   /** Where job code stores its output and reads its input. Called once, before any task runs. The simulator makes handles itself. */
   useBlobs(blobs: TaskBlobs): void;
   start(handler: ExecutorHandler): void;
@@ -173,6 +178,8 @@ export interface MasterCall {
   readonly name: string;
   /** Whose secrets the Master gets. Absent: only those for all namespaces. */
   readonly namespace?: string;
+  /** Of the job. Absent: the installed type. */
+  readonly code?: JobCode;
   /** Canonical JSON of an object. */
   readonly metadata: string;
   readonly memoryMb: number | null;
@@ -180,7 +187,7 @@ export interface MasterCall {
 }
 
 /** Asks a Master what the sink of a job with this range holds. */
-export interface SinkQuestion extends Range, Pick<MasterCall, 'name' | 'namespace' | 'metadata' | 'memoryMb'> {
+export interface SinkQuestion extends Range, Pick<MasterCall, 'name' | 'namespace' | 'code' | 'metadata' | 'memoryMb'> {
   readonly job: JobId;
   /** Whether the answer confirms the job. Otherwise only its count is used. */
   readonly isFinal: boolean;
@@ -192,7 +199,7 @@ export type Inspection =
   | { readonly kind: 'failed'; readonly isOutage: boolean; readonly error: string };
 
 /** A job, as far as a call of its Master needs it. */
-export interface MasterJob extends Pick<MasterCall, 'namespace'> {
+export interface MasterJob extends Pick<MasterCall, 'namespace' | 'code'> {
   readonly job: JobId;
   readonly name: string;
   /** Canonical JSON of an object. */
@@ -224,7 +231,7 @@ export type StartResult =
   | { readonly kind: 'failed'; readonly error: string };
 
 /** Outputs for a Master to collect. */
-export interface CollectOrder extends Pick<MasterCall, 'namespace'> {
+export interface CollectOrder extends Pick<MasterCall, 'namespace' | 'code'> {
   readonly job: JobId;
   readonly name: string;
   /** Canonical JSON of an object. */

@@ -8,7 +8,7 @@
 import type { ClusterStatus, RosterMember } from '../../api/cluster.ts';
 import type { RunnerAnswer, RunnerRequest } from '../../api/runner-api.ts';
 import type { PolarisError } from '../../base/errors.ts';
-import type { Address, InstanceId, JobId, NodeId, Range } from '../../base/types.ts';
+import type { Address, InstanceId, JobId, LogIndex, NodeId, Range } from '../../base/types.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { Annotations } from '../../state/model/annotations.ts';
 import type { HookRight } from '../../state/model/hook-rights.ts';
@@ -84,12 +84,16 @@ export interface NodeApi {
   leaderAddress(): Address | null;
   /** Calls back with true as soon as there is a leader, with false after `waitMs`. */
   awaitLeader(waitMs: number, done: (found: boolean) => void): void;
-  /** Leader only. Like all changes, it fails with OUTCOME_UNKNOWN when the leadership is lost before the commit. */
+  /**
+   * Leader only. Like all changes, it fails with OUTCOME_UNKNOWN when the leadership is lost before the commit.
+   * @param codeStamp the lowest stamp of the copies of `spec.code`. Without it, BLOB_CONDEMNED unless the blob is held.
+   */
   submit(
     spec: JobSpec,
     done: Done<Extract<Outcome, { kind: 'created' | 'exists' }>>,
     by?: Requester,
     annotations?: Annotations,
+    codeStamp?: LogIndex,
   ): void;
   /**
    * Leader only: proposes a client command (state/commands/). A refusal by its handler is the error; NOT_UNDERSTOOD while a
@@ -98,8 +102,8 @@ export interface NodeApi {
   change(change: Change, done: Done<Outcome>, by?: Requester): void;
   /** Leader only: asks the sink of a finished job again. Points that it has lost fail, and the answer has those that it holds. WRONG_STATE, SINK_UNREADABLE, OVERLOADED. */
   inspectSink(id: JobId, done: Done<readonly Range[]>, by?: Requester): void;
-  /** Leader only: creates a schedule, or replaces the one with the same key. */
-  putSchedule(schedule: ScheduleSpec, done: Done<void>, by?: Requester): void;
+  /** Leader only: creates a schedule, or replaces the one with the same key. `codeStamp` as in `submit`. */
+  putSchedule(schedule: ScheduleSpec, done: Done<void>, by?: Requester, codeStamp?: LogIndex): void;
   /**
    * Leader only: adds rows that are on enough voters, and creates the stream if there is none. One outcome for each append.
    * NOT_UNDERSTOOD while a member knows no streams; BLOB_CONDEMNED is the outcome of each append if the blob must be stored again.
@@ -139,6 +143,8 @@ export interface NodeApi {
   readonly types: readonly JobTypeInfo[];
   /** Those that this node has and cannot load. */
   readonly brokenTypes: readonly BrokenType[];
+  /** Whether this node runs sent code. Absent: no. */
+  readonly takesCode?: boolean;
   /** The checks of `/readyz`: 'formed', 'leader', 'applied' and 'not-stopping'. */
   readiness(): readonly { readonly name: string; readonly ok: boolean }[];
 }

@@ -3,7 +3,7 @@
  *
  * A worker is informed in the answer to a keep-alive, and at the end of a turn in which something changed for it. Each
  * message lists all its leases and the orders for new ones. It also asks for tasks to be released, because their job is
- * paused, over its limit or has other metadata, and for tasks to be shortened, so that other workers can take part of a job's last points.
+ * paused, over its limit or has other metadata or code, and for tasks to be shortened, so that other workers can take part of a job's last points.
  */
 
 import { ORDERS_PER_MESSAGE_MAX } from '../../base/limits.ts';
@@ -194,6 +194,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
   const { id, name, metadata, input, traceparent, partitions, routing, namespace } = job.spec;
   const options = presentOptions(job);
   const { epoch, start, end, cursor, claimed, attempts, checkpoint, width, sharesSlot } = task;
+  const code = task.formerCode ?? job.spec.code;
   const selection = selectionOf(job.spec);
   const hasGaps = selection !== null && selection.count(start, end) < end - start;
   return {
@@ -201,6 +202,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...(pointsMax !== null && { pointsMax }),
     ...(width !== undefined && { width }),
     ...(sharesSlot && { sharesSlot }),
+    ...(code !== undefined && { code }),
     ...(traceparent !== undefined && { traceparent }),
     ...(partitions !== undefined && { partitions }),
     ...(routing !== undefined && { routing }),

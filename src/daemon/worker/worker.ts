@@ -10,6 +10,7 @@
  * Invariants: at most REPORTS_IN_FLIGHT_MAX reports are unanswered · messages of another incarnation are ignored.
  */
 
+import { CODE_OFFER } from '../../state/model/job-code.ts';
 import { unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { BROKEN_TYPES_MAX, KEEP_ALIVES_PER_TTL, SESSION_TTL_MS } from '../../base/limits.ts';
@@ -388,7 +389,7 @@ export class Worker {
       this.#overseen = types.filter((type) => type.overseen).map(({ name }) => name);
       this.#offerCount = types.length;
     } else this.#doubt();
-    const offers = env.executor.types.map(offerOf);
+    const offers = [...env.executor.types.map(offerOf), ...(env.executor.takesCode === true ? [CODE_OFFER] : [])];
     this.#options.send({ type: 'join', nonce: this.#nonce, instanceId, address, slots, offers, labels });
   }
 

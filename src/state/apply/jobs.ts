@@ -1,6 +1,8 @@
 /**
  * Applies the commands that create and control jobs.
  */
+import { changeCode, refusalOfCode } from './code.ts';
+import { isSentType } from '../model/job-code.ts';
 import { unreachable } from '../../base/assert.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId } from '../../base/types.ts';
@@ -42,16 +44,21 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
     return OK;
   },
 
-  'control-job'(state, { id, action, at }) {
+  'control-job'(state, { id, action, at, code }) {
     const job = state.jobs.change(id);
     if (job === undefined) return state.noJob(id);
+    if (action === 'resume' && code !== undefined && job.isResumable) {
+      const misfit = refusalOfCode(state, job, code);
+      if (misfit !== null) return misfit;
+      changeCode(state, job, code);
+    }
     if (act(state, job, action, at)) return OK;
     if (job.submitter !== null)
       return refused('WRONG_STATE', `job ${id} waits for approval: polaris job approve ${id}`);
     return refused('WRONG_STATE', `job ${id} is ${job.view.state}: there is nothing to ${action}`);
   },
 
-  'retry-job'(state, { id, range, uncertain }) {
+  'retry-job'(state, { id, range, uncertain, code }) {
     const job = state.jobs.change(id);
     if (job === undefined) return state.noJob(id);
     const { finished } = job;
@@ -64,11 +71,13 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
     const first = job.spec.stream === undefined ? null : job.firstToRetry(range, uncertain);
     const dropped = first === null ? null : droppedRefusal(stream, first);
     if (dropped !== null) return dropped;
+    const misfit = code === undefined ? null : refusalOfCode(state, job, code);
+    if (misfit !== null) return misfit;
     const refusal = job.retry(range, uncertain, state.emit);
     if (refusal !== null) return refused('WRONG_STATE', `job ${id} has nothing to retry: ${refusal}`);
-    if (!finished) return OK;
-    reopen(state, job);
-    if (state.protocol < SINCE.dependencyRetries) return OK;
+    if (finished) reopen(state, job);
+    if (code !== undefined) changeCode(state, job, code);
+    if (!finished || state.protocol < SINCE.dependencyRetries) return OK;
     for (const waiting of state.waitingFor(id)) waiting.dependencyRetried(state.emit);
     return OK;
   },
@@ -123,6 +132,9 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
   if (state.endedJobs.stateOf(spec.id, spec.namespace) !== null) return { kind: 'exists', id: spec.id };
   const lost = state.blobs.refusalOfInput(spec.input, stamp);
   if (lost !== null) return refused('BLOB_CONDEMNED', lost);
+  const { code, namespace } = spec;
+  const unusable = code === undefined ? null : state.code.refusal(namespace, { ...code, stamp: command.codeStamp ?? null });
+  if (unusable !== null) return unusable;
   const refusal = state.jobs.refusal({ spec, annotations }) ?? state.keyedJobs.refusal(spec);
   if (refusal !== null) return refused('TOO_MANY_JOBS', refusal);
   const excess = state.namespaces.refusal(spec.namespace, 'openJobs', 1);
@@ -137,7 +149,7 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
   if (dropped !== null) return dropped;
   const approval = approvalOf(state, command);
   // It may be the leader alone that has declared it, and the next one may lack the code.
-  if (approval === 'needed' && state.protocol >= SINCE.declaredTypes) {
+  if (approval === 'needed' && state.protocol >= SINCE.declaredTypes && !isSentType(spec.name)) {
     state.types.declare({ name: spec.name, approval: true });
   }
   const admitted = approval === 'unknown' ? { ...spec, isUndeclared: true } : spec;
@@ -158,6 +170,7 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
 function approvalOf(state: State, { spec, needsApproval }: CommandOf<'submit-job'>): 'needed' | 'none' | 'unknown' {
   if (needsApproval === true) return 'needed';
   if (state.protocol < SINCE.declaredTypes || state.tokens.count === 0 || spec.options.dryRun) return 'none';
+  if (isSentType(spec.name)) return spec.code?.traits.approval === true ? 'needed' : 'none';
   if (!state.types.isDeclared(spec.name)) return 'unknown';
   return state.types.needsApproval(spec.name) ? 'needed' : 'none';
 }
@@ -184,6 +197,7 @@ function act(state: State, job: Job, action: CommandOf<'control-job'>['action'],
 /** A finished job starts its next run. */
 export function reopen(state: State, job: Job): void {
   state.jobs.reopen(job.spec.id);
+  state.code.reopened(job.spec);
   state.streamOf(job.spec)?.jobOpened(job);
   state.namespaces.count(job.spec.namespace, 'openJobs', 1);
 }

@@ -3,15 +3,16 @@
  * concurrent grants cannot overlap.
  */
 import { unreachable } from '../../base/assert.ts';
+import { SINCE } from '../../base/protocol.ts';
 import type { Epoch } from '../../base/types.ts';
 import type { LEASE_COMMANDS } from '../commands/leases.ts';
 import { epochOf } from '../model/epochs.ts';
 import type { Ending, Grant, TaskEnding } from '../model/lease-types.ts';
 import { NOTHING, OK, type Outcome, refused } from '../model/outcomes.ts';
-import { exclusionFrom } from '../model/requirements.ts';
+import { exclusionFrom, versionOn } from '../model/requirements.ts';
 import { runsSuspects } from '../model/suspects.ts';
 import { hasLabels } from '../model/worker-labels.ts';
-import { servesNamespace } from '../namespaces/namespace.ts';
+import { offersCode, servesNamespace } from '../namespaces/namespace.ts';
 import type { State } from '../registries/state.ts';
 import type { Handlers } from './handlers.ts';
 
@@ -65,14 +66,15 @@ function lease(state: State, epoch: Epoch, at: number, grant: Grant): Outcome {
   const { worker, incarnation, size, retry, width, sharesSlot, overGaps = false } = grant;
   const job = state.jobs.change(grant.job);
   const session = state.workers.current(worker, incarnation);
-  if (job === undefined || session === undefined || !session.offersType(job.spec.name)) return NOTHING;
+  if (job === undefined || session === undefined || !offersCode(session.view, job.spec)) return NOTHING;
   if (!hasLabels(session.view.labels, job.spec.options.requires)) return NOTHING;
   if (exclusionFrom(session.view, job.spec) !== null) return NOTHING;
   const { namespace } = job.spec;
   if (!servesNamespace(worker, namespace) || state.namespaces.refusal(namespace, 'slots', 1) !== null) return NOTHING;
   if (runsSuspects(state, session.view)) return NOTHING;
   const isAlone = session.view.leaseCount === 0;
-  const request = { epoch, worker, incarnation, size, retry, width, sharesSlot, overGaps, isAlone, at };
+  const version = state.protocol < SINCE.codeVersions ? undefined : versionOn(session.view, job.spec);
+  const request = { epoch, worker, incarnation, size, retry, width, sharesSlot, overGaps, isAlone, version, at };
   const granted = job.grant(request, state.emit);
   return granted === null ? NOTHING : { kind: 'granted', epoch: granted.epoch };
 }

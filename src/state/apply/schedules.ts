@@ -8,7 +8,11 @@ import type { Handlers } from './handlers.ts';
 import { submit } from './jobs.ts';
 
 export const SCHEDULE_HANDLERS: Handlers<typeof SCHEDULE_COMMANDS> = {
-  'put-schedule'(state, { schedule, nextAt }) {
+  'put-schedule'(state, { schedule, nextAt, codeStamp: stamp = null }) {
+    const { namespace, code } = schedule.spec;
+    const replaced = state.schedules.get(schedule.key)?.spec.code;
+    const refusal = code === undefined ? null : state.code.refusal(namespace, { ...code, stamp }, replaced);
+    if (refusal !== null) return refusal;
     const full = state.schedules.put(schedule, nextAt, state.protocol);
     if (full !== null) return refused('OVERLOADED', `${full}; drop one of them`);
     state.emit({ kind: 'schedule-put', key: schedule.key });

@@ -3,6 +3,7 @@
  * and changes of its metadata.
  */
 
+import { isSentType } from '../model/job-code.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { ERROR_TEXT_MAX } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
@@ -69,8 +70,9 @@ function setMetadata(state: State, job: Job, { fields, workerProtocol }: Command
 }
 
 /** Before or after its approval: either way, one token would decide alone what the job does. */
-function isSubjectToApproval({ tokens, types }: State, { spec, submitter }: Job): boolean {
-  return submitter !== null || (tokens.count > 0 && !spec.options.dryRun && types.needsApproval(spec.name));
+export function isSubjectToApproval({ tokens, types }: State, { spec, submitter }: Job): boolean {
+  const asks = isSentType(spec.name) ? spec.code?.traits.approval === true : types.needsApproval(spec.name);
+  return submitter !== null || (tokens.count > 0 && !spec.options.dryRun && asks);
 }
 
 function replaceSpec(state: State, job: Job, make: () => JobSpec): Refusal | null {

@@ -5,6 +5,7 @@
  * Numbers of the options follow the bounds in `NUMBER_OPTIONS`.
  */
 
+import { CODE_KINDS, CODE_LABEL_LENGTH_MAX, type CodeTraits, isSentType, type JobCode, type StampedCode } from '../model/job-code.ts';
 import { Packr, Unpackr } from 'msgpackr';
 import { errorText as errorTextOf, PolarisError } from '../../base/errors.ts';
 import { type BlobHash, type Handle, isBlobHash, isSchemaHash, type SchemaHash } from '../../base/handle.ts';
@@ -357,6 +358,36 @@ export const routing = since(SINCE.routing, optional(text(ROUTING_LENGTH, ROUTIN
 /** In an order to a worker. */
 export const jobNamespace = since(SINCE.secrets, optional(namespaceName), undefined);
 
+const sha256 = checked(anyText(64, 64), (value, name) => {
+  return /^[0-9a-f]+$/.test(value) ? null : `${name} is not a SHA-256 in hexadecimal`;
+});
+const codeFields: Fields<JobCode> = {
+  handle,
+  version: sha256,
+  kind: oneOf(...CODE_KINDS),
+  label: text(1, CODE_LABEL_LENGTH_MAX),
+  traits: struct<CodeTraits>({
+    exposure: oneOf('window', 'task'),
+    overseen: bit,
+    inspectsSink: bit,
+    plans: bit,
+    collects: oneOf(null, 'in-order', 'as-committed'),
+    approval: bit,
+    dryRun: bit,
+    isPipeline: bit,
+    partitions: nullable(integer(1, PARTITIONS_MAX)),
+    routing,
+  }),
+};
+export const code = since(SINCE.code, optional(struct<JobCode>(codeFields)), undefined);
+export const stampedCode = since(
+  SINCE.code,
+  optional(struct<StampedCode>({ ...codeFields, stamp: nullable(natural) })),
+  undefined,
+);
+/** Lowest stamp of the copies of the code in a specification. Absent: there is no code, or its blob is held already. */
+export const codeStamp = since(SINCE.code, optional(natural), undefined);
+
 const confirms = since(SINCE.sinks, optional(bit), undefined);
 
 export const metadata = checked(text(1, METADATA_BYTES_MAX), (value) => {
@@ -371,7 +402,7 @@ const starting: Fields<Pick<JobSpec, 'awaits' | 'workerProtocol' | 'isOwnType'>>
 };
 
 /** The first fields of the specifications of jobs and schedules. */
-const work: Fields<Omit<ScheduledSpec, 'partitions' | 'routing' | 'confirms' | keyof typeof starting>> = {
+const work: Fields<Omit<ScheduledSpec, 'partitions' | 'routing' | 'confirms' | 'code' | keyof typeof starting>> = {
   name: typeName,
   ...range,
   metadata,
@@ -416,6 +447,8 @@ export const jobSpec = checked(
     routing,
     columnChangeCount: since(SINCE.columnChanges, optional(natural), undefined),
     isUndeclared: since(SINCE.declaredTypes, optional(bit), undefined),
+    code,
+    submittedVersion: since(SINCE.code, optional(sha256), undefined),
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );
@@ -454,6 +487,8 @@ function workComplaint(work: ScheduledSpec, _: string, version: number): string 
   if (work.confirms && work.partitions !== undefined) return 'partitions cannot take back the points that a sink loses';
   if (collects && !overseen) return 'collects is set without a Master';
   if (collects && work.partitions !== undefined) return 'outputs go to a Master or to partitions, not to both';
+  const bringsType = work.code !== undefined && work.code.kind !== 'files';
+  if (work.code !== undefined && bringsType !== isSentType(work.name)) return 'the name does not fit the kind of code';
   return null;
 }
 
@@ -464,7 +499,7 @@ export const scheduleSpec = checked(
     cron: text(1, CRON_LENGTH_MAX),
     timeZone: text(1, TIME_ZONE_LENGTH_MAX),
     spec: checked(
-      struct<ScheduledSpec>({ ...work, partitions: partitionCount, confirms, ...starting, routing }),
+      struct<ScheduledSpec>({ ...work, partitions: partitionCount, confirms, ...starting, routing, code }),
       (spec, name, version) => {
         // Each run plans its own input.
         return spec.input === null && spec.inputName === null
@@ -512,11 +547,8 @@ export const sink = struct<SinkView>({
 
 // ---- Access ---------------------------------------------------------------------------------------------------------
 
-const tokenHash = checked(anyText(64, 64), (value, name) => {
-  return /^[0-9a-f]+$/.test(value) ? null : `${name} is not a SHA-256 in hexadecimal`;
-});
 export const token: Fields<TokenSpec> = {
-  hash: tokenHash,
+  hash: sha256,
   name: text(1, NAME_LENGTH_MAX),
   role: oneOf(...ROLES),
   jobTypes: list(typeName, TOKEN_JOB_TYPES_MAX),

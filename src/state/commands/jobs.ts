@@ -19,7 +19,9 @@ import {
   annotations,
   bit,
   clippedErrorText,
+  codeStamp,
   controls,
+  stampedCode,
   id,
   jobSpec,
   labelChanges,
@@ -32,7 +34,7 @@ import { TROUBLES_MAX } from '../model/acknowledgement.ts';
 import type { AnnotationChanges } from '../model/annotations.ts';
 import { at, by, changed, clientCommand, command, type Values, withChanges } from './row.ts';
 
-const storedRetry = { at, id, start: nullable(point), end: nullable(point), uncertain: bit, by };
+const storedRetry = { at, id, start: nullable(point), end: nullable(point), uncertain: bit, by, code: stampedCode };
 type StoredRetry = Values<typeof storedRetry>;
 
 /** Without a range, start and end are null. */
@@ -67,6 +69,7 @@ export const JOB_COMMANDS = {
       annotations: since(SINCE.annotations, optional(annotations), undefined),
       /** The job waits for approval with an access token other than that of `by`. */
       needsApproval: since(SINCE.approvals, optional(bit), undefined),
+      codeStamp,
     },
     audit: ({ spec }) => [spec.options.dryRun ? 'job submit --dry-run' : 'job submit', spec.id],
   }),
@@ -77,14 +80,16 @@ export const JOB_COMMANDS = {
     scope: { job: 'id' },
     audit: ({ id }) => ['job approve', id],
   }),
+  /** `code` counts only for a resume: the job continues with it. */
   'control-job': clientCommand({
     number: 1,
-    fields: { at, id, action: oneOf('pause', 'resume', 'cancel'), by },
+    fields: { at, id, action: oneOf('pause', 'resume', 'cancel'), by, code: stampedCode },
     scope: { job: 'id' },
-    audit: ({ id, action }) => [`job ${action}`, id],
+    audit: ({ id, action, code }) => [action === 'resume' && code !== undefined ? 'job resume --code' : `job ${action}`, id],
   }),
-  /** Makes failed points (and with `uncertain`, uncertain ones) of the range, or of the job, pending again. */
-  'retry-job': clientCommand({ number: 11, fields: retry, scope: { job: 'id' }, audit: ({ id }) => ['job retry', id] }),
+  /** Makes failed points (and with `uncertain`, uncertain ones) of the range, or of the job, pending again. With `code`, the job continues with that. */
+  'retry-job': clientCommand({
+ number: 11, fields: retry, scope: { job: 'id' }, audit: ({ id, code }) => [code === undefined ? 'job retry' : 'job retry --code', id] }),
   /** The job, or its partitions, go on without the failed rows of the range, or without all failed rows. */
   'skip-rows': clientCommand({
     number: 58,

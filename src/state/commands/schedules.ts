@@ -3,7 +3,7 @@
  */
 import { SINCE } from '../../base/protocol.ts';
 import { natural, nullable } from '../../base/shapes.ts';
-import { id, scheduleKey as key, scheduleSpec } from '../codec/log-shapes.ts';
+import { codeStamp, id, scheduleKey as key, scheduleSpec } from '../codec/log-shapes.ts';
 import { at, by, clientCommand, command } from './row.ts';
 
 const nextAt = nullable(natural);
@@ -12,7 +12,7 @@ export const SCHEDULE_COMMANDS = {
   /** Replaces a schedule with the same key. */
   'put-schedule': command({
     number: 14,
-    fields: { at, schedule: scheduleSpec, nextAt, by },
+    fields: { at, schedule: scheduleSpec, nextAt, by, codeStamp },
     audit: ({ schedule }) => ['schedule put', schedule.key],
   }),
   /** Jobs that the schedule has submitted remain. */

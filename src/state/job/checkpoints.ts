@@ -31,17 +31,19 @@ export function retryWhole(lease: Lease, begun: Point, error: string, maxAttempt
 /** The handles of all blobs that a job refers to, with duplicates. */
 export function* handlesOf(job: Pick<JobView, 'spec'> & Collected): Generator<Handle> {
   if (job.spec.input !== null) yield job.spec.input;
+  if (job.spec.code !== undefined) yield job.spec.code.handle;
   yield* handlesOfWork(job);
 }
 
 type Collected = Pick<JobView, 'outputs' | 'tasks' | 'returned' | 'master' | 'result' | 'partitions'>;
 
-/** Without the input. */
+/** Without those of the specification. */
 export function* handlesOfWork({ outputs, tasks, returned, master, result, partitions }: Collected): Generator<Handle> {
   for (const handle of [master?.state ?? null, result]) if (handle !== null) yield handle;
   for (const { handle } of outputs) yield handle;
   for (const log of [partitions?.changes, partitions?.results])
     for (const { handle } of log?.chunks ?? []) yield handle;
   for (const { checkpoint } of tasks) if (checkpoint !== null) yield checkpoint.handle;
+  for (const { formerCode } of tasks) if (formerCode !== undefined) yield formerCode.handle;
   for (const { checkpoint } of returned) if (checkpoint !== null) yield checkpoint.handle;
 }

@@ -41,6 +41,7 @@ const FIELDS: { readonly [K in keyof JobView]: true } = {
   result: true,
   partitions: true,
   sink: true,
+  versions: true,
 };
 const NAMES = Object.keys(FIELDS) as (keyof JobView)[];
 

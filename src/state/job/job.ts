@@ -16,6 +16,9 @@
  * by what a sink has lost · a finished job has no lease and changes only by a retry or such a loss · outputs are added in the same step as the coverage of their points.
  */
 
+import type { Version, VersionsView } from '../model/code-versions.ts';
+import type { JobCode } from '../model/job-code.ts';
+import { JobVersions } from './job-versions.ts';
 import { assert, must } from '../../base/assert.ts';
 import type { Handle } from '../../base/handle.ts';
 import {
@@ -52,7 +55,7 @@ import { CollectedState, masterFailureReason } from './collected-state.ts';
 import { type FailedLeaseSplit, splitFailedLease } from './failed-lease.ts';
 import { JobFailures, type JobFailuresImage } from './job-failures.ts';
 import { JobLifecycle, type JobLifecycleImage } from './job-lifecycle.ts';
-import { begunEnd, type Emit, endOfSetAside, exposedEnd, type Lease, type LeaseEnd, Leases } from './lease.ts';
+import { begunEnd, type Emit, endOfSetAside, exposedEnd, isAttempt, type Lease, type LeaseEnd, Leases } from './lease.ts';
 import { lostSessionError, splitLostLease } from './lost-lease.ts';
 import { mayMergeOutputs, mergesOutputs } from './output-merge-plan.ts';
 import { freshOutputs, isForOutputs, Outputs, TOO_MANY_IN_ALL, TOO_MANY_OUTPUTS } from './outputs.ts';
@@ -76,6 +79,7 @@ export interface JobImage extends JobFailuresImage, JobLifecycleImage {
   readonly result: Handle | null;
   readonly partitions: PartitionsView | null;
   readonly sink: SinkView | null;
+  readonly versions: VersionsView | null;
 }
 
 export interface GrantRequest {
@@ -87,6 +91,8 @@ export interface GrantRequest {
   readonly overGaps: boolean;
   readonly width?: number | undefined;
   readonly sharesSlot?: boolean | undefined;
+  /** Of the code that will run it. Absent: the protocol version in effect records none. */
+  readonly version?: Version | undefined;
   /** The worker has no other lease. */
   readonly isAlone: boolean;
   readonly at: number;
@@ -120,12 +126,13 @@ export class Job implements JobView, JobImage {
   #partitions: PartitionTable | null = null;
   /** Null unless its sink confirms it. */
   readonly #sink: SinkRecord | null;
+  #versions: JobVersions | null = null;
   #controls: Controls;
   #annotations: Annotations;
   /** True while a cancel ends the leases, so that none of them finishes the job. */
   #isCancelling = false;
 
-  /** The job refers to its input until it is evicted. */
+  /** The job refers to its input and its code until it is evicted. */
   constructor(
     spec: JobSpec,
     annotations: Annotations,
@@ -153,6 +160,7 @@ export class Job implements JobView, JobImage {
     this.#covered = IntervalSet.from(covered);
     this.#coveredPoints = covered.reduce((sum, { start, end }) => sum + this.#points.count(start, end), 0);
     if (spec.input !== null) blobs.hold(spec.input.hash);
+    if (spec.code !== undefined) blobs.hold(spec.code.handle.hash);
     if (spec.partitions !== undefined) {
       this.#partitions = new PartitionTable(newPartitions(spec.partitions, spec.start), blobs);
     }
@@ -169,6 +177,7 @@ export class Job implements JobView, JobImage {
     job.#collectedState.restore(image.master, image.result);
     job.#partitions = image.partitions && new PartitionTable(image.partitions, blobs);
     if (image.sink !== null) job.#sink?.restore(image.sink);
+    job.#versions = image.versions && new JobVersions(image.versions);
     job.#controls = Object.freeze(image.controls);
     for (const { hash } of handlesOfWork(image)) blobs.hold(hash);
     job.#checkPointCount();
@@ -348,6 +357,10 @@ export class Job implements JobView, JobImage {
     return this.#sink?.view ?? null;
   }
 
+  get versions(): JobView['versions'] {
+    return this.#versions?.view ?? null;
+  }
+
   get forgiven(): number {
     return this.#failures.forgiven;
   }
@@ -379,8 +392,9 @@ export class Job implements JobView, JobImage {
     const { state, waitsFor } = this.#lifecycle.now;
     if ((state !== 'pending' && state !== 'running') || waitsFor !== null) return null;
     if (request.at < (this.spec.options.at ?? 0) || this.spec.awaits !== undefined) return null;
-    const { width, sharesSlot } = request;
+    const { width, sharesSlot, version } = request;
     if (widthOf(this.spec, request) > freeWidth(this)) return null;
+    if (version !== undefined) this.#versions ??= JobVersions.begin(this);
     const picked = this.#pickRange(request);
     if (picked === null) return null;
     const { touched, attempts, error, checkpoint, lostSessions, deferral } = picked;
@@ -397,6 +411,7 @@ export class Job implements JobView, JobImage {
       checkpoint,
       ...(lostSessions && { lostSessions }),
       ...(deferral && { deferral }),
+      ...(version && { version }),
       ...(width && { width: Math.min(width, countCalls(this.spec, this.#points.count(start, end))) }),
       ...(sharesSlot && { sharesSlot }),
     };
@@ -681,7 +696,7 @@ export class Job implements JobView, JobImage {
     const hasPoints = cut.failed.some(({ start, end }) => this.#points.count(start, end) > 0);
     if (hasPoints && !this.#failures.remove(cut)) return 'there are too many: choose a larger range';
     if (!table.skip(range, this) && !hasPoints) return 'no rows there failed';
-    if (hasPoints) for (const failed of cut.failed) this.#skipPoints(table, failed);
+    if (hasPoints) for (const failed of cut.failed) this.#skipPoints(table, failed, null);
     this.#checkPointCount();
     emit({ kind: 'partitions-changed', job: this.spec.id });
     this.resume(at, emit);
@@ -721,6 +736,32 @@ export class Job implements JobView, JobImage {
     if (spec.partitions !== undefined) {
       this.#partitions = new PartitionTable(newPartitions(spec.partitions, spec.start), this.#blobs);
     }
+  }
+
+  /**
+   * New leases run this code, with all their attempts. Live ones keep theirs until they end.
+   * @param epochMax no live lease has a larger epoch.
+   */
+  changeCode(code: JobCode, epochMax: Epoch, emit: Emit): void {
+    const formerCode = must(this.spec.code, 'only sent code is changed');
+    for (const lease of this.#leases.list) {
+      if (lease.formerCode !== undefined) continue;
+      this.#blobs.hold(formerCode.handle.hash);
+      this.#leases.set({ ...lease, formerCode });
+    }
+    this.#blobs.hold(code.handle.hash);
+    this.#blobs.release(formerCode.handle.hash);
+    for (const range of this.#returned.takeAll()) this.#returned.add(this.#forOtherCode(range));
+    const { submittedVersion = formerCode.version } = this.spec;
+    this.#spec = { ...this.spec, code, submittedVersion, setAtEpoch: epochMax };
+    emit({ kind: 'code-set', job: this.spec.id });
+  }
+
+  /** Without the attempts, lost sessions and checkpoint of the former code. A refusal by a service stays. */
+  #forOtherCode(range: Returned): Returned {
+    const { checkpoint, deferral, error } = range;
+    if (checkpoint !== null) this.#blobs.release(checkpoint.handle.hash);
+    return { ...untried(range, range.touched), ...(deferral && { deferral, error }) };
   }
 
   /** The job no longer awaits its Master. */
@@ -809,8 +850,13 @@ export class Job implements JobView, JobImage {
   }
 
   /** False for finished jobs, and for those that wait for approval. */
+  get isResumable(): boolean {
+    return !this.finished && this.submitter === null;
+  }
+
+  /** False unless it `isResumable`. */
   resume(at: number, emit: Emit): boolean {
-    if (this.finished || this.submitter !== null) return false;
+    if (!this.isResumable) return false;
     const { state, startedAt } = this.#lifecycle.now;
     if (state === 'paused') {
       this.#forgive();
@@ -927,6 +973,7 @@ export class Job implements JobView, JobImage {
     for (const { start, end } of lost) {
       this.#covered.subtract(start, end);
       points += this.#points.count(start, end);
+      if (this.schema !== null) this.#versions?.keepOutputs({ start, end });
     }
     this.#coveredPoints -= points;
     sink.addLoss(lost);
@@ -987,7 +1034,7 @@ export class Job implements JobView, JobImage {
     emit({ kind: 'points-set-aside', job: this.spec.id, epoch, range: { start, end } });
     const closing = endOfSetAside({ ...range, start, end, error: clipApplied(range.error, ERROR_TEXT_MAX) }, at);
     this.#handleRemaining({ ...lease, end, checkpoint: null }, closing, emit);
-    if (closing.how === 'failed') this.#failures.taskFailed();
+    if (isAttempt(lease, closing)) this.#failures.taskFailed();
     this.#checkPointCount();
     return moved;
   }
@@ -999,6 +1046,7 @@ export class Job implements JobView, JobImage {
     const from = lease.cursor;
     const added = this.#cover(from, cursor);
     assert(added === cursor - from, 'a covered point is never leased again');
+    this.#versions?.cover({ start: from, end: cursor }, lease.version ?? null);
     const moved = {
       ...withoutLosses(this.#withoutCheckpoint(lease)),
       cursor,
@@ -1083,11 +1131,12 @@ export class Job implements JobView, JobImage {
   #close(lease: Lease, closing: LeaseEnd, emit: Emit): void {
     const { epoch, worker, cursor, end } = lease;
     this.#leases.remove(epoch);
+    if (lease.formerCode !== undefined) this.#blobs.release(lease.formerCode.handle.hash);
     const rest = cursor < end ? { start: cursor, end } : null;
     emit({ kind: 'task-ended', job: this.spec.id, epoch, worker, how: closing.how, rest });
     if (rest !== null) this.#handleRemaining(lease, closing, emit);
     this.#checkPointCount();
-    if (closing.how === 'failed') this.#failures.taskFailed();
+    if (isAttempt(lease, closing)) this.#failures.taskFailed();
     this.#settle(closing.at, emit);
     this.#checkTolerance(lease.worker, closing.error, emit);
   }
@@ -1095,6 +1144,12 @@ export class Job implements JobView, JobImage {
   /** Handles the points after the cursor of an ended lease: uncertain, failed or returned. */
   #handleRemaining(lease: Lease, closing: LeaseEnd, emit: Emit): void {
     const { start, cursor, end, attempts, checkpoint, lostSessions, deferral } = lease;
+    if (this.spec.options.delivery === 'exactly-once' && closing.touched > cursor) {
+      this.#versions?.touch({ start: cursor, end: closing.touched }, lease.version ?? null);
+    }
+    if (lease.formerCode !== undefined && !this.#isAtMostOnce) {
+      return this.#giveBack(this.#forOtherCode({ ...untried({ start: cursor, end }, closing.touched), checkpoint }));
+    }
     if (closing.deferral !== undefined && closing.touched > cursor && checkpoint === null) {
       return this.#handleRefused(lease, closing, closing.deferral, emit);
     }
@@ -1134,6 +1189,7 @@ export class Job implements JobView, JobImage {
     if (touched > cursor) {
       const range = this.#points.trim(cursor, touched);
       this.#cover(cursor, touched);
+      this.#versions?.cover({ start: cursor, end: touched }, lease.version ?? null);
       this.#failures.addUncertain({ ...range, epoch, worker, at });
       emit({ kind: 'range-uncertain', job: this.spec.id, range, worker });
     }
@@ -1169,7 +1225,7 @@ export class Job implements JobView, JobImage {
     this.#cover(end, failed.end);
     this.#withoutCheckpoint(lease);
     if (this.#partitions !== null && this.spec.options.skipFailed) {
-      return this.#skipPoints(this.#partitions, { start, end, error });
+      return this.#skipPoints(this.#partitions, { start, end, error }, lease.version ?? null);
     }
     if (this.#failures.addFailed({ start, end, error, attempts, worker: lease.worker, at })) {
       emit({ kind: 'range-failed', job: this.spec.id, range: { start, end }, error });
@@ -1181,8 +1237,9 @@ export class Job implements JobView, JobImage {
   }
 
   /** They count as covered, so that the partitions pass them. */
-  #skipPoints(table: PartitionTable, failed: PartitionFailure): void {
+  #skipPoints(table: PartitionTable, failed: PartitionFailure, version: Version): void {
     this.#cover(failed.start, failed.end);
+    this.#versions?.cover(failed, version);
     table.skipPoints(failed, this.#points.count(failed.start, failed.end), this);
   }
 

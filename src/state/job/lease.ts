@@ -56,6 +56,11 @@ export function endOfSetAside({ start, end: touched, how, error }: SetAside, at:
   }
 }
 
+/** Whether the end counts against the job. Failures of its former code do not. */
+export function isAttempt({ formerCode }: Lease, { how }: LeaseEnd): boolean {
+  return how === 'failed' && formerCode === undefined;
+}
+
 /** The part of a task that determines which points may be started. */
 export type Windowed = Pick<Task, 'cursor' | 'claimed' | 'end'>;
 

@@ -173,20 +173,24 @@ export class ReturnedRanges {
    */
   compact(): void {
     const merged: Returned[] = [];
-    for (const { start, end, touched } of this.list) {
+    for (const { start, end, touched } of this.takeAll()) {
       const last = merged.at(-1);
       if (last === undefined || last.end !== start) merged.push(untried({ start, end }, touched));
       else merged[merged.length - 1] = { ...last, end, touched: touched > start ? touched : last.touched };
     }
-    this.#tried.length = 0;
-    this.#suspects.length = 0;
+    for (const range of merged) this.restore(range);
+  }
+
+  /** Removes all ranges, and returns them sorted. */
+  takeAll(): readonly Returned[] {
+    const { list } = this;
+    for (const ranges of [this.#fresh, this.#tried, this.#suspects]) ranges.length = 0;
+    this.#points = 0;
+    this.#freshPoints = 0;
     this.#suspectPoints = 0;
-    this.#fresh.length = 0;
-    // One at a time, because spreading so many arguments could overflow the stack.
-    for (const range of merged) this.#fresh.push(range);
-    this.#freshPoints = this.#points;
-    this.#list = null;
-    this.#triedList = null;
+    this.#list = NONE;
+    this.#triedList = NONE;
+    return list;
   }
 
   #freshChanged(points: number): void {

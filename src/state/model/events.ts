@@ -14,6 +14,8 @@ export type StateEvent =
   | { readonly kind: 'job-set'; readonly job: JobId; readonly controls: Controls }
   /** The live tasks of the job have outdated metadata. */
   | { readonly kind: 'metadata-set'; readonly job: JobId }
+  /** New leases of the job run other code than its live ones. */
+  | { readonly kind: 'code-set'; readonly job: JobId }
   | { readonly kind: 'job-annotated'; readonly job: JobId }
   | { readonly kind: 'job-evicted'; readonly job: JobId; readonly state: RunEnd['state'] }
   | { readonly kind: 'dataset-put'; readonly name: string; readonly version: LogIndex; readonly hash: BlobHash }

@@ -42,9 +42,16 @@ export function sameSpec(left: JobSpec, right: JobSpec): boolean {
     left.partitions === right.partitions &&
     left.confirms === right.confirms &&
     left.namespace === right.namespace &&
+    sameCode(left, right) &&
     samePoints(left.points, right.points) &&
     sameOptions(left.options, right.options)
   );
+}
+
+/** A job whose code was changed is that of its submit, and also that of a submit with its present code. */
+function sameCode(left: JobSpec, right: JobSpec): boolean {
+  const versionsOf = ({ code, submittedVersion = code?.version }: JobSpec) => [code?.version, submittedVersion];
+  return versionsOf(left).some((version) => versionsOf(right).includes(version));
 }
 
 function samePoints(left: Uint8Array | undefined, right: Uint8Array | undefined): boolean {

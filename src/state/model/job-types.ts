@@ -6,6 +6,7 @@
 import type { Handle, SchemaHash } from '../../base/handle.ts';
 import type { Epoch, JobId, LogIndex, Point, Range } from '../../base/types.ts';
 import type { Annotations } from './annotations.ts';
+import type { JobCode } from './job-code.ts';
 
 /**
  * How often a point may take effect.
@@ -135,7 +136,7 @@ export type StartStep = 'preflight' | 'plan';
 
 /**
  * A job as it was submitted. A second submit with the same id must have an equal spec. A plan at the start of the job and a change
- * of its metadata replace the spec (spec-changes.ts).
+ * of its metadata or its code replace the spec (spec-changes.ts).
  */
 export interface JobSpec {
   readonly id: JobId;
@@ -186,16 +187,20 @@ export interface JobSpec {
   readonly isUndeclared?: boolean;
   /** The metadata of the submit, by which a second submit is compared. Absent: `metadata` has not changed. */
   readonly submittedMetadata?: string;
-  /** Leases up to this epoch were granted before the last `set-metadata`. Absent: there was none. */
+  /** Leases up to this epoch were granted before the last change of its metadata or its code. Absent: there was none. */
   readonly setAtEpoch?: Epoch;
   /** It ends only when its sink has confirmed its points (sink-types.ts). Absent: no. */
   readonly confirms?: boolean;
+  /** The code that new leases run. The blob is held while the job exists. Absent: that of the installed type. */
+  readonly code?: JobCode;
+  /** The version of the code of the submit, by which a second submit is compared. Absent: `code` has not changed. */
+  readonly submittedVersion?: string;
 }
 
 /** The job of a schedule: each run gets its own id. */
 export type ScheduledSpec = Omit<
   JobSpec,
-  'id' | 'traceparent' | 'points' | 'stream' | 'columnChangeCount' | 'submittedMetadata' | 'setAtEpoch' | 'isUndeclared'
+  'id' | 'traceparent' | 'points' | 'stream' | 'columnChangeCount' | 'submittedMetadata' | 'setAtEpoch' | 'isUndeclared' | 'submittedVersion'
 >;
 
 /** What a Master has planned at the start of its job. */

@@ -29,6 +29,20 @@ export function requirementsIn({ hash }: Offer): Required<Requirements> {
   return { isBundled, approval: hash.startsWith(APPROVED, isBundled ? BUNDLED.length : 0) };
 }
 
+/** The version of the code in an offer; null if a runner has named none. */
+export function versionIn({ id }: Pick<WorkerView, 'id'>, offer: Offer): string | null {
+  if (isRunner(id)) return offer.hash === '' ? null : offer.hash;
+  const { isBundled, approval } = requirementsIn(offer);
+  return offer.hash.slice((isBundled ? BUNDLED.length : 0) + (approval ? APPROVED.length : 0)) || null;
+}
+
+/** The version of the code with which this worker runs new tasks of the job; null if it is unknown. */
+export function versionOn(worker: Pick<WorkerView, 'id' | 'offers'>, spec: Pick<JobSpec, 'name' | 'code'>): string | null {
+  if (spec.code !== undefined) return spec.code.version;
+  const offer = worker.offers.find(({ name }) => name === spec.name);
+  return offer === undefined ? null : versionIn(worker, offer);
+}
+
 /** None for a runner, and for a worker without the job type. */
 export function requirementsOf({ id, offers }: Pick<WorkerView, 'id' | 'offers'>, name: string): Requirements {
   const offer = isRunner(id) ? undefined : offers.find((one) => one.name === name);

@@ -49,7 +49,7 @@ export function awaitsStart({ spec, state, waitsFor }: Pick<JobView, 'spec' | 's
   return spec.awaits !== undefined && state === 'pending' && waitsFor === null;
 }
 
-/** Whether a lease was granted with other metadata than its job has now. */
+/** Whether a lease was granted with other metadata or other code than its job has now. */
 export function isOutdated({ setAtEpoch = 0 }: Pick<JobSpec, 'setAtEpoch'>, epoch: Epoch): boolean {
   return epoch <= setAtEpoch;
 }

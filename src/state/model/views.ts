@@ -8,6 +8,8 @@
  * [frontier, end) tile [start, end).
  */
 
+import type { VersionsView } from './code-versions.ts';
+import type { JobCode } from './job-code.ts';
 import type { BlobHash, Handle } from '../../base/handle.ts';
 import type { ServiceId } from '../../base/services.ts';
 import type {
@@ -97,6 +99,10 @@ export interface Task {
   readonly width?: number;
   /** It takes no slot of its own (width.ts). Absent: false. */
   readonly sharesSlot?: boolean;
+  /** Of the code that runs it (code-versions.ts). Absent: unknown. */
+  readonly version?: string;
+  /** The code with which it was granted, if its job has other code by now. Absent: that of the job. */
+  readonly formerCode?: JobCode;
 }
 
 /** Points wait for a service, without losing an attempt (daemon/dispatch/service-refusals.ts). */
@@ -157,7 +163,7 @@ export interface Reexecuted {
 
 /** Read-only view of a job. */
 export interface JobView {
-  /** Another object after a plan at the start of the job, and after each change of its metadata. */
+  /** Another object after a plan at the start of the job, and after each change of its metadata or its code. */
   readonly spec: JobSpec;
   /** Another object after each change. */
   readonly annotations: Annotations;
@@ -217,6 +223,8 @@ export interface JobView {
   readonly partitions: PartitionsView | null;
   /** Null for a job that no sink confirms. */
   readonly sink: SinkView | null;
+  /** Null until its first grant under protocol version 7. */
+  readonly versions: VersionsView | null;
 }
 
 export interface WorkerView {
@@ -276,6 +284,8 @@ export interface StateView {
   dataset(name: string): Dataset | undefined;
   /** In name order. */
   datasets(): Iterable<Dataset>;
+  /** Code of this version that a job or a schedule of the namespace holds. Default: the namespace of the view. */
+  code(version: string, namespace?: string): JobCode | undefined;
   stream(name: string): StreamView | undefined;
   /** In name order. */
   streams(): Iterable<StreamView>;

@@ -1,6 +1,6 @@
 /**
  * Width: how many calls a task may have in progress at once. A call is what the control `parallel` counts: a request of `http`,
- * a program of `exec`, and the whole task of any other job type.
+ * a program of `exec`, a call of a function, and the whole task of any other job type.
  *
  * Where a call is a task, a job reaches its `parallel` with leases that share the slot of another of its leases.
  *
@@ -8,10 +8,11 @@
  *
  * Invariant: no grant takes the widths of a job's leases above its `parallel`.
  */
+import { isFunction } from './job-code.ts';
 import type { JobSpec } from './job-types.ts';
 import type { JobView } from './views.ts';
 
-type Typed = Pick<JobSpec, 'name' | 'metadata'>;
+type Typed = Pick<JobSpec, 'name' | 'metadata' | 'code'>;
 
 export interface Calls {
   /** Points of one call, if a task can have several in progress; otherwise null. */
@@ -24,16 +25,17 @@ const ONE_PER_TASK: Calls = { points: null, ownWidth: 1 };
 /** Asked for each grant, and metadata may be long. */
 const known = new WeakMap<Typed, Calls>();
 
-/** From the name alone: other code under these names ignores a width, and then stays below it. */
+/** From the name, or the kind of sent code: other code under these names ignores a width, and then stays below it. */
 export function callsOf(spec: Typed): Calls {
-  if (spec.name !== 'http' && spec.name !== 'exec') return ONE_PER_TASK;
+  if (spec.name !== 'http' && spec.name !== 'exec' && !isFunction(spec.code)) return ONE_PER_TASK;
   const calls = known.get(spec) ?? readCalls(spec);
   known.set(spec, calls);
   return calls;
 }
 
-function readCalls({ name, metadata }: Typed): Calls {
+function readCalls({ name, metadata, code }: Typed): Calls {
   const { perPoint, chunk, concurrency } = JSON.parse(metadata) ?? {};
+  if (isFunction(code)) return { points: countIn(chunk), ownWidth: 1 };
   if (name === 'http') return { points: countIn(chunk), ownWidth: countIn(concurrency) };
   return perPoint === true ? { points: 1, ownWidth: 1 } : ONE_PER_TASK;
 }

@@ -4,6 +4,7 @@
  * Nodes, their job types and blobs are shared by all namespaces. Access tokens and the audit log are shown as they are, since only
  * administrators may read them.
  */
+import type { JobCode } from '../model/job-code.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import type { Epoch, JobId, LogIndex, NodeId } from '../../base/types.ts';
 import type { Token } from '../access/token.ts';
@@ -98,6 +99,10 @@ export class NamespaceView implements StateView {
       const { namespace, name } = partsOf(dataset.name);
       if (namespace === this.#namespace) yield { ...dataset, name };
     }
+  }
+
+  code(version: string): JobCode | undefined {
+    return this.#all.code(version, this.#namespace);
   }
 
   stream(name: string): StreamView | undefined {

@@ -4,6 +4,7 @@
  * The state knows a schedule, a dataset or a runner of the namespace `default` by its plain name, as before there were
  * others, and one of another namespace as `namespace/name`. No plain name has a slash.
  */
+import { type Coded, neededOffers } from '../model/job-code.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import type { NodeId } from '../../base/types.ts';
@@ -52,9 +53,15 @@ export function servesNamespace(worker: NodeId, namespace: string): boolean {
   return (namespaceOfWorker(worker) ?? namespace) === namespace;
 }
 
-/** Whether the worker has slots, and offers the type of the job to its namespace. */
-export function offersFor({ id, slots, offers }: WorkerView, spec: Pick<JobSpec, 'name' | 'namespace'>): boolean {
-  return slots > 0 && servesNamespace(id, spec.namespace) && offers.some(({ name }) => name === spec.name);
+/** Whether the worker has slots, and offers what the job runs to its namespace. */
+export function offersFor(worker: WorkerView, spec: Coded & Pick<JobSpec, 'namespace'>): boolean {
+  return worker.slots > 0 && servesNamespace(worker.id, spec.namespace) && offersCode(worker, spec);
+}
+
+/** Whether the worker has the job type, or takes the code of the job. A runner takes none, whatever it offers. */
+export function offersCode({ id, offers }: Pick<WorkerView, 'id' | 'offers'>, job: Coded): boolean {
+  if (job.code !== undefined && isRunner(id)) return false;
+  return neededOffers(job).every((needed) => offers.some(({ name }) => name === needed));
 }
 
 /** The path of a request that concerns this namespace. */

@@ -2,8 +2,11 @@
  * ScheduleRegistry: recurring jobs. The leader evaluates the cron expressions and proposes when to submit; this
  * registry stores the schedules, their next time and their last job.
  *
- * Invariants: a schedule is added within its namespace's share of SCHEDULES_MAX · iterated in key order · `skipped` only grows while a schedule exists.
+ * Invariants: a schedule is added within its namespace's share of SCHEDULES_MAX · iterated in key order · `skipped` only grows while a schedule exists ·
+ * a schedule refers to the blob of its code.
  */
+import type { BlobReferences } from '../model/blob-references.ts';
+import type { CodeRegistry } from './code-registry.ts';
 import { assert } from '../../base/assert.ts';
 import { SCHEDULES_MAX } from '../../base/limits.ts';
 import { Pool } from '../../base/pool.ts';
@@ -15,6 +18,13 @@ import { partsOf } from '../namespaces/namespace.ts';
 export class ScheduleRegistry {
   readonly #byKey = new Map<string, Schedule>();
   readonly #pool = new Pool(SCHEDULES_MAX);
+  readonly #blobs: BlobReferences;
+  readonly #code: CodeRegistry;
+
+  constructor(blobs: BlobReferences, code: CodeRegistry) {
+    this.#blobs = blobs;
+    this.#code = code;
+  }
 
   get(key: string): Schedule | undefined {
     return this.#byKey.get(key);
@@ -36,6 +46,8 @@ export class ScheduleRegistry {
       if (refusal !== null) return refusal;
       this.#pool.add(namespace, 1);
     }
+    this.#holdCode(spec);
+    if (former !== undefined) this.#releaseCode(former);
     this.#byKey.set(spec.key, { ...spec, nextAt, lastJob: former?.lastJob ?? null, skipped: 0 });
     return null;
   }
@@ -43,11 +55,15 @@ export class ScheduleRegistry {
   restore(schedule: Schedule): void {
     assert(!this.#byKey.has(schedule.key), 'a key belongs to one schedule');
     this.#byKey.set(schedule.key, schedule);
+    this.#holdCode(schedule);
     this.#pool.add(partsOf(schedule.key).namespace, 1);
   }
 
   drop(key: string): boolean {
-    if (!this.#byKey.delete(key)) return false;
+    const schedule = this.#byKey.get(key);
+    if (schedule === undefined) return false;
+    this.#byKey.delete(key);
+    this.#releaseCode(schedule);
     this.#pool.add(partsOf(key).namespace, -1);
     return true;
   }
@@ -66,5 +82,15 @@ export class ScheduleRegistry {
     assert(schedule !== undefined, 'a schedule that was due exists');
     const total = Math.min(schedule.skipped + skipped, Number.MAX_SAFE_INTEGER);
     this.#byKey.set(key, { ...schedule, nextAt: next, skipped: total, lastJob: job ?? schedule.lastJob });
+  }
+
+  #holdCode({ spec }: ScheduleSpec): void {
+    if (spec.code !== undefined) this.#blobs.hold(spec.code.handle.hash);
+    this.#code.add(spec);
+  }
+
+  #releaseCode({ spec }: ScheduleSpec): void {
+    if (spec.code !== undefined) this.#blobs.release(spec.code.handle.hash);
+    this.#code.remove(spec);
   }
 }

@@ -6,6 +6,7 @@
  * from the rest. Decoding is as strict as for commands, because a snapshot may come from a peer.
  */
 
+import { versions } from '../codec/version-shapes.ts';
 import {
   ADDRESS_LENGTH_MAX,
   CONDEMNED_MAX,
@@ -13,6 +14,7 @@ import {
   ENDED_JOBS_MAX,
   FAILED_RANGES_MAX,
   FINISHED_JOBS_MAX,
+  HASH_LENGTH_MAX,
   NAMESPACES_MAX,
   OFFERED_NAMES_MAX,
   OPEN_JOBS_MAX,
@@ -52,6 +54,7 @@ import {
   bit,
   blobHash,
   checkpoint,
+  code,
   controls,
   datasetName,
   decodeLog,
@@ -244,6 +247,8 @@ const lease = struct<Omit<Lease, 'job'>>({
   deferral,
   width,
   sharesSlot,
+  version: since(SINCE.codeVersions, optional(text(1, HASH_LENGTH_MAX)), undefined),
+  formerCode: code,
 });
 
 type StoredJob = Omit<JobImage, 'tasks'> & { readonly tasks: readonly Omit<Lease, 'job'>[] };
@@ -296,6 +301,7 @@ const storedJob = struct<StoredJob>({
     nullable(struct<Acknowledgement>({ at: natural, troubles: list(natural, TROUBLES_MAX) })),
     null,
   ),
+  versions: since(SINCE.codeVersions, nullable(versions), null),
 });
 
 const job = mapped<JobImage, StoredJob>(storedJob, {

@@ -5,6 +5,7 @@
  * Invariants: an epoch belongs to one job · the worker of a lease exists with the lease's incarnation.
  */
 
+import { CodeRegistry } from './code-registry.ts';
 import { assert, must } from '../../base/assert.ts';
 import { DATASETS_MAX, OUTPUTS_PER_ENTRY_MAX, OUTPUTS_TOTAL_MAX } from '../../base/limits.ts';
 import { Pool } from '../../base/pool.ts';
@@ -47,12 +48,13 @@ export class State {
   readonly keyedJobs = new KeyedJobs();
   readonly workers = new WorkerRegistry();
   readonly types = new TypeRegistry();
-  readonly schedules = new ScheduleRegistry();
   readonly blobs = new BlobReferences();
   readonly datasets = new DatasetRegistry(this.blobs);
   readonly datasetNames = new Pool(DATASETS_MAX);
   readonly tokens = new TokenRegistry();
   readonly namespaces = new NamespaceRegistry();
+  readonly code = new CodeRegistry(this.blobs, this.namespaces);
+  readonly schedules = new ScheduleRegistry(this.blobs, this.code);
   readonly streams = new StreamRegistry(this.blobs, this.datasets, this.namespaces);
   readonly emit = (event: StateEvent): void => this.#handleEvent(event);
   readonly #jobOfEpoch = new Map<Epoch, Job>();
@@ -177,7 +179,9 @@ export class State {
       const stream = this.streamOf(jobImage.spec);
       const job = Job.restore(jobImage, this.blobs, stream);
       this.jobs.add(job);
-      if (!isFinished(jobImage.state)) {
+      this.code.add(job.spec);
+      if (isFinished(jobImage.state)) this.code.finished(job.spec);
+      else {
         this.namespaces.count(job.spec.namespace, 'openJobs', 1);
         this.keyedJobs.opened(job.spec);
         stream?.jobOpened(job);
@@ -228,23 +232,27 @@ export class State {
     if (event.kind === 'job-evicted') {
       // A job may still wait for it: before version 2, one with the same id can be submitted again.
       if (this.waitingFor(event.job).next().done === true) this.#waiting.delete(event.job);
-      const namespace = this.#namespaceOf(event.job);
+      const spec = this.#specOf(event.job);
+      const { namespace } = spec;
+      this.code.evicted(spec);
       const account = accountOf(namespace, this.protocol);
       if (this.protocol >= SINCE.endedJobs) this.endedJobs.add(event.job, event.state, namespace, account);
     } else if (event.kind === 'task-granted') {
       const job = must(this.jobs.change(event.job), 'the job of a lease exists');
       this.#link(job, must(job.lease(event.epoch), 'a granted lease is live'));
     } else if (event.kind === 'job-submitted') {
-      this.namespaces.count(this.#namespaceOf(event.job), 'openJobs', 1);
+      this.namespaces.count(this.#specOf(event.job).namespace, 'openJobs', 1);
+      this.code.add(this.#specOf(event.job));
     } else if (event.kind === 'task-ended') {
       this.#jobOfEpoch.delete(event.epoch);
-      this.namespaces.count(this.#namespaceOf(event.job), 'slots', -1);
+      this.namespaces.count(this.#specOf(event.job).namespace, 'slots', -1);
       must(this.workers.get(event.worker), 'the worker of a lease has a session').removeLease(event.epoch);
     } else if (event.kind === 'job-state' && isFinished(event.state)) {
       const { spec } = this.jobs.finish(event.job);
       this.streamOf(spec)?.jobFinished(event.job);
       this.keyedJobs.finished(event.job);
-      this.namespaces.count(this.#namespaceOf(event.job), 'openJobs', -1);
+      this.code.finished(spec);
+      this.namespaces.count(this.#specOf(event.job).namespace, 'openJobs', -1);
     } else if (event.kind === 'job-state' && hasPausedItself(event)) {
       if (this.protocol >= SINCE.pauseNotices) this.jobs.change(event.job)?.countPause();
     } else if (event.kind === 'job-finished') {
@@ -275,8 +283,8 @@ export class State {
     this.#ended.length = 0;
   }
 
-  #namespaceOf(id: JobId): string {
-    return must(this.jobs.get(id), 'a job is registered until it is evicted').spec.namespace;
+  #specOf(id: JobId): JobSpec {
+    return must(this.jobs.get(id), 'a job is registered until it is evicted').spec;
   }
 
   #link(job: Job, task: Task): void {

@@ -1,0 +1,59 @@
+/**
+ * Changes the code of a job, as part of a retry or a resume.
+ *
+ * A command checks with `refusalOfCode` before it changes anything, so it takes effect as a whole or not at all.
+ */
+import type { Job } from '../job/job.ts';
+import type { CodeKind, CodeTraits, JobCode, StampedCode } from '../model/job-code.ts';
+import type { JobSpec } from '../model/job-types.ts';
+import { type Refusal, refused } from '../model/outcomes.ts';
+import type { State } from '../registries/state.ts';
+import { isSubjectToApproval } from './spec.ts';
+
+const KINDS: { readonly [K in CodeKind]: string } = {
+  function: 'a JavaScript function',
+  python: 'a Python function',
+  type: 'a job type',
+  files: 'the files of a program',
+};
+
+/** What the stored state of a job, or the way in which it is run, depends on. */
+const FIXED_TRAITS: readonly (readonly [keyof CodeTraits, string])[] = [
+  ['exposure', 'whether it is a program or a pipeline'],
+  ['isPipeline', 'whether it is a pipeline'],
+  ['overseen', 'whether it has a Master'],
+  ['collects', 'whether and how its Master collects'],
+  ['inspectsSink', 'whether its Master has inspectSink()'],
+  ['partitions', 'the number of its partitions'],
+  ['routing', 'its partitionOf()'],
+  ['approval', 'whether it needs an approval'],
+];
+
+/** Why the job cannot continue with this code; null if it can. */
+export function refusalOfCode(state: State, job: Job, code: StampedCode): Refusal | null {
+  const { spec } = job;
+  const wrong = (why: string): Refusal =>
+    refused('WRONG_STATE', `the code of job ${spec.id} cannot change: ${why}; submit a new job for what is left`);
+  if (spec.code === undefined) return wrong(`it runs the installed job type "${spec.name}"`);
+  if (spec.code.version === code.version) return null;
+  const misfit = isSubjectToApproval(state, job) ? 'it needs an approval' : misfitOf(spec, spec.code, code);
+  if (misfit !== null) return wrong(misfit);
+  return state.code.refusal(spec.namespace, code, job.finished ? undefined : spec.code);
+}
+
+function misfitOf({ awaits, options }: JobSpec, former: JobCode, { kind, traits }: JobCode): string | null {
+  if (kind !== former.kind) return `it runs ${KINDS[former.kind]}, and this is ${KINDS[kind]}`;
+  if (kind === 'files') return null;
+  const differing = FIXED_TRAITS.find(([trait]) => traits[trait] !== former.traits[trait]);
+  if (differing !== undefined) return `the new code differs in ${differing[1]}`;
+  if (awaits === 'plan' && !traits.plans) return 'it waits for its plan, and the new Master has no plan()';
+  return options.dryRun && !traits.dryRun ? 'it is a dry run, which the new code does not support' : null;
+}
+
+/** For an open job, if `refusalOfCode` was null. */
+export function changeCode(state: State, job: Job, { stamp: _, ...code }: StampedCode): void {
+  if (job.spec.code?.version === code.version) return;
+  state.code.remove(job.spec);
+  job.changeCode(code, state.epochMax, state.emit);
+  state.code.add(job.spec);
+}

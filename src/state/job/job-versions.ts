@@ -1,0 +1,75 @@
+/**
+ * JobVersions: which version of the code has covered which points of a job.
+ *
+ * The lease that covers a point is not always the one whose effect lasts. With exactly-once delivery, the sink may have taken
+ * the point from an earlier lease whose report was lost, and a point that a sink has lost keeps its first outputs. Such points
+ * get the versions of both.
+ *
+ * Invariant: the versions of a covered point include that of the code whose effect lasts, or the unknown one.
+ */
+import type { Range } from '../../base/types.ts';
+import { sameVersions, UNKNOWN, unionOf, type Version, type VersionRange, type VersionsView } from '../model/code-versions.ts';
+import { IntervalSet } from '../model/interval-set.ts';
+import { pointsOf } from '../model/selection.ts';
+import type { JobView } from '../model/views.ts';
+import { VersionMap } from './version-map.ts';
+
+export class JobVersions {
+  readonly #covered: VersionMap;
+  readonly #earlier: VersionMap;
+
+  constructor({ covered, earlier }: VersionsView) {
+    this.#covered = new VersionMap(covered, true);
+    this.#earlier = new VersionMap(earlier, false);
+  }
+
+  /** For a job that may have run without a record of its versions. */
+  static begin({ spec, frontier, covered }: Pick<JobView, 'spec' | 'frontier' | 'covered'>): JobVersions {
+    if (frontier === spec.start) return new JobVersions({ covered: [], earlier: [] });
+    const versions = new JobVersions({ covered: [{ start: spec.start, end: frontier, versions: UNKNOWN }], earlier: [] });
+    if (spec.options.delivery !== 'exactly-once') return versions;
+    for (const hole of IntervalSet.from(covered).gaps(spec.start, frontier)) versions.touch(hole, null);
+    return versions;
+  }
+
+  get view(): VersionsView {
+    return { covered: this.#covered.list, earlier: this.#earlier.list };
+  }
+
+  cover(range: Range, version: Version): void {
+    const versions = [version];
+    this.#covered.set({ start: range.start, end: range.end, versions });
+    for (const part of this.#earlier.take(range)) {
+      this.#covered.set({ ...part, versions: unionOf(part.versions, versions) });
+    }
+  }
+
+  /** The points are not covered, and this version may have had a lasting effect on them. */
+  touch({ start, end }: Range, version: Version): void {
+    this.#earlier.add({ start, end, versions: [version] });
+  }
+
+  /** The points are no longer covered, and their outputs stay. */
+  keepOutputs(range: Range): void {
+    for (const part of this.#covered.within(range)) this.#earlier.add(part);
+  }
+}
+
+/** The covered points of a job with their versions, ascending. Ranges begin and end with a point, and may have gaps of its selection. */
+export function coveredByVersion(job: Pick<JobView, 'spec' | 'covered' | 'versions'>): VersionRange[] {
+  const points = pointsOf(job.spec);
+  const covered = IntervalSet.from(job.covered);
+  const recorded = job.versions?.covered ?? job.covered.map((range) => ({ ...range, versions: UNKNOWN }));
+  const ranges: VersionRange[] = [];
+  for (const { start, end, versions } of recorded) {
+    for (const part of covered.within(start, end)) {
+      if (points.count(part.start, part.end) === 0) continue;
+      const range = { ...points.trim(part.start, part.end), versions };
+      const last = ranges.at(-1);
+      const continues = last !== undefined && points.count(last.end, range.start) === 0;
+      if (continues && sameVersions(last.versions, versions)) ranges[ranges.length - 1] = { ...last, end: range.end };
+      else ranges.push(range);
+    }
+  }
+  return ranges;
+}

@@ -1,0 +1,127 @@
+/**
+ * VersionMap: versions of code by range, in bounded space.
+ *
+ * With too many ranges, two neighbours become one that has the versions of both. So the map loses precision, and never the
+ * version of a point.
+ *
+ * Invariants: ranges are ascending and disjoint · at most VERSION_RANGES_MAX.
+ */
+import type { Point, Range } from '../../base/types.ts';
+import { sameVersions, unionOf, VERSION_RANGES_MAX, type VersionRange } from '../model/code-versions.ts';
+
+export class VersionMap {
+  readonly #ranges: VersionRange[];
+  readonly #joinsOverHoles: boolean;
+  #list: readonly VersionRange[] | null = null;
+
+  /** @param joinsOverHoles whether neighbours with equal versions become one even if they do not touch. */
+  constructor(ranges: readonly VersionRange[], joinsOverHoles: boolean) {
+    this.#ranges = [...ranges];
+    this.#joinsOverHoles = joinsOverHoles;
+  }
+
+  /** The list is never changed after it was returned. */
+  get list(): readonly VersionRange[] {
+    this.#list ??= Object.freeze([...this.#ranges]);
+    return this.#list;
+  }
+
+  /** The parts of the map in a range. */
+  within({ start, end }: Range): VersionRange[] {
+    return this.#ranges
+      .slice(...this.#overlapping(start, end))
+      .map((range) => ({ ...range, start: Math.max(start, range.start), end: Math.min(end, range.end) }));
+  }
+
+  /** The range has these versions, and none that it had. */
+  set(range: VersionRange): void {
+    const around = this.#ranges[this.#firstEndingAfter(range.start)];
+    const isWithin = around !== undefined && around.start <= range.start && range.end <= around.end;
+    if (isWithin && sameVersions(around.versions, range.versions)) return;
+    const at = this.#cutOut(range);
+    this.#ranges.splice(at, 0, range);
+    this.#joinIfEqual(at);
+    this.#joinIfEqual(at - 1);
+    this.#keepBound();
+  }
+
+  /** The range has these versions besides those that it had. */
+  add(range: VersionRange): void {
+    const former = this.within(range);
+    this.set(range);
+    for (const part of former) this.set({ ...part, versions: unionOf(part.versions, range.versions) });
+  }
+
+  /** Removes a range, and returns what it had. */
+  take(range: Range): VersionRange[] {
+    const taken = this.within(range);
+    if (taken.length === 0) return taken;
+    this.#cutOut(range);
+    this.#keepBound();
+    return taken;
+  }
+
+  /** Returns the place of the hole. */
+  #cutOut({ start, end }: Range): number {
+    const [from, to] = this.#overlapping(start, end);
+    const overlapping = this.#ranges.slice(from, to);
+    const before = overlapping.filter((range) => range.start < start).map((range) => ({ ...range, end: start }));
+    const after = overlapping.filter((range) => range.end > end).map((range) => ({ ...range, start: end }));
+    this.#ranges.splice(from, to - from, ...before, ...after);
+    this.#list = null;
+    return from + before.length;
+  }
+
+  #joinIfEqual(at: number): void {
+    const left = this.#ranges[at];
+    const right = this.#ranges[at + 1];
+    if (left === undefined || right === undefined || !sameVersions(left.versions, right.versions)) return;
+    if (this.#joinsOverHoles || left.end === right.start) this.#join(at);
+  }
+
+  #join(at: number): void {
+    const left = this.#ranges[at]!;
+    const right = this.#ranges[at + 1]!;
+    this.#ranges.splice(at, 2, { start: left.start, end: right.end, versions: unionOf(left.versions, right.versions) });
+  }
+
+  /** Joins the neighbours of which the fewest points get further versions. */
+  #keepBound(): void {
+    const ranges = this.#ranges;
+    while (ranges.length > VERSION_RANGES_MAX) {
+      let best = 0;
+      let least = Number.POSITIVE_INFINITY;
+      for (let at = 0; at + 1 < ranges.length && least > 0; at++) {
+        const blurred = blurredPoints(ranges[at]!, ranges[at + 1]!) + blurredPoints(ranges[at + 1]!, ranges[at]!);
+        if (blurred < least) [best, least] = [at, blurred];
+      }
+      this.#join(best);
+      this.#joinIfEqual(best);
+      this.#joinIfEqual(best - 1);
+    }
+  }
+
+  /** From the place of the first range that overlaps `[start, end)` to that after the last. */
+  #overlapping(start: Point, end: Point): [number, number] {
+    const from = this.#firstEndingAfter(start);
+    let to = from;
+    while (to < this.#ranges.length && this.#ranges[to]!.start < end) to++;
+    return [from, to];
+  }
+
+  #firstEndingAfter(point: Point): number {
+    let low = 0;
+    let high = this.#ranges.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (this.#ranges[middle]!.end <= point) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+/** How many points of a range get further versions if it is joined with another. */
+function blurredPoints({ start, end, versions }: VersionRange, other: VersionRange): number {
+  return other.versions.every((version) => versions.includes(version)) ? 0 : end - start;
+}
