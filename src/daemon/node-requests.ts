@@ -22,7 +22,7 @@ import type { JobSpec, ScheduledSpec, ScheduleSpec } from '../state/model/job-ty
 import { isOwnType } from '../state/model/named-types.ts';
 import type { AppendOutcome, Outcome } from '../state/model/outcomes.ts';
 import type { Requester } from '../state/model/requester.ts';
-import { mustBeApproved } from '../state/model/requirements.ts';
+import { needsApproval } from '../state/model/requirements.ts';
 import type { AppendGroup } from '../state/model/stream-types.ts';
 import type { JobView, StateView } from '../state/model/views.ts';
 import { encodeBackup } from './backup.ts';
@@ -219,7 +219,7 @@ export class NodeRequests implements NodeApi {
         stamp: null,
         ...(annotations && { annotations }),
         ...(codeStamp !== undefined && { codeStamp }),
-        ...(!spec.options.dryRun && this.#needsApproval(spec.name) && { needsApproval: true }),
+        ...(!spec.options.dryRun && this.#needsApproval(spec) && { needsApproval: true }),
       }),
       (result) => {
         if (!result.ok) return done(result);
@@ -248,7 +248,7 @@ export class NodeRequests implements NodeApi {
     if (schedule.spec.options.dryRun) {
       return done({ ok: false, error: new PolarisError('BAD_OPTION', 'the job of a schedule cannot be a dry run') });
     }
-    if (this.#needsApproval(schedule.spec.name)) {
+    if (this.#needsApproval(schedule.spec)) {
       return done({ ok: false, error: new PolarisError('BAD_OPTION', approvalComplaint(schedule.spec.name)) });
     }
     const times = cronTimes(schedule);
@@ -352,9 +352,9 @@ export class NodeRequests implements NodeApi {
 
   // ---- commands ---------------------------------------------------------------------------------------------------
 
-  #needsApproval(name: string): boolean {
+  #needsApproval(spec: ScheduledSpec): boolean {
     const table = this.#node.replica()?.table;
-    return table !== undefined && mustBeApproved(name, this.types, table);
+    return table !== undefined && needsApproval(spec, this.types, table);
   }
 
   /** A token for all job types may submit the user's own `sql`, so no node that has the bundled one may get the job. */

@@ -79,6 +79,7 @@ function checkHeld(table: StateView): void {
   }
   for (const job of table.jobs()) for (const handle of handlesOf(job)) refer(handle);
   for (const { chunks } of table.streams()) for (const { handle } of chunks) refer(handle);
+  for (const { spec } of table.schedules()) if (spec.code !== undefined) refer(spec.code.handle);
   const held = [...table.heldBlobs()];
   assert(held.length === references.size, 'every blob with a reference count is referred to');
   for (const hash of held) assert(table.referencesTo(hash) === references.get(hash), 'the reference counts are right');
@@ -99,6 +100,15 @@ function checkUsed(table: StateView): void {
   }
   for (const { name, handle } of table.datasets()) usedBy(partsOf(name).namespace).datasetBytes += handle.bytes;
   for (const { name, bytes } of table.streams()) usedBy(partsOf(name).namespace).datasetBytes += bytes;
+  const users = [...[...table.jobs()].filter(({ state }) => !isFinished(state)), ...table.schedules()];
+  const counted = new Set<string>();
+  for (const { namespace, code } of users.map(({ spec }) => spec)) {
+    if (code === undefined) continue;
+    assert(table.code(code.version, namespace) !== undefined, 'code is found by its version');
+    const key = `${namespace} ${code.version} ${code.handle.hash}`;
+    if (!counted.has(key)) usedBy(namespace).datasetBytes += code.handle.bytes;
+    counted.add(key);
+  }
   for (const one of table.namespaces()) {
     const { openJobs, slots, datasetBytes } = usedBy(one.name);
     const isRight =
@@ -142,6 +152,19 @@ export function checkJob(job: JobView): void {
   checkSink(job);
   checkState(job);
   checkStart(job);
+  checkVersions(job);
+}
+
+function checkVersions({ spec, versions, covered, tasks }: JobView): void {
+  for (const { version, formerCode = spec.code } of tasks) {
+    assert(formerCode === undefined || version === formerCode.version, 'a lease has the version of its code');
+  }
+  if (versions === null) return;
+  const recorded = IntervalSet.from(versions.covered);
+  const points = pointsOf(spec);
+  for (const { start, end } of covered) {
+    assert(sumOf(points, [...recorded.gaps(start, end)]) === 0, 'each covered point has its versions');
+  }
 }
 
 function checkStart({ spec, startedAt, state }: JobView): void {

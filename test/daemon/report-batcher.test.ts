@@ -37,6 +37,7 @@ class BatcherBench {
     propose: (command, done) => this.#propose(command, done),
     send: (to, message) => this.#send(to, message),
     unavailable: () => null,
+    notSetUp: () => {},
   });
 
   constructor(options: { readonly delivery?: string } = {}) {

@@ -77,7 +77,8 @@ class Bench {
       stamp: () => this.#fakes.time.wall(),
       propose: (command, done) => this.#proposed.push(() => done({ ok: true, value: this.apply(command) })),
       ...{
-        understands: () => true,
+        isCandidate: () => true,
+    understands: () => true,
         keepsWidth: () => true,
         skipsGaps: () => false,
         isAvailable: () => true,

@@ -18,6 +18,7 @@ test('a job that waited for its Master continues once outputs are collected', ()
     leaseNotifier: { recall: () => {}, requestEnd: () => {} },
     stamp: () => 1,
     propose: (command) => proposed.push(command),
+    isCandidate: () => true,
     understands: () => true,
     keepsWidth: () => true,
     skipsGaps: () => false,

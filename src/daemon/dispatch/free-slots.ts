@@ -11,9 +11,9 @@ import type { NodeId } from '../../base/types.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import type { StateView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
-import { servesNamespace } from '../../state/namespaces/namespace.ts';
+import { offersFor } from '../../state/namespaces/namespace.ts';
 
-type Wanted = Pick<JobSpec, 'name' | 'namespace' | 'options'>;
+type Wanted = Pick<JobSpec, 'name' | 'namespace' | 'options' | 'code'>;
 
 export interface FreeSlotsOptions {
   readonly table: Pick<StateView, 'worker' | 'workers'>;
@@ -82,10 +82,9 @@ export class FreeSlots {
   }
 
   /** Workers with a free slot that can run the job, determined while iterating. */
-  *freeFor({ name, namespace, options }: Wanted): Generator<WorkerView> {
+  *freeFor(spec: Wanted): Generator<WorkerView> {
     for (const worker of this.free()) {
-      const isOffered = worker.offers.some((offer) => offer.name === name);
-      if (isOffered && servesNamespace(worker.id, namespace) && hasLabels(worker.labels, options.requires))
+      if (offersFor(worker, spec) && hasLabels(worker.labels, spec.options.requires))
         yield worker;
     }
   }

@@ -1,5 +1,5 @@
 /**
- * OutageTracker: jobs whose code waits for a service, such as the database that it writes to.
+ * OutageTracker: jobs whose code waits for a service, such as the database that it writes to, or cannot be set up.
  *
  * A worker reports an outage by giving a task back with a reason. It then gets no task of the job for a pause, and after
  * that a single one as a probe. The pause doubles with each probe that reports the outage again, and the first progress
@@ -22,6 +22,8 @@ interface Outage {
   /** Epoch ms, for display. */
   readonly since: number;
   reason: string;
+  /** Waiting will not end it. */
+  readonly isLasting: boolean;
   pauses: number;
   /** Monotonic time from which the worker may get the next task. */
   until: number;
@@ -54,13 +56,17 @@ export class OutageTracker {
     return `held on ${worker}${more} since ${isoTime(since)}: ${reason}`;
   }
 
+  isLasting(job: JobId, worker: NodeId): boolean {
+    return this.#get(job, worker)?.isLasting === true;
+  }
+
   /** Monotonic time from which the worker may get a task of the job. */
   eligibleAt(job: JobId, worker: NodeId): number {
     return this.#get(job, worker)?.until ?? Number.NEGATIVE_INFINITY;
   }
 
   /** A task is given back for this reason. Times: monotonic, and epoch ms for display. */
-  reported({ job, worker, epoch, start, cursor }: Task, reason: string, now: number, wallNow: number): void {
+  reported({ job, worker, epoch, start, cursor }: Task, reason: string, now: number, wallNow: number, isLasting = false): void {
     const known = this.#get(job, worker);
     // Tasks that ran when the outage began report it, too, but say nothing about the length of the pause.
     if (known !== undefined && !known.probes.delete(epoch)) return;
@@ -69,7 +75,7 @@ export class OutageTracker {
     const pauses = outage.pauses + 1;
     const until = now + backOffMs(this.#prng, pauses, OUTAGE_PAUSE_MS_MAX);
     const outages = this.#byJob.get(job) ?? new Map<NodeId, Outage>();
-    this.#byJob.set(job, outages.set(worker, { ...outage, reason, pauses, until }));
+    this.#byJob.set(job, outages.set(worker, { ...outage, reason, isLasting, pauses, until }));
   }
 
   /** A grant is planned: it probes if an outage holds the job on this worker. */

@@ -60,14 +60,14 @@ const START_SHARE_MAX = 0.75;
  */
 const START_MEANS_MAX = 2;
 
-export type MeasuredJob = Pick<JobSpec, 'id' | 'name' | 'exposure'>;
+export type MeasuredJob = Pick<JobSpec, 'id' | 'name' | 'exposure' | 'code'>;
 
 /**
  * Whether the speed of another job of the same type is a first estimate. Programs differ from job to job, and a task of
  * theirs that turns out to be too large cannot be split.
  */
-function isComparable({ name, exposure }: MeasuredJob): boolean {
-  return exposure === 'window' && name !== 'exec';
+function isComparable({ name, exposure, code }: MeasuredJob): boolean {
+  return exposure === 'window' && name !== 'exec' && code === undefined;
 }
 
 /**

@@ -5,12 +5,13 @@
  * since workers differ in these, and a worker gets the best of the first jobs that it can run.
  */
 
+import { type Coded, neededOffers } from '../../state/model/job-code.ts';
 import { IndexedHeap } from '../../base/indexed-heap.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import type { JobView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
-import { servesNamespace } from '../../state/namespaces/namespace.ts';
+import { offersCode, servesNamespace } from '../../state/namespaces/namespace.ts';
 
 /** An open job, as it was when it was last examined. */
 export interface Candidate {
@@ -26,7 +27,9 @@ export interface Candidate {
   nextLookAt: number;
 }
 
-interface TypeGroup extends Pick<JobSpec, 'name' | 'namespace'> {
+interface TypeGroup extends Pick<JobSpec, 'namespace'> {
+  /** Of one of its jobs, which all need the same offers. */
+  readonly runs: Coded;
   /** Runners get no exactly-once jobs, because these depend on code of the job type that only nodes have. */
   readonly isForNodes: boolean;
   /** Labels that a worker must have. */
@@ -50,9 +53,9 @@ export class ReadyJobs {
     const { spec } = candidate.job;
     const key = keyOf(spec);
     const isForNodes = spec.options.delivery === 'exactly-once';
-    const { name, namespace } = spec;
+    const { name, code, namespace } = spec;
     const { requires } = spec.options;
-    const group = this.#groups.get(key) ?? { name, namespace, isForNodes, requires, jobs: new IndexedHeap(goesBefore) };
+    const group = this.#groups.get(key) ?? { runs: { name, code }, namespace, isForNodes, requires, jobs: new IndexedHeap(goesBefore) };
     this.#groups.set(key, group);
     group.jobs.set(candidate);
   }
@@ -71,10 +74,10 @@ export class ReadyJobs {
     isFull: (namespace: string) => boolean = () => false,
   ): Candidate | null {
     let best: Candidate | null = null;
-    for (const { name, namespace, isForNodes, requires, jobs } of this.#groups.values()) {
+    for (const { runs, namespace, isForNodes, requires, jobs } of this.#groups.values()) {
       if ((isForNodes && isRunner(worker.id)) || !servesNamespace(worker.id, namespace)) continue;
       if (isFull(namespace)) continue;
-      if (!worker.offers.some((offer) => offer.name === name) || !hasLabels(worker.labels, requires)) continue;
+      if (!offersCode(worker, runs) || !hasLabels(worker.labels, requires)) continue;
       for (const candidate of jobs.inOrder()) {
         if (best !== null && !goesBefore(candidate, best)) break;
         if (!mayRun(candidate)) continue;
@@ -86,9 +89,10 @@ export class ReadyJobs {
   }
 }
 
-function keyOf({ name, namespace, options }: JobSpec): string {
+function keyOf(spec: JobSpec): string {
+  const { namespace, options } = spec;
   const whom = options.delivery === 'exactly-once' ? 'for nodes' : 'for all';
-  return `${namespace} ${whom} ${name} ${options.requires.join()}`;
+  return `${namespace} ${whom} ${neededOffers(spec).join()} ${options.requires.join()}`;
 }
 
 function goesBefore(one: Candidate, other: Candidate): boolean {

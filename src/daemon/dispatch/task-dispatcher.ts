@@ -25,7 +25,7 @@ import { countPoints, inPlaces, placeOf, pointsOf } from '../../state/model/sele
 import { isOutdated } from '../../state/model/spec-changes.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
 import { callsOf, freeWidth, widthOf } from '../../state/model/width.ts';
-import type { LeaseOffer, TaskReport } from '../../wire/messages.ts';
+import type { LeaseOffer, SetUpFailure, TaskReport } from '../../wire/messages.ts';
 import type { Env } from '../interfaces/env.ts';
 import type { Done, JobPace, Result } from '../interfaces/node-api.ts';
 import { FreeSlots } from './free-slots.ts';
@@ -59,6 +59,8 @@ export interface TaskDispatcherOptions {
   readonly keepsQueue: (worker: WorkerView) => boolean;
   /** Whether the build of the worker knows what the job asks for. */
   readonly understands: (worker: WorkerView, job: JobView) => boolean;
+  /** Whether the worker could get tasks of the job, now or later. */
+  readonly isCandidate: (worker: WorkerView, job: JobView) => boolean;
   /** Whether the worker keeps to the width of an order. */
   readonly keepsWidth: (worker: WorkerView) => boolean;
   /** Whether a lease of the job on this worker may have gaps between its points. */
@@ -203,6 +205,21 @@ export class TaskDispatcher {
     return null;
   }
 
+  /** A worker gives a task back, because it could not set up its code. The job pauses once no worker can. */
+  setUpFailed(task: Task, cause: string, failure: SetUpFailure): void {
+    const { stamp, table, propose, isCandidate } = this.#options;
+    const { outages } = this.#grantPlanner;
+    const job = table.job(task.job);
+    if (job === undefined || job.state === 'paused' || isOutdated(job.spec, task.epoch)) return;
+    this.#outage(task, `its code cannot be set up: ${cause}`, failure === 'lasting');
+    if (failure !== 'lasting' || table.protocol < SINCE.taskPauses) return;
+    const isHopeless = (worker: WorkerView) => outages.isLasting(task.job, worker.id) || !isCandidate(worker, job);
+    if (![...table.workers()].every(isHopeless)) return;
+    const reason = `no worker can set up its code; ${task.worker}: ${cause}`;
+    // If the proposal is lost, the next task of the job asks again.
+    propose({ kind: 'task-paused', at: stamp(), epoch: task.epoch, reason }, () => {});
+  }
+
   #refused(job: JobView, task: Task, refusal: ServiceRefusal, text: string): DeferredEnd | null {
     const { env, stamp, table, isBehind } = this.#options;
     const { service, isOnly, waitMs, outcome } = refusal;
@@ -223,9 +240,9 @@ export class TaskDispatcher {
     return isUncertain ? null : { how: kind === 'fail' ? 'fail' : 'release', error: reason, deferral };
   }
 
-  #outage(task: Task, reason: string): void {
+  #outage(task: Task, reason: string, isLasting = false): void {
     const { env, stamp, table, leaseNotifier } = this.#options;
-    this.#grantPlanner.outages.reported(task, reason, env.clock.now(), stamp());
+    this.#grantPlanner.outages.reported(task, reason, env.clock.now(), stamp(), isLasting);
     // Those that wait there would only find the same.
     for (const other of table.job(task.job)?.tasks ?? []) {
       const isWaiting = other.worker === task.worker && this.#queues.isWaiting(other.worker, other.epoch);
@@ -382,6 +399,9 @@ export class TaskDispatcher {
       case 'metadata-set':
         this.#needsPlan = true;
         return this.#grantPlanner.liftHolds(event.job, now);
+      case 'code-set':
+        this.#needsPlan = true;
+        return this.#codeSet(event.job, now);
       case 'job-set':
         this.#needsPlan = true;
         this.#jobEvent(event.job);
@@ -469,6 +489,13 @@ export class TaskDispatcher {
       if (job !== undefined && width !== undefined) this.jobRetried(job);
       wake();
     });
+  }
+
+  /** What the leader has learnt of the former code says nothing about the new one. */
+  #codeSet(id: JobId, now: number): void {
+    const job = this.#options.table.job(id);
+    this.#grantPlanner.liftHolds(id, now);
+    if (job !== undefined) this.#recall(job, job.taskCount);
   }
 
   #jobEvent(id: JobId): void {

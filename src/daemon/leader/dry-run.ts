@@ -4,7 +4,7 @@
  * A job type must declare that it supports them, since code that ignores `task.dryRun` would do the work.
  */
 import { PolarisError } from '../../base/errors.ts';
-import type { JobTypeInfo } from '../../state/model/job-type.ts';
+import { type JobTypeInfo, typeOf } from '../../state/model/job-type.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { selectionOf } from '../../state/model/selection.ts';
 import type { StateView } from '../../state/model/views.ts';
@@ -22,8 +22,9 @@ export function refuseAfterDryRun({ id, namespace, options: { after } }: JobSpec
  */
 export function withoutEffects(spec: JobSpec, types: readonly JobTypeInfo[]): JobSpec {
   const { name, options } = spec;
-  if (types.find((type) => type.name === name)?.dryRun !== true) {
-    const why = types.some((type) => type.name === name)
+  const type = typeOf(spec, types);
+  if (type?.dryRun !== true) {
+    const why = type !== undefined
       ? 'its class does not declare `static dryRun = true`'
       : 'the leader does not have it; start every voter with its folder in --jobs';
     throw new PolarisError('BAD_OPTION', `the job type "${name}" does not support dry runs: ${why}`);

@@ -27,7 +27,7 @@ import { suitsRunner } from '../../state/model/pipelines.ts';
 import { exclusionFrom } from '../../state/model/requirements.ts';
 import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
-import { offersFor, qualified } from '../../state/namespaces/namespace.ts';
+import { offersCode, offersFor, qualified } from '../../state/namespaces/namespace.ts';
 import type { LeaderMessage, WorkerMessage } from '../../wire/messages.ts';
 import { TaskDispatcher } from '../dispatch/task-dispatcher.ts';
 import type { Env } from '../interfaces/env.ts';
@@ -137,6 +137,7 @@ export class Leader {
       propose,
       send,
       unavailable: (task, reason, refusal) => this.#dispatcher.serviceUnavailable(task, reason, refusal),
+      notSetUp: (task, cause, failure) => this.#dispatcher.setUpFailed(task, cause, failure),
     });
     this.#completionNotifier = new CompletionNotifier({ table, clock, prng, hooks, executor, log, stamp, propose });
     this.#progressNotifier = new ProgressNotifier({ table, clock, executor, log });
@@ -202,6 +203,7 @@ export class Leader {
       // Runners and nodes of protocol version 1 do not tell their types.
       keepsQueue: ({ id }) => (this.#sessions.get(id)?.types ?? null) !== null,
       understands: (worker, job) => this.#mayRun(worker, job) && this.#suspects.admits(worker, job),
+      isCandidate: (worker, job) => this.#isCandidate(worker, job),
       keepsWidth: ({ id }) => !isRunner(id) && (this.#options.protocolOf(id) ?? 0) >= SINCE.widths,
       skipsGaps: ({ id }, { spec }) => this.#skipsGaps(id, spec),
       isBehind: (job) => this.#isBehind(job),
@@ -213,6 +215,13 @@ export class Leader {
   #mayRun(worker: WorkerView, job: JobView): boolean {
     if (exclusionFrom(worker, job.spec) !== null) return false;
     return this.#understands(worker.id, job.spec) && !this.#partitions.isCold(worker.id, job);
+  }
+
+  /** Whether the worker could get tasks of the job, now or once it has a free slot or answers again. */
+  #isCandidate(worker: WorkerView, { spec }: JobView): boolean {
+    const session = this.#sessions.get(worker.id);
+    if (session?.draining === true || session?.drainRequested === true) return false;
+    return isFor(spec, worker) && exclusionFrom(worker, spec) === null;
   }
 
   #isBehind(job: JobView): boolean {
@@ -293,7 +302,7 @@ export class Leader {
     const { name, options, workerProtocol } = spec;
     const versions = [...table.workers()]
       .filter(({ slots, labels }) => slots > 0 && hasLabels(labels, options.requires))
-      .flatMap((worker) => (worker.offers.some((offer) => offer.name === name) ? (protocolOf(worker.id) ?? []) : []));
+      .flatMap((worker) => (offersCode(worker, spec) ? (protocolOf(worker.id) ?? []) : []));
     if (versions.length === 0 || versions.some((version) => version >= workerProtocol)) return null;
     return `no worker that offers "${name}" has protocol version ${workerProtocol}: upgrade the workers`;
   }
@@ -546,7 +555,12 @@ export class Leader {
       case 'job-finished':
         return this.#jobChanged(event.job);
       case 'metadata-set':
-        return this.#metadataSet(event.job);
+        return this.#specChanged(event.job);
+      case 'code-set':
+        // The new Master takes the job with a new epoch, and loads the state of the former one.
+        this.#collector.forget(event.job);
+        this.#specChanged(event.job);
+        return this.#jobChanged(event.job);
       case 'rows-appended':
       case 'stream-changed':
         return this.#streamChanged(event.stream);
@@ -570,7 +584,7 @@ export class Leader {
     if (job.state === 'paused') for (const task of job.tasks) this.#leaseNotifier.notifyLater(task.worker);
   }
 
-  #metadataSet(id: JobId): void {
+  #specChanged(id: JobId): void {
     const job = this.#options.table.job(id);
     if (job === undefined) return;
     this.#starter.restart(job);

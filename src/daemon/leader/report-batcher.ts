@@ -25,7 +25,7 @@ import type { Headway, TaskEnding } from '../../state/model/lease-types.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
 import { freshSetAside, loadOf } from '../../state/model/set-aside.ts';
 import type { StateView, Task } from '../../state/model/views.ts';
-import type { LeaderMessage, ReportResult, TaskReport } from '../../wire/messages.ts';
+import type { LeaderMessage, ReportResult, SetUpFailure, TaskReport } from '../../wire/messages.ts';
 import type { DeferredEnd } from '../dispatch/task-dispatcher.ts';
 import type { Timers } from '../interfaces/env.ts';
 import type { Done } from '../interfaces/node-api.ts';
@@ -68,6 +68,8 @@ export interface ReportBatcherOptions {
   readonly send: (to: NodeId, message: LeaderMessage) => void;
   /** A task is released because its code cannot reach a service. Called before the release is proposed. */
   readonly unavailable: (task: Task, reason: string, refusal: ServiceRefusal | null) => DeferredEnd | null;
+  /** A task is released because its worker could not set up its code. Called before the release is proposed. */
+  readonly notSetUp: (task: Task, cause: string, failure: SetUpFailure) => void;
 }
 
 export class ReportBatcher {
@@ -312,12 +314,13 @@ export class ReportBatcher {
 
   /** Index of the entry with the end of the task; 0 if it is not proposed yet. */
   #end(task: Task, report: TaskReport, how: TaskEnding['how']): LogIndex {
-    const { epoch, cursor, begun, error, outputs, setAside } = report;
+    const { epoch, cursor, begun, error, outputs, setAside, setUp } = report;
     const underWay = this.#endings.get(epoch);
     if (underWay !== undefined) return underWay;
     this.#gathered.delete(epoch);
     if (this.#gatheredEnds.has(epoch)) return 0;
-    const isUnavailable = how === 'release' && error !== '';
+    if (how === 'release' && setUp !== undefined) this.#options.notSetUp(task, error, setUp);
+    const isUnavailable = how === 'release' && error !== '' && setUp === undefined;
     const refusal = report.services?.refusal ?? null;
     const deferred = isUnavailable ? this.#options.unavailable({ ...task, cursor }, error, refusal) : null;
     // Until all members know the field, it is an ordinary failure.

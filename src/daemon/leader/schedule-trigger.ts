@@ -22,7 +22,7 @@ import type { JobId } from '../../base/types.ts';
 import type { Command } from '../../state/commands/table.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
-import { mustBeApproved } from '../../state/model/requirements.ts';
+import { needsApproval } from '../../state/model/requirements.ts';
 import type { Schedule, StateView } from '../../state/model/views.ts';
 import type { Env } from '../interfaces/env.ts';
 import type { Done, ScheduleError } from '../interfaces/node-api.ts';
@@ -122,7 +122,7 @@ export class ScheduleTrigger {
     if (times === null) return;
     this.#proposed.add(key);
     const fired = { schedule, due, ...timesAfter(times, due, at) };
-    if (mustBeApproved(spec.name, types, table)) return this.#pass(fired, approvalComplaint(spec.name));
+    if (needsApproval(spec, types, table)) return this.#pass(fired, approvalComplaint(spec.name));
     const full = this.#options.refusalOfJobs?.() ?? null;
     if (full !== null && table.protocol >= SINCE.retimedSchedules) return this.#pass(fired, full);
     const type = types.find(({ name }) => name === spec.name);

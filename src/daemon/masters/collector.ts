@@ -6,6 +6,7 @@
  * the Master itself pause the job; errors of its host or the node are retried.
  */
 
+import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { JobId, LogIndex } from '../../base/types.ts';
@@ -32,7 +33,7 @@ export interface CollectorOptions {
   readonly table: Pick<StateView, 'job'>;
   readonly clock: Clock;
   readonly prng: Prng;
-  readonly executor: Pick<Executor, 'types' | 'fold'>;
+  readonly executor: Pick<Executor, 'types' | 'takesCode' | 'fold'>;
   readonly log: Logger;
   readonly stamp: () => number;
   readonly propose: (command: Command, done: Done<Outcome>) => void;
@@ -60,7 +61,7 @@ export class Collector {
       return;
     }
     if (watch !== undefined) return this.changed(spec.id);
-    const type = this.#options.executor.types.find(({ name }) => name === spec.name);
+    const type = masterTypeOf(spec, this.#options.executor);
     const planner = type?.collects ? new CollectionPlanner(type.collects, this.#options.prng) : null;
     this.#watches.set(spec.id, { job: spec.id, planner, busy: null, nextStepAt: 0 });
   }
@@ -82,7 +83,7 @@ export class Collector {
     const watch = this.#watches.get(id);
     const job = this.#options.table.job(id);
     if (watch === undefined || job === undefined) return null;
-    if (watch.planner === null) return `the leader has no Master of the job type "${job.spec.name}" that collects`;
+    if (watch.planner === null) return noMaster(job.spec, 'that collects');
     return watch.planner.lastError ?? watch.planner.backlog(job);
   }
 
@@ -139,17 +140,7 @@ export class Collector {
     { job, epoch, outputs }: { job: JobView; epoch: LogIndex; outputs: JobView['outputs'] | null },
   ): void {
     const { executor } = this.#options;
-    const { id, name, namespace, metadata, options } = job.spec;
-    const order = {
-      job: id,
-      name,
-      namespace,
-      metadata,
-      memoryMb: options.memoryMb,
-      epoch,
-      state: job.master?.state ?? null,
-      outputs,
-    };
+    const order = { ...masterJob(job.spec), epoch, state: job.master?.state ?? null, outputs };
     this.#ordering++;
     let ended = false;
     const end = () => {

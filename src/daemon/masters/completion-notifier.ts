@@ -22,7 +22,8 @@ import type { JobView, StateView } from '../../state/model/views.ts';
 import type { Clock, Executor } from '../interfaces/env.ts';
 import type { HookAnswer, HookClient } from '../interfaces/hook-client.ts';
 import type { Done, NoticeFailure } from '../interfaces/node-api.ts';
-import { isOverseenBy, masterCall, reportOf } from './job-report.ts';
+import { masterCall, reportOf } from './job-report.ts';
+import { masterTypeOf, noMaster } from './master-type.ts';
 import { noticeBody } from './notice-text.ts';
 import { type Refusal, type WebhookFailure, WebhookFailures, webhookKey } from './webhook-failures.ts';
 
@@ -65,7 +66,7 @@ export interface CompletionNotifierOptions {
   readonly clock: Clock;
   readonly prng: Prng;
   readonly hooks: HookClient;
-  readonly executor: Pick<Executor, 'types' | 'oversee'>;
+  readonly executor: Pick<Executor, 'types' | 'takesCode' | 'oversee'>;
   readonly log: Logger;
   readonly stamp: () => number;
   readonly propose: (command: Command, done: Done<Outcome>) => void;
@@ -168,8 +169,8 @@ export class CompletionNotifier {
   #callMaster(job: JobView, report: JobReport, answered: (refusal: Refusal | null) => void): void {
     const { executor } = this.#options;
     const ended = (error: string | null) => answered(error === null ? null : { error, wasCalled: false });
-    if (isOverseenBy(executor, job.spec.name)) executor.oversee(masterCall('complete', job, report), ended);
-    else ended(`the leader has no Master of the job type "${job.spec.name}"`);
+    if (masterTypeOf(job.spec, executor)?.overseen) executor.oversee(masterCall('complete', job, report), ended);
+    else ended(noMaster(job.spec));
   }
 
   #post(job: JobView, report: JobReport, key: string, answered: (refusal: Refusal | null) => void): void {

@@ -7,7 +7,7 @@ import { exclusionOf } from '../../state/model/requirements.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { Env, Executor } from '../interfaces/env.ts';
 
-export type Masters = Pick<Executor, 'types' | 'oversee' | 'fold' | 'inspect' | 'prepare'>;
+export type Masters = Pick<Executor, 'types' | 'takesCode' | 'oversee' | 'fold' | 'inspect' | 'prepare'>;
 
 export function guardMasters(
   { executor, timers }: Pick<Env, 'executor' | 'timers'>,
@@ -23,6 +23,7 @@ export function guardMasters(
     get types() {
       return executor.types;
     },
+    takesCode: executor.takesCode === true,
     oversee(call, done) {
       const error = refusalOf(call.report.job);
       if (error === null) executor.oversee(call, done);

@@ -4,7 +4,8 @@
 import type { JobReport } from '../../state/model/job-type.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import type { JobView } from '../../state/model/views.ts';
-import type { Executor, MasterCall } from '../interfaces/env.ts';
+import type { MasterCall } from '../interfaces/env.ts';
+import { masterJob } from './master-type.ts';
 
 /** Reports on the given run, since the job may have been retried after it. */
 export function reportOf(job: JobView, { run, state }: Pick<JobView, 'run' | 'state'> = job): JobReport {
@@ -20,11 +21,6 @@ export function reportOf(job: JobView, { run, state }: Pick<JobView, 'run' | 'st
 }
 
 export function masterCall(kind: MasterCall['kind'], job: JobView, report = reportOf(job)): MasterCall {
-  const { name, namespace, metadata, options } = job.spec;
-  return { kind, name, namespace, metadata, memoryMb: options.memoryMb, report };
-}
-
-/** Whether this node has the Master of a job type. */
-export function isOverseenBy({ types }: Pick<Executor, 'types'>, name: string): boolean {
-  return types.some((type) => type.name === name && type.overseen);
+  const { job: _, ...call } = masterJob(job.spec);
+  return { kind, ...call, report };
 }

@@ -6,6 +6,7 @@
  * pauses it. An attempt is dropped when its job is paused meanwhile, since the resume may come much later.
  */
 
+import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
 import { unreachable } from '../../base/assert.ts';
 import { IndexedHeap } from '../../base/indexed-heap.ts';
 import { isoTime } from '../../base/iso-time.ts';
@@ -41,7 +42,7 @@ export interface JobStarterOptions {
   readonly table: Pick<StateView, 'job' | 'dataset'>;
   readonly clock: Clock;
   readonly prng: Prng;
-  readonly executor: Pick<Executor, 'types' | 'prepare'>;
+  readonly executor: Pick<Executor, 'types' | 'takesCode' | 'prepare'>;
   readonly log: Logger;
   readonly stamp: () => number;
   readonly propose: (command: Command, done: Done<Outcome>) => void;
@@ -71,7 +72,7 @@ export class JobStarter {
     this.#early.set(starting);
   }
 
-  /** The metadata of the job has changed, so an attempt that is under way does not count. */
+  /** The metadata or the code of the job has changed, so an attempt that is under way does not count. */
   restart(job: JobView): void {
     this.#forget(job.spec.id);
     this.follow(job);
@@ -81,7 +82,7 @@ export class JobStarter {
   blockedReason(id: JobId): string | null {
     const job = this.#options.table.job(id);
     if (job === undefined || !awaitsStart(job)) return null;
-    if (!this.#hasMaster(job)) return `the leader has no Master of the job type "${job.spec.name}" that can start it`;
+    if (!this.#hasMaster(job)) return noMaster(job.spec, 'that can start it');
     const held = this.#starting.get(id)?.held ?? null;
     if (held !== null) return `its start is held since ${isoTime(held.since)}: ${held.reason}`;
     return job.spec.awaits === 'plan' ? BEING_PLANNED : BEING_CHECKED;
@@ -108,7 +109,7 @@ export class JobStarter {
   }
 
   #hasMaster({ spec }: JobView): boolean {
-    const type = this.#options.executor.types.find(({ name }) => name === spec.name);
+    const type = masterTypeOf(spec, this.#options.executor);
     return (spec.awaits === 'plan' ? type?.plans : type?.overseen) === true;
   }
 
@@ -121,10 +122,12 @@ export class JobStarter {
   }
 
   #orderOf({ spec }: JobView): StartOrder {
-    const { id: job, name, metadata, options, start, end, namespace } = spec;
+    const { options, start, end, namespace } = spec;
     const plans = spec.awaits === 'plan';
     return {
-      ...{ job, name, namespace, metadata, memoryMb: options.memoryMb, delivery: options.delivery, plans },
+      ...masterJob(spec),
+      delivery: options.delivery,
+      plans,
       range: plans || spec.inputName !== null ? null : { start, end },
       dataset: (dataset) => this.#options.table.dataset(qualified(namespace, dataset))?.handle ?? null,
     };

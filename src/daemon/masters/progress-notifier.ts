@@ -10,7 +10,8 @@ import type { JobId } from '../../base/types.ts';
 import { isFinished } from '../../state/job/job-lifecycle.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import type { Clock, Executor } from '../interfaces/env.ts';
-import { isOverseenBy, masterCall } from './job-report.ts';
+import { masterCall } from './job-report.ts';
+import { masterTypeOf } from './master-type.ts';
 
 /** Concurrent calls of Masters on the leader. */
 export const MASTER_CALLS_MAX = 16;
@@ -27,7 +28,7 @@ interface Watch {
 export interface ProgressNotifierOptions {
   readonly table: Pick<StateView, 'job'>;
   readonly clock: Clock;
-  readonly executor: Pick<Executor, 'types' | 'oversee'>;
+  readonly executor: Pick<Executor, 'types' | 'takesCode' | 'oversee'>;
   readonly log: Logger;
 }
 
@@ -52,7 +53,7 @@ export class ProgressNotifier {
     if (!spec.overseen) return;
     if (isFinished(state)) this.#watches.delete(spec.id);
     else if (this.#watches.has(spec.id)) this.progressed(spec.id);
-    else if (isOverseenBy(this.#options.executor, spec.name)) {
+    else if (masterTypeOf(spec, this.#options.executor)?.overseen) {
       this.#watches.set(spec.id, { job: spec.id, progressed: true, busy: false, nextAt: 0 });
     }
   }

@@ -8,6 +8,7 @@
  * Invariant: a confirmation follows a question that was asked after the last acknowledgement.
  */
 
+import { masterTypeOf, noMaster } from './master-type.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
@@ -52,7 +53,7 @@ export interface SinkInspectorOptions {
   readonly table: Pick<StateView, 'job'>;
   readonly clock: Clock;
   readonly prng: Prng;
-  readonly executor: Pick<Executor, 'types' | 'inspect'>;
+  readonly executor: Pick<Executor, 'types' | 'takesCode' | 'inspect'>;
   readonly log: Logger;
   readonly stamp: () => number;
   readonly propose: (command: Command, done: Done<Outcome>) => void;
@@ -197,11 +198,11 @@ export class SinkInspector {
   #ask(job: JobView, isFinal: boolean, done: (inspection: Inspection) => void): void {
     const { executor } = this.#options;
     const { kind: _, report, ...call } = masterCall('progress', job);
-    if (executor.types.some((type) => type.name === call.name && type.inspectsSink === true)) {
+    if (masterTypeOf(job.spec, executor)?.inspectsSink === true) {
       return executor.inspect({ ...call, job: report.job, start: report.start, end: job.end, isFinal }, done);
     }
     // Another leader may have it.
-    const error = `the leader has no Master of the job type "${call.name}" with inspectSink()`;
+    const error = noMaster(job.spec, 'with inspectSink()');
     done({ kind: 'failed', isOutage: true, error });
   }
 

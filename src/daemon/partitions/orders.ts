@@ -100,7 +100,7 @@ function countWithin(sizes: readonly number[], limit: number): number {
 }
 
 function keyedJob({ spec }: JobView, { list }: PartitionsView): KeyedJob {
-  const { id, name, namespace, metadata, options, routing } = spec;
+  const { id, name, namespace, metadata, options, routing, code } = spec;
   return {
     id,
     name,
@@ -109,5 +109,6 @@ function keyedJob({ spec }: JobView, { list }: PartitionsView): KeyedJob {
     memoryMb: options.memoryMb,
     partitions: list.length,
     ...(routing !== undefined && { routing }),
+    ...(code !== undefined && { code }),
   };
 }

@@ -14,6 +14,7 @@ import { slicesOf } from '../../state/streams/slices.ts';
 import type {
   CommittedPart,
   KeptPartitions,
+  KeyedJob,
   LoadOrder,
   OrderAnswer,
   OrderFailure,
@@ -43,6 +44,8 @@ interface Lane {
 }
 
 interface HeldJob {
+  /** Of the sent code that has its keys in memory. */
+  readonly version: string | undefined;
   readonly memory: Map<number, Memory>;
   readonly lanes: Readonly<Record<Order['type'], Lane>>;
 }
@@ -74,8 +77,7 @@ export class PartitionHolder {
 
   message(message: PartitionOrder): void {
     if (message.type === 'keep-partitions') return this.#keep(message.jobs);
-    const held = this.#jobs.get(message.job.id) ?? newJob();
-    this.#jobs.set(message.job.id, held);
+    const held = this.#heldFor(message.job);
     const lane = held.lanes[message.type];
     if (lane.last?.nonce === message.nonce) return this.#options.send(lane.last);
     if (lane.running?.nonce === message.nonce) return;
@@ -86,6 +88,16 @@ export class PartitionHolder {
   /** The session has ended, and with it the ownership of all partitions. */
   close(): void {
     this.#keep([]);
+  }
+
+  /** Other code loads the keys anew. */
+  #heldFor({ id, code }: KeyedJob): HeldJob {
+    const known = this.#jobs.get(id);
+    if (known !== undefined && known.version === code?.version) return known;
+    if (known !== undefined) this.#options.executor.close(id);
+    const held = newJob(code?.version);
+    this.#jobs.set(id, held);
+    return held;
   }
 
   #keep(jobs: readonly KeptPartitions[]): void {
@@ -199,7 +211,7 @@ function busyPartitions({ lanes }: HeldJob): number[] {
   return Object.values(lanes).flatMap(({ running }) => running?.parts.map(({ partition }) => partition) ?? []);
 }
 
-function newJob(): HeldJob {
+function newJob(version: string | undefined): HeldJob {
   const lane = (): Lane => ({ running: null, waiting: null, last: null });
-  return { memory: new Map(), lanes: { 'load-partitions': lane(), 'step-partitions': lane() } };
+  return { version, memory: new Map(), lanes: { 'load-partitions': lane(), 'step-partitions': lane() } };
 }

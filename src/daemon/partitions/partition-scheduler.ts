@@ -45,7 +45,8 @@ export class PartitionScheduler {
 
   applied(event: StateEvent): void {
     const { table, clock } = this.#options;
-    if (event.kind === 'job-submitted') this.#follow(table.job(event.job));
+    // A new coordinator has the keys loaded again, and ignores the answers of the former code.
+    if (event.kind === 'job-submitted' || event.kind === 'code-set') this.#follow(table.job(event.job));
     if (this.#coordinators.size === 0) return;
     if (event.kind === 'task-progressed') this.#coordinators.get(event.job)?.affinity.completed(event.worker);
     if (event.kind === 'job-finished') this.#coordinators.delete(event.job);

@@ -24,7 +24,7 @@ import type { Epoch, Point } from '../../base/types.ts';
 import { forward, windowEnd } from '../../state/job/lease.ts';
 import type { JobOptions, StampedCheckpoint, StampedOutput } from '../../state/model/job-types.ts';
 import type { SetAside } from '../../state/model/set-aside.ts';
-import type { ReportResult, TaskOrder, TaskReport } from '../../wire/messages.ts';
+import type { ReportResult, SetUpFailure, TaskOrder, TaskReport } from '../../wire/messages.ts';
 import type { Executor, ExecutorEnding } from '../interfaces/env.ts';
 import { PendingOutputs } from './pending-outputs.ts';
 
@@ -86,6 +86,7 @@ interface Lease<Order extends LeaseOrder> {
   /** Set when it has ended. */
   nonRetryable: boolean;
   services: ServiceReport | null;
+  setUp: SetUpFailure | null;
   skipped: number;
   workedUs: number | null;
   readonly pending: PendingOutputs;
@@ -333,7 +334,8 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       // A host that died may count points that it gave up in a split.
       if (this.#options.exposure(lease.order) === 'reported') lease.begun = Math.min(lease.begun, lease.end);
       // Code that was stopped from outside did not fail.
-      const wasStopped = (lease.isFenced || lease.isRefused) && ending !== 'complete';
+      const wasStopped = (lease.isFenced || lease.isRefused) && ending !== 'complete' && ended.setUp === undefined;
+      lease.setUp = ended.setUp ?? null;
       if (wasStopped) lease.begun = Math.max(lease.begun, this.#exposedEnd(lease));
       lease.services = wasStopped ? null : (ended.services ?? null);
       this.#finish(epoch, lease, wasStopped ? 'release' : ending, wasStopped ? '' : error);
@@ -396,6 +398,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       ...(workedUs !== null && { workedUs }),
       ...(ending === 'fail' && lease.nonRetryable && { nonRetryable: true }),
       ...(ending !== null && !lease.isRefused && lease.services !== null && { services: lease.services }),
+      ...(ending !== null && !lease.isRefused && lease.setUp !== null && { setUp: lease.setUp }),
     };
   }
 
@@ -421,6 +424,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       error: '',
       nonRetryable: false,
       services: null,
+      setUp: null,
       skipped: 0,
       workedUs: null,
       pending: new PendingOutputs(),

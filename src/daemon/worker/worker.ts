@@ -16,7 +16,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { BROKEN_TYPES_MAX, KEEP_ALIVES_PER_TTL, SESSION_TTL_MS } from '../../base/limits.ts';
 import type { Address, Epoch, Incarnation, InstanceId } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
-import { exposureOf } from '../../state/model/job-type.ts';
+import { exposureOf, typeOf } from '../../state/model/job-type.ts';
 import { isGuarded } from '../../state/model/named-types.ts';
 import { offerOf } from '../../state/model/requirements.ts';
 import { loadOf } from '../../state/model/set-aside.ts';
@@ -110,7 +110,7 @@ export class Worker {
       ahead: executor.ahead ?? 0,
       tasksMax: Number.POSITIVE_INFINITY,
       exposure(order) {
-        const type = executor.types.find(({ name }) => name === order.name);
+        const type = typeOf(order, executor.types);
         return type === undefined ? 'task' : exposureOf(type, order);
       },
     });

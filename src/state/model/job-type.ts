@@ -2,6 +2,7 @@
  * Job types as a node knows them without running their code, and the report on a job that Masters and hooks receive.
  */
 
+import { type Coded, type CodeTraits, isSentType } from './job-code.ts';
 import type { JobId, Point } from '../../base/types.ts';
 import type { Delivery, JobState } from './job-types.ts';
 
@@ -43,6 +44,14 @@ export interface JobTypeInfo {
   readonly isPipeline?: boolean;
 }
 
+/** What installed types and sent ones have in common. */
+export type TypeTraits = Pick<JobTypeInfo, keyof CodeTraits>;
+
+/** The type that a job brings, or the installed one of its name; undefined if there is none. */
+export function typeOf({ name, code }: Coded, installed: readonly JobTypeInfo[]): TypeTraits | undefined {
+  return isSentType(name) ? code?.traits : installed.find((type) => type.name === name);
+}
+
 /** A job type that a node has and cannot load. */
 export interface BrokenType {
   readonly name: string;
@@ -82,6 +91,6 @@ export function runsPerPoint({ name, metadata }: Typed): boolean {
 }
 
 /** That of its type, but programs per point keep to the window as job code does. */
-export function exposureOf(type: JobTypeInfo, job: Typed): JobTypeInfo['exposure'] {
+export function exposureOf(type: TypeTraits, job: Typed): JobTypeInfo['exposure'] {
   return type.isPipeline !== true && runsPerPoint(job) ? 'window' : type.exposure;
 }

@@ -6,6 +6,7 @@
  *
  * Invariant: code does not get a job that was admitted without a requirement which the cluster could not know at the submit.
  */
+import { type Coded, isSentType } from './job-code.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import type { NodeId } from '../../base/types.ts';
 import type { JobTypeInfo } from './job-type.ts';
@@ -60,6 +61,15 @@ export function mustBeApproved(
 ): boolean {
   if (table.tokenCount === 0) return false;
   return types.some((type) => type.name === name && type.approval === true) || table.asksForApproval(name);
+}
+
+/** As `mustBeApproved`, also for a job that brings its type. */
+export function needsApproval(
+  { name, code }: Coded,
+  types: readonly Pick<JobTypeInfo, 'name' | 'approval'>[],
+  table: Pick<StateView, 'tokenCount' | 'asksForApproval'>,
+): boolean {
+  return isSentType(name) ? table.tokenCount > 0 && code?.traits.approval === true : mustBeApproved(name, types, table);
 }
 
 /** Why code with these requirements must not get the job; null if it may. */
