@@ -9,7 +9,6 @@
  * lost it · a job is done if and only if it is covered · open jobs, finished jobs and workers are bounded.
  */
 
-import type { JobCode } from './model/job-code.ts';
 import { assert, InvariantError } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { BlobHash } from '../base/handle.ts';
@@ -32,6 +31,7 @@ import { decodeCommand } from './commands/table.ts';
 import type { ClusterLimits } from './model/cluster-limits.ts';
 import type { Dataset } from './model/dataset-registry.ts';
 import type { StateEvent } from './model/events.ts';
+import type { JobCode } from './model/job-code.ts';
 import { NOTHING, type Outcome } from './model/outcomes.ts';
 import type { Namespace } from './model/quotas.ts';
 import type { AuditRecord } from './model/requester.ts';

@@ -167,17 +167,18 @@ const serviceReport = struct<ServiceReport>({
 });
 
 /** The fields of an order that are the same for all tasks of a job. */
-const ofJob: Fields<Pick<TaskOrder, 'job' | 'name' | 'metadata' | 'options' | 'input' | 'traceparent' | 'namespace' | 'code'>> =
-  {
-    job: token,
-    name: typeName,
-    metadata: text(1, limits.METADATA_BYTES_MAX),
-    options: jobOptions(tolerance),
-    input: nullable(handle),
-    traceparent: optional(token),
-    namespace: jobNamespace,
-    code,
-  };
+const ofJob: Fields<
+  Pick<TaskOrder, 'job' | 'name' | 'metadata' | 'options' | 'input' | 'traceparent' | 'namespace' | 'code'>
+> = {
+  job: token,
+  name: typeName,
+  metadata: text(1, limits.METADATA_BYTES_MAX),
+  options: jobOptions(tolerance),
+  input: nullable(handle),
+  traceparent: optional(token),
+  namespace: jobNamespace,
+  code,
+};
 const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   epoch: natural,
   start: point,

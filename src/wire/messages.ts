@@ -3,7 +3,6 @@
  * leader and its workers. `message-shapes.ts` has their encoding.
  */
 
-import type { JobCode } from '../state/model/job-code.ts';
 import type { Handle } from '../base/handle.ts';
 import type { ServiceOrder, ServiceReport } from '../base/services.ts';
 import type {
@@ -18,6 +17,7 @@ import type {
   Term,
 } from '../base/types.ts';
 import type { RaftMessage, SnapshotMeta } from '../raft/types.ts';
+import type { JobCode } from '../state/model/job-code.ts';
 import type { BrokenType } from '../state/model/job-type.ts';
 import type { JobOptions, Offer, StageCheckpoint, StampedCheckpoint, StampedOutput } from '../state/model/job-types.ts';
 import type { SetAside } from '../state/model/set-aside.ts';

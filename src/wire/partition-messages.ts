@@ -5,7 +5,6 @@
  * leader repeats an order until it is answered. Orders that are late, doubled or from a deposed leader cost time and change nothing.
  */
 
-import type { JobCode } from '../state/model/job-code.ts';
 import type { SchemaHash } from '../base/handle.ts';
 import { METADATA_BYTES_MAX } from '../base/limits.ts';
 import { SINCE } from '../base/protocol.ts';
@@ -35,6 +34,7 @@ import {
 } from '../state/codec/log-shapes.ts';
 import { partition, partitionNumbers, rowRange, step } from '../state/codec/partition-shapes.ts';
 import { slice } from '../state/codec/stream-shapes.ts';
+import type { JobCode } from '../state/model/job-code.ts';
 import type { Output } from '../state/model/job-types.ts';
 import { PARTITIONS_MAX, type Step } from '../state/model/partition-types.ts';
 import type { Slice } from '../state/model/stream-types.ts';

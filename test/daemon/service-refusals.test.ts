@@ -78,7 +78,7 @@ class Bench {
       propose: (command, done) => this.#proposed.push(() => done({ ok: true, value: this.apply(command) })),
       ...{
         isCandidate: () => true,
-    understands: () => true,
+        understands: () => true,
         keepsWidth: () => true,
         skipsGaps: () => false,
         isAvailable: () => true,

@@ -168,7 +168,7 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
       ...(table.protocol >= 7 && { backoffMs, backoffMaxMs, notifyPauses, parallel }),
     };
     const spec = { ...named, options };
-    const { annotations, submitter, partitions, sink, pauseNotices, acknowledgement, ...others } = stored;
+    const { annotations, submitter, partitions, sink, pauseNotices, acknowledgement, versions, ...others } = stored;
     const { parallel: _present, ...firstControls } = others.controls;
     const known = {
       ...others,
@@ -179,6 +179,7 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
       ...(sink !== null && { sink }),
       ...(pauseNotices.count > 0 && { pauseNotices }),
       ...(acknowledgement !== null && { acknowledgement }),
+      ...(versions !== null && { versions }),
     };
     return { ...known, spec: namespace === 'default' ? spec : { ...spec, namespace } };
   });

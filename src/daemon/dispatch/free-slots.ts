@@ -84,8 +84,7 @@ export class FreeSlots {
   /** Workers with a free slot that can run the job, determined while iterating. */
   *freeFor(spec: Wanted): Generator<WorkerView> {
     for (const worker of this.free()) {
-      if (offersFor(worker, spec) && hasLabels(worker.labels, spec.options.requires))
-        yield worker;
+      if (offersFor(worker, spec) && hasLabels(worker.labels, spec.options.requires)) yield worker;
     }
   }
 }

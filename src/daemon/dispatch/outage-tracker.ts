@@ -66,7 +66,13 @@ export class OutageTracker {
   }
 
   /** A task is given back for this reason. Times: monotonic, and epoch ms for display. */
-  reported({ job, worker, epoch, start, cursor }: Task, reason: string, now: number, wallNow: number, isLasting = false): void {
+  reported(
+    { job, worker, epoch, start, cursor }: Task,
+    reason: string,
+    now: number,
+    wallNow: number,
+    isLasting = false,
+  ): void {
     const known = this.#get(job, worker);
     // Tasks that ran when the outage began report it, too, but say nothing about the length of the pause.
     if (known !== undefined && !known.probes.delete(epoch)) return;

@@ -63,8 +63,8 @@ const START_MEANS_MAX = 2;
 export type MeasuredJob = Pick<JobSpec, 'id' | 'name' | 'exposure' | 'code'>;
 
 /**
- * Whether the speed of another job of the same type is a first estimate. Programs differ from job to job, and a task of
- * theirs that turns out to be too large cannot be split.
+ * Whether the speed of another job of the same type is a first estimate. Programs and sent code differ from job to job, and
+ * the task of a program that turns out to be too large cannot be split.
  */
 function isComparable({ name, exposure, code }: MeasuredJob): boolean {
   return exposure === 'window' && name !== 'exec' && code === undefined;

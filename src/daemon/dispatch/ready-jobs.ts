@@ -5,9 +5,9 @@
  * since workers differ in these, and a worker gets the best of the first jobs that it can run.
  */
 
-import { type Coded, neededOffers } from '../../state/model/job-code.ts';
 import { IndexedHeap } from '../../base/indexed-heap.ts';
 import { isRunner } from '../../base/runner-id.ts';
+import { type Coded, neededOffers } from '../../state/model/job-code.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import type { JobView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
@@ -55,7 +55,13 @@ export class ReadyJobs {
     const isForNodes = spec.options.delivery === 'exactly-once';
     const { name, code, namespace } = spec;
     const { requires } = spec.options;
-    const group = this.#groups.get(key) ?? { runs: { name, code }, namespace, isForNodes, requires, jobs: new IndexedHeap(goesBefore) };
+    const group = this.#groups.get(key) ?? {
+      runs: { name, code },
+      namespace,
+      isForNodes,
+      requires,
+      jobs: new IndexedHeap(goesBefore),
+    };
     this.#groups.set(key, group);
     group.jobs.set(candidate);
   }

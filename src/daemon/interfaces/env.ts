@@ -8,7 +8,6 @@
  * implementations for production are in system-env.ts and system-hook-client.ts.
  */
 
-import type { JobCode } from '../../state/model/job-code.ts';
 import type { Handle } from '../../base/handle.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
@@ -16,6 +15,7 @@ import type { ServiceReport } from '../../base/services.ts';
 import type { Address, Epoch, JobId, LogIndex, NodeId, Point, Range, Term } from '../../base/types.ts';
 import type { TraceEvent } from '../../raft/types.ts';
 import type { StateEvent } from '../../state/model/events.ts';
+import type { JobCode } from '../../state/model/job-code.ts';
 import type { BrokenType, JobReport, JobTypeInfo } from '../../state/model/job-type.ts';
 import type {
   Delivery,

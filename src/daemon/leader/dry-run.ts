@@ -24,9 +24,10 @@ export function withoutEffects(spec: JobSpec, types: readonly JobTypeInfo[]): Jo
   const { name, options } = spec;
   const type = typeOf(spec, types);
   if (type?.dryRun !== true) {
-    const why = type !== undefined
-      ? 'its class does not declare `static dryRun = true`'
-      : 'the leader does not have it; start every voter with its folder in --jobs';
+    const why =
+      type !== undefined
+        ? 'its class does not declare `static dryRun = true`'
+        : 'the leader does not have it; start every voter with its folder in --jobs';
     throw new PolarisError('BAD_OPTION', `the job type "${name}" does not support dry runs: ${why}`);
   }
   if (spec.stream !== undefined) {

@@ -6,7 +6,6 @@
  * the Master itself pause the job; errors of its host or the node are retried.
  */
 
-import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { JobId, LogIndex } from '../../base/types.ts';
@@ -16,6 +15,7 @@ import type { JobView, StateView } from '../../state/model/views.ts';
 import type { Clock, CollectResult, Executor } from '../interfaces/env.ts';
 import type { Done, Result } from '../interfaces/node-api.ts';
 import { backlogOf, CollectionPlanner, mayCollect } from './collection-planner.ts';
+import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
 
 /** Concurrent orders to Masters on the leader. */
 export const FOLDS_AT_ONCE_MAX = 4;

@@ -6,7 +6,6 @@
  * pauses it. An attempt is dropped when its job is paused meanwhile, since the resume may come much later.
  */
 
-import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
 import { unreachable } from '../../base/assert.ts';
 import { IndexedHeap } from '../../base/indexed-heap.ts';
 import { isoTime } from '../../base/iso-time.ts';
@@ -23,6 +22,7 @@ import { OUTAGE_PAUSE_MS_MAX } from '../dispatch/outage-tracker.ts';
 import { backOffMs } from '../dispatch/retry-backoff.ts';
 import type { Clock, Executor, StartOrder, StartResult } from '../interfaces/env.ts';
 import type { Done } from '../interfaces/node-api.ts';
+import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
 
 /** Half of the plans that a node makes at a time, so that submits get the others. */
 export const STARTS_AT_ONCE_MAX = 2;

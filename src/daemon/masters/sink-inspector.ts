@@ -8,7 +8,6 @@
  * Invariant: a confirmation follows a question that was asked after the last acknowledgement.
  */
 
-import { masterTypeOf, noMaster } from './master-type.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
@@ -24,6 +23,7 @@ import type { JobView, StateView } from '../../state/model/views.ts';
 import type { Clock, Executor, Inspection } from '../interfaces/env.ts';
 import type { Done } from '../interfaces/node-api.ts';
 import { masterCall } from './job-report.ts';
+import { masterTypeOf, noMaster } from './master-type.ts';
 
 /** Concurrent questions for open jobs, and as many on request. Each needs a job host. */
 export const INSPECTIONS_MAX = 4;

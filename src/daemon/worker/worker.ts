@@ -10,12 +10,12 @@
  * Invariants: at most REPORTS_IN_FLIGHT_MAX reports are unanswered · messages of another incarnation are ignored.
  */
 
-import { CODE_OFFER } from '../../state/model/job-code.ts';
 import { unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { BROKEN_TYPES_MAX, KEEP_ALIVES_PER_TTL, SESSION_TTL_MS } from '../../base/limits.ts';
 import type { Address, Epoch, Incarnation, InstanceId } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
+import { CODE_OFFER } from '../../state/model/job-code.ts';
 import { exposureOf, typeOf } from '../../state/model/job-type.ts';
 import { isGuarded } from '../../state/model/named-types.ts';
 import { offerOf } from '../../state/model/requirements.ts';

@@ -1,8 +1,7 @@
 /**
  * Applies the commands that create and control jobs.
  */
-import { changeCode, refusalOfCode } from './code.ts';
-import { isSentType } from '../model/job-code.ts';
+
 import { unreachable } from '../../base/assert.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId } from '../../base/types.ts';
@@ -11,11 +10,13 @@ import type { CommandOf } from '../commands/table.ts';
 import { Job } from '../job/job.ts';
 import { dependencyReason, isFinished } from '../job/job-lifecycle.ts';
 import { countComplaint, NO_ANNOTATIONS, withChanges } from '../model/annotations.ts';
+import { isSentType } from '../model/job-code.ts';
 import { sameSpec } from '../model/job-spec.ts';
 import type { JobState } from '../model/job-types.ts';
 import { NOTHING, OK, type Outcome, refused } from '../model/outcomes.ts';
 import type { State } from '../registries/state.ts';
 import { droppedRefusal } from '../streams/stream-registry.ts';
+import { changeCode, refusalOfCode } from './code.ts';
 import type { Handlers } from './handlers.ts';
 
 /** The submitter of a job that was submitted without an access token. */
@@ -133,7 +134,8 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
   const lost = state.blobs.refusalOfInput(spec.input, stamp);
   if (lost !== null) return refused('BLOB_CONDEMNED', lost);
   const { code, namespace } = spec;
-  const unusable = code === undefined ? null : state.code.refusal(namespace, { ...code, stamp: command.codeStamp ?? null });
+  const unusable =
+    code === undefined ? null : state.code.refusal(namespace, { ...code, stamp: command.codeStamp ?? null });
   if (unusable !== null) return unusable;
   const refusal = state.jobs.refusal({ spec, annotations }) ?? state.keyedJobs.refusal(spec);
   if (refusal !== null) return refused('TOO_MANY_JOBS', refusal);

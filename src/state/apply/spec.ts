@@ -3,13 +3,13 @@
  * and changes of its metadata.
  */
 
-import { isSentType } from '../model/job-code.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { ERROR_TEXT_MAX } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
 import type { SPEC_COMMANDS } from '../commands/jobs.ts';
 import type { CommandOf } from '../commands/table.ts';
 import type { Job } from '../job/job.ts';
+import { isSentType } from '../model/job-code.ts';
 import type { JobSpec } from '../model/job-types.ts';
 import type { Refusal } from '../model/outcomes.ts';
 import { OK, type Outcome, refused } from '../model/outcomes.ts';

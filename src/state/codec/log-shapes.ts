@@ -5,7 +5,6 @@
  * Numbers of the options follow the bounds in `NUMBER_OPTIONS`.
  */
 
-import { CODE_KINDS, CODE_LABEL_LENGTH_MAX, type CodeTraits, isSentType, type JobCode, type StampedCode } from '../model/job-code.ts';
 import { Packr, Unpackr } from 'msgpackr';
 import { errorText as errorTextOf, PolarisError } from '../../base/errors.ts';
 import { type BlobHash, type Handle, isBlobHash, isSchemaHash, type SchemaHash } from '../../base/handle.ts';
@@ -69,6 +68,14 @@ import {
 import { type ClusterLimits, LIMITS_MAX } from '../model/cluster-limits.ts';
 import { isDatasetName } from '../model/dataset-registry.ts';
 import { olderThrottle, readThrottle } from '../model/hooks.ts';
+import {
+  CODE_KINDS,
+  CODE_LABEL_LENGTH_MAX,
+  type CodeTraits,
+  isSentType,
+  type JobCode,
+  type StampedCode,
+} from '../model/job-code.ts';
 import type {
   Checkpoints,
   Controls,

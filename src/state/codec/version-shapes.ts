@@ -4,7 +4,13 @@
 import { HASH_LENGTH_MAX } from '../../base/limits.ts';
 import { checked, list, mapped, natural, nullable, type Shape, ShapeError, struct } from '../../base/shapes.ts';
 import type { Range } from '../../base/types.ts';
-import { RANGE_VERSIONS_MAX, VERSION_RANGES_MAX, type Version, type VersionRange, type VersionsView } from '../model/code-versions.ts';
+import {
+  RANGE_VERSIONS_MAX,
+  VERSION_RANGES_MAX,
+  type Version,
+  type VersionRange,
+  type VersionsView,
+} from '../model/code-versions.ts';
 import { range, text } from './log-shapes.ts';
 
 interface StoredRange extends Range {
@@ -37,7 +43,10 @@ export const versions: Shape<VersionsView> = mapped<VersionsView, StoredVersions
     store({ covered, earlier }) {
       const names = [...new Set([...covered, ...earlier].flatMap((one) => one.versions))];
       const places = new Map(names.map((name, place) => [name, place]));
-      const stored = (one: VersionRange): StoredRange => ({ ...one, versions: one.versions.map((name) => places.get(name) ?? 0) });
+      const stored = (one: VersionRange): StoredRange => ({
+        ...one,
+        versions: one.versions.map((name) => places.get(name) ?? 0),
+      });
       return { names, covered: covered.map(stored), earlier: earlier.map(stored) };
     },
     load({ names, covered, earlier }) {

@@ -21,12 +21,12 @@ import {
   clippedErrorText,
   codeStamp,
   controls,
-  stampedCode,
   id,
   jobSpec,
   labelChanges,
   metadata,
   range,
+  stampedCode,
   startPlan,
   title,
 } from '../codec/log-shapes.ts';
@@ -85,11 +85,18 @@ export const JOB_COMMANDS = {
     number: 1,
     fields: { at, id, action: oneOf('pause', 'resume', 'cancel'), by, code: stampedCode },
     scope: { job: 'id' },
-    audit: ({ id, action, code }) => [action === 'resume' && code !== undefined ? 'job resume --code' : `job ${action}`, id],
+    audit: ({ id, action, code }) => [
+      action === 'resume' && code !== undefined ? 'job resume --code' : `job ${action}`,
+      id,
+    ],
   }),
   /** Makes failed points (and with `uncertain`, uncertain ones) of the range, or of the job, pending again. With `code`, the job continues with that. */
   'retry-job': clientCommand({
- number: 11, fields: retry, scope: { job: 'id' }, audit: ({ id, code }) => [code === undefined ? 'job retry' : 'job retry --code', id] }),
+    number: 11,
+    fields: retry,
+    scope: { job: 'id' },
+    audit: ({ id, code }) => [code === undefined ? 'job retry' : 'job retry --code', id],
+  }),
   /** The job, or its partitions, go on without the failed rows of the range, or without all failed rows. */
   'skip-rows': clientCommand({
     number: 58,

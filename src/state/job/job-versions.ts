@@ -8,7 +8,14 @@
  * Invariant: the versions of a covered point include that of the code whose effect lasts, or the unknown one.
  */
 import type { Range } from '../../base/types.ts';
-import { sameVersions, UNKNOWN, unionOf, type Version, type VersionRange, type VersionsView } from '../model/code-versions.ts';
+import {
+  sameVersions,
+  UNKNOWN,
+  unionOf,
+  type Version,
+  type VersionRange,
+  type VersionsView,
+} from '../model/code-versions.ts';
 import { IntervalSet } from '../model/interval-set.ts';
 import { pointsOf } from '../model/selection.ts';
 import type { JobView } from '../model/views.ts';
@@ -26,7 +33,10 @@ export class JobVersions {
   /** For a job that may have run without a record of its versions. */
   static begin({ spec, frontier, covered }: Pick<JobView, 'spec' | 'frontier' | 'covered'>): JobVersions {
     if (frontier === spec.start) return new JobVersions({ covered: [], earlier: [] });
-    const versions = new JobVersions({ covered: [{ start: spec.start, end: frontier, versions: UNKNOWN }], earlier: [] });
+    const versions = new JobVersions({
+      covered: [{ start: spec.start, end: frontier, versions: UNKNOWN }],
+      earlier: [],
+    });
     if (spec.options.delivery !== 'exactly-once') return versions;
     for (const hole of IntervalSet.from(covered).gaps(spec.start, frontier)) versions.touch(hole, null);
     return versions;

@@ -16,9 +16,6 @@
  * by what a sink has lost · a finished job has no lease and changes only by a retry or such a loss · outputs are added in the same step as the coverage of their points.
  */
 
-import type { Version, VersionsView } from '../model/code-versions.ts';
-import type { JobCode } from '../model/job-code.ts';
-import { JobVersions } from './job-versions.ts';
 import { assert, must } from '../../base/assert.ts';
 import type { Handle } from '../../base/handle.ts';
 import {
@@ -34,7 +31,9 @@ import type { CommandOf } from '../commands/table.ts';
 import type { Acknowledgement } from '../model/acknowledgement.ts';
 import type { Annotations } from '../model/annotations.ts';
 import type { BlobReferences } from '../model/blob-references.ts';
+import type { Version, VersionsView } from '../model/code-versions.ts';
 import { IntervalSet } from '../model/interval-set.ts';
+import type { JobCode } from '../model/job-code.ts';
 import type { Controls, JobSpec, Output, OutputSchema, StampedOutput } from '../model/job-types.ts';
 import type { Ending, Headway, TaskEnding } from '../model/lease-types.ts';
 import { controlsOf, toleratedPoints } from '../model/options.ts';
@@ -55,7 +54,17 @@ import { CollectedState, masterFailureReason } from './collected-state.ts';
 import { type FailedLeaseSplit, splitFailedLease } from './failed-lease.ts';
 import { JobFailures, type JobFailuresImage } from './job-failures.ts';
 import { JobLifecycle, type JobLifecycleImage } from './job-lifecycle.ts';
-import { begunEnd, type Emit, endOfSetAside, exposedEnd, isAttempt, type Lease, type LeaseEnd, Leases } from './lease.ts';
+import { JobVersions } from './job-versions.ts';
+import {
+  begunEnd,
+  type Emit,
+  endOfSetAside,
+  exposedEnd,
+  isAttempt,
+  type Lease,
+  type LeaseEnd,
+  Leases,
+} from './lease.ts';
 import { lostSessionError, splitLostLease } from './lost-lease.ts';
 import { mayMergeOutputs, mergesOutputs } from './output-merge-plan.ts';
 import { freshOutputs, isForOutputs, Outputs, TOO_MANY_IN_ALL, TOO_MANY_OUTPUTS } from './outputs.ts';

@@ -48,7 +48,7 @@ export interface StampedCode extends JobCode {
 /** No installed type and no runner can have a name with this prefix. */
 const SENT = './';
 
-/** The offer of a node that runs sent code. It is no job type. */
+/** The offer of a node that runs sent code. It is not a job type. */
 export const CODE_OFFER = { name: SENT, hash: 'code' } as const;
 
 /** Whether jobs of this name bring their job type with them. Also true for the name of CODE_OFFER. */

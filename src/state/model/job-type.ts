@@ -2,8 +2,8 @@
  * Job types as a node knows them without running their code, and the report on a job that Masters and hooks receive.
  */
 
-import { type Coded, type CodeTraits, isSentType } from './job-code.ts';
 import type { JobId, Point } from '../../base/types.ts';
+import { type Coded, type CodeTraits, isSentType } from './job-code.ts';
 import type { Delivery, JobState } from './job-types.ts';
 
 export interface JobTypeInfo {

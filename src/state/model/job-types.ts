@@ -200,7 +200,15 @@ export interface JobSpec {
 /** The job of a schedule: each run gets its own id. */
 export type ScheduledSpec = Omit<
   JobSpec,
-  'id' | 'traceparent' | 'points' | 'stream' | 'columnChangeCount' | 'submittedMetadata' | 'setAtEpoch' | 'isUndeclared' | 'submittedVersion'
+  | 'id'
+  | 'traceparent'
+  | 'points'
+  | 'stream'
+  | 'columnChangeCount'
+  | 'submittedMetadata'
+  | 'setAtEpoch'
+  | 'isUndeclared'
+  | 'submittedVersion'
 >;
 
 /** What a Master has planned at the start of its job. */

@@ -6,9 +6,10 @@
  *
  * Invariant: code does not get a job that was admitted without a requirement which the cluster could not know at the submit.
  */
-import { type Coded, isSentType } from './job-code.ts';
+
 import { isRunner } from '../../base/runner-id.ts';
 import type { NodeId } from '../../base/types.ts';
+import { type Coded, isSentType } from './job-code.ts';
 import type { JobTypeInfo } from './job-type.ts';
 import type { JobSpec, Offer } from './job-types.ts';
 import type { StateView, WorkerView } from './views.ts';
@@ -38,7 +39,10 @@ export function versionIn({ id }: Pick<WorkerView, 'id'>, offer: Offer): string 
 }
 
 /** The version of the code with which this worker runs new tasks of the job; null if it is unknown. */
-export function versionOn(worker: Pick<WorkerView, 'id' | 'offers'>, spec: Pick<JobSpec, 'name' | 'code'>): string | null {
+export function versionOn(
+  worker: Pick<WorkerView, 'id' | 'offers'>,
+  spec: Pick<JobSpec, 'name' | 'code'>,
+): string | null {
   if (spec.code !== undefined) return spec.code.version;
   const offer = worker.offers.find(({ name }) => name === spec.name);
   return offer === undefined ? null : versionIn(worker, offer);

@@ -8,8 +8,6 @@
  * [frontier, end) tile [start, end).
  */
 
-import type { VersionsView } from './code-versions.ts';
-import type { JobCode } from './job-code.ts';
 import type { BlobHash, Handle } from '../../base/handle.ts';
 import type { ServiceId } from '../../base/services.ts';
 import type {
@@ -27,8 +25,10 @@ import type { Token } from '../access/token.ts';
 import type { Acknowledgement } from './acknowledgement.ts';
 import type { Annotations, Labels } from './annotations.ts';
 import type { ClusterLimits } from './cluster-limits.ts';
+import type { VersionsView } from './code-versions.ts';
 import type { Dataset } from './dataset-registry.ts';
 import type { StateEvent } from './events.ts';
+import type { JobCode } from './job-code.ts';
 import type {
   Controls,
   JobSpec,

@@ -4,12 +4,13 @@
  * Nodes, their job types and blobs are shared by all namespaces. Access tokens and the audit log are shown as they are, since only
  * administrators may read them.
  */
-import type { JobCode } from '../model/job-code.ts';
+
 import type { BlobHash } from '../../base/handle.ts';
 import type { Epoch, JobId, LogIndex, NodeId } from '../../base/types.ts';
 import type { Token } from '../access/token.ts';
 import type { ClusterLimits } from '../model/cluster-limits.ts';
 import type { Dataset } from '../model/dataset-registry.ts';
+import type { JobCode } from '../model/job-code.ts';
 import type { RunEnd } from '../model/job-types.ts';
 import type { Namespace } from '../model/quotas.ts';
 import type { AuditRecord } from '../model/requester.ts';

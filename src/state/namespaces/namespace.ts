@@ -4,10 +4,11 @@
  * The state knows a schedule, a dataset or a runner of the namespace `default` by its plain name, as before there were
  * others, and one of another namespace as `namespace/name`. No plain name has a slash.
  */
-import { type Coded, neededOffers } from '../model/job-code.ts';
+
 import { SINCE } from '../../base/protocol.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import type { NodeId } from '../../base/types.ts';
+import { type Coded, neededOffers } from '../model/job-code.ts';
 import type { JobSpec } from '../model/job-types.ts';
 import type { WorkerView } from '../model/views.ts';
 

@@ -5,15 +5,16 @@
  * Invariants: a schedule is added within its namespace's share of SCHEDULES_MAX · iterated in key order · `skipped` only grows while a schedule exists ·
  * a schedule refers to the blob of its code.
  */
-import type { BlobReferences } from '../model/blob-references.ts';
-import type { CodeRegistry } from './code-registry.ts';
+
 import { assert } from '../../base/assert.ts';
 import { SCHEDULES_MAX } from '../../base/limits.ts';
 import { Pool } from '../../base/pool.ts';
 import type { JobId } from '../../base/types.ts';
+import type { BlobReferences } from '../model/blob-references.ts';
 import type { ScheduleSpec } from '../model/job-types.ts';
 import type { Schedule } from '../model/views.ts';
 import { partsOf } from '../namespaces/namespace.ts';
+import type { CodeRegistry } from './code-registry.ts';
 
 export class ScheduleRegistry {
   readonly #byKey = new Map<string, Schedule>();

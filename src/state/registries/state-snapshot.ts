@@ -6,7 +6,6 @@
  * from the rest. Decoding is as strict as for commands, because a snapshot may come from a peer.
  */
 
-import { versions } from '../codec/version-shapes.ts';
 import {
   ADDRESS_LENGTH_MAX,
   CONDEMNED_MAX,
@@ -86,6 +85,7 @@ import {
 } from '../codec/log-shapes.ts';
 import { partition, partitionFailure, rowRange, runs } from '../codec/partition-shapes.ts';
 import { columnChange, readerName, retention, slice } from '../codec/stream-shapes.ts';
+import { versions } from '../codec/version-shapes.ts';
 import type { JobImage } from '../job/job.ts';
 import type { Lease } from '../job/lease.ts';
 import { SKIPPED_RANGES_MAX } from '../job/skipped-rows.ts';

@@ -5,7 +5,6 @@
  * Invariants: an epoch belongs to one job · the worker of a lease exists with the lease's incarnation.
  */
 
-import { CodeRegistry } from './code-registry.ts';
 import { assert, must } from '../../base/assert.ts';
 import { DATASETS_MAX, OUTPUTS_PER_ENTRY_MAX, OUTPUTS_TOTAL_MAX } from '../../base/limits.ts';
 import { Pool } from '../../base/pool.ts';
@@ -29,6 +28,7 @@ import { NamespaceRegistry } from '../namespaces/namespace-registry.ts';
 import { KeyedJobs } from '../partitions/keyed-jobs.ts';
 import type { Stream } from '../streams/stream.ts';
 import { StreamRegistry } from '../streams/stream-registry.ts';
+import { CodeRegistry } from './code-registry.ts';
 import { EndedJobs, evictedText } from './ended-jobs.ts';
 import { JobRegistry } from './job-registry.ts';
 import { ScheduleRegistry } from './schedule-registry.ts';
