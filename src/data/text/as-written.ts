@@ -3,12 +3,17 @@
  *
  * A column has a type only if that loses no spelling, so `1.50` and `TRUE` are text. What a type cannot say is a mark in the
  * metadata of the column: that its values were numbers. The writers then put no quotes around `1.50` in JSON, and no `.0`
- * behind `2` in CSV. Another mark says that each text is JSON, which is written into JSON as it is.
+ * behind `2` in CSV. Another mark says that each text is JSON, which is written into JSON as it is. A third one says what all cells of
+ * a text column of CSV mean; only functions, which get values, look at it.
  */
 import { type DataType, Field, Utf8 } from 'apache-arrow';
 
 const MARK = 'polaris:numbers-as-written';
 const JSON_MARK = 'polaris:json-as-written';
+const MEANING_MARK = 'polaris:meaning';
+
+const MEANINGS = ['float', 'comma-float', 'bool'] as const;
+export type Meaning = (typeof MEANINGS)[number];
 
 /** How a table of text is read. */
 export interface Reading {
@@ -26,6 +31,19 @@ export function fieldOf(name: string, type: DataType, hasWrittenNumbers: boolean
 
 export function hasWrittenNumbers({ metadata }: Field): boolean {
   return metadata.has(MARK);
+}
+
+/** Null for any other text. */
+export function asMeaning(kind: string | undefined): Meaning | null {
+  return MEANINGS.find((meaning) => meaning === kind) ?? null;
+}
+
+export function meaningField(name: string, meaning: Meaning): Field {
+  return new Field(name, new Utf8(), true, new Map([[MEANING_MARK, meaning]]));
+}
+
+export function meaningOf({ metadata }: Field): Meaning | null {
+  return asMeaning(metadata.get(MEANING_MARK));
 }
 
 export function jsonField(name: string): Field {

@@ -9,6 +9,7 @@ import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { setBit } from '../arrow/bits.ts';
 import { makeColumn } from '../arrow/column-builder.ts';
+import { asMeaning, type Meaning } from './as-written.ts';
 import { COMMA, POINT, shortDecimal, shortInteger, ZERO } from './cell-numbers.ts';
 import type { ChangedCell } from './changed-cells.ts';
 import { LateTypeError } from './late-type.ts';
@@ -72,6 +73,17 @@ export function losesSpelling(rows: CsvRows, at: number, kind: CellKind, hasSemi
   return false;
 }
 
+/** What a column that is kept as written means with these cells, too. One that may mean two numbers is text. */
+export function meantByCells(rows: CsvRows, at: number, known: CellKind, separator: string): CellKind {
+  const kind = kindOfCells(rows, at, known, separator !== ',');
+  if (kind !== 'float' || separator !== ';') return kind;
+  const { bytes, bounds, width, count } = rows;
+  for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+    if (THOUSANDS.test(bytes.toString('utf8', bounds[bound], bounds[bound + 1]))) return 'text';
+  }
+  return kind;
+}
+
 /** Whether a cell is a short number that does not change the kind of its column. */
 function fits(kind: CellKind, bytes: Uint8Array, from: number, to: number): boolean {
   switch (kind) {
@@ -94,8 +106,10 @@ interface CsvColumnOptions {
   readonly given: CellType | undefined;
   /** Of the cells that were seen before. */
   readonly kind: CellKind;
+  /** What these cells mean, if the column is kept as written. */
+  readonly meant: CellKind;
   readonly hasCommas: boolean;
-  readonly hasSemicolons: boolean;
+  readonly separator: string;
   /** Whether a given `float64` refuses an integer that it would round, and a given `int64` takes `1.0`. */
   readonly isExact: boolean;
   /** Whether a cell that its type would spell in another way makes the column text. */
@@ -106,25 +120,31 @@ export class CsvColumn {
   readonly name: string;
   readonly type: CellType;
   readonly hasWrittenNumbers: boolean;
+  /** Of a column that is text only to keep its spelling. */
+  readonly meaning: Meaning | null;
   readonly #at: number;
   readonly #asWritten: boolean;
-  readonly #hasSemicolons: boolean;
+  readonly #separator: string;
   readonly #isGiven: boolean;
   readonly #hasCommas: boolean;
   readonly #isExact: boolean;
   readonly #thousands: ThousandsPoints | null;
   #kind: CellKind;
+  #meant: CellKind;
   /** The first cell whose comma may mean two things. */
   #doubtful: { readonly line: number; readonly cell: string } | null = null;
   #changed: ChangedCell | null = null;
 
-  constructor({ name, at, given, kind, hasCommas, hasSemicolons, isExact, asWritten }: CsvColumnOptions) {
+  constructor({ name, at, given, kind, meant, hasCommas, separator, isExact, asWritten }: CsvColumnOptions) {
+    const hasSemicolons = separator === ';';
     this.name = name;
     this.type = given ?? typeOfKind(kind);
     this.hasWrittenNumbers = asWritten && this.type === 'float64';
     this.#at = at;
     this.#asWritten = asWritten;
-    this.#hasSemicolons = hasSemicolons;
+    this.#meant = asWritten && this.type === 'utf8' ? meant : 'text';
+    this.meaning = asMeaning(this.#meant);
+    this.#separator = separator;
     this.#isGiven = given !== undefined;
     this.#kind = kind;
     this.#hasCommas = hasCommas;
@@ -143,8 +163,10 @@ export class CsvColumn {
 
   /** @throws LateTypeError for a cell of another type than the earlier ones, PolarisError for one of another given type */
   dataOf(rows: CsvRows): Data {
-    if (this.#asWritten && losesSpelling(rows, this.#at, this.#kind, this.#hasSemicolons)) {
-      const detail = `Column ${excerpt(this.name)} has a cell from line ${rows.lines[0]} on that ${this.type} would change`;
+    this.#meant = meantByCells(rows, this.#at, this.#meant, this.#separator);
+    const isLost = this.#asWritten && losesSpelling(rows, this.#at, this.#kind, this.#separator === ';');
+    if (isLost || asMeaning(this.#meant) !== this.meaning) {
+      const detail = `Column ${excerpt(this.name)} has a cell from line ${rows.lines[0]} on that is not written like the earlier ones`;
       throw new LateTypeError(new PolarisError('BAD_DATA', `${detail}; ${typesHint(this.name, 'utf8')}.`));
     }
     switch (this.type) {

@@ -12,17 +12,17 @@ import { BATCH_BYTES_TARGET, BATCH_ROWS, COLUMNS_MAX } from '../../base/limits.t
 import { batchOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
-import { fieldOf, type Reading } from './as-written.ts';
+import { fieldOf, meaningField, type Reading } from './as-written.ts';
 import type { ChangedCell } from './changed-cells.ts';
-import { CsvColumn, type CsvRows, kindOfCells, losesSpelling } from './csv-columns.ts';
+import { CsvColumn, type CsvRows, kindOfCells, losesSpelling, meantByCells } from './csv-columns.ts';
 import { type CsvLayout, detectLayout, LAYOUT_SAMPLE_BYTES, SEPARATOR_LINE } from './csv-dialect.ts';
 import { type Cells, CsvRecords } from './csv-records.ts';
 import { lineFeedsIn, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { INFER_ROWS_MAX } from './row-chunks.ts';
 import { type CellKind, cellDataType, excerpt, type GivenTypes, givenType, missingColumn } from './text-cells.ts';
 
-/** What the cells of each column are, by position. */
-export type CsvKinds = readonly CellKind[];
+/** What the cells of each column are, by position, and what they mean if they are kept as written. */
+export type CsvKinds = readonly { readonly kind: CellKind; readonly meant: CellKind }[];
 
 /**
  * @param inferred of the whole file, if it was read before.
@@ -70,7 +70,9 @@ function batchReader(columns: readonly CsvColumn[]): (rows: CsvRows) => RecordBa
 
 function schemaOf(columns: readonly CsvColumn[]): Schema {
   const schema = new Schema(
-    columns.map(({ name, type, hasWrittenNumbers }) => fieldOf(name, cellDataType(type), hasWrittenNumbers)),
+    columns.map(({ name, type, hasWrittenNumbers, meaning }) =>
+      meaning === null ? fieldOf(name, cellDataType(type), hasWrittenNumbers) : meaningField(name, meaning),
+    ),
   );
   checkSchema(schema);
   return schema;
@@ -110,28 +112,33 @@ class CsvTable {
   /** Adds the cells of these rows to what is known of each column. */
   kindsOf(rows: CsvRows, known: CsvKinds = []): CsvKinds {
     return this.#names.map((name, at) => {
-      const kind = kindOfCells(rows, at, known[at] ?? 'empty', this.#hasCommas(name));
-      const isText = this.#keepsSpelling(name) && losesSpelling(rows, at, kind, this.#layout?.separator === ';');
-      return isText ? 'text' : kind;
+      const kind = kindOfCells(rows, at, known[at]?.kind ?? 'empty', this.#hasCommas(name));
+      if (!this.#keepsSpelling(name)) return { kind, meant: kind };
+      const meant = meantByCells(rows, at, known[at]?.meant ?? 'empty', this.#separator);
+      return { kind: losesSpelling(rows, at, kind, this.#separator === ';') ? 'text' : kind, meant };
     });
   }
 
   columns(kinds: CsvKinds): CsvColumn[] {
-    const hasSemicolons = this.#layout?.separator === ';';
     return this.#names.map((name, at) => {
       const given = givenType(this.#types, name);
-      const kind = kinds[at] ?? 'empty';
+      const { kind = 'empty', meant = 'empty' } = kinds[at] ?? {};
       return new CsvColumn({
         name,
         at,
         given,
         kind,
+        meant,
         hasCommas: this.#hasCommas(name),
-        hasSemicolons,
+        separator: this.#separator,
         isExact: this.#isAppend,
         asWritten: this.#keepsSpelling(name),
       });
     });
+  }
+
+  get #separator(): string {
+    return this.#layout?.separator ?? ',';
   }
 
   #keepsSpelling(name: string): boolean {
