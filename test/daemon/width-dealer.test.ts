@@ -1,5 +1,7 @@
 /** The grants of a job with `parallel`. */
 import { expect, test } from 'vitest';
+import { CODE_OFFER, traitsOf } from '../../src/state/model/job-code.ts';
+import { handleOf, specOf } from '../state/fixtures.ts';
 import { PlannerBench } from './planner-bench.ts';
 
 const WORKERS = ['w1', 'w2', 'w3'];
@@ -27,4 +29,23 @@ test('tasks of chunks end at their edges, and maxConcurrency makes them wider', 
     [0, 5],
     [0, 4],
   ]);
+});
+
+function functionJob(metadata: string, parallel: number | null) {
+  const bench = new PlannerBench([], []);
+  bench.join('w1', [CODE_OFFER.name]);
+  const traits = traitsOf({ exposure: 'window', overseen: false });
+  const code = { handle: handleOf(1), version: 'c'.repeat(64), kind: 'function', label: 'f.ts', traits } as const;
+  const spec = specOf({ name: './f.ts', start: 0, end: 1e6, metadata, code, options: { parallel, commitEvery: 1e4 } });
+  bench.pen.apply({ kind: 'submit-job', stamp: null, codeStamp: 1, spec });
+  return bench.plan();
+}
+
+test('a function takes all free slots before a task gets a second call', () => {
+  expect(functionJob('{}', 4).map(({ width }) => width)).toEqual([1, 1, 1, 1]);
+  expect(functionJob('{}', 11).map(({ width }) => width)).toEqual([2, 2, 1, 1, 1, 1, 1, 1, 1]);
+});
+
+test('the first tasks of a function have whole chunks', () => {
+  expect(functionJob('{"chunk":500}', null).map(({ size }) => size)).toEqual(Array(9).fill(500));
 });

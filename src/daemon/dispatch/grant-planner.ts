@@ -23,9 +23,10 @@ import type { Prng } from '../../base/prng.ts';
 import type { RetryAfter } from '../../base/retry-after.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
 import type { Command } from '../../state/commands/table.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
-import { countCalls, mayShareSlots } from '../../state/model/width.ts';
+import { callsOf, countCalls, mayShareSlots } from '../../state/model/width.ts';
 import type { FreeSlots } from './free-slots.ts';
 import { HoleTracker, PROBE_POINTS } from './hole-tracker.ts';
 import { JobHolds } from './job-holds.ts';
@@ -585,12 +586,18 @@ export class GrantPlanner {
     const { rates, freeSlots } = this.#options;
     const { parallel } = job.controls;
     if (isWide(job)) return wideTaskSize(job, width, fresh, rates.size(job.spec, worker, fresh, parallel ?? 1));
-    if (parallel === null) return rates.size(job.spec, worker, fresh, freeSlots.slots);
+    if (parallel === null) return inWholeChunks(job, rates.size(job.spec, worker, fresh, freeSlots.slots));
     const tasks = mayShareSlots(job) ? parallel : Math.min(parallel, freeSlots.slots);
     // Few points are spread too, also where the last job of the type was so fast that one task would do.
     const share = Math.ceil(fresh / Math.max(1, tasks - this.#slotsOf(job)));
     return Math.min(share, rates.size(job.spec, worker, fresh, tasks));
   }
+}
+
+/** Or the first, small tasks would give a function shorter lists than it has asked for. */
+function inWholeChunks({ spec }: JobView, size: number): number {
+  const chunk = isFunction(spec.code) ? (callsOf(spec).points ?? 1) : 1;
+  return Math.ceil(size / chunk) * chunk;
 }
 
 /** Points that the job would take from its rate limiter at once. */

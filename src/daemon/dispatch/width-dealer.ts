@@ -2,9 +2,12 @@
  * WidthDealer: divides the `parallel` of a job among its tasks (state/model/width.ts).
  *
  * Each worker gets a share by its slots, in as few tasks as possible, since a task is a thread. A task gets more than that if the
- * free slots are too few for the rest, so the job reaches its limit on any number of them.
+ * free slots are too few for the rest, so the job reaches its limit on any number of them. A function may need a core for each call, so
+ * its job takes all free slots before a task gets more than one call.
  */
+
 import type { JobId, NodeId } from '../../base/types.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import type { Grant } from '../../state/model/lease-types.ts';
 import type { JobView, WorkerView } from '../../state/model/views.ts';
 import { callsOf, freeWidth, widthMax, widthOf } from '../../state/model/width.ts';
@@ -87,7 +90,8 @@ export class WidthDealer {
     const tasksLeft = Math.max(1, Math.min(free, tasksMax));
     const most = widthMax(job.spec);
     // The other half of the window is for calls that have ended behind a slow one, or wait for their commit.
-    const wanted = Math.min(isServed ? this.#shareOf(job, worker) : lacks(worker), Math.ceil(most / 2));
+    const share = Math.min(isServed ? this.#shareOf(job, worker) : lacks(worker), Math.ceil(most / 2));
+    const wanted = isFunction(job.spec.code) ? 1 : share;
     return { width: Math.min(left, most, Math.max(wanted, Math.ceil(left / tasksLeft))), isLast: tasksLeft === 1 };
   }
 
