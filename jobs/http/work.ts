@@ -1,7 +1,7 @@
 /**
  * Works a task: takes points, makes their calls, and collects the answers.
  *
- * A task with a width above 1 keeps so many calls in progress (sliding-calls.ts). Otherwise, points are taken in pieces of as many as are called at a time, and a piece is acknowledged as a whole. So when a call of it
+ * A task with a width above 1 keeps so many calls in progress (`SlidingCalls`). Otherwise, points are taken in pieces of as many as are called at a time, and a piece is acknowledged as a whole. So when a call of it
  * fails, the others are made again, with the same keys. To find the one that fails, a range that has failed before is worked
  * call by call; then nothing else is repeated.
  *
@@ -16,7 +16,7 @@ import { NonRetryableError } from '../../src/base/non-retryable.ts';
 import { rangeText } from '../../src/base/range-text.ts';
 import type { ServiceRefusal } from '../../src/base/services.ts';
 import type { Point, Range } from '../../src/base/types.ts';
-import type { SlidingWindow } from '../../src/jobhost/thread/running-task.ts';
+import { type Outcome, SlidingCalls, type SlidingWindow } from '../../src/jobhost/function/sliding-calls.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { localRules } from '../../src/outbound/addresses.ts';
 import type { Answer } from '../../src/outbound/exchange.ts';
@@ -32,12 +32,13 @@ import { Hosts } from './hosts.ts';
 import type { HttpMetadata } from './metadata.ts';
 import { Pace } from './pace.ts';
 import type { PathMisses, resultBatch } from './results.ts';
-import { type Outcome, SlidingCalls } from './sliding-calls.ts';
 import { BadRequest } from './template.ts';
 import { waitMsOf } from './verdict.ts';
 
 /** Calls that are under way when another one meets a busy service get this time to end. */
 const BESIDE_BUSY_MS = 700;
+/** Results wait this long for others, since a batch costs as much as many rows. */
+const GATHER_MS = 20;
 /** Calls that one task defers without sending them. A deferred range is later worked call by call, in one slot. */
 const DEFERRED_CALLS_MAX = 100;
 
@@ -147,7 +148,10 @@ class TaskRun {
     const interruptions: Interruptions = { busy: null, thrown: null, mayHaveEffect: false };
     let isHeld = false;
     const calls = new SlidingCalls<ResultRow>({
-      ...{ window, start },
+      ...{ window, start, gatherMs: GATHER_MS },
+      // The window of `commitEvery` points bounds them.
+      openMax: Number.POSITIVE_INFINITY,
+      bytesOf: ({ text }) => text.length,
       prepare: async (next) => {
         const size = chunk - (((next % chunk) + chunk) % chunk);
         if (next === end || (next > start && !this.#pace.allows(Math.min(size, end - next)))) return null;
@@ -157,9 +161,10 @@ class TaskRun {
       },
       begin: async (range) => {
         const rows = await this.#takeRows(range.end - range.start);
-        return { outcome: this.#outcomeOf(range, rows, ending.signal, interruptions) };
+        const called = this.#outcomeOf(range, rows, ending.signal, interruptions);
+        return { ended: called.then((outcome) => [{ range, outcome }]) };
       },
-      emit: (rows, end) => this.#emit(rows, (batch) => window.emit(batch, end)),
+      emit: (rows, work) => this.#emit(rows, (batch) => window.emit(batch, work)),
     });
     const next = await calls.run().finally(() => ending.close());
     const { busy, thrown, mayHaveEffect } = interruptions;

@@ -25,10 +25,24 @@ export function isPlainRows(value: unknown): value is Rows {
   return typeof (value as { readonly getChildAt?: unknown }).getChildAt !== 'function';
 }
 
+/** Whether a value is one row, and not a value of a column such as a date, a list or a URL. */
+export function isRow(value: unknown): value is object {
+  if (typeof value !== 'object' || value === null) return false;
+  const isObject = Object.getPrototypeOf(value) === Object.prototype || classOf(value) === 'Object';
+  return isObject && typeof (value as { readonly toJSON?: unknown }).toJSON !== 'function';
+}
+
+/** The checked copy of one value. @throws PolarisError BAD_DATA */
+export function cellOf(value: unknown): Cell {
+  return new PlainRows({ value }).rows[0]?.get('value') ?? null;
+}
+
 export class PlainRows {
   readonly rows: CopiedRow[] = [];
   /** Estimated bytes of each row in memory. */
   readonly sizes: number[] = [];
+  /** For each row that belongs to a single point, how far that is from the first of the points for which all are emitted. */
+  readonly offsets: number[] = [];
   #bytes = 0;
   /** The keys that lead to the value that is being copied. */
   readonly #path: string[] = [];
@@ -39,17 +53,43 @@ export class PlainRows {
       const before = this.#bytes;
       const copy = isPlainRows(row) ? this.#copy(row, 0) : null;
       if (!(copy instanceof Map)) throw notARow(row);
-      const size = this.#bytes - before;
-      if (size > PLAIN_ROW_BYTES_MAX) {
-        throw new PolarisError('BATCH_TOO_LARGE', `a row has ${size} bytes; ${PLAIN_ROW_BYTES_MAX} are allowed`);
-      }
-      this.rows.push(copy);
-      this.sizes.push(size);
+      this.#push(copy, before);
     }
   }
 
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /**
+   * Adds a row of a single point. If it throws, `truncate` must follow.
+   *
+   * @param point becomes its first column, unless the row has one of that name
+   * @throws PolarisError BAD_DATA, BATCH_TOO_LARGE
+   */
+  add(row: object, offset: number, point: number | null): void {
+    const before = this.#bytes;
+    if (hidesContent(row)) throw notARow(row);
+    const copy = new Map<string, Cell>();
+    if (point !== null) copy.set('point', point);
+    this.#push(this.#copyInto(copy, row, 0), before);
+    this.offsets.push(offset);
+  }
+
+  /** Keeps only so many rows. */
+  truncate(count: number): void {
+    for (const list of [this.rows, this.sizes, this.offsets]) list.splice(count);
+    this.#bytes = this.sizes.reduce((sum, size) => sum + size, 0);
+    this.#path.length = 0;
+  }
+
+  #push(copy: CopiedRow, bytesBefore: number): void {
+    const size = this.#bytes - bytesBefore;
+    if (size > PLAIN_ROW_BYTES_MAX) {
+      throw new PolarisError('BATCH_TOO_LARGE', `a row has ${size} bytes; ${PLAIN_ROW_BYTES_MAX} are allowed`);
+    }
+    this.rows.push(copy);
+    this.sizes.push(size);
   }
 
   #copy(value: unknown, depth: number): Cell {
@@ -77,7 +117,8 @@ export class PlainRows {
     const { toJSON } = value as { readonly toJSON?: unknown };
     if (name === 'Date') {
       if (Number.isNaN(Number(value))) throw this.#refusal('an invalid Date');
-      return new Date(Number(value));
+      // A date of the input may have an exact text (input-values.ts).
+      if (!Object.hasOwn(value, 'toJSON')) return new Date(Number(value));
     }
     if (name === 'Uint8Array') {
       this.#bytes += (value as Uint8Array).length;
@@ -93,8 +134,11 @@ export class PlainRows {
       if (this.#path.length === 0) throw notARow(value);
       throw this.#refusal(`${described(value)}, which cannot be stored; convert it`);
     }
+    return this.#copyInto(new Map(), value, depth);
+  }
+
+  #copyInto(copy: Map<string, Cell>, value: object, depth: number): CopiedRow {
     this.#bytes += OBJECT_BYTES;
-    const copy = new Map<string, Cell>();
     for (const key of Object.keys(value)) {
       this.#path.push(key);
       copy.set(key, this.#copy((value as Record<string, unknown>)[key], depth + 1));

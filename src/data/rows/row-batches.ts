@@ -127,7 +127,7 @@ function storerFor(field: Field): (cell: Cell) => Value {
 }
 
 /** The inverse of `storerFor`. */
-function loaderFor(field: Field): (value: Value) => Cell {
+export function loaderFor(field: Field): (value: Value) => Cell {
   const nullOr = (load: (value: Value) => Cell) => (value: Value) => (value === null ? null : load(value));
   switch (kindOfField(field)) {
     case 'date':
@@ -149,14 +149,14 @@ function loaderFor(field: Field): (value: Value) => Cell {
   }
 }
 
-function cellText(cell: Cell): string {
+export function cellText(cell: Cell): string {
   if (typeof cell !== 'object') return String(cell);
   if (cell instanceof Date) return cell.toISOString();
   return cell instanceof Uint8Array ? Buffer.from(cell).toString('base64') : jsonText(cell);
 }
 
 /** Keys without a value are left out: a struct has them for the keys of all other rows. */
-function jsonText(cell: Cell): string {
+export function jsonText(cell: Cell): string {
   if (Array.isArray(cell)) return `[${cell.map(jsonText).join(',')}]`;
   if (cell instanceof Map) {
     const present = [...(cell as CopiedRow)].filter(([, item]) => item !== null);

@@ -3,6 +3,7 @@
  */
 import { isRaw } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 
 /** How the rows of a result are put beside their input. */
@@ -11,6 +12,8 @@ export interface Pairing {
   readonly isChunked: boolean;
   /** Columns of a bundled type that say nothing beside the input. */
   readonly hidden: readonly string[];
+  /** A column of the result takes the place of the input's column of its name, as the rows of a function do. */
+  readonly replaces?: boolean;
 }
 
 export interface ResultShape extends Pick<JobSpec, 'id'> {
@@ -33,6 +36,7 @@ function pairingOf(spec: JobSpec): Pairing {
   const why = whyUnpaired(spec);
   if (why !== null) throw new PolarisError('BAD_REQUEST', `the input cannot be shown: ${why}`);
   if (isRaw(spec)) return { isChunked: false, hidden: ['point'] };
+  if (isFunction(spec.code)) return { isChunked: false, hidden: [], replaces: true };
   if (spec.name !== 'http' || spec.isOwnType === true) return { isChunked: false, hidden: [] };
   const { chunk, result }: { chunk?: unknown; result?: unknown } = JSON.parse(spec.metadata);
   const points = chunk === undefined ? ['point'] : ['start', 'end'];

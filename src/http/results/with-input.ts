@@ -13,6 +13,7 @@ import { joinBatches } from '../../data/arrow/batch-joiner.ts';
 import { batchOf } from '../../data/arrow/column-builder.ts';
 import { takeRows } from '../../data/arrow/row-copies.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
+import { replacedColumn } from '../../data/rows/replaced-column.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { openFile, type Part, readPart } from '../datasets/table-bytes.ts';
 import type { InputBatch, JobInput } from './job-input.ts';
@@ -47,14 +48,14 @@ export function withInput(source: AsyncIterable<Attributed>, input: JobInput, pa
   return joinBatches(all());
 }
 
-async function* paired({ batch, points }: Attributed, input: JobInput, { hidden }: Pairing): BatchSource {
+async function* paired({ batch, points }: Attributed, input: JobInput, { hidden, replaces }: Pairing): BatchSource {
   const own = batch.selectAt(batch.schema.fields.flatMap(({ name }, at) => (hidden.includes(name) ? [] : [at])));
   const ownBytes = batchBytes(batch);
   let source: InputBatch | null = null;
   let sourceBytes = 0;
   let [inputRows, ownRows]: [number[], number[]] = [[], []];
   const take = (from: InputBatch): RecordBatch => {
-    const taken = sideBySide(takeRows(from.batch, inputRows), takeRows(own, ownRows));
+    const taken = (replaces === true ? merged : sideBySide)(takeRows(from.batch, inputRows), takeRows(own, ownRows));
     [inputRows, ownRows] = [[], []];
     return taken;
   };
@@ -78,6 +79,23 @@ async function* paired({ batch, points }: Attributed, input: JobInput, { hidden 
 /** Whether the last row is repeated so often that the copies may be too large: it may have all bytes of its batch. */
 function mayBeLarge(rows: readonly number[], bytes: number): boolean {
   return rows.at(-2 - Math.floor((4 * BATCH_BYTES_TARGET) / bytes)) === rows.at(-1);
+}
+
+/** A column of the result whose name the input has takes its place. */
+function merged(input: RecordBatch, own: RecordBatch): RecordBatch {
+  const columnsOf = ({ schema, data }: RecordBatch) =>
+    schema.fields.map((field, at) => ({ field, data: data.children[at]! }));
+  const columns = new Map(columnsOf(input).map((column) => [column.field.name, column]));
+  for (const column of columnsOf(own)) {
+    const replaced = columns.get(column.field.name);
+    columns.set(column.field.name, replaced === undefined ? column : replacedColumn(replaced, column));
+  }
+  const all = [...columns.values()];
+  return batchOf(
+    new Schema(all.map(({ field }) => field)),
+    all.map(({ data }) => data),
+    input.numRows,
+  );
 }
 
 /** The input keeps its names. A column of the result whose name is taken gets the prefix `result_`. */

@@ -48,7 +48,7 @@ export interface Callee {
    * @throws what ends the task, such as a failed set-up. Calls without an answer were not begun.
    */
   call(series: Series): Promise<void>;
-  /** Gives up the calls in progress, which have timed out. Further series may follow. */
+  /** Ends the series in progress, which have all timed out: their present calls throw. Further series may follow. */
   abandon(): void;
 }
 

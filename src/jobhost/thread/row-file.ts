@@ -9,6 +9,7 @@ import { dirname } from 'node:path';
 import { deserialize, serialize } from 'node:v8';
 import { assert } from '../../base/assert.ts';
 import { BATCH_BYTES_TARGET, OUTPUT_SEAL_BYTES } from '../../base/limits.ts';
+import type { Origin } from '../../base/row-origins.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import { type Routing, withPartitions } from '../../data/keyed/routing.ts';
@@ -23,6 +24,8 @@ const ROOM_STEP_BYTES = MIB;
 /** Consecutive rows of the same points. */
 interface Group {
   readonly work: Range;
+  /** Of the single point of each row from the start of `work`; null if the rows belong to all its points. */
+  readonly offsets: number[] | null;
   content: { readonly rows: CopiedRow[]; readonly sizes: number[] } | { readonly at: number; readonly length: number };
   count: number;
   bytes: number;
@@ -49,13 +52,13 @@ export class RowFile {
   }
 
   /** If it throws, nothing was added. @throws PolarisError BLOB_STORE_FULL; errors of the disk */
-  add({ rows, sizes, bytes }: PlainRows, work: Range): void {
+  add({ rows, sizes, offsets, bytes }: PlainRows, work: Range): void {
     if (this.#bytes + bytes > this.#roomBytes) {
       awaitRoomSync(dirname(this.#path), this.#bytes + bytes);
       this.#roomBytes = this.#bytes + bytes + ROOM_STEP_BYTES;
     }
     if (this.#memoryBytes > 2 * OUTPUT_SEAL_BYTES) this.#spillAll();
-    for (const [at, row] of rows.entries()) this.#addRow(row, sizes[at] ?? 0, work);
+    for (let at = 0; at < rows.length; at++) this.#addRow(rows[at]!, sizes[at]!, work, offsets[at]);
   }
 
   /** Only between the rows of different points. */
@@ -84,10 +87,7 @@ export class RowFile {
       throw thrown;
     }
     assert(file !== null, 'a segment has a row');
-    file.end(
-      start,
-      this.#groups.map(({ work, count }) => ({ start: work.start, end: work.end, rows: count })),
-    );
+    file.end(start, this.#groups.flatMap(originsOf));
     this.discard();
   }
 
@@ -96,15 +96,19 @@ export class RowFile {
     this.#spill = null;
   }
 
-  #addRow(row: CopiedRow, size: number, work: Range): void {
+  #addRow(row: CopiedRow, size: number, work: Range, offset: number | undefined): void {
     const last = this.#groups.at(-1);
     const isOpen = last?.work.start === work.start && last.work.end === work.end && last.bytes < BATCH_BYTES_TARGET;
     if (isOpen && 'rows' in last.content) {
       last.content.rows.push(row);
       last.content.sizes.push(size);
+      if (offset !== undefined) last.offsets?.push(offset);
       last.count += 1;
       last.bytes += size;
-    } else this.#groups.push({ work, content: { rows: [row], sizes: [size] }, count: 1, bytes: size });
+    } else {
+      const offsets = offset === undefined ? null : [offset];
+      this.#groups.push({ work, offsets, content: { rows: [row], sizes: [size] }, count: 1, bytes: size });
+    }
     this.#bytes += size;
     this.#memoryBytes += size;
   }
@@ -138,4 +142,9 @@ export class RowFile {
       yield deserialize(bytes);
     }
   }
+}
+
+function originsOf({ work: { start, end }, offsets, count }: Group): Origin[] {
+  if (offsets === null) return [{ start, end, rows: count }];
+  return offsets.map((offset) => ({ start: start + offset, end: start + offset + 1, rows: 1 }));
 }

@@ -29,8 +29,9 @@ import type { CheckpointPolicy } from '../../jobtype/checkpoint-plan.ts';
 import type { BatchPiece, PointRow } from '../../jobtype/client.ts';
 import type { BatchTask, CheckpointStore } from '../../jobtype/pipeline.ts';
 import type { Delivery, JobOptions } from '../../state/model/job-types.ts';
-import type { SetAside } from '../../state/model/set-aside.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
+import type { ReportingWindow } from '../function/commit-clock.ts';
+import type { SlidingWindow } from '../function/sliding-calls.ts';
 import type { SharedProgress } from '../protocol/shared-progress.ts';
 import { eachPiece, eachRow } from './input-rows.ts';
 import type { TaskData } from './task-data.ts';
@@ -38,7 +39,7 @@ import type { TaskData } from './task-data.ts';
 /** The part of an order that job code can observe. */
 export type WorkOrder = Omit<TaskOrder, 'name' | 'claimed' | 'options' | 'input' | 'checkpoint'> & {
   readonly options: Pick<JobOptions, 'delivery' | 'commitEvery'> &
-    Partial<Pick<JobOptions, 'pointsPerSecond' | 'dryRun' | 'checkpoints'>>;
+    Partial<Pick<JobOptions, 'pointsPerSecond' | 'dryRun' | 'checkpoints' | 'taskTimeoutMs'>>;
 };
 
 /** What the task uses of its `SharedProgress`. */
@@ -46,25 +47,6 @@ export type TaskProgress = Pick<
   SharedProgress,
   'acknowledge' | 'begin' | 'committed' | 'end' | 'endSeen' | 'limit' | 'skipped' | 'stopped' | 'waiting'
 >;
-
-/**
- * What a task with a width offers, so that its code can begin points before it has acknowledged the earlier ones. That code
- * acknowledges or sets aside all that it has begun, in order, or throws.
- */
-export interface SlidingWindow {
-  /** Calls that may be in progress at once. */
-  readonly width: number;
-  /** Begins the next points, at most `size`. 'full' until more are committed; null if no further point may be begun. */
-  begin(size: number): Range | 'full' | null;
-  /** Resolves when a full window may have room again, or the task must stop. */
-  room(size: number): Promise<unknown>;
-  /** For the points from the first that is not acknowledged up to `end`, which are acknowledged next. */
-  emit(batch: RecordBatch | Table, end: Point): Promise<void>;
-  /** Points below `end` are done. */
-  acknowledge(end: Point): void;
-  /** The range begins at the first point that is not acknowledged. */
-  setAside(range: SetAside): void;
-}
 
 export interface RunningTaskOptions {
   readonly order: WorkOrder;
@@ -238,16 +220,28 @@ export class RunningTask implements BatchTask {
 
   /** For the job type `http`; null if the order has no width. */
   get window(): SlidingWindow | null {
-    const { width } = this.#options.order;
-    if (width === undefined) return null;
+    return this.#options.order.width === undefined ? null : this.openWindow();
+  }
+
+  /** For functions, which set points aside also without a width. */
+  openWindow(): ReportingWindow {
+    const { order, progress } = this.#options;
     return {
-      width,
+      width: order.width ?? 1,
+      start: this.#cursor,
+      timeoutMs: order.options.taskTimeoutMs ?? null,
       begin: (size) => this.#beginBeside(size),
       room: (size) => this.#awaitLimit(size),
-      emit: (batch, end) => this.#emit(batch, { start: this.#cursor, end }),
+      emit: (rows, work) => this.#emit(rows, work),
+      report: () => {
+        const cursor = this.#cursor;
+        this.#report();
+        return () => progress.committed >= cursor;
+      },
+      until: (isCommitted) => this.#await(isCommitted),
       acknowledge: (end) => {
         // Outputs hold back the cursor until they are sealed, and the commit must arrive before the window is used up.
-        const isDue = end - this.#nudged >= this.commitEvery / 2 || this.#options.progress.waiting;
+        const isDue = end - this.#nudged >= this.commitEvery / 2 || progress.waiting;
         this.#acknowledge(end);
         if (isDue) this.#report();
       },
@@ -256,7 +250,7 @@ export class RunningTask implements BatchTask {
         assert(data.setAside !== undefined && range.start === this.#cursor, 'points are set aside in order, on a node');
         data.setAside(range);
         this.#acknowledge(range.end);
-        if (this.#options.progress.waiting) this.#report();
+        if (progress.waiting) this.#report();
       },
     };
   }
@@ -532,5 +526,5 @@ function stopReason(): DOMException {
 
 /** Copies plain rows before it returns. An error of that is a rejection, like that of a batch. */
 async function emitInto(data: TaskData, given: unknown, work: Range): Promise<void> {
-  await data.emit(isPlainRows(given) ? new PlainRows(given) : given, work);
+  await data.emit(isPlainRows(given) && !(given instanceof PlainRows) ? new PlainRows(given) : given, work);
 }

@@ -1,0 +1,179 @@
+/**
+ * The rows of a table as ordinary JavaScript objects, for functions.
+ *
+ * Invariant: no value is rounded. An integer or a decimal is a number if that keeps its digits, and otherwise a bigint or its text.
+ * A `Date` whose column says less or more than an instant in milliseconds has the exact text as its `toJSON`.
+ */
+import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
+import { bitsOf, elementOf, kindOf, unitOf } from '../arrow/column-type.ts';
+import { reader, type StructValue, type Value } from '../arrow/column-values.ts';
+import { hasWrittenJson, hasWrittenNumbers, meaningOf } from '../text/as-written.ts';
+import { entriesOf, isObject, type Json, parseJson } from '../text/json-parser.ts';
+import { parseCell } from '../text/text-cells.ts';
+import { shortestOf, textOf } from '../text/value-text.ts';
+
+type Convert = (value: Value) => unknown;
+
+/** Gives each row as a new object. */
+export function rowReader({ schema, data }: RecordBatch): (index: number) => Record<string, unknown> {
+  const names = schema.fields.map(({ name }) => name);
+  const readers = schema.fields.map((field, at) => plainReader(field, data.children[at]!));
+  const empty = emptyObject(names);
+  return (index) => {
+    const row = { ...empty };
+    for (let at = 0; at < names.length; at++) row[names[at]!] = readers[at]!(index);
+    return row;
+  };
+}
+
+export function plainReader(field: Field, data: Data): (index: number) => unknown {
+  const read = reader(data);
+  const convert = writtenConverter(field) ?? converter(field.type);
+  return (index) => {
+    const value = read(index);
+    return value === null ? null : convert(value);
+  };
+}
+
+/** What the texts of a column stand for, if it is text only to keep their spelling. */
+export function writtenKind(field: Field): 'number' | 'boolean' | 'json' | null {
+  if (kindOf(field.type) !== 'utf8') return null;
+  if (hasWrittenJson(field)) return 'json';
+  const meaning = meaningOf(field);
+  if (meaning === 'bool') return 'boolean';
+  return meaning !== null || hasWrittenNumbers(field) ? 'number' : null;
+}
+
+/** With its own properties, an assignment to `__proto__` is one like any other. */
+function emptyObject(names: readonly string[]): Record<string, unknown> {
+  return Object.fromEntries(names.map((name) => [name, null]));
+}
+
+/** Any table may have a mark, whatever its values are. Those that do not fit it stay text. */
+function writtenConverter(field: Field): Convert | null {
+  switch (writtenKind(field)) {
+    case 'json':
+      return (text) => jsonValue(text as string);
+    case 'boolean':
+      return (text) => (text === '' ? null : (parseCell('bool', text as string) ?? text));
+    case 'number': {
+      const hasCommas = meaningOf(field) === 'comma-float';
+      const withPoint = (text: string) => (hasCommas ? text.replaceAll('.', '').replace(',', '.') : text);
+      return (text) => (text === '' ? null : (exactNumber(withPoint(text as string)) ?? text));
+    }
+    case null:
+      return null;
+  }
+}
+
+function converter(type: DataType): Convert {
+  const text = textOf(type) ?? String;
+  switch (kindOf(type)) {
+    case 'int':
+    case 'duration':
+      return (value) => (typeof value === 'bigint' ? exactInteger(value) : value);
+    case 'float':
+      return shortestOf(type) as Convert;
+    case 'decimal':
+      return (value) => exactNumber(text(value)) ?? text(value);
+    case 'time':
+      return text;
+    case 'date':
+      return (value) => dateOf(Number(value) * (bitsOf(type) === 32 ? DAY_MS : 1), text(value));
+    case 'timestamp':
+      return (value) => dateOf(millisecondsOf(value as bigint, type), text(value));
+    case 'binary':
+    case 'fixed-binary':
+      return (value) => Buffer.from(value as Uint8Array);
+    default:
+      return nestedConverter(type);
+  }
+}
+
+/** A map is a list of objects with `key` and `value`, as in JSON lines. */
+function nestedConverter(type: DataType): Convert {
+  const nullOr = ({ type: inner }: Field): Convert => {
+    const convert = converter(inner);
+    return (value) => (value === null ? null : convert(value));
+  };
+  switch (kindOf(type)) {
+    case 'list':
+    case 'fixed-list': {
+      const item = nullOr(elementOf(type));
+      return (value) => (value as readonly Value[]).map(item);
+    }
+    case 'map': {
+      const [key, entry] = (elementOf(type).type.children as Field[]).map(nullOr);
+      return (value) => (value as readonly Value[][]).map((pair) => ({ key: key!(pair[0]!), value: entry!(pair[1]!) }));
+    }
+    case 'struct': {
+      const fields = (type.children as Field[]).map((field) => [field.name, nullOr(field)] as const);
+      return (value) =>
+        Object.fromEntries(fields.map(([name, convert]) => [name, convert((value as StructValue)[name]!)]));
+    }
+    default:
+      return (value) => value;
+  }
+}
+
+function exactInteger(value: bigint): number | bigint {
+  const number = Number(value);
+  return Number.isSafeInteger(number) ? number : value;
+}
+
+/** A float keeps any decimal of so many digits (IEEE 754, 5.12.2). */
+const KEPT_DIGITS = 15;
+/** The most that `toExponential` writes. */
+const WRITTEN_DIGITS_MAX = 100;
+
+/** Null for text that is not a number, and for a fraction with more digits than a float keeps. */
+function exactNumber(text: string): number | bigint | null {
+  const number = parseCell('float64', text);
+  if (typeof number !== 'number') return null;
+  if (text.length <= KEPT_DIGITS && !/e/i.test(text)) return number;
+  const integer = /^(-?\d+)(?:\.0*)?$/.exec(text)?.[1];
+  if (integer !== undefined) return exactInteger(BigInt(integer));
+  const digits = digitsOf(text);
+  if (digits === '') return number;
+  if (digits.length > WRITTEN_DIGITS_MAX) return null;
+  const isKept = digitsOf(String(number)) === digits || digitsOf(number.toExponential(digits.length - 1)) === digits;
+  return isKept ? number : null;
+}
+
+/** The significant ones. */
+function digitsOf(number: string): string {
+  const digits = number.replace(/e.*|\D/gi, '');
+  const first = digits.search(/[1-9]/);
+  return first < 0 ? '' : digits.slice(first, digits.search(/[1-9]0*$/) + 1);
+}
+
+const DAY_MS = 86_400_000;
+const NANOSECONDS = { s: 1_000_000_000n, ms: 1_000_000n, us: 1_000n, ns: 1n } as const;
+
+function millisecondsOf(value: bigint, type: DataType): number {
+  const nanoseconds = value * NANOSECONDS[unitOf(type)];
+  return Number(nanoseconds / NANOSECONDS.ms) - (nanoseconds % NANOSECONDS.ms < 0n ? 1 : 0);
+}
+
+/** The text itself for a time that no `Date` has, such as infinity. */
+function dateOf(ms: number, text: string): Date | string {
+  const date = new Date(ms);
+  if (Number.isNaN(date.getTime())) return text;
+  if (date.toISOString() === text) return date;
+  const toJSON = () => (date.getTime() === ms ? text : date.toISOString());
+  return Object.defineProperty(date, 'toJSON', { value: toJSON });
+}
+
+function jsonValue(text: string): unknown {
+  try {
+    return ordinary(parseJson(text));
+  } catch {
+    return text;
+  }
+}
+
+function ordinary(json: Json): unknown {
+  if (Array.isArray(json)) return json.map(ordinary);
+  if (!isObject(json)) return json;
+  return Object.fromEntries(Array.from(entriesOf(json), ([key, value]) => [key, ordinary(value)]));
+}

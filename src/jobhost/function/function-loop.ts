@@ -1,0 +1,201 @@
+/**
+ * FunctionLoop: works the tasks of one job in one thread, by calling its function.
+ *
+ * A call may take a microsecond or an hour. So points are begun, answered and emitted in series that take about SERIES_MS by the
+ * speed of the last one, and committed by time (commit-clock.ts). A slow call is a series of its own.
+ *
+ * A call that ends its thread cannot be set aside, so all points in progress get the failed attempt. They are then worked call by
+ * call, which leaves the next such failure to one point.
+ */
+import { setMaxListeners } from 'node:events';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Epoch, Point, Range } from '../../base/types.ts';
+import type { TaskContext } from '../../jobtype/client.ts';
+import type { Callee } from './callee.ts';
+import { CommitClock, REPORT_INTERVAL_MS, type ReportingWindow } from './commit-clock.ts';
+import type { FunctionMetadata } from './description.ts';
+import { OpenSeries, pointsText, type Returned, type SeriesTask } from './open-series.ts';
+import { SeriesInput } from './series-input.ts';
+import { type Ended, SlidingCalls } from './sliding-calls.ts';
+
+/** A hundred times what a series costs, and short enough for a stop. */
+const SERIES_MS = 10;
+/** Their arguments are prepared before the first call. */
+const SERIES_CALLS_MAX = 8_192;
+/** A few fast calls say little about the next ones. */
+const SERIES_GROWTH_MAX = 4;
+/** Series for each that is in progress, which may end behind a slow one and wait for it. */
+const OPEN_ROUNDS_MAX = 16;
+/** After a failed attempt, each call of so few points is committed, and those of more points after SERIES_MS. */
+const FEW_SUSPECTS = 256;
+/** Without `taskTimeoutMs`, a call that takes so long is named in the log. */
+const LONG_CALL_MS = 60_000;
+
+export type FunctionTask = TaskContext<FunctionMetadata> & { readonly stopped: boolean; openWindow(): ReportingWindow };
+
+export class FunctionLoop {
+  readonly callee: Callee;
+  readonly placeOf: SeriesTask['placeOf'];
+  /** Calls of the next series. */
+  seriesCalls = 1;
+  /** When the event loop last had a turn. */
+  turnAt = 0;
+  /** The parts of a lease with gaps are tasks of their own, and may each be shorter than an interval. */
+  #lease: { readonly epoch: Epoch; readonly clock: CommitClock } | null = null;
+
+  constructor(callee: Callee, placeOf: SeriesTask['placeOf']) {
+    this.callee = callee;
+    this.placeOf = placeOf;
+  }
+
+  async work(task: FunctionTask): Promise<void> {
+    const { epoch, attempts, start, end } = task;
+    const suspectMs = end - start <= FEW_SUSPECTS ? 0 : SERIES_MS;
+    if (this.#lease?.epoch !== epoch)
+      this.#lease = { epoch, clock: new CommitClock(attempts > 0 ? suspectMs : REPORT_INTERVAL_MS) };
+    await new TaskCalls(this, task, this.#lease.clock).run();
+    // Calls that returned after the signal are settled as well.
+    task.acknowledge();
+  }
+}
+
+class TaskCalls {
+  readonly #loop: FunctionLoop;
+  readonly #task: FunctionTask;
+  readonly #clock: CommitClock;
+  readonly #window: ReportingWindow;
+  readonly #input: SeriesInput | null;
+  readonly #shared: SeriesTask;
+  #interruption: { readonly thrown: unknown } | null = null;
+  /** Series in progress that have not timed out. */
+  readonly #timely = new Set<OpenSeries>();
+  #hasTimedOut = false;
+
+  constructor(loop: FunctionLoop, task: FunctionTask, clock: CommitClock) {
+    const window = task.openWindow();
+    this.#loop = loop;
+    this.#task = task;
+    this.#clock = clock;
+    this.#window = task.attempts > 0 ? { ...window, width: 1 } : window;
+    this.#input = SeriesInput.of(task, window.start);
+    this.#shared = {
+      task,
+      width: this.#window.width,
+      budgetMs: SERIES_MS,
+      stop: task.signal,
+      placeOf: loop.placeOf,
+      interrupt: (thrown) => {
+        this.#interruption ??= { thrown };
+      },
+    };
+    // Each call in progress may listen.
+    setMaxListeners(0, task.signal);
+  }
+
+  async run(): Promise<void> {
+    const window = this.#clock.watch(this.#window);
+    const calls = new SlidingCalls<Returned>({
+      window: {
+        ...window,
+        acknowledge: (end) => {
+          window.acknowledge(end);
+          this.#input?.drop(end);
+        },
+      },
+      start: this.#window.start,
+      gatherMs: 0,
+      openMax: OPEN_ROUNDS_MAX * window.width,
+      bytesOf: ({ rows }) => rows.bytes,
+      prepare: (start) => this.#prepare(start),
+      begin: async (range) => ({ ended: this.#call(range) }),
+      emit: async (results) => {
+        for (const result of results) await window.emit(result.rows, result);
+      },
+    });
+    // What is settled need not run again if a call ends the thread.
+    const report = () => void this.#window.report();
+    process.on('exit', report);
+    try {
+      await calls.run();
+    } finally {
+      process.off('exit', report);
+      this.#clock.rest();
+      await this.#input?.close();
+    }
+    if (this.#interruption !== null) throw this.#interruption.thrown;
+  }
+
+  /** The points of the series that begins here. */
+  async #prepare(start: Point): Promise<number | null> {
+    const { end, metadata } = this.#task;
+    if (start >= end) return null;
+    // Otherwise calls that block the thread would follow each other before the first one is settled.
+    if (this.#window.width > 1 && performance.now() - this.#loop.turnAt > SERIES_MS) await this.#turn();
+    await this.#clock.turn(this.#window);
+    const size = Math.min(this.#sizeAt(start), end - start);
+    const read = (await this.#input?.read(start + (metadata.chunk === undefined ? 1 : size))) ?? end;
+    const mayBegin = !this.#task.stopped && !this.#hasTimedOut && this.#interruption === null;
+    return mayBegin ? Math.min(size, read - start) : null;
+  }
+
+  #sizeAt(start: Point): number {
+    const { end, attempts, commitEvery, metadata } = this.#task;
+    const { chunk } = metadata;
+    // Chunks end at multiples of their size, so that the next attempt cuts them in the same places.
+    if (chunk !== undefined) return Math.min(chunk - (((start % chunk) + chunk) % chunk), commitEvery);
+    if (attempts > 0) return 1;
+    // All that may be in progress get points, and half of the window is left for those that wait for their commit.
+    const share = Math.min(end - start, commitEvery / 2) / this.#window.width;
+    return Math.max(1, Math.floor(Math.min(this.#loop.seriesCalls, share)));
+  }
+
+  async #call(range: Range): Promise<readonly Ended<Returned>[]> {
+    const { stop, interrupt } = this.#shared;
+    const { timeoutMs } = this.#window;
+    const timeout = timeoutMs === null ? null : new AbortController();
+    const abort = () => timeout?.abort(stop.reason);
+    if (timeout !== null) stop.addEventListener('abort', abort);
+    const series = new OpenSeries(this.#shared, range, this.#input?.rows(range) ?? null, timeout?.signal ?? stop);
+    // Its last call begins within the budget.
+    const timer = setTimeout(() => this.#tookLong(series, timeout), (timeoutMs ?? LONG_CALL_MS) + SERIES_MS);
+    const begunAt = performance.now();
+    this.#timely.add(series);
+    await this.#loop.callee.call(series).catch(interrupt);
+    clearTimeout(timer);
+    if (timeout !== null) stop.removeEventListener('abort', abort);
+    const parts = series.finish();
+    this.#leave(series);
+    this.#measure(series.current.start - range.start, performance.now() - begunAt);
+    // A rejection that a call left unhandled ends the thread now, while its point is not acknowledged.
+    await this.#turn();
+    return parts;
+  }
+
+  #tookLong(series: OpenSeries, timeout: AbortController | null): void {
+    if (timeout === null) {
+      const text = `the call has not returned after ${LONG_CALL_MS / 1_000} s; the option taskTimeoutMs limits that time`;
+      return this.#task.log(`${pointsText(series.current)}: ${text}`);
+    }
+    const error = `timed out: the call ran longer than the taskTimeoutMs of ${this.#window.timeoutMs} ms`;
+    timeout.abort(new DOMException(error, 'TimeoutError'));
+    this.#hasTimedOut = true;
+    this.#leave(series);
+  }
+
+  /** Calls that have timed out are given up only after all others have ended, since they may share a process. */
+  #leave(series: OpenSeries): void {
+    if (this.#timely.delete(series) && this.#timely.size === 0 && this.#hasTimedOut) this.#loop.callee.abandon();
+  }
+
+  #measure(calls: number, tookMs: number): void {
+    const loop = this.#loop;
+    // Four fifths, so that most series reach all their points.
+    const fitting = Math.floor((0.8 * SERIES_MS * calls) / Math.max(tookMs, Number.EPSILON));
+    loop.seriesCalls = Math.max(1, Math.min(fitting, SERIES_GROWTH_MAX * calls, SERIES_CALLS_MAX));
+  }
+
+  async #turn(): Promise<void> {
+    await nextTurn();
+    this.#loop.turnAt = performance.now();
+  }
+}

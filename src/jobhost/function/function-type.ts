@@ -1,0 +1,61 @@
+/**
+ * The job type that a sent function stands for.
+ */
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { inspect } from 'node:util';
+import type { ClientClass } from '../../jobtype/exported-type.ts';
+import { placeIn } from '../protocol/source-lines.ts';
+import type { UnpackedCode } from '../protocol/unpacked-code.ts';
+import type { Callee } from './callee.ts';
+import type { FunctionMetadata } from './description.ts';
+import type { JobFunction } from './function-context.ts';
+import { FunctionLoop, type FunctionTask } from './function-loop.ts';
+import { argumentsOf, LocalCallee } from './local-callee.ts';
+import { SeriesInput } from './series-input.ts';
+
+/** Arguments that a dry run shows: enough to see their types, and what changes from one to the next. */
+const ARGUMENTS_SHOWN = 3;
+
+/**
+ * Resolves when the function is imported.
+ *
+ * @param metadata of the job, which matches FUNCTION_DESCRIPTION
+ * @throws what keeps the function from being called
+ */
+export async function functionType(code: UnpackedCode, metadata: unknown): Promise<ClientClass> {
+  const loop = new FunctionLoop(await calleeOf(code, metadata as FunctionMetadata), (thrown) =>
+    placeIn(thrown, code.directory),
+  );
+  return class {
+    work(task: unknown): Promise<void> {
+      const own = task as FunctionTask;
+      return own.dryRun ? describe(own, code.manifest.label) : loop.work(own);
+    }
+  };
+}
+
+async function calleeOf({ directory, manifest }: UnpackedCode, _metadata: FunctionMetadata): Promise<Callee> {
+  const exported: { readonly default?: unknown } = await import(pathToFileURL(join(directory, manifest.entry)).href);
+  if (typeof exported.default === 'function') return new LocalCallee(exported.default as JobFunction<unknown>);
+  throw new Error(`the default export of ${manifest.label} is not a function`);
+}
+
+/** A dry run: counts the calls, and shows what the first ones would get. */
+async function describe(task: FunctionTask, label: string): Promise<void> {
+  const { start, end, metadata } = task;
+  const input = SeriesInput.of(task, start);
+  const shown = { start, end: Math.min(end, start + ARGUMENTS_SHOWN) };
+  try {
+    await input?.read(shown.end);
+    const what = `${end - start} ${input === null ? 'point' : 'row'}${end - start === 1 ? '' : 's'}`;
+    task.log(
+      `${label} would get ${what}${metadata.chunk === undefined ? '' : `, in lists of up to ${metadata.chunk}`}:`,
+    );
+    const next = argumentsOf({ start, batches: input?.rows(shown) ?? null });
+    for (let point = start; point < shown.end; point++) task.log(inspect(next(), { breakLength: Infinity }));
+    if (shown.end < end) task.log('…');
+  } finally {
+    await input?.close();
+  }
+}

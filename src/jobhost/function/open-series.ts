@@ -1,0 +1,149 @@
+/**
+ * OpenSeries: a series in progress, which turns what its calls answer into outcomes.
+ *
+ * Invariant: its outcomes are those of consecutive points from its start.
+ */
+import type { RecordBatch } from 'apache-arrow';
+import { assert } from '../../base/assert.ts';
+import { errorText, waitReason } from '../../base/errors.ts';
+import { isNonRetryable } from '../../base/non-retryable.ts';
+import { rangeText } from '../../base/range-text.ts';
+import type { Point, Range } from '../../base/types.ts';
+import { PlainRows } from '../../data/rows/plain-rows.ts';
+import { answersOf, rowsOf, UnpairedAnswer, valueColumn } from './answers.ts';
+import type { CallingTask, Series } from './callee.ts';
+import type { Ended, Outcome } from './sliding-calls.ts';
+
+/** The rows of consecutive calls that have succeeded. */
+export interface Returned extends Range {
+  readonly rows: PlainRows;
+}
+
+/** What the series of a task share. */
+export interface SeriesTask extends Pick<Series, 'task' | 'width' | 'budgetMs'> {
+  /** Aborts when the task must stop. */
+  readonly stop: AbortSignal;
+  /** Where in the user's files an error was thrown, as the start of its text. */
+  readonly placeOf: (thrown: unknown) => string;
+  /** The task is to end with this error, once its calls have ended. */
+  readonly interrupt: (thrown: unknown) => void;
+}
+
+const LOST: Outcome<never> = { kind: 'failed', how: 'release', error: '' };
+
+export class OpenSeries implements Series {
+  readonly start: Point;
+  readonly end: Point;
+  readonly task: CallingTask;
+  readonly width: number;
+  readonly budgetMs: number;
+  readonly batches: readonly RecordBatch[] | null;
+  readonly signal: AbortSignal;
+  readonly #shared: SeriesTask;
+  readonly #isChunk: boolean;
+  readonly #column: string;
+  /** Without an input, nothing else shows what a row belongs to. */
+  readonly #namesPoints: boolean;
+  readonly #parts: Ended<Returned>[] = [];
+  /** The calls from `#returnedFrom` to `#next` have succeeded with these rows. */
+  #rows = new PlainRows([]);
+  #returnedFrom: Point;
+  #next: Point;
+
+  constructor(shared: SeriesTask, { start, end }: Range, batches: readonly RecordBatch[] | null, signal: AbortSignal) {
+    const { chunk, map = false } = shared.task.metadata;
+    this.start = start;
+    this.end = end;
+    this.task = shared.task;
+    this.width = shared.width;
+    this.budgetMs = shared.budgetMs;
+    this.batches = batches;
+    this.signal = signal;
+    this.#shared = shared;
+    this.#isChunk = chunk !== undefined;
+    this.#column = valueColumn(batches?.[0]?.schema.fields.map(({ name }) => name) ?? []);
+    this.#namesPoints = batches === null || map;
+    this.#returnedFrom = start;
+    this.#next = start;
+  }
+
+  /** The points of the first call without an answer. */
+  get current(): Range {
+    return { start: this.#next, end: this.#isChunk ? this.end : Math.min(this.#next + 1, this.end) };
+  }
+
+  returned(value: unknown): void {
+    const count = this.#rows.rows.length;
+    try {
+      if (this.#isChunk) this.#addChunk(value);
+      else this.#add(value, this.#next);
+      this.#next = this.#isChunk ? this.end : this.#next + 1;
+    } catch (thrown) {
+      this.#rows.truncate(count);
+      // The call has had its effect, and would return the same again. Halving a chunk finds the value that cannot be stored.
+      this.#fail(thrown instanceof UnpairedAnswer || !this.#isChunk ? 'reject' : 'fail', errorText(thrown));
+    }
+  }
+
+  threw(thrown: unknown): void {
+    const { stop, interrupt, placeOf } = this.#shared;
+    if (stop.aborted || waitReason(thrown) !== null) {
+      interrupt(thrown);
+      this.#close({ kind: 'interrupted', hadNoEffect: false, mayStay: true });
+    } else if (this.signal.aborted) this.#fail('retry', errorText(this.signal.reason));
+    else if (isNonRetryable(thrown)) this.#fail('fail', errorText(thrown));
+    else {
+      if (thrown instanceof Error) this.task.log(`${pointsText(this.current)}: ${thrown.stack ?? thrown.message}`);
+      this.#fail('retry', placeOf(thrown) + (errorText(thrown) || 'the function threw something without a message'));
+    }
+  }
+
+  lost(): void {
+    this.#close(LOST);
+  }
+
+  finish(): readonly Ended<Returned>[] {
+    this.#closeReturned();
+    return this.#parts;
+  }
+
+  #fail(how: 'retry' | 'fail' | 'reject', error: string): void {
+    // An uncertain point keeps no error.
+    if (this.task.delivery === 'at-most-once' && how !== 'reject')
+      this.task.log(`${pointsText(this.current)}: the outcome is uncertain: ${error}`);
+    this.#close({ kind: 'failed', how, error });
+  }
+
+  #addChunk(value: unknown): void {
+    for (const [at, answer] of answersOf(value, this.end - this.start).entries()) this.#add(answer, this.start + at);
+  }
+
+  #add(answer: unknown, point: Point): void {
+    for (const row of rowsOf(answer, this.#column))
+      this.#rows.add(row, point - this.#returnedFrom, this.#namesPoints ? point : null);
+  }
+
+  #close(outcome: Outcome<Returned>): void {
+    const range = this.current;
+    assert(range.start < range.end, 'a call is answered once');
+    this.#closeReturned();
+    const start =
+      outcome === LOST && this.#parts.at(-1)?.outcome === LOST ? this.#parts.pop()!.range.start : range.start;
+    this.#parts.push({ range: { start, end: range.end }, outcome });
+    this.#next = range.end;
+    this.#returnedFrom = range.end;
+  }
+
+  #closeReturned(): void {
+    const [start, end, rows] = [this.#returnedFrom, this.#next, this.#rows];
+    if (start === end) return;
+    const result = rows.rows.length === 0 ? null : { start, end, rows };
+    this.#parts.push({ range: { start, end }, outcome: { kind: 'done', result, isLast: false } });
+    this.#rows = new PlainRows([]);
+    this.#returnedFrom = end;
+  }
+}
+
+export function pointsText({ start, end }: Range): string {
+  return end - start === 1 ? `point ${start}` : `points ${rangeText(start, end)}`;
+}
