@@ -13,7 +13,7 @@ import {
   versionOf,
 } from './archive.ts';
 import { DESCRIPTION } from './description-schema.ts';
-import { badCode, CODE_KINDS, type CodeFile } from './manifest.ts';
+import { badCode, CODE_KINDS, type CodeFile, codeTooLarge } from './manifest.ts';
 
 const HEADER = z.object({
   format: z.literal(ARCHIVE_FORMAT),
@@ -31,7 +31,7 @@ const HEADER = z.object({
   ),
 });
 
-/** The contents of the files are views of `bytes`. @throws PolarisError BAD_CODE */
+/** The contents of the files are views of `bytes`. @throws PolarisError BAD_CODE, CODE_TOO_LARGE */
 export function readArchive(bytes: Uint8Array): Archive {
   const headerBytes = bytes.subarray(0, ARCHIVE_HEADER_BYTES_MAX).indexOf(0x0a) + 1;
   const header = bytes.subarray(0, headerBytes);
@@ -59,7 +59,7 @@ function parseHeader(header: Uint8Array): z.infer<typeof HEADER> {
   }
   // Before the validator, which would collect an error for each item, and recurse without a bound.
   if (Array.isArray(json?.files) && json.files.length > CODE_FILES_MAX) {
-    throw badCode(`the code has more than ${CODE_FILES_MAX} files`);
+    throw codeTooLarge(`the code has more than ${CODE_FILES_MAX} files`);
   }
   if (isDeeper(json, JSON_DEPTH_MAX)) throw badCode('the header of the archive is nested too deeply');
   const parsed = HEADER.safeParse(json);

@@ -8,7 +8,15 @@ import { createHash } from 'node:crypto';
 import canonicalize from 'canonicalize';
 import { CONTROLS } from '../base/control-characters.ts';
 import { KIB, MIB } from '../base/units.ts';
-import { badCode, type Code, type CodeFile, type CodeManifest, LABEL_LENGTH_MAX, pythonEntry } from './manifest.ts';
+import {
+  badCode,
+  type Code,
+  type CodeFile,
+  type CodeManifest,
+  codeTooLarge,
+  LABEL_LENGTH_MAX,
+  pythonEntry,
+} from './manifest.ts';
 
 export const ARCHIVE_FORMAT = 1;
 /** Each worker creates them before its first point, which takes about a second. */
@@ -32,7 +40,7 @@ export interface Archive extends Code {
   readonly contentBytes: number;
 }
 
-/** @throws PolarisError BAD_CODE for code that a node would refuse */
+/** @throws PolarisError BAD_CODE, CODE_TOO_LARGE for code that a node would refuse */
 export function writeArchive({ manifest, files: unsorted }: Code): Archive {
   const files = sortedByPath(unsorted);
   const header = checkedHeader({ manifest, files });
@@ -51,11 +59,11 @@ export function sortedByPath(files: readonly CodeFile[]): CodeFile[] {
   return keyed.sort((left, right) => left.key.compare(right.key)).map(({ file }) => file);
 }
 
-/** The first line of the archive, with its line end. @throws PolarisError BAD_CODE */
+/** The first line of the archive, with its line end. @throws PolarisError BAD_CODE, CODE_TOO_LARGE */
 export function checkedHeader({ manifest, files }: Code): Buffer {
   const contentBytes = files.reduce((sum, file) => sum + ('link' in file ? 0 : file.content.length), 0);
-  if (files.length > CODE_FILES_MAX) throw badCode(`the code has more than ${CODE_FILES_MAX} files`);
-  if (contentBytes > CODE_BYTES_MAX) throw badCode(`the code has more than ${CODE_BYTES_MAX / MIB} MiB`);
+  if (files.length > CODE_FILES_MAX) throw codeTooLarge(`the code has more than ${CODE_FILES_MAX} files`);
+  if (contentBytes > CODE_BYTES_MAX) throw codeTooLarge(`the code has more than ${CODE_BYTES_MAX / MIB} MiB`);
   checkPaths(files);
   checkManifest(manifest, files);
   const listed = files.map((file) =>
@@ -65,7 +73,7 @@ export function checkedHeader({ manifest, files }: Code): Buffer {
   );
   const header = Buffer.from(`${canonicalize({ format: ARCHIVE_FORMAT, manifest, files: listed })}\n`);
   if (header.length <= ARCHIVE_HEADER_BYTES_MAX) return header;
-  throw badCode(`the names of the files of the code have more than ${ARCHIVE_HEADER_BYTES_MAX / MIB} MiB`);
+  throw codeTooLarge(`the names of the files of the code have more than ${ARCHIVE_HEADER_BYTES_MAX / MIB} MiB`);
 }
 
 function checkPaths(files: readonly CodeFile[]): void {

@@ -40,3 +40,7 @@ export function pythonEntry(entry: string): { readonly file: string; readonly na
 export function badCode(detail: string, cause?: unknown): PolarisError {
   return new PolarisError('BAD_CODE', detail, { cause });
 }
+
+export function codeTooLarge(detail: string): PolarisError {
+  return new PolarisError('CODE_TOO_LARGE', detail);
+}

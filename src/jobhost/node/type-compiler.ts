@@ -23,7 +23,7 @@ export interface CompiledModule {
 /** These become part of the module; Node loads all others itself. */
 const COMPILED_FILES = /\.(?:[cm]?ts|tsx|json)$/;
 /** Joined, since tools take the text for a comment of this file, and jest then refuses it. */
-const MAP_COMMENT = ['//# source', 'MappingURL=data:application/json;base64,'].join('');
+export const MAP_COMMENT = ['//# source', 'MappingURL=data:application/json;base64,'].join('');
 const OWN_NAME = /^polarisd(?:\/|$)/;
 const MODULE_PLACE = /\bimport\.meta\.(?:url|dirname|filename)\b/;
 
@@ -57,6 +57,11 @@ type Compiler = typeof import('esbuild');
 
 let compiler: Promise<Compiler> | null = null;
 
+export function loadCompiler(): Promise<Compiler> {
+  compiler ??= import('esbuild');
+  return compiler;
+}
+
 /** Ends the compiler, which is a process of its own, if there is one. */
 export async function stopCompiler(): Promise<void> {
   const used = compiler;
@@ -69,8 +74,7 @@ async function bundle(
   packages: Map<string, string>,
   withScripts = false,
 ): Promise<{ readonly code: string; readonly map: object }> {
-  compiler ??= import('esbuild');
-  const { build, transform } = await compiler;
+  const { build, transform } = await loadCompiler();
   const outfile = `${entry}${COMPILED_SUFFIX}`;
   const options = {
     absWorkingDir: dirname(entry),

@@ -1,0 +1,98 @@
+/**
+ * What the bundler may take in: no native module and no file that is never sent. It also notes what each module needs beside it.
+ */
+import { readFileSync, statSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
+import { dirname, relative } from 'node:path';
+import type { OnLoadResult, OnResolveArgs, OnResolveResult, Plugin, PluginBuild } from 'esbuild';
+import { shellWord } from '../../base/shell.ts';
+import { SCRIPT_FILE } from './code-source.ts';
+import { asksForPlace, withPlace } from './module-places.ts';
+import { needs, type Package, type Packages, packageNameIn } from './packages.ts';
+import { isWithin } from './paths.ts';
+import type { SendRules } from './send-rules.ts';
+import { isUtf16, sourceText } from './source-text.ts';
+
+/** The worker has them, and job code must share their classes with it. */
+const OF_THE_WORKER = ['polarisd', 'apache-arrow'];
+const IS_INNER = Symbol('resolves for the plugin');
+const NATIVE =
+  'is a native module, which cannot be sent with a job: use a package without native code, or install the job as a job type ' +
+  'on the workers (polaris node --jobs DIR)';
+
+export class BundlePlugin {
+  /** The sources of the modules that ask for their place, by path. */
+  readonly placed = new Map<string, string>();
+  readonly #rules: SendRules;
+  readonly #packages: Packages;
+  readonly #linked = new Set<Package>();
+
+  constructor(rules: SendRules, packages: Packages) {
+    this.#rules = rules;
+    this.#packages = packages;
+  }
+
+  get plugin(): Plugin {
+    return {
+      name: 'sent-code',
+      setup: (build) => {
+        build.onResolve({ filter: /^[^./#]/ }, (args) => this.#resolve(build, args));
+        build.onLoad({ filter: /./, namespace: 'file' }, ({ path }) => this.#load(path));
+      },
+    };
+  }
+
+  /** Null for a file of the user's own. A package of a workspace counts, whose built files git usually ignores. */
+  packageOf(path: string): Package | null {
+    return this.#packages.of(path) ?? [...this.#linked].find(({ folder }) => isWithin(folder, path)) ?? null;
+  }
+
+  /** Undefined leaves it to the bundler, which then also applies the package.json and tsconfig.json of the file. */
+  async #resolve(build: PluginBuild, args: OnResolveArgs): Promise<OnResolveResult | undefined> {
+    const { path, importer, resolveDir, kind } = args;
+    if (args.pluginData === IS_INNER || isBuiltin(path) || /^\w+:/.test(path)) return undefined;
+    const name = packageNameIn(path);
+    if (OF_THE_WORKER.includes(name)) return { path, external: true };
+    const found = await build.resolve(path, { importer, resolveDir, kind, pluginData: IS_INNER });
+    const from = this.#packages.of(importer);
+    // Packages load optional ones on demand, and do without them.
+    const isOptional = from !== null && kind !== 'import-statement' && from.name !== name && !needs(from, name);
+    if (found.errors.length > 0) return isOptional ? { path, external: true } : undefined;
+    const target = this.#packages.of(found.path);
+    if (target === null) {
+      const linked = this.#packages.linked(found.path, name);
+      if (linked !== null && !isWithin(linked.folder, this.#rules.root)) this.#linked.add(linked);
+      return undefined;
+    }
+    if (isOptional && this.#packages.needsNative(target)) return { path, external: true };
+    return this.#packages.isNative(target) ? { errors: [{ text: `${target.name} ${NATIVE}` }] } : undefined;
+  }
+
+  #load(path: string): OnLoadResult | undefined {
+    const portable = this.#packages.portablePath(path);
+    const own = relative(this.#rules.root, path);
+    if (path.endsWith('.node')) return { errors: [{ text: `${this.#packages.of(path)?.name ?? own} ${NATIVE}` }] };
+    const stats = statSync(path);
+    const reason = this.packageOf(path) === null ? this.#rules.reason(path, stats) : this.#rules.ban(path, stats);
+    if (reason !== null) return { errors: [{ text: this.#rules.needed(path, reason).detail }] };
+    if (!SCRIPT_FILE.test(path)) return undefined;
+    const bytes = readFileSync(path);
+    const source = sourceText(bytes);
+    const loaded = { loader: 'default', resolveDir: dirname(path) } as const;
+    if (!asksForPlace(source)) return isUtf16(bytes) ? { ...loaded, contents: source } : undefined;
+    this.placed.set(path, source);
+    return { ...loaded, contents: withPlace(source, portable ?? own, portable !== null) };
+  }
+}
+
+/** What to do about an import that the bundler has not found; null for its other errors. */
+export function missingImport(error: string): string | null {
+  const [, specifier] = /^Could not resolve "(.+)"$/.exec(error) ?? [];
+  if (specifier === undefined) return null;
+  if (!/^(?:@\w|\w)/.test(specifier)) return `there is no file ${specifier}`;
+  const name = packageNameIn(specifier);
+  const install = `run "npm install ${shellWord(name)}"`;
+  return name === specifier
+    ? `the package ${name} is missing: ${install}`
+    : `${specifier} is missing: check its name, or ${install}`;
+}

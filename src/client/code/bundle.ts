@@ -1,0 +1,141 @@
+/**
+ * Bundles a module and its packages into one file, and lists the files that they read beside their sources.
+ *
+ * In the archive, the user's files keep their places below the folder that contains them all, and each package has a folder that
+ * is named by its version.
+ *
+ * Invariant: the bundle has no absolute path and nothing of this machine, so the same sources give the same bytes.
+ */
+import { readFileSync } from 'node:fs';
+import { join, relative, resolve } from 'node:path';
+import type { BuildFailure, BuildOptions, Metafile } from 'esbuild';
+import { must } from '../../base/assert.ts';
+import { badCode, type CodeFile } from '../../code/manifest.ts';
+import { loadCompiler, MAP_COMMENT } from '../../jobhost/node/type-compiler.ts';
+import { BundlePlugin, missingImport } from './bundle-plugin.ts';
+import type { FileList } from './file-list.ts';
+import { namedFiles, PLACE_NAMES, placeHelpers } from './module-places.ts';
+import { Packages } from './packages.ts';
+import { commonFolder, isWithin } from './paths.ts';
+import { sourceText } from './source-text.ts';
+
+/** The path of the bundle in the archive. */
+export const BUNDLE = 'polaris-bundle.ts.mjs';
+
+const OPTIONS = {
+  outfile: BUNDLE,
+  write: false,
+  bundle: true,
+  format: 'esm',
+  platform: 'node',
+  // The oldest that a worker may have.
+  target: 'node20.19',
+  // As Node does: no bundler conditions, and no sources instead of built files.
+  conditions: [],
+  mainFields: ['main'],
+  define: PLACE_NAMES,
+  // Its line is replaced by the helpers.
+  banner: { js: '//' },
+  legalComments: 'none',
+  sourcemap: 'external',
+  sourcesContent: false,
+  metafile: true,
+  logLevel: 'silent',
+} as const satisfies BuildOptions;
+
+/** Of a package, what its code does not read at run time. */
+const NOT_DATA = /\.(?:[cm]?[jt]sx?|map|md|markdown|flow)$|^\.|^(?:licen[cs]e|changelog|history|readme)\b/i;
+/** The lines in which the bundler names a module: a comment, and the key of its wrapper. */
+const MODULE_NAME = /^(\/\/ | {2}(?:async )?")((?:[^"\n]*\/)?node_modules\/[^"\n]+)/gm;
+/** Values of a CommonJS job type that are searched for its classes. */
+const COMMONJS_EXPORTS_COUNT = 64;
+
+interface Built {
+  readonly code: string;
+  readonly map: { readonly sources: readonly string[] };
+  readonly metafile: Metafile;
+}
+
+/** The bundle, and the files of the list. @param entry real path @throws PolarisError BAD_CODE with file and line */
+export async function bundleFiles(entry: string, kind: 'function' | 'type', list: FileList): Promise<CodeFile[]> {
+  const { root } = list.rules;
+  const packages = new Packages();
+  const plugin = new BundlePlugin(list.rules, packages);
+  const own = relative(root, entry);
+  let built = await build({ entryPoints: [entry] }, root, plugin);
+  if (kind === 'function') checkDefaultExport(entry, own, built.metafile.outputs[BUNDLE]?.exports ?? []);
+  else if (built.metafile.inputs[own]?.format === 'cjs') {
+    built = await build({ stdin: { contents: withNamedExports(own), resolveDir: root } }, root, plugin);
+  }
+  for (const [module, source] of plugin.placed) addNamedFiles(module, source, list, plugin);
+  const inputs = Object.keys(built.metafile.inputs).map((path) => resolve(root, path));
+  const isOwn = (path: string): boolean => packages.of(path) === null;
+  const base = commonFolder(root, [...inputs, ...list.paths].filter(isOwn));
+  const nameOf = (path: string): string => packages.portablePath(path) ?? relative(base, path);
+  const code = built.code.replace(MODULE_NAME, (text, start: string, path: string) =>
+    path in built.metafile.inputs ? `${start}${nameOf(resolve(root, path))}` : text,
+  );
+  // The source maps of packages may name any file.
+  const sources = built.map.sources.map((source) =>
+    /^\w+:/.test(source) ? source : nameOf(resolve(root, decodedPath(source))).replace(/^(?:\.\.\/)+/, ''),
+  );
+  const map = Buffer.from(JSON.stringify({ ...built.map, sources })).toString('base64');
+  const text = `${placeHelpers(relative(base, root))}${code.slice(OPTIONS.banner.js.length)}${MAP_COMMENT}${map}\n`;
+  return list.read(nameOf, [{ path: BUNDLE, content: Buffer.from(text), executable: false }]);
+}
+
+async function build(input: BuildOptions, root: string, { plugin }: BundlePlugin): Promise<Built> {
+  const compiler = await loadCompiler();
+  const { outputFiles, metafile } = await compiler
+    .build({ ...input, ...OPTIONS, absWorkingDir: root, plugins: [plugin] })
+    .catch((thrown: Partial<BuildFailure>) => {
+      const [first] = thrown.errors ?? [];
+      if (first === undefined) throw thrown;
+      const place = first.location === null ? '' : `${first.location.file}:${first.location.line}: `;
+      throw badCode(`${place}${missingImport(first.text) ?? first.text}`);
+    });
+  const textOf = (name: string): string =>
+    must(
+      outputFiles.find(({ path }) => path === join(root, name)),
+      'a build has its outputs',
+    ).text;
+  return { code: textOf(BUNDLE), map: JSON.parse(textOf(`${BUNDLE}.map`)), metafile };
+}
+
+/** The sources of a map are URLs. */
+function decodedPath(source: string): string {
+  return process.getBuiltinModule('node:querystring').unescape(source);
+}
+
+function checkDefaultExport(entry: string, name: string, exported: readonly string[]): void {
+  if (exported.includes('default')) return;
+  const source = sourceText(readFileSync(entry));
+  const lines = source.split('\n');
+  const line =
+    Math.max(
+      0,
+      lines.findIndex((text) => /^\s*export\b/.test(text)),
+    ) + 1;
+  const advice = /\bwork\s*\(/.test(source)
+    ? 'to send a job type, name its folder'
+    : `add \`export { ${exported.length === 1 ? exported[0] : 'NAME'} as default }\` for the function that gets each row`;
+  throw badCode(`${name}:${line}: it has no default export: ${advice}`);
+}
+
+/** Node.js finds the named exports of CommonJS, and a bundle has only the default. A job type is found by value, not by name. */
+function withNamedExports(file: string): string {
+  const names = Array.from({ length: COMMONJS_EXPORTS_COUNT }, (_, at) => `export${at}`);
+  return `const all = require(${JSON.stringify(`./${file}`)}); export const [${names}] = [all, ...Object.values(all)];`;
+}
+
+/** A package computes its paths in too many ways, so all its data goes with it. */
+function addNamedFiles(module: string, source: string, list: FileList, plugin: BundlePlugin): void {
+  const named = namedFiles(module, source);
+  const folder = plugin.packageOf(module)?.folder;
+  if (folder === undefined) {
+    for (const { path, line } of named) list.require(path, `${relative(list.rules.root, module)}:${line}: `);
+    return;
+  }
+  for (const { path } of named) if (isWithin(folder, path)) list.addOfPackage(path);
+  list.addOfPackage(folder, (name) => !NOT_DATA.test(name));
+}

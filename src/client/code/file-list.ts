@@ -1,0 +1,209 @@
+/**
+ * FileList: the files that are to be sent. It collects their sizes first, so code beyond the limits is refused before any is read.
+ */
+import {
+  accessSync,
+  constants,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  type Stats,
+  statSync,
+} from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+import { KIB, MIB } from '../../base/units.ts';
+import { CODE_BYTES_MAX, CODE_FILES_MAX } from '../../code/archive.ts';
+import { badCode, type CodeFile, codeTooLarge } from '../../code/manifest.ts';
+import { isWithin } from './paths.ts';
+import type { SendRules } from './send-rules.ts';
+
+/** Entries of folders that are searched for files to send: some seconds, which only a home or data folder takes. */
+const SEARCHED_ENTRIES_MAX = 500_000;
+/** The largest files or folders that an error names. */
+const NAMED_COUNT = 3;
+const ADVICE = 'leave out with .gitignore what the code does not need, or move the code into a folder of its own';
+
+export interface Selection {
+  /** Whether a file is wanted. Absent: all are. With it, a link to a file is sent as that file, which may be unwanted itself. */
+  readonly file?: (name: string, siblings: ReadonlySet<string>) => boolean;
+  readonly entersPackages: boolean;
+  /** What becomes of a link whose target is outside the root. */
+  readonly outerLinks: 'refused' | 'skipped' | 'followed';
+  /** Files of packages are sent whatever .gitignore says. */
+  readonly isPackage?: boolean;
+}
+
+type Listed = { readonly stats: Stats } | { readonly target: string };
+
+export class FileList {
+  readonly rules: SendRules;
+  readonly #leavesOut: (path: string) => boolean;
+  /** By absolute path. */
+  readonly #listed = new Map<string, Listed>();
+  /** Real paths of the outer folders that links have led to. */
+  readonly #followed = new Set<string>();
+  #searchedCount = 0;
+
+  constructor(rules: SendRules, leavesOut: (path: string) => boolean = () => false) {
+    this.rules = rules;
+    this.#leavesOut = leavesOut;
+  }
+
+  get paths(): readonly string[] {
+    return [...this.#listed.keys()];
+  }
+
+  /** Adds a file or folder that the code needs. @param place such as `score.ts:3: ` @throws PolarisError if it is left out */
+  require(path: string, place = ''): void {
+    const reason = this.rules.reasonThroughLinks(path);
+    if (reason !== null) throw this.rules.needed(path, reason, place);
+    if (this.#listed.has(path)) return;
+    const stats = statSync(path);
+    if (stats.isDirectory()) this.addFolder(path, { entersPackages: false, outerLinks: 'refused' });
+    else this.#add(path, { stats });
+  }
+
+  /** As `require`, and in the place of a link the file itself is sent. */
+  requireAsFile(path: string): void {
+    this.#listed.delete(path);
+    this.require(path);
+  }
+
+  /** Adds a file or folder of a package, unless it is never sent. */
+  addOfPackage(path: string, file: Selection['file'] = () => true): void {
+    const stats = statSync(path);
+    if (this.rules.ban(realpathSync(path), stats) !== null) return;
+    if (stats.isFile()) this.#add(path, { stats });
+    else this.addFolder(path, { file, entersPackages: false, outerLinks: 'skipped', isPackage: true });
+  }
+
+  /** @throws PolarisError BAD_CODE for a refused link, CODE_TOO_LARGE */
+  addFolder(folder: string, selection: Selection): void {
+    const entries = readdirSync(folder, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1));
+    this.#searchedCount += entries.length;
+    if (this.#searchedCount > SEARCHED_ENTRIES_MAX) {
+      throw codeTooLarge(`${this.rules.root} has more than ${SEARCHED_ENTRIES_MAX} files to search: ${ADVICE}`);
+    }
+    const names = new Set(entries.map(({ name }) => name));
+    for (const entry of entries) {
+      const isWanted = selection.file?.(entry.name, names) ?? true;
+      if ((entry.isFile() && !isWanted) || (entry.name === 'node_modules' && !selection.entersPackages)) continue;
+      const path = join(folder, entry.name);
+      if (entry.isSymbolicLink()) {
+        this.#addLink(path, selection, isWanted);
+        continue;
+      }
+      const stats = lstatSync(path);
+      if (this.#isLeftOut(path, stats, selection)) continue;
+      if (!stats.isDirectory()) this.#add(path, { stats });
+      else if (selection.file === undefined || isSearchable(path)) this.addFolder(path, selection);
+    }
+  }
+
+  #addLink(path: string, selection: Selection, isWanted: boolean): void {
+    // Null for a link to nothing, and for a cycle.
+    const target = realPathOf(path);
+    if (target === null) return;
+    const stats = statSync(target);
+    if ([path, target].some((one) => this.#isLeftOut(one, stats, selection)) || (stats.isFile() && !isWanted)) return;
+    if (isWithin(this.rules.root, target) && selection.isPackage !== true) {
+      this.#add(path, stats.isFile() && selection.file !== undefined ? { stats } : { target });
+    } else if (selection.outerLinks === 'refused') {
+      const link = relative(this.rules.root, path);
+      throw badCode(`the link ${link} leads out of the folder, to ${target}: copy that, or add the link to .gitignore`);
+    } else if (selection.outerLinks === 'followed' && stats.isFile()) {
+      this.#add(path, { stats });
+    } else if (
+      selection.outerLinks === 'followed' &&
+      !this.#followed.has(target) &&
+      !isWithin(target, this.rules.root)
+    ) {
+      this.#followed.add(target);
+      this.addFolder(path, selection);
+    }
+  }
+
+  #isLeftOut(path: string, stats: Stats, { isPackage }: Selection): boolean {
+    const reason = isPackage === true ? this.rules.ban(path, stats) : this.rules.reason(path, stats);
+    return reason !== null || this.#leavesOut(path);
+  }
+
+  #add(path: string, listed: Listed): void {
+    this.#listed.set(path, listed);
+    if (this.#listed.size <= CODE_FILES_MAX) return;
+    const counts = new Map<string, number>();
+    for (const one of this.#listed.keys()) {
+      const top = /^(?:\.\.\/)*[^/]+\//.exec(relative(this.rules.root, one))?.[0] ?? './';
+      counts.set(top, (counts.get(top) ?? 0) + 1);
+    }
+    const most = largest([...counts], (count) => `at least ${count}`);
+    throw codeTooLarge(`the code has more than ${CODE_FILES_MAX} files, most of them in ${most}: ${ADVICE}`);
+  }
+
+  /**
+   * @param nameOf the path in the archive
+   * @param made files that are not on the disk
+   * @throws PolarisError CODE_TOO_LARGE
+   */
+  read(nameOf: (path: string) => string, made: readonly (CodeFile & { content: Uint8Array })[] = []): CodeFile[] {
+    const listed = this.#withoutDeadEnds();
+    const sizes = [
+      ...listed.map(([path, one]): Counted => [nameOf(path), 'stats' in one ? one.stats.size : 0]),
+      ...made.map(({ path, content }): Counted => [path, content.length]),
+    ];
+    const bytes = sizes.reduce((sum, [, size]) => sum + size, 0);
+    if (bytes > CODE_BYTES_MAX) {
+      const limit = `${sizeText(bytes)}, and ${CODE_BYTES_MAX / MIB} MiB are allowed`;
+      throw codeTooLarge(`the code has ${limit}; the largest files are ${largest(sizes, sizeText)}: ${ADVICE}`);
+    }
+    const files = listed.map(([path, one]): CodeFile => {
+      if ('target' in one) return { path: nameOf(path), link: relative(dirname(path), one.target) || '.' };
+      return { path: nameOf(path), content: readFileSync(path), executable: (one.stats.mode & 0o100) !== 0 };
+    });
+    // Two installations of one version of a package have the same paths.
+    return [...new Map(files.map((file) => [file.path, file])).values(), ...made];
+  }
+
+  /** Without links to what is not sent, and without paths through a link: its target has them. */
+  #withoutDeadEnds(): [string, Listed][] {
+    const all = [...this.#listed];
+    const links = all.flatMap(([path, one]) => ('target' in one ? [path] : []));
+    if (links.length === 0) return all;
+    const present = new Set<string>();
+    for (const [path, one] of all) {
+      if ('stats' in one) for (let part = path; !present.has(part); part = dirname(part)) present.add(part);
+    }
+    const isThroughLink = (path: string): boolean => links.some((link) => path.startsWith(`${link}/`));
+    return all.filter(([path, one]) => ('stats' in one || present.has(one.target)) && !isThroughLink(path));
+  }
+}
+
+type Counted = readonly [name: string, count: number];
+
+function largest(all: readonly Counted[], text: (count: number) => string): string {
+  const first = all.toSorted(([, left], [, right]) => right - left).slice(0, NAMED_COUNT);
+  return first.map(([name, count]) => `${name} (${text(count)})`).join(', ');
+}
+
+function sizeText(bytes: number): string {
+  return bytes < MIB ? `${Math.ceil(bytes / KIB)} KiB` : `${Math.ceil(bytes / MIB)} MiB`;
+}
+
+function realPathOf(path: string): string | null {
+  try {
+    return realpathSync(path);
+  } catch {
+    return null;
+  }
+}
+
+/** A folder of another user, as /tmp has them, has no module that this user's code could import. */
+function isSearchable(folder: string): boolean {
+  try {
+    accessSync(folder, constants.R_OK | constants.X_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * From a path to an archive: finds the kind of the code and its folder, and has its files listed, bundled and checked.
+ */
+import { existsSync, realpathSync, statSync } from 'node:fs';
+import { basename, dirname, join, relative, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { errorText, PolarisError } from '../../base/errors.ts';
+import { type Archive, writeArchive } from '../../code/archive.ts';
+import { badCode, type Code, LABEL_LENGTH_MAX, pythonEntry } from '../../code/manifest.ts';
+import { BUNDLE, bundleFiles } from './bundle.ts';
+import { type CodeSource, type PackOptions, SCRIPT_FILE } from './code-source.ts';
+import { FileList } from './file-list.ts';
+import { isWithin } from './paths.ts';
+import { checkPython, PYTHON_FILES, pythonRoot } from './python-files.ts';
+import { SendRules } from './send-rules.ts';
+
+/** As for installed types, the built one comes first. */
+const TYPE_ENTRIES = ['index.js', 'index.ts'];
+/** Arguments that a command runs. Others may name what it writes. */
+const SCRIPT_ARGUMENT = /\.(?:sh|bash|py|[cm]?[jt]s|rb|pl|php|R|jl|jar)$/;
+
+/** @throws PolarisError BAD_CODE with file and line, CODE_TOO_LARGE, FILE_FAILED */
+export async function packCode(source: CodeSource, options: PackOptions = {}): Promise<Archive> {
+  try {
+    return writeArchive(await codeOf(source, options));
+  } catch (thrown) {
+    if (!(thrown instanceof Error && 'syscall' in thrown)) throw thrown;
+    throw new PolarisError('FILE_FAILED', `the code cannot be packed: ${errorText(thrown)}`, { cause: thrown });
+  }
+}
+
+function codeOf(source: CodeSource, options: PackOptions): Code | Promise<Code> {
+  const paths = typeof source === 'string' || source instanceof URL ? { entry: source } : source;
+  const [entry, named] = [paths.entry, paths.folder].map((path) => (path instanceof URL ? fileURLToPath(path) : path));
+  const folder = named === undefined ? null : realpathSync(existing(named, options));
+  if (folder !== null && !statSync(folder).isDirectory()) throw badCode(`${named} is not a folder`);
+  if (entry === undefined) {
+    if (folder === null) throw badCode('the code must be the path of a file or folder, such as ./score.ts');
+    return programFolder(folder, options);
+  }
+  const python = pythonEntry(entry);
+  const path = existing(python?.file ?? entry, options);
+  if (python !== null) return pythonFunction(path, python.name, folder, options);
+  if (statSync(path).isDirectory()) return jobType(path, folder, options);
+  if (SCRIPT_FILE.test(path)) return scriptFunction(path, folder, options);
+  if (path.endsWith('.py')) throw badCode(`name the function in ${entry}, as in ${entry}:main`);
+  throw badCode(`${entry} is not a .ts, .js or .mjs file, FILE.py:NAME, or the folder of a job type`);
+}
+
+function existing(named: string, { cwd = '.' }: PackOptions): string {
+  const path = resolve(cwd, named);
+  if (named !== '' && existsSync(path)) return path;
+  throw badCode(`there is no file or folder ${named}`);
+}
+
+/** @param folder was given, so that all its files are sent @param own the root without it */
+function listOf(entry: string, folder: string | null, own: string, { leavesOut }: PackOptions): FileList {
+  if (folder !== null && !isWithin(folder, entry))
+    throw badCode(`${entry} is not in the folder of the code, ${folder}`);
+  return new FileList(new SendRules(folder ?? own), leavesOut);
+}
+
+function labelOf(name: string): string {
+  // By characters, so that no surrogate pair is split.
+  const characters = [...name];
+  while (characters.join('').length > LABEL_LENGTH_MAX) characters.shift();
+  return characters.join('') || 'code';
+}
+
+function programFolder(folder: string, options: PackOptions): Code {
+  const list = listOf(folder, folder, folder, options);
+  list.addFolder(folder, { entersPackages: true, outerLinks: 'refused' });
+  const [program = '', ...rest] = [options.command ?? []].flat().flatMap((text) => text.split(/[\s;&|'"]+/));
+  for (const word of [
+    ...(program.includes('/') ? [program] : []),
+    ...rest.filter((one) => SCRIPT_ARGUMENT.test(one)),
+  ]) {
+    const path = resolve(folder, word);
+    if (!word.startsWith('/') && isWithin(folder, path) && existsSync(path)) list.require(path);
+  }
+  const files = list.read((path) => relative(folder, path));
+  if (files.length === 0) throw badCode(`${folder} has no file that can be sent`);
+  // The name of the folder would give each checkout of one project another version.
+  return { manifest: { kind: 'files', entry: '', label: 'files' }, files };
+}
+
+async function pythonFunction(path: string, name: string, folder: string | null, options: PackOptions): Promise<Code> {
+  const file = join(realpathSync(dirname(path)), basename(path));
+  const list = listOf(file, folder, pythonRoot(file), options);
+  const { root } = list.rules;
+  const entry = `${relative(root, file)}:${name}`;
+  const checked = checkPython(root, entry, options.python);
+  list.addFolder(root, folder === null ? PYTHON_FILES : { entersPackages: true, outerLinks: 'refused' });
+  list.requireAsFile(file);
+  const { error, imports } = await checked;
+  if (error !== null) throw badCode(error);
+  for (const one of imports) list.require(join(root, one.path), `${one.place}: `);
+  const manifest = { kind: 'python', entry, label: labelOf(`${basename(file)}:${name}`) } as const;
+  return { manifest, files: list.read((one) => relative(root, one)) };
+}
+
+async function scriptFunction(path: string, folder: string | null, options: PackOptions): Promise<Code> {
+  const entry = realpathSync(path);
+  const list = listOf(entry, folder, dirname(entry), options);
+  if (folder !== null) list.addFolder(folder, { entersPackages: false, outerLinks: 'refused' });
+  const files = await bundleFiles(entry, 'function', list);
+  return { manifest: { kind: 'function', entry: BUNDLE, label: labelOf(basename(path)) }, files };
+}
+
+async function jobType(path: string, folder: string | null, options: PackOptions): Promise<Code> {
+  const own = realpathSync(path);
+  const list = listOf(own, folder, own, options);
+  const entries = TYPE_ENTRIES.map((name) => join(own, name)).filter((one) => existsSync(one));
+  const entry = entries.find((one) => list.rules.reasonThroughLinks(one) === null) ?? entries[0];
+  if (entry === undefined) throw badCode(`${path} is not a job type: it has no index.ts and no index.js`);
+  // The bundler follows the links that the code imports through.
+  list.addFolder(folder ?? own, { entersPackages: false, outerLinks: folder === null ? 'skipped' : 'refused' });
+  const [files, { describeFiles }] = await Promise.all([
+    bundleFiles(realpathSync(entry), 'type', list),
+    import('./type-description.ts'),
+  ]);
+  const description = await describeFiles(files, entry);
+  return { manifest: { kind: 'type', entry: BUNDLE, label: labelOf(basename(path)), description }, files };
+}

@@ -1,0 +1,87 @@
+/**
+ * SendRules: which files may be sent as code, and why not. The Python client has the same rules.
+ */
+import { existsSync, fstatSync, realpathSync, type Stats, statSync } from 'node:fs';
+import { basename, dirname, join, relative } from 'node:path';
+import type { PolarisError } from '../../base/errors.ts';
+import { badCode } from '../../code/manifest.ts';
+import { GitIgnore } from './git-ignore.ts';
+import { isWithin } from './paths.ts';
+
+const SECRETS = /^\.env(?:\..*)?$/i;
+const NOT_CODE = /^(?:\.git|\.polaris|__pycache__)$/i;
+/** A virtual environment has one of these, whatever its name. */
+const ENVIRONMENT_MARKS = ['pyvenv.cfg', 'conda-meta'];
+const IGNORED = '.gitignore leaves it out: add a rule with "!" for it there';
+
+export class SendRules {
+  /** Real path of the folder of the code. */
+  readonly root: string;
+  readonly #gitIgnore: GitIgnore;
+  readonly #folderBans = new Map<string, string | null>();
+  readonly #ownOutputs = [1, 2].flatMap(fileOfDescriptor);
+
+  /** @throws PolarisError BAD_CODE if the folder itself is never sent */
+  constructor(root: string) {
+    const ban = nameBan(basename(root));
+    if (ban !== null) throw badCode(`${root} cannot be sent, since ${ban}`);
+    this.root = root;
+    this.#gitIgnore = GitIgnore.around(root);
+  }
+
+  /** Why no rule of the user can have it sent; null if one can. */
+  ban(path: string, stats: Stats): string | null {
+    if (stats.isDirectory()) return this.#folderBan(path);
+    if (!stats.isFile()) return 'it is not a regular file';
+    if (this.#ownOutputs.some(({ dev, ino }) => dev === stats.dev && ino === stats.ino)) {
+      return 'it is the output of this command';
+    }
+    return nameBan(basename(path)) ?? this.#folderBan(dirname(path));
+  }
+
+  /** Why it is left out; null if it is sent. */
+  reason(path: string, stats: Stats): string | null {
+    return this.ban(path, stats) ?? (this.#gitIgnore.ignores(path, stats.isDirectory()) ? IGNORED : null);
+  }
+
+  /** For a path that may lead through links: both it and its target count. */
+  reasonThroughLinks(path: string): string | null {
+    const stats = statSync(path);
+    return this.reason(realpathSync(path), stats) ?? this.reason(path, stats);
+  }
+
+  /** @param place such as `score.ts:3: `, where the code needs it */
+  needed(path: string, reason: string, place = ''): PolarisError {
+    return badCode(`${place}${relative(this.root, path)} is needed and cannot be sent, since ${reason}`);
+  }
+
+  /** The folders around the root do not count: a project may lie anywhere. */
+  #folderBan(folder: string): string | null {
+    if (isWithin(folder, this.root)) return null;
+    let ban = this.#folderBans.get(folder);
+    if (ban === undefined) {
+      ban = this.#folderBan(dirname(folder)) ?? nameBan(basename(folder)) ?? environmentBan(folder);
+      this.#folderBans.set(folder, ban);
+    }
+    return ban;
+  }
+}
+
+function nameBan(name: string): string | null {
+  if (SECRETS.test(name)) return `${name} may hold secrets: set its variables on the workers`;
+  return NOT_CODE.test(name) ? `${name} is never sent` : null;
+}
+
+function environmentBan(folder: string): string | null {
+  const isEnvironment = ENVIRONMENT_MARKS.some((mark) => existsSync(join(folder, mark)));
+  return isEnvironment ? `${basename(folder)} is a virtual environment` : null;
+}
+
+function fileOfDescriptor(descriptor: number): Stats[] {
+  try {
+    return [fstatSync(descriptor)].filter((stats) => stats.isFile());
+  } catch {
+    // It is closed.
+    return [];
+  }
+}

@@ -1,0 +1,44 @@
+/**
+ * Describes a job type as it will be sent: a child process imports the bundle from a temporary folder.
+ */
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { errorText } from '../../base/errors.ts';
+import { builtPath, PACKAGE_DIR } from '../../base/package.ts';
+import { badCode, type CodeFile } from '../../code/manifest.ts';
+import { loadProblem } from '../../jobhost/node/load-problem.ts';
+import { describeInChild } from '../../jobhost/node/type-loader.ts';
+import type { Description } from '../../jobtype/exported-type.ts';
+import { BUNDLE } from './bundle.ts';
+
+/** @param entry its index.ts or index.js, for errors @throws PolarisError BAD_CODE with file and line */
+export async function describeFiles(files: readonly CodeFile[], entry: string): Promise<Description> {
+  const temporary = realpathSync(mkdtempSync(join(tmpdir(), 'polaris-code-')));
+  const folder = join(temporary, 'code');
+  try {
+    linkOwnPackages(join(temporary, 'node_modules'));
+    for (const file of files) {
+      const path = join(folder, file.path);
+      mkdirSync(dirname(path), { recursive: true });
+      if ('link' in file) symlinkSync(file.link, path);
+      else writeFileSync(path, file.content, { mode: file.executable ? 0o700 : 0o600 });
+    }
+    return await describeInChild(builtPath('src/jobhost/process/describe-main.js'), join(folder, BUNDLE)).catch(
+      async (thrown: unknown) => {
+        throw badCode(await loadProblem(folder, entry, errorText(thrown)), thrown);
+      },
+    );
+  } finally {
+    rmSync(temporary, { recursive: true, force: true });
+  }
+}
+
+/** The packages that a worker has for all sent code. */
+function linkOwnPackages(modules: string): void {
+  mkdirSync(modules);
+  symlinkSync(PACKAGE_DIR, join(modules, 'polarisd'));
+  const arrow = createRequire(join(PACKAGE_DIR, 'package.json')).resolve('apache-arrow');
+  symlinkSync(dirname(arrow), join(modules, 'apache-arrow'));
+}

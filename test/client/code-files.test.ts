@@ -1,0 +1,147 @@
+/** Which files of a folder are sent. */
+import { chmodSync, linkSync, truncateSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import type { PackOptions } from '../../src/client/code/code-source.ts';
+import { packCode } from '../../src/client/code/pack-code.ts';
+import { CODE_FILES_MAX } from '../../src/code/archive.ts';
+import { needs } from '../support/needs.ts';
+import { named, pathsOf, project, type Tree } from './code-project.ts';
+
+async function sent(tree: Tree, folder = '.', options: PackOptions = {}): Promise<string[]> {
+  const paths = pathsOf(await packCode({ folder }, { cwd: project(tree), ...options }));
+  return paths.filter((path) => !path.endsWith('.gitignore'));
+}
+
+describe('a folder', () => {
+  test('is sent without secrets, repositories, caches and virtual environments, whatever .gitignore says', async () => {
+    const never = ['.env', 'a/.env.local', '.ENV', '.git/config', 'a/.git', '.polaris/x', 'a/__pycache__/x.pyc'];
+    const environments = ['tools/pyvenv.cfg', 'tools/lib/x.py', 'conda/conda-meta/x', 'conda/bin/python'];
+    const tree = { ...named(...never, ...environments, '.envrc', 'a/env.py'), '.gitignore': '!.env\n!.git' };
+    expect(await sent(tree)).toEqual(['.envrc', 'a/env.py']);
+    await expect(sent(tree, '.git')).rejects.toThrow('.git is never sent');
+  });
+
+  test('follows the .gitignore of its parents, its own and nested ones, with negations', async () => {
+    const files = named(
+      ...['a.log', 'keep.log', 'A.LOG', 'top', 'private', 'build/x', 'sub/top', 'sub/build/x', 'sub/build/y.log'],
+      ...['sub/deep/here', 'sub/here', 'out/in/x', '[id]/x.tmp', '[id]/y', 'i/x.tmp', '...'],
+    );
+    const tree = {
+      ...Object.fromEntries(Object.keys(files).map((path) => [`app/${path}`, ''])),
+      '.git/info/exclude': 'private',
+      '.gitignore': '\ufeff*.log\r\nbuild/\r\n/app/top\r\n',
+      'app/.gitignore': Buffer.from('\ufeff!keep.log\nout\n!out/in/x', 'utf16le'),
+      'app/sub/.gitignore': '# here\n!build/\n/here',
+      'app/[id]/.gitignore': '*.tmp',
+    };
+    expect(await sent(tree, 'app')).toEqual([
+      '...',
+      'A.LOG',
+      '[id]/y',
+      'i/x.tmp',
+      'keep.log',
+      'sub/build/x',
+      'sub/deep/here',
+      'sub/top',
+    ]);
+  });
+
+  test('is not subject to rules above its repository, or to those that ignore the folder itself', async () => {
+    expect(await sent({ '.gitignore': 'x', ...named('app/x') }, 'app')).toEqual(['x']);
+    const tree = { '.gitignore': 'tmp/', 'tmp/try/.gitignore': 'y', ...named('.git/HEAD', 'tmp/try/x', 'tmp/try/y') };
+    expect(await sent(tree, 'tmp/try')).toEqual(['x']);
+  });
+
+  test('keeps links to sent files, drops those to others, and refuses one that leads out', async () => {
+    const links = {
+      file: 'lib/x',
+      folder: 'lib',
+      secret: '.env',
+      git: '.git',
+      ignored: 'key',
+      gone: 'none',
+      loop: 'loop',
+    };
+    const tree = {
+      ...named('lib/x', '.env', '.git/config', 'key'),
+      ...Object.fromEntries(Object.entries(links).map(([name, link]) => [name, { link }])),
+      'lib/up': { link: '../folder/x' },
+      '.gitignore': 'key',
+    };
+    expect(await sent(tree)).toEqual(['file -> lib/x', 'folder -> lib', 'lib/up -> x', 'lib/x']);
+    await expect(sent({ ...named('outer'), 'app/l': { link: '../outer' } }, 'app')).rejects.toThrow(
+      /BAD_CODE: the link l leads out of the folder/,
+    );
+  });
+
+  test('has the same version under any name, and another one when a file becomes executable', async () => {
+    const [one, other] = [project(named('tag.sh'), 'one'), project(named('tag.sh'), 'deep/other')];
+    const { version } = await packCode({ folder: one });
+    expect((await packCode({ folder: other })).version).toBe(version);
+    chmodSync(join(other, 'tag.sh'), 0o755);
+    expect((await packCode({ folder: other })).version).not.toBe(version);
+  });
+
+  test('is refused if a script of the command is left out, but not for an output', async () => {
+    const tree = { ...named('tag.sh', 'run.py', 'out.txt'), '.gitignore': 'run.py\nout.txt' };
+    await expect(sent(tree, '.', { command: ['python3', 'run.py'] })).rejects.toThrow(
+      'run.py is needed and cannot be sent, since .gitignore leaves it out',
+    );
+    expect(await sent(tree, '.', { command: ['./tag.sh', 'out.txt'] })).toEqual(['tag.sh']);
+  });
+
+  test('is sent without what the caller leaves out', async () => {
+    expect(await sent(named('a', 'in.csv'), '.', { leavesOut: (path) => path.endsWith('/in.csv') })).toEqual(['a']);
+  });
+
+  test('with too many bytes is refused with its largest files, which are not read', async () => {
+    const folder = project(named('small', 'data/huge.bin', 'large.bin'));
+    truncateSync(join(folder, 'data/huge.bin'), 8 * 2 ** 30);
+    truncateSync(join(folder, 'large.bin'), 2 ** 20);
+    await expect(packCode({ folder })).rejects.toThrow(
+      /CODE_TOO_LARGE: .*the largest files are data\/huge.bin \(8192 MiB\), large.bin \(1 MiB\)/,
+    );
+  });
+
+  test('with too many files is refused with the folder that has most', async () => {
+    const folder = project(named('a', 'photos/0'));
+    for (let at = 1; at < CODE_FILES_MAX; at++) linkSync(join(folder, 'a'), join(folder, `photos/${at}`));
+    await expect(packCode({ folder })).rejects.toThrow(/CODE_TOO_LARGE: .*10000 files, most of them in photos\//);
+  });
+});
+
+describe('a Python function', needs('python3'), () => {
+  const SCORE = 'def score(row):\n    return 1\n';
+
+  test('is sent with the Python files, project and locks of the folder above its packages', async () => {
+    const wanted = [
+      'README.md',
+      'pkg/__init__.py',
+      'pkg/sub/__init__.py',
+      'pyproject.toml',
+      'requirements-dev.txt',
+      'uv.lock',
+    ];
+    const others = ['data.csv', 'pkg/README.md', 'node_modules/x.py', '.venv/pyvenv.cfg', '.venv/x.py'];
+    const cwd = project({ ...named(...wanted, ...others), 'pkg/sub/mod.py': SCORE });
+    const code = await packCode('pkg/sub/mod.py:score', { cwd });
+    expect(code.manifest).toEqual({ kind: 'python', entry: 'pkg/sub/mod.py:score', label: 'mod.py:score' });
+    expect(pathsOf(code)).toEqual([...wanted, 'pkg/sub/mod.py'].sort());
+    expect(pathsOf(await packCode({ entry: 'pkg/sub/mod.py:score', folder: '.' }, { cwd }))).toContain('data.csv');
+  });
+
+  test('gets the modules that links lead to, and no secret under the name of one', async () => {
+    const links = { 'app/lib': { link: '../shared' }, 'app/keys.py': { link: '.env' }, 'app/up': { link: '..' } };
+    const cwd = project({ ...named('shared/util.py', 'app/.env'), ...links, 'app/score.py': SCORE });
+    expect(pathsOf(await packCode('app/score.py:score', { cwd }))).toEqual(['lib/util.py', 'score.py']);
+  });
+
+  test.each([
+    ['score.py', { 'score.py': SCORE }, 'name the function in score.py'],
+    ['none.py:score', { 'score.py': SCORE }, 'there is no file or folder none.py'],
+    ['score.py:score', { 'score.py': SCORE, '.gitignore': 'score.py' }, 'score.py is needed and cannot be sent'],
+  ])('%s is refused with the cause', async (entry, tree, message) => {
+    await expect(packCode(entry, { cwd: project(tree) })).rejects.toThrow(message);
+  });
+});
