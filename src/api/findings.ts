@@ -8,6 +8,7 @@ import { operandWords, shellLine } from '../base/shell.ts';
 import type { NodeId } from '../base/types.ts';
 import { MIB } from '../base/units.ts';
 import type { ClusterStatus, DiskJson, MemberStatus, WorkerJson } from './cluster.ts';
+import { shortVersion } from './code.ts';
 import type { ScheduleJson } from './jobs.ts';
 
 export type FindingCode =
@@ -21,6 +22,7 @@ export type FindingCode =
   | 'no-workers'
   | 'worker-drained'
   | 'job-type-broken'
+  | 'job-type-differs'
   | 'job-paused'
   | 'job-unapproved'
   | 'job-has-failures'
@@ -148,7 +150,34 @@ export function workerFindings(workers: readonly WorkerJson[]): readonly Finding
       findings.push(finding('job-type-broken', problem, next, { node: id }));
     }
   }
-  return findings;
+  return [...findings, ...versionFindings(workers)];
+}
+
+/** Of each version in a finding; `worker list` has all. */
+const WORKERS_NAMED_MAX = 5;
+
+/** A drained worker gets no tasks, as during a deployment that replaces one worker after the other. */
+function versionFindings(workers: readonly WorkerJson[]): readonly Finding[] {
+  const types = new Map<string, Map<string, NodeId[]>>();
+  for (const { id, versions = {}, slots, draining } of workers) {
+    if (slots === 0 || draining === true) continue;
+    for (const [name, version] of Object.entries(versions)) {
+      const holders = types.get(name) ?? new Map<string, NodeId[]>();
+      types.set(name, holders.set(version, [...(holders.get(version) ?? []), id]));
+    }
+  }
+  return [...types].flatMap(([name, holders]) => {
+    if (holders.size < 2) return [];
+    const places = Array.from(holders, ([version, ids]) => `${shortVersion(version)} on ${namesOf(ids)}`);
+    const problem = `Workers have different code for the job type ${name}, and its jobs may run on each: ${places.join('; ')}.`;
+    const next = 'give all the same folder and start them again, or drain those with the wrong one: polaris worker drain ID';
+    return [finding('job-type-differs', problem, next)];
+  });
+}
+
+function namesOf(ids: readonly NodeId[]): string {
+  const more = ids.length - WORKERS_NAMED_MAX;
+  return `${ids.slice(0, WORKERS_NAMED_MAX).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }
 
 export function scheduleFindings(schedules: readonly Pick<ScheduleJson, 'key' | 'lastError'>[]): readonly Finding[] {

@@ -6,13 +6,15 @@
 import type { Environment } from '../outbound/proxy.ts';
 import { Mask } from './mask.ts';
 import { type Rules, readRules } from './rules.ts';
-import { CODE } from './rules-file.ts';
+import { CODE, SENT_CODE } from './rules-file.ts';
 
 export interface SecretsSetup {
   /** Null if an older leader has not said it: then only secrets for all namespaces count. */
   readonly namespace: string | null;
   /** Those that the process did not inherit (variables.ts), and that its jobs may use. */
   readonly variables: Environment;
+  /** The job type was sent with its job, and gets only the secrets for `SENT_CODE`, also for its programs. Absent: no. */
+  readonly isSent?: boolean;
 }
 
 export class JobSecrets {
@@ -35,7 +37,7 @@ export class JobSecrets {
 
   /** Read for each call, so a change needs no restart. @throws RulesError as `Rules.value` */
   value(name: string, target: string): string {
-    const value = this.rules(process.env).value(name, target);
+    const value = this.rules(process.env).value(name, this.#setup.isSent === true ? SENT_CODE : target);
     if (this.mask.add(value, name)) this.#revealed(value);
     return value;
   }

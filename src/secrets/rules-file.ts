@@ -22,6 +22,9 @@ export type Place = (typeof PLACES)[number];
 /** Targets that are no address: the environment of programs, and `task.secret`. Their jobs can do anything with a value. */
 export const PROGRAMS = 'exec';
 export const CODE = 'code';
+/** The operator has seen the code of an installed job type, but not code that is sent with a job. So that has its own target. */
+export const SENT_CODE = 'sent-code';
+export const CODE_TARGETS: readonly string[] = [PROGRAMS, CODE, SENT_CODE];
 
 const DATABASE_PORTS = { postgres: 5432, mysql: 3306 } as const;
 
@@ -51,7 +54,7 @@ export interface OAuthEntry {
 
 export interface SecretEntry {
   readonly source: Source | { readonly oauth: OAuthEntry };
-  /** Who may get the value: origins, database servers as `serverOf` writes them, `PROGRAMS` and `CODE`. */
+  /** Who may get the value: origins, database servers as `serverOf` writes them, and `CODE_TARGETS`. */
   readonly targets: readonly string[];
   readonly places: readonly Place[];
   readonly namespaces: Namespaces;
@@ -174,12 +177,12 @@ function overlap(one: Namespaces, other: Namespaces): boolean {
 function targetsOf(value: unknown, path: string): readonly string[] {
   const targets = isTexts(value) ? value.map(targetOf) : null;
   if (isTexts(targets)) return targets;
-  const others = `servers such as "postgres://db:5432", "${PROGRAMS}" and "${CODE}"`;
+  const others = `servers such as "postgres://db:5432", "${PROGRAMS}", "${CODE}" and "${SENT_CODE}"`;
   throw new Error(`${path} must have "for", a list of origins such as "https://api.example.com", ${others}`);
 }
 
 function targetOf(text: string): string | null {
-  if (text === PROGRAMS || text === CODE) return text;
+  if (CODE_TARGETS.includes(text)) return text;
   if (isOrigin(text)) return new URL(text).origin;
   if (!URL.canParse(text) || !/^(postgres(ql)?|mysql|mariadb):\/\/[^/?#@]+\/?$/.test(text)) return null;
   const { hostname, port } = new URL(text);

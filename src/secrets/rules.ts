@@ -12,11 +12,10 @@ import type { ClientTls } from '../outbound/exchange.ts';
 import type { Environment } from '../outbound/proxy.ts';
 import {
   type CertificateEntry,
-  CODE,
+  CODE_TARGETS,
   type Namespaces,
   type OAuthEntry,
   type Place,
-  PROGRAMS,
   parseRulesFile,
   type RulesFile,
   type SecretEntry,
@@ -93,7 +92,7 @@ export class Rules {
 
   /**
    * The value of a secret that is no access token.
-   * @param target an origin, `serverOf` a database, `PROGRAMS` or `CODE`
+   * @param target an origin, `serverOf` a database, or one of `CODE_TARGETS`
    * @param place in a request to an origin
    * @throws RulesError as `secret`
    */
@@ -154,7 +153,7 @@ export class Rules {
 
   #entryFor(name: string, target: string): SecretEntry {
     const entry = this.entry(name);
-    const advice = target === PROGRAMS || target === CODE ? `; its list "for" lacks "${target}"` : '';
+    const advice = CODE_TARGETS.includes(target) ? `; its list "for" lacks "${target}"` : '';
     if (!entry.targets.includes(target)) throw this.#error(`the secret "${name}" is not for ${target}${advice}`);
     return entry;
   }
