@@ -1,6 +1,7 @@
 /**
  * JSON of the code that is sent with jobs, and of the versions that have run points.
  */
+import type { JobTypeJson } from './job-types.ts';
 
 /** A version is a SHA-256 in hexadecimal. */
 export const CODE_VERSION = /^[0-9a-f]{64}$/;
@@ -20,6 +21,12 @@ export interface CodeJson {
   readonly label: string;
 }
 
+/** Code with what it declares. */
+export interface CodeInfoJson extends CodeJson {
+  /** Null for `files`, which are run by `exec`. */
+  readonly jobType: JobTypeJson | null;
+}
+
 /** How a request names code. The answer to an upload has this form. */
 export interface CodeReferenceJson {
   readonly version: string;
@@ -31,20 +38,29 @@ export interface CodeReferenceJson {
 export interface VersionRangeJson {
   readonly start: number;
   readonly end: number;
-  /** Several if the job has too many such ranges to record each; none if the version is not known. */
+  /** Several if the job has too many ranges to record each, or a sink may have kept the work of an earlier attempt; none if the version is not known. */
   readonly versions: readonly string[];
 }
 
-/** As it is shown to people. */
+/** As it is shown to people. That of a runner is any text, such as `v1.2.10`. */
 export function shortVersion(version: string): string {
-  return version.slice(0, 6);
+  return CODE_VERSION.test(version) ? version.slice(0, 6) : version;
 }
+
+/** Such as `score.ts, version 3fa1c2`. */
+export function codeText({ label, version }: CodeJson): string {
+  return `${label}, version ${shortVersion(version)}`;
+}
+
+/** Two lines of a terminal. A retry of scattered points makes many more. */
+const RANGES_SHOWN = 6;
 
 /** Such as `0:900 by code 3fa1c2, 900:1000 by 77be01`. */
 export function versionsText(ranges: readonly VersionRangeJson[]): string {
-  const parts = ranges.map(({ start, end, versions }, at) => {
+  const parts = ranges.slice(0, RANGES_SHOWN).map(({ start, end, versions }, at) => {
     const by = versions.map(shortVersion).join(' or ');
     return `${start}:${end} by ${by === '' ? 'unknown code' : at === 0 ? `code ${by}` : by}`;
   });
-  return parts.join(', ');
+  const more = ranges.length - parts.length;
+  return [...parts, ...(more > 0 ? [`and ${more} more`] : [])].join(', ');
 }

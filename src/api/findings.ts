@@ -170,7 +170,8 @@ function versionFindings(workers: readonly WorkerJson[]): readonly Finding[] {
     if (holders.size < 2) return [];
     const places = Array.from(holders, ([version, ids]) => `${shortVersion(version)} on ${namesOf(ids)}`);
     const problem = `Workers have different code for the job type ${name}, and its jobs may run on each: ${places.join('; ')}.`;
-    const next = 'give all the same folder and start them again, or drain those with the wrong one: polaris worker drain ID';
+    const next =
+      'give all the same folder and start them again, or drain those with the wrong one: polaris worker drain ID';
     return [finding('job-type-differs', problem, next)];
   });
 }

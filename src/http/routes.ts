@@ -21,6 +21,7 @@ import { MEMBER_ROUTES } from './cluster/members.ts';
 import { METRICS_ROUTES, type MetricsContext } from './cluster/metrics.ts';
 import { OVERVIEW_ROUTES } from './cluster/overview.ts';
 import { WORKER_ROUTES } from './cluster/workers.ts';
+import { CODE_ROUTES } from './code/code-routes.ts';
 import { DATASET_BATCH_ROUTES } from './datasets/dataset-batch.ts';
 import type { DatasetContext } from './datasets/dataset-context.ts';
 import { DATASET_ROUTES } from './datasets/datasets.ts';
@@ -98,6 +99,7 @@ export const ROUTES: readonly NodeRoute[] = [
     ...JOB_ACTION_ROUTES,
     ...PARTITIONS_ROUTES,
     ...where(hasData, [...KEYS_ROUTES, ...RESULT_ROUTES, ...RESULT_PAGE_ROUTES]),
+    ...where(hasData, CODE_ROUTES),
   ]),
   ...tagged('Schedules', SCHEDULE_ROUTES),
   ...tagged('Datasets', where(hasData, [...DATASET_ROUTES, ...DATASET_BATCH_ROUTES])),

@@ -23,8 +23,8 @@ export function jobTakers(table: StateView | null): (spec: JobSpec) => Takers | 
   const workers = [...(table?.workers() ?? [])];
   const known = new Map<string, Takers | null>();
   return (spec) => {
-    const { namespace, name, isOwnType, isUndeclared, options } = spec;
-    const key = `${namespace} ${name} ${isOwnType} ${isUndeclared} ${options.delivery} ${options.requires}`;
+    const { namespace, name, code, isOwnType, isUndeclared, options } = spec;
+    const key = `${namespace} ${name} ${code?.kind} ${isOwnType} ${isUndeclared} ${options.delivery} ${options.requires}`;
     if (!known.has(key)) known.set(key, summaryOf(workers.filter((worker) => mayTake(worker, spec))));
     return known.get(key) ?? null;
   };

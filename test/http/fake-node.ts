@@ -9,7 +9,7 @@ import type { RunnerAnswer, RunnerRequest } from '../../src/api/runner-api.ts';
 import { type ErrorCode, PolarisError } from '../../src/base/errors.ts';
 import { SILENT } from '../../src/base/logger.ts';
 import { createPrng } from '../../src/base/prng.ts';
-import type { Address, JobId, NodeId, Range } from '../../src/base/types.ts';
+import type { Address, JobId, LogIndex, NodeId, Range } from '../../src/base/types.ts';
 import { encodeBackup } from '../../src/daemon/backup.ts';
 import type {
   Consistency,
@@ -60,6 +60,7 @@ export class FakeNode implements NodeApi {
   brokenTypes: readonly BrokenType[] = [];
   /** What the workers tell the leader of their job types. */
   readonly workerTypes = new Map<NodeId, WorkerTypes>();
+  takesCode = false;
   leading = true;
   leader: Address | null = null;
   /** Error of every write and linearizable read. */
@@ -124,9 +125,14 @@ export class FakeNode implements NodeApi {
     done: Done<Extract<Outcome, { kind: 'created' | 'exists' }>>,
     by?: Requester,
     annotations?: Annotations,
+    codeStamp?: LogIndex,
   ): void {
     if (this.refused(done)) return;
-    const added = { ...(by && { by }), ...(annotations && { annotations }) };
+    const added = {
+      ...(by && { by }),
+      ...(annotations && { annotations }),
+      ...(codeStamp !== undefined && { codeStamp }),
+    };
     const outcome = this.pen.apply({ kind: 'submit-job', stamp: null, spec, ...added });
     if (this.mute) return;
     if (outcome.kind === 'created' || outcome.kind === 'exists') done({ ok: true, value: outcome });
@@ -151,8 +157,9 @@ export class FakeNode implements NodeApi {
     );
   }
 
-  putSchedule(schedule: ScheduleSpec, done: Done<void>): void {
-    this.propose({ kind: 'put-schedule', at: this.pen.at, schedule, nextAt: NEXT_AT }, done);
+  putSchedule(schedule: ScheduleSpec, done: Done<void>, _by?: Requester, codeStamp?: LogIndex): void {
+    const stamped = codeStamp === undefined ? {} : { codeStamp };
+    this.propose({ kind: 'put-schedule', at: this.pen.at, schedule, nextAt: NEXT_AT, ...stamped }, done);
   }
 
   appendRows(group: AppendGroup, done: Done<readonly AppendOutcome[]>): void {

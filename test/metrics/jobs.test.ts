@@ -2,11 +2,13 @@
  * The metrics on which alerts and autoscalers act.
  */
 import { describe, expect, test } from 'vitest';
+import { PROTOCOL } from '../../src/base/protocol.ts';
 import { NodeMetrics } from '../../src/metrics/node-metrics.ts';
 import { READINGS, type Reading } from '../../src/metrics/readings.ts';
+import { CODE_OFFER, traitsOf } from '../../src/state/model/job-code.ts';
 import type { StateView } from '../../src/state/model/views.ts';
 import { FakeNode } from '../http/fake-node.ts';
-import { jobId, type Pen } from '../state/fixtures.ts';
+import { handleOf, jobId, Pen, specOf } from '../state/fixtures.ts';
 import { StreamPen } from '../state/streams/pen.ts';
 
 const NOW = 10_000;
@@ -30,6 +32,30 @@ function sumOf(metric: string, { table }: Pen, leader: Partial<Reading['api']> =
 
 const wanted = (pen: Pen, leader: Partial<Reading['api']> = {}) => sumOf('polaris_workers_wanted', pen, leader);
 const due = (pen: Pen, leader: Partial<Reading['api']> = {}) => sumOf('polaris_jobs_due', pen, leader);
+
+test('all functions and sent types are one job type, and have a worker only if one takes code', () => {
+  const pen = new Pen();
+  pen.apply({ kind: 'set-protocol', protocol: PROTOCOL });
+  pen.join('w1', ['exec']);
+  const traits = traitsOf({ exposure: 'window', overseen: false });
+  const code = { handle: handleOf(1), version: 'a'.repeat(64), label: 'a.ts', traits };
+  const jobs = [
+    { name: './a.ts', code: { ...code, kind: 'function' } },
+    { name: './b.ts', code: { ...code, kind: 'function' } },
+    { name: 'exec' },
+    { name: 'exec', code: { ...code, version: 'b'.repeat(64), handle: handleOf(2), kind: 'files' } },
+  ] as const;
+  for (const [at, job] of jobs.entries()) {
+    pen.apply({ kind: 'submit-job', stamp: null, codeStamp: 0, spec: specOf({ id: jobId(at), ...job }) });
+  }
+  const waiting = () => READINGS.find(({ name }) => name === 'polaris_jobs_without_worker')?.read(readingOf(pen.table));
+  expect(waiting()).toEqual([
+    { labels: { job_type: './code' }, value: 2 },
+    { labels: { job_type: 'exec' }, value: 1 },
+  ]);
+  pen.join('w2', ['exec', CODE_OFFER.name]);
+  expect(sumOf('polaris_jobs_without_worker', pen)).toBe(0);
+});
 
 describe('a job is not due, and wants no worker,', () => {
   test('before its start time', () => {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, test, vi } from 'vitest';
 import { parseAddress } from '../../jobs/sql/connection/read-address.ts';
 import { withSecretPassword } from '../../jobs/sql/connection/secret-password.ts';
+import { JobSecrets } from '../../src/secrets/job-secrets.ts';
 import { programPlaceholderWarnings, withSecrets } from '../../src/secrets/placeholders.ts';
 import { parseRules, RULES_VARIABLE, type Rules } from '../../src/secrets/rules.ts';
 import { withoutSecrets } from '../../src/secrets/variables.ts';
@@ -30,6 +31,18 @@ describe('namespaces', () => {
     expect(() => rules.value('sales', 'code')).toThrow('there is no secret "sales"');
     expect(() => rules.secret('sales', ORIGIN)).toThrow('there is no secret "sales"');
     expect(rules.variables(null)).toEqual(['A']);
+  });
+
+  test('code that was sent with its job gets only the secrets that name it, also for its programs', () => {
+    const entries = { installed: { env: 'A', for: ['code', 'exec'] }, sent: { env: 'B', for: ['sent-code'] } };
+    writeFileSync(path, JSON.stringify({ secrets: entries }));
+    vi.stubEnv(RULES_VARIABLE, path);
+    const setup = { namespace: 'web', variables: { A: 'a', B: 'b' } };
+    const [installed, sent] = [new JobSecrets(setup), new JobSecrets({ ...setup, isSent: true })];
+    expect([installed.forCode('installed'), sent.forCode('sent'), sent.value('sent', 'exec')]).toEqual(['a', 'b', 'b']);
+    expect(() => sent.forCode('installed')).toThrow('lacks "sent-code"');
+    expect(() => sent.value('installed', 'exec')).toThrow('lacks "sent-code"');
+    expect(() => installed.forCode('sent')).toThrow('lacks "code"');
   });
 
   test('a process gets only the variables for its target', () => {

@@ -161,6 +161,20 @@ describe('run again with changes', () => {
   };
   const handle = { hash: 'a'.repeat(64), schema: 'b'.repeat(16), rows: 501, bytes: 1 };
 
+  test('sent code runs again in its present version, and the command names its source', () => {
+    const version = 'c'.repeat(64);
+    const ofFunction = again({ name: './first.ts', metadata: {}, code: { version, kind: 'python', label: 'a.py:f' } });
+    const files = again({
+      name: 'exec',
+      metadata: { command: ['ls'] },
+      code: { version, kind: 'files', label: 'tools' },
+    });
+    for (const form of [ofFunction, files]) expect(sent(form)).toMatchObject({ code: { version } });
+    const commandOf = (form: JobForm) => submitAction(readForm(form).request, ID).command.join(' ');
+    expect(commandOf(ofFunction)).toMatch(/^job submit \.\/a\.py:f /);
+    expect(commandOf(files)).toMatch(/^job submit exec --code tools /);
+  });
+
   test('any metadata is sent as it was, whatever the controls of its fields', () => {
     const text = fc.string({ unit: fc.constantFrom(...'a1 =:{}[]",\n\r') });
     const value = fc.oneof(text, fc.array(text), fc.dictionary(text, text), fc.jsonValue({ maxDepth: 2 }));

@@ -2,21 +2,26 @@
  * Which jobs a token may submit.
  *
  * Job types that run programs or use the files of a node must be named by the token, as must throttles of kind `command`, which
- * the leader runs for any job type.
+ * the leader runs for any job type. Sent code can do all that a program can, so a token must name `code`.
  */
 import type { TokenJson } from '../../api/tokens.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
 import { ANY_JOB_TYPE, THROTTLE_COMMAND } from '../../state/access/token.ts';
+import { isSentType } from '../../state/model/job-code.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { isOwnType, mustBeNamed } from '../../state/model/named-types.ts';
 import { requirementsOf } from '../../state/model/requirements.ts';
 import type { StateView } from '../../state/model/views.ts';
 
+/** Among the job types of a token. */
+const CODE_RIGHT = 'code';
+
 /** The parts of a submitted job that matter here. The route validates the rest, and rejects what is not a job. */
 interface Submitted {
   readonly name?: unknown;
+  readonly code?: unknown;
   readonly options?: { readonly throttle?: { readonly kind?: unknown } | null } | null;
 }
 
@@ -27,7 +32,8 @@ interface Submitted {
  */
 export function checkJobTypes(token: TokenJson, body: unknown, api: NodeApi): void {
   if (token.role === 'admin') return;
-  for (const { name, options } of submittedIn(body)) {
+  for (const { name, code, options } of submittedIn(body)) {
+    if (code !== undefined) checkCodeRight(token, api);
     if (typeof name === 'string' && !allows(token, name, isOwnType(name, api) && isKeptFromBundled(name, api))) {
       refuse(token, `may not submit jobs of type "${name}"`);
     }
@@ -37,8 +43,19 @@ export function checkJobTypes(token: TokenJson, body: unknown, api: NodeApi): vo
   }
 }
 
-/** Metadata can say what a job runs, as it does in a submit. @throws PolarisError FORBIDDEN */
-export function checkMetadataChange(token: TokenJson, spec: JobSpec): void {
+/** @throws PolarisError FORBIDDEN */
+export function checkCodeRight(token: TokenJson, { types, brokenTypes }: NodeApi): void {
+  if (token.role === 'admin') return;
+  if (!token.jobTypes.includes(CODE_RIGHT)) refuse(token, `may not send code, since it does not name "${CODE_RIGHT}"`);
+  // The token may have been made for that type.
+  if ([...types, ...brokenTypes].some(({ name }) => name === CODE_RIGHT)) {
+    refuse(token, `may not send code while a job type named "${CODE_RIGHT}" is installed`);
+  }
+}
+
+/** New metadata or code says what a job runs, as it does in a submit. @throws PolarisError FORBIDDEN */
+export function checkJobChange(token: TokenJson, spec: JobSpec, api: NodeApi): void {
+  if (spec.code !== undefined) checkCodeRight(token, api);
   if (token.role === 'admin' || allows(token, spec.name, spec.isOwnType === true)) return;
   refuse(token, `may not submit jobs of type "${spec.name}"`);
 }
@@ -61,7 +78,9 @@ function submittedIn(body: unknown): readonly Submitted[] {
   return all.filter((one): one is Submitted => typeof one === 'object' && one !== null);
 }
 
+/** A job that brings its type needs the right to send code instead. */
 function allows({ jobTypes }: TokenJson, name: string, isOwn: boolean): boolean {
+  if (isSentType(name)) return true;
   return jobTypes.includes(name) || (jobTypes.includes(ANY_JOB_TYPE) && !mustBeNamed(name, isOwn));
 }
 

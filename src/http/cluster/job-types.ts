@@ -5,6 +5,7 @@ import { jobTypeJson } from '../../api/job-types.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { NAME_LENGTH_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
+import { isSentType } from '../../state/model/job-code.ts';
 import { approvalRemains } from '../../state/model/requirements.ts';
 import { ANY_OBJECT } from '../openapi/operation.ts';
 import type { ReadContext } from '../request/state-reads.ts';
@@ -21,7 +22,7 @@ export const JOB_TYPE_ROUTES: readonly Route<ReadContext>[] = [
     items(table, { api }) {
       const loaded = new Map(api.types.map((type) => [type.name, type]));
       const offered = [...table.workers()].flatMap(({ offers }) => offers.map(({ name }) => name));
-      const names = [...new Set([...loaded.keys(), ...offered])].sort();
+      const names = [...new Set([...loaded.keys(), ...offered])].filter((name) => !isSentType(name)).sort();
       return names.map((name) => loaded.get(name) ?? { name });
     },
     cursorOf: ({ name }) => name,

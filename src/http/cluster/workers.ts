@@ -8,7 +8,10 @@ import { z } from 'zod';
 import type { WorkerJson } from '../../api/cluster.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { WorkerStatus } from '../../daemon/interfaces/node-api.ts';
+import { isSentType } from '../../state/model/job-code.ts';
 import type { StateView, WorkerView } from '../../state/model/views.ts';
+import { takesCode } from '../code/sent-code.ts';
+import { installedVersions } from '../code/versions.ts';
 import { logTime } from '../jobs/job-speed.ts';
 import type { HttpContext } from '../request/context.ts';
 import { drainWorker } from '../request/node-calls.ts';
@@ -60,7 +63,9 @@ export function workerLook({ api, live }: HttpContext, table: StateView): (worke
     busy: epochs.length,
     ...ownedBy(statuses.get(id)),
     draining: statuses.get(id)?.draining ?? null,
-    jobTypes: offers.map(({ name }) => name),
+    jobTypes: offers.map(({ name }) => name).filter((name) => !isSentType(name)),
+    ...installedVersions({ id, offers }),
+    takesCode: takesCode({ id, offers }),
     labels,
     brokenTypes: statuses.get(id)?.types?.broken ?? null,
     pointsPerSecond: live?.history.worker(id, now)?.pointsPerSecond ?? null,

@@ -2,6 +2,8 @@
  * The options `commitEvery` and `taskSize` of a job whose submit has none.
  */
 import { COMMIT_EVERY_MAX } from '../../base/limits.ts';
+import { type FunctionMetadata, functionCommitEvery } from '../../jobhost/function/description.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { Delivery, JobSpec } from '../../state/model/job-types.ts';
 import { callsOf } from '../../state/model/width.ts';
@@ -17,10 +19,14 @@ const AT_MOST_ONCE_ROUNDS = 2;
 /** With `parallel`, one task may have all calls of the job in progress. */
 export function defaultCommitEvery(
   type: JobTypeInfo | undefined,
-  spec: Pick<JobSpec, 'name' | 'metadata' | 'options'>,
+  spec: Pick<JobSpec, 'name' | 'metadata' | 'options' | 'code'>,
   delivery: Delivery,
 ): number {
   const { commitEvery, parallel } = spec.options;
+  if (isFunction(spec.code)) {
+    const { chunk }: FunctionMetadata = JSON.parse(spec.metadata);
+    return functionCommitEvery(delivery, chunk ?? null, parallel);
+  }
   const rounds = delivery === 'at-most-once' ? AT_MOST_ONCE_ROUNDS : WINDOW_ROUNDS;
   const window = rounds * (parallel ?? 0) * (callsOf(spec).points ?? 0);
   return Math.max(type?.commitEvery ?? commitEvery, Math.min(window, COMMIT_EVERY_MAX));

@@ -7,22 +7,36 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId, Json } from '../../base/types.ts';
 import type { Change } from '../../state/commands/table.ts';
+import { CODE_ERRORS } from '../code/sent-code.ts';
 import { METADATA, RANGE } from '../openapi/operation.ts';
 import { ref } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
 import { findJob, isFullId, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
 import { change, readTable } from '../request/node-calls.ts';
-import { expectNothing, parseRetry, parseSkip, retrySchema, skipSchema } from '../request/request-schema.ts';
+import {
+  expectNothing,
+  parseRetry,
+  parseSkip,
+  resumeSchema,
+  retrySchema,
+  skipSchema,
+} from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { jsonBody, optionalBody } from '../route/body.ts';
 import { type Route, rawRoute } from '../route/route.ts';
 import { presentTroubles } from './acknowledgements.ts';
+import { commitWithCode } from './code-change.ts';
 import { changesSchema, parseChanges } from './control-schema.ts';
+import { checkCodeProtocol } from './job-submission.ts';
 import { viewJob } from './jobs.ts';
 import { checkedChange } from './metadata-change.ts';
 import { parallelWarnings } from './parallel-warnings.ts';
 import { passwordWarnings } from './submit-warnings.ts';
+
+const RESUME_BODY = optionalBody(resumeSchema);
+/** Of new code that does not fit the job. */
+const CHANGE_ERRORS = [...CODE_ERRORS, 'BAD_METADATA', 'BAD_OPTION'] as const;
 
 export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('PATCH /v1/jobs/:id', {
@@ -59,7 +73,23 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     },
   }),
   controlRoute('pause', 'Pauses a job'),
-  controlRoute('resume', 'Resumes a paused job'),
+  rawRoute('POST /v1/jobs/:id/resume', {
+    id: 'resumeJob',
+    summary: 'Resumes a paused job, and returns it after the commit',
+    access: { role: 'operate', namespace: 'request', showsMetadata: true },
+    body: RESUME_BODY,
+    answer: 'JobJson',
+    errors: [...JOB_ERRORS, 'WRONG_STATE', ...CHANGE_ERRORS],
+    handle(context, request, reply) {
+      const { code: reference } = RESUME_BODY.read(request.body);
+      if (reference !== undefined) checkCodeProtocol(context.api);
+      return act(context, request, reply, reference && { code: reference }, (id, commit) =>
+        commitWithCode(context, request, { id, reference }, (code) =>
+          commit({ kind: 'control-job', id, action: 'resume', ...code }),
+        ),
+      );
+    },
+  }),
   controlRoute('cancel', 'Cancels a job'),
   controlRoute('approve', 'Approves a job that was submitted with another access token'),
   rawRoute('POST /v1/jobs/:id/acknowledge', {
@@ -86,12 +116,21 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     access: { role: 'operate', namespace: 'request', showsMetadata: true },
     body: optionalBody(retrySchema, { range: RANGE }),
     answer: 'JobJson',
-    errors: [...JOB_ERRORS, 'BAD_RANGE', 'WRONG_STATE'],
+    errors: [...JOB_ERRORS, 'BAD_RANGE', 'WRONG_STATE', ...CHANGE_ERRORS],
     async handle(context, request, reply) {
-      const { range, uncertain } = parseRetry(request.body);
+      const { range, uncertain, code: reference } = parseRetry(request.body);
+      if (reference !== undefined) checkCodeProtocol(context.api);
       // Written out, because a forwarded request needs a body.
-      const body: Json = { uncertain, ...(range === null ? {} : { range: [range.start, range.end] }) };
-      return act(context, request, reply, body, (id, commit) => commit({ kind: 'retry-job', id, range, uncertain }));
+      const body: Json = {
+        uncertain,
+        ...(range === null ? {} : { range: [range.start, range.end] }),
+        ...(reference && { code: { ...reference } }),
+      };
+      return act(context, request, reply, body, (id, commit) =>
+        commitWithCode(context, request, { id, reference }, (code) =>
+          commit({ kind: 'retry-job', id, range, uncertain, ...code }),
+        ),
+      );
     },
   }),
   rawRoute('POST /v1/jobs/:id/skip', {
@@ -110,7 +149,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
   }),
 ];
 
-function controlRoute(action: 'pause' | 'resume' | 'cancel' | 'approve', summary: string): Route<HttpContext> {
+function controlRoute(action: 'pause' | 'cancel' | 'approve', summary: string): Route<HttpContext> {
   return rawRoute(`POST /v1/jobs/:id/${action}`, {
     id: `${action}Job`,
     summary: `${summary}, and returns it after the commit`,

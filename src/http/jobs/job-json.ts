@@ -27,6 +27,8 @@ import { countPoints, pointsOf, selectionOf } from '../../state/model/selection.
 import type { SinkView } from '../../state/model/sink-types.ts';
 import type { FailedRange, JobView, Uncertain } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
+import { codeJson } from '../code/sent-code.ts';
+import { versionRanges, versionsIn } from '../code/versions.ts';
 import type { JobSpeed } from './job-speed.ts';
 import { summaryJson } from './partitions.ts';
 
@@ -44,11 +46,14 @@ interface JobContext {
 
 export function jobJson(job: JobView, context: JobContext): JobJson {
   const { id, name, start, metadata, input, inputName, stream, options, namespace, traceparent = null } = job.spec;
-  const { awaits, submittedMetadata } = job.spec;
+  const { awaits, submittedMetadata, code } = job.spec;
+  const versions = versionsIn(versionRanges(job));
   const selection = selectionOf(job.spec);
   return {
     id,
     name,
+    ...(code !== undefined && { code: codeJson(code) }),
+    ...(versions.length > 0 && { versions }),
     title: job.annotations.title,
     labels: job.annotations.labels,
     start,
@@ -158,6 +163,7 @@ export function verifyJson(job: JobView, held: readonly Range[] = []): VerifyJso
   const isApplied = keyed === null || keyed.failed + keyed.skipped === 0;
   // The sink of an open-ended job is not asked yet.
   const isConfirmed = sink?.confirmedAt !== null || job.isOpenEnded;
+  const versions = versionRanges(job);
   return {
     covered: isPlanned && tilesExactly(done, whole) && isApplied && isConfirmed,
     missing: gaps(merged([...done, ...failed, ...held]), whole).map(pair),
@@ -168,6 +174,7 @@ export function verifyJson(job: JobView, held: readonly Range[] = []): VerifyJso
     ...(partitions !== null && { skipped: partitions.skipped }),
     proof: proofOf(job),
     ...(sink !== null && { sink: { ...sinkJson(job, sink), lost: sink.lost.map(pair) } }),
+    ...(versions.length > 0 && { versions }),
     claim: keyed === null ? claimOf(job) : `${keyedClaimOf(keyed)}; tasks: ${claimOf(job)}`,
   };
 }

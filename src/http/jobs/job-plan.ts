@@ -22,6 +22,7 @@ import { plannedRange, rangeWithin } from '../../state/model/planned-range.ts';
 import { mustBeApproved } from '../../state/model/requirements.ts';
 import { OPEN_END, type StreamView } from '../../state/model/stream-types.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
+import { typeOfJob } from '../code/sent-code.ts';
 import { findResult } from '../datasets/result-table.ts';
 import type { DataPlane, HttpContext } from '../request/context.ts';
 import { atLeader } from '../request/forward.ts';
@@ -48,8 +49,8 @@ export async function withPlan(
 ): Promise<CheckedSubmission> {
   const { id, job, body } = submission;
   const { planner, api, namespace = DEFAULT_NAMESPACE } = context;
-  const { name, metadata, options } = job.spec;
-  const type = api.types.find((candidate) => candidate.name === name);
+  const { name, code, metadata, options } = job.spec;
+  const type = typeOfJob(api, job);
   if (!needsPlan(submission) || planner === undefined || type?.plans !== true) return submission;
   await checkTyped(api, type, job);
   const versions = new Map<string, number>();
@@ -58,7 +59,15 @@ export async function withPlan(
     versions.set(dataset, version);
     return handle.rows;
   };
-  const made = await planner.plan({ job: id, name, namespace, metadata, memoryMb: options.memoryMb, rows });
+  const made = await planner.plan({
+    job: id,
+    name,
+    namespace,
+    metadata,
+    memoryMb: options.memoryMb,
+    rows,
+    ...(code && { code }),
+  });
   const { start, end } = made;
   let { input } = made;
   const refusal = made.metadata === undefined ? null : api.refusalBefore(SINCE.specChanges);
@@ -87,11 +96,15 @@ export function needsPlan({ job }: Pick<CheckedSubmission, 'job'>): boolean {
 }
 
 /** Whether the job waits for another job, a time or an approval, as far as this node knows. A dry run waits for nothing. */
-export async function startsLater({ api }: HttpContext, { spec: { name, options } }: CheckedJob): Promise<boolean> {
+export async function startsLater(
+  { api }: HttpContext,
+  { spec: { name, options }, sent }: CheckedJob,
+): Promise<boolean> {
   if (options.dryRun || api.refusalBefore(SINCE.specChanges) !== null) return false;
   if (options.after !== null || (options.at !== null && options.at > api.time())) return true;
-  const isDeclared = (): boolean => api.types.some((type) => type.name === name && type.approval === true);
-  return readTable(api, 'local', (table) => mustBeApproved(name, api.types, table)).catch(isDeclared);
+  const types = sent?.type === undefined ? api.types : [sent.type];
+  const isDeclared = (): boolean => types.some((type) => type.name === name && type.approval === true);
+  return readTable(api, 'local', (table) => mustBeApproved(name, types, table)).catch(isDeclared);
 }
 
 /** Whether this node's replica has the job; a worker-role node asks the leader. The leader decides in the end. */

@@ -14,6 +14,7 @@ import type { PreflightOrder } from '../../daemon/interfaces/env.ts';
 import { passingCause } from '../../jobhost/masters/master-answers.ts';
 import type { Planner } from '../../jobhost/masters/master-planner.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
+import { typeOfJob } from '../code/sent-code.ts';
 import type { HttpContext } from '../request/context.ts';
 import { isForwarded } from '../request/forward.ts';
 import type { CheckedJob, PreflightOutcome } from '../request/request-schema.ts';
@@ -39,8 +40,8 @@ export async function withPreflight(
   { id, job }: { readonly id: JobId; readonly job: CheckedJob },
   mayPostpone: boolean,
 ): Promise<CheckedJob> {
-  const { name, metadata, options } = job.spec;
-  const type = api.types.find((candidate) => candidate.name === name);
+  const { name, code, metadata, options } = job.spec;
+  const type = typeOfJob(api, job);
   if (job.preflight !== undefined || planner === undefined || type?.preflights !== true) return job;
   await checkTyped(api, type, job);
   const range = job.input === null ? job.range : null;
@@ -56,6 +57,7 @@ export async function withPreflight(
     delivery,
     range,
     ...(startsLater && { startsLater }),
+    ...(code && { code }),
   };
   if (!mayPostpone) return { ...job, preflight: { isPostponed: false, warnings: await planner.preflight(order) } };
   return { ...job, preflight: await joined(planner, order, () => checkInTime(planner, order, isRepeated)) };

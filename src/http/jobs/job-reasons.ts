@@ -22,7 +22,7 @@ export function jobReasons(api: NodeApi, table: StateView, rights: readonly Hook
   const workers = [...table.workers()];
   const offering = new Map<string, readonly WorkerView[]>();
   const workersFor = (spec: JobSpec): readonly WorkerView[] => {
-    const key = `${spec.namespace} ${spec.name}`;
+    const key = `${spec.namespace} ${spec.code?.kind} ${spec.name}`;
     const found = offering.get(key) ?? workers.filter((worker) => offersFor(worker, spec));
     offering.set(key, found);
     return found;
@@ -44,9 +44,10 @@ export function jobReasons(api: NodeApi, table: StateView, rights: readonly Hook
 
 /** Null if one of the workers that offer its type may get the job. */
 function workerReason(api: NodeApi, spec: JobSpec, offering: readonly WorkerView[]): string | null {
-  const { name, options } = spec;
+  const { name, code, options } = spec;
+  const needed = code === undefined ? `offers "${name}"` : 'takes sent code';
   if (offering.length === 0) {
-    return [`no worker offers "${name}"`, loadFailures(api, name)].filter((part) => part !== null).join('; ');
+    return [`no worker ${needed}`, loadFailures(api, name)].filter((part) => part !== null).join('; ');
   }
   let exclusion: string | null = null;
   for (const worker of offering) {
@@ -54,7 +55,7 @@ function workerReason(api: NodeApi, spec: JobSpec, offering: readonly WorkerView
     exclusion = exclusionFrom(worker, spec);
     if (exclusion === null) return null;
   }
-  return exclusion ?? `no worker that offers "${name}" has the labels ${options.requires.join(', ')}`;
+  return exclusion ?? `no worker that ${needed} has the labels ${options.requires.join(', ')}`;
 }
 
 /** Failed rows stay in their stream for a retry, and so do all later ones. */

@@ -3,7 +3,7 @@
  *
  * The node that receives the request checks everything that needs no cluster state, and chooses the id, so that a
  * forwarded request can be retried. The leader then checks the job type, its metadata schema and its deliveries, and
- * resolves the points.
+ * resolves the points. Sent code is its own job type, which the leader finds first (../code/sent-code.ts).
  *
  * An Idempotency-Key is hashed into a job id. So there is no table of keys, and a key is remembered exactly as long as
  * the id of its job.
@@ -28,6 +28,7 @@ import { offersPipeline } from '../../state/model/pipelines.ts';
 import { UNPLANNED, withFields } from '../../state/model/spec-changes.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
+import { proposeWithCode, typeOfJob } from '../code/sent-code.ts';
 import type { HttpContext } from '../request/context.ts';
 import { readTable, type SubmitOutcome, submitJob } from '../request/node-calls.ts';
 import {
@@ -73,7 +74,9 @@ export async function submitOnLeader(
     const admitted = { id, ...(await admitJob(context, job, id)), ...traced, ...(points && { points }) };
     const spec =
       admitted.awaits === 'plan' ? admitted : withFields(admitted, JSON.stringify(job.planned?.metadata ?? {}));
-    return submitJob(context.api, spec, job.annotations, by);
+    return proposeWithCode(context, job.sent, (stamp) =>
+      submitJob(context.api, spec, job.annotations, by, stamp ?? undefined),
+    );
   };
   try {
     return await submit();
@@ -112,7 +115,8 @@ export function idOfKey(key: string, namespace = DEFAULT_NAMESPACE): JobId {
  *
  * @throws PolarisError NOT_UNDERSTOOD
  */
-export function checkProtocol(api: NodeApi, { spec: { name, options }, metadata }: CheckedJob): void {
+export function checkProtocol(api: NodeApi, { spec: { name, options }, metadata, code }: CheckedJob): void {
+  if (code !== undefined) checkCodeProtocol(api);
   for (const type of api.types) if (type.name === name) checkUnderstood(api, type, metadata);
   const isKeyed = api.types.some((type) => type.name === name && typeof type.partitions === 'number');
   const version = Math.max(
@@ -126,6 +130,13 @@ export function checkProtocol(api: NodeApi, { spec: { name, options }, metadata 
   if (refusal !== null) throw refusal;
 }
 
+/** @throws PolarisError NOT_UNDERSTOOD */
+export function checkCodeProtocol(api: NodeApi): void {
+  const refusal = api.refusalBefore(SINCE.code);
+  if (refusal === null) return;
+  throw new PolarisError(refusal.code, `sent code needs protocol version ${SINCE.code}; ${refusal.detail}`);
+}
+
 function refuseEmpty(api: NodeApi): never {
   const refusal = api.refusalBefore(SINCE.emptyJobs);
   if (refusal !== null && refusal.code !== 'NOT_UNDERSTOOD') throw refusal;
@@ -134,9 +145,10 @@ function refuseEmpty(api: NodeApi): never {
 
 /** The request as a JSON body, to forward it. */
 export function requestBody(job: ParsedJob): JsonObject {
-  const { name, range, input, from, planned, metadata, options, annotations } = job;
+  const { name, code, range, input, from, planned, metadata, options, annotations } = job;
   return {
     name,
+    ...(code && { code: { ...code } }),
     ...(range === null ? {} : { start: range.start, end: range.end }),
     ...(input === null ? {} : { input }),
     ...(from === null ? {} : { from }),
@@ -156,7 +168,7 @@ export function requestBody(job: ParsedJob): JsonObject {
  */
 export async function admitJob(context: HttpContext, job: CheckedJob, id: JobId | null): Promise<ScheduledSpec> {
   const { spec, metadata } = job;
-  const type = context.api.types.find((candidate) => candidate.name === spec.name);
+  const type = typeOfJob(context.api, job);
   const known = await readTable(context.api, 'local', (table) => ({
     offered: table.everOffered(spec.name),
     onRunners: kindOnRunners(table, spec.name),

@@ -7,6 +7,7 @@
 import type { FastifyRequest } from 'fastify';
 import type { SubmitResultJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { withCode } from '../code/sent-code.ts';
 import { json } from '../openapi/operation.ts';
 import { accepted, listOf, objectOf, ref } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
@@ -64,7 +65,8 @@ async function submitOne(
   try {
     const isEvicted = await readTable(context.api, 'local', (table) => table.endOfEvicted(id) !== null);
     if (isEvicted) return { id, created: false, problem: null };
-    const job = (await isKnown(context, request, id)) ? submission.job : await withPreflight(context, submission, true);
+    const found = await withCode(context, submission.job, id);
+    const job = (await isKnown(context, request, id)) ? found : await withPreflight(context, { id, job: found }, true);
     const { kind } = await submitOnLeader(context, request, { ...submission, job });
     return { id, created: kind === 'created', problem: null, ...submitWarnings(job) };
   } catch (thrown) {

@@ -12,7 +12,8 @@ import { CONTROLS, type JobSpec } from '../../state/model/job-types.ts';
 import { exclusionOf } from '../../state/model/requirements.ts';
 import { withFields } from '../../state/model/spec-changes.ts';
 import { clipText } from '../../state/model/text.ts';
-import { checkMetadataChange } from '../access/job-types.ts';
+import { checkJobChange } from '../access/job-types.ts';
+import { typeOfCode } from '../code/sent-code.ts';
 import type { HttpContext } from '../request/context.ts';
 import { findJob } from '../request/find-job.ts';
 import { readTable } from '../request/node-calls.ts';
@@ -26,17 +27,19 @@ const SHOWN_LENGTH_MAX = 64;
 
 /** On the leader. @throws PolarisError JOB_NOT_FOUND, FORBIDDEN, BAD_OPTION, BAD_METADATA, METADATA_TOO_LARGE */
 export async function checkedChange(
-  { api, planner }: HttpContext,
+  context: HttpContext,
   request: FastifyRequest,
   id: JobId,
   changes: JsonObject,
 ): Promise<Change<'set-metadata'>> {
+  const { api, planner } = context;
   const spec = await readTable(api, 'local', (table) => findJob(table, id).spec);
-  const { name, namespace, options } = spec;
+  const { name, namespace, code, options } = spec;
   const token = tokenOf(request);
-  if (token !== undefined) checkMetadataChange(token, spec);
+  if (token !== undefined) checkJobChange(token, spec, api);
   // The leader's Master must not see a job that excludes its code.
-  const type = api.types.find((candidate) => candidate.name === name && exclusionOf(spec, candidate) === null);
+  const installed = api.types.find((candidate) => candidate.name === name && exclusionOf(spec, candidate) === null);
+  const type = (code && (await typeOfCode(context, code, name))) ?? installed;
   const settable = type?.settable ?? [];
   const fixed = Object.keys(changes).find((field) => !settable.includes(field));
   if (fixed !== undefined) {
@@ -50,13 +53,17 @@ export async function checkedChange(
   const metadata = withoutPlannedFields(changed, settable);
   await checkForType(type, { name, metadata, delivery: options.delivery, memoryMb: options.memoryMb });
   if (type?.overseen === true) {
-    await planner?.validate({ job: id, name, namespace, metadata: changed.metadata, memoryMb: options.memoryMb });
+    const job = { job: id, name, namespace, metadata: changed.metadata, memoryMb: options.memoryMb };
+    await planner?.validate({ ...job, ...(code && { code }) });
   }
   return { kind: 'set-metadata', id, fields, workerProtocol: newestFeature(type, metadata) };
 }
 
 /** What a submit with the present values of the settable fields would have said. */
-function withoutPlannedFields({ metadata, submittedMetadata }: JobSpec, settable: readonly string[]): JsonObject {
+export function withoutPlannedFields(
+  { metadata, submittedMetadata }: JobSpec,
+  settable: readonly string[],
+): JsonObject {
   const present: JsonObject = JSON.parse(metadata);
   const submitted = Object.entries<JsonObject[string]>(JSON.parse(submittedMetadata ?? metadata));
   return Object.fromEntries([

@@ -1,20 +1,26 @@
 /**
  * Checks metadata against the JSON Schemas of its job type. Compiled schemas are cached for as long as the type is loaded.
  */
+import { runInNewContext } from 'node:vm';
 import type { ValidateFunction } from 'ajv/dist/2020.js';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { FUNCTION_DESCRIPTION } from '../../jobhost/function/description.ts';
+import { isSentType } from '../../state/model/job-code.ts';
 import type { JobTypeInfo, JsonSchema } from '../../state/model/job-type.ts';
 import { mergeFields } from '../../state/model/spec-changes.ts';
 import type { JsonObject } from '../request/request-schema.ts';
 
-const ajv = new Ajv2020({
+const AJV_OPTIONS = {
   strict: false,
   validateSchema: false,
   logger: false,
   verbose: true,
   code: { optimize: false },
-});
+} as const;
+/** A pattern in the schema of sent code may backtrack without end, in the process that drives Raft. A check takes some ms. */
+const SENT_CHECK_MS_MAX = 1_000;
+
 const validators = new WeakMap<object, ValidateFunction>();
 
 /** @throws PolarisError BAD_METADATA */
@@ -41,6 +47,17 @@ export function checkPlannedFields(type: JobTypeInfo, metadata: JsonObject, plan
 
 /** The first violation of a schema of the job type `name`, such as `metadata.sink must be string`; null if it is valid. */
 export function schemaViolation(schema: JsonSchema, name: string, metadata: JsonObject): string | null {
+  const check = (): string | null => firstViolation(schema, name, metadata);
+  if (!isSentType(name) || schema === FUNCTION_DESCRIPTION.metadataSchema) return check();
+  try {
+    return runInNewContext('check()', { check }, { timeout: SENT_CHECK_MS_MAX });
+  } catch (cause) {
+    const why = cause instanceof PolarisError ? errorText(cause.cause) : errorText(cause);
+    throw new PolarisError('BAD_CODE', `a metadata schema of "${name}" cannot be used: ${why}`, { cause });
+  }
+}
+
+function firstViolation(schema: JsonSchema, name: string, metadata: JsonObject): string | null {
   const validate = validators.get(schema) ?? compile(name, schema);
   validators.set(schema, validate);
   if (validate(metadata)) return null;
@@ -56,9 +73,10 @@ export function schemaViolation(schema: JsonSchema, name: string, metadata: Json
 
 function compile(name: string, schema: JsonSchema): ValidateFunction {
   try {
-    // Only the 2020-12 dialect is loaded, so a $schema that names another one would fail.
-    const { $schema: _dialect, ...rest } = schema;
-    return ajv.compile(rest);
+    // Only the 2020-12 dialect is loaded, so a $schema that names another one would fail. With $async, the result would be a promise.
+    const { $schema: _dialect, $async: _async, ...rest } = schema;
+    // One instance would keep every schema, and refuse the $id of an earlier version.
+    return new Ajv2020(AJV_OPTIONS).compile(rest);
   } catch (cause) {
     throw new PolarisError('INTERNAL', `a metadata schema of "${name}" is invalid: ${errorText(cause)}`, { cause });
   }

@@ -6,7 +6,7 @@ import type { JobId } from '../../base/types.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { callsOf, mayShareSlots, SHARING_LEASES_MAX, widthMax } from '../../state/model/width.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
-import { servesNamespace } from '../../state/namespaces/namespace.ts';
+import { offersFor } from '../../state/namespaces/namespace.ts';
 
 /** At most one. None without workers: the job then says what it waits for. */
 export function parallelWarnings(table: StateView, id: JobId): readonly string[] {
@@ -14,10 +14,9 @@ export function parallelWarnings(table: StateView, id: JobId): readonly string[]
   const parallel = job?.controls.parallel ?? null;
   if (job === undefined || parallel === null || job.spec.options.dryRun) return [];
   const { spec, controls } = job;
-  const workers = [...table.workers()].filter(({ id, offers, labels }) => {
-    const isOffered = offers.some(({ name }) => name === spec.name);
-    return isOffered && servesNamespace(id, spec.namespace) && hasLabels(labels, spec.options.requires);
-  });
+  const workers = [...table.workers()].filter(
+    (worker) => offersFor(worker, spec) && hasLabels(worker.labels, spec.options.requires),
+  );
   const slots = workers.reduce((sum, worker) => sum + worker.slots, 0);
   const quota = table.namespace(spec.namespace).quotas.slots;
   const nodes = workers.filter((worker) => !isRunner(worker.id)).length;

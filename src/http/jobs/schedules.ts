@@ -13,6 +13,7 @@ import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
 import { NO_ANNOTATIONS } from '../../state/model/annotations.ts';
 import type { JobOptions } from '../../state/model/job-types.ts';
 import type { Schedule, StateView } from '../../state/model/views.ts';
+import { codeJson, proposeWithCode, withCode } from '../code/sent-code.ts';
 import { JOB_FIELDS, json } from '../openapi/operation.ts';
 import { accepted, ref } from '../openapi/schema.ts';
 import { onLeader } from '../request/forward.ts';
@@ -70,11 +71,15 @@ export const SCHEDULE_ROUTES: readonly Route<ReadContext>[] = [
       const body = { cron, timeZone, job: requestBody(job) };
       return onLeader(context, { request, reply, write: true, body }, async () => {
         const isNew = await readTable(context.api, 'local', (table) => table.schedule(key) === undefined);
-        const spec = await admitJob(context, checked, null);
+        const found = await withCode(context, checked, null);
+        const spec = await admitJob(context, found, null);
         const id = derivedId('polaris schedule preflight', key);
-        const warnings = submitWarnings(await withPreflight(context, { id, job: checked }, true));
+        const warnings = submitWarnings(await withPreflight(context, { id, job: found }, true));
         const schedule = { key, cron, timeZone, spec, annotations: job.annotations };
-        await putSchedule(context.api, schedule, requesterOf(context, request));
+        const by = requesterOf(context, request);
+        await proposeWithCode(context, found.sent, (stamp) =>
+          putSchedule(context.api, schedule, by, stamp ?? undefined),
+        );
         if (isNew) reply.code(201).header('location', `/v1/schedules/${key}`);
         const stored = await readTable(context.api, 'local', (table) => scheduleJson(find(table, key), context.api));
         return reply.send({ ...stored, ...warnings });
@@ -119,12 +124,20 @@ function scheduleJson(
   { key, cron, timeZone, spec, annotations, nextAt, lastJob, skipped }: Schedule,
   api: NodeApi,
 ): ScheduleJson {
-  const { name, start, end, metadata, options } = spec;
+  const { name, code, start, end, metadata, options } = spec;
   return {
     key,
     cron,
     timeZone,
-    job: { name, start, end, metadata: JSON.parse(metadata), options, ...(annotations ?? NO_ANNOTATIONS) },
+    job: {
+      name,
+      ...(code && { code: codeJson(code) }),
+      start,
+      end,
+      metadata: JSON.parse(metadata),
+      options,
+      ...(annotations ?? NO_ANNOTATIONS),
+    },
     ...(spec.awaits === 'plan' && { plansEachRun: true as const }),
     nextAt: nextAt === null ? null : isoTime(nextAt),
     lastJob,

@@ -14,7 +14,7 @@ import type { CheckedJob, ParsedJob } from '../request/request-schema.ts';
 import { checkUnderstood } from './bundled-versions.ts';
 import { defaultCommitEvery, defaultTaskSize } from './default-sizes.ts';
 import { checkProgram, isExec } from './program-check.ts';
-import { checkForType, checkInputIsRead, deliveryOf } from './type-check.ts';
+import { checkForType, checkFunction, checkInputIsRead, deliveryOf } from './type-check.ts';
 
 /** What is known of the job type of a submit. */
 export interface KnownType {
@@ -33,7 +33,8 @@ export interface KnownType {
 export type TypedSpec = CheckedJob['spec'] & Pick<JobSpec, 'exposure' | 'overseen' | 'collects' | 'partitions'>;
 
 /** @throws PolarisError METADATA_TOO_LARGE, BAD_METADATA, BAD_OPTION */
-export function checkJob({ name, range, input, from, planned, metadata, options, annotations }: ParsedJob): CheckedJob {
+export function checkJob(job: ParsedJob): CheckedJob {
+  const { name, code, range, input, from, planned, metadata, options, annotations } = job;
   const text = canonicalJson(metadata);
   const bytes = Buffer.byteLength(text);
   if (bytes > METADATA_BYTES_MAX) {
@@ -45,7 +46,18 @@ export function checkJob({ name, range, input, from, planned, metadata, options,
   const spec = { name, metadata: text, options: fillOptions(options) };
   const hasCommitEvery = options['commitEvery'] !== undefined;
   const hasDelivery = options['delivery'] !== undefined;
-  return { spec, hasCommitEvery, hasDelivery, range, input, from, planned, metadata, annotations };
+  return {
+    spec,
+    hasCommitEvery,
+    hasDelivery,
+    range,
+    input,
+    from,
+    planned,
+    metadata,
+    annotations,
+    ...(code && { code }),
+  };
 }
 
 /** @throws PolarisError BAD_METADATA, BAD_OPTION, BAD_PLAN, NOT_UNDERSTOOD */
@@ -70,6 +82,7 @@ export async function specForType(
   if (partitions === null) checkUnkeyed(spec);
   const typeDefault = before?.options.commitEvery ?? defaultCommitEvery(type, spec, delivery);
   const commitEvery = job.hasCommitEvery ? spec.options.commitEvery : typeDefault;
+  if (before === undefined) checkFunction(spec.code, metadata, { commitEvery });
   const wasAdapted = before?.options.taskSize === null || spec.options.parallel !== null;
   const taskSize = spec.options.taskSize ?? (wasAdapted ? null : defaultTaskSize(type, metadata, commitEvery));
   return {

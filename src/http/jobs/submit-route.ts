@@ -1,13 +1,14 @@
 /**
  * POST /v1/jobs: the Master of the job type checks and plans the job, and the leader submits it.
  *
- * The node that receives the request does the Master's part if it has the job type, and the leader what is left of it. A job that
- * exists is neither checked nor planned again.
+ * The node that receives the request does the Master's part if it has the job type, and the leader what is left of it. Sent code is
+ * known to the leader alone. A job that exists is neither checked nor planned again.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { MASTER_CALL_MS } from '../../base/limits.ts';
+import { CODE_ERRORS, typeOfJob, withCode } from '../code/sent-code.ts';
 import { JOB_FIELDS, json } from '../openapi/operation.ts';
 import { accepted, ref, type Schema } from '../openapi/schema.ts';
 import { answerOfLeader, type ForwardOptions, type JsonAnswer, onLeader } from '../request/forward.ts';
@@ -31,7 +32,13 @@ interface Submit {
 }
 
 /** Those of each route that checks a job as a submit does. */
-export const SUBMIT_ERRORS = ['UNKNOWN_JOB_TYPE', 'BAD_METADATA', 'BAD_OPTION', 'TOO_MANY_JOBS'] as const;
+export const SUBMIT_ERRORS = [
+  'UNKNOWN_JOB_TYPE',
+  'BAD_METADATA',
+  'BAD_OPTION',
+  'TOO_MANY_JOBS',
+  ...CODE_ERRORS,
+] as const;
 
 export const SUBMIT_ROUTES: readonly Route<SubmitContext>[] = [
   rawRoute('POST /v1/jobs', {
@@ -59,6 +66,13 @@ async function handle(submit: Submit): Promise<FastifyReply> {
     if (status === 201) reply.code(201).header('location', `/v1/jobs/${read.id}`);
     return reply.send({ ...body, ...submitWarnings(job, body.warnings) });
   };
+  if (read.job.code !== undefined) {
+    return onLeader(context, { ...forwardOf(submit, read), reply }, async () => {
+      const found = { ...read, job: await withCode(context, read.job, read.id) };
+      const submission = hasMaster(context, found) ? await prepared(submit, found) : found;
+      return send(await commit(submit, submission), submission.job);
+    });
+  }
   if (!hasMaster(context, read)) {
     return onLeader(context, { ...forwardOf(submit, read), reply }, async () => send(await commit(submit, read)));
   }
@@ -68,7 +82,7 @@ async function handle(submit: Submit): Promise<FastifyReply> {
 
 /** Whether this node has a Master that checks or plans the job. */
 function hasMaster({ api, planner }: SubmitContext, { job }: CheckedSubmission): boolean {
-  const type = api.types.find(({ name }) => name === job.spec.name);
+  const type = typeOfJob(api, job);
   return planner !== undefined && (type?.preflights === true || (type?.plans === true && needsPlan({ job })));
 }
 

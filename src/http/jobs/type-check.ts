@@ -4,6 +4,7 @@
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { Env } from '../../daemon/interfaces/env.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import { isFunction, type JobCode } from '../../state/model/job-code.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { Delivery, JobOptions } from '../../state/model/job-types.ts';
 import type { CheckedJob, JsonObject } from '../request/request-schema.ts';
@@ -49,6 +50,21 @@ export function checkInputIsRead({ name, isBundled }: JobTypeInfo, { input }: Pi
     'the job type "sql" reads no input, since its rows are those of "table"; for a list of integer keys, use --points @FILE; ' +
       'for other keys or for values, load them into a table and join it in the statement',
   );
+}
+
+/** What the schema of functions cannot say. The metadata matches it. @throws PolarisError BAD_METADATA, BAD_OPTION */
+export function checkFunction(
+  code: JobCode | undefined,
+  { chunk, python }: JsonObject,
+  { commitEvery }: Pick<JobOptions, 'commitEvery'>,
+): void {
+  if (code === undefined || !isFunction(code)) return;
+  if (python !== undefined && code.kind !== 'python') {
+    throw new PolarisError('BAD_METADATA', `metadata.python is for Python functions, and ${code.label} is none`);
+  }
+  if (typeof chunk === 'number' && commitEvery < chunk) {
+    throw new PolarisError('BAD_OPTION', `commitEvery is ${commitEvery}, which leaves no room for a chunk of ${chunk}`);
+  }
 }
 
 /** That of the submit, or else at-least-once, unless the job type supports that only on request. */

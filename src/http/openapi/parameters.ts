@@ -47,6 +47,7 @@ const MEANINGS: { readonly [name: string]: string } = {
   types: 'Column types for formats that have none: `zip:utf8,amount:float64`.',
   until: 'Before this.',
   verbose: 'Lists all checks.',
+  version: 'SHA-256 of the archive of the code.',
 };
 
 export const HEADERS = {

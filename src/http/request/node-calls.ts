@@ -6,7 +6,7 @@
 import type { RunnerAnswer, RunnerRequest } from '../../api/runner-api.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { COMMIT_WAIT_MS, MASTER_CALL_MS, READ_WAIT_MS } from '../../base/limits.ts';
-import type { JobId, NodeId, Range } from '../../base/types.ts';
+import type { JobId, LogIndex, NodeId, Range } from '../../base/types.ts';
 import type { Consistency, Done, MemberRequest, NodeApi } from '../../daemon/interfaces/node-api.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { Annotations } from '../../state/model/annotations.ts';
@@ -27,8 +27,9 @@ export function submitJob(
   spec: JobSpec,
   annotations: Annotations,
   by: Requester,
+  codeStamp?: LogIndex,
 ): Promise<SubmitOutcome> {
-  return settle((done) => api.submit(spec, done, by, annotations), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
+  return settle((done) => api.submit(spec, done, by, annotations, codeStamp), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
 }
 
 /** The call of the Master may wait for one other. */
@@ -38,8 +39,8 @@ export function inspectSink(api: NodeApi, id: JobId, by: Requester): Promise<rea
   return settle((done) => api.inspectSink(id, done, by), INSPECTION_WAIT_MS, 'OUTCOME_UNKNOWN');
 }
 
-export function putSchedule(api: NodeApi, schedule: ScheduleSpec, by: Requester): Promise<void> {
-  return settle((done) => api.putSchedule(schedule, done, by), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
+export function putSchedule(api: NodeApi, schedule: ScheduleSpec, by: Requester, codeStamp?: LogIndex): Promise<void> {
+  return settle((done) => api.putSchedule(schedule, done, by, codeStamp), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
 }
 
 export function appendRows(api: NodeApi, group: AppendGroup): Promise<readonly AppendOutcome[]> {

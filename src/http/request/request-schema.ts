@@ -7,13 +7,14 @@
  * integer and is rejected, but 5.00000000000000000001 cannot be told from 5.
  */
 import { z } from 'zod';
+import { CODE_VERSION, type CodeReferenceJson } from '../../api/code.ts';
 import { JOBS_PER_REQUEST_MAX } from '../../api/jobs.ts';
 import { type PointList, readPointList } from '../../api/point-list.ts';
 import { abridged } from '../../base/cut-text.ts';
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import { ADDRESS_LENGTH_MAX, DATASET_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '../../base/limits.ts';
 import { isRunner, RUNNER_NAME } from '../../base/runner-id.ts';
-import type { JobId, Json, NodeId, Point, Range } from '../../base/types.ts';
+import type { JobId, Json, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 import {
   type Annotations,
   countComplaint,
@@ -22,6 +23,8 @@ import {
   titleComplaint,
 } from '../../state/model/annotations.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
+import { CODE_OFFER, isSentType, type JobCode } from '../../state/model/job-code.ts';
+import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { partsOf } from '../../state/namespaces/namespace.ts';
 
@@ -35,6 +38,8 @@ export type StreamStart = Point | 'first' | 'end';
 /** A job as a request describes it; `fillOptions` checks `options`. */
 export interface ParsedJob {
   readonly name: string;
+  /** Absent: it runs an installed job type as it is. */
+  readonly code?: CodeReferenceJson;
   /** Null for all rows of the input, or for the range that the Master plans. */
   readonly range: Range | null;
   /** Name of the input, a dataset or a stream; null if there is none. */
@@ -61,13 +66,24 @@ export interface PreflightOutcome {
   readonly warnings: readonly string[];
 }
 
+/** Code that the leader has found. */
+export interface SentCode {
+  readonly code: JobCode;
+  /** Undefined for `files`, which an installed type runs. */
+  readonly type: JobTypeInfo | undefined;
+  /** Of the copies of its blob; null if the namespace holds it. */
+  readonly stamp: LogIndex | null;
+}
+
 /** A job that passed all checks that need no cluster state. The leader adds the rest of its spec. */
 export interface CheckedJob
-  extends Pick<ParsedJob, 'range' | 'input' | 'from' | 'planned' | 'metadata' | 'annotations'> {
+  extends Pick<ParsedJob, 'code' | 'range' | 'input' | 'from' | 'planned' | 'metadata' | 'annotations'> {
   /** Otherwise the job type may have a default of its own. */
   readonly hasCommitEvery: boolean;
   readonly hasDelivery: boolean;
-  readonly spec: Pick<JobSpec, 'name' | 'metadata' | 'options'>;
+  readonly spec: Pick<JobSpec, 'name' | 'metadata' | 'options' | 'code'>;
+  /** Present, as is `spec.code`, once the leader has found the code that the job names. */
+  readonly sent?: SentCode;
   /** Absent: the job type has no `preflight`, or it has not run. */
   readonly preflight?: PreflightOutcome;
 }
@@ -110,11 +126,31 @@ function annotationsOf(title: string | null, labels: { readonly [key: string]: s
   return { title, labels: labelsOf(entries) };
 }
 
+const CODE_RULE = 'must be {"version": …} with 64 hexadecimal digits, or the answer to an upload';
+/** A receipt has 129. */
+const UPLOAD_LENGTH_MAX = 256;
+const codeSchema = z.strictObject(
+  {
+    version: z.string(CODE_RULE).regex(CODE_VERSION, CODE_RULE),
+    upload: z.string(CODE_RULE).max(UPLOAD_LENGTH_MAX, CODE_RULE).exactOptional(),
+  },
+  CODE_RULE,
+);
+
+/** The field `code` of a job with this name. @throws PolarisError BAD_CODE */
+function codeOf(name: string, code: CodeReferenceJson | undefined): Pick<ParsedJob, 'code'> {
+  if (name === CODE_OFFER.name) throw new PolarisError('BAD_CODE', `the name "${name}" lacks the label of the code`);
+  if (code !== undefined) return { code };
+  if (!isSentType(name)) return {};
+  throw new PolarisError('BAD_CODE', `a job named ${shown(name)} must bring its code, and code is missing`);
+}
+
 export const jobSchema = z.strictObject({
   name: z
     .string('must be the name of a job type')
     .min(1, 'must not be empty')
     .max(NAME_LENGTH_MAX, `may have ${NAME_LENGTH_MAX} characters`),
+  code: codeSchema.optional(),
   start: z.unknown().optional(),
   end: z.unknown().optional(),
   metadata: jsonObject.optional(),
@@ -170,7 +206,7 @@ export function parseSubmission(body: unknown): Submission {
     points,
     ...rest
   } = parse(submissionSchema, body, 'the body');
-  const { metadata = {}, options = {}, name, title = null, labels = {} } = rest;
+  const { metadata = {}, options = {}, name, code, title = null, labels = {} } = rest;
   const given = start === undefined && end === undefined ? null : parseRange(start, end);
   const list = points === undefined ? null : readPointList(points);
   if (list !== null) checkPoints(list, given, input);
@@ -178,7 +214,7 @@ export function parseSubmission(body: unknown): Submission {
   const annotations = annotationsOf(title, labels);
   return {
     ...{ id: id === undefined ? null : parseJobId(id), name, metadata, options, annotations, input, from, planned },
-    ...{ range: list?.range ?? given, points: list },
+    ...{ range: list?.range ?? given, points: list, ...codeOf(name, code) },
   };
 }
 
@@ -205,10 +241,12 @@ export function parseSubmissions(body: unknown): readonly unknown[] {
 
 /** A job without an id; `what` names it in errors. @throws PolarisError as parseSubmission does */
 export function parseJob(value: unknown, what: string): ParsedJob {
-  const { name, start, end, metadata = {}, options = {}, title = null, labels = {} } = parse(jobSchema, value, what);
+  const { name, code, start, end, ...rest } = parse(jobSchema, value, what);
+  const { metadata = {}, options = {}, title = null, labels = {} } = rest;
   const annotations = annotationsOf(title, labels);
   return {
     name,
+    ...codeOf(name, code),
     range: start === undefined && end === undefined ? null : parseRange(start, end),
     input: null,
     from: null,
@@ -253,23 +291,28 @@ export function parseNodeId(text: unknown): NodeId {
 export const retrySchema = z.strictObject({
   range: z.tuple([z.unknown(), z.unknown()], 'must be [start, end]').optional(),
   uncertain: z.boolean('must be true or false').default(false),
+  code: codeSchema.optional(),
 });
+
+export const resumeSchema = retrySchema.pick({ code: true });
 
 export interface RetryRequest {
   /** Null for the whole job. */
   readonly range: Range | null;
   readonly uncertain: boolean;
+  /** Undefined: the job keeps its code. */
+  readonly code: CodeReferenceJson | undefined;
 }
 
 /** An empty body retries everything that failed. @throws PolarisError BAD_REQUEST or BAD_RANGE */
 export function parseRetry(body: unknown): RetryRequest {
-  const { range, uncertain } = parse(retrySchema, body ?? {}, 'the body');
+  const { range, uncertain, code } = parse(retrySchema, body ?? {}, 'the body');
   const parsed = range === undefined ? null : parseRange(range[0], range[1]);
-  if (parsed === null || parsed.start < parsed.end) return { range: parsed, uncertain };
+  if (parsed === null || parsed.start < parsed.end) return { range: parsed, uncertain, code };
   throw new PolarisError('BAD_RANGE', `the range is empty, because end is exclusive (start and end ${parsed.start})`);
 }
 
-export const skipSchema = retrySchema.omit({ uncertain: true });
+export const skipSchema = retrySchema.pick({ range: true });
 
 /** The range of a skip; null for the whole job. @throws PolarisError BAD_REQUEST or BAD_RANGE */
 export function parseSkip(body: unknown): Range | null {

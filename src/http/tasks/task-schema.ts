@@ -4,6 +4,7 @@
  * Input is checked strictly: values are not converted, and unknown fields are errors. Whether a session or a lease is
  * alive, the leader decides.
  */
+
 import { z } from 'zod';
 import type { RunnerAnswer, RunnerClaim, RunnerJoin, RunnerReport } from '../../api/runner-api.ts';
 import type { RunnerJson, TaskJson } from '../../api/tasks.ts';
@@ -23,6 +24,7 @@ import { RETRY_AFTER_MS_MAX, retryAfterText } from '../../base/retry-after.ts';
 import { RUNNER_NAME, runnerId } from '../../base/runner-id.ts';
 import type { Epoch, Point, Range } from '../../base/types.ts';
 import { windowEnd } from '../../state/job/lease.ts';
+import { isSentType } from '../../state/model/job-code.ts';
 import { readWorkerLabels } from '../../state/model/worker-labels.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import { handleSchema } from '../datasets/dataset-schema.ts';
@@ -61,7 +63,11 @@ export const joinSchema = z.strictObject({
   offers: z
     .array(
       z.strictObject({
-        name: z.string().min(1).max(NAME_LENGTH_MAX),
+        name: z
+          .string()
+          .min(1)
+          .max(NAME_LENGTH_MAX)
+          .refine((name) => !isSentType(name), 'must not name a job type that begins with ./'),
         hash: z.string().max(HASH_LENGTH_MAX).default(''),
         pipeline: z.literal(true, 'must be true or left out').exactOptional(),
       }),

@@ -4,6 +4,7 @@
  * Invariant: a form begins with no value that a user has not chosen. Where a job does not tell whether its range was chosen or
  * planned, the form asks: either guess would change other rows than the user meant.
  */
+import type { CodeJson } from '../../api/code.ts';
 import type { JobTypeJson } from '../../api/job-types.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { usesPoint } from '../../api/program-placeholders.ts';
@@ -26,6 +27,8 @@ export type PointSource = '' | 'plan' | 'range' | 'list' | 'input' | 'upload' | 
 
 export interface JobForm {
   readonly type: JobTypeJson;
+  /** The sent code of the earlier job, which the cluster still has. */
+  readonly code: CodeJson | null;
   readonly fields: readonly SchemaField[];
   /** By the name of the field. */
   readonly texts: Texts;
@@ -85,6 +88,7 @@ export function emptyForm(type: JobTypeJson): JobForm {
   const fields = typeFields(type, {});
   return {
     type,
+    code: null,
     fields,
     texts: {},
     json: fields.length === 0 ? '' : null,
@@ -165,6 +169,7 @@ export function formOfJob(job: JobJson, type: JobTypeJson, inputName: string): J
     ...withMetadata(emptyForm(type), metadataOfJob(job, type)),
     ...pointsOfJob(job, type, inputName),
     ...optionsOfJob(job, type),
+    code: job.code ?? null,
     title: job.title ?? '',
     labels: labelsText(job.labels),
   };

@@ -1,6 +1,7 @@
 /**
  * The form of a new job as a request and as a command. Empty fields are left out, so that the defaults of the cluster apply.
  */
+import type { CodeJson } from '../../api/code.ts';
 import { hasMaskedPassword } from '../../base/secrets.ts';
 import { optionWords } from '../../base/shell.ts';
 import type { Json } from '../../base/types.ts';
@@ -20,6 +21,7 @@ export interface Submission {
 
 interface Request {
   readonly name: string;
+  readonly code: CodeJson | null;
   readonly title: string;
   readonly labels: Labels;
   readonly points: { readonly [name: string]: string | number };
@@ -43,7 +45,8 @@ export function readForm(form: JobForm): Submission {
       ),
     ),
   };
-  const request = { name: form.type.name, title: form.title.trim(), labels: labels ?? {}, points, metadata, options };
+  const { type, code } = form;
+  const request = { name: type.name, code, title: form.title.trim(), labels: labels ?? {}, points, metadata, options };
   return { request, problems };
 }
 
@@ -118,7 +121,7 @@ function rangeIn(form: JobForm, problems: Problems): Request['points'] {
 
 /** @param id draws the same job again if the request is repeated */
 export function submitAction(request: Request, id: string, { dryRun = false } = {}): Action {
-  const { name, title, labels, points, metadata } = request;
+  const { name, code, title, labels, points, metadata } = request;
   const options = { ...request.options, ...(dryRun && { dryRun }) };
   const { command, ...others } = metadata;
   const program = name === 'exec' && Array.isArray(command) ? command.map(String) : null;
@@ -131,6 +134,7 @@ export function submitAction(request: Request, id: string, { dryRun = false } = 
     body: {
       id,
       name,
+      ...(code !== null && { code: { version: code.version } }),
       ...(title === '' ? {} : { title }),
       ...unlessEmpty('labels', labels),
       ...points,
@@ -138,7 +142,7 @@ export function submitAction(request: Request, id: string, { dryRun = false } = 
       ...unlessEmpty('options', options),
     },
     command: [
-      ...['job', 'submit', name],
+      ...['job', 'submit', ...typeWords(request)],
       ...Object.entries(points).flatMap(([key, value]) => optionWords(key, String(value))),
       ...(title === '' ? [] : optionWords('title', title)),
       ...Object.entries(labels).flatMap(([key, value]) => ['--label', `${key}=${value}`]),
@@ -149,6 +153,12 @@ export function submitAction(request: Request, id: string, { dryRun = false } = 
     ],
     need: 'submit',
   };
+}
+
+/** A command sends the files as they are now in its folder. */
+function typeWords({ name, code }: Request): readonly string[] {
+  if (code === null) return [name];
+  return code.kind === 'files' ? [name, ...optionWords('code', code.label)] : [`./${code.label}`];
 }
 
 /** UUIDv4. `crypto.randomUUID` exists only for pages with https. */

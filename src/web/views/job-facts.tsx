@@ -3,6 +3,7 @@
  */
 
 import type { JSX } from 'preact';
+import { codeText, shortVersion, versionsText } from '../../api/code.ts';
 import type { JobJson, VerifyJson } from '../../api/jobs.ts';
 import { noChangeWarning } from '../../api/sink-text.ts';
 import { rangeText } from '../../base/range-text.ts';
@@ -19,7 +20,7 @@ export function Proof({ job }: { readonly job: JobJson }): JSX.Element | null {
   const path = `v1/jobs/${job.id}/verify`;
   const { data: proof } = useFeed<VerifyJson>(path);
   if (proof === null) return null;
-  const { covered, claim, uncertain, sink } = proof;
+  const { covered, claim, uncertain, sink, versions = [] } = proof;
   const warning = noChangeWarning(job);
   return (
     <section class={`proof ${covered && warning === null ? 'covered' : ''}`}>
@@ -37,6 +38,7 @@ export function Proof({ job }: { readonly job: JobJson }): JSX.Element | null {
           : 'Workers acknowledged them; no sink confirmed them.'}
         {sink?.lostPoints ? ` It had lost ${plural(sink.lostPoints, 'point')}, which ran again.` : ''}
       </p>
+      {versions.length === 0 ? null : <p>Versions: {versionsText(versions)}.</p>}
       {warning === null ? null : <p class="reason">{warning}</p>}
     </section>
   );
@@ -48,7 +50,7 @@ function proofTitle(job: JobJson, covered: boolean): string {
 }
 
 export function Facts({ job }: { readonly job: JobJson }): JSX.Element {
-  const { metadata, input, stream, options } = job;
+  const { metadata, input, stream, options, code, versions = [] } = job;
   const set = Object.entries(options).filter(([name, value]) => value !== null && !Object.hasOwn(job.controls, name));
   return (
     <section class="panel">
@@ -56,6 +58,18 @@ export function Facts({ job }: { readonly job: JobJson }): JSX.Element {
       <dl class="facts">
         <dt>Job type</dt>
         <dd>{job.name}</dd>
+        {code === undefined ? null : (
+          <>
+            <dt>Code</dt>
+            <dd>{codeText(code)}</dd>
+          </>
+        )}
+        {versions.every((version) => version === code?.version) ? null : (
+          <>
+            <dt>Worked by code</dt>
+            <dd>{versions.map(shortVersion).join(', ')}</dd>
+          </>
+        )}
         <dt>Points</dt>
         <dd>{job.start === job.end ? 'none' : (job.points ?? rangeText(job.start, job.end))}</dd>
         {input === null ? null : (

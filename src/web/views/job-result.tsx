@@ -86,7 +86,8 @@ const FORMATS = [
 const DOWNLOAD_BYTES_MAX = 1_000_000_000;
 
 function Downloads({ job, info }: { readonly job: JobJson; readonly info: ResultInfoJson }): JSX.Element {
-  const [withInput, setWithInput] = useState(false);
+  const isOfFunction = job.code?.kind === 'function' || job.code?.kind === 'python';
+  const [withInput, setWithInput] = useState(isOfFunction && job.input !== null);
   if (info.bytes > DOWNLOAD_BYTES_MAX) {
     return (
       <span class="quiet">
@@ -95,7 +96,7 @@ function Downloads({ job, info }: { readonly job: JobJson; readonly info: Result
     );
   }
   const path = `v1/jobs/${job.id}/result`;
-  const name = `${job.name}-${job.id.slice(0, 8)}${info.complete ? '' : '-partial'}`;
+  const name = `${job.name.replace(/^\.\//, '').replace(/[^\w.-]/g, '_')}-${job.id.slice(0, 8)}${info.complete ? '' : '-partial'}`;
   return (
     <>
       <span class="quiet downloads">Download</span>

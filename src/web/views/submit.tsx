@@ -3,6 +3,7 @@
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { type CodeInfoJson, codeText } from '../../api/code.ts';
 import { type JobTypeJson, jobTypeJson } from '../../api/job-types.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { TITLE_LENGTH_MAX } from '../../state/model/annotations.ts';
@@ -41,7 +42,11 @@ export function Submit({ from }: { readonly from: string | null }): JSX.Element 
                       The cluster no longer has the values of that job, so the form is empty.
                     </p>
                   ) : null}
-                  <Form types={jobTypes} earlier={job.deleted === true ? null : job} />
+                  {job.code === undefined ? (
+                    <Form types={jobTypes} earlier={job.deleted === true ? null : job} />
+                  ) : (
+                    <FormWithCode types={jobTypes} earlier={job} version={job.code.version} />
+                  )}
                 </>
               )}
             </Loaded>
@@ -60,6 +65,18 @@ function typeNamed(types: readonly JobTypeJson[], name: string): JobTypeJson {
 interface FormProps {
   readonly types: readonly JobTypeJson[];
   readonly earlier: JobJson | null;
+}
+
+/** A job type that was sent is not in the list of the cluster. */
+function FormWithCode({ types, earlier, version }: FormProps & { readonly version: string }): JSX.Element {
+  const answer = useFeed<CodeInfoJson>(`v1/code/${version}`);
+  return (
+    <Loaded answer={answer}>
+      {({ jobType }) => (
+        <Form types={jobType && earlier ? [{ ...jobType, name: earlier.name }] : types} earlier={earlier} />
+      )}
+    </Loaded>
+  );
 }
 
 function firstForm({ types, earlier }: FormProps): JobForm {
@@ -92,9 +109,16 @@ function Form({ types, earlier }: FormProps): JSX.Element {
           {earlier.options.dryRun ? '' : ' Points that it has done run again.'} {uncopiedText(earlier)}
         </p>
       )}
-      <Field label="Job type" hint={description ?? ''}>
+      <Field
+        label="Job type"
+        hint={form.code ? `With the code of that job: ${codeText(form.code)}.` : (description ?? '')}
+      >
         {(control) => (
-          <select {...control} {...bound(name, (chosen) => setForm(withType(form, typeNamed(types, chosen))))}>
+          <select
+            {...control}
+            disabled={form.code !== null}
+            {...bound(name, (chosen) => setForm(withType(form, typeNamed(types, chosen))))}
+          >
             {[...new Set([name, ...types.map((type) => type.name)])].toSorted().map((one) => (
               <option key={one}>{one}</option>
             ))}

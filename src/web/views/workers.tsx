@@ -3,6 +3,7 @@
  */
 import type { JSX } from 'preact';
 import type { WorkerJson } from '../../api/cluster.ts';
+import { shortVersion } from '../../api/code.ts';
 import { drainAction } from '../data/actions.ts';
 import { useFeed } from '../data/feeds.ts';
 import { Act, Copied } from '../parts/act.tsx';
@@ -92,7 +93,7 @@ interface WorkerRowProps {
 }
 
 function WorkerRow({ worker, fastest }: WorkerRowProps): JSX.Element {
-  const { id, address, slots, busy, draining, jobTypes, brokenTypes, pointsPerSecond, failedAttempts } = worker;
+  const { id, address, slots, busy, draining, brokenTypes, pointsPerSecond, failedAttempts } = worker;
   const { partitions = 0 } = worker;
   return (
     <tr>
@@ -119,7 +120,7 @@ function WorkerRow({ worker, fastest }: WorkerRowProps): JSX.Element {
         {failedAttempts === null ? '–' : count(failedAttempts)}
       </td>
       <td class="types">
-        {jobTypes.join(', ')}
+        {offersText(worker)}
         {(brokenTypes ?? []).map(({ name, reason }) => (
           <span class="tag bad" key={name} title={reason}>
             {name} cannot be loaded
@@ -129,6 +130,16 @@ function WorkerRow({ worker, fastest }: WorkerRowProps): JSX.Element {
       <td class="end">{draining === null ? null : <Act action={drainAction(id, !draining)} style="quiet" />}</td>
     </tr>
   );
+}
+
+/** Such as `exec, mail (3fa1c2), sent code`. */
+function offersText({ jobTypes, versions = {}, takesCode }: WorkerJson): string {
+  const known = new Map(Object.entries(versions));
+  const types = jobTypes.map((name) => {
+    const version = known.get(name);
+    return version === undefined ? name : `${name} (${shortVersion(version)})`;
+  });
+  return [...types, ...(takesCode === true ? ['sent code'] : [])].join(', ');
 }
 
 /** More are a number alone. */

@@ -72,6 +72,7 @@ export class FullCluster {
   static async open(): Promise<FullCluster> {
     const data = await DataCluster.open(2, null, { createParts: (node) => partsOf(node, 'voter') });
     data.pen.apply({ kind: 'set-protocol', protocol: PROTOCOL });
+    data.node(0).takesCode = true;
     putToken(data.pen, 'admin');
     const cluster = new FullCluster(data);
     cluster.#workerAddress = await listen(cluster.#app);

@@ -11,11 +11,13 @@ import type { RouteName } from '../../../src/http/route/route.ts';
 import { ROUTES } from '../../../src/http/routes.ts';
 import { ROLES, type Role } from '../../../src/state/access/token.ts';
 import { throttleSchema } from '../../../src/state/model/hooks.ts';
+import { CODE_OFFER } from '../../../src/state/model/job-code.ts';
 import { fillOptions } from '../../../src/state/model/options.ts';
 import { MAIL } from '../../state/fixtures.ts';
 import { putToken } from '../access/fixtures.ts';
 import { FullCluster, PLACES, type Place } from '../access/full-cluster.ts';
-import { ask, inNamespace, NAMES, type Question, Team } from './team.ts';
+import { filesCode } from '../code/fixtures.ts';
+import { ask, CODE, CODE_JOB, inNamespace, NAMES, type Question, Team, UPLOAD } from './team.ts';
 import {
   BUNDLED_WAYS,
   type Effect,
@@ -114,7 +116,8 @@ describe('routes', () => {
       const question = questionOf(route, way, owner);
       const before = isRead ? null : await owner.contents();
       const other = new Team(cluster);
-      const stranger = other.token(way.role === 'worker' ? 'worker' : 'operate');
+      const jobTypes = way.needs === undefined ? undefined : ['*', way.needs];
+      const stranger = other.token(way.role === 'worker' ? 'worker' : 'operate', jobTypes);
       expect(await outcomeOf(stranger, inNamespace(owner.namespace, question))).toBe('FORBIDDEN');
       for (const place of PLACES) {
         const answer = await ask(cluster, stranger, question, place);
@@ -125,7 +128,7 @@ describe('routes', () => {
       expect(senders).toEqual(way.reach === 'session' ? PLACES.map(() => `@${other.namespace}/${NAMES.runner}`) : []);
       if (!isRead) expect(await owner.contents()).toEqual(before);
 
-      const answer = await ask(cluster, owner.token(way.role!), question);
+      const answer = await ask(cluster, owner.token(way.role!, jobTypes), question);
       cluster.leader.questions.length = 0;
       expect(answer).toMatchObject({ outcome: way.owner ?? 'ok' });
       expect(answer.text).not.toContain(HOOK_ANSWER);
@@ -204,6 +207,56 @@ describe('job types', () => {
       expect(await outcomeOf(owner.token('worker', [name]), task)).toBe('ok');
     },
   );
+});
+
+describe('sent code', () => {
+  const ACCEPTED = submitRoutes.map(() => 'ok');
+  const upload = { method: 'PUT', path: `/v1/code/${CODE.version}`, ...UPLOAD };
+
+  test.each(PLACES)('needs a token that names code, and is found only in its namespace, at the %s', async (place) => {
+    const owner = await new Team(cluster).fill();
+    const unnamed = owner.token('operate', ['*', 'exec', CODE_JOB.name]);
+    expect((await ask(cluster, unnamed, upload, place)).outcome).toBe('FORBIDDEN');
+    expect(await submit(unnamed, CODE_JOB, place)).toEqual(REFUSED);
+    const stranger = new Team(cluster).token('operate', ['code']);
+    expect(await submit(stranger, CODE_JOB, place)).toEqual(submitRoutes.map(() => 'CODE_MISSING'));
+    expect(await submit(owner.token('operate', ['code']), CODE_JOB, place)).toEqual(ACCEPTED);
+  });
+
+  test.each(['resume', 'retry'])(
+    'the files of exec need both names, also for a %s that changes them',
+    async (action) => {
+      const owner = new Team(cluster);
+      const { version, bytes } = filesCode();
+      const both = owner.token('operate', ['code', 'exec']);
+      const stored = await ask(cluster, both, {
+        ...upload,
+        path: `/v1/code/${version}`,
+        body: Buffer.from(bytes).toString(),
+      });
+      const job = { ...JOB, name: 'exec', code: JSON.parse(stored.text) };
+      const { pen } = cluster.data;
+      pen.join(`exec-${action}`, ['exec', CODE_OFFER.name]);
+      const options = { maxAttempts: 1, tolerate: 0 };
+      await ask(cluster, both, { method: 'POST', path: '/v1/jobs', body: { ...job, id: owner.job, options } });
+      pen.fail(pen.grant(1, { worker: `exec-${action}`, job: owner.job }), 0, 1);
+      const change = { method: 'POST', path: `/v1/jobs/${owner.job}/${action}`, body: { code: job.code } };
+      for (const one of ['code', 'exec']) {
+        const token = owner.token('operate', ['*', one]);
+        expect([await submit(token, job), await outcomeOf(token, change)]).toEqual([REFUSED, 'FORBIDDEN']);
+      }
+      expect(await outcomeOf(both, change)).toBe('ok');
+    },
+  );
+
+  test('is not for a token that names an installed job type "code"', async () => {
+    const { leader } = cluster;
+    const { types } = leader;
+    leader.types = types.map((type) => ({ ...type, name: 'code' }));
+    const outcome = await outcomeOf(team.token('submit', ['code']), upload);
+    leader.types = types;
+    expect(outcome).toBe('FORBIDDEN');
+  });
 });
 
 describe('fields and options of a job', () => {

@@ -1,17 +1,24 @@
 /** A namespace with one object of each kind, and tokens for it. */
 import { expect } from 'vitest';
+import { CODE_TYPE } from '../../../src/api/code.ts';
 import type { DatasetJson } from '../../../src/api/datasets.ts';
 import { must } from '../../../src/base/assert.ts';
 import type { Role } from '../../../src/state/access/token.ts';
 import { jobId, MAIL } from '../../state/fixtures.ts';
 import { bearer, putToken } from '../access/fixtures.ts';
 import type { FullCluster, Place } from '../access/full-cluster.ts';
+import { functionCode } from '../code/fixtures.ts';
 import { KeyedJob } from '../partitions/keyed-job.ts';
 
 /** In every text of a team: cells, titles, metadata, keys and printed lines. */
 export const CONTENT = 'confidential';
 export const TEAM_JOB = { name: MAIL, title: CONTENT, metadata: { note: CONTENT } };
 export const NAMES = { dataset: 'ledger', stream: 'postings', reader: 'auditor', schedule: 'nightly', runner: 'clerk' };
+
+/** A schedule of each team holds it. */
+export const CODE = functionCode();
+export const CODE_JOB = { name: './score.ts', start: 0, end: 1, code: { version: CODE.version } };
+export const UPLOAD = { body: Buffer.from(CODE.bytes).toString(), type: CODE_TYPE };
 
 export interface Question {
   readonly method: string;
@@ -89,6 +96,9 @@ export class Team {
     await this.#asAdmin({ method: 'PUT', path: `${stream}/readers/${NAMES.reader}`, body: { row: 0 } });
     const schedule = { cron: '0 3 * * *', job: { ...TEAM_JOB, start: 0, end: 1 } };
     await this.#asAdmin({ method: 'PUT', path: `/v1/schedules/${NAMES.schedule}`, body: schedule });
+    const code = JSON.parse(await this.#asAdmin({ method: 'PUT', path: `/v1/code/${CODE.version}`, ...UPLOAD }));
+    const withCode = { ...schedule, job: { ...CODE_JOB, code } };
+    await this.#asAdmin({ method: 'PUT', path: '/v1/schedules/with-code', body: withCode });
     await this.#asAdmin({
       method: 'POST',
       path: '/v1/jobs',

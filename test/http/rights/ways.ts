@@ -8,7 +8,7 @@ import type { RouteName } from '../../../src/http/route/route.ts';
 import type { Role } from '../../../src/state/access/token.ts';
 import { MAIL } from '../../state/fixtures.ts';
 import { ID_1 } from '../fake-node.ts';
-import { NAMES, type Question, TEAM_JOB, type Team } from './team.ts';
+import { CODE, CODE_JOB, NAMES, type Question, TEAM_JOB, type Team, UPLOAD } from './team.ts';
 
 /** The id of a worker that joins last, so that its event follows all others. */
 export const LAST_EVENT = 'last-worker';
@@ -36,6 +36,8 @@ export interface Way extends Pick<Question, 'body' | 'type' | 'until'> {
   readonly reach: Reach;
   /** The least one. */
   readonly role: Role | null;
+  /** What a token must name besides `*`. */
+  readonly needs?: string;
   readonly query?: string;
   /** It is about the job with partitions. */
   readonly isKeyed?: true;
@@ -74,7 +76,7 @@ export const ROUTE_WAYS: Readonly<Record<RouteName, Way>> = {
   'GET /v1/jobs/:id/result/page': object('read'),
   'GET /v1/jobs/:id/partitions': object('read', { isKeyed: true }),
   'GET /v1/jobs/:id/keys': object('read', { isKeyed: true }),
-  // These run the code of a job as it was submitted, so they need no job type.
+  // These run the code of a job as it was submitted, so they need no job type, unless they change that code.
   'POST /v1/jobs/:id/pause': object('operate'),
   'POST /v1/jobs/:id/resume': object('operate'),
   'POST /v1/jobs/:id/cancel': object('operate'),
@@ -84,6 +86,9 @@ export const ROUTE_WAYS: Readonly<Record<RouteName, Way>> = {
   'POST /v1/jobs/:id/skip': object('operate', { owner: 'WRONG_STATE' }),
   'POST /v1/jobs/:id/verify': object('operate', { owner: 'WRONG_STATE' }),
   'PATCH /v1/jobs/:id': object('operate', { body: { options: { weight: 2 } } }),
+
+  'PUT /v1/code/:version': name('submit', { ...UPLOAD, needs: 'code' }),
+  'GET /v1/code/:version': object('read'),
 
   'GET /v1/schedules': list('read'),
   'GET /v1/schedules/:key': object('read'),
@@ -190,6 +195,7 @@ export function questionOf(route: RouteName, { query, isKeyed, body, type, until
     .replace('datasets/:name', `datasets/${NAMES.dataset}`)
     .replace('streams/:name', `streams/${NAMES.stream}`)
     .replace(':reader', NAMES.reader)
+    .replace(':version', CODE.version)
     .replace(':key', NAMES.schedule)
     .replace(':epoch', String(team.epoch))
     .replace(/:\w+/, 'unknown');
@@ -227,6 +233,8 @@ export type Effect =
   | 'runs'
   /** The leader calls a URL within the operator's rules (test/secrets/hook-rules.test.ts); to read the answer needs `http`. */
   | 'calls'
+  /** Workers and the leader run it, which needs `code`. It must be of the namespace. */
+  | 'sends'
   /** It names an object, which must be of the namespace. */
   | 'refers';
 
@@ -258,6 +266,7 @@ export const FIELD_WAYS: Readonly<Record<string, FieldWay>> = {
   metadata: field({ metadata: { size: 1 } }),
   title: field({ title: 'a title' }),
   labels: field({ labels: { a: 'b' } }),
+  code: { effect: 'sends', job: () => CODE_JOB },
   id: refers(({ job }) => ({ ...TEAM_JOB, id: job, input: NAMES.dataset })),
   input: refers(() => ({ name: MAIL, input: NAMES.dataset })),
   from: refers(() => ({ name: MAIL, input: NAMES.stream, from: 'first' })),

@@ -1,0 +1,176 @@
+/**
+ * The code that a request names, as the leader gives it to a job: found among that of the namespace or by the receipt of its
+ * upload, with the job type that its manifest describes.
+ *
+ * Invariant: an entry that names the code is applied only while its blob is on enough voters. Otherwise the client gets
+ * CODE_MISSING, and uploads it again.
+ */
+import { type CodeJson, type CodeReferenceJson, shortVersion } from '../../api/code.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { NAMING_TRIES_MAX } from '../../base/limits.ts';
+import { isRunner } from '../../base/runner-id.ts';
+import type { JobId, LogIndex } from '../../base/types.ts';
+import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import { FUNCTION_DESCRIPTION } from '../../jobhost/function/description.ts';
+import { typeInfo } from '../../jobhost/node/type-loader.ts';
+import { CODE_OFFER, isSentType, type JobCode, sentTypeName, traitsOf } from '../../state/model/job-code.ts';
+import type { JobTypeInfo } from '../../state/model/job-type.ts';
+import type { StateView, WorkerView } from '../../state/model/views.ts';
+import type { DataContext, HttpContext } from '../request/context.ts';
+import { readTable } from '../request/node-calls.ts';
+import type { CheckedJob, SentCode } from '../request/request-schema.ts';
+import { findUpload, readHeldCode, type StoredCode } from './uploads.ts';
+
+/** Those of each route that takes code. */
+export const CODE_ERRORS = ['BAD_CODE', 'CODE_MISSING', 'CODE_DISABLED'] as const;
+
+/** The traits of `files` if the leader does not have `exec`. */
+const PROGRAM = { exposure: 'task', overseen: false } as const;
+
+/** The job type of a job as this node knows it: its sent code, or the installed one. */
+export function typeOfJob(api: NodeApi, { spec, sent }: Pick<CheckedJob, 'spec' | 'sent'>): JobTypeInfo | undefined {
+  return sent?.type ?? installedType(api, spec.name);
+}
+
+function installedType(api: NodeApi, name: string): JobTypeInfo | undefined {
+  return api.types.find((type) => type.name === name);
+}
+
+export function codeJson({ version, kind, label }: JobCode): CodeJson {
+  return { version, kind, label };
+}
+
+export function takesCode({ id, offers }: Pick<WorkerView, 'id' | 'offers'>): boolean {
+  return !isRunner(id) && offers.some(({ name }) => name === CODE_OFFER.name);
+}
+
+/**
+ * On the leader: the job with the code that it names.
+ *
+ * @param id of the job that an earlier copy of the request may have created; null for a schedule
+ * @throws PolarisError as `findCode`
+ */
+export async function withCode(context: HttpContext, job: CheckedJob, id: JobId | null): Promise<CheckedJob> {
+  const { code: reference, spec } = job;
+  if (reference === undefined) return job;
+  const { before, isEvicted } = await readTable(context.api, 'local', (table) => ({
+    before: id === null ? undefined : table.job(id)?.spec,
+    isEvicted: id !== null && table.endOfEvicted(id) !== null,
+  }));
+  if (isEvicted) return job;
+  // A job no longer holds the code of its submit once that was changed.
+  const present = before?.submittedVersion === reference.version ? before.code : undefined;
+  const sent = await findCode(context, present ?? reference, spec.name, { isNew: before === undefined });
+  return { ...job, sent, spec: { ...spec, code: sent.code } };
+}
+
+/**
+ * On the leader: code for a job of the type `name`.
+ *
+ * @param isNew false for a repeated submit, which gets its job even if that cannot run
+ * @throws PolarisError CODE_DISABLED, CODE_MISSING, BAD_CODE, OVERLOADED, TOO_FEW_COPIES
+ */
+export async function findCode(
+  context: HttpContext,
+  { version, upload }: CodeReferenceJson,
+  name: string,
+  { isNew = true } = {},
+): Promise<SentCode> {
+  const { api } = context;
+  const stores = storing(context);
+  const { held, isTaken } = await readTable(api, 'local', (table) => ({
+    held: table.code(version),
+    isTaken: isCodeTaken(api, table),
+  }));
+  if (isNew && !isTaken) throw new PolarisError('CODE_DISABLED', 'no node takes sent code: all run with --no-code');
+  const uploaded = upload === undefined ? null : await findUpload(stores, version, upload);
+  const stored = uploaded ?? (held === undefined ? null : await readHeldCode(stores, held.handle));
+  if (stored === null) throw missing(version);
+  checkName(stored, name);
+  const type = sentType(stored, name);
+  if (isNew) checkMaster(api, type);
+  const { kind, label } = stored.manifest;
+  const traits = traitsOf(type ?? installedType(api, name) ?? PROGRAM);
+  const code = { handle: stored.handle, version, kind, label, traits };
+  return { code, type, stamp: held?.handle.hash === code.handle.hash ? null : await restamp(context, code) };
+}
+
+/** The job type that a job's own code describes. @throws PolarisError BLOB_STORE_FAILED, OVERLOADED */
+export async function typeOfCode(context: HttpContext, code: JobCode, name: string): Promise<JobTypeInfo | undefined> {
+  if (code.kind === 'files') return undefined;
+  const stored = await readHeldCode(storing(context), code.handle);
+  if (stored !== null) return sentType(stored, name);
+  throw new PolarisError('BLOB_STORE_FAILED', `the blob of code ${shortVersion(code.version)} cannot be read`);
+}
+
+/**
+ * Proposes an entry that names the code. Its copies may have been given up as garbage since it was found, as during a long plan.
+ *
+ * @throws PolarisError CODE_MISSING, and what `propose` throws
+ */
+export async function proposeWithCode<T>(
+  context: HttpContext,
+  sent: SentCode | undefined,
+  propose: (stamp: LogIndex | null) => Promise<T>,
+): Promise<T> {
+  let stamp = sent?.stamp ?? null;
+  for (let tries = 1; ; tries++) {
+    try {
+      return await propose(stamp);
+    } catch (thrown) {
+      if (sent === undefined || !isCondemned(thrown) || tries === NAMING_TRIES_MAX) throw thrown;
+      stamp = await restamp(context, sent.code);
+    }
+  }
+}
+
+/** Also replaces copies that were lost. */
+async function restamp(context: HttpContext, { handle, version }: JobCode): Promise<LogIndex> {
+  try {
+    return await storing(context).data.blobStore.restamp(handle.hash);
+  } catch (thrown) {
+    // UNREACHABLE: only a node that is down may still have a copy.
+    const isGone = isCondemned(thrown) || (thrown instanceof PolarisError && thrown.code === 'UNREACHABLE');
+    throw isGone ? missing(version) : thrown;
+  }
+}
+
+function isCondemned(thrown: unknown): boolean {
+  return thrown instanceof PolarisError && thrown.code === 'BLOB_CONDEMNED';
+}
+
+function missing(version: string): PolarisError {
+  return new PolarisError('CODE_MISSING', `the cluster does not have the code ${shortVersion(version)}; upload it`);
+}
+
+function storing(context: HttpContext): DataContext {
+  const { data } = context;
+  if (data === undefined) throw new PolarisError('CODE_DISABLED', 'this node stores no code');
+  return { ...context, data };
+}
+
+/** A leader without slots is no worker, and stands for those that will join. */
+function isCodeTaken(api: NodeApi, table: StateView): boolean {
+  return api.takesCode === true || [...table.workers()].some(takesCode);
+}
+
+/** Sent code never has the name of an installed type, whose approvals and rights it would inherit or bypass. */
+function checkName({ manifest: { kind, label } }: StoredCode, name: string): void {
+  if (kind === 'files' ? name === 'exec' : isSentType(name)) return;
+  const wanted = kind === 'files' ? 'exec' : sentTypeName(label);
+  throw new PolarisError('BAD_CODE', `code of the kind "${kind}" is for jobs named "${wanted}", not "${name}"`);
+}
+
+function sentType({ manifest, version }: StoredCode, name: string): JobTypeInfo | undefined {
+  if (manifest.kind === 'files') return undefined;
+  return typeInfo(manifest.description ?? FUNCTION_DESCRIPTION, { name, hash: version });
+}
+
+function checkMaster(api: NodeApi, type: JobTypeInfo | undefined): void {
+  if (type === undefined || api.takesCode === true) return;
+  if (!(type.overseen || type.plans || type.preflights || type.inspectsSink || type.collects)) return;
+  throw new PolarisError(
+    'CODE_DISABLED',
+    `the job type "${type.name}" has a Master, which the leader ${api.id} cannot run, since it has --no-code`,
+  );
+}

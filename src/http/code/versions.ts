@@ -1,0 +1,52 @@
+/**
+ * The versions of code that answers show: those that have run the points of a job, and those that a worker has installed.
+ *
+ * The version of a bundled job type is that of the build, which changes with each upgrade and tells a user nothing.
+ */
+import type { WorkerJson } from '../../api/cluster.ts';
+import type { VersionRangeJson } from '../../api/code.ts';
+import { isRunner } from '../../base/runner-id.ts';
+import { coveredByVersion } from '../../state/job/job-versions.ts';
+import { isSentType } from '../../state/model/job-code.ts';
+import { BUNDLED_TYPES } from '../../state/model/named-types.ts';
+import { requirementsIn, versionIn } from '../../state/model/requirements.ts';
+import type { JobView, WorkerView } from '../../state/model/views.ts';
+
+/** Neighbours with the same versions are joined across points that are not done. Empty if there is nothing to tell. */
+export function versionRanges(job: JobView): readonly VersionRangeJson[] {
+  const { name, code, isOwnType, options } = job.spec;
+  if (job.versions === null || options.dryRun) return [];
+  const ranges: VersionRangeJson[] = [];
+  for (const { start, end, versions: recorded } of coveredByVersion(job)) {
+    // "This one or an unknown one" names no code.
+    const versions = recorded.every((version) => version !== null) ? recorded : [];
+    const last = ranges.at(-1);
+    if (last !== undefined && isSame(last.versions, versions)) ranges[ranges.length - 1] = { ...last, end };
+    else ranges.push({ start, end, versions });
+  }
+  // With several, one of them may be a user's type of that name.
+  const mayBeBundled = code === undefined && isOwnType !== true && BUNDLED_TYPES.includes(name);
+  return versionsIn(ranges).length > (mayBeBundled ? 1 : 0) ? ranges : [];
+}
+
+/** In the order of their first points. */
+export function versionsIn(ranges: readonly VersionRangeJson[]): readonly string[] {
+  return [...new Set(ranges.flatMap(({ versions }) => versions))];
+}
+
+function isSame(one: readonly string[], other: readonly string[]): boolean {
+  return one.length === other.length && one.every((version, at) => version === other[at]);
+}
+
+/** The hash in the offer of a runner is any text, so two of them may differ for the same code. */
+export function installedVersions(worker: Pick<WorkerView, 'id' | 'offers'>): Pick<WorkerJson, 'versions'> {
+  if (isRunner(worker.id)) return {};
+  // Nodes of the first release do not say which types are bundled.
+  const declares = worker.offers.some((offer) => requirementsIn(offer).isBundled);
+  const versions = worker.offers.flatMap((offer) => {
+    const isBundled = declares ? requirementsIn(offer).isBundled : BUNDLED_TYPES.includes(offer.name);
+    const version = isBundled || isSentType(offer.name) ? null : versionIn(worker, offer);
+    return version === null ? [] : [[offer.name, version] as const];
+  });
+  return versions.length === 0 ? {} : { versions: Object.fromEntries(versions) };
+}
