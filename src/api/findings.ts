@@ -154,7 +154,7 @@ export function workerFindings(workers: readonly WorkerJson[]): readonly Finding
 }
 
 /** Of each version in a finding; `worker list` has all. */
-const WORKERS_NAMED_MAX = 5;
+const WORKERS_SHOWN = 5;
 
 /** A drained worker gets no tasks, as during a deployment that replaces one worker after the other. */
 function versionFindings(workers: readonly WorkerJson[]): readonly Finding[] {
@@ -177,8 +177,8 @@ function versionFindings(workers: readonly WorkerJson[]): readonly Finding[] {
 }
 
 function namesOf(ids: readonly NodeId[]): string {
-  const more = ids.length - WORKERS_NAMED_MAX;
-  return `${ids.slice(0, WORKERS_NAMED_MAX).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+  const more = ids.length - WORKERS_SHOWN;
+  return `${ids.slice(0, WORKERS_SHOWN).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }
 
 export function scheduleFindings(schedules: readonly Pick<ScheduleJson, 'key' | 'lastError'>[]): readonly Finding[] {

@@ -88,7 +88,7 @@ export async function findCode(
   if (stored === null) throw missing(version);
   checkName(stored, name);
   const type = sentType(stored, name);
-  if (isNew) checkMaster(api, type);
+  if (isNew) checkMasterRuns(api, type);
   const { kind, label } = stored.manifest;
   const traits = traitsOf(type ?? installedType(api, name) ?? PROGRAM);
   const code = { handle: stored.handle, version, kind, label, traits };
@@ -166,7 +166,8 @@ function sentType({ manifest, version }: StoredCode, name: string): JobTypeInfo 
   return typeInfo(manifest.description ?? FUNCTION_DESCRIPTION, { name, hash: version });
 }
 
-function checkMaster(api: NodeApi, type: JobTypeInfo | undefined): void {
+/** On the leader, before it calls the Master of sent code. @throws PolarisError CODE_DISABLED */
+export function checkMasterRuns(api: NodeApi, type: JobTypeInfo | undefined): void {
   if (type === undefined || api.takesCode === true) return;
   if (!(type.overseen || type.plans || type.preflights || type.inspectsSink || type.collects)) return;
   throw new PolarisError(

@@ -13,7 +13,7 @@ import { exclusionOf } from '../../state/model/requirements.ts';
 import { withFields } from '../../state/model/spec-changes.ts';
 import { clipText } from '../../state/model/text.ts';
 import { checkJobChange } from '../access/job-types.ts';
-import { typeOfCode } from '../code/sent-code.ts';
+import { checkMasterRuns, typeOfCode } from '../code/sent-code.ts';
 import type { HttpContext } from '../request/context.ts';
 import { findJob } from '../request/find-job.ts';
 import { readTable } from '../request/node-calls.ts';
@@ -53,6 +53,7 @@ export async function checkedChange(
   const metadata = withoutPlannedFields(changed, settable);
   await checkForType(type, { name, metadata, delivery: options.delivery, memoryMb: options.memoryMb });
   if (type?.overseen === true) {
+    if (code !== undefined) checkMasterRuns(api, type);
     const job = { job: id, name, namespace, metadata: changed.metadata, memoryMb: options.memoryMb };
     await planner?.validate({ ...job, ...(code && { code }) });
   }

@@ -182,6 +182,8 @@ describe('a submit with code', () => {
     const planned = { start: 3, end: 8, options: { commitEvery: 7 }, warnings: ['the photos are large'] };
     expect(await submit(code, { ...job, metadata: { width: 1 } })).toMatchObject(planned);
     expect(await ask('PATCH', JOB, { metadata: { width: 2 } })).toMatchObject({ metadata: { width: 2 } });
+    cluster.node(0).takesCode = false;
+    expect(await ask('PATCH', JOB, { metadata: { width: 3 } })).toMatchObject(refusal('CODE_DISABLED'));
     const { version } = code;
     expect(calls).toEqual(['preflight', 'plan', 'validate'].map((step) => ({ node: 'n1', step, version })));
     expect(await ask('GET', `/v1/code/${version}`)).toMatchObject({ jobType: { metadataSchema, plans: true } });
