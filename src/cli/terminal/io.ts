@@ -3,9 +3,10 @@
  * messages go to stderr.
  */
 
+import type { JobMapJson } from '../../api/job-map.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { withOptions } from '../../base/shell.ts';
-import type { PolarisClient } from '../../client/polaris-client.ts';
+import type { MapOptions, PolarisClient } from '../../client/polaris-client.ts';
 import type { Access, Relocate } from '../../client/transport/endpoint.ts';
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { reasonText } from '../../web/text/sentences.ts';
@@ -43,7 +44,6 @@ export type CliClient = Pick<
   | 'ranges'
   | 'verify'
   | 'logs'
-  | 'map'
   | 'events'
   | 'label'
   | 'pause'
@@ -66,7 +66,7 @@ export type CliClient = Pick<
   | 'tokens'
   | 'audit'
   | 'namespaces'
->;
+> & { map(id: string, options?: MapOptions): Promise<JobMapJson> };
 
 export interface Interruptible {
   /** Aborts at Ctrl-C. */
