@@ -33,8 +33,8 @@ export function replacedColumn(input: Column, result: Column): Column {
   const changed = written === 'json' ? jsonText : textLike(input.field);
   const texts = Array.from({ length: result.data.length }, (_, row) => {
     const cell = load(returned(row));
-    if (cell === null) return null;
     const before = given(row);
+    if (cell === null) return before === null && spelled(row) === '' ? '' : null;
     return before !== null && isSame(cell, before) ? spelling(spelled(row)) : changed(cell);
   });
   const { name } = result.field;

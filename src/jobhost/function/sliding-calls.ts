@@ -115,7 +115,7 @@ export class SlidingCalls<Result> {
     const { window, openMax } = this.#options;
     while (this.#mayBegin) {
       const isAhead = this.#waitingBytes > WAITING_BYTES_MAX || this.#open.length >= openMax;
-      if (this.#runningCount >= window.width) await this.#change();
+      if (this.#runningCount >= window.width || this.#canSettle) await this.#change();
       else if (this.#unreachedCount > 0) await this.#beginUnreached();
       else if (this.#isExhausted && this.#runningCount === 0) return;
       else if (this.#isExhausted || isAhead) await this.#change();
@@ -126,6 +126,8 @@ export class SlidingCalls<Result> {
   async #beginNext(): Promise<void> {
     const { window } = this.#options;
     const size = await this.#prepare(this.#next);
+    // Earlier points come first, since they hold the cursor.
+    if (this.#unreachedCount > 0) return;
     const range = size === null ? null : window.begin(size);
     if (range === null || size === null) this.#isExhausted = true;
     else if (range === 'full') await this.#room(size);

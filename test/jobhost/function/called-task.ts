@@ -1,0 +1,97 @@
+/** One task of a function in the thread of the test, whose leader commits what is reported. */
+import type { RecordBatch } from 'apache-arrow';
+import { errorText } from '../../../src/base/errors.ts';
+import type { Point, Range } from '../../../src/base/types.ts';
+import type { PlainRows } from '../../../src/data/rows/plain-rows.ts';
+import type { Callee } from '../../../src/jobhost/function/callee.ts';
+import { type FunctionMetadata, functionCommitEvery } from '../../../src/jobhost/function/description.ts';
+import type { JobFunction } from '../../../src/jobhost/function/function-context.ts';
+import { FunctionLoop, type FunctionTask } from '../../../src/jobhost/function/function-loop.ts';
+import { LocalCallee } from '../../../src/jobhost/function/local-callee.ts';
+import { SharedProgress } from '../../../src/jobhost/protocol/shared-progress.ts';
+import { RunningTask } from '../../../src/jobhost/thread/running-task.ts';
+import type { Delivery } from '../../../src/state/model/job-types.ts';
+import type { SetAside } from '../../../src/state/model/set-aside.ts';
+import { MemoryData } from '../../../src/testing/memory-data.ts';
+
+export const JOB = '00000000-0000-4000-8000-000000000001';
+
+export interface CalledOptions extends Partial<Range> {
+  readonly input?: readonly RecordBatch[];
+  readonly metadata?: FunctionMetadata;
+  readonly width?: number;
+  readonly attempts?: number;
+  readonly delivery?: Delivery;
+  readonly taskTimeoutMs?: number;
+}
+
+export class CalledTask {
+  readonly task: RunningTask;
+  readonly progress: SharedProgress;
+  /** With the point of each. */
+  readonly rows: [Point, Record<string, unknown>][] = [];
+  readonly setAside: SetAside[] = [];
+  readonly lines: string[] = [];
+  emits = 0;
+  /** False: the leader does not answer. */
+  commits = true;
+  readonly #callee: Callee;
+  readonly #commitEvery: number;
+
+  constructor(called: JobFunction<never> | Callee, options: CalledOptions = {}) {
+    const { start = 0, end = 10, input = null, metadata = {}, width, attempts = 0 } = options;
+    const { delivery = 'at-least-once', taskTimeoutMs = null } = options;
+    const commitEvery = functionCommitEvery(delivery, metadata.chunk ?? null, width ?? null);
+    this.#commitEvery = commitEvery;
+    this.#callee = typeof called === 'function' ? new LocalCallee(called as JobFunction<unknown>) : called;
+    this.progress = SharedProgress.create(start, Math.min(end, start + commitEvery), end, Number.POSITIVE_INFINITY);
+    const data = Object.assign(new MemoryData(input), {
+      setAside: (range: SetAside) => void this.setAside.push(range),
+      emit: async (emitted: unknown, work: Range) => {
+        const { rows, offsets } = emitted as PlainRows;
+        this.emits++;
+        for (const [at, row] of rows.entries()) this.rows.push([work.start + offsets[at]!, Object.fromEntries(row)]);
+      },
+    });
+    this.task = new RunningTask({
+      order: {
+        ...{ job: JOB, epoch: 1, start, end, cursor: start, attempts, metadata: JSON.stringify(metadata) },
+        ...(width !== undefined && { width }),
+        options: { delivery, commitEvery, taskTimeoutMs },
+      },
+      ...{ progress: this.progress, worker: 'w', codeHash: '', isWhole: false, data: () => data },
+      nudge: () => {
+        if (this.commits) this.commit();
+      },
+      log: (line) => this.lines.push(line),
+      secret: (name) => `value of ${name}`,
+    });
+  }
+
+  commit(): void {
+    const { cursor, end } = this.progress;
+    this.progress.commit(cursor, Math.min(end, cursor + this.#commitEvery));
+    this.task.wake();
+  }
+
+  /** The ending of the task, or the text of what ended it. */
+  async run(): Promise<string> {
+    try {
+      await new FunctionLoop(this.#callee, () => '').work(this.task as unknown as FunctionTask);
+      return this.task.finish().ending;
+    } catch (thrown) {
+      return errorText(thrown);
+    }
+  }
+
+  get points(): Point[] {
+    return this.rows.map(([point]) => point);
+  }
+}
+
+export async function called(...given: ConstructorParameters<typeof CalledTask>): Promise<CalledTask> {
+  const task = new CalledTask(...given);
+  const ending = await task.run();
+  if (ending !== 'complete') throw new Error(`the task ended with: ${ending}`);
+  return task;
+}
