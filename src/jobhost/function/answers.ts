@@ -31,8 +31,7 @@ export function rowsOf(answer: unknown, column: string): readonly object[] {
 /** One answer for each of the `count` arguments of a chunk. @throws UnpairedAnswer */
 export function answersOf(answer: unknown, count: number): readonly unknown[] {
   if (answer === undefined || answer === null) return [];
-  const isList = Array.isArray(answer) || isNumberList(answer);
-  const answers = isList ? Array.from(answer as ArrayLike<unknown>) : null;
+  const answers = isList(answer) ? Array.from(answer) : null;
   if (answers?.length === count) return answers;
   const returned = answers === null ? 'no list' : `a list of ${answers.length}`;
   throw new UnpairedAnswer(
@@ -40,7 +39,8 @@ export function answersOf(answer: unknown, count: number): readonly unknown[] {
   );
 }
 
-/** Such as a Float64Array. A Uint8Array is bytes. */
-function isNumberList(value: unknown): boolean {
+/** An array, or such as a Float64Array. A Uint8Array is bytes. */
+export function isList(value: unknown): value is ArrayLike<unknown> {
+  if (Array.isArray(value)) return true;
   return ArrayBuffer.isView(value) && !(value instanceof Uint8Array || value instanceof DataView);
 }

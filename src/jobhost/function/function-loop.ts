@@ -38,8 +38,6 @@ export class FunctionLoop {
   readonly placeOf: SeriesTask['placeOf'];
   /** Calls of the next series. */
   seriesCalls = 1;
-  /** When the event loop last had a turn. */
-  turnAt = 0;
   /** The parts of a lease with gaps are tasks of their own, and may each be shorter than an interval. */
   #lease: { readonly epoch: Epoch; readonly clock: CommitClock } | null = null;
 
@@ -70,6 +68,8 @@ class TaskCalls {
   /** Series in progress that have not timed out. */
   readonly #timely = new Set<OpenSeries>();
   #hasTimedOut = false;
+  /** Of the last series. */
+  #begunAt = Number.POSITIVE_INFINITY;
 
   constructor(loop: FunctionLoop, task: FunctionTask, clock: CommitClock) {
     const window = task.openWindow();
@@ -129,8 +129,8 @@ class TaskCalls {
   async #prepare(start: Point): Promise<number | null> {
     const { end, metadata } = this.#task;
     if (start >= end) return null;
-    // Otherwise calls that block the thread would follow each other before the first one is settled.
-    if (this.#window.width > 1 && performance.now() - this.#loop.turnAt > SERIES_MS) await this.#turn();
+    // Calls that block the thread must not follow each other unsettled. The last one takes a turn itself, perhaps after this one.
+    if (this.#window.width > 1 && performance.now() - this.#begunAt > SERIES_MS) await nextTurn().then(nextTurn);
     await this.#clock.turn(this.#window);
     const size = Math.min(this.#sizeAt(start), end - start);
     const read = (await this.#input?.read(start + (metadata.chunk === undefined ? 1 : size))) ?? end;
@@ -159,6 +159,7 @@ class TaskCalls {
     // Its last call begins within the budget.
     const timer = setTimeout(() => this.#tookLong(series, timeout), (timeoutMs ?? LONG_CALL_MS) + SERIES_MS);
     const begunAt = performance.now();
+    this.#begunAt = begunAt;
     this.#timely.add(series);
     await this.#loop.callee.call(series).catch(interrupt);
     clearTimeout(timer);
@@ -167,7 +168,7 @@ class TaskCalls {
     this.#leave(series);
     this.#measure(series.current.start - range.start, performance.now() - begunAt);
     // A rejection that a call left unhandled ends the thread now, while its point is not acknowledged.
-    await this.#turn();
+    await nextTurn();
     return parts;
   }
 
@@ -192,10 +193,5 @@ class TaskCalls {
     // Four fifths, so that most series reach all their points.
     const fitting = Math.floor((0.8 * SERIES_MS * calls) / Math.max(tookMs, Number.EPSILON));
     loop.seriesCalls = Math.max(1, Math.min(fitting, SERIES_GROWTH_MAX * calls, SERIES_CALLS_MAX));
-  }
-
-  async #turn(): Promise<void> {
-    await nextTurn();
-    this.#loop.turnAt = performance.now();
   }
 }

@@ -12,6 +12,7 @@ import type { FunctionMetadata } from './description.ts';
 import type { JobFunction } from './function-context.ts';
 import { FunctionLoop, type FunctionTask } from './function-loop.ts';
 import { argumentsOf, LocalCallee } from './local-callee.ts';
+import { mapped } from './mapped-function.ts';
 import { SeriesInput } from './series-input.ts';
 
 /** Arguments that a dry run shows: enough to see their types, and what changes from one to the next. */
@@ -35,10 +36,13 @@ export async function functionType(code: UnpackedCode, metadata: unknown): Promi
   };
 }
 
-async function calleeOf({ directory, manifest }: UnpackedCode, _metadata: FunctionMetadata): Promise<Callee> {
+async function calleeOf(code: UnpackedCode, metadata: FunctionMetadata): Promise<Callee> {
+  const { directory, manifest } = code;
   const exported: { readonly default?: unknown } = await import(pathToFileURL(join(directory, manifest.entry)).href);
-  if (typeof exported.default === 'function') return new LocalCallee(exported.default as JobFunction<unknown>);
-  throw new Error(`the default export of ${manifest.label} is not a function`);
+  if (typeof exported.default !== 'function')
+    throw new Error(`the default export of ${manifest.label} is not a function`);
+  const called = exported.default as JobFunction<unknown>;
+  return new LocalCallee(metadata.map === true ? mapped(called, metadata.chunk !== undefined) : called);
 }
 
 /** A dry run: counts the calls, and shows what the first ones would get. */

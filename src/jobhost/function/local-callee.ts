@@ -70,7 +70,7 @@ export function argumentsOf({ start, batches }: Pick<Series, 'start' | 'batches'
   };
 }
 
-function isThenable(value: unknown): value is PromiseLike<unknown> {
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as { readonly then?: unknown } | null | undefined)?.then === 'function';
 }
 

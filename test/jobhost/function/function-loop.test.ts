@@ -1,10 +1,12 @@
 /** The calls of a function within one task. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { tableFromArrays } from 'apache-arrow';
+import { Table, tableFromArrays, Utf8, vectorFromArray } from 'apache-arrow';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { createPrng } from '../../../src/base/prng.ts';
+import { decodeValue, encodeValue } from '../../../src/code/map-values.ts';
 import type { Callee } from '../../../src/jobhost/function/callee.ts';
 import type { FunctionContext } from '../../../src/jobhost/function/function-context.ts';
+import { mapped } from '../../../src/jobhost/function/mapped-function.ts';
 import { CalledTask, called, JOB } from './called-task.ts';
 
 const upTo = (end: number, start = 0) => Array.from({ length: end - start }, (_, at) => start + at);
@@ -120,6 +122,20 @@ describe('chunks', () => {
     expect(task.setAside).toMatchObject([{ start: 3, end: 6, how: 'fail' }]);
     expect(task.points).toEqual([1, 2, 6]);
   });
+});
+
+test.each([false, true])('map gives each item one row with its answer as it is (in chunks: %s)', async (isChunked) => {
+  const items = [7n, [{ a: 1 }, { a: 2 }], null, 'text'];
+  const item = vectorFromArray(
+    items.map((one) => encodeValue(one)),
+    new Utf8(),
+  );
+  const metadata = { map: true, ...(isChunked && { chunk: 3 }) };
+  const { rows } = await called(
+    mapped(async (given) => given, isChunked),
+    { end: 4, input: new Table({ item }).batches, metadata },
+  );
+  expect(rows.map(([, { point, answer }]) => [point, decodeValue(answer as string)])).toEqual([...items.entries()]);
 });
 
 describe('failures', () => {

@@ -1,0 +1,38 @@
+/**
+ * The function of a client's `map`. Its items and answers may be any values, so they travel as JSON in one column.
+ */
+import { errorText } from '../../base/errors.ts';
+import { NonRetryableError } from '../../base/non-retryable.ts';
+import { decodeValue, encodeValue } from '../../code/map-values.ts';
+import { isList } from './answers.ts';
+import type { JobFunction } from './function-context.ts';
+import { isThenable } from './local-callee.ts';
+
+/** Each item gets one row, also for an answer of nothing. */
+export function mapped(called: JobFunction<unknown>, isChunked: boolean): JobFunction<unknown> {
+  return (input, context) => {
+    const items = isChunked ? (input as readonly unknown[]).map(itemOf) : itemOf(input);
+    const count = isChunked ? (input as readonly unknown[]).length : null;
+    const answer = called(items, context);
+    return isThenable(answer) ? answer.then((value) => rowsOf(value, count)) : rowsOf(answer, count);
+  };
+}
+
+function itemOf(row: unknown): unknown {
+  return decodeValue((row as { readonly item: string }).item);
+}
+
+/** An answer that does not fit its chunk is passed on, and refused as that of any other function. */
+function rowsOf(answer: unknown, count: number | null): unknown {
+  if (count === null) return rowOf(answer);
+  const answers = answer ?? new Array(count).fill(answer);
+  return isList(answers) ? Array.from(answers, rowOf) : answers;
+}
+
+function rowOf(answer: unknown): object {
+  try {
+    return { answer: encodeValue(answer) };
+  } catch (thrown) {
+    throw new NonRetryableError(errorText(thrown));
+  }
+}
