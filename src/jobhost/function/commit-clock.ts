@@ -28,6 +28,8 @@ const COMMITTED = () => true;
 export class CommitClock {
   readonly #intervalMs: number;
   #reportedAt = performance.now();
+  /** Since the last report. */
+  #hasSettled = false;
   #failures = 0;
   #last: () => boolean = COMMITTED;
   #lastButOne: () => boolean = COMMITTED;
@@ -53,8 +55,9 @@ export class CommitClock {
     };
   }
 
-  /** Resolves when the next call may begin, or the task must stop. */
+  /** Resolves when the next call may begin, or the task must stop. It may block the thread, and with it the timer. */
   async turn(window: ReportingWindow): Promise<void> {
+    if (this.#hasSettled && (this.#leftMs <= 0 || this.#failures >= FAILURES_PER_REPORT_MAX)) this.#report(window);
     if (!this.#lastButOne()) await window.until(this.#lastButOne);
   }
 
@@ -64,16 +67,19 @@ export class CommitClock {
     this.#timer = null;
   }
 
-  /** Not by the timer alone, which cannot fire while the next call blocks the thread. */
+  get #leftMs(): number {
+    return this.#reportedAt + this.#intervalMs - performance.now();
+  }
+
   #settled(window: ReportingWindow): void {
-    const leftMs = this.#reportedAt + this.#intervalMs - performance.now();
-    if (leftMs <= 0 || this.#failures >= FAILURES_PER_REPORT_MAX) this.#report(window);
-    else this.#timer ??= setTimeout(() => this.#report(window), leftMs);
+    this.#hasSettled = true;
+    this.#timer ??= setTimeout(() => this.#report(window), Math.max(0, this.#leftMs));
   }
 
   #report(window: ReportingWindow): void {
     this.rest();
     this.#reportedAt = performance.now();
+    this.#hasSettled = false;
     this.#failures = 0;
     this.#lastButOne = this.#last;
     this.#last = window.report();
