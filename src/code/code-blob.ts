@@ -2,7 +2,7 @@
  * Code as a blob: the bytes of its archive, as they are. So the node stores and reads it without Arrow.
  */
 import type { BlobHash, Handle, SchemaHash } from '../base/handle.ts';
-import { ARCHIVE_BYTES_MAX, type Archive } from './archive.ts';
+import type { Archive } from './archive.ts';
 import { readArchive } from './archive-reader.ts';
 import { badCode } from './manifest.ts';
 
@@ -13,15 +13,9 @@ export function codeHandle({ hash, bytes }: { readonly hash: BlobHash; readonly 
   return { hash, bytes, rows: 0, schema: CODE_SCHEMA };
 }
 
-/** Parses a blob as untrusted input. @throws PolarisError BAD_CODE, also for a blob of another version; errors of `read` */
-export async function readCodeBlob(
-  blob: { readonly bytes: number; read(): AsyncIterable<Uint8Array> },
-  version: string,
-): Promise<Archive> {
-  if (blob.bytes > ARCHIVE_BYTES_MAX) throw badCode(`the archive has more than ${ARCHIVE_BYTES_MAX} bytes`);
-  const pieces: Uint8Array[] = [];
-  for await (const piece of blob.read()) pieces.push(piece);
-  const archive = readArchive(Buffer.concat(pieces));
+/** Parses a blob as untrusted input. @throws PolarisError BAD_CODE, also for a blob of another version */
+export function readCode(blob: Uint8Array, version: string): Archive {
+  const archive = readArchive(blob);
   if (archive.version !== version) throw badCode(`the archive has the version ${archive.version}, not ${version}`);
   return archive;
 }

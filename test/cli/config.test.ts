@@ -96,6 +96,7 @@ describe('a node', () => {
       ...{
         dataDir: '.polaris/n1',
         jobsDir: null,
+        takesCode: true,
         traceFile: null,
         slots: 4,
         labels: [],

@@ -12,7 +12,7 @@ import { SILENT } from '../../src/base/logger.ts';
 import type { Epoch, Point } from '../../src/base/types.ts';
 import { uptimeMs } from '../../src/base/uptime.ts';
 import type { Executor, ExecutorEnding, TaskBlobs } from '../../src/daemon/interfaces/env.ts';
-import { createExecutor } from '../../src/jobhost/node/executor.ts';
+import { createExecutor, type ExecutorOptions } from '../../src/jobhost/node/executor.ts';
 import type { LoadedTypes } from '../../src/jobhost/node/type-loader.ts';
 import { windowEnd } from '../../src/state/job/lease.ts';
 import type { Delivery, StampedCheckpoint, StampedOutput } from '../../src/state/model/job-types.ts';
@@ -29,6 +29,7 @@ export type ExecutorEvent =
       readonly begun: Point;
       readonly outputs: readonly StampedOutput[];
     }
+  | { readonly kind: 'ready'; readonly epoch: Epoch }
   | { readonly kind: 'set-aside'; readonly epoch: Epoch; readonly range: SetAside }
   | { readonly kind: 'narrowed'; readonly epoch: Epoch; readonly end: Point; readonly width: number }
   | { readonly kind: 'checkpoint'; readonly epoch: Epoch; readonly checkpoint: StampedCheckpoint }
@@ -84,16 +85,31 @@ export class Bench {
   #epoch = 0;
   #stopped = false;
 
-  constructor(loaded: LoadedTypes, commit: boolean, slots: number, blobs?: TaskBlobs) {
+  constructor(
+    loaded: LoadedTypes,
+    commit: boolean,
+    slots: number,
+    blobs?: TaskBlobs,
+    more: Partial<ExecutorOptions> = {},
+  ) {
     const log = { ...SILENT, info: (fields: object, event: string) => this.#log(fields, event) };
     const { dataDir } = this;
-    this.executor = createExecutor({ types: loaded, slots, dataDir, log, hostEntry: HOST_ENTRY, nodeId: 'n1' });
+    this.executor = createExecutor({
+      types: loaded,
+      slots,
+      dataDir,
+      log,
+      hostEntry: HOST_ENTRY,
+      nodeId: 'n1',
+      ...more,
+    });
     if (blobs !== undefined) this.executor.useBlobs(blobs);
     this.executor.start({
       progress: (epoch, cursor, begun, outputs) => {
         this.#emit({ kind: 'progress', epoch, cursor, begun, outputs });
         if (commit) this.commit(epoch, cursor);
       },
+      ...{ ready: (epoch: Epoch) => this.#emit({ kind: 'ready', epoch }) },
       setAside: (epoch, range) => this.#emit({ kind: 'set-aside', epoch, range }),
       narrowed: (epoch, end, width) => this.#emit({ kind: 'narrowed', epoch, end, width }),
       checkpoint: (epoch, checkpoint) => {

@@ -77,6 +77,13 @@ export class MemoryTaskBlobs implements TaskBlobs {
     return { hash, bytes: bytes.byteLength, rows: file.rows, schema: schemaHash(file.schema) };
   }
 
+  /** Bytes that are not Arrow. */
+  putBytes(bytes: Uint8Array): Pick<Handle, 'hash' | 'bytes'> {
+    const hash = createHash('sha256').update(bytes).digest('hex');
+    this.#blobs.set(hash, bytes);
+    return { hash, bytes: bytes.byteLength };
+  }
+
   async store(...batches: RecordBatch[]): Promise<Handle> {
     return this.put(await bytesOf(writeArrowFile(sourceOf(...batches))));
   }

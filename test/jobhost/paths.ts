@@ -5,7 +5,8 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { assert } from '../../src/base/assert.ts';
-import { hashFolder, type LoadedType, type LoadedTypes, loadTypes } from '../../src/jobhost/node/type-loader.ts';
+import { type LoadedType, type LoadedTypes, loadTypes } from '../../src/jobhost/node/type-loader.ts';
+import { readVersion } from '../../src/jobhost/node/type-version.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 export const HOST_ENTRY = join(ROOT, 'dist/src/jobhost/process/host-main.js');
@@ -19,8 +20,8 @@ export const NODE_ENTRY = join(ROOT, 'test/jobhost/node-process.ts');
  * the next build, under the hash of what they describe.
  */
 export async function loadTestTypes(): Promise<LoadedTypes> {
-  const hashes = await Promise.all([TYPES_DIR, BUNDLED_DIR].map(hashFolder));
-  const kept = join(ROOT, `dist/test-types-${hashes.map((hash) => hash.slice(0, 16)).join('-')}.json`);
+  const versions = await Promise.all([TYPES_DIR, BUNDLED_DIR].map(readVersion));
+  const kept = join(ROOT, `dist/test-types-${versions.map(({ hash }) => hash.slice(0, 16)).join('-')}.json`);
   if (existsSync(kept)) return new Map(JSON.parse(readFileSync(kept, 'utf8')) as [string, LoadedType][]);
   const options = {
     bundledDir: BUNDLED_DIR,

@@ -3,8 +3,9 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symli
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SILENT } from '../../src/base/logger.ts';
-import { describeInChild, hashFolder, loadTypes } from '../../src/jobhost/node/type-loader.ts';
+import { describeInChild, loadTypes } from '../../src/jobhost/node/type-loader.ts';
 import { retryTypes } from '../../src/jobhost/node/type-retries.ts';
+import { readVersion } from '../../src/jobhost/node/type-version.ts';
 import { makeDataDir, processEnd } from './harness.ts';
 import { BUNDLED_DIR, DESCRIBER_ENTRY, TYPES_DIR } from './paths.ts';
 
@@ -248,12 +249,12 @@ describe('the content hash', () => {
     mkdirSync(join(folder, 'lib'));
     writeFileSync(join(folder, 'lib', 'x.js'), '1');
     cpSync(folder, join(directory, 'b'), { recursive: true });
-    const before = await hashFolder(folder);
+    const before = (await readVersion(folder)).hash;
     expect(before).toMatch(/^[0-9a-f]{64}$/);
-    expect(await hashFolder(join(directory, 'b'))).toBe(before);
+    expect((await readVersion(join(directory, 'b'))).hash).toBe(before);
     writeFileSync(join(folder, 'lib', 'x.js'), '2');
-    expect(await hashFolder(folder)).not.toBe(before);
+    expect((await readVersion(folder)).hash).not.toBe(before);
     cpSync(join(directory, 'b', 'lib', 'x.js'), join(directory, 'b', 'lib', 'y.js'));
-    expect(await hashFolder(join(directory, 'b'))).not.toBe(before);
+    expect((await readVersion(join(directory, 'b'))).hash).not.toBe(before);
   });
 });

@@ -7,7 +7,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { lineOf } from '../../src/jobhost/node/load-problem.ts';
-import { hashFolder, loadTypes } from '../../src/jobhost/node/type-loader.ts';
+import { loadTypes } from '../../src/jobhost/node/type-loader.ts';
+import { readVersion } from '../../src/jobhost/node/type-version.ts';
 import { BUNDLED_DIR, DESCRIBER_ENTRY } from './paths.ts';
 
 let project: string;
@@ -67,7 +68,7 @@ test('finds packages above the folder, files beside it, and names the lines of t
   const greet = types.get('greet');
   expect(greet?.info).toMatchObject({
     metadataSchema: { required: ['name'] },
-    hash: await hashFolder(join(project, 'jobs/greet')),
+    hash: (await readVersion(join(project, 'jobs/greet'))).hash,
   });
   const printed = run(greet?.module ?? '', 'await new type.Greet().work().catch(({ stack }) => console.log(stack));');
   expect(printed).toContain(`Error: Hello,PolarisError,${join(project, 'jobs/greet/lib/')}`);

@@ -47,6 +47,8 @@ export interface NodeProcessConfig {
   readonly promote: boolean;
   readonly dataDir: string;
   readonly jobsDir: string | null;
+  /** Whether it runs code that is sent with jobs. */
+  readonly takesCode: boolean;
   /** File for the trace of the Raft core, one JSON line per event. */
   readonly traceFile: string | null;
   /** 0: this node runs no tasks. */
@@ -128,6 +130,12 @@ export const SETTINGS = {
     flag: 'jobs',
     defaultText: 'none',
     text: 'Directory of job types, in addition to the bundled ones',
+  },
+  code: {
+    kind: 'switch',
+    flag: 'code',
+    defaultText: 'true',
+    text: 'Run code that is sent with jobs; --no-code runs installed job types only',
   },
   traceFile: {
     kind: 'text',
@@ -267,7 +275,7 @@ export function environmentName(key: SettingKey): string {
 
 /** Access tokens, variables that Polaris sets for programs, and those that Kubernetes sets for a Service named `polaris`. */
 const OTHER_VARIABLES =
-  /^POLARIS_(CONFIG|AUTH_TOKEN|TOKEN|HTTP_RULES|JOB|START|END|EPOCH|STARTED_BY|OWN_PORT|SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP)(_\w+)?)?)$/;
+  /^POLARIS_(CONFIG|AUTH_TOKEN|TOKEN|HTTP_RULES|PYTHON|JOB|START|END|EPOCH|STARTED_BY|OWN_PORT|SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP)(_\w+)?)?)$/;
 
 /** Variables that look like settings and are not, such as a misspelt one. */
 export function unknownVariables(environment: { readonly [name: string]: string | undefined }): readonly string[] {
@@ -291,7 +299,8 @@ export function resolveSettings(sources: {
   const settings: { [key in SettingKey]?: SettingValue } = {};
   for (const key of SETTING_KEYS) {
     const variable = environmentName(key);
-    const flag = sources.flags[key];
+    // With a path, `--code` is the option of the commands that send code.
+    const flag = key === 'code' && typeof sources.flags[key] !== 'boolean' ? undefined : sources.flags[key];
     // An empty variable counts as unset, which is easier to write in a shell.
     const fromEnvironment = sources.environment[variable] || undefined;
     if (flag !== undefined) settings[key] = parseValue(key, flag, `--${SETTINGS[key].flag}`);
@@ -322,6 +331,7 @@ export function nodeProcessConfig(settings: Settings, host: NodeHost): NodeProce
     promote: (settings.promote ?? true) as boolean,
     dataDir: (settings.dataDir ?? `.polaris/${id}`) as string,
     jobsDir: (settings.jobs ?? null) as string | null,
+    takesCode: (settings.code ?? true) as boolean,
     traceFile: (settings.traceFile ?? null) as string | null,
     slots: (settings.slots ?? Math.min(host.cores, SLOTS_MAX)) as number,
     labels: labelsOf(settings.labels ?? []),

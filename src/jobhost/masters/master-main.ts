@@ -5,7 +5,6 @@
  * calls go to it. An order for another instance fails as `lost`.
  */
 
-import { pathToFileURL } from 'node:url';
 import { parentPort, workerData } from 'node:worker_threads';
 import { must, unreachable } from '../../base/assert.ts';
 import { headOf } from '../../base/cut-text.ts';
@@ -23,9 +22,11 @@ import type {
   PlanReturn,
   ThreadSetup,
 } from '../protocol/host-messages.ts';
+import { importModule } from '../protocol/job-module.ts';
 import { LineLimiter } from '../protocol/log-lines.ts';
 import { openThreadSecrets } from '../protocol/revealed-secrets.ts';
-import { showSourceLines } from '../protocol/source-lines.ts';
+import { SetUpError } from '../protocol/set-up.ts';
+import { placeIn } from '../protocol/source-lines.ts';
 import { planWithoutSecrets } from './plan-secrets.ts';
 import { readSinkContents } from './sink-contents.ts';
 
@@ -60,8 +61,7 @@ function report(message: MasterReport): void {
 }
 
 async function load(): Promise<Master> {
-  showSourceLines(setup.module);
-  const { master: type } = exportedType(await import(pathToFileURL(setup.module).href));
+  const { master: type } = exportedType(await importModule(setup));
   return new (must(type, 'a Master is only called if its job type exports one'))();
 }
 
@@ -80,8 +80,11 @@ async function run(order: MasterOrder): Promise<void> {
   } catch (thrown) {
     if (thrown instanceof Error && thrown.stack !== undefined) log(thrown.stack);
     const known = thrown instanceof PolarisError ? thrown.code : null;
-    const code = outageReason(thrown) === null ? known : 'SERVICE_UNAVAILABLE';
-    const error = errorText(thrown) || 'the Master threw something without a message';
+    // The next order tries again.
+    if (thrown instanceof SetUpError) master = null;
+    const code = outageReason(thrown) !== null || thrown instanceof SetUpError ? 'SERVICE_UNAVAILABLE' : known;
+    const place = code === null && setup.code !== undefined ? placeIn(thrown, setup.code.directory) : '';
+    const error = place + (errorText(thrown) || 'the Master threw something without a message');
     report({ type: 'returned', ...success, error, code });
   }
 }

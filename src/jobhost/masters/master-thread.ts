@@ -62,6 +62,10 @@ export class MasterThread {
     this.#secret = secret;
   }
 
+  get hasThread(): boolean {
+    return this.#thread !== null;
+  }
+
   run(id: number, order: MasterOrder, events: OrderEvents): void {
     this.#queue.push({ id, order, ...events });
     if (this.#queue.length === 1) this.#runNext();
@@ -97,7 +101,7 @@ export class MasterThread {
   }
 
   #spawn(): Worker {
-    const thread = new Worker(codeEntry('master', this.#setup.module), {
+    const thread = new Worker(codeEntry('master', this.#setup), {
       workerData: this.#setup,
       env: { ...process.env, [MARK_VARIABLE]: this.#mark },
       execArgv: [],

@@ -3,6 +3,7 @@
  *
  * A crash of job code therefore costs attempts of that job only, and the memory of a host can be attributed to its job. A
  * host stays alive for a while after its last task, for the next task of the job or the next job of the same type and namespace.
+ * A host of sent code runs one job and one version only.
  *
  * More tasks than slots can be given. They wait, in the host of their job if it is at work, because a small task takes less
  * time than the messages that end it and start the next.
@@ -38,12 +39,12 @@ import type {
   TaskBlobs,
 } from '../../daemon/interfaces/env.ts';
 import { secretVariables } from '../../secrets/variables.ts';
+import type { Coded } from '../../state/model/job-code.ts';
 import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
 import type { StampedCheckpoint, StampedOutput } from '../../state/model/job-types.ts';
 import type { SetAside } from '../../state/model/set-aside.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
-import type { KeyedJob } from '../../wire/partition-messages.ts';
 import type { HostReference } from '../masters/collect-step.ts';
 import { prepareJob } from '../masters/job-preparation.ts';
 import type { MadePlan } from '../masters/master-answers.ts';
@@ -54,8 +55,11 @@ import { PartitionHosts } from '../partitions/partition-hosts.ts';
 import { DeadlineTimer } from '../protocol/deadline-timer.ts';
 import type { MasterOrder, MasterReturn } from '../protocol/host-messages.ts';
 import { recordsDirOf } from '../protocol/process-records.ts';
+import { setUpMsOf } from '../protocol/set-up.ts';
 import { emptySpool } from '../protocol/spool-files.ts';
+import { CodeCache } from './code-cache.ts';
 import { type HostedJob, HostProcess } from './host-process.ts';
+import { type HostedType, hostedType, openModule } from './hosted-type.ts';
 import { JobLines, type OutputSink } from './job-lines.ts';
 import type { LoadedType, LoadedTypes } from './type-loader.ts';
 
@@ -84,6 +88,10 @@ export interface ExecutorOptions {
   readonly nodeId: NodeId;
   /** Where the output of tasks is stored; absent: only in the log. */
   readonly output?: OutputSink;
+  /** Whether it runs sent code. Absent: yes. */
+  readonly takesCode?: boolean;
+  /** Time limit for the set-up of sent code in a thread. Shorter in tests. */
+  readonly setUpMs?: number;
 }
 
 export interface NodeExecutor extends Executor, Planner {
@@ -115,12 +123,14 @@ class HostExecutor implements NodeExecutor {
   brokenTypes: readonly BrokenType[];
   /** Tasks that it accepts beyond its slots. */
   readonly ahead = TASKS_AHEAD;
+  readonly takesCode: boolean;
   readonly partitions: PartitionHosts;
   readonly #options: ExecutorOptions;
   readonly #loaded: Map<string, LoadedType>;
+  readonly #codeCache: CodeCache;
   readonly #recordsDir: string;
   readonly #spoolDir: string;
-  #handler: ExecutorHandler | null = null;
+  #handler: (ExecutorHandler & { ready?(epoch: Epoch): void }) | null = null;
   /** With the timers of idle hosts, in order of last use: the one that was idle longest comes first. */
   readonly #hosts = new Map<HostProcess, NodeJS.Timeout | null>();
   readonly #hostOf = new Map<Epoch, HostProcess>();
@@ -143,6 +153,9 @@ class HostExecutor implements NodeExecutor {
     this.#loaded = new Map(options.types);
     this.types = [...options.types.values()].map((type) => type.info);
     this.brokenTypes = options.brokenTypes ?? [];
+    const { dataDir, takesCode = true } = options;
+    this.takesCode = takesCode;
+    this.#codeCache = new CodeCache({ dataDir, takesCode, blobs: () => this.#blobs ?? NO_BLOBS });
     this.#recordsDir = recordsDirOf(options.dataDir);
     this.#spoolDir = emptySpool(options.dataDir);
     this.#masterInstances = new MasterInstances({
@@ -183,7 +196,7 @@ class HostExecutor implements NodeExecutor {
   run(order: TaskOrder): void {
     assert(!this.#hostOf.has(order.epoch) && !this.#waiting.has(order.epoch), 'an epoch runs once');
     if (this.#stopped !== null) return;
-    if (this.#loaded.has(order.name)) {
+    if (hostedType(this.#loaded, order) !== undefined) {
       this.#waiting.set(order.epoch, order);
       this.#startWaiting();
     } else {
@@ -207,7 +220,7 @@ class HostExecutor implements NodeExecutor {
 
   oversee(call: MasterCall, done: (error: string | null) => void): void {
     if (this.#stopped !== null) return;
-    const type = must(this.#loaded.get(call.name), 'only nodes with the job type call its Master');
+    const type = this.#typeOf(call);
     const host = this.#hostFor({ ...call, job: call.report.job }, type);
     this.#occupy(host);
     const returned = ({ error }: MasterReturn) => {
@@ -218,7 +231,7 @@ class HostExecutor implements NodeExecutor {
 
   inspect(question: SinkQuestion, done: (inspection: Inspection) => void): void {
     if (this.#stopped !== null) return;
-    const type = must(this.#loaded.get(question.name), 'only nodes with the job type call its Master');
+    const type = this.#typeOf(question);
     const host = this.#hostFor(question, type);
     this.#occupy(host);
     const returned = (answer: MasterReturn) => {
@@ -270,28 +283,30 @@ class HostExecutor implements NodeExecutor {
 
   stop(done: () => void): void {
     assert(this.#stopped === null, 'an executor is stopped once');
-    this.#stopped = done;
+    this.#stopped = () => void this.#codeCache.close().then(done);
     this.#overdueTimer.cancel();
     for (const host of this.#hosts.keys()) host.kill('the node stops');
     this.partitions.stop();
-    if (this.#hosts.size === 0) setImmediate(done);
+    if (this.#hosts.size === 0) setImmediate(this.#stopped);
+  }
+
+  #typeOf(job: Coded): HostedType {
+    return must(hostedType(this.#loaded, job), 'only nodes with the job type run its code');
   }
 
   #makePartitionHosts(): PartitionHosts {
     const { log, nodeId, output = null } = this.#options;
-    const typeOf = ({ name }: KeyedJob): LoadedType =>
-      must(this.#loaded.get(name), 'only nodes with the job type own its partitions');
     return new PartitionHosts({
       recordsDir: this.#recordsDir,
       log,
       blobs: () => this.#blobs ?? NO_BLOBS,
-      moduleOf: (job) => typeOf(job).module,
+      moduleOf: (job) => openModule(this.#typeOf(job), this.#codeCache),
       linesOf: ({ id, name }) => {
         const lines = new JobLines({ worker: nodeId, jobType: name, log, output });
         return (line) => lines.pass(id, line, null);
       },
       warm: (job) => {
-        const host = this.#hostFor({ ...job, job: job.id }, typeOf(job));
+        const host = this.#hostFor({ ...job, job: job.id }, this.#typeOf(job));
         this.#occupy(host);
         return { ready: host.warm(), release: host.retain() };
       },
@@ -317,7 +332,7 @@ class HostExecutor implements NodeExecutor {
     const waiting = [...this.#waiting.values()];
     for (const order of waiting.sort((one, other) => Number(!one.sharesSlot) - Number(!other.sharesSlot))) {
       const job = { ...order, memoryMb: order.options.memoryMb };
-      const type = must(this.#loaded.get(order.name), 'only tasks of known types wait');
+      const type = this.#typeOf(order);
       const atWork = this.#hostOfJob(job, type);
       const waitsInHost = atWork !== null && atWork.runningCount > 0 && canWaitInHost(order, type);
       // Later tasks wait behind it, or a job that always has more would keep all others out.
@@ -350,12 +365,12 @@ class HostExecutor implements NodeExecutor {
     return slots;
   }
 
-  #hostOfJob(job: HostedJob, type: LoadedType): HostProcess | null {
+  #hostOfJob(job: HostedJob, type: HostedType): HostProcess | null {
     for (const host of this.#hosts.keys()) if (host.runs(job, type)) return host;
     return null;
   }
 
-  #hostFor(order: HostedJob, type: LoadedType): HostProcess {
+  #hostFor(order: HostedJob, type: HostedType): HostProcess {
     const own = this.#hostOfJob(order, type);
     if (own !== null) return own;
     for (const host of this.#hosts.keys()) {
@@ -369,7 +384,7 @@ class HostExecutor implements NodeExecutor {
 
   /** Keeps the host of a job alive for several orders to its Master. */
   #hostReference(hosted: HostedJob): HostReference {
-    const type = must(this.#loaded.get(hosted.name), 'only nodes with the job type run its Master');
+    const type = this.#typeOf(hosted);
     const host = this.#hostFor(hosted, type);
     this.#occupy(host);
     const release = host.retain();
@@ -381,14 +396,14 @@ class HostExecutor implements NodeExecutor {
   }
 
   #askMaster(job: MasterJob, order: MasterOrder, rows?: PlanRequest['rows']): Promise<MasterReturn> {
-    const type = must(this.#loaded.get(job.name), 'only nodes with the job type plan its jobs');
+    const type = this.#typeOf(job);
     if (this.#stopped !== null) throw new PolarisError('STOPPING');
     const host = this.#hostFor(job, type);
     this.#occupy(host);
     return new Promise((returned) => host.runMaster(order, { returned, ...(rows && { rows }) }));
   }
 
-  #spawn(order: HostedJob, type: LoadedType): HostProcess {
+  #spawn(order: HostedJob, type: HostedType): HostProcess {
     const { log, nodeId, hostEntry, slots, output = null } = this.#options;
     const { memoryMb } = order;
     const lines = new JobLines({ worker: nodeId, jobType: type.info.name, log, output });
@@ -396,6 +411,8 @@ class HostExecutor implements NodeExecutor {
       entry: hostEntry,
       job: order,
       type,
+      module: openModule(type, this.#codeCache),
+      setUpMs: type.code === undefined || type.kind === 'program' ? 0 : (this.#options.setUpMs ?? setUpMsOf(type.code)),
       worker: nodeId,
       recordsDir: this.#recordsDir,
       spoolDir: this.#spoolDir,
@@ -407,6 +424,7 @@ class HostExecutor implements NodeExecutor {
         progress: (epoch, cursor, begun, outputs) => this.#progress(epoch, cursor, begun, outputs),
         setAside: (epoch, range) => this.#setAside(epoch, range),
         checkpoint: (epoch, checkpoint) => this.#checkpoint(epoch, checkpoint),
+        ready: (epoch) => this.#stopped === null && this.#handler?.ready?.(epoch),
         ended: (ending) => this.#ended(ending),
       },
       narrowed: ({ epoch, end, slots: kept }) => {
@@ -510,7 +528,7 @@ class HostExecutor implements NodeExecutor {
 }
 
 /** Of other tasks, the host must know the moment at which they begin, or they have to be first of all started. */
-function canWaitInHost({ options, input, checkpoint }: TaskOrder, type: LoadedType): boolean {
+function canWaitInHost({ options, input, checkpoint }: TaskOrder, type: HostedType): boolean {
   const isPlain = input === null && checkpoint === null && options.taskTimeoutMs === null;
   return type.kind === 'client' && isPlain && options.delivery === 'at-least-once';
 }

@@ -4,25 +4,27 @@
 import type { Environment } from '../../outbound/proxy.ts';
 import type { SecretsSetup } from '../../secrets/job-secrets.ts';
 import { RulesError, readRules } from '../../secrets/rules.ts';
-import { CODE, PROGRAMS } from '../../secrets/rules-file.ts';
+import { CODE, PROGRAMS, SENT_CODE } from '../../secrets/rules-file.ts';
 import { secretVariables } from '../../secrets/variables.ts';
-import type { LoadedType } from './type-loader.ts';
+import { isSentType } from '../../state/model/job-code.ts';
+import type { HostedType } from './hosted-type.ts';
 
 export interface HostVariables extends SecretsSetup {
   /** Changes with the rules file if a new host would have other variables. */
   readonly version: string;
 }
 
-export function hostVariables(environment: Environment, namespace: string | null, type: LoadedType): HostVariables {
+export function hostVariables(environment: Environment, namespace: string | null, type: HostedType): HostVariables {
   const withheld = secretVariables(environment);
   const given = withheld.length === 0 ? [] : usableVariables(environment, namespace, type);
   const variables = Object.fromEntries(given.map((name) => [name, environment[name]]));
-  return { namespace, variables, version: JSON.stringify([withheld, given]) };
+  return { namespace, variables, isSent: isSentType(type.info.name), version: JSON.stringify([withheld, given]) };
 }
 
-function usableVariables(environment: Environment, namespace: string | null, type: LoadedType): readonly string[] {
+function usableVariables(environment: Environment, namespace: string | null, type: HostedType): readonly string[] {
   // The bundled code checks the address that a secret goes to.
-  const target = type.kind === 'program' ? PROGRAMS : type.info.isBundled === true ? null : CODE;
+  const ofInstalled = type.kind === 'program' ? PROGRAMS : type.info.isBundled === true ? null : CODE;
+  const target = isSentType(type.info.name) ? SENT_CODE : ofInstalled;
   try {
     return readRules(environment, namespace).variables(target);
   } catch (thrown) {

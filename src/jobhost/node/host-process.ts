@@ -5,6 +5,8 @@
  * limit here as well, and a host that exceeds one is killed. When a host dies, this class reports the end of its tasks,
  * with the last position that it knows.
  *
+ * Tasks of sent code are held here until the host has set the code up. So a host that ends before has begun none of their points.
+ *
  * Invariants:
  * - Every task ends exactly once.
  * - For a dead host, the reported `begun` is never lower than what its code may have begun.
@@ -18,23 +20,36 @@ import { headOf } from '../../base/cut-text.ts';
 import { errorText } from '../../base/errors.ts';
 import { ABORT_GRACE_MS, ERROR_TEXT_MAX, PIPES_CLOSE_MS, TERMINATE_GRACE_MS } from '../../base/limits.ts';
 import type { Epoch, JobId, NodeId, Point } from '../../base/types.ts';
+import { uptimeMs } from '../../base/uptime.ts';
 import type { ExecutorHandler, TaskBlobs } from '../../daemon/interfaces/env.ts';
 import { Mask } from '../../secrets/mask.ts';
 import { withoutSecrets } from '../../secrets/variables.ts';
 import { windowEnd } from '../../state/job/lease.ts';
+import type { Coded } from '../../state/model/job-code.ts';
 import { runsPerPoint } from '../../state/model/job-type.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import { HostedMaster, lostWith, type MasterEvents } from '../masters/hosted-master.ts';
 import { releaseGraceMs, timeoutOfTask, timeoutReason } from '../process/attempt.ts';
-import type { AttemptEnding, HostOrder, HostReport, JobLine, MasterOrder } from '../protocol/host-messages.ts';
+import type {
+  AttemptEnding,
+  HostOrder,
+  HostReport,
+  JobLine,
+  MasterOrder,
+  ModuleSetup,
+  SetUpOrder,
+} from '../protocol/host-messages.ts';
+import type { HostModule } from '../protocol/host-module.ts';
 import { captureOutput, type PassLines } from '../protocol/log-lines.ts';
 import { killHostGroups, writeRecord } from '../protocol/process-records.ts';
 import { memoryReason, residentLimitMb, residentMb } from '../protocol/processes.ts';
+import type { FailedSetUp } from '../protocol/set-up.ts';
+import { relativeTo } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { endStarted, killTree, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
 import { type HostVariables, hostVariables } from './host-environment.ts';
 import { HostedData } from './hosted-data.ts';
-import type { LoadedType } from './type-loader.ts';
+import { type HostedType, isSameType } from './hosted-type.ts';
 
 /** Code that takes longer to load, or ends its thread, is left to the first task. */
 const WARM_UP_MS_MAX = 2_000;
@@ -43,9 +58,8 @@ const WARM_UP_MS_MAX = 2_000;
 const PROGRAM_HOST_FLAGS = ['--max-semi-space-size=1'];
 
 /** The job that a host runs. */
-export interface HostedJob {
+export interface HostedJob extends Coded {
   readonly job: JobId;
-  readonly name: string;
   /** Absent: unknown. */
   readonly namespace?: string;
   readonly memoryMb: number | null;
@@ -54,7 +68,10 @@ export interface HostedJob {
 export interface HostProcessOptions {
   readonly entry: string;
   readonly job: HostedJob;
-  readonly type: LoadedType;
+  readonly type: HostedType;
+  readonly module: HostModule;
+  /** Time limit for the set-up of sent code in a thread; 0 for an installed type. */
+  readonly setUpMs: number;
   readonly worker: NodeId;
   readonly recordsDir: string;
   readonly spoolDir: string;
@@ -63,7 +80,7 @@ export interface HostProcessOptions {
   /** Memory limits of each thread and of the process. */
   readonly heapMb: number;
   readonly residentMb: number;
-  readonly handler: ExecutorHandler;
+  readonly handler: ExecutorHandler & { ready?(epoch: Epoch): void };
   /** `order` is that of the running task that printed it; null when that is not known. */
   readonly line: (job: JobId, line: JobLine, order: TaskOrder | null) => void;
   readonly narrowed: (report: Extract<HostReport, { type: 'narrowed' }>) => void;
@@ -75,6 +92,10 @@ export interface HostProcessOptions {
 
 interface HostedTask {
   readonly order: TaskOrder;
+  /** Its orders while it waits for the set-up; null once the host has the task. */
+  held: HostOrder[] | null;
+  /** When it ceased to wait, in monotonic milliseconds; null if it never did. */
+  resumedAt: number | null;
   /** Null until its code reads or emits batches: most tasks never do. */
   data: HostedData | null;
   /** Last position from the host. */
@@ -94,7 +115,7 @@ interface HostedTask {
   /** It was released or aborted. */
   mustStop: boolean;
   /** Kills the host when `taskTimeoutMs` has passed and the host did not end the task. */
-  readonly timeout: NodeJS.Timeout | null;
+  timeout: NodeJS.Timeout | null;
   /** Set when none of its code runs any more; the task ends when its outputs are stored. */
   ending: AttemptEnding | null;
   /** Why its outputs cannot be stored. */
@@ -102,7 +123,7 @@ interface HostedTask {
 }
 
 export class HostProcess {
-  readonly type: LoadedType;
+  readonly type: HostedType;
   readonly #options: HostProcessOptions;
   readonly #child: ChildProcess;
   /** The marks of the processes that it starts begin with it. */
@@ -119,6 +140,13 @@ export class HostProcess {
   #tenure: object = {};
   /** Orders of this turn of the event loop. They are sent together, since a message costs more than a small task. */
   #orders: HostOrder[] = [];
+  /** Until then the orders wait. */
+  #hasSetup = false;
+  /** Of sent code, for its tasks. */
+  #setUp: 'needed' | 'asked' | 'done';
+  #failedSetUp: FailedSetUp | null = null;
+  #isDiscarded = false;
+  #withoutFolder = (text: string): string => text;
   #lanes = 0;
   #lanesMax = 0;
   /** Every task so far ended by itself. Otherwise its code may have left something behind. */
@@ -133,6 +161,7 @@ export class HostProcess {
     this.#options = options;
     this.#job = options.job;
     this.type = options.type;
+    this.#setUp = options.type.code === undefined ? 'done' : 'needed';
     this.#master = new HostedMaster({
       send: (order) => this.#send(order),
       timedOut: () => this.kill('job host was killed: its Master did not end a call in time'),
@@ -150,22 +179,10 @@ export class HostProcess {
     });
     this.#listen();
     this.#writeRecord();
-    const { worker, recordsDir, spoolDir, deadline, heapMb, residentMb } = options;
-    const { kind, module, info } = options.type;
-    this.#send({
-      type: 'setup',
-      kind,
-      module,
-      codeHash: info.hash,
-      worker,
-      recordsDir,
-      spoolDir,
-      deadline,
-      heapMb,
-      residentMb,
-      reuse: options.type.reuse,
-      secrets: this.#variables,
-    });
+    options.module.whenReady(
+      (module) => this.#sendSetup(module),
+      (failed) => this.#setUpFailed(failed),
+    );
   }
 
   get job(): JobId {
@@ -178,19 +195,20 @@ export class HostProcess {
   }
 
   /** Whether it takes a further task or call of its own job. A submit may claim the id of a job of another namespace. */
-  runs(job: HostedJob, type: LoadedType): boolean {
-    return this.job === job.job && this.#serves(job, type);
+  runs(job: HostedJob, type: HostedType): boolean {
+    return this.job === job.job && !this.#isDiscarded && this.#serves(job, type);
   }
 
-  /** Whether an idle host can run this job instead of its last one. */
-  canTake(job: HostedJob, type: LoadedType): boolean {
-    return this.isIdle && this.#isClean && this.#job.memoryMb === job.memoryMb && this.#serves(job, type);
+  /** Whether an idle host can run this job instead of its last one. The folder of sent code belongs to one job. */
+  canTake(job: HostedJob, type: HostedType): boolean {
+    const isFree = this.isIdle && this.#isClean && type.code === undefined;
+    return isFree && this.#job.memoryMb === job.memoryMb && this.#serves(job, type);
   }
 
   /** A host has the secrets of one namespace. Once it is idle, a change of the rules file may need another one. */
-  #serves(job: HostedJob, type: LoadedType): boolean {
+  #serves(job: HostedJob, type: HostedType): boolean {
     const { namespace, version } = this.#variables;
-    if (!this.open || this.type !== type || namespace !== (job.namespace ?? null)) return false;
+    if (!this.open || !isSameType(this.type, type) || namespace !== (job.namespace ?? null)) return false;
     return !this.isIdle || hostVariables(process.env, namespace, type).version === version;
   }
 
@@ -237,8 +255,10 @@ export class HostProcess {
     assert(!this.#tasks.has(order.epoch), 'an epoch runs once');
     const { cursor } = order;
     const limit = this.type.kind === 'pipeline' ? order.end : windowEnd(order, order.options);
-    this.#tasks.set(order.epoch, {
+    const task: HostedTask = {
       order,
+      held: this.#setUp === 'done' ? null : [],
+      resumedAt: null,
       data: null,
       cursor,
       begun: cursor,
@@ -249,16 +269,19 @@ export class HostProcess {
       splits: [],
       stopping: null,
       mustStop: false,
-      timeout: this.#taskTimer(order),
+      timeout: null,
       ending: null,
       storeFailure: null,
-    });
+    };
+    this.#tasks.set(order.epoch, task);
     // The job host asks this node for rows, so it need not know where they are.
-    this.#send({
+    this.#sendFor(task, {
       type: 'run',
       order: order.slices === undefined ? order : { ...order, slices: [] },
       ...(slots && { slots }),
     });
+    if (task.held === null) this.#started(task);
+    else this.#askSetUp(order);
   }
 
   committed(epoch: Epoch, cursor: Point, limit: Point): void {
@@ -266,7 +289,7 @@ export class HostProcess {
     if (task === undefined) return;
     task.committed = Math.max(task.committed, cursor);
     task.limit = Math.min(Math.max(task.limit, limit), task.end);
-    this.#send({ type: 'committed', epoch, cursor, limit });
+    this.#sendFor(task, { type: 'committed', epoch, cursor, limit });
   }
 
   checkpointed(epoch: Epoch, stage: number): void {
@@ -301,7 +324,10 @@ export class HostProcess {
     return new Promise((resolve) => {
       this.#warmed = resolve;
       setTimeout(resolve, WARM_UP_MS_MAX).unref();
-      this.#send({ type: 'warm', job: this.job });
+      if (this.type.code === undefined) this.#send({ type: 'warm', job: this.job });
+      else if (this.#setUp === 'done') resolve();
+      // Only functions read their metadata there, and they have no partitions.
+      else this.#askSetUp({ job: this.job, metadata: '{}' });
     });
   }
 
@@ -309,6 +335,7 @@ export class HostProcess {
   keep(epoch: Epoch, answer: (end: Point) => void): void {
     const task = this.#tasks.get(epoch);
     if (task === undefined) return;
+    if (task.held !== null) return void setImmediate(() => this.#tasks.has(epoch) && answer(task.end));
     task.splits.push(answer);
     this.#send({ type: 'split', epoch });
   }
@@ -318,7 +345,7 @@ export class HostProcess {
     const task = this.#tasks.get(epoch);
     if (task === undefined) return;
     const order = { type: 'release', epoch } as const;
-    if (this.type.kind === 'program' && runsPerPoint(task.order)) {
+    if (task.held === null && this.type.kind === 'program' && runsPerPoint(task.order)) {
       // Its programs run to their end. An abort, the deadline and the stop of the node still kill them.
       task.mustStop = true;
       if (task.ending === null) this.#send(order);
@@ -355,13 +382,79 @@ export class HostProcess {
   #taskTimer(order: TaskOrder): NodeJS.Timeout | null {
     const taskTimeoutMs = timeoutOfTask(order, this.type.kind);
     if (taskTimeoutMs === null) return null;
-    return setTimeout(() => this.kill(timeoutReason(taskTimeoutMs)), taskTimeoutMs + ABORT_GRACE_MS);
+    const limitMs = Math.min(taskTimeoutMs + ABORT_GRACE_MS + this.#options.setUpMs, 2 ** 31 - 1);
+    return setTimeout(() => this.kill(timeoutReason(taskTimeoutMs)), limitMs);
+  }
+
+  #sendSetup(module: ModuleSetup): void {
+    const { worker, recordsDir, spoolDir, deadline, heapMb, residentMb, setUpMs } = this.#options;
+    const { kind, reuse, info } = this.type;
+    const waiting = this.#orders.splice(0);
+    if (module.code !== undefined) this.#withoutFolder = relativeTo(module.code.directory);
+    this.#hasSetup = true;
+    this.#send({
+      ...{ type: 'setup', ...module, kind, reuse, codeHash: info.hash, secrets: this.#variables },
+      ...{ worker, recordsDir, spoolDir, deadline, heapMb, residentMb, setUpMs },
+    });
+    for (const order of waiting) this.#send(order);
+  }
+
+  #askSetUp({ job, metadata }: Omit<SetUpOrder, 'type'>): void {
+    if (this.#setUp !== 'needed') return;
+    this.#setUp = 'asked';
+    this.#send({ type: 'set-up', job, metadata });
+  }
+
+  #setUpDone(): void {
+    // Tasks that a killed host got now would count as begun.
+    if (!this.open) return;
+    this.#setUp = 'done';
+    this.#warmed();
+    for (const task of this.#tasks.values()) {
+      if (task.held === null || task.ending !== null) continue;
+      for (const order of task.held) this.#send(order);
+      task.held = null;
+      task.resumedAt = uptimeMs();
+      this.#started(task);
+    }
+  }
+
+  /** The next task gets another host, and so another try. */
+  #setUpFailed({ error, setUp }: FailedSetUp): void {
+    if (!this.open) return;
+    this.#failedSetUp = { error: String(error), setUp: setUp === 'lasting' ? setUp : 'transient' };
+    if (setUp !== 'lasting') this.#discardCode();
+    this.#warmed();
+    this.kill(this.#failedSetUp.error);
+  }
+
+  /** Its files may be damaged, so later tasks get another host, with the code fetched again. */
+  #discardCode(): void {
+    this.#isDiscarded = true;
+    this.#options.module.discard();
+  }
+
+  /** The host has the task. */
+  #started(task: HostedTask): void {
+    const { epoch, code } = task.order;
+    task.timeout = this.#taskTimer(task.order);
+    if (code !== undefined) setImmediate(() => this.#tasks.has(epoch) && this.#options.handler.ready?.(epoch));
+  }
+
+  #sendFor({ held }: HostedTask, order: HostOrder): void {
+    if (held === null) this.#send(order);
+    else held.push(order);
   }
 
   #stopTask(epoch: Epoch, order: HostOrder, killAfterMs: number): void {
     const task = this.#tasks.get(epoch);
     if (task === undefined) return;
     if (task.stopping !== null) clearTimeout(task.stopping);
+    if (task.held !== null) {
+      task.ending = untouched(task);
+      task.stopping = setTimeout(() => this.#close(task, untouched(task)));
+      return;
+    }
     // If its code has ended already, this is the time limit for storing its outputs.
     const onTimeout = (): void => {
       if (task.ending !== null) this.#close(task, task.ending);
@@ -390,7 +483,7 @@ export class HostProcess {
   }
 
   #send(order: HostOrder): void {
-    if (this.#orders.push(order) > 1) return;
+    if (this.#orders.push(order) > 1 || !this.#hasSetup) return;
     queueMicrotask(() => {
       const orders = this.#orders;
       this.#orders = [];
@@ -433,7 +526,8 @@ export class HostProcess {
   /** There is no stream when the system had no free file descriptors for the process. */
   #capture(stream: Readable | null | undefined, source: 'stdout' | 'stderr'): void {
     if (!stream) return;
-    const pass: PassLines = (line, dropped) => {
+    const pass: PassLines = (printed, dropped) => {
+      const line = this.#withoutFolder(printed);
       if (source === 'stderr') this.#lastErrorLine = line.slice(line.lastIndexOf('\n') + 1);
       this.#line({ type: 'line', job: null, epoch: this.#onlyEpoch(), source, line, dropped });
     };
@@ -483,6 +577,10 @@ export class HostProcess {
         break;
       case 'warm':
         this.#warmed();
+        break;
+      case 'set-up':
+        if (report.failed === null) this.#setUpDone();
+        else this.#setUpFailed(report.failed);
         break;
       case 'dying':
         this.#reason ??= report.reason;
@@ -583,9 +681,13 @@ export class HostProcess {
     // Of a task that had to stop before it began, no code has run.
     const wasStopped = task.mustStop && ending.workedUs !== 0;
     if (ending.ending === 'fail' || ending.error !== '' || wasStopped) this.#isClean = false;
+    if (ending.setUp === 'transient' && this.type.code !== undefined) this.#discardCode();
     const isIncomplete = isComplete && cursor < ending.cursor;
     const error = headOf(ending.error, ERROR_TEXT_MAX);
+    // Without a measurement, the leader would count the set-up as time of the points.
+    const measured = task.resumedAt === null ? {} : { workedUs: Math.ceil(1_000 * (uptimeMs() - task.resumedAt)) };
     this.#options.handler.ended({
+      ...measured,
       ...ending,
       cursor,
       ending: isIncomplete ? 'release' : ending.ending,
@@ -625,11 +727,13 @@ export class HostProcess {
     const atWork = new Set(tasks.filter(({ ending }) => ending === null).slice(0, this.#lanes));
     for (const task of tasks) this.#close(task, this.#endingAfterExit(task, atWork.has(task), reason));
     this.#master.close(reason);
+    this.#options.module.release();
     this.#options.exited(reason);
   }
 
   #endingAfterExit(task: HostedTask, wasAtWork: boolean, reason: string): AttemptEnding {
     if (task.ending !== null) return task.ending;
+    if (task.held !== null) return { ...untouched(task), ...(this.#failedSetUp ?? this.#diedInSetUp(reason)) };
     const { epoch, options } = task.order;
     const isOneProgram = this.type.kind === 'program' && !runsPerPoint(task.order);
     const beginsAll = isOneProgram && options.delivery !== 'at-most-once';
@@ -639,6 +743,17 @@ export class HostProcess {
     if (task.mustStop || !wasAtWork) return { ...position, ending: 'release', error: '' };
     return { ...position, ending: 'fail', error: reason };
   }
+
+  /** Lasting if the code took too much memory or crashed the process, and not if something else ended it. */
+  #diedInSetUp(reason: string): FailedSetUp {
+    const hasCrashed = ![null, 'SIGKILL'].includes(this.#child.signalCode);
+    const isLasting = hasCrashed || reason === memoryReason(residentLimitMb(this.#options.residentMb, this.#lanesMax));
+    return { error: reason, setUp: isLasting ? 'lasting' : 'transient' };
+  }
+}
+
+function untouched({ order: { epoch, cursor } }: HostedTask): AttemptEnding {
+  return { epoch, cursor, begun: cursor, ending: 'release', error: '', workedUs: 0 };
 }
 
 /** Whether a reported position is within the task and not lower than the last one. */

@@ -7,34 +7,30 @@
  *
  * A folder with an error disables its own job type only. A user's type takes the place of a bundled one of the same name, also when
  * it cannot be loaded: a job must never run other code than the user's. So new bundled types cannot break what users have.
- *
- * Invariant: the hash covers every byte of the folder.
  */
 
 import { fork } from 'node:child_process';
-import { createHash } from 'node:crypto';
 import type { Dirent } from 'node:fs';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
-import { join, relative, resolve, sep } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { z } from 'zod';
 import { must } from '../../base/assert.ts';
 import { tailOf } from '../../base/cut-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
-import { COMMIT_EVERY_MAX, METADATA_BYTES_MAX, NAME_LENGTH_MAX, OFFERS_MAX } from '../../base/limits.ts';
+import { METADATA_BYTES_MAX, NAME_LENGTH_MAX, OFFERS_MAX } from '../../base/limits.ts';
 import { builtPath } from '../../base/package.ts';
-import { MIB } from '../../base/units.ts';
+import { DESCRIPTION } from '../../code/description-schema.ts';
 import { type Description, describeModule, type JobTypeKind } from '../../jobtype/exported-type.ts';
 import { withoutSecrets } from '../../secrets/variables.ts';
 import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
-import { DELIVERIES } from '../../state/model/job-types.ts';
-import { PARTITIONS_MAX, ROUTING_LENGTH } from '../../state/model/partition-types.ts';
-import type { ThreadReuse } from '../protocol/host-messages.ts';
+import type { InstalledFile, ThreadReuse } from '../protocol/host-messages.ts';
 import { cpuMsOf, isRunnable } from '../protocol/processes.ts';
 import { killTree } from '../protocol/started-processes.ts';
 import { loadProblem } from './load-problem.ts';
 import { reuseOf } from './thread-reuse.ts';
 import { stopCompiler } from './type-compiler.ts';
 import { type TypeFolder, type TypeModule, typeFolder, typeModules } from './type-modules.ts';
+import { readVersion } from './type-version.ts';
 
 /**
  * A job type that is imported may use so much CPU time, or wait so long. On a machine that is busy, as after a power cut,
@@ -52,36 +48,16 @@ const DESCRIBE_NEXT_MS = 2_000;
 const BUSY_SHARE_MIN = 0.03;
 /** Folders that are loaded at the same time, so that a few that reach DESCRIBE_MS do not add up. */
 const LOADS_AT_ONCE = 4;
-/** Limits for the folder of a job type, which is read and hashed when the node starts. */
-export const JOB_TYPE_FILES_MAX = 10_000;
-export const JOB_TYPE_BYTES_MAX = 256 * MIB;
 
 /** In the directory of the bundled types. */
 const DESCRIBED = 'described.json';
 
-const SCHEMA = z.record(z.string(), z.unknown());
 /** The answer of the child process. It runs user code, so the answer is validated. */
 const ANSWER = z.discriminatedUnion('ok', [
   z.object({
     ok: z.literal(true),
     module: z.string(),
-    description: z.object({
-      kind: z.enum(['client', 'pipeline', 'program']),
-      metadataSchema: SCHEMA.nullable(),
-      deliveries: z.array(z.enum(DELIVERIES)),
-      overseen: z.boolean(),
-      inspectsSink: z.boolean(),
-      plans: z.boolean(),
-      preflights: z.boolean(),
-      settable: z.array(z.string()),
-      collects: z.enum(['in-order', 'as-committed']).nullable(),
-      deliveriesWhen: z.partialRecord(z.enum(DELIVERIES), SCHEMA),
-      commitEvery: z.number().int().min(1).max(COMMIT_EVERY_MAX).nullable(),
-      dryRun: z.boolean(),
-      approval: z.boolean(),
-      partitions: z.number().int().min(1).max(PARTITIONS_MAX).nullable(),
-      routing: z.string().length(ROUTING_LENGTH).optional(),
-    }),
+    description: DESCRIPTION,
   }),
   z.object({ ok: z.literal(false), error: z.string() }),
 ]);
@@ -92,6 +68,8 @@ export interface LoadedType {
   /** Absolute path of its `index.js`, or of what `index.ts` was compiled to. */
   readonly module: string;
   readonly reuse: ThreadReuse;
+  /** Its code as it was when the hash was taken. Absent for a bundled type. */
+  readonly files?: readonly InstalledFile[];
 }
 
 /** By name, in alphabetical order. */
@@ -218,9 +196,14 @@ async function load(
     if (found instanceof Error) throw found;
     const { path: module, source } = found;
     const description = await describe(module);
-    const info = typeInfo(description, { name, hash: await hashFolder(path), isBundled: source === null });
+    const { hash, files } = await readVersion(path);
+    const type = {
+      info: typeInfo(description, { name, hash, isBundled: source === null }),
+      kind: description.kind,
+      module,
+    };
     // No bundled module keeps anything between tasks.
-    return { info, kind: description.kind, module, reuse: source === null ? 'module' : reuseOf(source) };
+    return source === null ? { ...type, reuse: 'module' } : { ...type, reuse: reuseOf(source), files };
   } catch (thrown) {
     const mayRetry = thrown instanceof LoadTimeout && reload !== undefined;
     return {
@@ -339,30 +322,6 @@ function whenStuck(pid: number, limitMs: number, stuck: (afterMs: number) => voi
     stuck(afterMs);
   }, checkMs);
   return timer;
-}
-
-/**
- * Content hash of a job type, by which a job distinguishes workers with different code: SHA-256 in hex over names and
- * contents of all files, in alphabetical order.
- */
-export async function hashFolder(folder: string): Promise<string> {
-  const entries = await readdir(folder, { recursive: true, withFileTypes: true });
-  const files = entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name));
-  if (files.length > JOB_TYPE_FILES_MAX) {
-    throw new Error(`${files.length} files; a job type may have ${JOB_TYPE_FILES_MAX}`);
-  }
-  const named = files.map((path) => ({ path, name: relative(folder, path).split(sep).join('/') }));
-  named.sort((left, right) => (left.name < right.name ? -1 : 1));
-  const hash = createHash('sha256');
-  let bytes = 0;
-  for (const { path, name } of named) {
-    const content = await readFile(path);
-    bytes += content.length;
-    if (bytes > JOB_TYPE_BYTES_MAX) throw new Error(`more than ${JOB_TYPE_BYTES_MAX} bytes of files`);
-    // With lengths, so that different folders never produce the same bytes.
-    hash.update(`${Buffer.byteLength(name)} ${name} ${content.length}\n`).update(content);
-  }
-  return hash.digest('hex');
 }
 
 export function typeInfo(

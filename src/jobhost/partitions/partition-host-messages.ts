@@ -7,9 +7,10 @@
 import { z } from 'zod';
 import type { LoadCall, StepCall } from '../../daemon/interfaces/partition-executor.ts';
 import type { KeyedJob } from '../../wire/partition-messages.ts';
+import type { ModuleSetup } from '../protocol/host-messages.ts';
 
 export type PartitionHostOrder =
-  | { readonly type: 'setup'; readonly module: string; readonly job: KeyedJob }
+  | ({ readonly type: 'setup'; readonly job: KeyedJob } & ModuleSetup)
   | ({ readonly type: 'load' } & Omit<LoadCall, 'job'>)
   | ({ readonly type: 'step' } & Omit<StepCall, 'job'>)
   | { readonly type: 'drop'; readonly partitions: readonly number[] }
@@ -36,6 +37,8 @@ export const PARTITION_HOST_REPORT = z.discriminatedUnion('type', [
   /** Job code has returned, so its time limit starts again. */
   z.object({ type: z.literal('progressed') }),
   z.object({ type: z.literal('loaded') }),
+  /** The files of its code are not those of its version. */
+  z.object({ type: z.literal('unfit'), error: z.string() }),
   z.object({ type: z.literal('stepped'), outcomes: z.array(OUTCOME).readonly(), changes: FILE, results: FILE }),
   z.object({
     type: z.literal('failed'),

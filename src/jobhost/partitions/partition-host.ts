@@ -13,10 +13,12 @@ import type { TaskBlobs } from '../../daemon/interfaces/env.ts';
 import { withoutSecrets } from '../../secrets/variables.ts';
 import type { KeyedJob } from '../../wire/partition-messages.ts';
 import { codeEntry } from '../protocol/code-entries.ts';
-import type { JobLine } from '../protocol/host-messages.ts';
+import type { JobLine, ModuleSetup } from '../protocol/host-messages.ts';
+import type { HostModule } from '../protocol/host-module.ts';
 import { captureOutput } from '../protocol/log-lines.ts';
 import { killHostGroups, writeRecord } from '../protocol/process-records.ts';
 import { residentMb } from '../protocol/processes.ts';
+import { relativeTo } from '../protocol/source-lines.ts';
 import { PARTITION_HOST_REPORT, type PartitionHostOrder, type PartitionHostReport } from './partition-host-messages.ts';
 
 /** Heap for the keys of one job on one worker, unless the job sets `memoryMb`. */
@@ -30,8 +32,7 @@ export type CallReport = Extract<PartitionHostReport, { type: 'loaded' | 'steppe
 
 export interface PartitionHostOptions {
   readonly job: KeyedJob;
-  /** Absolute path of the module of the job type. */
-  readonly module: string;
+  readonly module: HostModule;
   readonly recordsDir: string;
   readonly blobs: Pick<TaskBlobs, 'readBytes'>;
   readonly line: (line: JobLine) => void;
@@ -50,14 +51,19 @@ export class PartitionHost {
   #readCount = 0;
   /** For how long the process has owed a message. Counted by checks, so a stopped node does not blame its host. */
   #silentMs = 0;
+  /** Orders that wait for the setup; null once that is sent. */
+  #held: PartitionHostOrder[] | null = [];
+  #withoutFolder = (text: string): string => text;
   #reason: string | null = null;
+  /** Code that cannot be set up has not crashed. */
+  #culprit: 'host' | 'node' = 'host';
   #hasExited = false;
 
   constructor(options: PartitionHostOptions) {
     const { job, module, recordsDir } = options;
     this.#options = options;
     this.#heapMb = job.memoryMb ?? PARTITION_HEAP_MB;
-    this.#child = fork(codeEntry('partition', module), [], {
+    this.#child = fork(codeEntry('partition', { module: module.path }), [], {
       detached: true,
       serialization: 'advanced',
       execArgv: [`--max-old-space-size=${this.#heapMb}`],
@@ -70,7 +76,10 @@ export class PartitionHost {
     } catch (thrown) {
       this.kill(`the record of their process could not be written: ${errorText(thrown)}`);
     }
-    this.#send({ type: 'setup', module, job });
+    module.whenReady(
+      (setup) => this.#begin(setup),
+      ({ error }) => this.#setUpFailed(error),
+    );
   }
 
   get pid(): number | undefined {
@@ -94,8 +103,22 @@ export class PartitionHost {
     this.#child.kill('SIGKILL');
   }
 
+  #begin(setup: ModuleSetup): void {
+    const held = this.#held ?? [];
+    this.#held = null;
+    if (setup.code !== undefined) this.#withoutFolder = relativeTo(setup.code.directory);
+    for (const order of [{ ...setup, type: 'setup', job: this.#options.job } as const, ...held]) this.#send(order);
+  }
+
+  #setUpFailed(error: string): void {
+    this.#culprit = 'node';
+    this.#options.module.discard();
+    this.kill(error);
+  }
+
   #send(order: PartitionHostOrder): void {
-    if (this.#child.connected) this.#child.send(order, () => {});
+    if (this.#held !== null) this.#held.push(order);
+    else if (this.#child.connected) this.#child.send(order, () => {});
   }
 
   #listen(): void {
@@ -112,7 +135,7 @@ export class PartitionHost {
       if (!stream) continue;
       captureOutput(stream, (line, dropped) => {
         if (line.includes('JavaScript heap out of memory')) this.#reason ??= this.#memoryReason;
-        this.#options.line({ type: 'line', job: null, epoch: null, source, line, dropped });
+        this.#options.line({ type: 'line', job: null, epoch: null, source, line: this.#withoutFolder(line), dropped });
       });
     }
   }
@@ -126,7 +149,9 @@ export class PartitionHost {
     if (!success) return this.kill('their process sent an invalid message');
     this.#silentMs = 0;
     if (report.type === 'read') void this.#read(report);
-    else if (report.type === 'failed') this.#answer(report.call, report);
+    else if (report.type === 'unfit') this.#setUpFailed(report.error);
+    else if (report.type === 'failed')
+      this.#answer(report.call, { ...report, error: this.#withoutFolder(report.error) });
     else if (report.type !== 'progressed') this.#answer(report.type === 'loaded' ? 'load' : 'step', report);
   }
 
@@ -148,7 +173,8 @@ export class PartitionHost {
   }
 
   #check(): void {
-    this.#silentMs = this.#calls.size > 0 && this.#readCount === 0 ? this.#silentMs + CHECK_MS : 0;
+    const owes = this.#held === null && this.#calls.size > 0 && this.#readCount === 0;
+    this.#silentMs = owes ? this.#silentMs + CHECK_MS : 0;
     if (this.#silentMs > MASTER_CALL_MS) this.kill(`a call of their code took longer than ${MASTER_CALL_MS} ms`);
     if (this.pid !== undefined && (residentMb(this.pid) ?? 0) > this.#heapMb + BUFFERS_MB)
       this.kill(this.#memoryReason);
@@ -159,8 +185,10 @@ export class PartitionHost {
     this.#hasExited = true;
     clearInterval(this.#timer);
     if (this.pid !== undefined) killHostGroups(this.#options.recordsDir, this.pid);
+    this.#options.module.release();
     const error = this.#reason ?? how;
     this.#options.exited(error);
-    for (const call of [...this.#calls.keys()]) this.#answer(call, { type: 'failed', call, culprit: 'host', error });
+    const culprit = this.#culprit;
+    for (const call of [...this.#calls.keys()]) this.#answer(call, { type: 'failed', call, culprit, error });
   }
 }

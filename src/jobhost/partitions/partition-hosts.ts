@@ -9,6 +9,7 @@ import type { LoadCall, PartitionExecutor, StepCall, Stepped } from '../../daemo
 import type { LogName } from '../../state/model/partition-types.ts';
 import type { KeyedJob, OrderFailure } from '../../wire/partition-messages.ts';
 import type { JobLine } from '../protocol/host-messages.ts';
+import type { HostModule } from '../protocol/host-module.ts';
 import { type CallReport, PartitionHost } from './partition-host.ts';
 
 /** A job host that has loaded the code of a job's tasks, and stays until it is released. */
@@ -21,7 +22,7 @@ export interface PartitionHostsOptions {
   readonly recordsDir: string;
   readonly log: Logger;
   readonly blobs: () => TaskBlobs;
-  readonly moduleOf: (job: KeyedJob) => string;
+  readonly moduleOf: (job: KeyedJob) => HostModule;
   readonly linesOf: (job: KeyedJob) => (line: JobLine) => void;
   /** All partitions wait for each task, so none is to wait for the start of a process. */
   readonly warm: (job: KeyedJob) => WarmHost;
@@ -30,7 +31,9 @@ export interface PartitionHostsOptions {
 interface OpenJob {
   /** Null after a crash, until the next call. */
   host: PartitionHost | null;
-  readonly tasks: WarmHost;
+  tasks: WarmHost;
+  /** Of its sent code. */
+  version: string | undefined;
 }
 
 export class PartitionHosts implements PartitionExecutor {
@@ -73,8 +76,15 @@ export class PartitionHosts implements PartitionExecutor {
   }
 
   #run<T>(job: KeyedJob, done: (result: T) => void, call: (host: PartitionHost, tasks: WarmHost) => Promise<T>): void {
-    const open = this.#jobs.get(job.id) ?? { host: null, tasks: this.#options.warm(job) };
+    const version = job.code?.version;
+    const open = this.#jobs.get(job.id) ?? { host: null, tasks: this.#options.warm(job), version };
     this.#jobs.set(job.id, open);
+    if (open.version !== version) {
+      // As after a crash, the keys are loaded again.
+      open.host?.kill('their job has other code now');
+      open.tasks.release();
+      Object.assign(open, { host: null, tasks: this.#options.warm(job), version } satisfies OpenJob);
+    }
     open.host ??= this.#spawn(job, open);
     void call(open.host, open.tasks).then((result) => {
       if (this.#jobs.get(job.id) === open) done(result);
@@ -84,10 +94,10 @@ export class PartitionHosts implements PartitionExecutor {
   #spawn(job: KeyedJob, open: OpenJob): PartitionHost {
     const { recordsDir, log, blobs, moduleOf, linesOf } = this.#options;
     const exited = (reason: string): void => {
-      open.host = null;
+      if (open.host === host) open.host = null;
       log.info({ jobId: job.id, pid: host.pid, reason }, 'partition host ended');
     };
-    const host = new PartitionHost({
+    const host: PartitionHost = new PartitionHost({
       job,
       module: moduleOf(job),
       recordsDir,

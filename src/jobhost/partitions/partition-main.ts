@@ -5,7 +5,6 @@
  * no effect before its step is committed.
  */
 
-import { pathToFileURL } from 'node:url';
 import type { RecordBatch } from 'apache-arrow';
 import { LRUCache } from 'lru-cache';
 import { must } from '../../base/assert.ts';
@@ -18,9 +17,11 @@ import { batchBytes } from '../../data/arrow/batch-cutter.ts';
 import { joinBatches } from '../../data/arrow/batch-joiner.ts';
 import { bytesOf } from '../../data/arrow/sources.ts';
 import { partitionTypeOf, requirePartitions } from '../../jobtype/partition-type.ts';
+import { CodeFolder } from '../protocol/code-folder.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
+import { importModule } from '../protocol/job-module.ts';
 import { lowerOwnPriority } from '../protocol/priority.ts';
-import { showSourceLines } from '../protocol/source-lines.ts';
+import { SetUpError } from '../protocol/set-up.ts';
 import type { PartitionHostOrder, PartitionHostReport } from './partition-host-messages.ts';
 import { PartitionRunner } from './partition-runner.ts';
 
@@ -80,11 +81,11 @@ function open(handle: Handle): Promise<ArrowFile> {
   }, handle.bytes);
 }
 
-async function start({ module, job }: Extract<PartitionHostOrder, { type: 'setup' }>): Promise<PartitionRunner> {
-  showSourceLines(module);
-  const type = partitionTypeOf(await import(pathToFileURL(module).href));
-  requirePartitions(type, job);
+async function start({ job, ...setup }: Extract<PartitionHostOrder, { type: 'setup' }>): Promise<PartitionRunner> {
   const log = (text: string): void => void process.stderr.write(`${text}\n`);
+  if (setup.code !== undefined) new CodeFolder(setup.code, log).restore();
+  const type = partitionTypeOf(await importModule(setup));
+  requirePartitions(type, job);
   return new PartitionRunner({ job, type: must(type, 'the job has partitions'), open, progressed, log });
 }
 
@@ -104,6 +105,7 @@ async function call(order: Extract<PartitionHostOrder, { type: 'load' | 'step' }
     const { outcomes, changes, results } = await started.step(order);
     return { type: 'stepped', outcomes, changes: await fileOf(changes), results: await fileOf(results) };
   } catch (thrown) {
+    if (thrown instanceof SetUpError) return { type: 'unfit', error: thrown.message };
     return {
       type: 'failed',
       call: order.type,

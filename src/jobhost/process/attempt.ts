@@ -4,6 +4,7 @@
 import { ABORT_GRACE_MS, LAST_CALL_MS } from '../../base/limits.ts';
 import type { Epoch, Point } from '../../base/types.ts';
 import type { JobTypeKind } from '../../jobtype/exported-type.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import { runsPerPoint } from '../../state/model/job-type.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer, DataRequest } from '../protocol/data-messages.ts';
@@ -36,6 +37,8 @@ export interface AttemptEvents {
   data(epoch: Epoch, request: DataRequest): void;
   /** It begins no point from `end` on, and needs only these of its slots. */
   narrowed(epoch: Epoch, end: Point, slots: readonly number[]): void;
+  /** A thread has the attempt now, and needs no set-up for it. May be repeated. */
+  given?(order: TaskOrder): void;
   /** Called exactly once, when none of its code runs any more. */
   ended(ending: AttemptEnding): void;
   /** The code cannot be stopped, so the host must end. */
@@ -47,12 +50,13 @@ export function timeoutReason(taskTimeoutMs: number): string {
   return `timed out: the task ran longer than its taskTimeoutMs of ${taskTimeoutMs} ms`;
 }
 
-/** With one program per point, `taskTimeoutMs` limits each of them instead. */
+/** With one program or call per point, `taskTimeoutMs` limits each of them instead. */
 export function timeoutOfTask(order: TaskOrder, kind: JobTypeKind): number | null {
-  return kind === 'program' && runsPerPoint(order) ? null : order.options.taskTimeoutMs;
+  const isPerPoint = isFunction(order.code) || (kind === 'program' && runsPerPoint(order));
+  return isPerPoint ? null : order.options.taskTimeoutMs;
 }
 
-/** Time for code to stop when its task is released. A request that is cut may have had its effect, so it gets longer. */
-export function releaseGraceMs(order: Pick<TaskOrder, 'name'>): number {
-  return ABORT_GRACE_MS + (order.name === 'http' ? LAST_CALL_MS : 0);
+/** Time for code to stop when its task is released. A call that is cut may have had its effect, so it gets longer. */
+export function releaseGraceMs(order: Pick<TaskOrder, 'name' | 'code'>): number {
+  return ABORT_GRACE_MS + (order.name === 'http' || isFunction(order.code) ? LAST_CALL_MS : 0);
 }

@@ -10,6 +10,7 @@
  * - No process of a job outlives the channel.
  * - Signals for the terminal or the supervisor do not end a host before its node.
  * - No text of a message to the node has a secret that its jobs got.
+ * - No such text has the path of the folder of sent code.
  * - No file of the node is open in a process that runs job code.
  */
 
@@ -22,6 +23,7 @@ import { runsPerPoint } from '../../state/model/job-type.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import { MasterThread } from '../masters/master-thread.ts';
 import { codeEntry } from '../protocol/code-entries.ts';
+import { CodeFolder } from '../protocol/code-folder.ts';
 import { DeadlineTimer } from '../protocol/deadline-timer.ts';
 import type {
   AttemptEnding,
@@ -30,12 +32,16 @@ import type {
   HostSetup,
   MasterOrder,
   Position,
+  SetUpOrder,
+  ThreadSetup,
 } from '../protocol/host-messages.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
 import { lowerOwnPriority } from '../protocol/priority.ts';
 import { killHostGroups, ProgramRecords } from '../protocol/process-records.ts';
 import { BYTES_PER_MB, memoryReason, residentLimitMb } from '../protocol/processes.ts';
 import { HostSecrets } from '../protocol/revealed-secrets.ts';
+import { type FailedSetUp, failedSetUp } from '../protocol/set-up.ts';
+import { relativeTo } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { killMarked, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
 import { type Attempt, type AttemptEvents, timeoutOfTask, timeoutReason } from './attempt.ts';
@@ -47,8 +53,14 @@ import { StandingPrograms } from './standing-programs.ts';
 
 const HOST_MARK = must(process.env[MARK_VARIABLE], 'the node marks its hosts');
 
+/** Null unless the host runs sent code. */
+let withoutFolder: ((text: string) => string) | null = null;
+
 class Host {
   readonly #setup: HostSetup;
+  readonly #threadSetup: ThreadSetup;
+  /** Of sent code. */
+  readonly #folder: CodeFolder | undefined;
   readonly #attempts = new Map<Epoch, Attempt>();
   /** Timers for `taskTimeoutMs`. */
   readonly #timers = new Map<Epoch, NodeJS.Timeout>();
@@ -57,6 +69,7 @@ class Host {
     line: report,
     data: (epoch, request) => report({ type: 'data', epoch, request }),
     narrowed: (epoch, end, slots) => report({ type: 'narrowed', epoch, end, slots }),
+    given: (order) => this.#limitTime(order),
     ended: (ending) => this.#ended(ending),
     stuck: (reason) => this.#dieWith(reason),
   };
@@ -74,11 +87,16 @@ class Host {
   constructor(setup: HostSetup) {
     this.#setup = setup;
     this.#deadline = setup.deadline;
-    const { module, worker, heapMb, codeHash, spoolDir, kind, reuse, secrets } = setup;
+    const { module, installed, code, worker, heapMb, codeHash, spoolDir, kind, reuse, secrets, setUpMs } = setup;
+    const unpacked = code && { directory: code.directory, manifest: code.manifest, version: code.version };
+    this.#threadSetup = { module, installed, code: unpacked, worker, heapMb, secrets };
+    this.#folder = code && new CodeFolder(code, logLine);
+    withoutFolder = code ? relativeTo(code.directory) : null;
     this.#secrets = new HostSecrets(secrets, (value) => report({ type: 'secret', value }));
     this.#threads = new JobThreads({
-      entry: codeEntry('task', module),
-      setup: { module, worker, heapMb, codeHash, spoolDir, isWhole: kind === 'pipeline', reuse, secrets },
+      entry: codeEntry('task', setup),
+      setup: { ...this.#threadSetup, codeHash, spoolDir, isWhole: kind === 'pipeline', reuse },
+      sent: code && { setUpMs, restore: () => this.#restore() },
       nextMark: () => this.#nextMark(),
       deadline: () => this.#deadline,
       line: report,
@@ -86,6 +104,7 @@ class Host {
     });
     this.#records = new ProgramRecords(setup.recordsDir);
     this.#standingPrograms = new StandingPrograms({
+      folder: this.#folder,
       records: this.#records,
       nextMark: () => this.#nextMark(),
       line: report,
@@ -141,6 +160,9 @@ class Host {
       case 'warm':
         this.#threads.warm(order.job, () => report({ type: 'warm' }));
         break;
+      case 'set-up':
+        this.#setUp(order);
+        break;
       case 'lanes':
         this.#threads.lanes = order.count;
         this.#lanesMax = Math.max(this.#lanesMax, order.count);
@@ -170,16 +192,36 @@ class Host {
 
   #run(order: TaskOrder, slots: readonly number[]): void {
     assert(!this.#attempts.has(order.epoch), 'an epoch runs once');
-    const attempt = this.#start(order, slots);
-    this.#attempts.set(order.epoch, attempt);
-    const taskTimeoutMs = timeoutOfTask(order, this.#setup.kind);
-    if (taskTimeoutMs !== null) {
-      const timer = setTimeout(() => attempt.fail(timeoutReason(taskTimeoutMs)), taskTimeoutMs);
-      this.#timers.set(order.epoch, timer);
-    }
+    this.#attempts.set(order.epoch, this.#start(order, slots));
+    // A task of sent code may first wait for the set-up of a thread.
+    if (this.#folder === undefined || this.#setup.kind === 'program') this.#limitTime(order);
     this.#sampler.began(order);
     // If the deadline has passed already, the timer fires again for this task.
     this.#deadlineTimer.move(this.#deadline);
+  }
+
+  #limitTime(order: TaskOrder): void {
+    const { epoch } = order;
+    const taskTimeoutMs = timeoutOfTask(order, this.#setup.kind);
+    if (taskTimeoutMs === null || this.#timers.has(epoch)) return;
+    const timer = setTimeout(() => this.#attempts.get(epoch)?.fail(timeoutReason(taskTimeoutMs)), taskTimeoutMs);
+    this.#timers.set(epoch, timer);
+  }
+
+  #setUp(order: SetUpOrder): void {
+    const done = (failed: FailedSetUp | null): void => report({ type: 'set-up', failed });
+    if (this.#setup.kind === 'program') done(this.#restore());
+    else this.#threads.setUp(order, done);
+  }
+
+  /** Null if the folder of sent code is ready, or there is none. */
+  #restore(): FailedSetUp | null {
+    try {
+      this.#folder?.restore();
+      return null;
+    } catch (thrown) {
+      return failedSetUp(thrown);
+    }
   }
 
   #start(order: TaskOrder, slots: readonly number[]): Attempt {
@@ -205,13 +247,23 @@ class Host {
     }
     if (standing !== null) return this.#standingPrograms.run(standing, order, events);
     const spool = spoolOf(this.#setup.spoolDir, order.epoch);
-    const options = { order, slots, records, mark: programMark(HOST_MARK, order.epoch), spool, events };
+    const options = {
+      order,
+      slots,
+      folder: this.#folder,
+      records,
+      mark: programMark(HOST_MARK, order.epoch),
+      spool,
+      events,
+    };
     return runsPerPoint(order) ? new PointPrograms(options) : new Program(options);
   }
 
   #runMaster(id: number, order: MasterOrder): void {
-    const { module, worker, heapMb, secrets } = this.#setup;
-    this.#masterThread ??= new MasterThread({ module, worker, heapMb, secrets }, this.#nextMark(), report, (revealed) =>
+    const failed = this.#masterThread?.hasThread ? null : this.#restore();
+    // The node ends the host, and with it the order.
+    if (failed !== null) return report({ type: 'set-up', failed });
+    this.#masterThread ??= new MasterThread(this.#threadSetup, this.#nextMark(), report, (revealed) =>
       this.#secrets.revealed(revealed),
     );
     this.#masterThread.run(id, order, {
@@ -264,14 +316,20 @@ function report(message: HostReport): void {
 /** Lines are masked where they are printed, and here again for the secrets of other threads. The node cuts errors afterwards. */
 function masked(message: HostReport): HostReport {
   const { mask } = ownSecrets();
-  if (mask.reach === 0) return message;
-  if (message.type === 'line') return { ...message, line: mask.hide(String(message.line)) };
-  if (message.type === 'ended')
-    return { ...message, ending: { ...message.ending, error: mask.hide(message.ending.error) } };
+  if (mask.reach === 0 && withoutFolder === null) return message;
+  const hide = (text: string): string => withoutFolder?.(mask.hide(text)) ?? mask.hide(text);
+  if (message.type === 'set-up' && message.failed !== null)
+    return { ...message, failed: { ...message.failed, error: hide(message.failed.error) } };
+  if (message.type === 'line') return { ...message, line: hide(String(message.line)) };
+  if (message.type === 'ended') return { ...message, ending: { ...message.ending, error: hide(message.ending.error) } };
   if (message.type === 'data' && message.request.kind === 'set-aside')
-    return { ...message, request: { ...message.request, error: mask.hide(message.request.error) } };
+    return { ...message, request: { ...message.request, error: hide(message.request.error) } };
   if (message.type !== 'master-returned' || message.returned.error === null) return message;
-  return { ...message, returned: { ...message.returned, error: mask.hide(message.returned.error) } };
+  return { ...message, returned: { ...message.returned, error: hide(message.returned.error) } };
+}
+
+function logLine(line: string): void {
+  report({ type: 'line', job: null, epoch: null, source: 'log', line });
 }
 
 function sendReports(sent: () => void = () => {}): void {
@@ -284,13 +342,7 @@ function main(): void {
   try {
     lowerOwnPriority();
   } catch (thrown) {
-    report({
-      type: 'line',
-      job: null,
-      epoch: null,
-      source: 'log',
-      line: `the job host could not lower its priority: ${errorText(thrown)}`,
-    });
+    logLine(`the job host could not lower its priority: ${errorText(thrown)}`);
   }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {});
   let host: Host | null = null;

@@ -22,6 +22,7 @@ import { uptimeMs } from '../../base/uptime.ts';
 import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
 import { ownSecrets } from '../../secrets/job-secrets.ts';
 import { windowEnd } from '../../state/job/lease.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer, DataRequest } from '../protocol/data-messages.ts';
 import type {
@@ -29,14 +30,17 @@ import type {
   JobThreadData,
   JobThreadSetup,
   Position,
+  SetUpOrder,
   ThreadOrder,
   ThreadReport,
 } from '../protocol/host-messages.ts';
 import { captureLines } from '../protocol/log-lines.ts';
 import type { RevealedSecret } from '../protocol/revealed-secrets.ts';
+import type { FailedSetUp } from '../protocol/set-up.ts';
 import { SharedProgress } from '../protocol/shared-progress.ts';
 import { endStarted, MARK_VARIABLE } from '../protocol/started-processes.ts';
 import { type Attempt, type AttemptEvents, releaseGraceMs } from './attempt.ts';
+import { watchBlocking } from './blocked-thread.ts';
 
 /**
  * A terminated thread exits only when its pending system calls return. The longest that a lookup of a host name takes by
@@ -59,6 +63,7 @@ interface Outcome {
   readonly error: string;
   readonly nonRetryable?: boolean;
   readonly services?: ServiceReport;
+  readonly setUp?: FailedSetUp['setUp'];
 }
 
 const RELEASED: Outcome = { ending: 'release', error: '' };
@@ -71,6 +76,8 @@ export class ThreadAttempt implements Attempt {
   readonly progress: SharedProgress;
   readonly #thread: JobThread;
   grace: NodeJS.Timeout | null = null;
+  /** Of a function with a time limit. */
+  blockingWatch: NodeJS.Timeout | null = null;
   /** The outcome to report when the thread has exited, if it is known before. */
   outcome: Outcome | null = null;
   /** Segments that the thread has announced. */
@@ -183,6 +190,8 @@ export class JobThread {
   #terminating: { readonly timer: NodeJS.Timeout; readonly at: number } | null = null;
   #hasExited = false;
   #warmed: () => void = () => {};
+  /** Set while sent code is set up. */
+  #setUpEnded: ((failed: FailedSetUp | null) => void) | null = null;
 
   constructor(entry: string, setup: JobThreadSetup, mark: string, events: JobThreadEvents) {
     this.#mark = mark;
@@ -243,7 +252,29 @@ export class JobThread {
     const attempt = new ThreadAttempt(order, events, free, this);
     this.#attempts.push(attempt);
     this.post({ type: 'run', order, cell: free.cell, ticket });
+    const { taskTimeoutMs } = order.options;
+    if (taskTimeoutMs !== null && isFunction(order.code)) {
+      attempt.blockingWatch = watchBlocking(this.#worker, free.progress, taskTimeoutMs, (error) => attempt.fail(error));
+    }
     return attempt;
+  }
+
+  /** Loads sent code, and calls back once. After a failure the thread is retired. */
+  setUp(
+    { job, metadata }: Omit<SetUpOrder, 'type'>,
+    limitMs: number,
+    done: (failed: FailedSetUp | null) => void,
+  ): void {
+    const error = `the code was not loaded after ${limitMs / 1_000} s`;
+    const timer = setTimeout(() => this.#setUpEnded?.({ error, setUp: 'lasting' }), limitMs);
+    this.#setUpEnded = (failed) => {
+      this.#setUpEnded = null;
+      clearTimeout(timer);
+      if (failed !== null) this.retire();
+      done(failed);
+    };
+    this.#job = job;
+    this.post({ type: 'set-up', job, metadata });
   }
 
   /** Loads the code of a job, and calls back unless that ends the thread. */
@@ -268,6 +299,7 @@ export class JobThread {
   }
 
   #forget(attempt: ThreadAttempt): void {
+    if (attempt.blockingWatch !== null) clearInterval(attempt.blockingWatch);
     this.#attempts.splice(this.#attempts.indexOf(attempt), 1);
     this.#cells.push(attempt.cell);
   }
@@ -308,6 +340,9 @@ export class JobThread {
     switch (report.type) {
       case 'warm':
         this.#warmed();
+        break;
+      case 'set-up':
+        this.#setUpEnded?.(report.failed);
         break;
       case 'secret':
         this.#events.secret(report);
@@ -350,9 +385,10 @@ export class JobThread {
   }
 
   #reportedEnd(attempt: ThreadAttempt, report: Extract<ThreadReport, { type: 'ended' }>): void {
-    const { ending, error, nonRetryable, services, threw, tookMs } = report;
+    const { ending, error, nonRetryable, services, setUp, threw, tookMs } = report;
     attempt.outcome = nonRetryable ? { ending, error, nonRetryable } : { ending, error };
     if (services !== undefined) attempt.outcome = { ...attempt.outcome, services };
+    if (setUp !== undefined) attempt.outcome = { ...attempt.outcome, setUp };
     if (threw) this.terminate(attempt, FAILED_THREAD_EXIT_MS);
     else if (this.#terminating === null) this.#end(attempt, attempt.outcome, tookMs);
   }
@@ -364,6 +400,7 @@ export class JobThread {
     this.#events.exited();
     const last = this.#attempts.at(-1);
     const reason = this.#error ?? `job code ended its thread: process.exit(${code})`;
+    this.#setUpEnded?.({ error: this.#outage ?? reason, setUp: this.#outage === null ? 'lasting' : 'transient' });
     // A task that had to stop has stopped, however its thread ended.
     const stopped = this.#terminating !== null || (last !== undefined && last.grace !== null);
     await endStarted([this.#mark]);

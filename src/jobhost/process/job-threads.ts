@@ -4,13 +4,17 @@
  * A message between threads costs more than a small task, so while tasks are quick, several of them wait in a thread. They
  * are taken back as soon as the one before them turns out to be slow, and go to the next free thread.
  *
+ * A new thread of sent code gets its first task when it has loaded the code. Until then that task can go to any other thread.
+ *
  * Invariants: no more tasks run than there are lanes · tasks begin in the order in which they came · threads that run at
  * the same time belong to one job.
  */
+import { must } from '../../base/assert.ts';
 import type { Epoch, JobId, Point } from '../../base/types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer } from '../protocol/data-messages.ts';
-import type { JobThreadSetup, Position } from '../protocol/host-messages.ts';
+import type { AttemptEnding, JobThreadSetup, Position, SetUpOrder } from '../protocol/host-messages.ts';
+import type { FailedSetUp } from '../protocol/set-up.ts';
 import type { Attempt, AttemptEvents } from './attempt.ts';
 import { JobThread, type JobThreadEvents, THREAD_LOAD_MAX, type ThreadAttempt } from './job-thread.ts';
 
@@ -19,9 +23,18 @@ const QUICK_MS = 1;
 /** Tasks that have waited in a thread for as long are taken back. */
 const WITHDRAW_MS = 5;
 
+export interface SentCode {
+  /** Time limit for its set-up in a thread. */
+  readonly setUpMs: number;
+  /** Makes its folder ready for a new thread; null if that has succeeded. */
+  readonly restore: () => FailedSetUp | null;
+}
+
 export interface JobThreadsOptions {
   readonly entry: string;
   readonly setup: JobThreadSetup;
+  /** Present for sent code. */
+  readonly sent?: SentCode | undefined;
   /** Mark of the processes that the next thread starts. */
   readonly nextMark: () => string;
   readonly deadline: () => number;
@@ -69,17 +82,17 @@ class PooledAttempt implements Attempt {
 
   release(): void {
     if (this.#pool.isBegun(this)) this.given?.release();
-    else this.#pool.end(this, 'release', '');
+    else this.#pool.end(this, { ending: 'release', error: '' });
   }
 
   terminate(): void {
     if (this.#pool.isBegun(this)) this.given?.terminate();
-    else this.#pool.end(this, 'release', '');
+    else this.#pool.end(this, { ending: 'release', error: '' });
   }
 
   fail(error: string): void {
     if (this.#pool.isBegun(this)) this.given?.fail(error);
-    else this.#pool.end(this, 'fail', error);
+    else this.#pool.end(this, { ending: 'fail', error });
   }
 }
 
@@ -94,6 +107,8 @@ export class JobThreads {
   /** The last task was quick. */
   #isQuick = false;
   #endedCount = 0;
+  /** Threads that load sent code, and are not among the others yet. */
+  #loadingCount = 0;
   #withdrawTimer: NodeJS.Timeout | null = null;
 
   constructor(options: JobThreadsOptions) {
@@ -120,10 +135,31 @@ export class JobThreads {
     else thread.warm(job, done);
   }
 
+  /** Starts a thread that loads the sent code. Calls back once, in a later turn. */
+  setUp(order: Omit<SetUpOrder, 'type'>, done: (failed: FailedSetUp | null) => void): void {
+    const { restore, setUpMs } = must(this.#options.sent, 'only sent code is set up');
+    const ended = (failed: FailedSetUp | null): void => {
+      this.#loadingCount -= 1;
+      done(failed);
+      this.#assign();
+    };
+    this.#loadingCount += 1;
+    const unrestored = restore();
+    if (unrestored !== null) return void setImmediate(ended, unrestored);
+    const thread = this.#start();
+    thread.setUp(order, setUpMs, (failed) => {
+      if (failed === null) this.#threads.add(thread);
+      ended(failed);
+    });
+  }
+
   /** Ends an attempt that no thread has begun. */
-  end({ order: { epoch, cursor }, events }: PooledAttempt, ending: 'release' | 'fail', error: string): void {
+  end(
+    { order: { epoch, cursor }, events }: PooledAttempt,
+    how: Pick<AttemptEnding, 'ending' | 'error' | 'setUp'>,
+  ): void {
     this.#waiting.delete(epoch);
-    events.ended({ epoch, cursor, begun: cursor, ending, error, workedUs: 0 });
+    events.ended({ epoch, cursor, begun: cursor, ...how, workedUs: 0 });
     // Its thread may have been waiting for it alone.
     this.#assign();
   }
@@ -141,8 +177,20 @@ export class JobThreads {
   #assign(): void {
     for (const attempt of this.#waiting.values()) {
       const thread = this.#threadFor(attempt.order);
-      if (thread === null) return;
+      if (thread === null) return this.#loadMore(attempt.order);
       this.#give(attempt, thread);
+    }
+  }
+
+  /** Starts threads of sent code for the tasks that wait and have a lane. One that fails releases the first of those. */
+  #loadMore(order: TaskOrder): void {
+    if (this.#options.sent === undefined) return;
+    const busyCount = [...this.#threads].filter((thread) => thread.load > 0).length;
+    while (this.#loadingCount < Math.min(this.#lanes - busyCount, this.#waiting.size)) {
+      this.setUp(order, (failed) => {
+        const [first] = this.#waiting.values();
+        if (failed !== null && first !== undefined) this.end(first, { ending: 'release', ...failed });
+      });
     }
   }
 
@@ -152,7 +200,10 @@ export class JobThreads {
     if (busy.length < this.#lanes) {
       for (const thread of this.#threads) if (thread.load === 0 && thread.isOpenTo(job)) return thread;
       for (const thread of this.#threads) if (thread.load === 0) thread.retire();
-      return this.#start();
+      if (this.#options.sent !== undefined) return null;
+      const started = this.#start();
+      this.#threads.add(started);
+      return started;
     }
     if (!this.#isQuick) return null;
     const open = busy.filter((thread) => thread.load < THREAD_LOAD_MAX && thread.isOpenTo(job));
@@ -176,7 +227,6 @@ export class JobThreads {
         this.#assign();
       },
     });
-    this.#threads.add(thread);
     return thread;
   }
 
@@ -187,6 +237,7 @@ export class JobThreads {
     this.#given.set(order.epoch, attempt);
     attempt.thread = thread;
     attempt.given = thread.run(order, this.#options.deadline(), events);
+    events.given?.(order);
   }
 
   /** Takes back what waits in the threads when no task ends for some time. */

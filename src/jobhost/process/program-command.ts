@@ -26,7 +26,7 @@ import {
 export interface ProgramCommand {
   readonly program: string;
   readonly args: readonly string[];
-  /** Working directory; undefined: that of the node. */
+  /** Working directory, relative to the folder of sent code or to that of the node; undefined: that folder. */
   readonly cwd: string | undefined;
   readonly env: Readonly<Record<string, string>>;
   /** The variables of the metadata, in which a placeholder of a secret stays one. */

@@ -20,6 +20,7 @@ import { PIPES_CLOSE_MS, TERMINATE_GRACE_MS } from '../../base/limits.ts';
 import { NonRetryableError } from '../../base/non-retryable.ts';
 import { ownSecrets } from '../../secrets/job-secrets.ts';
 import { MaskedStream } from '../../secrets/mask.ts';
+import type { CodeFolder } from '../protocol/code-folder.ts';
 import type { JobLine } from '../protocol/host-messages.ts';
 import { captureOutput, LineSplitter } from '../protocol/log-lines.ts';
 import { lowerSession } from '../protocol/priority.ts';
@@ -37,6 +38,8 @@ const KILLED = { exitCode: null, signalCode: 'SIGKILL' } as const;
 
 export interface ProgramProcessOptions {
   readonly command: ProgramCommand;
+  /** Of a job with sent code, where the program runs. */
+  readonly folder?: CodeFolder | undefined;
   readonly records: ProgramRecords;
   /** Of the processes that it starts. */
   readonly mark: string;
@@ -92,10 +95,11 @@ export class ProgramProcess {
   /** @throws when the system refuses the command at once */
   constructor(options: ProgramProcessOptions) {
     this.#options = options;
-    const { program, cwd } = options.command;
+    const { program } = options.command;
+    const cwd = options.folder?.enter(options.command.cwd) ?? options.command.cwd;
     const pipes = options.hasPipes === true ? [openPipe(), openPipe()] : [null, null];
     try {
-      this.#child = start(options, pipes);
+      this.#child = start(options, cwd, pipes);
     } finally {
       // If the program did not start, each reader now finds its end and closes.
       for (const pipe of pipes) if (pipe !== null) closeSync(pipe.writer);
@@ -233,7 +237,8 @@ export class ProgramProcess {
 }
 
 function start(
-  { command: { program, args, cwd, env }, mark, isAsked, progress }: ProgramProcessOptions,
+  { command: { program, args, env }, mark, isAsked, progress }: ProgramProcessOptions,
+  cwd: string | undefined,
   pipes: readonly (OutputPipe | null)[],
 ): ChildProcess {
   const outputs = pipes.map((pipe) => pipe?.writer ?? 'pipe');

@@ -10,6 +10,7 @@ import { isNonRetryable } from '../../base/non-retryable.ts';
 import type { ServiceRefusal } from '../../base/services.ts';
 import type { Range } from '../../base/types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
+import type { CodeFolder } from '../protocol/code-folder.ts';
 import type { AttemptEnding } from '../protocol/host-messages.ts';
 import type { ProgramRecords } from '../protocol/process-records.ts';
 import { stdoutFile } from '../protocol/spool-files.ts';
@@ -32,6 +33,8 @@ export interface ProgramOptions {
   readonly order: TaskOrder;
   /** The values of `{slot}`, one for each program that may run at a time. */
   readonly slots: readonly number[];
+  /** Of a job with sent code. */
+  readonly folder?: CodeFolder | undefined;
   readonly records: ProgramRecords;
   /** Of the processes that it starts. */
   readonly mark: string;
@@ -61,7 +64,7 @@ export class ProgramRun {
 
   /** @throws when the system refuses the command at once */
   constructor(
-    { order, records, mark, spool, events }: ProgramOptions,
+    { order, folder, records, mark, spool, events }: ProgramOptions,
     { command, points, progress, ended }: RunOptions,
   ) {
     const { stdin, stdout, placeholders } = metadataOf(order);
@@ -71,7 +74,7 @@ export class ProgramRun {
     this.#order = order;
     this.#mayDefer = placeholders !== 'first';
     this.#process = new ProgramProcess({
-      ...{ command, records, progress },
+      ...{ command, folder, records, progress },
       mark: `${mark}${points.start}/`,
       isAsked: stdin !== null,
       hasPipes: placeholders !== 'first',

@@ -16,6 +16,7 @@ import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
 import { ownSecrets } from '../../secrets/job-secrets.ts';
 import { windowEnd } from '../../state/job/lease.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
+import type { CodeFolder } from '../protocol/code-folder.ts';
 import type { Position } from '../protocol/host-messages.ts';
 import { JOB_LOG_LINE_MAX } from '../protocol/log-lines.ts';
 import type { ProgramRecords } from '../protocol/process-records.ts';
@@ -32,6 +33,8 @@ const PIECE_CHARACTERS = 16 * KIB;
 const QUOTED_MAX = 80;
 
 export interface StandingProgramsOptions {
+  /** Of a job with sent code. */
+  readonly folder?: CodeFolder | undefined;
   readonly records: ProgramRecords;
   readonly nextMark: () => string;
   readonly line: AttemptEvents['line'];
@@ -84,9 +87,14 @@ class StandingProgram {
   /** It has answered at least once, so it understands what it reads. */
   hasAnswered = false;
 
-  constructor(command: StandingCommand, job: JobId, { records, nextMark, line, stuck }: StandingProgramsOptions) {
+  constructor(
+    command: StandingCommand,
+    job: JobId,
+    { folder, records, nextMark, line, stuck }: StandingProgramsOptions,
+  ) {
     this.#process = new ProgramProcess({
       command,
+      folder,
       records,
       mark: nextMark(),
       isAsked: true,

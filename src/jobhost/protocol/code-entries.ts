@@ -2,9 +2,11 @@
  * The mains of the threads and processes that run job code. Each is built twice (bin/build.ts).
  *
  * A user's job type shares its classes and the package apache-arrow with them, and Node.js needs 160 ms to load the 130 files of
- * that. The bundled job types share them only with their own build, which has Arrow in one file.
+ * that. The bundled job types share them only with their own build, which has Arrow in one file. So does the loop that calls a function.
  */
 import { builtPath } from '../../base/package.ts';
+import { isFunction } from '../../state/model/job-code.ts';
+import type { UnpackedCode } from './unpacked-code.ts';
 
 export const CODE_ENTRIES = {
   task: 'src/jobhost/thread/thread-main',
@@ -15,8 +17,10 @@ export const CODE_ENTRIES = {
 /** In dist. */
 export const BUNDLED_ENTRIES_DIR = 'bundled';
 
-/** @param module absolute path of the module of a job type */
-export function codeEntry(role: keyof typeof CODE_ENTRIES, module: string): string {
-  const isBundled = module.startsWith(builtPath('jobs/'));
+export function codeEntry(
+  role: keyof typeof CODE_ENTRIES,
+  { module, code }: { readonly module: string | undefined; readonly code?: UnpackedCode | undefined },
+): string {
+  const isBundled = module?.startsWith(builtPath('jobs/')) || isFunction(code?.manifest);
   return builtPath(isBundled ? `${BUNDLED_ENTRIES_DIR}/${role}-main.js` : `${CODE_ENTRIES[role]}.js`);
 }

@@ -16,15 +16,43 @@ import type { ExecutorEnding, MasterCall, PreflightOrder, SinkQuestion } from '.
 import type { JobTypeKind } from '../../jobtype/exported-type.ts';
 import type { SecretsSetup } from '../../secrets/job-secrets.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
+import type { CodeSetup } from './code-folder.ts';
 import type { DataAnswer, DataRequest } from './data-messages.ts';
 import type { RevealedSecret } from './revealed-secrets.ts';
+import type { FailedSetUp } from './set-up.ts';
+import type { UnpackedCode } from './unpacked-code.ts';
+
+/** A file with code of an installed job type, as the node found it. */
+export interface InstalledFile {
+  /** Absolute. */
+  readonly path: string;
+  /** Saves reading the file. Null if it was so new that a further write might not show. */
+  readonly stamp: string | null;
+  readonly digest: string;
+}
+
+/** Where a thread or process finds its job type. */
+export interface ModuleSetup<Code extends UnpackedCode = CodeSetup> {
+  /** Absolute path of the `index.js` of the job type, or of the entry of sent code. */
+  readonly module: string;
+  /** Of a user's installed type: the files that must be as the node found them. */
+  readonly installed?: readonly InstalledFile[] | undefined;
+  readonly code?: Code | undefined;
+}
+
+/** The task for which sent code is set up. */
+export type SetUpOrder = { readonly type: 'set-up' } & Pick<TaskOrder, 'job' | 'metadata'>;
+
+/** The answer to that. */
+export interface SetUpReport {
+  readonly type: 'set-up';
+  readonly failed: FailedSetUp | null;
+}
 
 /** First message to a host: what all its jobs share. */
-export interface HostSetup {
+export interface HostSetup extends ModuleSetup {
   readonly type: 'setup';
   readonly kind: JobTypeKind;
-  /** Absolute path of the `index.js` of the job type. */
-  readonly module: string;
   readonly worker: NodeId;
   /** Directory of the process records. */
   readonly recordsDir: string;
@@ -40,6 +68,8 @@ export interface HostSetup {
   readonly residentMb: number;
   readonly reuse: ThreadReuse;
   readonly secrets: SecretsSetup;
+  /** Time limit for the set-up of sent code in a thread. */
+  readonly setUpMs: number;
 }
 
 /** From node to host, several in one message. */
@@ -51,6 +81,8 @@ export type HostOrder =
   | { readonly type: 'preload' }
   /** Load the code of the job before its first task. Answered by `warm`. */
   | { readonly type: 'warm'; readonly job: JobId }
+  /** Comes before the first task of sent code, which waits for the answer. */
+  | SetUpOrder
   /** Tasks that may run at the same time; the others wait in the host. */
   | { readonly type: 'lanes'; readonly count: number }
   /** `slots` are the values of `{slot}` for its programs; absent for job code. */
@@ -109,6 +141,7 @@ export type HostReport =
   /** The Master wants to know how many rows a dataset has. */
   | { readonly type: 'ask'; readonly id: number; readonly question: number; readonly dataset: string }
   | { readonly type: 'warm' }
+  | SetUpReport
   | JobLine
   /** Its code is about to use this secret (revealed-secrets.ts). Answered by `masked`. */
   | { readonly type: 'secret'; readonly value: string }
@@ -121,8 +154,7 @@ export type HostReport =
  */
 export type ThreadReuse = 'module' | 'entry' | 'never';
 
-export interface ThreadSetup {
-  readonly module: string;
+export interface ThreadSetup extends ModuleSetup<UnpackedCode> {
   readonly worker: NodeId;
   readonly heapMb: number;
   readonly secrets: SecretsSetup;
@@ -150,6 +182,8 @@ export type ThreadOrder =
   /** The committed cursor moved while the thread was waiting for it. */
   | { readonly type: 'wake' }
   | { readonly type: 'warm'; readonly job: JobId }
+  /** The first order to a thread of sent code, which gets no task before it has answered. */
+  | SetUpOrder
   | { readonly type: 'stop'; readonly epoch: Epoch };
 
 /** From thread to host, several in one message. The position is in shared memory. */
@@ -158,6 +192,7 @@ export type ThreadReport =
   | { readonly type: 'nudge' }
   | RevealedSecret
   | { readonly type: 'warm' }
+  | SetUpReport
   | { readonly type: 'data'; readonly epoch: Epoch; readonly request: DataRequest }
   | ({ readonly type: 'line' } & Pick<JobLine, 'source' | 'line' | 'dropped' | 'points'>)
   | {
@@ -167,6 +202,7 @@ export type ThreadReport =
       readonly error: string;
       readonly nonRetryable: boolean;
       readonly services?: ServiceReport | undefined;
+      readonly setUp?: ExecutorEnding['setUp'] | undefined;
       /** `work` threw, so parts of a `Promise.all` may still be running. */
       readonly threw: boolean;
       readonly tookMs: number;

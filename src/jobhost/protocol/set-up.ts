@@ -4,6 +4,25 @@
  *
  * A set-up that fails releases its task, so it costs no attempt and leaves no uncertain point.
  */
+import { errorText, waitReason } from '../../base/errors.ts';
+import type { JobCode } from '../../state/model/job-code.ts';
+import type { SetUpFailure } from '../../wire/messages.ts';
+import { placeIn } from './source-lines.ts';
+
+/** For the import of a module. */
+export const IMPORT_MS = 60_000;
+/** The command of a Python job may install its packages first. */
+export const PYTHON_SET_UP_MS = 600_000;
+
+export function setUpMsOf({ kind }: Pick<JobCode, 'kind'>): number {
+  return kind === 'python' ? PYTHON_SET_UP_MS : IMPORT_MS;
+}
+
+/** As in the ending of a task. */
+export interface FailedSetUp {
+  readonly error: string;
+  readonly setUp: SetUpFailure;
+}
 
 /** Thrown while no point of the task is in progress. */
 export class SetUpError extends Error {
@@ -14,4 +33,13 @@ export class SetUpError extends Error {
     super(message, { cause });
     this.isLasting = isLasting;
   }
+}
+
+/** @param directory of sent code, whose line is then named */
+export function failedSetUp(thrown: unknown, directory?: string): FailedSetUp {
+  if (thrown instanceof SetUpError) return { error: thrown.message, setUp: thrown.isLasting ? 'lasting' : 'transient' };
+  const outage = waitReason(thrown);
+  if (outage !== null) return { error: outage, setUp: 'transient' };
+  const place = directory === undefined ? '' : placeIn(thrown, directory);
+  return { error: `${place}${errorText(thrown) || 'its import threw something without a message'}`, setUp: 'lasting' };
 }

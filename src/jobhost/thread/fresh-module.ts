@@ -4,10 +4,9 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';
-import { showSourceLines } from '../protocol/source-lines.ts';
+import type { ThreadSetup } from '../protocol/host-messages.ts';
+import { type Exports, importModule, requireUnchanged } from '../protocol/job-module.ts';
 import { repeatableModule } from './repeatable-module.ts';
-
-type Exports = Readonly<Record<string, unknown>>;
 
 /** The one package that such a module may import (node/thread-reuse.ts). It cannot be found from a `data:` URL. */
 const PACKAGE = /(?<=\b(?:from|import)\s*)(['"])polarisd\1/g;
@@ -16,15 +15,15 @@ const PACKAGE = /(?<=\b(?:from|import)\s*)(['"])polarisd\1/g;
 const COPIES_MAX = 1_000;
 
 export class FreshModule {
-  readonly #path: string;
+  readonly #setup: ThreadSetup;
   readonly #url: string;
   #first: Exports | null = null;
   #again: (() => Exports | Promise<Exports>) | null = null;
   #copies = 0;
 
-  constructor(path: string) {
-    this.#path = path;
-    this.#url = pathToFileURL(path).href;
+  constructor(setup: ThreadSetup) {
+    this.#setup = setup;
+    this.#url = pathToFileURL(setup.module).href;
   }
 
   /** The next job needs another thread. */
@@ -34,8 +33,7 @@ export class FreshModule {
 
   async import(): Promise<Exports> {
     if (this.#first === null) {
-      showSourceLines(this.#path);
-      this.#first = (await import(this.#url)) as Exports;
+      this.#first = await importModule(this.#setup);
       return this.#first;
     }
     this.#again ??= await this.#prepare(this.#first);
@@ -43,8 +41,15 @@ export class FreshModule {
   }
 
   async #prepare(first: Exports): Promise<() => Exports | Promise<Exports>> {
-    const resolve = () => pathToFileURL(createRequire(this.#path).resolve('polarisd')).href;
-    const source = readFileSync(this.#path, 'utf8').replace(PACKAGE, () => JSON.stringify(resolve()));
+    const { module: path, installed } = this.#setup;
+    const resolve = () => pathToFileURL(createRequire(path).resolve('polarisd')).href;
+    let text: string;
+    try {
+      text = readFileSync(path, 'utf8');
+    } finally {
+      requireUnchanged(installed);
+    }
+    const source = text.replace(PACKAGE, () => JSON.stringify(resolve()));
     const repeatable = repeatableModule(source);
     if (repeatable !== null && isSame(repeatable.names, Object.keys(first))) {
       const module = (await this.#importText(repeatable.code).catch(() => null)) as { evaluate(): Exports } | null;

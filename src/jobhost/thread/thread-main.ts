@@ -1,7 +1,7 @@
 /**
  * Main of a worker thread, where the code of a job type runs.
  *
- * The module is imported with the first task and stays loaded; each attempt gets a new instance of its class. A thread
+ * The module is imported with the first task, or for sent code before it, and stays loaded; each attempt gets a new instance of its class. A thread
  * runs one attempt at a time and reports only how it ended: the position is in shared memory, which survives the
  * thread. Orders can wait here, so that small tasks follow each other without a message for each.
  */
@@ -14,9 +14,12 @@ import { TaskServices } from '../../base/services.ts';
 import type { JobId } from '../../base/types.ts';
 import { type ClientClass, exportedType } from '../../jobtype/exported-type.ts';
 import { type PartitionType, requirePartitions, routingOf } from '../../jobtype/partition-type.ts';
-import type { JobThreadData, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
+import { isFunction } from '../../state/model/job-code.ts';
+import type { JobThreadData, SetUpOrder, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
 import { openThreadSecrets } from '../protocol/revealed-secrets.ts';
+import { failedSetUp, SetUpError } from '../protocol/set-up.ts';
 import { SharedProgress } from '../protocol/shared-progress.ts';
+import { placeIn, showSourceLines } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { FreshModule } from './fresh-module.ts';
 import { gaplessParts } from './gapless-parts.ts';
@@ -48,7 +51,7 @@ let reporting: NodeJS.Immediate | undefined;
 let running: RunningTask | null = null;
 let data: ThreadData | null = null;
 let loaded: Loaded | null = null;
-const module = new FreshModule(setup.module);
+const module = new FreshModule(setup);
 /** Always there, or left by the import of a module. */
 const QUIET = new Set(['MessagePort', 'CloseReq']);
 /** The host terminates this thread and gives what waits here to another one. */
@@ -73,6 +76,24 @@ async function load(job: JobId): Promise<Loaded> {
   return loaded;
 }
 
+/** Loads sent code, which is of one job. */
+async function setUpCode({ job, metadata }: SetUpOrder): Promise<void> {
+  const code = must(setup.code, 'only sent code is set up');
+  try {
+    if (isFunction(code.manifest)) {
+      showSourceLines(setup.module, true);
+      const { functionType } = await import('../function/function-type.ts');
+      loaded = { job, type: await functionType(code, JSON.parse(metadata)), partition: null };
+    } else await load(job);
+    report({ type: 'set-up', failed: null });
+  } catch (thrown) {
+    const cause = thrown instanceof SetUpError ? thrown.cause : thrown;
+    if (cause instanceof Error && cause.stack !== undefined) output.log(cause.stack);
+    output.end();
+    report({ type: 'set-up', failed: failedSetUp(thrown, code.directory) });
+  }
+}
+
 /** Loads all that a task with batches needs. Errors are left to the first task. */
 async function warmUp(job: JobId): Promise<void> {
   await Promise.allSettled([load(job), import('./segment-writer.ts'), import('../../data/arrow/arrow-stream.ts')]);
@@ -91,7 +112,7 @@ async function runAll(): Promise<void> {
     const begunAt = performance.now();
     const { epoch, services: known } = order.order;
     const called = known === undefined ? null : new TaskServices(known);
-    const { ending, error, nonRetryable, threw } = await attempt(order, progress, called);
+    const { ending, error, nonRetryable, setUp, threw } = await attempt(order, progress, called);
     output.end();
     progress.detach();
     running = null;
@@ -108,6 +129,7 @@ async function runAll(): Promise<void> {
       error,
       nonRetryable,
       services: called?.report,
+      setUp,
       threw,
       tookMs,
       isBusy,
@@ -120,7 +142,7 @@ async function runAll(): Promise<void> {
   reportEndings();
 }
 
-type Outcome = Pick<Ended, 'ending' | 'error' | 'nonRetryable' | 'threw'>;
+type Outcome = Pick<Ended, 'ending' | 'error' | 'nonRetryable' | 'setUp' | 'threw'>;
 
 async function attempt(order: RunOrder, progress: SharedProgress, services: TaskServices | null): Promise<Outcome> {
   for (const part of gaplessParts(optionsOf(order, progress, services))) {
@@ -143,6 +165,8 @@ async function work(task: RunningTask, { order }: RunOrder): Promise<Outcome> {
     return { ending, error, nonRetryable: false, threw: false };
   } catch (thrown) {
     task.close();
+    if (thrown instanceof SetUpError)
+      return { ending: 'release', ...failedSetUp(thrown), nonRetryable: false, threw: true };
     const outage = waitReason(thrown);
     // Code that names a refusal has ended its requests, so the thread can take the next task.
     if (outage !== null && task.services?.refusal)
@@ -150,7 +174,8 @@ async function work(task: RunningTask, { order }: RunOrder): Promise<Outcome> {
     if (task.stopped) return { ending: 'release', error: '', nonRetryable: false, threw: true };
     if (outage !== null) return { ending: 'release', error: outage, nonRetryable: false, threw: true };
     if (thrown instanceof Error && thrown.stack !== undefined) task.log(thrown.stack);
-    const error = errorText(thrown) || 'work() threw something without a message';
+    const place = setup.code?.manifest.kind === 'type' ? placeIn(thrown, setup.code.directory) : '';
+    const error = place + (errorText(thrown) || 'work() threw something without a message');
     return { ending: 'fail', error, nonRetryable: isNonRetryable(thrown), threw: true };
   }
 }
@@ -201,6 +226,9 @@ function receive(order: ThreadOrder): void {
       break;
     case 'warm':
       void warmUp(order.job);
+      break;
+    case 'set-up':
+      void setUpCode(order);
       break;
     case 'wake':
       running?.wake();

@@ -1,0 +1,163 @@
+// @module-tag process
+/** Sent code in real job hosts: which code runs, where, and what a failed set-up costs. */
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { transformSync } from 'esbuild';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { CodeManifest } from '../../src/code/manifest.ts';
+import type { NodeExecutor } from '../../src/jobhost/node/executor.ts';
+import { loadTypes } from '../../src/jobhost/node/type-loader.ts';
+import { describeExports } from '../../src/jobtype/exported-type.ts';
+import type { JobCode } from '../../src/state/model/job-code.ts';
+import { Bench, makeDataDir, shareBench } from './harness.ts';
+import { MemoryTaskBlobs } from './memory-task-blobs.ts';
+import { BUNDLED_DIR, DESCRIBER_ENTRY } from './paths.ts';
+import { FILES, storeCode } from './sent-code.ts';
+
+const blobs = new MemoryTaskBlobs();
+const bench = shareBench(blobs);
+
+const description = describeExports({
+  Any: class {
+    work(): void {}
+  },
+});
+
+function compiled(kind: 'type' | 'function', source: string): JobCode {
+  const { code } = transformSync(source, { loader: 'ts', sourcefile: 'index.ts', sourcemap: 'inline' });
+  const manifest: CodeManifest = { kind, entry: 'main.mjs', label: 'x', ...(kind === 'type' && { description }) };
+  return storeCode(blobs, manifest, { 'main.mjs': code });
+}
+
+const saying = (text: string): string =>
+  `export class A { async work(task) { for await (const _ of task.points()); task.log('${text}'); } }`;
+const UNTOUCHED = { ending: 'release', cursor: 0, begun: 0 };
+
+function ownBench(...parameters: ConstructorParameters<typeof Bench>): Bench {
+  const own = new Bench(...parameters);
+  onTestFinished(() => own.close());
+  return own;
+}
+
+test('each task runs the code of its order, also when one job changes its code and changes it back', async () => {
+  const [old, repaired] = ['old', 'repaired'].map((text) =>
+    compiled('function', `export default () => console.log('${text}')`),
+  );
+  for (const code of [old!, repaired!, old!]) {
+    expect(await bench().ending(bench().run('./x', { code, end: 1 }))).toMatchObject({ ending: 'complete' });
+  }
+  expect(bench().lines('stdout')).toEqual(['old', 'repaired', 'old']);
+  expect(bench().hostStarts()).toHaveLength(2);
+});
+
+test('a sent type has the packages of its host, its Master plans, and its errors name the source', async () => {
+  const code = compiled(
+    'type',
+    `import { Client } from 'polarisd';
+    import { Utf8 } from 'apache-arrow';
+    interface Gone {}
+    export class A extends Client { async work() { throw new Error(String(new Utf8())); } }
+    export class M { plan() { return { start: 3, end: 7 }; } }
+    export class P { static key = 'key'; static partitions = 2; apply() {} }`,
+  );
+  const executor = bench().executor as NodeExecutor;
+  const job = { job: 'typed', name: './x', code, metadata: '{}', memoryMb: null };
+  const keyed = { ...job, id: 'typed', partitions: 2 };
+  const loaded = new Promise((done) => executor.partitions.load({ job: keyed, parts: [] }, done));
+  expect(await executor.plan({ ...job, rows: async () => 0 })).toMatchObject({ start: 3, end: 7 });
+  expect(await loaded).toEqual({ kind: 'loaded' });
+  const ending = await bench().ending(bench().run('./x', { job: 'typed', code, partitions: 2 }));
+  expect(ending).toMatchObject({ ending: 'fail', error: 'index.ts:4: Utf8' });
+  expect(bench().lines().join('\n')).toMatch(/at A.work \(index.ts:4:\d+\)/);
+  executor.partitions.close('typed');
+});
+
+test.each([
+  ['throws', '\nthrow new Error("no key");', 'index.ts:2: no key', 'lasting'],
+  ['ends its thread', 'process.exit(3);', 'job code ended its thread: process.exit(3)', 'lasting'],
+  ['kills its host', 'process.kill(process.pid, "SIGKILL");', 'job host was killed by SIGKILL', 'transient'],
+])('a module that %s at its import releases the task untouched', async (_, source, error, setUp) => {
+  const code = compiled('function', source);
+  const epoch = bench().run('./x', { code, delivery: 'at-most-once', claimed: 10 });
+  expect(await bench().ending(epoch)).toEqual({ ...UNTOUCHED, epoch, error, setUp });
+  expect(bench().events.filter(({ kind }) => kind === 'ready')).toEqual([]);
+});
+
+test('so does a module that hangs, and a task that waits for it is released at once', async () => {
+  const own = ownBench(new Map(), true, 2, blobs, { setUpMs: 300 });
+  const code = compiled('function', 'await new Promise(() => {});');
+  const [waits, released] = [own.run('./x', { code }), own.run('./x', { code })];
+  own.executor.release(released);
+  expect(await own.ending(released)).toEqual({ ...UNTOUCHED, epoch: released, error: '' });
+  const error = 'the code was not loaded after 0.3 s';
+  expect(await own.ending(waits)).toMatchObject({ ...UNTOUCHED, error, setUp: 'lasting' });
+});
+
+test('the import is neither the cost of a point nor part of taskTimeoutMs, in any thread', async () => {
+  const code = compiled(
+    'type',
+    `await new Promise((resolve) => setTimeout(resolve, 600));
+    export class A { async work(task) { for await (const _ of task.points()); if (task.start === 0) process.exit(1); } }`,
+  );
+  const run = (start: number) => bench().fullEnding(bench().run('./x', { code, start, taskTimeoutMs: 500 }));
+  expect(await run(0)).toMatchObject({ error: 'job code ended its thread: process.exit(1)' });
+  const { ending, workedUs } = await run(5);
+  expect(ending).toBe('complete');
+  expect(workedUs).toBeLessThan(500_000);
+});
+
+test('a call that blocks its thread beyond taskTimeoutMs fails', async () => {
+  const code = compiled('function', 'export default () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0);');
+  const ending = await bench().ending(bench().run('./x', { code, taskTimeoutMs: 100 }));
+  expect(ending).toMatchObject({ ending: 'fail', error: expect.stringContaining('a call blocked its thread') });
+});
+
+test('programs run in the sent folder, and what one writes changes the code of no other program or job', async () => {
+  const script = '#!/bin/sh\necho sent $(ls); touch own; echo "echo changed" > new; chmod +x new; mv new tag.sh';
+  const code = storeCode(blobs, FILES, { 'bin/tag.sh': script });
+  const metadata = { command: ['./tag.sh'], cwd: 'bin', perPoint: true };
+  for (const job of ['one', 'other']) await bench().ending(bench().run('exec', { job, code, metadata, end: 2 }));
+  expect(bench().lines('stdout')).toEqual(['sent tag.sh', 'sent own tag.sh', 'sent tag.sh', 'sent own tag.sh']);
+});
+
+test('code that cannot be fetched, or was damaged in the cache, releases its task and is fetched again', async () => {
+  const code = storeCode(blobs, FILES, { 'say.sh': '#!/bin/sh\necho whole' });
+  const run = (job: string) => bench().ending(bench().run('exec', { job, code, metadata: { command: ['./say.sh'] } }));
+  vi.spyOn(blobs, 'readBytes').mockRejectedValueOnce(new Error('no voter answers'));
+  const error = 'the code cannot be fetched: no voter answers';
+  expect(await run('first')).toMatchObject({ ...UNTOUCHED, error, setUp: 'transient' });
+  expect(await run('first')).toMatchObject({ ending: 'complete' });
+  const cache = join(bench().dataDir, 'code');
+  const [root = ''] = readdirSync(cache);
+  for (const name of readdirSync(join(cache, root)).filter((one) => one.startsWith('version-'))) {
+    rmSync(join(cache, root, name, 'say.sh'), { force: true });
+    writeFileSync(join(cache, root, name, 'say.sh'), '#!/bin/sh\necho damaged');
+  }
+  expect(await run('second')).toMatchObject({ ...UNTOUCHED, setUp: 'transient' });
+  expect(await run('second')).toMatchObject({ ending: 'complete' });
+  expect(bench().lines('stdout')).toEqual(['whole', 'whole']);
+});
+
+test('an installed type whose code has changed since the start runs no task and no Master, until it is put back', async () => {
+  const userDir = makeDataDir();
+  onTestFinished(() => rmSync(userDir, { recursive: true }));
+  mkdirSync(join(userDir, 'greet'));
+  const write = (name: string, text: string): void => writeFileSync(join(userDir, 'greet', name), text);
+  write('package.json', '{"type":"module"}');
+  write('index.js', "export * from './lib.js'; export class M { plan() { return { start: 0, end: 1 }; } }");
+  write('lib.js', saying('old'));
+  write('cache.json', '1');
+  const options = { bundledDir: BUNDLED_DIR, userDir, compiledDir: userDir, describerEntry: DESCRIBER_ENTRY };
+  const own = ownBench((await loadTypes(options)).types, true, 1);
+  const job = { job: 'greet-job', name: 'greet', metadata: '{}', memoryMb: null, rows: async () => 0 };
+  const plan = () => (own.executor as NodeExecutor).plan(job);
+  write('lib.js', saying('new'));
+  const error = expect.stringContaining('lib.js has changed since the node started');
+  expect(await own.ending(own.run('greet', {}))).toMatchObject({ ...UNTOUCHED, error, setUp: 'transient' });
+  await expect(plan()).rejects.toMatchObject({ cause: { code: 'SERVICE_UNAVAILABLE', detail: error } });
+  write('lib.js', saying('old'));
+  write('cache.json', '2');
+  expect(await own.ending(own.run('greet', {}))).toMatchObject({ ending: 'complete' });
+  expect(await plan()).toMatchObject({ end: 1 });
+  expect(own.lines().filter((line) => line.length === 3)).toEqual(['old']);
+});
