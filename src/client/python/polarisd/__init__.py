@@ -9,11 +9,35 @@
 `Worker` runs the points of jobs in functions of your own program.
 """
 
-from . import version
-from .client import PolarisClient
-from .errors import NonRetryable, PolarisError, RetryAfter, ServiceUnavailable
-from .types import Job, Progress
-from .worker import Task, Worker
+from __future__ import annotations
 
-__version__ = version.version()
-__all__ = ["Job", "NonRetryable", "PolarisClient", "PolarisError", "Progress", "RetryAfter", "ServiceUnavailable", "Task", "Worker"]
+import importlib.util
+from typing import TYPE_CHECKING, Any
+
+from .errors import NonRetryable, PolarisError, RetryAfter, RowFailed, ServiceUnavailable
+
+if TYPE_CHECKING:
+    from .callee.context import Context
+    from .client import PolarisClient
+    from .types import Job, Progress
+    from .worker import Task, Worker
+
+__version__: str
+__all__ = ["Context", "Job", "NonRetryable", "PolarisClient", "PolarisError", "Progress", "RetryAfter", "RowFailed", "ServiceUnavailable", "Task", "Worker"]
+
+_MODULES = {"Context": "callee.context", "PolarisClient": "client", "Job": "types", "Progress": "types", "Task": "worker", "Worker": "worker"}
+
+
+def __getattr__(name: str) -> Any:
+    """Imports on demand (PEP 562): HTTP, TLS and multiprocessing would triple the start of a function that is sent with a job."""
+    if name == "__version__":
+        return importlib.import_module(".version", __name__).version()
+    if name in _MODULES:
+        return getattr(importlib.import_module(f".{_MODULES[name]}", __name__), name)
+    if name.isidentifier() and importlib.util.find_spec(f"{__name__}.{name}") is not None:
+        return importlib.import_module(f".{name}", __name__)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})

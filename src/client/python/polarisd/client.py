@@ -7,14 +7,17 @@ import logging
 import math
 import time
 import uuid
-from typing import Any, Iterator, List, Mapping, Optional, Sequence, Union
+from typing import Any, Callable, Iterable, Iterator, List, Mapping, Optional, Sequence, Union
 from urllib.parse import quote
 
-from . import streams, tables
+from . import mapping, streams, tables
+from .callee import guard
+from .code.archive import Archive, Path, Source, pack
+from .code.sending import with_code
 from .errors import PolarisError, error_in, range_text
 from .events import follow
 from .results import follow_result
-from .transport import SILENCE_SECONDS, TIMEOUT, TRY_TIMEOUT, Answer, Nodes, lines_of
+from .transport import BYTES_PER_SECOND, SILENCE_SECONDS, TIMEOUT, TRY_TIMEOUT, Answer, Nodes, lines_of
 from .types import Job
 from .values import has
 
@@ -22,8 +25,6 @@ LOOK_SECONDS = 0.25
 """Poll interval of `watch` and `wait`."""
 PLAN_SECONDS = 30.0
 """Added to the timeout of a submit while the Master of the job type plans the range."""
-BYTES_PER_SECOND = 128 << 10
-"""Slowest upload that the timeout of `store` allows for: below it, a node gives up on its bucket."""
 SPEEDS = ("ratePerSecond", "etaSeconds", "etaLowSeconds", "etaHighSeconds")
 BATCH_JOBS, BATCH_BYTES = 100, 504 << 10
 """Of one request: a node accepts so many jobs, and bodies of 512 KiB with the defaults that are added."""
@@ -68,10 +69,12 @@ class PolarisClient:
 
     def submit(
         self,
-        name: str,
+        name: Optional[str] = None,
         start: Optional[int] = None,
         end: Optional[int] = None,
         *,
+        code: Union[Source, Archive, None] = None,
+        folder: Optional[Path] = None,
         points: Optional[str] = None,
         input: Optional[str] = None,
         from_: Union[int, str, None] = None,
@@ -87,9 +90,16 @@ class PolarisClient:
         >>> polaris.submit("mail", points="1,5,9:100:10")  # points, ranges and steps
         >>> polaris.submit("shout", input="words")  # one point per row of a dataset
         >>> polaris.submit("wordcount", input="log", from_="end")  # rows of a stream as they come
+        >>> polaris.submit(code="./score.py:score", input="customers")  # or the function itself; its files are sent
+        >>> polaris.submit("exec", code=".", input="photos", metadata={"command": ["./tag.sh", "{row.path}"]})
 
+        A function is sent with the Python files around it, or with all files of `folder`.
         The same submit with the same `id`, a UUIDv4, returns the same job. Without a range, points and an input, the job type plans it.
         """
+        guard.refuse_at_import()
+        archive = _packed(code, folder)
+        if archive is None and name is None:
+            raise TypeError("submit() needs the name of a job type, or code=")
         given = {
             "start": start,
             "end": end,
@@ -101,12 +111,53 @@ class PolarisClient:
             "title": title,
             "labels": labels,
         }
-        body = {"name": name, "id": id or str(uuid.uuid4()), **{k: v for k, v in given.items() if v is not None}}
+        body = {"name": name or (archive and archive.name), "id": id or str(uuid.uuid4()), **{k: v for k, v in given.items() if v is not None}}
         is_planned = start is None and points is None and input is None
         timeout = self._timeout + (PLAN_SECONDS if is_planned else 0)
-        job: Job = self._nodes.call("POST", "/v1/jobs", body, timeout=timeout, long=is_planned).json()
+        job: Job = with_code(
+            self._nodes, archive, lambda fields: self._nodes.call("POST", "/v1/jobs", {**body, **fields}, timeout=timeout, long=is_planned).json()
+        )
         _log_warnings([job])
         return job
+
+    def map(
+        self,
+        function: Union[Callable[..., Any], str],
+        rows: Iterable[Any],
+        *,
+        chunk: Optional[int] = None,
+        parallel: Optional[int] = None,
+        params: Optional[Mapping[str, Any]] = None,
+        python: Union[str, Sequence[str], None] = None,
+        folder: Optional[Path] = None,
+        options: Optional[Mapping[str, Any]] = None,
+        title: Optional[str] = None,
+        labels: Optional[Mapping[str, str]] = None,
+        again: bool = False,
+    ) -> Iterator[Any]:
+        """Starts a job that calls `function` for each of `rows`, and yields the answers in order as they arrive.
+
+        >>> if __name__ == "__main__":  # workers import the file of the function
+        ...     for answer in polaris.map(score, rows):
+        ...         print(answer)
+
+        The same call continues the same job: it yields from the first answer on, and only rows without one run. Other code or
+        rows are another job, and so is `again` after a job has ended. A row that has failed raises `RowFailed` in its place.
+        """
+        guard.refuse_map()
+        archive, values = pack(function, folder), mapping.listed(rows)
+        if archive.name == "exec":
+            raise TypeError(f"map() needs a function or FILE.py:NAME, and {function!r} is a folder")
+        if not values:
+            return iter(())
+        given = {"chunk": chunk, "params": params, "python": python, "map": True}
+        fields = {
+            "metadata": {key: value for key, value in given.items() if value is not None},
+            "options": {**(options or {}), **({} if parallel is None else {"parallel": parallel})},
+            "title": title,
+            "labels": labels or {},
+        }
+        return mapping.answers(self._nodes, mapping.start(self, archive, values, fields, again), values)
 
     def submit_batch(self, jobs: Sequence[Mapping[str, Any]]) -> List[dict[str, Any]]:
         """Submits many jobs with few requests. Each has the fields of `submit`, and a range, points or an input.
@@ -116,6 +167,7 @@ class PolarisClient:
         Returns `id`, `created` and `error` for each, in their order: a `PolarisError` if this job was refused, or None. Raises
         one if a job is malformed; then jobs behind it are not submitted.
         """
+        guard.refuse_at_import()
         results: List[dict[str, Any]] = []
         for body in _bodies([{**job, "id": job.get("id") or str(uuid.uuid4())} for job in jobs]):
             for result in self.request("POST", "/v1/jobs/batch", {"jobs": body})["results"]:
@@ -225,9 +277,9 @@ class PolarisClient:
         """Pauses a job: its tasks stop after their current point."""
         return self._act(id, "pause", "paused")
 
-    def resume(self, id: str) -> Job:
-        """Resumes a paused job."""
-        return self._act(id, "resume", "pending", "running")
+    def resume(self, id: str, *, code: Optional[Source] = None, folder: Optional[Path] = None) -> Job:
+        """Resumes a paused job. With `code`, as for `submit`, the points that are left run by that."""
+        return self._act(id, "resume", "pending", "running", archive=_packed(code, folder))
 
     def cancel(self, id: str) -> Job:
         """Cancels a job permanently. What is done stays done."""
@@ -241,24 +293,41 @@ class PolarisClient:
         """Leaves a job out of the findings of `polaris doctor` until something new goes wrong."""
         return self._act(id, "acknowledge")
 
-    def retry(self, id: str, start: Optional[int] = None, end: Optional[int] = None, *, uncertain: bool = False) -> Job:
-        """Runs failed points again, all or those from `start` to before `end`. `uncertain` ones may then take effect twice."""
-        return self._resolve_failures(id, "retry", start, end, {"uncertain": uncertain})
+    def retry(
+        self,
+        id: str,
+        start: Optional[int] = None,
+        end: Optional[int] = None,
+        *,
+        uncertain: bool = False,
+        code: Optional[Source] = None,
+        folder: Optional[Path] = None,
+    ) -> Job:
+        """Runs failed points again, all or those from `start` to before `end`. `uncertain` ones may then take effect twice.
+
+        >>> polaris.retry(id, code="./score.py:score")  # with repaired code, as for `submit`
+        """
+        return self._resolve_failures(id, "retry", start, end, {"uncertain": uncertain}, _packed(code, folder))
 
     def skip(self, id: str, start: Optional[int] = None, end: Optional[int] = None) -> Job:
         """Gives up the failed rows of a job over a stream or with partitions permanently: all, or from `start` to before `end`."""
         return self._resolve_failures(id, "skip", start, end, {})
 
-    def _resolve_failures(self, id: str, action: str, start: Optional[int], end: Optional[int], body: dict[str, Any]) -> Job:
+    def _resolve_failures(
+        self, id: str, action: str, start: Optional[int], end: Optional[int], body: dict[str, Any], archive: Optional[Archive] = None
+    ) -> Job:
         if start is not None or end is not None:
             body["range"] = [start, end]
         try:
-            return self.request("POST", f"{_job(id)}/{action}", body)
+            return with_code(self._nodes, archive, lambda fields: self.request("POST", f"{_job(id)}/{action}", {**body, **fields}))
         except PolarisError as error:
             # An earlier attempt may have succeeded, so that no failure was left.
             if not (error.unsure and error.code == "WRONG_STATE"):
                 raise
-            return self.show(id)
+            job = self.show(id)
+            if not _has_code(job, archive):
+                raise
+            return job
 
     def set(self, id: str, metadata: Optional[Mapping[str, Any]] = None, **options: Any) -> Job:
         """Changes options of a job that has not ended, and settable fields of its `metadata`, where None removes a field.
@@ -493,17 +562,27 @@ class PolarisClient:
         rows = tables.decode_rows(answer.body, types, is_costly=body is not None)
         return answer, rows if form == "rows" else tables.frame_of_rows(rows, types)
 
-    def _act(self, id: str, action: str, *aims: str) -> Job:
+    def _act(self, id: str, action: str, *aims: str, archive: Optional[Archive] = None) -> Job:
         try:
-            return self.request("POST", f"{_job(id)}/{action}")
+            return with_code(self._nodes, archive, lambda fields: self.request("POST", f"{_job(id)}/{action}", fields or None))
         except PolarisError as error:
             # An earlier attempt may have succeeded without an answer.
             if not (error.unsure and error.code == "WRONG_STATE"):
                 raise
             job = self.show(id)
-            if job["state"] not in aims:
+            if job["state"] not in aims or not _has_code(job, archive):
                 raise
             return job
+
+
+def _packed(code: Union[Source, Archive, None], folder: Optional[Path]) -> Optional[Archive]:
+    if code is None and folder is not None:
+        raise TypeError("folder= goes with a function; the folder of a program is code=")
+    return code if code is None or isinstance(code, Archive) else pack(code, folder)
+
+
+def _has_code(job: Mapping[str, Any], archive: Optional[Archive]) -> bool:
+    return archive is None or job.get("code", {}).get("version") == archive.version
 
 
 def _log_warnings(answers: Sequence[Mapping[str, Any]]) -> None:

@@ -44,6 +44,24 @@ class PolarisError(Exception):
         return _restore, (type(self), self.args), vars(self)
 
 
+class RowFailed(PolarisError):
+    """Raised by `map` in the place of an answer. Its code is FAILED_RANGES."""
+
+    def __init__(self, job: str, index: int, input: Any, error: str) -> None:
+        super().__init__("FAILED_RANGES", f"row {index} of job {job} failed: {error}")
+        self.job = job
+        self.index = index
+        """The place of the row, from 0."""
+        self.input = input
+        """The row."""
+        self.error = error
+        """What the last attempt raised, with file and line."""
+
+
+def bad_code(detail: str) -> PolarisError:
+    return PolarisError("BAD_CODE", detail)
+
+
 def error_in(problem: Mapping[str, Any], status: int) -> PolarisError:
     return PolarisError(problem["code"], problem["detail"], status=status, retryable=bool(problem["retryable"]))
 
@@ -90,3 +108,11 @@ class NonRetryable(Exception):
 
 class ServiceUnavailable(Exception):
     """Raised by the code of a worker when a service that it needs is unavailable: the points run again later, without the loss of an attempt."""
+
+
+def decisive(error: BaseException) -> BaseException:
+    """Of a group, such as that of asyncio.TaskGroup: a failure counts before a service that is away."""
+    if not any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__):
+        return error
+    errors = [decisive(one) for one in getattr(error, "exceptions", ())]
+    return min(errors, key=lambda one: (isinstance(one, ServiceUnavailable), isinstance(one, RetryAfter)), default=error)

@@ -31,6 +31,8 @@ UNREACHABLE_TIMEOUT = 3.0
 PAUSE_MIN, PAUSE_MAX = 0.05, 1.0
 SILENCE_SECONDS = 60.0
 """Without a byte for so long, the node of a table or of events counts as lost. A stream of events has some every 15 s."""
+BYTES_PER_SECOND = 128 << 10
+"""Slowest upload that a timeout allows for: below it, a node gives up on its bucket."""
 REASON_SECONDS = 1.0
 """The node of a broken transfer may be lost, and another one should be asked soon."""
 NO_ANSWER = ("UNREACHABLE", "TIMED_OUT")
@@ -82,7 +84,7 @@ class Nodes:
             # The error must not show it.
             raise ValueError("the access token has spaces, line ends or other characters that no token has")
         self._namespace = namespace or _setting("NAMESPACE")
-        self._timeout = timeout
+        self.timeout = timeout
         self._preferred = 0
         self._threads = ProcessLocal(threading.local)
         if cert is None:
@@ -149,7 +151,7 @@ class Nodes:
         read: bool = False,
     ) -> T:
         begun = time.monotonic()
-        deadline = begun + (self._timeout if timeout is None else timeout)
+        deadline = begun + (self.timeout if timeout is None else timeout)
         unreachable = deadline if patient else min(deadline, begun + UNREACHABLE_TIMEOUT)
         reached, unsure, pause, tries = False, False, PAUSE_MIN, 0
         refusal: Optional[PolarisError] = None

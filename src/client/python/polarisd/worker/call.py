@@ -9,7 +9,7 @@ import traceback
 from contextlib import suppress
 from typing import Any, Callable, Coroutine, Mapping, NamedTuple, Protocol
 
-from ..errors import NonRetryable, RetryAfter, ServiceUnavailable
+from ..errors import NonRetryable, RetryAfter, ServiceUnavailable, decisive
 from .returns import NO_ROWS, Encoded, encode
 from .rules import hide
 from .task import Function, Task
@@ -70,7 +70,7 @@ def call(job_type: JobType, task: Task, wait: Callable[[Coroutine[Any, Any, Any]
         rows = encode(made, job_type.output)
     except BaseException as error:
         _exit_if_forked(pid, error)
-        return _outcome_of(_decisive(error), task)
+        return _outcome_of(decisive(error), task)
     _exit_if_forked(pid, None)
     return UNFINISHED if task._has_seen_stop else Outcome("done", {}, rows)
 
@@ -101,14 +101,6 @@ async def _resolve(made: Any) -> Any:
     while inspect.isawaitable(made):
         made = await made
     return [item async for item in made] if inspect.isasyncgen(made) else made
-
-
-def _decisive(error: BaseException) -> BaseException:
-    """Of a group, such as that of asyncio.TaskGroup: a failure counts before a service that is away."""
-    if not any(kind.__name__ == "BaseExceptionGroup" for kind in type(error).__mro__):
-        return error
-    errors = [_decisive(one) for one in getattr(error, "exceptions", ())]
-    return min(errors, key=lambda one: (isinstance(one, ServiceUnavailable), isinstance(one, RetryAfter)), default=error)
 
 
 def _outcome_of(error: BaseException, task: Task) -> Outcome:

@@ -1,0 +1,69 @@
+"""The channel to the job host: lines of tagged JSON on a descriptor of their own, so that nothing a function prints gets into them."""
+
+from __future__ import annotations
+
+import itertools
+import mmap
+import os
+import queue
+import sys
+import threading
+from contextlib import suppress
+from typing import Any, Iterator
+
+from ..tagged import from_json, to_json
+
+DESCRIPTOR, COUNTERS = 3, 4
+
+
+class Channel:
+    """Threads may share it. In a process that the function has forked, it is closed."""
+
+    def __init__(self) -> None:
+        try:
+            os.set_inheritable(DESCRIPTOR, False)
+            os.set_blocking(DESCRIPTOR, True)
+            self.counters = memoryview(mmap.mmap(COUNTERS, 0)).cast("I")
+            """By the slot of a series, the calls that it has begun. The host reads them when this process has ended."""
+            os.close(COUNTERS)
+        except (OSError, ValueError):
+            sys.exit(f"the command does not pass the file descriptors {DESCRIPTOR} and {COUNTERS} on to Python: name the interpreter itself")
+        self.is_forked = False
+        self._lines = open(DESCRIPTOR, encoding="utf-8", newline="\n", closefd=False)
+        self._lock = threading.Lock()
+        self._numbers = itertools.count()
+        self._replies: dict[int, queue.SimpleQueue[dict[str, Any]]] = {}
+        os.register_at_fork(after_in_child=self._leave)
+
+    def messages(self) -> Iterator[dict[str, Any]]:
+        """All but replies, until the host has ended."""
+        with suppress(ConnectionError):
+            for line in self._lines:
+                message = from_json(line)
+                if message["type"] == "reply":
+                    self._replies.pop(message["question"]).put(message)
+                else:
+                    yield message
+
+    def send(self, message: dict[str, Any]) -> None:
+        rest = memoryview(f"{to_json(message)}\n".encode())
+        with self._lock:
+            while rest:
+                rest = rest[os.write(DESCRIPTOR, rest) :]
+
+    def ask(self, message: dict[str, Any]) -> dict[str, Any]:
+        number = next(self._numbers)
+        reply = self._replies[number] = queue.SimpleQueue()
+        self.send({**message, "question": number})
+        return reply.get()
+
+    def _leave(self) -> None:
+        if not self.is_forked:
+            self.is_forked = True
+            os.close(DESCRIPTOR)
+
+
+def flush_output() -> None:
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(Exception):
+            stream.flush()

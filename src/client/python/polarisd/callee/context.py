@@ -1,0 +1,50 @@
+"""Context: what a function that was sent with a job sees of its call."""
+
+from __future__ import annotations
+
+import sys
+import threading
+from typing import Any, Mapping
+
+from .channel import Channel
+
+
+class Context:
+    """The second argument of a function that has one."""
+
+    def __init__(self, channel: Channel, order: Mapping[str, Any], stop: threading.Event, params: dict[str, Any], point: int, end: int | None) -> None:
+        self.job: str = order["job"]
+        """Id of the job."""
+        self.attempts: int = order["attempts"]
+        """Earlier failures at these points."""
+        self.params = params
+        self.point = point
+        """The point of the call; the first one of a chunk."""
+        self.end = point + 1 if end is None else end
+        """The point behind its last one."""
+        self.idempotency_key = f"{self.job}/{point}" if end is None else f"{self.job}/{point}-{end}"
+        """The same in every attempt at these points."""
+        self._channel, self._stop = channel, stop
+        self._has_seen_stop = False
+
+    @property
+    def stopped(self) -> bool:
+        """Whether the function should return early. Once it has read True, its call does not count as done, whatever it returns."""
+        self._has_seen_stop = self._stop.is_set()
+        return self._has_seen_stop
+
+    def log(self, text: object) -> None:
+        """Writes a line for `polaris job logs`."""
+        if self._channel.is_forked:
+            print(text, file=sys.stderr)
+        else:
+            self._channel.send({"type": "log", "text": str(text)})
+
+    def secret(self, name: str) -> str:
+        """The value of a secret in the rules file of the worker, which is `***` in the log and in errors. Raises LookupError."""
+        if self._channel.is_forked:
+            raise LookupError(f'read the secret "{name}" before the process is forked')
+        reply = self._channel.ask({"type": "secret", "name": str(name)})
+        if "error" in reply:
+            raise LookupError(reply["error"])
+        return reply["value"]

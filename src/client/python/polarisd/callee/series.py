@@ -1,0 +1,213 @@
+"""Series: calls that came in one message, and their answers.
+
+Invariants: answers are in the order of the calls, and each call that was begun has one; a call is counted before it begins; an
+eager series begins no call before the answer of the last one is written.
+"""
+
+from __future__ import annotations
+
+import inspect
+import itertools
+import os
+import threading
+import time
+import traceback
+from collections.abc import Iterator as AnyIterator
+from typing import Any, Awaitable, Callable, Iterator, Mapping, NamedTuple
+
+from ..errors import NonRetryable, RetryAfter, ServiceUnavailable, decisive
+from ..tagged import SAFE_INTEGER, from_json, tag, to_json
+from ..values import Unstorable, plain
+from .channel import Channel, flush_output
+from .context import Context
+from .loader import Function
+
+RETRY_AFTER_MAX = 24 * 3600.0
+"""Of the API, in seconds."""
+_FLAT = frozenset({type(None), str, bool})
+_RESOLVED = _FLAT | {int, float, dict, list}
+_PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
+
+
+class Setting(NamedTuple):
+    """What all series of the process have in common."""
+
+    channel: Channel
+    function: Function
+    root: str
+    params: dict[str, Any]
+    is_chunked: bool
+    is_map: bool
+
+
+class Series:
+    def __init__(self, setting: Setting, order: Mapping[str, Any]) -> None:
+        self.stop = threading.Event()
+        self._setting, self._order = setting, order
+        self._context: Context | None = None
+        self._values: list[Any] = []
+        self._errors: dict[int, dict[str, Any]] = {}
+
+    def run(self, wait: Callable[[Awaitable[Any]], Any]) -> None:
+        """@param wait runs a coroutine to its end"""
+        for argument in self._arguments():
+            try:
+                made = self._call(argument)
+                if type(made) not in _RESOLVED and (inspect.isawaitable(made) or inspect.isasyncgen(made)):
+                    made = wait(_resolve(made))
+                self._returned(made)
+            except BaseException as error:
+                self._threw(error)
+
+    async def run_async(self) -> None:
+        for argument in self._arguments():
+            try:
+                self._returned(await _resolve(self._call(argument)))
+            except BaseException as error:
+                self._threw(error)
+
+    def _arguments(self) -> Iterator[Any]:
+        """One for each call that may begin. It sends the answers."""
+        setting, order = self._setting, self._order
+        start, end, is_eager = order["start"], order["end"], order["isEager"]
+        ends_at = time.monotonic() + order["budgetMs"] / 1000
+        rows, counters, slot = self._rows(), setting.channel.counters, order["slot"]
+        for point, argument in zip(range(start, end), [list(rows)] if setting.is_chunked else rows):
+            # After an error the job may pause, or wait for a service.
+            if self._errors or self.stop.is_set() or (point > start and time.monotonic() >= ends_at):
+                break
+            if is_eager and point > start:
+                self._send(is_last=False)
+            if setting.function.takes_context:
+                self._context = Context(setting.channel, order, self.stop, setting.params, point, end if setting.is_chunked else None)
+            counters[slot] = point - start + 1
+            yield argument
+        self._send(is_last=True)
+
+    def _rows(self) -> Iterator[Any]:
+        order = self._order
+        names, columns = order["names"], order["columns"]
+        if names is None:
+            return iter(range(order["start"], order["end"]))
+        cells = zip(*columns) if columns else itertools.repeat((), order["end"] - order["start"])
+        return (dict(zip(names, row)) for row in cells)
+
+    def _call(self, argument: Any) -> Any:
+        setting = self._setting
+        if setting.is_map:
+            argument = [from_json(row["item"]) for row in argument] if setting.is_chunked else from_json(argument["item"])
+        return setting.function.call(argument, self._context)
+
+    def _returned(self, made: Any) -> None:
+        setting = self._setting
+        if type(made) not in _RESOLVED and isinstance(made, AnyIterator) and not hasattr(made, "read"):
+            made = list(made)
+        if setting.channel.is_forked:
+            _end_fork(None)
+        if self._context is not None and self._context._has_seen_stop:
+            raise InterruptedError("the function was stopped")
+        answer = _mapped if setting.is_map else _stored
+        try:
+            value = [answer(one) for one in _answers_of(made)] if setting.is_chunked and (made is not None or setting.is_map) else answer(made)
+        except Unstorable as error:
+            raise NonRetryable(f"in what the function returned, {error}") from None
+        except RecursionError:
+            raise NonRetryable("what the function returned contains itself, or is nested too deeply") from None
+        self._values.append(value)
+
+    def _threw(self, thrown: BaseException) -> None:
+        if self._setting.channel.is_forked:
+            _end_fork(thrown)
+        error = decisive(thrown)
+        fields: dict[str, Any] = {"kind": "error", **described(error, self._setting.root), "trace": trace_of(thrown)}
+        if isinstance(error, RetryAfter):
+            fields.update(kind="retry-after", text=_text_of(error), seconds=min(error.seconds, RETRY_AFTER_MAX) if error.seconds > 0 else 0)
+        elif isinstance(error, ServiceUnavailable):
+            fields.update(kind="unavailable", text=_text_of(error))
+        elif isinstance(error, NonRetryable):
+            fields.update(kind="final", text=_text_of(error))
+        self._errors[len(self._values)] = fields
+        self._values.append(None)
+
+    def _send(self, *, is_last: bool) -> None:
+        flush_output()
+        self._setting.channel.send({"type": "answers", "id": self._order["id"], "values": self._values, "errors": self._errors, "isLast": is_last})
+        self._values, self._errors = [], {}
+
+
+async def _resolve(made: Any) -> Any:
+    while inspect.isawaitable(made):
+        made = await made
+    return [item async for item in made] if inspect.isasyncgen(made) else made
+
+
+def _answers_of(made: Any) -> Any:
+    answers = made if isinstance(made, (list, tuple)) else plain(made)
+    # A set has no order.
+    if isinstance(made, (set, frozenset)) or not isinstance(answers, (list, tuple)):
+        raise NonRetryable(f"with chunk, the function must return a list with one answer for each row, not a value of type {type(made).__name__}")
+    return answers
+
+
+def _mapped(made: Any) -> dict[str, str]:
+    return {"answer": to_json(tag(made))}
+
+
+def _stored(made: Any) -> Any:
+    """As the cells of a table can have it."""
+    if type(made) is dict and _is_flat(made):
+        return made.copy()
+    # The items of a tuple may have different types, and those of a list column may not.
+    if type(made) is tuple:
+        items = plain(made)
+        is_rows = all(isinstance(item, dict) for item in items)
+        return tag(items if is_rows else {f"result_{at}": item for at, item in enumerate(items)})
+    return tag(plain(made))
+
+
+def _is_flat(row: dict[Any, Any]) -> bool:
+    """Whether JSON has it as it is. Most rows are so, and this takes a fifth of the time of a conversion."""
+    for key, item in row.items():
+        kind = type(item)
+        if type(key) is not str or key[:1] == "$":
+            return False
+        if kind not in _FLAT and not ((kind is int or kind is float) and -SAFE_INTEGER <= item <= SAFE_INTEGER):
+            return False
+    return True
+
+
+def described(error: BaseException, root: str) -> dict[str, str]:
+    """`text`, and as `place` the last line of the sent files that led to it: `score.py:12: `."""
+    places = [(frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__)]
+    text = _text_of(error)
+    if isinstance(error, SyntaxError) and error.filename and error.lineno:
+        places.append((error.filename, error.lineno))
+        text = error.msg
+    elif isinstance(error, SystemExit):
+        text = f"the code called sys.exit({'' if error.code is None else repr(error.code)})"
+    own = [f"{file[len(root) + 1 :]}:{line}: " for file, line in places if file.startswith(root + os.sep) and "site-packages" not in file[len(root) :]]
+    return {"place": own[-1] if own else "", "text": f"{type(error).__name__}: {text}" if text else type(error).__name__}
+
+
+def trace_of(error: BaseException) -> str:
+    """The traceback, from the first frame of the user's code on."""
+    frames = error.__traceback__
+    while frames is not None and frames.tb_frame.f_code.co_filename.startswith((_PACKAGE, "<frozen importlib")):
+        frames = frames.tb_next
+    return "".join(traceback.format_exception(type(error), error, frames)).rstrip()
+
+
+def _text_of(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception:
+        return ""
+
+
+def _end_fork(error: BaseException | None) -> None:
+    """A process that the function has forked must not go on to the next calls."""
+    code = error.code if isinstance(error, SystemExit) else error
+    if isinstance(code, BaseException):
+        traceback.print_exc()
+    flush_output()
+    os._exit(0 if code is None else code if isinstance(code, int) else 1)

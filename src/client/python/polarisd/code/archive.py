@@ -1,0 +1,101 @@
+"""The archive of code (src/code/archive.ts): one line of canonical JSON, and the contents of the files that it lists."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import re
+from typing import Any, Callable, Mapping, NamedTuple, Union
+
+from ..errors import bad_code
+from ..source_check import check
+from .files import File, Folder, is_within, target_of
+from .functions import entry_of
+
+LABEL_LENGTH_MAX = 62
+_ENTRY = re.compile(r"(.+\.py):([^\s:/\\.]+)", re.DOTALL)
+
+Path = Union[str, "os.PathLike[str]"]
+Source = Union[Path, Callable[..., Any]]
+"""A function, `FILE.py:NAME`, or the folder of a program."""
+
+
+class Archive(NamedTuple):
+    name: str
+    """Of its job."""
+    version: str
+    data: bytes
+    file_count: int
+
+
+def pack(source: Source, folder: Path | None = None) -> Archive:
+    """@param folder is sent whole, with the function in it. @raises PolarisError BAD_CODE, CODE_TOO_LARGE"""
+    text = entry_of(source) if callable(source) else os.fspath(source)
+    if found := _ENTRY.fullmatch(text):
+        return _pack_function(found[1], found[2], folder)
+    if not os.path.isdir(text) or folder is not None:
+        advice = "name the function, as in score.py:score" if text.endswith(".py") else "JavaScript is sent by the command line and the TypeScript client"
+        raise bad_code(f"{text} must be FILE.py:NAME{' or a folder' if folder is None else ''}; {advice}")
+    root = os.path.realpath(text)
+    return _write("exec", {"kind": "files", "entry": "", "label": _label(os.path.basename(root) or ".")}, Folder(root, is_whole=True).files())
+
+
+def _pack_function(file: str, name: str, folder: Path | None) -> Archive:
+    if not os.path.isfile(file):
+        raise bad_code(f"there is no file {file}")
+    path = os.path.join(os.path.realpath(os.path.dirname(file)), os.path.basename(file))
+    root = _root_of(path) if folder is None else os.path.realpath(folder)
+    if not is_within(os.path.dirname(path), root):
+        raise bad_code(f"{file} is not in the folder {folder}")
+    relative = os.path.relpath(path, root).replace(os.sep, "/")
+    listed = Folder(root, is_whole=folder is not None)
+    files = listed.files()
+    if not _has(files, relative):
+        raise bad_code(f"{relative} is not sent: {listed.why_left_out(relative)}")
+    checked = check(root, f"{relative}:{name}")
+    if checked["error"] is not None:
+        raise bad_code(checked["error"])
+    for imported in checked["imports"]:
+        if not _has(files, imported["path"]):
+            raise bad_code(f"{imported['place']}: imports {imported['path']}, which is not sent: {listed.why_left_out(imported['path'])}")
+    label = _label(f"{os.path.basename(file)}:{name}")
+    return _write(f"./{label}", {"kind": "python", "entry": f"{relative}:{name}", "label": label}, files)
+
+
+def _root_of(path: str) -> str:
+    """The folder from which its packages are imported."""
+    root = os.path.dirname(path)
+    while os.path.isfile(os.path.join(root, "__init__.py")) and os.path.dirname(root) != root:
+        root = os.path.dirname(root)
+    return root
+
+
+def _has(files: Mapping[str, File], path: str) -> bool:
+    """Also through links, whose targets have none."""
+    reached = ""
+    for name in path.split("/"):
+        reached = name if reached in ("", ".") else f"{reached}/{name}"
+        link = files[reached].link if reached in files else None
+        reached = reached if link is None else target_of(reached, link)
+    return reached in files
+
+
+def _label(text: str) -> str:
+    """Its end. A node counts units of UTF-16."""
+    return text.encode("utf-16-le", "replace")[-2 * LABEL_LENGTH_MAX :].decode("utf-16-le", "ignore")
+
+
+def _write(name: str, manifest: Mapping[str, str], files: Mapping[str, File]) -> Archive:
+    """The node checks the paths."""
+    try:
+        ordered = sorted(files.items(), key=lambda item: item[0].encode())
+    except UnicodeEncodeError as error:
+        raise bad_code(f"the name {error.object!r} is not UTF-8: rename it, or add it to .gitignore") from None
+    listed = [
+        {"path": path, "bytes": len(file.content), "executable": file.is_executable} if file.link is None else {"path": path, "link": file.link}
+        for path, file in ordered
+    ]
+    header = json.dumps({"format": 1, "manifest": manifest, "files": listed}, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+    data = b"".join([f"{header}\n".encode(), *(file.content for _, file in ordered)])
+    return Archive(name, hashlib.sha256(data).hexdigest(), data, len(files))

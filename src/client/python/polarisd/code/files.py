@@ -1,0 +1,194 @@
+"""Lists the files of a folder that are sent.
+
+Invariant: neither secrets by their usual names nor ignored files are sent, also not through a link.
+"""
+
+from __future__ import annotations
+
+import os
+import posixpath
+import re
+import stat
+from contextlib import suppress
+from typing import NamedTuple
+
+from ..errors import PolarisError, bad_code
+from . import ignore
+
+FILES_MAX, BYTES_MAX = 10_000, 64 << 20
+"""Of a node."""
+_NEVER = re.compile(r"\.env(\..*)?|\.git|\.polaris|__pycache__", re.IGNORECASE | re.DOTALL)
+_OF_ENVIRONMENT = ("pyvenv.cfg", "conda-meta")
+_OF_PYTHON = re.compile(r".*\.py(\.lock)?|pyproject\.toml|(uv|poetry|pdm)\.lock|pylock\.toml|Pipfile(\.lock)?|\.python-version|requirements.*\.txt", re.DOTALL)
+_OF_PROJECT = ("README", "LICENSE")
+"""`uv run` cannot build a project without the files that its pyproject.toml names."""
+
+
+class File(NamedTuple):
+    content: bytes = b""
+    is_executable: bool = False
+    link: str | None = None
+
+
+class Folder:
+    """@param root without links. @param is_whole false: only Python files, and those that name its packages"""
+
+    def __init__(self, root: str, *, is_whole: bool) -> None:
+        self._root, self._is_whole = root, is_whole
+        self._top = _repository_of(root) or root
+        """From here down, `.gitignore` counts."""
+        self._rules: dict[str, list[ignore.Rule]] = {}
+        if self._is_ignored_path(root, is_folder=True):
+            self._top, self._rules = root, {}
+        self._outputs = _outputs()
+        self._entered: set[str] = set()
+        self._files: dict[str, File] = {}
+        self._bytes = 0
+
+    def files(self) -> dict[str, File]:
+        """By path. @raises PolarisError BAD_CODE, CODE_TOO_LARGE"""
+        self._enter(self._root)
+        contents = {path for path, file in self._files.items() if file.link is None}
+        present = {path[:end] for path in contents for end in (len(path), *(found.start() for found in re.finditer("/", path)))} | {"."}
+        return {path: file for path, file in self._files.items() if file.link is None or target_of(path, file.link) in present}
+
+    def why_left_out(self, path: str) -> str:
+        whole = os.path.join(self._root, path)
+        for one in (whole, os.path.realpath(whole)):
+            if self._is_never_sent(one):
+                return "its name or its folder is one that is never sent"
+            if self._is_ignored_path(one, is_folder=False):
+                return "a .gitignore excludes it"
+        return "it is not a source file of this folder"
+
+    def _enter(self, folder: str) -> None:
+        try:
+            names = sorted(os.listdir(folder), key=os.fsencode)
+        except OSError as error:
+            if self._is_whole or folder == self._root:
+                raise bad_code(f"{folder} cannot be read: {error.strerror}") from None
+            return
+        if folder != self._root and any(name in names for name in _OF_ENVIRONMENT):
+            return
+        is_project = "pyproject.toml" in names and not self._is_ignored(os.path.join(folder, "pyproject.toml"), is_folder=False)
+        for name in names:
+            if not _NEVER.fullmatch(name) and (self._is_whole or name != "node_modules"):
+                is_wanted = self._is_whole or bool(_OF_PYTHON.fullmatch(name)) or (is_project and name.startswith(_OF_PROJECT))
+                self._visit(os.path.join(folder, name), is_wanted)
+
+    def _visit(self, path: str, is_wanted: bool) -> None:
+        try:
+            status = os.stat(path)
+        except OSError:
+            # A link to nothing.
+            return
+        is_folder = stat.S_ISDIR(status.st_mode)
+        is_file = stat.S_ISREG(status.st_mode) and is_wanted and (status.st_dev, status.st_ino) not in self._outputs
+        if not (is_folder or is_file) or self._is_ignored(path, is_folder=is_folder):
+            return
+        if os.path.islink(path) and not self._follows(path, is_folder):
+            return
+        if is_folder:
+            return self._enter(path)
+        self._count(path, status.st_size)
+        try:
+            with open(path, "rb") as file:
+                self._files[self._relative(path)] = File(file.read(), bool(status.st_mode & stat.S_IXUSR))
+        except OSError as error:
+            raise bad_code(f"{self._relative(path)} cannot be read: {error.strerror}") from None
+
+    def _follows(self, path: str, is_folder: bool) -> bool:
+        """Whether a link is sent as what it leads to. Otherwise it is added as a link, or left out."""
+        real = os.path.realpath(path)
+        if self._is_never_sent(real) or self._is_ignored_path(real, is_folder=is_folder):
+            return False
+        is_inside = is_within(real, self._root)
+        if is_inside and (self._is_whole or is_folder):
+            self._count(path, 0)
+            self._files[self._relative(path)] = File(link=os.path.relpath(real, os.path.dirname(path)).replace(os.sep, "/"))
+            return False
+        if self._is_whole:
+            raise bad_code(f"the link {self._relative(path)} leaves the folder of the code: replace it by a copy, or add it to .gitignore")
+        if is_folder and (real in self._entered or is_within(self._root, real)):
+            return False
+        self._entered.add(real)
+        return True
+
+    def _count(self, path: str, size: int) -> None:
+        self._bytes += size
+        if len(self._files) >= FILES_MAX or self._bytes > BYTES_MAX:
+            limit = f"{BYTES_MAX >> 20} MiB" if self._bytes > BYTES_MAX else f"{FILES_MAX} files"
+            advice = "add what the job does not need to .gitignore, or move the code into a folder of its own"
+            raise PolarisError("CODE_TOO_LARGE", f"with {self._relative(path)}, {self._root} has more than {limit}: {advice}")
+
+    def _relative(self, path: str) -> str:
+        return os.path.relpath(path, self._root).replace(os.sep, "/")
+
+    def _is_never_sent(self, path: str) -> bool:
+        for part in _way(os.path.commonpath([path, self._root]), path):
+            if _NEVER.fullmatch(os.path.basename(part)) or any(os.path.lexists(os.path.join(part, name)) for name in _OF_ENVIRONMENT):
+                return True
+        return False
+
+    def _is_ignored_path(self, path: str, *, is_folder: bool) -> bool:
+        """Also by one of its folders."""
+        return is_within(path, self._top) and any(self._is_ignored(part, is_folder=is_folder or part != path) for part in _way(self._top, path))
+
+    def _is_ignored(self, path: str, *, is_folder: bool) -> bool:
+        """The nearest `.gitignore` that has a rule for it decides."""
+        folder = path
+        while folder != self._top:
+            folder = os.path.dirname(folder)
+            found = ignore.verdict(self._rules_of(folder), path[len(folder) :].lstrip(os.sep).replace(os.sep, "/"), is_folder)
+            if found is not None:
+                return found
+        return False
+
+    def _rules_of(self, folder: str) -> list[ignore.Rule]:
+        if folder not in self._rules:
+            self._rules[folder] = []
+            for name in (".git/info/exclude", ".gitignore") if folder == self._top else (".gitignore",):
+                self._rules[folder] += ignore.parse(_text_of(os.path.join(folder, name)))
+        return self._rules[folder]
+
+
+def target_of(path: str, link: str) -> str:
+    return posixpath.normpath(posixpath.join(posixpath.dirname(path), link))
+
+
+def is_within(path: str, folder: str) -> bool:
+    return path == folder or path.startswith(os.path.join(folder, ""))
+
+
+def _way(folder: str, path: str) -> list[str]:
+    """The paths below the folder, down to this one."""
+    return [] if path == folder else [*_way(folder, os.path.dirname(path)), path]
+
+
+def _repository_of(folder: str) -> str | None:
+    if os.path.lexists(os.path.join(folder, ".git")):
+        return folder
+    parent = os.path.dirname(folder)
+    return None if parent == folder else _repository_of(parent)
+
+
+def _text_of(path: str) -> str:
+    """Rules that cannot be read are an error, since they may protect a secret. PowerShell writes UTF-16."""
+    if not os.path.isfile(path):
+        return ""
+    try:
+        with open(path, "rb") as file:
+            data = file.read()
+    except OSError as error:
+        raise bad_code(f"{path} cannot be read: {error.strerror}") from None
+    return data.decode("utf-16" if data[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig", "replace")
+
+
+def _outputs() -> set[tuple[int, int]]:
+    """The files that this program prints to would change the version at each call."""
+    outputs = set()
+    for descriptor in (1, 2):
+        with suppress(OSError):
+            status = os.fstat(descriptor)
+            outputs.add((status.st_dev, status.st_ino))
+    return outputs

@@ -1,0 +1,35 @@
+"""Sends a request that names code, and the code itself only if the cluster lacks it."""
+
+from __future__ import annotations
+
+import logging
+from typing import Any, Callable, TypeVar
+
+from ..errors import PolarisError
+from ..transport import BYTES_PER_SECOND, Nodes
+from .archive import Archive
+
+T = TypeVar("T")
+
+UPLOADS_MAX = 3
+"""An upload that no job holds is collected after some time, which may come before the request."""
+LOG = logging.getLogger("polarisd")
+
+
+def with_code(nodes: Nodes, archive: Archive | None, request: Callable[[dict[str, Any]], T]) -> T:
+    """@param request adds these fields to its body"""
+    if archive is None:
+        return request({})
+    code, uploads = {"version": archive.version}, 0
+    while True:
+        try:
+            return request({"code": code})
+        except PolarisError as error:
+            if error.code == "BAD_REQUEST" and 'unknown fields: "code"' in error.detail:
+                raise PolarisError("NOT_UNDERSTOOD", "the node is of a release that takes no code: upgrade the nodes", status=error.status) from None
+            if error.code != "CODE_MISSING" or uploads == UPLOADS_MAX:
+                raise
+        uploads += 1
+        headers, timeout = {"Content-Type": "application/octet-stream"}, nodes.timeout + len(archive.data) / BYTES_PER_SECOND
+        code = nodes.call("PUT", f"/v1/code/{archive.version}", archive.data, headers=headers, timeout=timeout, long=True).json()
+        LOG.info("polaris: sent code %s: %d files, %d bytes", archive.version[:6], archive.file_count, len(archive.data))

@@ -1,0 +1,139 @@
+"""`map`: a function over a list of values, as a job whose answers are yielded in order.
+
+A table would change values: it fills missing keys, and makes rows of a list. So each value travels as one text of tagged JSON,
+in the column `item`, and comes back in `answer`.
+
+Invariants: the nth answer is that of the nth value; an iteration that ends without an error has yielded all. Code and values
+decide the label of the job, by which the same call finds it again.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import logging
+import time
+import uuid
+from typing import TYPE_CHECKING, Any, Iterable, Iterator, Mapping, Sequence
+
+from . import tables
+from .code.archive import Archive
+from .errors import PolarisError, RowFailed
+from .tagged import from_json, only_scalars, tag, to_json
+from .transport import SILENCE_SECONDS, Nodes
+from .types import Job
+from .values import Unstorable, rows_of
+
+if TYPE_CHECKING:
+    from .client import PolarisClient
+
+LABEL = "map"
+INPUT_SECONDS = 3600
+"""Of the dataset with the values. It only has to outlast the submit, since a job keeps its rows."""
+IDS_MAX = 1000
+"""Ids that are tried. One is taken by each job of this call whose record was deleted, and by each other namespace that made it."""
+LOOK_SECONDS = 0.25
+STUCK_LOOKS = 2
+"""An answer may be committed between the request for it and the look at the job."""
+LOG = logging.getLogger("polarisd")
+
+
+def listed(rows: Iterable[Any]) -> list[Any]:
+    """A table gives its rows, where its own iteration would give its columns."""
+    found = rows_of(rows)
+    return list(rows) if found is None else found
+
+
+def start(client: PolarisClient, archive: Archive, rows: Sequence[Any], fields: Mapping[str, Any], again: bool) -> str:
+    """The id of the job that has or will have the answers. @param fields for `submit`"""
+    items = [_item(at, row) for at, row in enumerate(rows)]
+    options = fields["options"]
+    digest = hashlib.sha256(json.dumps([archive.version, fields["metadata"], options.get("delivery"), options.get("dryRun")], sort_keys=True).encode())
+    for item in items:
+        digest.update(f"\n{item}".encode())
+    key = digest.hexdigest()[:32]
+    labels = {**fields["labels"], LABEL: key}
+    last = _newest(client, key)
+    if last is not None and last["state"] != "cancelled" and not (again and last["state"] in ("done", "failed")):
+        return _continue(client, last, options)
+    client.store(f"map-{key}", ({"item": item} for item in items), ttl=INPUT_SECONDS, types={"item": "utf8"})
+    # The id follows from that of the job before, so calls that run at the same time submit one job.
+    id = "" if last is None else last["id"]
+    for _ in range(IDS_MAX):
+        id = str(uuid.UUID(bytes=hashlib.sha256(f"{key} {id}".encode()).digest()[:16], version=4))
+        try:
+            if not client.submit(code=archive, input=f"map-{key}", id=id, **{**fields, "labels": labels}).get("deleted"):
+                return id
+        except PolarisError as error:
+            if error.code != "SPEC_CONFLICT":
+                raise
+            if (other := _newest(client, key)) is not None and other["id"] == id:
+                return id
+    raise PolarisError("SPEC_CONFLICT", f"{IDS_MAX} ids of this call are taken: change its params")
+
+
+def _item(at: int, row: Any) -> str:
+    try:
+        return to_json(tag(row, only_scalars))
+    except Unstorable as error:
+        raise Unstorable(f"in row {at}, {error}") from None
+
+
+def _newest(client: PolarisClient, key: str) -> Job | None:
+    return next(iter(client.list(limit=1, labels={LABEL: key})), None)
+
+
+def _continue(client: PolarisClient, job: Job, options: Mapping[str, Any]) -> str:
+    id = job["id"]
+    if job["state"] == "done":
+        LOG.warning("polaris: job %s has run this code over these rows, so these are its answers; again=True runs it anew", id)
+        return id
+    try:
+        if job["progress"]["failed"] > 0:
+            job = client.retry(id)
+        if job["state"] == "paused":
+            job = client.resume(id)
+        if "parallel" in options:
+            client.set(id, parallel=options["parallel"])
+    except PolarisError as error:
+        # The job has ended meanwhile, or the same call of another process was first.
+        if error.code != "WRONG_STATE":
+            raise
+    return id
+
+
+def answers(nodes: Nodes, id: str, rows: Sequence[Any]) -> Iterator[Any]:
+    """@raises RowFailed, PolarisError"""
+    index = stuck = 0
+    while index < len(rows):
+        before = index
+        query = {"from": index or None, "rest": stuck > 0 or None}
+        page = nodes.call("GET", f"/v1/jobs/{id}/result/page", query=query, headers={"Accept": tables.LINES}, timeout=SILENCE_SECONDS, long=True, patient=True)
+        # A page passes over failed points, and may begin with rows that are known.
+        for row in map(json.loads, page.body.splitlines()):
+            if row["point"] == index:
+                index += 1
+                yield from_json(row["answer"])
+        if index > before:
+            stuck = 0
+            continue
+        obstacle = _obstacle(nodes, id, index, rows[index])
+        stuck = 0 if obstacle is None else stuck + 1
+        if obstacle is not None and (stuck >= STUCK_LOOKS or isinstance(obstacle, RowFailed)):
+            raise obstacle
+        time.sleep(LOOK_SECONDS)
+
+
+def _obstacle(nodes: Nodes, id: str, index: int, row: Any) -> PolarisError | None:
+    """Why this row will get no answer unless the job is changed."""
+    job = nodes.call("GET", f"/v1/jobs/{id}", patient=True).json()
+    failures = nodes.call("GET", f"/v1/jobs/{id}/failures", query={"range": f"{index}:{index + 1}"}, patient=True).json()
+    for failure in failures["failed"]:
+        return RowFailed(id, index, row, failure["error"])
+    if failures["uncertain"]:
+        return RowFailed(id, index, row, "it may or may not have run; `job logs` has the cause, and retry(id, uncertain=True) runs it again")
+    # A job that an operator has paused has no reason, and is waited for.
+    if job["state"] in ("done", "failed", "cancelled") or (job["state"] == "paused" and job["reason"] is not None):
+        reason = "" if job["reason"] is None else f": {job['reason']}"
+        return PolarisError("WRONG_STATE", f"job {id} is {job['state']} without an answer for row {index}{reason}")
+    return None

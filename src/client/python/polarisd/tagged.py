@@ -1,0 +1,133 @@
+"""Values as JSON that loses nothing. What JSON lacks is an object with one key, its tag: `{"$decimal": "1.50"}`.
+
+Invariants: the text is standard JSON in ASCII, whose numbers a float holds; equal values have equal text in every process;
+decoding builds only the types that are listed here, and runs no code of the sender.
+"""
+
+from __future__ import annotations
+
+import base64
+import datetime
+import decimal
+import importlib
+import json
+import math
+from collections.abc import Mapping
+from typing import Any, Callable
+
+from .values import Unstorable, classes_of, plain
+
+SAFE_INTEGER = 2**53 - 1
+_AS_THEY_ARE = frozenset({type(None), str, bool})
+_TEXTS = {"builtins.complex": "$complex", "fractions.Fraction": "$fraction", "uuid.UUID": "$uuid", "pathlib.PurePath": "$path"}
+"""By package and name, so that none is imported without need."""
+
+to_json = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
+
+
+def tag(value: Any, convert: Callable[[Any], Any] = plain) -> Any:
+    """A copy for `to_json`. @param convert gives a value of a known type for any other. @raises Unstorable"""
+    kind = type(value)
+    if kind in _AS_THEY_ARE:
+        return value
+    if kind is int:
+        # Python refuses to write more than 4,300 decimal digits.
+        return value if -SAFE_INTEGER <= value <= SAFE_INTEGER else {"$int": f"{value:x}"}
+    if kind is float:
+        return value if math.isfinite(value) else {"$float": json.dumps(value)}
+    if kind is list:
+        return [tag(item, convert) for item in value]
+    if kind is dict or isinstance(value, Mapping):
+        if all(type(key) is str for key in value) and not _looks_tagged(value):
+            return {key: tag(item, convert) for key, item in value.items()}
+        return {"$dict": [[tag(key, convert), tag(item, convert)] for key, item in value.items()]}
+    if kind is tuple:
+        return {"$tuple": [tag(item, convert) for item in value]}
+    if kind in (set, frozenset):
+        return {f"${kind.__name__}": sorted((tag(item, convert) for item in value), key=to_json)}
+    return _tag_scalar(value) or tag(_as_builtin(convert(value)), convert)
+
+
+def _tag_scalar(value: Any) -> dict[str, Any] | None:
+    if type(value) is bytes:
+        return {"$bytes": base64.b64encode(value).decode()}
+    if isinstance(value, decimal.Decimal):
+        return {"$decimal": str(value)}
+    classes = classes_of(value)
+    if "pandas.NaTType" in classes or ("pandas.Timestamp" in classes and value.nanosecond) or ("pandas.Timedelta" in classes and value.nanoseconds):
+        return None
+    if isinstance(value, datetime.timedelta):
+        return {"$timedelta": [value.days, value.seconds, value.microseconds]}
+    # A subclass stands before its base.
+    for kind in (datetime.datetime, datetime.date, datetime.time):
+        if isinstance(value, kind):
+            return {f"${kind.__name__}": value.isoformat()}
+    return next(({name: str(value)} for base, name in _TEXTS.items() if base in classes), None)
+
+
+def _as_builtin(value: Any) -> Any:
+    """`plain` keeps subclasses of these."""
+    if isinstance(value, str):
+        return str.__str__(value)
+    return next((kind(value) for kind in (bool, int, float) if isinstance(value, kind)), value)
+
+
+def _looks_tagged(fields: Mapping[str, Any]) -> bool:
+    return len(fields) == 1 and next(iter(fields)).startswith("$")
+
+
+def only_scalars(value: Any) -> Any:
+    """A `convert` for arguments, whose function would find another type than it was written for."""
+    if not classes_of(value).isdisjoint(("numpy.number", "numpy.bool", "numpy.bool_", "numpy.str_", "pandas.NAType", "pandas.NaTType")):
+        return plain(value)
+    raise Unstorable(f"a value of type {type(value).__name__} cannot be sent: convert it to a number, a text, a list or a dictionary")
+
+
+def _built_by(module: str, name: str) -> Callable[[Any], Any]:
+    return lambda text: getattr(importlib.import_module(module), name)(text)
+
+
+def _of_json(text: str) -> Any:
+    """A cell that has JSON as it was written. It stays text if Python cannot read it."""
+    try:
+        return json.loads(text)
+    except (ValueError, RecursionError):
+        return text
+
+
+_BUILDERS: dict[str, Callable[[Any], Any]] = {
+    "$int": lambda digits: int(digits, 16),
+    "$float": float,
+    "$dict": dict,
+    "$tuple": tuple,
+    "$set": set,
+    "$frozenset": frozenset,
+    "$bytes": base64.b64decode,
+    "$decimal": decimal.Decimal,
+    "$timedelta": lambda parts: datetime.timedelta(*parts),
+    "$datetime": datetime.datetime.fromisoformat,
+    "$date": datetime.date.fromisoformat,
+    "$time": datetime.time.fromisoformat,
+    "$complex": complex,
+    "$fraction": _built_by("fractions", "Fraction"),
+    "$uuid": _built_by("uuid", "UUID"),
+    "$path": _built_by("pathlib", "Path"),
+    "$json": _of_json,
+    # Of JavaScript.
+    "$undefined": lambda _: None,
+    "$map": dict,
+}
+
+
+def _untag(fields: dict[str, Any]) -> Any:
+    if len(fields) != 1:
+        return fields
+    ((name, content),) = fields.items()
+    return _BUILDERS[name](content) if name in _BUILDERS else fields
+
+
+_from_tagged = json.JSONDecoder(object_hook=_untag).decode
+
+
+def from_json(text: str) -> Any:
+    return _from_tagged(text) if '{"$' in text else json.loads(text)

@@ -1,0 +1,280 @@
+/**
+ * PythonCallee: the function of `FILE.py:NAME`, in a process that stays and is started again when it has ended.
+ *
+ * The answers of a series come in one message. If the process ends before that, its counter says which call was in progress: that
+ * one has failed, those before it are lost, and those behind it were not begun. With at-most-once each answer is sent at once.
+ *
+ * Invariant: no call is made twice here. The job repeats it, and so counts it as re-executed or uncertain.
+ */
+import { resourceLimits } from 'node:worker_threads';
+import { must, unreachable } from '../../base/assert.ts';
+import { errorText, PolarisError } from '../../base/errors.ts';
+import { THREAD_HEAP_MB } from '../../base/limits.ts';
+import { pythonEntry } from '../../code/manifest.ts';
+import { SetUpError } from '../protocol/set-up.ts';
+import type { UnpackedCode } from '../protocol/unpacked-code.ts';
+import type { Callee, CallingTask, Series } from './callee.ts';
+import type { FunctionMetadata } from './description.ts';
+import { type PythonOptions, PythonProcess } from './python-process.ts';
+import { columnsJson, hasTags, untagged } from './python-values.ts';
+
+/** Processes that may end before they begin a call of a series. Then its first call fails: its rows may be the cause. */
+const FRUITLESS_STARTS = 2;
+
+type Thrown = { readonly place: string; readonly text: string; readonly trace: string } & (
+  | { readonly kind: 'error' | 'final' | 'unavailable' }
+  | { readonly kind: 'retry-after'; readonly seconds: number }
+);
+
+type Message =
+  | { readonly type: 'ready' }
+  | { readonly type: 'failed'; readonly error: string }
+  | { readonly type: 'log'; readonly text: string }
+  | { readonly type: 'secret'; readonly question: number; readonly name: string }
+  | {
+      readonly type: 'answers';
+      readonly id: number;
+      readonly values: readonly unknown[];
+      /** By the place in `values`. */
+      readonly errors: Readonly<Record<number, Thrown>>;
+      readonly isLast: boolean;
+    };
+
+interface OpenSeries {
+  readonly series: Series;
+  readonly slot: number;
+  answered: number;
+  /** With the cause if the process has ended before any call of this series, and no other call explains that. */
+  readonly close: (cause: string | null) => void;
+}
+
+type Surroundings = Pick<PythonOptions, 'memoryMb' | 'output'>;
+
+const OF_THREAD: Surroundings = {
+  memoryMb: resourceLimits.maxOldGenerationSizeMb ?? THREAD_HEAP_MB,
+  // The thread captures these for the log of the job.
+  output: (source, bytes) => void process[source].write(bytes),
+};
+
+/** Resolves when the function is imported. @throws SetUpError */
+export async function openPython(
+  code: UnpackedCode,
+  metadata: FunctionMetadata,
+  surroundings = OF_THREAD,
+): Promise<PythonCallee> {
+  const callee = new PythonCallee(() => new Interpreter(code, metadata, surroundings));
+  await callee.interpreter().ready;
+  return callee;
+}
+
+class PythonCallee implements Callee {
+  readonly #start: () => Interpreter;
+  #interpreter: Interpreter | null = null;
+
+  constructor(start: () => Interpreter) {
+    this.#start = start;
+  }
+
+  interpreter(): Interpreter {
+    if (this.#interpreter === null || this.#interpreter.hasEnded) this.#interpreter = this.#start();
+    return this.#interpreter;
+  }
+
+  async call(series: Series): Promise<void> {
+    for (let fruitless = 0; !series.signal.aborted; ) {
+      const interpreter = this.interpreter();
+      if (!interpreter.isReady) await untilAborted(interpreter.ready, series.signal);
+      if (series.signal.aborted) return;
+      const { answered, cause } = await interpreter.run(series);
+      if (answered > 0) return;
+      if (cause !== null && ++fruitless === FRUITLESS_STARTS) return series.threw(crashOf(cause, 1));
+    }
+  }
+
+  abandon(): void {
+    this.#interpreter?.abandon();
+  }
+
+  /** A thread need not call this, since its processes end with it. */
+  async close(): Promise<void> {
+    await this.#interpreter?.close();
+  }
+}
+
+/** One process, from its start to its end. */
+class Interpreter {
+  readonly ready: Promise<void>;
+  isReady = false;
+  hasEnded = false;
+  readonly #process: PythonProcess;
+  readonly #open = new Map<number, OpenSeries>();
+  readonly #freeSlots: number[] = [];
+  #lastId = 0;
+  #task: CallingTask | null = null;
+  #imported: () => void = () => {};
+  #importError: string | null = null;
+  #isAbandoned = false;
+
+  /** @throws SetUpError */
+  constructor({ directory, manifest }: UnpackedCode, metadata: FunctionMetadata, surroundings: Surroundings) {
+    const command = commandOf(metadata.python ?? (process.env['POLARIS_PYTHON'] || 'python3'));
+    try {
+      this.#process = new PythonProcess({ ...surroundings, command, directory, line: (line) => this.#receive(line) });
+    } catch (cause) {
+      const isLasting = cause instanceof TypeError;
+      throw new SetUpError(`${command.join(' ')} cannot be started: ${errorText(cause)}`, { isLasting, cause });
+    }
+    const { params = {}, chunk, map = false } = metadata;
+    const entry = must(pythonEntry(manifest.entry), 'the entry of an archive is checked');
+    // As text, since a parameter may look like a tag.
+    const setup = { ...entry, root: directory, params: JSON.stringify(params), isChunked: chunk !== undefined };
+    this.#process.send(JSON.stringify({ type: 'setup', ...setup, isMap: map }));
+    this.ready = new Promise((imported, failed) => {
+      this.#imported = imported;
+      void this.#process.ended.then((cause) => {
+        this.#ended(cause);
+        failed(new SetUpError(this.#importError ?? this.#startFailure(command, cause), { isLasting: true }));
+      });
+    });
+    // The series that has started it may have been aborted.
+    this.ready.catch(() => {});
+  }
+
+  run(series: Series): Promise<{ readonly answered: number; readonly cause: string | null }> {
+    if (this.hasEnded) return Promise.resolve({ answered: 0, cause: 'it ended right after the import' });
+    const { task, start, end, width, budgetMs, signal } = series;
+    const columns = columnsJson(series.batches);
+    const [id, slot] = [++this.#lastId, this.#freeSlots.pop() ?? this.#open.size];
+    const { job, attempts, delivery } = task;
+    const isEager = delivery === 'at-most-once';
+    const order = JSON.stringify({ type: 'series', id, slot, start, end, width, budgetMs, isEager, job, attempts });
+    this.#task = task;
+    this.#process.resetCounter(slot);
+    this.#process.send(`${order.slice(0, -1)},${columns}}`);
+    const stop = (): void => this.#process.send(JSON.stringify({ type: 'stop', id }));
+    signal.addEventListener('abort', stop);
+    return new Promise((done) => {
+      const close = (cause: string | null): void => {
+        signal.removeEventListener('abort', stop);
+        this.#open.delete(id);
+        this.#freeSlots.push(slot);
+        // What the calls have printed is read in this turn of the event loop, and belongs to their task.
+        setImmediate(done, { answered: open.answered, cause });
+      };
+      const open: OpenSeries = { series, slot, answered: 0, close };
+      this.#open.set(id, open);
+    });
+  }
+
+  abandon(): void {
+    if (this.#open.size === 0) return;
+    this.#isAbandoned = true;
+    this.#process.kill('a call has timed out');
+  }
+
+  async close(): Promise<void> {
+    this.#process.kill('it was closed');
+    await this.#process.ended;
+  }
+
+  #receive(line: string): void {
+    const message = JSON.parse(line) as Message;
+    switch (message.type) {
+      case 'ready':
+        this.isReady = true;
+        return this.#imported();
+      case 'failed':
+        this.#importError = message.error;
+        return;
+      case 'log':
+        return this.#task?.log(message.text);
+      case 'secret':
+        return this.#process.send(
+          JSON.stringify({ type: 'reply', question: message.question, ...this.#secret(message) }),
+        );
+      case 'answers':
+        return this.#answer(message, hasTags(line));
+      default:
+        return unreachable(message);
+    }
+  }
+
+  #secret({ name }: { readonly name: string }): { readonly value: string } | { readonly error: string } {
+    try {
+      return { value: must(this.#task, 'a context belongs to a series').secret(name) };
+    } catch (thrown) {
+      return { error: errorText(thrown) };
+    }
+  }
+
+  #answer({ id, values, errors, isLast }: Extract<Message, { type: 'answers' }>, isTagged: boolean): void {
+    const open = must(this.#open.get(id), 'a series has no answers after its last');
+    const { series } = open;
+    for (const [at, value] of values.entries()) {
+      const thrown = errors[at];
+      if (thrown === undefined) series.returned(isTagged ? untagged(value) : value);
+      else series.threw(errorOf(thrown, series.task));
+      open.answered += 1;
+    }
+    if (isLast) open.close(null);
+  }
+
+  #ended(cause: string): void {
+    this.hasEnded = true;
+    const all = Array.from(this.#open.values(), (open) => ({ open, begun: this.#process.begun(open.slot) }));
+    const inProgress = all.filter(({ open, begun }) => begun > open.answered).length;
+    this.#process.closeCounters();
+    for (const { open, begun } of all) {
+      const { series } = open;
+      for (; open.answered < begun; open.answered++) {
+        if (open.answered < begun - 1 || (this.#isAbandoned && !series.signal.aborted)) series.lost();
+        else series.threw(this.#isAbandoned ? series.signal.reason : crashOf(cause, inProgress));
+      }
+      open.close(inProgress === 0 && !this.#isAbandoned ? cause : null);
+    }
+  }
+
+  #startFailure(command: readonly string[], cause: string): string {
+    const { tail } = this.#process;
+    const advice = 'name the command that starts Python with python=, or with POLARIS_PYTHON on the node';
+    const ending = tail === '' ? `; ${advice}` : `: ${tail}`;
+    return `"${command.join(' ')}" did not import the function (${cause})${ending}`;
+  }
+}
+
+/** The words of a text are split as by a shell, which expands nothing. */
+function commandOf(python: string | readonly string[]): readonly string[] {
+  if (typeof python !== 'string') return python;
+  const words = python.match(/(?:"[^"]*"|'[^']*'|\S)+/g) ?? [];
+  return words.map((word) => word.replace(/"([^"]*)"|'([^']*)'/g, '$1$2'));
+}
+
+function errorOf(thrown: Thrown, task: CallingTask): Error {
+  const { place, text, trace } = thrown;
+  switch (thrown.kind) {
+    case 'error':
+      return Object.assign(new Error(place + text), { stack: trace });
+    case 'final':
+      return Object.assign(task.nonRetryable(place + text), { stack: trace });
+    case 'retry-after':
+      return task.retryAfter(thrown.seconds, text);
+    case 'unavailable':
+      return new PolarisError('SERVICE_UNAVAILABLE', text);
+    default:
+      return unreachable(thrown);
+  }
+}
+
+/** Which of several calls was the cause is unknown. The job retries each failed call in a task of its own. */
+function crashOf(cause: string, calls: number): Error {
+  const message = `the Python process ended during this call${calls > 1 ? ` and ${calls - 1} more` : ''}: ${cause}`;
+  return Object.assign(new Error(message), { stack: message });
+}
+
+function untilAborted(ready: Promise<void>, signal: AbortSignal): Promise<void> {
+  return new Promise((done, failed) => {
+    const abort = (): void => done();
+    signal.addEventListener('abort', abort);
+    void ready.then(done, failed).finally(() => signal.removeEventListener('abort', abort));
+  });
+}

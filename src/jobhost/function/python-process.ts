@@ -1,0 +1,194 @@
+/**
+ * PythonProcess: an interpreter that has imported the function of a job, and the thread's side of polarisd/callee/.
+ *
+ * Messages are lines of JSON on descriptor 3, so stdout and stderr belong to the function. Descriptor 4 is a file that the process
+ * maps into its memory. There it counts the calls that it begins, which costs no system call and can be read after a crash.
+ *
+ * It stays in the process group of its host, and its mark begins with that of its thread, so it ends with either of them.
+ *
+ * Invariant: `ended` resolves when neither the process nor anything that it started runs, and all its messages are passed on.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { closeSync, existsSync, openSync, readSync, unlinkSync, writeFileSync, writeSync } from 'node:fs';
+import { constants } from 'node:os';
+import { join, resolve } from 'node:path';
+import type { Duplex } from 'node:stream';
+import { errorText } from '../../base/errors.ts';
+import { HOST_MEMORY_CHECK_MS, PIPES_CLOSE_MS } from '../../base/limits.ts';
+import { PACKAGE_DIR } from '../../base/package.ts';
+import { MIB } from '../../base/units.ts';
+import { PARALLEL_MAX } from '../../state/model/options.ts';
+import { LineSplitter } from '../protocol/log-lines.ts';
+import { residentMb } from '../protocol/processes.ts';
+import { endStarted, killTree, MARK_VARIABLE, type SeenProcess, seenBelow } from '../protocol/started-processes.ts';
+
+const MAIN = join(PACKAGE_DIR, 'src/client/python/polarisd/callee/main.py');
+/** The answers of one series. It becomes one string, and V8 allows twice as much. */
+const PYTHON_ANSWER_BYTES_MAX = 256 * MIB;
+const COUNTER_BYTES = Uint32Array.BYTES_PER_ELEMENT;
+/** Last lines of stderr that explain why a command has ended before the import. */
+const TAIL_LINES = 4;
+/** A command that waits for Python, such as `uv run`, exits with this plus the number of the signal that ended it. */
+const SIGNAL_EXIT_BASE = 128;
+
+export interface PythonOptions {
+  /** The path of a Python file is appended. */
+  readonly command: readonly string[];
+  readonly directory: string;
+  /** Resident memory of the process and all that it has started. */
+  readonly memoryMb: number;
+  /** May throw, which ends the process. */
+  readonly line: (line: string) => void;
+  readonly output: (source: 'stdout' | 'stderr', bytes: Buffer) => void;
+}
+
+export class PythonProcess {
+  /** With the cause, such as `killed by SIGSEGV`. */
+  readonly ended: Promise<string>;
+  readonly #options: PythonOptions;
+  readonly #child: ChildProcess;
+  readonly #channel: Duplex | undefined;
+  readonly #counters: number;
+  readonly #mark = `${process.env[MARK_VARIABLE] ?? ''}python-${randomUUID()}/`;
+  readonly #tail: string[] = [];
+  /** Of the line that is arriving. */
+  #pieces: Buffer[] = [];
+  #pieceBytes = 0;
+  #killed: { readonly cause: string; readonly seen: readonly SeenProcess[] } | null = null;
+
+  /** @throws errors of the disk */
+  constructor(options: PythonOptions) {
+    const { command, directory } = options;
+    const [program = '', ...args] = command;
+    this.#options = options;
+    this.#counters = openCounters(directory);
+    // A virtual environment is not sent, so a relative path may also be one of the node.
+    const isOfNode = program.includes('/') && !existsSync(resolve(directory, program));
+    this.#child = spawn(isOfNode ? resolve(program) : program, [...args, MAIN], {
+      cwd: directory,
+      env: { ...process.env, [MARK_VARIABLE]: this.#mark },
+      stdio: ['ignore', 'pipe', 'pipe', 'pipe', this.#counters],
+    });
+    // Without file descriptors, a child has no `stdio`.
+    this.#channel = this.#child.stdio?.[3] as Duplex | undefined;
+    this.#channel?.on('data', (bytes: Buffer) => this.#receive(bytes)).on('error', () => {});
+    this.ended = this.#watch();
+  }
+
+  /** The last lines of stderr. They are whole, so that secrets in them can be masked. */
+  get tail(): string {
+    return this.#tail.join('\n');
+  }
+
+  send(json: string): void {
+    this.#channel?.write(`${json}\n`);
+  }
+
+  /** Before a series gets this slot. */
+  resetCounter(slot: number): void {
+    writeSync(this.#counters, new Uint32Array(1), 0, COUNTER_BYTES, slot * COUNTER_BYTES);
+  }
+
+  /** Calls of the series in this slot that were begun. */
+  begun(slot: number): number {
+    const count = new Uint32Array(1);
+    readSync(this.#counters, count, 0, COUNTER_BYTES, slot * COUNTER_BYTES);
+    return count[0]!;
+  }
+
+  /** After `ended`. */
+  closeCounters(): void {
+    closeSync(this.#counters);
+  }
+
+  kill(cause: string): void {
+    const { pid, exitCode, signalCode } = this.#child;
+    if (pid === undefined || exitCode !== null || signalCode !== null || this.#killed !== null) return;
+    this.#killed = { cause, seen: seenBelow(pid) };
+    killTree(pid);
+    this.#child.kill('SIGKILL');
+  }
+
+  async #watch(): Promise<string> {
+    const child = this.#child;
+    const closed = new Promise((done) => child.once('close', done));
+    const splitter = new LineSplitter((line) => this.#addToTail(line));
+    child.stderr?.on('data', (bytes: Buffer) => splitter.write(bytes));
+    for (const source of ['stdout', 'stderr'] as const) {
+      child[source]?.on('data', (bytes: Buffer) => this.#options.output(source, bytes)).on('error', () => {});
+    }
+    const memoryTimer = setInterval(() => this.#checkMemory(), HOST_MEMORY_CHECK_MS).unref();
+    const cause = await once(child, 'exit').then(
+      ([code, signal]) => exitCause(code, signal),
+      (thrown: NodeJS.ErrnoException) => (thrown.code === 'ENOENT' ? 'not found on this node' : errorText(thrown)),
+    );
+    clearInterval(memoryTimer);
+    await endStarted([this.#mark], this.#killed?.seen);
+    // A process that has cleared its environment may keep the pipes open.
+    const closePipes = (): void => child.stdio?.forEach((stream) => void stream?.destroy());
+    const pipesTimer = setTimeout(() => setImmediate(closePipes), PIPES_CLOSE_MS);
+    await closed;
+    clearTimeout(pipesTimer);
+    splitter.end();
+    return this.#killed?.cause ?? cause;
+  }
+
+  #addToTail(line: string): void {
+    if (line.trim() !== '' && this.#tail.push(line.trim()) > TAIL_LINES) this.#tail.shift();
+  }
+
+  #receive(bytes: Buffer): void {
+    try {
+      let start = 0;
+      for (let end = bytes.indexOf('\n'); end >= 0; end = bytes.indexOf('\n', start)) {
+        const line = Buffer.concat([...this.#pieces, bytes.subarray(start, end)]).toString();
+        [this.#pieces, this.#pieceBytes, start] = [[], 0, end + 1];
+        this.#options.line(line);
+      }
+      this.#pieces.push(bytes.subarray(start));
+      this.#pieceBytes += bytes.length - start;
+    } catch (thrown) {
+      this.#refuse(`it wrote something to file descriptor 3 that is not an answer (${(thrown as Error).name})`);
+    }
+    if (this.#pieceBytes > PYTHON_ANSWER_BYTES_MAX) {
+      this.#refuse(`an answer has more than ${PYTHON_ANSWER_BYTES_MAX / MIB} MiB as JSON`);
+    }
+  }
+
+  /** What follows could be taken for the answers of other calls. */
+  #refuse(cause: string): void {
+    [this.#pieces, this.#pieceBytes] = [[], 0];
+    this.kill(cause);
+    this.#channel?.destroy();
+  }
+
+  #checkMemory(): void {
+    const { pid } = this.#child;
+    if (pid === undefined) return;
+    const { memoryMb } = this.#options;
+    const usedMb = seenBelow(pid).reduce((sum, below) => sum + (residentMb(below.pid) ?? 0), residentMb(pid) ?? 0);
+    if (usedMb > memoryMb) this.kill(`it used more than ${memoryMb} MB; the option memoryMb allows more`);
+  }
+}
+
+/** Written in full, since a mapped page that finds no room on the disk would end the process. */
+function openCounters(directory: string): number {
+  const path = join(directory, `.calls-${randomUUID()}`);
+  const file = openSync(path, 'wx+', 0o600);
+  try {
+    unlinkSync(path);
+    writeFileSync(file, new Uint32Array(PARALLEL_MAX));
+    return file;
+  } catch (thrown) {
+    closeSync(file);
+    throw thrown;
+  }
+}
+
+function exitCause(code: number | null, signal: string | null): string {
+  if (code === null) return `killed by ${signal}`;
+  const named = Object.entries(constants.signals).find(([, number]) => number === code - SIGNAL_EXIT_BASE);
+  return named === undefined ? `exit ${code}` : `exit ${code}, as after ${named[0]}`;
+}

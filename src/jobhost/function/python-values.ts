@@ -1,0 +1,155 @@
+/**
+ * Values on their way to and from a Python function, as the tagged JSON of polarisd/tagged.py.
+ *
+ * Invariant: no digit is lost. A date or time that Python's classes cannot hold, such as one with nanoseconds, stays ISO 8601 text.
+ */
+import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
+import { elementOf, kindOf, type Unit, unitOf } from '../../data/arrow/column-type.ts';
+import { reader, type StructValue, type Value } from '../../data/arrow/column-values.ts';
+import { plainReader, writtenKind } from '../../data/rows/input-values.ts';
+import { shortestOf, textOf } from '../../data/text/value-text.ts';
+
+type Writer = (value: Value) => string;
+
+const NS_PER_UNIT: Readonly<Record<Unit, bigint>> = { s: 1_000_000_000n, ms: 1_000_000n, us: 1_000n, ns: 1n };
+/** `datetime.timedelta` has at most 999,999,999 days. */
+const TIMEDELTA_US = 999_999_999n * 86_400_000_000n;
+/** The years 1 to 9999, the hours 0 to 23, and microseconds. */
+const PYTHON_TIME = /^(?!0000)((?:\d{4}-\d\d-\d\dT?)?(?:(?!24)\d\d:\d\d:\d\d(?:\.\d{3}|\.\d{6})?)?)(?:000)?(Z?)$/;
+
+/** The fields `names` and `columns` of a message. */
+export function columnsJson(batches: readonly RecordBatch[] | null): string {
+  if (batches === null) return '"names":null,"columns":null';
+  const fields = batches[0]?.schema.fields ?? [];
+  const columns = fields.map((field, at) => {
+    const cells = batches.flatMap(({ data }) => (data.length === 0 ? [] : cellsJson(field, data.children[at]!)));
+    return `[${cells.join(',')}]`;
+  });
+  return `"names":${JSON.stringify(fields.map(({ name }) => name))},"columns":[${columns.join(',')}]`;
+}
+
+function cellsJson(field: Field, data: Data): string {
+  const write = cellWriter(field, data);
+  let text = write(0);
+  for (let at = 1; at < data.length; at++) text += `,${write(at)}`;
+  return text;
+}
+
+/** A column of a file that was kept as written has the values that a JavaScript function gets. */
+function cellWriter(field: Field, data: Data): (at: number) => string {
+  const written = writtenKind(field);
+  if (written === 'number' || written === 'boolean') {
+    const read = plainReader(field, data);
+    const isFloat = kindOf(field.type) !== 'int';
+    return (at) => {
+      const value = read(at);
+      if (typeof value === 'number' && isFloat) return floatJson(value);
+      return typeof value === 'bigint' ? integerJson(value) : JSON.stringify(value);
+    };
+  }
+  const read = reader(data);
+  const write = written === 'json' ? nullOr((text) => `{"$json":${JSON.stringify(text)}}`) : writerOf(field.type);
+  return (at) => write(read(at));
+}
+
+function nullOr(write: Writer): Writer {
+  return (value) => (value === null ? 'null' : write(value));
+}
+
+function writerOf(type: DataType): Writer {
+  const text = textOf(type) ?? String;
+  switch (kindOf(type)) {
+    case 'float': {
+      const shortest = shortestOf(type);
+      return nullOr((value) => floatJson(shortest(value as number)));
+    }
+    case 'utf8':
+      return JSON.stringify as Writer;
+    case 'decimal':
+      return nullOr((value) => `{"$decimal":"${text(value)}"}`);
+    case 'binary':
+    case 'fixed-binary':
+      return nullOr((value) => `{"$bytes":"${text(value)}"}`);
+    case 'date':
+      return nullOr((value) => timeJson('$date', text(value)));
+    case 'time':
+      return nullOr((value) => timeJson('$time', text(value)));
+    case 'timestamp':
+      return nullOr((value) => timeJson('$datetime', text(value)));
+    case 'duration':
+      return nullOr((value) => durationJson(value as bigint, unitOf(type)));
+    case 'list':
+    case 'fixed-list': {
+      const item = writerOf(elementOf(type).type);
+      return nullOr((value) => `[${(value as readonly Value[]).map(item).join(',')}]`);
+    }
+    case 'map': {
+      // A list of pairs, as in pyarrow: a key may occur twice.
+      const [key, item] = (elementOf(type).type.children as Field[]).map((field) => writerOf(field.type));
+      const pair = ([one, other]: readonly Value[]) => `{"$tuple":[${key!(one!)},${item!(other!)}]}`;
+      return nullOr((value) => `[${(value as readonly Value[][]).map(pair).join(',')}]`);
+    }
+    case 'struct':
+      return nullOr(structWriter(type.children ?? []));
+    default:
+      return String;
+  }
+}
+
+function structWriter(fields: readonly Field[]): Writer {
+  const parts = fields.map(({ name, type }) => ({ name, key: JSON.stringify(name), write: writerOf(type) }));
+  const [only] = parts;
+  if (parts.length === 1 && only?.name.startsWith('$')) {
+    return (value) => `{"$dict":[[${only.key},${only.write((value as StructValue)[only.name]!)}]]}`;
+  }
+  return (value) =>
+    `{${parts.map(({ name, key, write }) => `${key}:${write((value as StructValue)[name]!)}`).join(',')}}`;
+}
+
+/** With a point, so that a whole one is a float there too. */
+function floatJson(value: number): string {
+  if (!Number.isFinite(value)) return `{"$float":"${value}"}`;
+  const text = Object.is(value, -0) ? '-0' : String(value);
+  return /[.e]/.test(text) ? text : `${text}.0`;
+}
+
+function integerJson(value: bigint): string {
+  return `{"$int":"${value.toString(16)}"}`;
+}
+
+function timeJson(tag: string, text: string): string {
+  const [, local, zone] = PYTHON_TIME.exec(text) ?? [];
+  return local === undefined ? `"${text}"` : `{"${tag}":"${local}${zone === 'Z' ? '+00:00' : ''}"}`;
+}
+
+/** One that `timedelta` cannot hold is an integer in its unit. */
+function durationJson(value: bigint, unit: Unit): string {
+  const ns = value * NS_PER_UNIT[unit];
+  const us = ns / 1_000n;
+  return us * 1_000n === ns && -TIMEDELTA_US < us && us < TIMEDELTA_US ? `{"$timedelta":[0,0,${us}]}` : String(value);
+}
+
+/** Whether `untagged` can change anything of a line. In a string, the quote would be escaped. */
+export function hasTags(line: string): boolean {
+  return line.includes('{"$');
+}
+
+/** What a function returned, as `emit` takes it. It has only the tags of values that a table can store. */
+export function untagged(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value)) return value.map(untagged);
+  const entries = Object.entries(value);
+  const [tag, content] = (entries.length === 1 && entries[0]) || [];
+  switch (tag) {
+    case '$int':
+      return content.startsWith('-') ? -BigInt(`0x${content.slice(1)}`) : BigInt(`0x${content}`);
+    case '$float':
+      return Number(content);
+    case '$bytes':
+      return Buffer.from(content, 'base64');
+    default: {
+      const pairs: [string, unknown][] = tag === '$dict' ? content : entries;
+      return Object.fromEntries(pairs.map(([key, item]) => [key, untagged(item)]));
+    }
+  }
+}

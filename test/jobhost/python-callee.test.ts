@@ -1,0 +1,284 @@
+/** The process that runs `FILE.py:NAME`, with series that the test makes. */
+import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import * as arrow from 'apache-arrow';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { errorText, waitReason } from '../../src/base/errors.ts';
+import { isNonRetryable, NonRetryableError } from '../../src/base/non-retryable.ts';
+import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
+import type { Value } from '../../src/data/arrow/column-values.ts';
+import { jsonField } from '../../src/data/text/as-written.ts';
+import type { CallingTask, Series } from '../../src/jobhost/function/callee.ts';
+import type { FunctionMetadata } from '../../src/jobhost/function/description.ts';
+import { openPython } from '../../src/jobhost/function/python-callee.ts';
+import { startTimeOf } from '../../src/jobhost/protocol/processes.ts';
+import { SetUpError } from '../../src/jobhost/protocol/set-up.ts';
+import { needs, PANDAS_PYTHON } from '../support/needs.ts';
+import { barePython } from '../support/python-interpreter.ts';
+
+const root = realpathSync(mkdtempSync(join(tmpdir(), 'polaris-callee-')));
+afterAll(() => rmSync(root, { recursive: true, force: true }));
+
+const PATIENT = { timeout: 30_000 };
+/** Evaluates the expression in its row, so that one process serves many cases. */
+const EVALUATES = `import ctypes, os, signal, subprocess, sys, threading
+from datetime import *
+from decimal import Decimal
+from polarisd import NonRetryable, RetryAfter, ServiceUnavailable
+def fail(error): raise error
+def f(row, context):
+    return eval(row["code"])
+barrier = threading.Barrier(3)
+def until_stopped(context):
+    print("waits")
+    while not context.stopped: threading.Event().wait(0.005)`;
+
+type Answer = { readonly value: unknown } | { readonly thrown: Error } | 'lost';
+type Wish = Partial<Pick<Series, 'width' | 'budgetMs' | 'signal' | 'batches' | 'start' | 'end'> & CallingTask>;
+
+async function open(files: Record<string, string>, entry: string, metadata: FunctionMetadata = {}, memoryMb = 512) {
+  const directory = mkdtempSync(join(root, 'code-'));
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, path)), { recursive: true });
+    writeFileSync(join(directory, path), text);
+  }
+  const printed = { stdout: '', stderr: '', log: '' };
+  const callee = await openPython(
+    { directory, manifest: { kind: 'python', entry, label: entry }, version: '' },
+    { python: barePython(), ...metadata },
+    { memoryMb, output: (source, bytes) => (printed[source] += bytes) },
+  );
+  onTestFinished(() => callee.close());
+  const call = async (wish: Wish): Promise<Answer[]> => {
+    const answers: Answer[] = [];
+    await callee.call({
+      ...{ start: 0, end: 1, width: 1, budgetMs: 60_000, batches: null, signal: new AbortController().signal, ...wish },
+      task: taskOf(wish, (line) => (printed.log += line)),
+      returned: (value) => answers.push({ value }),
+      threw: (thrown) => answers.push({ thrown: thrown as Error }),
+      lost: () => answers.push('lost'),
+    });
+    return answers;
+  };
+  const evaluate = (codes: readonly string[], wish: Wish = {}) =>
+    call({ ...wish, end: codes.length, batches: [batch([[new arrow.Field('code', new arrow.Utf8()), codes]])] });
+  return { callee, call, evaluate, printed, directory };
+}
+
+function taskOf({ delivery = 'at-least-once' }: Wish, log: (line: string) => void): CallingTask {
+  return {
+    ...{ job: 'job', attempts: 0, delivery, metadata: {}, log },
+    secret: (name) => {
+      if (name !== 'key') throw new Error(`no secret ${name}`);
+      return 'sesame';
+    },
+    retryAfter: (seconds, reason) => new Error(`after ${seconds}: ${reason}`),
+    pauseJob: (reason) => new Error(reason),
+    nonRetryable: (reason) => new NonRetryableError(reason),
+  };
+}
+
+function batch(columns: readonly (readonly [arrow.Field, readonly Value[]])[]): arrow.RecordBatch {
+  const data = columns.map(([{ type }, values]) => dataOf(type, values));
+  return batchOf(new arrow.Schema(columns.map(([field]) => field)), data, columns[0]?.[1].length ?? 0);
+}
+
+const shown = (answers: readonly Answer[]): unknown[] =>
+  answers.map((one) => (one === 'lost' ? one : 'value' in one ? one.value : `threw ${errorText(one.thrown)}`));
+const thrownBy = ([answer]: readonly Answer[]): Error => (answer as { thrown: Error }).thrown;
+const ended = (cause: string): string => `threw the Python process ended during this call: ${cause}`;
+
+describe('values', needs('python3'), () => {
+  test('a row arrives in the classes of Python, and as text where they would lose digits', async () => {
+    const { call } = await open({ 'f.py': 'def f(row): return [repr(cell) for cell in row.values()]' }, 'f.py:f');
+    const int = new arrow.Field('$int', new arrow.Utf8(), true);
+    const item = new arrow.Field('item', new arrow.Float64(), true);
+    const cases: readonly (readonly [arrow.DataType | arrow.Field, Value, string])[] = [
+      [new arrow.Int64(), -(2n ** 63n), '-9223372036854775808'],
+      [new arrow.Int64(), null, 'None'],
+      [new arrow.Float64(), 2, '2.0'],
+      [new arrow.Float32(), 0.1, '0.1'],
+      [new arrow.List(item), [Number.NaN, -0, Number.NEGATIVE_INFINITY, 1e21, null], '[nan, -0.0, -inf, 1e+21, None]'],
+      [new arrow.Decimal(2, 38, 128), 12345678901234567890150n, "Decimal('123456789012345678901.50')"],
+      [new arrow.DateDay(), 19_000, 'datetime.date(2022, 1, 8)'],
+      [new arrow.DateDay(), -719_200, "'0000-11-24'"],
+      [new arrow.TimestampSecond(), 1n, 'datetime.datetime(1970, 1, 1, 0, 0, 1)'],
+      [new arrow.TimestampNanosecond(), 1_001n, "'1970-01-01T00:00:00.000001001'"],
+      [
+        new arrow.TimestampNanosecond('UTC'),
+        1_000n,
+        'datetime.datetime(1970, 1, 1, 0, 0, 0, 1, tzinfo=datetime.timezone.utc)',
+      ],
+      [new arrow.TimeMillisecond(), 1_500, 'datetime.time(0, 0, 1, 500000)'],
+      [new arrow.DurationSecond(), 86_401n, 'datetime.timedelta(days=1, seconds=1)'],
+      [new arrow.Binary(), Uint8Array.of(0, 255), "b'\\x00\\xff'"],
+      [new arrow.Utf8(), 'é\n😀{"$int":"1"}', `'é\\n😀{"$int":"1"}'`],
+      [new arrow.Struct([int]), { $int: '10' }, "{'$int': '10'}"],
+      [jsonField('json'), '{"$int":[12345678901234567890]}', "{'$int': [12345678901234567890]}"],
+    ];
+    const columns = cases.map(([type, value], at) => {
+      const field = type instanceof arrow.Field ? type : new arrow.Field(`c${at}`, type, true);
+      return [field, [value]] as const;
+    });
+    expect(shown(await call({ batches: [batch(columns)] }))).toEqual([cases.map(([, , text]) => text)]);
+  });
+
+  test('an answer keeps its digits and bytes, is a copy, and is refused if a table would lose it', async () => {
+    const { evaluate } = await open({ 'f.py': `${EVALUATES}\nkept = {}` }, 'f.py:f');
+    const cases: readonly (readonly [string, unknown])[] = [
+      ['None', null],
+      ['{"id": 2**53, "n": -(10**5000)}', { id: 2n ** 53n, n: -(10n ** 5_000n) }],
+      ['[float("nan"), -float("inf"), -0.0]', [Number.NaN, Number.NEGATIVE_INFINITY, -0]],
+      ['{"price": Decimal("1.50"), "day": date(2024, 2, 29)}', { price: '1.50', day: '2024-02-29' }],
+      ['b"\\x00\\xff"', Buffer.of(0, 255)],
+      ['{"$int": "10"}', { $int: '10' }],
+      ['({"n": n} for n in range(2))', [{ n: 0 }, { n: 1 }]],
+      ['(1, "a")', { result_0: 1, result_1: 'a' }],
+      ['kept.update(n=1) or kept', { n: 1 }],
+      ['kept.update(n=2) or kept', { n: 2 }],
+    ];
+    expect(shown(await evaluate(cases.map(([code]) => code)))).toEqual(cases.map(([, value]) => value));
+    const unknown = thrownBy(await evaluate(['object()']));
+    expect([isNonRetryable(unknown), unknown.message]).toEqual([true, expect.stringContaining('of type object')]);
+    expect(thrownBy(await evaluate(['kept.update(n=kept) or kept'])).message).toContain('contains itself');
+  });
+
+  test('a chunk is one list, and takes an array or a table as its answers', needs('pandas'), async () => {
+    const text = `import numpy, pandas
+def f(points, context):
+    array = numpy.array(points) + 2**60
+    return array if context.point == 0 else pandas.DataFrame({"n": array, "key": context.idempotency_key})`;
+    const { call } = await open({ 'f.py': text }, 'f.py:f', { chunk: 2, python: PANDAS_PYTHON });
+    expect(shown(await call({ end: 2 }))).toEqual([[2n ** 60n, 2n ** 60n + 1n]]);
+    expect(shown(await call({ start: 2, end: 3 }))).toEqual([[{ n: 2n ** 60n + 2n, key: 'job/2-3' }]]);
+  });
+});
+
+describe('calls', needs('python3', 'Linux'), () => {
+  test('what a function prints or forks cannot get into the answers', async () => {
+    const { evaluate, printed } = await open({ 'f.py': `print("imported")\n${EVALUATES}` }, 'f.py:f');
+    const answers = await evaluate([
+      'print(\'{"type":"answers"}\', end="")',
+      'os.write(2, b"\\xff raw")',
+      'sys.stdin.read()',
+      'subprocess.run("echo more >&3", shell=True, stderr=subprocess.DEVNULL).returncode > 0',
+      'os.waitpid(pid, 0)[1] if (pid := os.fork()) else "of the child"',
+      'context.log(context.secret("key"))',
+    ]);
+    expect(shown(answers)).toEqual([null, 5, '', true, 0, null]);
+    expect(printed).toMatchObject({ stdout: expect.stringMatching(/^imported\n\{"type"/), log: 'sesame' });
+    expect(printed.stderr).toBe('\ufffd raw');
+  });
+
+  test('an exception names its line, ends its series, and keeps its meaning', async () => {
+    const { evaluate, directory } = await open({ 'f.py': EVALUATES }, 'f.py:f');
+    const answers = await evaluate(['1', 'fail(KeyError("age"))', '3']);
+    expect(shown(answers)).toEqual([1, "threw f.py:5: KeyError: 'age'"]);
+    expect(thrownBy(answers.slice(1)).stack).toMatch(
+      `Traceback (most recent call last):\n  File "${directory}/f.py", line 7`,
+    );
+    const thrown = async (code: string) => thrownBy(await evaluate([code]));
+    expect(isNonRetryable(await thrown('fail(NonRetryable("gone"))'))).toBe(true);
+    expect(waitReason(await thrown('fail(ServiceUnavailable("crm"))'))).toBe('crm');
+    expect((await thrown('fail(RetryAfter(3, "busy"))')).message).toBe('after 3: busy');
+    expect((await thrown('sys.exit(2)')).message).toBe('f.py:7: SystemExit: the code called sys.exit(2)');
+    expect((await thrown('context.secret("other")')).message).toBe('f.py:7: LookupError: no secret other');
+    expect(shown(await evaluate(['1', '2'], { budgetMs: 0 }))).toEqual([1]);
+  });
+
+  test('calls of def run in as many threads as the width, and with one in the main thread', async () => {
+    const { evaluate } = await open({ 'f.py': EVALUATES }, 'f.py:f');
+    for (let round = 0; round < 20; round++)
+      expect(shown(await evaluate(['threading.current_thread().name']))).toEqual(['MainThread']);
+    const met = await Promise.all([0, 1, 2].map(() => evaluate(['barrier.wait()'], { width: 3 })));
+    expect(met.flatMap(shown).sort()).toEqual([0, 1, 2]);
+  });
+
+  test('calls of async def share one event loop, and get params by name', async () => {
+    const text = `import asyncio
+event = asyncio.Event()
+async def f(point, unit, scale=1):
+    await event.wait() if point == 0 else event.set()
+    return f"{point * scale} {unit}"`;
+    const { call } = await open({ 'f.py': text }, 'f.py:f', { params: { unit: 'kg', scale: 5 } });
+    const answers = await Promise.all([call({ width: 2 }), call({ start: 1, end: 2, width: 2 })]);
+    expect(answers.flatMap(shown)).toEqual(['0 kg', '5 kg']);
+  });
+
+  test('a crash fails its own call, ends what the process started, and loses no answer with at-most-once', async () => {
+    const { evaluate, printed, directory } = await open({ 'f.py': EVALUATES }, 'f.py:f');
+    const [child] = shown(await evaluate(['subprocess.Popen(["sleep", "600"], start_new_session=True).pid']));
+    const crashed = await evaluate(['1', '2', 'ctypes.string_at(0)', '4']);
+    expect(shown(crashed)).toEqual(['lost', 'lost', ended('killed by SIGSEGV')]);
+    expect(printed.stderr).toContain(`File "${directory}/f.py", line 7`);
+    expect(startTimeOf(child as number)).toBeNull();
+    const once = await evaluate(['1', '2', 'os._exit(0)', '4'], { delivery: 'at-most-once' });
+    expect(shown(once)).toEqual([1, 2, ended('exit 0')]);
+  });
+
+  test('a process that ends between two series costs no call', async () => {
+    const { evaluate } = await open({ 'f.py': EVALUATES }, 'f.py:f');
+    const [pid] = shown(await evaluate(['os.getpid()']));
+    process.kill(pid as number, 'SIGKILL');
+    expect(shown(await evaluate(['1'], { delivery: 'at-most-once' }))).toEqual([1]);
+  });
+
+  test('a timeout is that of the call that hangs, also if it holds the GIL', async () => {
+    const { callee, evaluate, printed } = await open({ 'f.py': EVALUATES }, 'f.py:f');
+    const timeout = new AbortController();
+    const hang = '(libc := ctypes.PyDLL(None)).write(1, b"hangs", 5) + libc.pause()';
+    const answers = evaluate(['1', hang, '3'], { signal: timeout.signal });
+    await vi.waitFor(() => expect(printed.stdout).toBe('hangs'), PATIENT);
+    timeout.abort(new Error('timed out'));
+    callee.abandon();
+    expect(shown(await answers)).toEqual(['lost', 'threw timed out']);
+  });
+
+  test('a call that has seen the stop does not count, and no further one begins', async () => {
+    const { evaluate, printed } = await open({ 'f.py': EVALUATES }, 'f.py:f');
+    const stop = new AbortController();
+    const answers = evaluate(['until_stopped(context)', '2'], { signal: stop.signal });
+    await vi.waitFor(() => expect(printed.stdout).toBe('waits\n'), PATIENT);
+    stop.abort();
+    expect(shown(await answers)).toEqual(['threw InterruptedError: the function was stopped']);
+  });
+
+  test('the memory limit ends the interpreter behind a command that waits for it', async () => {
+    const python = ['sh', '-c', '"$@"; exit $?', 'sh', ...barePython()];
+    const { evaluate, directory } = await open({ 'f.py': EVALUATES }, 'f.py:f', { python }, 60);
+    const grows = '[os.system(f"echo {os.getpid()} > pid"), b"x" * (70 << 20), signal.pause()]';
+    expect(shown(await evaluate([grows]))).toEqual([ended('it used more than 60 MB; the option memoryMb allows more')]);
+    expect(startTimeOf(Number(readFileSync(join(directory, 'pid'), 'utf8')))).toBeNull();
+  });
+});
+
+describe('set-up', needs('python3'), () => {
+  const util = { 'util.py': 'N = 7' };
+  test.for([
+    [
+      'app/sub/m.py',
+      'from ..util import N\nimport app.util',
+      { 'app/__init__.py': '', 'app/sub/__init__.py': '', 'app/util.py': 'N = 7' },
+      'app.sub.m',
+    ],
+    ['my-job.v2.py', 'from util import N', util, 'my-job_v2'],
+    ['token.py', 'from util import N', util, 'polaris_code.token'],
+    ['lib/m.py', 'from ..util import N', util, 'polaris_code.lib.m'],
+  ] as const)('%s is imported with "%s"', async ([file, imports, others, name]) => {
+    const { call } = await open({ ...others, [file]: `${imports}\ndef f(point): return [N, __name__]` }, `${file}:f`);
+    expect(shown(await call({}))).toEqual([[7, name]]);
+  });
+
+  test.for<readonly [string, FunctionMetadata, string]>([
+    ['\nimport absent', {}, "f.py:2: ModuleNotFoundError: No module named 'absent'"],
+    ['def g(row): pass', {}, 'f.py has no function f; it has g'],
+    ['def f(row): pass', { params: { modle: 1 } }, 'f(row) cannot be called with a row and the params modle'],
+    ['', { python: 'no-such-python -u' }, '"no-such-python -u" did not import the function (not found on this node)'],
+    ['', { python: "sh -c 'echo no project >&2; exit 2'" }, '(exit 2): no project'],
+  ])('%j with %j fails lastingly: %s', async ([text, metadata, error]) => {
+    const thrown = await open({ 'f.py': text }, 'f.py:f', metadata).catch((one: unknown) => one);
+    expect(thrown).toBeInstanceOf(SetUpError);
+    expect(thrown).toMatchObject({ isLasting: true, message: expect.stringContaining(error) });
+  });
+});
