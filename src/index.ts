@@ -8,6 +8,7 @@
 
 export type { AuditJson } from './api/audit.ts';
 export type { CacheJson, ClusterStatus, DiskJson, WorkerJson } from './api/cluster.ts';
+export type { CodeJson, VersionRangeJson } from './api/code.ts';
 export type { DatasetJson, PlanJson } from './api/datasets.ts';
 export type { LiveEvent } from './api/events.ts';
 export type { JobMapJson } from './api/job-map.ts';
@@ -30,6 +31,7 @@ export type { TokenJson } from './api/tokens.ts';
 export { type ErrorCode, PolarisError } from './base/errors.ts';
 export type { Json } from './base/types.ts';
 export type { AccessTokens, CreatedToken, TokenRequest } from './client/access-tokens.ts';
+export type { CodeOptions, CodePaths, CodeReport, CodeSource } from './client/code/code-source.ts';
 export type {
   Datasets,
   GetOptions,
@@ -54,11 +56,11 @@ export {
   PolarisClient,
   type RetryOptions,
   type ScheduleRequest,
-  type SubmitOptions,
   type SubmitRequest,
   type SubmitResult,
   type TraceOptions,
   type WaitOptions,
+  type WithCode,
 } from './client/polaris-client.ts';
 export type { Queries, QueryContent, QueryOptions } from './client/query.ts';
 export type { FollowEnd, ResultFollowOptions } from './client/result-pages.ts';
@@ -81,6 +83,7 @@ export type {
   StreamRows,
   Streams,
 } from './client/streams.ts';
+export type { SubmitOptions } from './client/submit-options.ts';
 export type { Columns, TableLike } from './client/table-like.ts';
 export { StoreBatchError, type StoreOptions } from './client/tables.ts';
 export type { Content, DatasetContent } from './client/transport/download.ts';
@@ -95,6 +98,7 @@ export {
   type WindowShape,
   type WindowsSpec,
 } from './data/windows/window-spec.ts';
+export type { FunctionContext, JobFunction } from './jobhost/function/function-context.ts';
 export type { CheckpointPolicy } from './jobtype/checkpoint-plan.ts';
 export { type BatchPiece, Client, type PointRow, type TaskContext } from './jobtype/client.ts';
 export {

@@ -30,8 +30,10 @@ import {
 import { readTraceparent } from '../base/traceparent.ts';
 import type { Json } from '../base/types.ts';
 import type { ClusterLimits } from '../state/model/cluster-limits.ts';
-import { type Controls, type JobOptions, type JobState, PAUSED_BY_REQUEST } from '../state/model/job-types.ts';
+import { type Controls, type JobState, PAUSED_BY_REQUEST } from '../state/model/job-types.ts';
 import { AccessTokens, type AccessTokensContext } from './access-tokens.ts';
+import { CodeSender, type NamingCode, packedFor, packedJob, packedJobs } from './code/code-sender.ts';
+import type { CodeOptions } from './code/code-source.ts';
 import { Datasets, type KeepOptions, type ReadOptions } from './datasets.ts';
 import { type EventsOptions, followEvents } from './events.ts';
 import { checkExact } from './exact-metadata.ts';
@@ -43,6 +45,7 @@ import { Queries, type QueryOptions } from './query.ts';
 import { Results } from './results.ts';
 import { isRowDone } from './row-wait.ts';
 import { Streams, type StreamsContext } from './streams.ts';
+import type { SubmitOptions } from './submit-options.ts';
 import type { TableLike } from './table-like.ts';
 import { type StoreOptions, Tables } from './tables.ts';
 import { errorIn, problemError, queryText, type Tried } from './transport/answers.ts';
@@ -51,6 +54,8 @@ import type { Endpoint, Relocate, TlsOptions } from './transport/endpoint.ts';
 import { ask, askJson, bodiesOf, isGood } from './transport/exchange.ts';
 import type { Call } from './transport/retries.ts';
 import { Retries, type Unsure } from './transport/retries.ts';
+
+export type { SubmitOptions };
 
 /** Time for a backup over HTTP: the largest snapshot over the slowest connection that is supported. */
 const BACKUP_WAIT_MS = SNAPSHOT_TRANSFER_MS_MAX;
@@ -72,16 +77,12 @@ export interface ClientOptions {
   readonly onWarning?: (warning: string) => void;
 }
 
-/** Literals as their general types, since a variable such as `{ delivery: 'at-most-once' }` has the type `string`. */
-type Widened<T> = T extends string ? string : T extends object ? { readonly [key: string]: Json } | T : T;
-
-/** Options of a job that is submitted; those that are left out keep their defaults. */
-export type SubmitOptions = { readonly [Name in keyof JobOptions]?: JobOptions[Name] | Widened<JobOptions[Name]> };
-
 /** A job over an explicit range. */
 export interface JobRequest {
   /** Name of the job type, such as `exec`. */
   readonly name: string;
+  /** With `exec`: a folder that is sent with the job, and in which its programs run. */
+  readonly code?: CodeOptions['code'];
   /** First point. */
   readonly start: number;
   /** End of the range, exclusive. */
@@ -123,6 +124,12 @@ export interface SubmitRequest extends Omit<JobRequest, 'start' | 'end'> {
   readonly id?: string;
 }
 
+/** A request whose code names the job: a file with a default export, `FILE.py:NAME`, or the folder of a job type. */
+export type WithCode<Request> = Omit<Request, 'name' | 'code'> & {
+  readonly name?: undefined;
+  readonly code: NonNullable<CodeOptions['code']>;
+};
+
 export interface TraceOptions {
   /** W3C Trace Context, such as `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`. Job code gets it; an invalid one is ignored. */
   readonly traceparent?: string | undefined;
@@ -148,6 +155,9 @@ export interface ScheduleRequest {
   /** The job to submit each time. Without `start` and `end`, the Master of its job type plans each run. */
   readonly job: Omit<JobRequest, 'start' | 'end'> & Partial<Pick<JobRequest, 'start' | 'end'>>;
 }
+
+type CodeSchedule = Omit<ScheduleRequest, 'job'> & { readonly job: WithCode<ScheduleRequest['job']> };
+type ReportOptions = Pick<CodeOptions, 'onCode'>;
 
 export interface ListOptions {
   /** Maximum number of jobs; 100 by default. */
@@ -192,7 +202,7 @@ export interface AuditOptions {
   readonly object?: string | undefined;
 }
 
-export interface RetryOptions {
+export interface RetryOptions extends CodeOptions {
   /** Only points in `[start, end)`; the whole job by default. */
   readonly range?: RangeJson;
   /** Also retry uncertain points, which may then take effect twice; false by default. */
@@ -271,6 +281,7 @@ export class PolarisClient {
   readonly #retries: Retries;
   readonly #timeoutMs: number;
   readonly #tables: Tables;
+  readonly #code: CodeSender;
   readonly #onWarning: (warning: string) => void;
 
   /** @param relocate for the command line, whose node of a run moves between processes */
@@ -296,6 +307,7 @@ export class PolarisClient {
     this.tokens = new AccessTokens(administration);
     this.namespaces = new Namespaces(administration);
     this.#tables = new Tables(this.datasets, this.#retries);
+    this.#code = new CodeSender(this.#retries);
   }
 
   /**
@@ -304,22 +316,25 @@ export class PolarisClient {
    *
    * ```ts
    * const { id } = await client.submit({ name: 'mail', start: 0, end: 1000, metadata: { template: 'welcome' } });
+   * await client.submit({ code: './score.ts', input: 'customers' });
    * ```
    *
    * @throws PolarisError SPEC_CONFLICT if the id belongs to a different job; UNKNOWN_JOB_TYPE, BAD_METADATA, BAD_OPTION or
-   * BAD_RANGE if the request is invalid
+   * BAD_RANGE if the request is invalid; BAD_CODE with file and line, CODE_TOO_LARGE
    */
-  async submit(request: SubmitRequest, trace: TraceOptions = {}): Promise<JobJson> {
+  async submit(
+    request: SubmitRequest | WithCode<SubmitRequest>,
+    options: TraceOptions & ReportOptions = {},
+  ): Promise<JobJson> {
     checkExact(request.metadata);
-    const isPlanned = request.start === undefined && request.points === undefined && request.input === undefined;
-    const long = isPlanned ? { isLong: true, timeoutMs: this.#timeoutMs + MASTER_CALL_MS } : {};
-    return this.#warnedCall({
-      method: 'POST',
-      path: '/v1/jobs',
-      body: { ...request, id: request.id ?? crypto.randomUUID() },
-      headers: headersOf(trace),
-      ...long,
-    });
+    const id = request.id ?? crypto.randomUUID();
+    const { code, ...job } = await packedJob(request);
+    const isPlanned = job.start === undefined && job.points === undefined && job.input === undefined;
+    // The leader sets up the Master of a sent type before it answers.
+    const isLong = isPlanned || code?.manifest.description?.overseen === true;
+    const long = isLong ? { isLong, timeoutMs: this.#timeoutMs + MASTER_CALL_MS } : {};
+    const call = { method: 'POST', path: '/v1/jobs', headers: headersOf(options), ...long } as const;
+    return this.#code.send(code, options, (named) => this.#warnedCall({ ...call, body: { ...job, id, ...named } }));
   }
 
   /**
@@ -332,12 +347,16 @@ export class PolarisClient {
    *
    * @throws PolarisError if a job is malformed, in which case jobs behind it are not submitted
    */
-  async submitBatch(requests: readonly SubmitRequest[], trace: TraceOptions = {}): Promise<readonly SubmitResult[]> {
+  async submitBatch(
+    requests: readonly (SubmitRequest | WithCode<SubmitRequest>)[],
+    trace: TraceOptions = {},
+  ): Promise<readonly SubmitResult[]> {
     for (const [at, { metadata }] of requests.entries()) checkExact(metadata, [`jobs.${at}.metadata`]);
-    const jobs = requests.map((request) => ({ ...request, id: request.id ?? crypto.randomUUID() }));
+    const packed = await packedJobs(requests);
+    const jobs = packed.map((job) => ({ ...job, id: job.id ?? crypto.randomUUID() }));
     const results: SubmitResult[] = [];
-    for (const body of bodiesOf(jobs, JOBS_PER_REQUEST_MAX, (job) => job)) {
-      results.push(...(await this.#submitMany(body, trace)));
+    for (const body of bodiesOf(jobs, JOBS_PER_REQUEST_MAX, (job) => ({ ...job, code: job.code?.version }))) {
+      results.push(...(await this.#code.sendBatch(body, (named) => this.#submitMany(named, trace))));
     }
     this.#warn(results);
     return results;
@@ -354,7 +373,7 @@ export class PolarisClient {
     for (const warning of new Set(answers.flatMap(({ warnings = [] }) => warnings))) this.#onWarning(warning);
   }
 
-  async #submitMany(jobs: readonly SubmitRequest[], trace: TraceOptions): Promise<readonly SubmitResult[]> {
+  async #submitMany(jobs: readonly NamingCode<SubmitRequest>[], trace: TraceOptions): Promise<readonly SubmitResult[]> {
     const call = { method: 'POST', path: '/v1/jobs/batch', body: { jobs }, headers: headersOf(trace) } as const;
     const answer = await this.#call<{ readonly results: readonly SubmitResultJson[] }>(call).catch(
       (thrown: unknown) => {
@@ -370,9 +389,10 @@ export class PolarisClient {
     }));
   }
 
-  async #submitAlone(job: SubmitRequest, trace: TraceOptions): Promise<SubmitResult> {
+  async #submitAlone(job: NamingCode<SubmitRequest>, trace: TraceOptions): Promise<SubmitResult> {
     try {
-      return { id: (await this.submit(job, trace)).id, created: true, error: null };
+      const call = { method: 'POST', path: '/v1/jobs', body: job, headers: headersOf(trace) } as const;
+      return { id: (await this.#warnedCall<JobJson>(call)).id, created: true, error: null };
     } catch (thrown) {
       if (!(thrown instanceof PolarisError) || thrown.row.retry) throw thrown;
       return { id: job.id ?? '', created: false, error: thrown };
@@ -483,7 +503,7 @@ export class PolarisClient {
   }
 
   /**
-   * Resumes a paused job.
+   * Resumes a paused job. With `code`, its remaining points run that code.
    *
    * ```ts
    * await client.resume(id);
@@ -491,8 +511,8 @@ export class PolarisClient {
    *
    * @throws PolarisError WRONG_STATE if it has ended
    */
-  resume(id: string): Promise<JobJson> {
-    return this.#control(id, 'resume');
+  resume(id: string, options: CodeOptions = {}): Promise<JobJson> {
+    return this.#changingCode(id, options, (named) => this.#control(id, 'resume', named));
   }
 
   /**
@@ -522,7 +542,7 @@ export class PolarisClient {
   }
 
   /**
-   * Runs failed points again.
+   * Runs failed points again. With `code`, they and all remaining points run that code.
    *
    * ```ts
    * await client.retry(id, { range: [100, 200] });
@@ -532,7 +552,23 @@ export class PolarisClient {
    */
   retry(id: string, options: RetryOptions = {}): Promise<JobJson> {
     const { range, uncertain = false } = options;
-    return this.#resolveFailures(id, 'retry', { uncertain, ...(range === undefined ? {} : { range }) });
+    const body = { uncertain, ...(range === undefined ? {} : { range }) };
+    return this.#changingCode(id, options, (named) => this.#resolveFailures(id, 'retry', { ...body, ...named }));
+  }
+
+  async #changingCode(
+    id: string,
+    options: CodeOptions,
+    change: (named?: object) => Promise<JobJson>,
+  ): Promise<JobJson> {
+    if (options.code === undefined) return change();
+    const code = await packedFor(options.code, () => this.show(id));
+    return this.#code.send(code, options, async (named) => {
+      const job = await change(named);
+      if (job.code?.version === code.version) return job;
+      // Another client was first, or the answer is that of a node which does not know the field.
+      throw new PolarisError('WRONG_STATE', `job ${job.id} is ${job.state}, and its code was not changed`);
+    });
   }
 
   /**
@@ -690,9 +726,16 @@ export class PolarisClient {
    *
    * @throws PolarisError as `submit`
    */
-  async putSchedule(key: string, schedule: ScheduleRequest): Promise<ScheduleJson> {
+  async putSchedule(
+    key: string,
+    schedule: ScheduleRequest | CodeSchedule,
+    options: ReportOptions = {},
+  ): Promise<ScheduleJson> {
     checkExact(schedule.job?.metadata);
-    return this.#warnedCall({ method: 'PUT', path: schedulePath(key), body: schedule });
+    const put = (body: object) => this.#warnedCall<ScheduleJson>({ method: 'PUT', path: schedulePath(key), body });
+    if (schedule.job?.code === undefined) return put(schedule);
+    const { code, ...job } = await packedJob(schedule.job);
+    return this.#code.send(code, options, (named) => put({ ...schedule, job: { ...job, ...named } }));
   }
 
   /**
@@ -1044,10 +1087,10 @@ export class PolarisClient {
     return false;
   }
 
-  async #control(id: string, action: JobAction): Promise<JobJson> {
+  async #control(id: string, action: JobAction, body?: object): Promise<JobJson> {
     const unsure = { outcome: false };
     try {
-      return await this.#call({ method: 'POST', path: `${jobPath(id)}/${action}` }, unsure);
+      return await this.#call({ method: 'POST', path: `${jobPath(id)}/${action}`, ...(body && { body }) }, unsure);
     } catch (thrown) {
       if (!unsure.outcome || !(thrown instanceof PolarisError) || thrown.code !== 'WRONG_STATE') throw thrown;
       const job = await this.show(id);

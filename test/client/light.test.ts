@@ -23,3 +23,9 @@ test.each(['src/index.ts', 'src/client/polaris-client.ts'])('%s loads no Arrow',
   expect(loaded).toContain('src/client/datasets.ts');
   expect([...loaded].filter((name) => name === 'apache-arrow' || name.startsWith('src/data/arrow'))).toEqual([]);
 });
+
+test('the SDK loads the packer and esbuild only when it packs', () => {
+  const loaded = loadedWith(resolve(ROOT, 'src/index.ts'));
+  expect(loaded).toContain('src/client/code/code-sender.ts');
+  expect([...loaded].filter((name) => /^(esbuild|ignore)$|pack-code|type-compiler/.test(name))).toEqual([]);
+});

@@ -1,6 +1,7 @@
 /**
  * How a user names code. This file loads nothing of the packer.
  */
+import type { Archive } from '../../code/archive.ts';
 import { pythonEntry } from '../../code/manifest.ts';
 
 export interface CodePaths {
@@ -12,6 +13,22 @@ export interface CodePaths {
 
 /** A path alone is the entry. */
 export type CodeSource = string | URL | CodePaths;
+
+/** The code of a request that has succeeded. */
+export interface CodeReport {
+  readonly version: string;
+  readonly files: number;
+  readonly bytes: number;
+  /** False if the cluster had this version, so that no content was sent. */
+  readonly sent: boolean;
+}
+
+export interface CodeOptions {
+  /** The path of the code to send. A relative one begins in the working directory. */
+  readonly code?: CodeSource | Archive | undefined;
+  /** Called once the cluster has accepted the code. */
+  readonly onCode?: ((report: CodeReport) => void) | undefined;
+}
 
 export interface PackOptions {
   /** Where relative paths begin; the working directory by default. */

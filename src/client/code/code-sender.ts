@@ -1,0 +1,146 @@
+/**
+ * Requests that name code. A request names the version first, and the content is uploaded only if the cluster lacks it.
+ *
+ * The packer, and with it esbuild, is loaded by the first request that has a path.
+ */
+import { CODE_TYPE, CODE_UPLOADS_MAX, type CodeReferenceJson } from '../../api/code.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { must } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { CLIENT_SEND_TRIES_MIN } from '../../base/limits.ts';
+import type { Archive } from '../../code/archive.ts';
+import { badCode } from '../../code/manifest.ts';
+import { sentTypeName } from '../../state/model/job-code.ts';
+import type { Retries } from '../transport/retries.ts';
+import { Upload } from '../transport/upload.ts';
+import type { CodeOptions, CodeSource, PackOptions } from './code-source.ts';
+
+interface Job {
+  readonly name?: string | undefined;
+  readonly code?: CodeOptions['code'];
+  readonly metadata?: unknown;
+}
+
+type Packed<T> = Omit<T, 'name' | 'code'> & { readonly name: string | undefined; readonly code: Archive | undefined };
+
+/** As it is sent. */
+export type NamingCode<T> = Omit<T, 'name' | 'code'> & { readonly code?: CodeReferenceJson };
+
+/** The job with its archive, and with the name that follows from it. */
+export async function packedJob<T extends Job>(job: T): Promise<Packed<T>> {
+  if (job.code === undefined) return { ...job, name: job.name, code: undefined };
+  return withArchive(job, await packedFor(job.code, async () => job));
+}
+
+/** Jobs with the same code share its archive. */
+export async function packedJobs<T extends Job>(jobs: readonly T[]): Promise<Packed<T>[]> {
+  const archives = new Map<unknown, Archive | undefined>();
+  const packed: Packed<T>[] = [];
+  for (const job of jobs) {
+    const { code, name } = job;
+    const key = code === undefined || isArchive(code) ? code : JSON.stringify([code, name, packOptionsOf(job)]);
+    if (!archives.has(key)) archives.set(key, (await packedJob(job)).code);
+    packed.push(withArchive(job, archives.get(key)));
+  }
+  return packed;
+}
+
+function withArchive<T extends Job>(job: T, code: Archive | undefined): Packed<T> {
+  if (code === undefined) return { ...job, name: job.name, code };
+  const { kind, label } = code.manifest;
+  return { ...job, name: job.name ?? (kind === 'files' ? 'exec' : sentTypeName(label)), code };
+}
+
+/** @param jobOf the job for which a path is read */
+export async function packedFor(
+  code: CodeSource | Archive,
+  jobOf: () => Promise<Job | Pick<JobJson, 'name' | 'metadata'>>,
+): Promise<Archive> {
+  if (typeof code === 'function' || code === null) {
+    throw badCode('the code must be a path, such as ./score.ts: a function is sent as the file that exports it');
+  }
+  if (isArchive(code)) return code;
+  const [{ packCode }, job] = await Promise.all([import('./pack-code.ts'), jobOf()]);
+  const isFolder = job.name === 'exec' && (typeof code === 'string' || code instanceof URL);
+  return packCode(isFolder ? { folder: code } : code, packOptionsOf(job));
+}
+
+function isArchive(code: CodeSource | Archive): code is Archive {
+  return typeof code === 'object' && code !== null && 'manifest' in code;
+}
+
+/** The node reports metadata of another form. */
+function packOptionsOf({ metadata }: Pick<Job, 'metadata'>): PackOptions {
+  const { python, command } = { ...(metadata as Readonly<Record<string, unknown>>) };
+  const wordsOf = (value: unknown): string[] => [value].flat().filter((word) => typeof word === 'string');
+  return { python: wordsOf(python), command: wordsOf(command) };
+}
+
+export class CodeSender {
+  readonly #retries: Retries;
+
+  constructor(retries: Retries) {
+    this.#retries = retries;
+  }
+
+  /** @param request gets the fields that name the code */
+  async send<T>(
+    code: Archive | undefined,
+    { onCode }: CodeOptions,
+    request: (named: { readonly code?: CodeReferenceJson }) => Promise<T>,
+  ): Promise<T> {
+    if (code === undefined) return request({});
+    let reference: CodeReferenceJson = { version: code.version };
+    for (let uploads = 0; ; uploads++) {
+      const answer = await request({ code: reference }).catch((thrown: unknown) => {
+        if (!isMissing(thrown) || uploads === CODE_UPLOADS_MAX) throw explained(thrown);
+        return null;
+      });
+      if (answer !== null) {
+        onCode?.({ version: code.version, files: code.files.length, bytes: code.contentBytes, sent: uploads > 0 });
+        return answer;
+      }
+      reference = await this.#upload(code);
+    }
+  }
+
+  /** After an upload all refused jobs are sent again, since one may follow a job that lacked its code. */
+  async sendBatch<T, Result extends { readonly error: PolarisError | null }>(
+    jobs: readonly Packed<T>[],
+    request: (named: readonly NamingCode<T>[]) => Promise<readonly Result[]>,
+  ): Promise<readonly Result[]> {
+    const uploaded = new Map<string, CodeReferenceJson>();
+    const named = ({ code, ...job }: Packed<T>) =>
+      ({ ...job, ...(code && { code: uploaded.get(code.version) ?? { version: code.version } }) }) as NamingCode<T>;
+    const results = new Map<Packed<T>, Result>();
+    let open = jobs;
+    for (let uploads = 0; ; uploads++) {
+      const answers = await request(open.map(named)).catch((thrown: unknown) => {
+        throw explained(thrown);
+      });
+      for (const [at, job] of open.entries()) results.set(job, must(answers[at], 'each job has a result'));
+      open = open.filter((job) => results.get(job)?.error !== null);
+      const missing = open.flatMap((job) => (isMissing(results.get(job)?.error) ? (job.code ?? []) : []));
+      if (missing.length === 0 || uploads === CODE_UPLOADS_MAX) return [...results.values()];
+      for (const code of new Set(missing)) uploaded.set(code.version, await this.#upload(code));
+    }
+  }
+
+  #upload({ bytes, version }: Archive): Promise<CodeReferenceJson> {
+    const upload = new Upload(bytes, { path: `/v1/code/${version}`, headers: { 'content-type': CODE_TYPE } });
+    return this.#retries.run({ triesMin: CLIENT_SEND_TRIES_MIN }, (node, tryMs) => upload.send(node, tryMs));
+  }
+}
+
+function isMissing(thrown: unknown): boolean {
+  return thrown instanceof PolarisError && thrown.code === 'CODE_MISSING';
+}
+
+/** A node before protocol version 7 does not know the field. */
+function explained(thrown: unknown): unknown {
+  const isUnknown = thrown instanceof PolarisError && /unknown fields?: "code"/.test(thrown.detail);
+  if (!isUnknown) return thrown;
+  return new PolarisError('NOT_UNDERSTOOD', 'this node cannot take code with a job: upgrade the nodes', {
+    cause: thrown,
+  });
+}
