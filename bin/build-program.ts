@@ -5,6 +5,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
 import { build, type Metafile, type Plugin, transform } from 'esbuild';
+import { must } from '../src/base/assert.ts';
 import { builtPath, PACKAGE_DIR } from '../src/base/package.ts';
 import { COMMON, UNBUNDLED, withoutUnused } from './build-options.ts';
 import { withPlainExports } from './plain-exports.ts';
@@ -45,7 +46,22 @@ const levelAddon: Plugin = {
 };
 
 const LINE_LENGTH = 120;
-const JOINED = ['src/client/polaris-client.ts', 'src/cli/commands.ts'];
+
+const COMMANDS = 'src/cli/commands.ts';
+const RUN = 'src/cli/run/run-work.ts';
+const RUN_NODE = 'src/cli/run/folder/open-run.ts';
+
+/**
+ * To open a file and its cache costs half a millisecond, so these modules are one file with all that they import, except for what
+ * has always been loaded with the modules that are named here. The parts also have files of their own, for other importers.
+ */
+const JOINED_AFTER: { readonly [module: string]: readonly string[] } = {
+  'src/client/polaris-client.ts': [],
+  [COMMANDS]: [],
+  [RUN]: [COMMANDS],
+  [RUN_NODE]: [COMMANDS, RUN],
+  'src/http/datasets/table-bytes.ts': [COMMANDS],
+};
 
 export async function buildProgram(): Promise<void> {
   await build({
@@ -77,14 +93,14 @@ export async function buildProgram(): Promise<void> {
     const modules = Array.from(parts, (part) => `"./${basename(part)}":${bodies.get(part)}`);
     writeFileSync(join(PACKAGE_DIR, path), `({${modules.join(',\n')}})`);
   };
-  // What each command needs is one file, since to open another one costs half a millisecond.
+  const builtFrom = new Map(Object.entries(metafile.outputs).map(([path, { entryPoint }]) => [entryPoint, path]));
+  const partsOf = (module: string) => [...importsOf(must(builtFrom.get(module), `${module} is imported on demand`), metafile)];
   write(program, atOnce);
   for (const path of bodies.keys()) {
     if (atOnce.has(path)) continue;
-    // So are the client and the other commands. Their parts also have files of their own, for other importers.
-    const needed = JOINED.includes(metafile.outputs[path]?.entryPoint ?? '') ? [...importsOf(path, metafile)] : [path];
-    const parts = needed.filter((part) => !atOnce.has(part));
-    write(path, parts);
+    const earlier = JOINED_AFTER[metafile.outputs[path]?.entryPoint ?? ''];
+    const loaded = new Set([...atOnce, ...(earlier ?? []).flatMap(partsOf)]);
+    write(path, earlier === undefined ? [path] : [...importsOf(path, metafile)].filter((part) => !loaded.has(part)));
   }
 }
 
