@@ -1,16 +1,16 @@
 /**
  * `npm run bench`: measures Polaris beside its peers and writes docs/benchmarks.md.
  *
- *   npm run bench [-- [--runs 5] [--long-runs 1] [--only WORD]…]
+ *   npm run bench [-- [--runs 5] [--long-runs 1] [--only WORD]… [--renew]]
  *
- * The page is written only at the end of a whole run, so all its figures are of one commit and one machine. `--only` prints the
- * rows whose name contains a word, and writes nothing. A row that fails and a peer that is not installed are named in their place;
- * after a failed row the exit code is 1.
+ * The page is written at the end, and says of each figure at which commit and on which machine it was measured. `--only` prints the
+ * rows whose name contains a word; with `--renew` it also replaces them on the page. A row that fails and a peer that is not
+ * installed are named in their place; after a failed row the exit code is 1.
  */
 import '../support/no-cloud.ts';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -66,6 +66,7 @@ async function main(): Promise<number> {
       runs: { type: 'string', default: '5' },
       'long-runs': { type: 'string', default: '1' },
       only: { type: 'string', multiple: true },
+      renew: { type: 'boolean', default: false },
     },
   });
   const samples = { runs: Number(values.runs), longRuns: Number(values['long-runs']) };
@@ -75,7 +76,8 @@ async function main(): Promise<number> {
     process.stderr.write(`--runs and --long-runs take an integer above 0, and --only a part of ${all.join(', ')}.\n`);
     return EXIT_USAGE;
   }
-  const command = `npm run bench -- --runs ${samples.runs} --long-runs ${samples.longRuns}`;
+  const only = (values.only ?? []).map((word) => ` --only ${word}`).join('');
+  const command = `npm run bench -- --runs ${samples.runs} --long-runs ${samples.longRuns}${only}`;
   const run = { origin: origin(), command, versions: peerVersions(), outcomes: new Map<string, Outcome>() };
   for (const row of rows) {
     const outcome = await measure(row, samples);
@@ -83,6 +85,7 @@ async function main(): Promise<number> {
     process.stdout.write(`${lineOf(outcome)}\n`);
   }
   if (values.only === undefined) writeFileSync(PAGE, pageOf(run, TOPICS));
+  else if (values.renew) writeFileSync(PAGE, pageOf(run, TOPICS, readFileSync(PAGE, 'utf8')));
   return [...run.outcomes.values()].some((outcome) => 'failure' in outcome) ? 1 : 0;
 }
 

@@ -2,6 +2,7 @@
  * The figures of a run as text: docs/benchmarks.md, and the lines on the terminal, which also say whether a goal is met. Pure.
  */
 import { tableRow } from '../../chaos/report.ts';
+import { must } from '../../src/base/assert.ts';
 import type { Benchmark } from './benchmark.ts';
 import type { Topic } from './topics.ts';
 
@@ -31,7 +32,7 @@ export interface Run {
   readonly outcomes: ReadonlyMap<string, Outcome>;
 }
 
-const COLUMNS = ['what', 'Polaris', 'peer', 'ratio', 'samples'];
+const COLUMNS = ['what', 'Polaris', 'peer', 'ratio', 'samples', 'row', 'run'];
 
 const METHOD = `## Method
 
@@ -42,20 +43,38 @@ A figure is the median of its samples, and the ratio is Polaris divided by the p
 The speed of a shared virtual machine varies, and affects Polaris and its peer differently, so a ratio near 1 does not say which is faster. The code of each row is in \`test/bench/rows/\`.
 `;
 
-export function pageOf({ origin, command, versions, outcomes }: Run, topics: readonly Topic[]): string {
-  const sections = topics.map(({ title, rows, notes }) => {
-    const cells = rows.flatMap((row) => outcomes.get(row) ?? []).map(cellsOf);
+/** @param earlier the page so far. Its rows stay unless the run has measured them, each with the run that it is from */
+export function pageOf({ origin, command, versions, outcomes }: Run, topics: readonly Topic[], earlier = ''): string {
+  const kept = rowsOn(earlier).filter(({ row }) => !outcomes.has(row) && topics.some(({ rows }) => rows.includes(row)));
+  const keptRuns = runsOn(earlier).filter((run) => kept.some((row) => row.run === run));
+  const runs = [...keptRuns, `${origin}; \`${command}\`; ${versions.join(', ')}`];
+  const lines = new Map(kept.map(({ row, cells, run }) => [row, [...cells, `\`${row}\``, `${runs.indexOf(run) + 1}`]]));
+  for (const [row, outcome] of outcomes) lines.set(row, [...cellsOf(outcome), `\`${row}\``, `${runs.length}`]);
+  const sections = topics.flatMap(({ title, rows, notes }) => {
+    const cells = rows.map((row) => lines.get(row)).filter((line) => line !== undefined);
     const table = [COLUMNS, COLUMNS.map(() => '---'), ...cells].map(tableRow).join('\n');
-    return `## ${title}\n\n${[table, ...notes].join('\n\n')}\n`;
+    return cells.length === 0 ? [] : `## ${title}\n\n${[table, ...notes].join('\n\n')}\n`;
   });
   const head = `# Benchmarks
 
-All figures are from one run of \`${command}\`, which writes this page. The [method](#method) is at the end.
+\`npm run bench\` writes this page. The [method](#method) is at the end. Each figure names its run, which had this commit, machine, command and other programs:
 
-- Commit and machine: ${origin}
-- Other programs: ${versions.join(', ')}
+${runs.map((run, at) => `${at + 1}. ${run}`).join('\n')}
 `;
   return [head, ...sections, METHOD].join('\n');
+}
+
+function runsOn(page: string): readonly string[] {
+  return Array.from(page.matchAll(/^\d+\. (.+)$/gm), ([, run = '']) => run);
+}
+
+function rowsOn(page: string): readonly { readonly row: string; readonly cells: string[]; readonly run: string }[] {
+  const runs = runsOn(page);
+  return Array.from(page.matchAll(/^\| (.+) \| `([\w-]+)` \| (\d+) \|$/gm), ([, cells = '', row = '', number]) => ({
+    row,
+    cells: cells.split(' | '),
+    run: must(runs[Number(number) - 1], `the page describes the run of ${row}`),
+  }));
 }
 
 export function lineOf(outcome: Outcome): string {

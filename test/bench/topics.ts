@@ -36,6 +36,13 @@ export const TOPICS: readonly Topic[] = [
     ],
   },
   {
+    title: 'Sent code',
+    rows: ['sent-code'],
+    notes: [
+      'The time runs from the start of `polaris job submit` or `ray job submit --working-dir` until the function has begun on the last worker. Both have three nodes with one slot or CPU each, which have run the file before its change, and the same Python. A Ray job also starts a supervisor and a driver, which Polaris does not need.',
+    ],
+  },
+  {
     title: 'Backfills',
     rows: ['backfill', 'backfill-update', 'backfill-check', 'backfill-locks'],
     notes: ['Each sample changes a new table of a PostgreSQL server that syncs its commits.'],

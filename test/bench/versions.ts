@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { postgresBinDir, redisServerPath } from '../../chaos/servers.ts';
 import { PACKAGE_DIR } from '../../src/base/package.ts';
 import { chromiumPath } from '../support/needs.ts';
+import { rayVersion } from './ray.ts';
 
 /** Such as `etcd 3.5.21`, of those that are installed. */
 export function peerVersions(): string[] {
@@ -16,6 +17,7 @@ export function peerVersions(): string[] {
     'GNU parallel': programVersion('parallel'),
     'nodejs-polars': packageVersion(PACKAGE_DIR, 'nodejs-polars'),
     PostgreSQL: programVersion(postgres === null ? null : join(postgres, 'postgres')),
+    Ray: rayVersion(),
     Redis: programVersion(redisServerPath()),
   };
   return Object.entries(versions).flatMap(([name, version]) => (version === null ? [] : `${name} ${version}`));
