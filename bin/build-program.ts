@@ -2,7 +2,7 @@
  * Builds the program `polaris`. No job code runs in it, so it has everything in its own files. Those are CommonJS, because V8 can
  * cache only that (bin/launcher.ts).
  */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
 import { build, type Metafile, type Plugin, transform } from 'esbuild';
 import { must } from '../src/base/assert.ts';
@@ -10,23 +10,50 @@ import { builtPath, PACKAGE_DIR } from '../src/base/package.ts';
 import { COMMON, UNBUNDLED, withoutUnused } from './build-options.ts';
 import { withPlainExports } from './plain-exports.ts';
 
-/** yargs needs these only for help texts and wrong calls, and they take longer to load than all else. */
-const LAZY: { readonly [name: string]: string } = {
-  cliui: "module.exports = (...args) => require('cliui').default(...args);",
-  'string-width': "module.exports = (...args) => require('string-width').default(...args);",
-  assert: `exports.strictEqual = (...args) => require('node:assert').strictEqual(...args);
-    exports.notStrictEqual = (...args) => require('node:assert').notStrictEqual(...args);`,
+/** By package: imports that it seldom or never needs here, and what stands for them. They would take longer to load than the rest of it. */
+const STAND_INS: { readonly [importer: string]: { readonly [name: string]: string } } = {
+  // For help texts and wrong calls.
+  yargs: {
+    cliui: "module.exports = (...args) => require('cliui').default(...args);",
+    'string-width': "module.exports = (...args) => require('string-width').default(...args);",
+    assert: `exports.strictEqual = (...args) => require('node:assert').strictEqual(...args);
+      exports.notStrictEqual = (...args) => require('node:assert').notStrictEqual(...args);`,
+  },
+  // For plugins that demand a version.
+  fastify: { semver: '' },
+  pino: { './transport': '', './lib/transport': '' },
+  'prom-client': {
+    './lib/defaultMetrics': "module.exports = (...args) => require('./lib/defaultMetrics')(...args);",
+    './lib/cluster': '',
+    './lib/pushgateway': '',
+    './lib/summary': '',
+  },
 };
 
-const lazyForYargs: Plugin = {
-  name: 'lazy-for-yargs',
+const standIns: Plugin = {
+  name: 'stand-ins',
   setup({ onResolve, onLoad }) {
-    onResolve({ filter: /^(cliui|string-width|assert)$/ }, ({ path, importer, resolveDir }) =>
-      importer.includes('/yargs/') ? { path, namespace: 'lazy', pluginData: resolveDir } : undefined,
-    );
-    onLoad({ filter: /.*/, namespace: 'lazy' }, ({ path, pluginData }) => ({
-      contents: LAZY[path] ?? '',
-      resolveDir: pluginData as string,
+    for (const [name, replaced] of Object.entries(STAND_INS)) {
+      const namespace = `stand-in-${name}`;
+      const filter = new RegExp(`^(${Object.keys(replaced).join('|').replaceAll('.', '\\.')})$`);
+      onResolve({ filter }, ({ path, importer, resolveDir }) =>
+        importer.includes(`/node_modules/${name}/`) ? { path, namespace, pluginData: resolveDir } : undefined,
+      );
+      onLoad({ filter: /.*/, namespace }, ({ path, pluginData }) => ({
+        contents: replaced[path] ?? '',
+        resolveDir: pluginData as string,
+      }));
+    }
+  },
+};
+
+/** esbuild leaves out the unused part of a namespace only if it is imported as one. Of zod, that is half. */
+const zodAsNamespace: Plugin = {
+  name: 'zod-as-namespace',
+  setup({ onLoad }) {
+    onLoad({ filter: /\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace("import { z } from 'zod';", "import * as z from 'zod';"),
+      loader: 'ts',
     }));
   },
 };
@@ -45,22 +72,41 @@ const levelAddon: Plugin = {
   },
 };
 
+/** It only makes texts decode faster, and takes 6 ms to find. So it is loaded when a process has started, if that still runs. */
+const MSGPACK_ADDON_AFTER_MS = 1_000;
+
+const laterMsgpackAddon: Plugin = {
+  name: 'later-msgpack-addon',
+  setup({ onLoad }) {
+    onLoad({ filter: /\/msgpackr\/node-index\.js$/ }, ({ suffix }) =>
+      suffix !== ''
+        ? undefined
+        : {
+            contents: `export { Packr, Unpackr } from './index.js';
+        setTimeout(() => import('./node-index.js?with-addon'), ${MSGPACK_ADDON_AFTER_MS}).unref();`,
+          },
+    );
+  },
+};
+
 const LINE_LENGTH = 120;
 
 const COMMANDS = 'src/cli/commands.ts';
 const RUN = 'src/cli/run/run-work.ts';
+const SERVER = 'src/http/server.ts';
 const RUN_NODE = 'src/cli/run/folder/open-run.ts';
 
 /**
- * To open a file and its cache costs half a millisecond, so these modules are one file with all that they import, except for what
- * has always been loaded with the modules that are named here. The parts also have files of their own, for other importers.
+ * To open a file and its cache costs a third of a millisecond, so each of these modules is one file with all that it imports, less
+ * what `polaris run` has loaded before with the listed ones. Every part also has a file of its own, for other importers.
  */
 const JOINED_AFTER: { readonly [module: string]: readonly string[] } = {
   'src/client/polaris-client.ts': [],
   [COMMANDS]: [],
   [RUN]: [COMMANDS],
   [RUN_NODE]: [COMMANDS, RUN],
-  'src/http/datasets/table-bytes.ts': [COMMANDS],
+  [SERVER]: [COMMANDS, RUN_NODE],
+  'src/http/datasets/table-bytes.ts': [COMMANDS, RUN_NODE, SERVER],
 };
 
 export async function buildProgram(): Promise<void> {
@@ -81,7 +127,7 @@ export async function buildProgram(): Promise<void> {
     write: false,
     metafile: true,
     external: [...UNBUNDLED.filter((name) => !WITH_ADDON.includes(name)), 'msgpackr-extract'],
-    plugins: [withoutUnused, lazyForYargs, levelAddon],
+    plugins: [withoutUnused, standIns, zodAsNamespace, levelAddon, laterMsgpackAddon],
   });
   // esbuild splits only ES modules, so each file is converted afterwards.
   const bodies = new Map<string, string>();
@@ -94,7 +140,9 @@ export async function buildProgram(): Promise<void> {
     writeFileSync(join(PACKAGE_DIR, path), `({${modules.join(',\n')}})`);
   };
   const builtFrom = new Map(Object.entries(metafile.outputs).map(([path, { entryPoint }]) => [entryPoint, path]));
-  const partsOf = (module: string) => [...importsOf(must(builtFrom.get(module), `${module} is imported on demand`), metafile)];
+  const partsOf = (module: string) => [
+    ...importsOf(must(builtFrom.get(module), `${module} is imported on demand`), metafile),
+  ];
   write(program, atOnce);
   for (const path of bodies.keys()) {
     if (atOnce.has(path)) continue;

@@ -112,6 +112,7 @@ describe('the node of a run', () => {
     fs.renameSync(first.directory, moved.directory);
     const again = await moved.open(A, { settings, jobType: 'exec' });
     const secret = moved.folder.holderOf(A)?.token ?? '';
+    expect([run.isNew, again.isNew]).toEqual([true, false]);
     again.startWork();
     expect((await ended(again.client, A)).state).toBe('done');
     await again.close();

@@ -19,7 +19,7 @@ import { systemClock, systemPrng, systemTimers } from '../../daemon/system-env.t
 import { createHookClient } from '../../daemon/system-hook-client.ts';
 import { checkScheduled } from '../../http/jobs/type-check.ts';
 import { endWith } from '../../http/request/problem.ts';
-import { createHttpServer, type ServerContext } from '../../http/server.ts';
+import type { ServerContext } from '../../http/server.ts';
 import { createExecutor } from '../../jobhost/node/executor.ts';
 import { loadTypes } from '../../jobhost/node/type-loader.ts';
 import { retryTypes } from '../../jobhost/node/type-retries.ts';
@@ -111,6 +111,8 @@ export async function startNode(
   const data = createNodeData({ config, log, api: node.api, tls, store: blobs, disk });
   executor.useBlobs(data.tasks);
   if (expectedType !== undefined) executor.startHost(expectedType);
+  // A third of the start, for which that job host need not wait.
+  const { createHttpServer } = await import('../../http/server.ts');
   const app = createHttpServer({
     ...{ api: node.api, log, prng: systemPrng, planner: executor, tls, data, queries: data.queries, metrics, live },
     ...{ output: printed, firstTokenHash, ownerSecret: owner?.secret, ...hostRule(config) },

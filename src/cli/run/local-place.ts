@@ -80,6 +80,8 @@ async function openEngine(
     isTemporary: isDryRun,
     jobType: request.name,
   });
+  // There is no earlier job to change first, so the new one need not wait for the answer to its submit.
+  if (run.isNew) run.startWork();
   return {
     ...run,
     cores,

@@ -47,6 +47,8 @@ export interface RunOptions {
 
 export interface OpenRun {
   readonly client: CliClient;
+  /** It has never had a job, not even one that was deleted since. */
+  readonly isNew: boolean;
   /** The address of the web page of a job. It has the secret of the node. */
   pageOf(job: string): string;
   /** No task is granted before this. */
@@ -80,6 +82,7 @@ export async function openRun(io: CliIo, options: RunOptions): Promise<OpenRun> 
     const { url, token } = node.holder;
     return {
       client: await io.connect([url], { token }),
+      isNew: isEmpty && stored === null,
       pageOf: (job) => `${url}/run-${token}/#/jobs/${job}`,
       startWork: node.startWork,
       close: () => (stopped ??= stop()),
