@@ -129,7 +129,7 @@ export function createHttpServer(options: ServerContext): FastifyInstance {
   });
   const limits = { longPolls, readQueue: new ReadQueue(), answers: new SharedAnswers(), ...requestPools() };
   const shared = { ...context, ...limits, live, events, finder };
-  addRoutes(app, shared, guard);
+  addRoutes(app, shared, guard, gate !== null);
   return app;
 }
 
@@ -150,8 +150,10 @@ function guardRequests(app: FastifyInstance, guard: AccessGuard): void {
   app.addHook('onSend', (request, _reply, payload, done) => done(null, guard.visible(request, payload)));
 }
 
-function addRoutes(app: FastifyInstance, shared: RouteContext, guard: AccessGuard): void {
-  const routes = ROUTES.filter(({ isServed }) => isServed?.(shared) ?? true);
+function addRoutes(app: FastifyInstance, shared: RouteContext, guard: AccessGuard, isPrivate: boolean): void {
+  const served = ROUTES.filter(({ isServed }) => isServed?.(shared) ?? true);
+  // A private node has neither peers nor runners, and each route takes a fifth of a millisecond of its start.
+  const routes = served.filter(({ access: { role } }) => !isPrivate || (role !== 'node' && role !== 'worker'));
   const contextOf = namespaceContexts(shared);
   const optionsOf = ({ method, url, access, streams, since, handle }: NodeRoute): RouteOptions => ({
     method,
@@ -187,7 +189,7 @@ function rejectOtherMethods(app: FastifyInstance, routes: readonly NodeRoute[]):
     const methods = routes
       .filter((route) => route.url === url)
       .flatMap(({ method }): readonly string[] => (method === 'GET' ? ['GET', 'HEAD'] : [method]));
-    return { url, methods, pattern: new RegExp(`^${url.replaceAll(/:\w+/g, '[^/]*')}$`) };
+    return { url, methods, segments: url.split('/') };
   });
   const reject = (request: FastifyRequest, reply: FastifyReply, { url, methods }: (typeof paths)[number]): never => {
     const allow = methods.join(', ');
@@ -196,17 +198,21 @@ function rejectOtherMethods(app: FastifyInstance, routes: readonly NodeRoute[]):
   };
   // In onRequest, so that it precedes errors about the body.
   app.addHook('onRequest', (request, reply, done) => {
-    const requested = request.is404 ? pathOf(request) : null;
-    const path = requested === null ? undefined : paths.find(({ pattern }) => pattern.test(requested));
+    const requested = request.is404 ? pathOf(request).split('/') : null;
+    const path = requested === null ? undefined : paths.find(({ segments }) => matches(segments, requested));
     if (path === undefined) done();
     else reject(request, reply, path);
   });
   for (const path of paths) {
-    const { url, methods } = path;
-    if (!paths.some((other) => other !== path && other.pattern.test(url))) continue;
+    const { url, methods, segments } = path;
+    if (!paths.some((other) => other !== path && matches(other.segments, segments))) continue;
     const handler = async (request: FastifyRequest, reply: FastifyReply) => reject(request, reply, path);
     app.route({ method: METHODS.filter((method) => !methods.includes(method)), url, onRequest: handler, handler });
   }
+}
+
+function matches(pattern: readonly string[], path: readonly string[]): boolean {
+  return pattern.length === path.length && pattern.every((segment, at) => segment === path[at] || segment[0] === ':');
 }
 
 /** Without the query, and decoded as for the routes. */

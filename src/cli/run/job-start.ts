@@ -46,7 +46,7 @@ export interface Call {
 export async function startJob(call: Call): Promise<Start> {
   const { io, place, engine, work } = call;
   const { client } = engine;
-  const known = await jobsOf(client, work);
+  const known = engine.isNew === true ? [] : await jobsOf(client, work);
   const [newest, ...older] = known;
   if (newest !== undefined && !work.isAgain) {
     await cancelOpen(io, client, older);

@@ -22,8 +22,10 @@ export interface Engine {
   readonly client: CliClient;
   /** How many programs run at a time by default; null if the slots of a cluster decide. */
   readonly cores: number | null;
+  /** Whether it is known never to have had a job. */
+  readonly isNew?: boolean;
   pageOf(id: string): string;
-  /** A local node grants nothing before, so that a job that was interrupted can first be changed or cancelled. */
+  /** A local node with earlier jobs grants nothing before, so that a job that was interrupted can first be changed or cancelled. */
   startWork(): void;
   /** Puts the work down. Returns the job if it has stopped, and null if it goes on without this command. */
   stop(job: JobJson, cause: Interruption): Promise<JobJson | null>;

@@ -46,6 +46,7 @@ import { spoolOf } from '../protocol/spool-files.ts';
 import { killMarked, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
 import { type Attempt, type AttemptEvents, timeoutOfTask, timeoutReason } from './attempt.ts';
 import { JobThreads } from './job-threads.ts';
+import { preparePipes } from './output-pipes.ts';
 import { PointPrograms } from './point-programs.ts';
 import { Program } from './program.ts';
 import { type StandingCommand, standingCommandOf } from './program-command.ts';
@@ -155,7 +156,7 @@ class Host {
         this.#standingPrograms.retire();
         break;
       case 'preload':
-        if (this.#setup.kind === 'program') preloadArrow();
+        if (this.#setup.kind === 'program') preparePrograms();
         break;
       case 'warm':
         this.#threads.warm(order.job, () => report({ type: 'warm' }));
@@ -301,8 +302,9 @@ class Host {
   }
 }
 
-/** It would delay the first program by some 40 ms. If it cannot be loaded, the task that needs it fails with the reason. */
-function preloadArrow(): void {
+/** Arrow would delay the first program by some 40 ms. If it cannot be loaded, the task that needs it fails with the reason. */
+function preparePrograms(): void {
+  preparePipes();
   void Promise.allSettled([import('./program-rows.ts'), import('./program-results.ts')]);
 }
 

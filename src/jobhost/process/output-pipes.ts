@@ -53,6 +53,15 @@ export function openPipe(): OutputPipe | null {
   }
 }
 
+/** Ahead of the first program, which would wait some 10 ms for `mkfifo`. */
+export function preparePipes(): void {
+  try {
+    if (process.platform === 'linux' && idle.length === 0) makeFifos();
+  } catch {
+    // `openPipe` tries again.
+  }
+}
+
 function makeFifos(): void {
   const folder = mkdtempSync(join(tmpdir(), 'polaris-pipes-'));
   try {
