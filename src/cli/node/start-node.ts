@@ -68,7 +68,7 @@ export async function startNode(
   { store, contents, disk, compaction }: DataDir,
   { log, fatal, firstTokenHash, owner, expectedType }: NodeSurroundings,
 ): Promise<StartedNode> {
-  const { id, role, slots, labels, dataDir, join, promote, sessionTtlMs } = config;
+  const { id, role, slots, labels, dataDir, join, promote, sessionTtlMs, takesCode } = config;
   const { types, broken } = await openTypes(config, log);
   const blobs = await openBlobStore(config, log);
   const tls = await openTls(config, log);
@@ -78,7 +78,7 @@ export async function startNode(
   if (owner === undefined) process.env[NODE_PORT_VARIABLE] = String(splitAddress(port.address)?.port);
   const network = createPeers({ log, prng: systemPrng, address, tls, rejectUpgrade: endWith });
   const printed = new OutputStore({ directory: resolve(dataDir, 'output'), log });
-  const shared = { slots, dataDir, log, hostEntry: HOST_ENTRY, nodeId: id, output: printed };
+  const shared = { slots, dataDir, log, hostEntry: HOST_ENTRY, nodeId: id, output: printed, takesCode };
   const executor = createExecutor({ types, brokenTypes: broken.map(({ retry: _, ...type }) => type), ...shared });
   const metrics = new NodeMetrics();
   const live = new LiveState();
