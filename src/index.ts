@@ -44,6 +44,7 @@ export type { EventsOptions } from './client/events.ts';
 export type { Health, NodeHealth } from './client/health.ts';
 export type { LogOptions } from './client/job-logs.ts';
 export type { Keys, KeysContent, KeysGetOptions, LoadedKeys } from './client/keys.ts';
+export { type MapItemsOptions, RowFailedError } from './client/map-items.ts';
 export type { Namespaces } from './client/namespaces.ts';
 export {
   type AuditOptions,

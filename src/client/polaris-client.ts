@@ -33,13 +33,14 @@ import type { ClusterLimits } from '../state/model/cluster-limits.ts';
 import { type Controls, type JobState, PAUSED_BY_REQUEST } from '../state/model/job-types.ts';
 import { AccessTokens, type AccessTokensContext } from './access-tokens.ts';
 import { CodeSender, type NamingCode, packedFor, packedJob, packedJobs } from './code/code-sender.ts';
-import type { CodeOptions } from './code/code-source.ts';
+import type { CodeOptions, CodeSource } from './code/code-source.ts';
 import { Datasets, type KeepOptions, type ReadOptions } from './datasets.ts';
 import { type EventsOptions, followEvents } from './events.ts';
 import { checkExact } from './exact-metadata.ts';
 import { type Health, healthOf } from './health.ts';
 import { jobLogs, type LogOptions } from './job-logs.ts';
 import { Keys } from './keys.ts';
+import { type Items, isItems, type MapItemsOptions, mapItems } from './map-items.ts';
 import { Namespaces } from './namespaces.ts';
 import { Queries, type QueryOptions } from './query.ts';
 import { Results } from './results.ts';
@@ -449,15 +450,29 @@ export class PolarisClient {
   }
 
   /**
+   * Calls a function for each item on the cluster, and yields exactly one answer for each, in their order and as they arrive:
+   * `undefined` if it returns nothing, and a list as one answer. The same call continues its job after a crash, and retries
+   * the items that failed.
+   *
+   * ```ts
+   * for await (const answer of client.map('./score.ts', rows)) console.log(answer);
+   * ```
+   *
+   * @throws RowFailedError in the place of the answer; PolarisError as `submit`, WRONG_STATE if the job is cancelled or pauses itself
+   */
+  map<Answer = unknown>(code: CodeSource, items: Items, options?: MapItemsOptions): AsyncGenerator<Answer, void, void>;
+  /**
    * Returns the range of a job for a screen: at most one bucket per pixel, with state, worker and cost of each.
    *
    * ```ts
    * const map = await client.map(id, { buckets: 120 });
    * ```
    */
-  map(id: string, options: MapOptions = {}): Promise<JobMapJson> {
-    const { signal, ...query } = options;
-    return this.#call({ method: 'GET', path: `${jobPath(id)}/map${queryText({ ...query })}`, signal });
+  map(id: string, options?: MapOptions): Promise<JobMapJson>;
+  map(first: CodeSource, second: Items | MapOptions = {}, options: MapItemsOptions = {}): unknown {
+    if (isItems(second)) return mapItems(this, first, second, options);
+    const { signal, ...query } = second;
+    return this.#call({ method: 'GET', path: `${jobPath(first as string)}/map${queryText({ ...query })}`, signal });
   }
 
   /**

@@ -139,6 +139,12 @@ describe('a Python function', needs('python3'), () => {
 
   test.each([
     ['score.py', { 'score.py': SCORE }, 'name the function in score.py'],
+    ['score.py:score', { 'score.py': `import util\n${SCORE}`, 'util.py': '\ndef (' }, 'BAD_CODE: util.py:2: '],
+    [
+      'score.py:score',
+      { 'score.py': `import keys\n${SCORE}`, 'keys.py': '', '.gitignore': 'keys.py' },
+      'score.py:1: keys.py is needed and cannot be sent',
+    ],
     ['none.py:score', { 'score.py': SCORE }, 'there is no file or folder none.py'],
     ['score.py:score', { 'score.py': SCORE, '.gitignore': 'score.py' }, 'score.py is needed and cannot be sent'],
   ])('%s is refused with the cause', async (entry, tree, message) => {

@@ -1,0 +1,248 @@
+/**
+ * `map`: a function over items, as a job with a label that follows from code and items, by which the same call finds it again.
+ *
+ * Each item is a row with its JSON, and each call gives one row with its point and the JSON of its answer.
+ *
+ * Invariant: the answer at an index is that of the item at this index. Where it is missing, the call throws.
+ */
+import { createHash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { FailuresJson, JobJson, RangeJson } from '../api/jobs.ts';
+import { abridged } from '../base/cut-text.ts';
+import { derivedId } from '../base/derived-id.ts';
+import { errorText, PolarisError } from '../base/errors.ts';
+import { CLIENT_RETRY_MS_MAX } from '../base/limits.ts';
+import type { Json } from '../base/types.ts';
+import type { Archive } from '../code/archive.ts';
+import { badCode } from '../code/manifest.ts';
+import { decodeValue, encodeValue } from '../code/map-values.ts';
+import type { Labels } from '../state/model/annotations.ts';
+import { canonicalJson } from '../state/model/job-spec.ts';
+import { PAUSED_BY_REQUEST } from '../state/model/job-types.ts';
+import { packedFor } from './code/code-sender.ts';
+import type { CodeOptions, CodeSource } from './code/code-source.ts';
+import { checkExact } from './exact-metadata.ts';
+import type { Results } from './results.ts';
+import type { SubmitOptions } from './submit-options.ts';
+
+/** The job keeps its rows, so the dataset only has to outlast the submit. */
+const ITEMS_TTL_MS = 3_600_000;
+/** Ids that a call tries. Each of its jobs that was deleted has taken one, and so has each other namespace that made it. */
+const MAP_IDS_MAX = 1_000;
+/** Of an item in the text of an error: a line. */
+const ITEM_TEXT_LENGTH = 200;
+
+export type Items = Iterable<unknown> | AsyncIterable<unknown>;
+
+export interface MapItemsOptions extends Pick<CodeOptions, 'onCode'> {
+  /** The function gets lists of at most so many items, and returns one answer for each. */
+  readonly chunk?: number;
+  /** Calls at a time. */
+  readonly parallel?: number;
+  /** Values for the function: `context.params`. */
+  readonly params?: { readonly [name: string]: Json };
+  /** The command that starts Python, such as `uv run`. */
+  readonly python?: string;
+  /** Further options of a job that the call submits. */
+  readonly options?: SubmitOptions;
+  readonly title?: string;
+  /** Run all items anew if the job of the same call has ended. */
+  readonly again?: boolean;
+  /** Called with the job before the first answer. */
+  readonly onJob?: (job: JobJson) => void;
+  /** Aborts the call, which rejects with the signal's reason. The job continues. */
+  readonly signal?: AbortSignal;
+}
+
+/** An item of `map` has no answer. All answers before it were yielded. */
+export class RowFailedError extends PolarisError {
+  /** Id of the job. */
+  readonly job: string;
+  readonly index: number;
+  readonly input: unknown;
+
+  constructor(job: string, index: number, item: string, error: string) {
+    super('FAILED_RANGES', `item ${index} of job ${job}, ${abridged(item, ITEM_TEXT_LENGTH)}, has failed: ${error}`);
+    this.job = job;
+    this.index = index;
+    this.input = decodeValue(item);
+  }
+}
+
+/** The part of the client that is used here. */
+interface Jobs {
+  readonly results: Results;
+  store(name: string, table: { item: readonly string[] }, options: { ttlMs: number }): Promise<unknown>;
+  submit(request: MapRequest, options: Pick<CodeOptions, 'onCode'>): Promise<JobJson>;
+  list(options: { limit: number; labels: Labels }): Promise<readonly JobJson[]>;
+  show(id: string): Promise<JobJson>;
+  retry(id: string): Promise<JobJson>;
+  resume(id: string): Promise<JobJson>;
+  set(id: string, options: { parallel: number }): Promise<JobJson>;
+  failures(id: string, options: { range: RangeJson }): Promise<FailuresJson>;
+  wait(id: string, options: { untilStalled: true; signal: AbortSignal }): Promise<JobJson>;
+}
+
+interface MapRequest {
+  readonly id: string;
+  readonly code: Archive;
+  readonly input: string;
+  readonly metadata: { readonly [name: string]: Json };
+  readonly labels: Labels;
+  readonly options: SubmitOptions;
+  readonly title?: string;
+}
+
+export function isItems(value: unknown): value is Items {
+  return Symbol.iterator in Object(value) || Symbol.asyncIterator in Object(value);
+}
+
+export async function* mapItems(
+  jobs: Jobs,
+  source: CodeSource,
+  items: Items,
+  options: MapItemsOptions,
+): AsyncGenerator<unknown, void, void> {
+  const { chunk, params, python, signal } = options;
+  const metadata = {
+    map: true,
+    ...(chunk !== undefined && { chunk }),
+    ...(params && { params }),
+    ...(python && { python }),
+  };
+  checkExact(metadata);
+  const code = await packedFor(source, async () => ({ metadata }));
+  const { kind, label } = code.manifest;
+  if (kind !== 'function' && kind !== 'python') throw badCode(`map needs a function, and ${label} is a folder`);
+  const texts = await textsOf(items, signal);
+  if (texts.length === 0) return;
+  const { delivery = 'at-least-once', dryRun = false } = options.options ?? {};
+  const hash = createHash('sha256').update(canonicalJson([code.version, metadata, delivery, dryRun]));
+  for (const text of texts) hash.update(`\n${text}`);
+  const job = await jobOf(jobs, { code, metadata, labels: { map: hash.digest('hex').slice(0, 32) } }, texts, options);
+  options.onJob?.(job);
+  yield* answersOf(jobs, job.id, texts, signal);
+}
+
+async function textsOf(items: Items, signal: AbortSignal | undefined): Promise<string[]> {
+  const texts: string[] = [];
+  const add = (item: unknown): void => {
+    signal?.throwIfAborted();
+    try {
+      texts.push(encodeValue(item));
+    } catch (cause) {
+      throw new PolarisError('BAD_DATA', `item ${texts.length} cannot be sent: ${errorText(cause)}`, { cause });
+    }
+  };
+  if (Symbol.iterator in Object(items)) for (const item of items as Iterable<unknown>) add(item);
+  else for await (const item of items) add(item);
+  return texts;
+}
+
+function hasEnded({ state }: JobJson): boolean {
+  return state === 'done' || state === 'failed';
+}
+
+/** The job that has the answers, or will have them. */
+async function jobOf(
+  jobs: Jobs,
+  call: Pick<MapRequest, 'code' | 'metadata' | 'labels'>,
+  item: readonly string[],
+  options: MapItemsOptions,
+): Promise<JobJson> {
+  const { again = false, parallel, title, onCode, signal } = options;
+  const newest = async (): Promise<JobJson | undefined> => (await jobs.list({ limit: 1, labels: call.labels }))[0];
+  const last = await newest();
+  signal?.throwIfAborted();
+  if (last !== undefined && last.state !== 'cancelled' && !(again && hasEnded(last)))
+    return continued(jobs, last, options);
+  const input = `map-${call.labels['map']}`;
+  await jobs.store(input, { item }, { ttlMs: ITEMS_TTL_MS });
+  signal?.throwIfAborted();
+  const request = {
+    ...call,
+    input,
+    options: { ...options.options, ...(parallel !== undefined && { parallel }) },
+    ...(title && { title }),
+  };
+  // The id follows from that of the job before, so that calls at the same time submit one job.
+  let id = last?.id ?? '';
+  for (let tries = 0; tries < MAP_IDS_MAX; tries++) {
+    id = derivedId(input, id);
+    const job = (await jobs.submit({ ...request, id }, { onCode }).catch(unless('SPEC_CONFLICT'))) ?? (await newest());
+    if (job?.id === id && job.deleted !== true) return job;
+  }
+  throw new PolarisError('SPEC_CONFLICT', `${MAP_IDS_MAX} ids of this call are taken: change its params`);
+}
+
+/** Uncertain items may have taken effect, so only a user runs them again. A job that a user has paused is waited for. */
+async function continued(jobs: Jobs, found: JobJson, { parallel }: MapItemsOptions): Promise<JobJson> {
+  let job = found;
+  // The job may change its state meanwhile.
+  const change = async (changed: Promise<JobJson>): Promise<void> => {
+    job = (await changed.catch(unless('WRONG_STATE'))) ?? (await jobs.show(job.id));
+  };
+  if (job.progress.failed > 0) await change(jobs.retry(job.id));
+  if (job.state === 'paused' && job.reason !== PAUSED_BY_REQUEST) await change(jobs.resume(job.id));
+  if (parallel !== undefined && parallel !== job.controls.parallel && !hasEnded(job)) {
+    await change(jobs.set(job.id, { parallel }));
+  }
+  return job;
+}
+
+async function* answersOf(
+  jobs: Jobs,
+  id: string,
+  texts: readonly string[],
+  signal: AbortSignal | undefined,
+): AsyncGenerator<unknown, void, void> {
+  // The result of a job that has paused itself has no end, so its state is watched as well.
+  const [stalled, left] = [new AbortController(), new AbortController()];
+  void watch(jobs, id, stalled, left.signal);
+  let next = 0;
+  try {
+    for await (const batch of jobs.results.follow(id, { stop: stalled.signal, ...(signal && { signal }) })) {
+      const [points, answers] = [batch.getChild('point'), batch.getChild('answer')];
+      for (let row = 0; row < batch.numRows; row++, next++) {
+        signal?.throwIfAborted();
+        if (Number(points?.get(row)) !== next) throw await whyMissing(jobs, id, next, texts);
+        yield decodeValue(answers?.get(row));
+      }
+    }
+  } finally {
+    left.abort();
+  }
+  if (next < texts.length) throw await whyMissing(jobs, id, next, texts);
+}
+
+/** Never rejects. The reader of the result reports a cluster that is away, and may outlast that. */
+async function watch(jobs: Jobs, id: string, stalled: AbortController, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    try {
+      await jobs.wait(id, { untilStalled: true, signal });
+      return stalled.abort();
+    } catch {
+      await sleep(CLIENT_RETRY_MS_MAX, undefined, { signal }).catch(() => {});
+    }
+  }
+}
+
+async function whyMissing(jobs: Jobs, id: string, index: number, texts: readonly string[]): Promise<PolarisError> {
+  const { failed, uncertain } = await jobs.failures(id, { range: [index, index + 1] });
+  const has = ({ start, end }: { start: number; end: number }): boolean => start <= index && index < end;
+  const unknown = `its worker was lost, and it may have taken effect: polaris job retry ${id} --uncertain runs it again`;
+  const error = failed.find(has)?.error ?? (uncertain.some(has) ? unknown : null);
+  if (error !== null) return new RowFailedError(id, index, texts[index] ?? 'null', error);
+  const { state, reason } = await jobs.show(id);
+  return new PolarisError(
+    'WRONG_STATE',
+    `item ${index} has no answer: job ${id} is ${state}${reason === null ? '' : `: ${reason}`}`,
+  );
+}
+
+function unless(code: PolarisError['code']): (thrown: unknown) => null {
+  return (thrown) => {
+    if (thrown instanceof PolarisError && thrown.code === code) return null;
+    throw thrown;
+  };
+}

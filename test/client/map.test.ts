@@ -1,0 +1,75 @@
+// @module-tag process
+/** `map` and the change of code, from the SDK against a real node. */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { type JobJson, PolarisClient, RowFailedError } from '../../src/index.ts';
+import { shareCluster, voters } from '../cluster/harness.ts';
+import { project } from './code-project.ts';
+
+const shared = shareCluster(voters(1, ['n1']));
+const connect = (): PolarisClient => new PolarisClient({ urls: [`http://${shared().cluster.address('n1')}`] });
+
+async function collect(answers: AsyncIterable<unknown>): Promise<{ answers: unknown[]; thrown?: unknown }> {
+  const all: unknown[] = [];
+  try {
+    for await (const answer of answers) all.push(answer);
+    return { answers: all };
+  } catch (thrown) {
+    return { answers: all, thrown };
+  }
+}
+
+test('each item has one answer, in order, also if that is nothing or a list; a finished call runs anew only on request', async () => {
+  const code = join(project({ 'same.ts': 'export default async (item: unknown) => item;' }), 'same.ts');
+  const items = [1, undefined, [], [{ a: 1 }, { a: 2 }], null, { b: 2n }, 'text', { point: 7, answer: 8 }];
+  const jobs: string[] = [];
+  const options = { parallel: 4, onJob: ({ id }: JobJson) => void jobs.push(id) };
+  for (const again of [false, false, true, false]) {
+    expect(await collect(connect().map(code, items, { ...options, again }))).toStrictEqual({ answers: items });
+  }
+  expect(jobs.map((id) => jobs.indexOf(id))).toEqual([0, 0, 2, 2]);
+  expect(await collect(connect().map(code, []))).toEqual({ answers: [] });
+  expect((await collect(connect().map(code, [1, () => 1]))).thrown).toMatchObject({
+    detail: expect.stringContaining('item 1 cannot be sent'),
+  });
+});
+
+test('a failed item throws with its input after the answers before it, and the same call runs only that item again', async () => {
+  const folder = project({
+    broken: '',
+    'score.ts': `import { appendFileSync, existsSync } from 'node:fs';
+      export default ({ id }, { params, nonRetryable }) => {
+        if (id === 2 && existsSync(params.folder + '/broken')) throw nonRetryable('no such customer');
+        appendFileSync(params.folder + '/calls', String(id));
+        return 10 * id;
+      };`,
+  });
+  const client = connect();
+  const call = () =>
+    client.map(
+      join(folder, 'score.ts'),
+      [0, 1, 2, 3, 4].map((id) => ({ id })),
+      { params: { folder } },
+    );
+  const { answers, thrown } = await collect(call());
+  expect(answers).toEqual([0, 10]);
+  expect(thrown).toBeInstanceOf(RowFailedError);
+  expect(thrown).toMatchObject({ index: 2, input: { id: 2 }, message: expect.stringContaining('no such customer') });
+  rmSync(join(folder, 'broken'));
+  expect(await collect(call())).toEqual({ answers: [0, 10, 20, 30, 40] });
+  expect([...readFileSync(join(folder, 'calls'), 'utf8')].sort().join('')).toBe('01234');
+});
+
+test('a job that no worker can set up ends the call with the reason, and continues with other code', async () => {
+  const code = join(project({ 'f.ts': "throw new Error('no model');\nexport default () => 1;" }), 'f.ts');
+  const client = connect();
+  const jobs: JobJson[] = [];
+  const { answers, thrown } = await collect(client.map(code, [1, 2], { onJob: (job) => jobs.push(job) }));
+  const id = jobs[0]?.id ?? '';
+  expect(answers).toEqual([]);
+  expect(thrown).toMatchObject({ code: 'WRONG_STATE', detail: expect.stringMatching(/paused: .*f\.ts:1: no model/) });
+  writeFileSync(code, 'export default () => 1;');
+  const resumed = await client.resume(id, { code });
+  expect(await client.wait(id)).toMatchObject({ state: 'done', versions: [resumed.code?.version] });
+});
