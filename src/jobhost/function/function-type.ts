@@ -38,6 +38,7 @@ export async function functionType(code: UnpackedCode, metadata: unknown): Promi
 
 async function calleeOf(code: UnpackedCode, metadata: FunctionMetadata): Promise<Callee> {
   const { directory, manifest } = code;
+  if (manifest.kind === 'python') return (await import('./python-callee.ts')).openPython(code, metadata);
   const exported: { readonly default?: unknown } = await import(pathToFileURL(join(directory, manifest.entry)).href);
   if (typeof exported.default !== 'function')
     throw new Error(`the default export of ${manifest.label} is not a function`);
