@@ -2,6 +2,7 @@
  * Completes a help page of yargs: examples that can be pasted, the connection options in one place, and the page of a job type.
  */
 import { PolarisError } from '../base/errors.ts';
+import { namesCode } from './job/job-code.ts';
 import { typeHelp } from './job/job-types.ts';
 import { declaredBy } from './plain-call.ts';
 import {
@@ -25,6 +26,7 @@ const FIRST_STEPS: readonly Example[] = [
     line: 'ls in/* | polaris run -- sha256sum {} > sums',
     purpose: 'a program for each line; after a crash, the same command continues',
   },
+  { line: 'polaris run ./score.ts --input customers.csv > scored.csv', purpose: 'a function for each row' },
   { line: 'polaris run sql --help', purpose: 'a backfill: the fields of a job type, and an example' },
   { line: 'polaris job types', purpose: 'what else can run' },
   { line: 'polaris dev', purpose: 'a cluster of three nodes on this machine, for job submit' },
@@ -52,7 +54,7 @@ export async function helpOf(
   const called = ['polaris', ...path].join(' ');
   const operands = command.command.split(' ').slice(1);
   const name = words[path.length + operands.findIndex((operand) => /^.name.$/.test(operand))];
-  if (command.describesType === true && name !== undefined && /^\w[\w.-]*$/.test(name)) {
+  if (command.describesType === true && name !== undefined && (/^\w[\w.-]*$/.test(name) || namesCode(name))) {
     // A schedule has more words before the type, and takes no input.
     const start = operands[0]?.includes('name') ? called : 'polaris job submit';
     try {

@@ -4,6 +4,7 @@
 
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
+import { isDeepStrictEqual } from 'node:util';
 import type { AuditJson } from '../../src/api/audit.ts';
 import type { ClusterStatus, WorkerJson } from '../../src/api/cluster.ts';
 import type { LiveEvent } from '../../src/api/events.ts';
@@ -281,7 +282,9 @@ export class FakeClient implements CliClient {
   }
 
   private async answer<T>(name: string, args: readonly unknown[], value: T): Promise<T> {
-    this.calls.push([name, ...args]);
+    // Empty options are the same call as none.
+    const isEmpty = ['submit', 'putSchedule', 'resume'].includes(name) && isDeepStrictEqual(args.at(-1), {});
+    this.calls.push([name, ...(isEmpty ? args.slice(0, -1) : args)]);
     if (this.failure !== null) throw this.failure;
     return value;
   }

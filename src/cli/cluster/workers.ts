@@ -2,6 +2,7 @@
  * polaris worker list|drain.
  */
 import type { WorkerJson } from '../../api/cluster.ts';
+import { shortVersion } from '../../api/code.ts';
 import {
   type CliCommand,
   clientOf,
@@ -23,6 +24,7 @@ export const workerList: CliCommand = {
     const workers = await (await clientOf(io, args)).workers();
     const columns = [
       ...COLUMNS.filter((column) => column !== PARTITIONS || workers.some(({ partitions = 0 }) => partitions > 0)),
+      ...(workers.some(({ takesCode }) => takesCode === false) ? [SENT_CODE] : []),
       ...(workers.some(({ labels = [] }) => labels.length > 0) ? [LABELS] : []),
     ];
     const text = () => renderFitted(io.stdout, columns, workers) + workers.flatMap(loadFailures).join('');
@@ -57,8 +59,16 @@ const COLUMNS: readonly Column<WorkerJson>[] = [
   { title: 'busy', cell: ({ busy }) => String(busy) },
   PARTITIONS,
   { title: 'state', cell: stateOf },
-  { title: 'job types', cell: ({ jobTypes }) => jobTypes.join(','), cutTo: 12 },
+  { title: 'job types', cell: typesOf, cutTo: 12 },
 ];
+
+const SENT_CODE: Column<WorkerJson> = { title: 'sent code', cell: ({ takesCode }) => (takesCode ? 'yes' : 'no') };
+
+/** Those of the user have their version: `exec,greet@3fa1c2`. */
+function typesOf({ jobTypes, versions = {} }: WorkerJson): string {
+  const known = new Map(Object.entries(versions));
+  return jobTypes.map((name) => (known.has(name) ? `${name}@${shortVersion(known.get(name) ?? '')}` : name)).join(',');
+}
 
 /** An older node sends none. */
 const LABELS: Column<WorkerJson> = { title: 'labels', cell: ({ labels = [] }) => labels.join(',') || '-', cutTo: 24 };

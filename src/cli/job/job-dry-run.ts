@@ -2,10 +2,11 @@
  * polaris job submit NAME … --dry-run: prints what the job would do. Nothing but its lines goes to stdout.
  */
 import { outputText, printable } from '../../api/output-lines.ts';
-import type { SubmitRequest } from '../../client/polaris-client.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { printWarnings } from '../terminal/warnings.ts';
+import { reportingCode } from './job-code.ts';
+import type { Submission } from './job-request.ts';
 
 const SILENT = { show: () => {}, end: () => {} };
 
@@ -13,10 +14,13 @@ const SILENT = { show: () => {}, end: () => {} };
 export async function dryRun(
   io: CliIo,
   client: CliClient,
-  request: SubmitRequest,
+  request: Submission,
   timeoutMs: number | null,
 ): Promise<number> {
-  const submitted = await client.submit({ ...request, options: { ...request.options, dryRun: true } });
+  const submitted = await client.submit(
+    { ...request, options: { ...request.options, dryRun: true } },
+    reportingCode(io, request.code),
+  );
   printWarnings(io, submitted);
   const { id } = submitted;
   const { exit, job } = await waitForJob(io, client, id, { timeoutMs, view: SILENT });

@@ -3,16 +3,21 @@
  */
 import type { Options } from 'yargs';
 import { readPointFile, readPointList } from '../../api/point-list.ts';
+import { usesPoint } from '../../api/program-placeholders.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { roundingIn } from '../../base/json-numbers.ts';
 import { MIB } from '../../base/units.ts';
 import type { JobRequest, ScheduleRequest, SubmitRequest } from '../../client/polaris-client.ts';
+import type { Archive } from '../../code/archive.ts';
+import { pythonEntry } from '../../code/manifest.ts';
+import { isFunction, sentTypeName } from '../../state/model/job-code.ts';
 import { type Assigned, assign, parseAssignments } from '../terminal/assignments.ts';
 import { type CliArguments, durationOf, pointOf, positionalOf, readText, textOf } from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { startOf } from '../terminal/row-start.ts';
 import { parseMoment } from '../terminal/typed-values.ts';
 import { printWarnings } from '../terminal/warnings.ts';
+import { CODE_OPTIONS, codePathsOf, functionType, pack, typeOfCode } from './job-code.ts';
 import { INPUT_OPTIONS, isStdin } from './job-input.ts';
 import { LABEL_OPTIONS, namingOf } from './job-labels.ts';
 import type { TypeSource } from './request/known-types.ts';
@@ -41,6 +46,7 @@ export const REQUEST_OPTIONS: { readonly [name: string]: Options } = {
     describe: 'Programs, calls or batches in progress in the whole job',
     defaultDescription: 'one per slot',
   },
+  ...CODE_OPTIONS,
   ...LABEL_OPTIONS,
   option: {
     type: 'string',
@@ -73,6 +79,9 @@ export const SUBMIT_OPTIONS: { readonly [name: string]: Options } = {
   at: { type: 'string', requiresArg: true, describe: 'Start at 2026-01-31T09:00Z, or in +10m' },
 };
 
+/** Of the positional `name`. */
+export const NAME_TEXT = 'Job type, such as exec; or code to send: ./score.ts, ./score.py:score, ./jobs/resize';
+
 /** The positional `[fields..]`. */
 export const FIELDS = {
   type: 'string',
@@ -80,8 +89,16 @@ export const FIELDS = {
   describe: 'Metadata of the job: field=value, a.b=value or field=@FILE',
 } as const;
 
+/** With its code packed already. */
+type Packed<Request> = Request & { readonly code?: Archive };
+export type Submission = Packed<SubmitRequest>;
+
 /** The job of a schedule, whose range may come from its Master. @throws PolarisError USAGE, BAD_RANGE, BAD_METADATA */
-export async function requestOf(io: CliIo, args: CliArguments, types: TypeSource): Promise<ScheduleRequest['job']> {
+export async function requestOf(
+  io: CliIo,
+  args: CliArguments,
+  types: TypeSource,
+): Promise<Packed<ScheduleRequest['job']>> {
   const range = hasRange(args) && rangeOf(args);
   return { ...(await typeOf(io, args, types)), ...range, ...namingOf(args) };
 }
@@ -99,7 +116,7 @@ export async function submissionOf(
   io: CliIo,
   args: CliArguments,
   types: TypeSource,
-): Promise<SubmitRequest & { readonly options: Assigned }> {
+): Promise<Submission & { readonly options: Assigned }> {
   const input = textOf(args, 'input');
   if (isStdin(input) && isStdin(textOf(args, 'points')))
     throw new PolarisError('USAGE', '--input and --points cannot both read stdin');
@@ -122,8 +139,8 @@ export async function withStart(
   io: CliIo,
   args: CliArguments,
   client: Pick<CliClient, 'show'>,
-  request: SubmitRequest & { readonly options: Assigned },
-): Promise<SubmitRequest> {
+  request: Submission & { readonly options: Assigned },
+): Promise<Submission> {
   const id = textOf(args, 'id');
   const after = textOf(args, 'after');
   const at = momentOf(args, 'at', io.now());
@@ -157,10 +174,32 @@ async function typeOf(
   io: CliIo,
   args: CliArguments,
   types: TypeSource,
-): Promise<Pick<JobRequest, 'name' | 'metadata'> & { readonly options: Assigned }> {
-  const name = positionalOf(args, 'name');
+): Promise<Packed<Pick<JobRequest, 'name' | 'metadata'>> & { readonly options: Assigned }> {
   const options = optionsOf(args);
-  return { name, options, metadata: withCommand(await metadataOf(io, args, name, types), args) };
+  const [name, paths] = [positionalOf(args, 'name'), codePathsOf(args)];
+  const fieldsBy = async (source: TypeSource) => withCommand(await metadataOf(io, args, name, source), args);
+  if (paths === null) return { name, options, metadata: await fieldsBy(types) };
+  if (paths.entry === undefined) {
+    const metadata = withPerPoint(await fieldsBy(types));
+    return { name, options, metadata, code: await pack(paths, metadata) };
+  }
+  // Python is checked by the interpreter that a field names, and the fields of JavaScript are typed by its description.
+  const script = pythonEntry(paths.entry) === null ? await pack(paths) : null;
+  const metadata = await fieldsBy(async () =>
+    script === null ? functionType(name) : (typeOfCode(script) ?? undefined),
+  );
+  const code = script ?? (await pack(paths, metadata));
+  if (isFunction(code.manifest) && Object.hasOwn(metadata, 'command')) {
+    throw new PolarisError('USAGE', 'a function takes no words behind --; pass values as params.NAME=VALUE');
+  }
+  return { name: sentTypeName(code.manifest.label), options, metadata, code };
+}
+
+/** Without code this is left to the user, since jobs of earlier releases pass `{}` on as it is. */
+function withPerPoint(metadata: Assigned): Assigned {
+  const { command, perPoint, stays } = metadata;
+  const isPerPoint = perPoint === undefined && stays !== true && usesPoint([command ?? []].flat().map(String));
+  return isPerPoint ? { ...metadata, perPoint: true } : metadata;
 }
 
 function rangeOf(args: CliArguments): Pick<JobRequest, 'start' | 'end'> {
@@ -170,11 +209,13 @@ function rangeOf(args: CliArguments): Pick<JobRequest, 'start' | 'end'> {
   throw new PolarisError('BAD_RANGE', `--${start === null ? 'start' : 'end'} is missing; use --start A --end B`);
 }
 
-/** `--metadata` with the fields. */
+/** `--metadata` with the fields, of which `--chunk` is one. */
 async function metadataOf(io: CliIo, args: CliArguments, name: string, types: TypeSource): Promise<Assigned> {
   const given = textOf(args, 'metadata');
   const base = given === null ? {} : parseMetadata(given);
-  const words = Array.isArray(args['fields']) ? args['fields'].map(String) : [];
+  const chunk = textOf(args, 'chunk');
+  const fields = Array.isArray(args['fields']) ? args['fields'].map(String) : [];
+  const words = chunk === null ? fields : [...fields, `chunk=${chunk}`];
   if (words.length === 0) return base;
   const type = (await types(name)) ?? { name, metadataSchema: null };
   // With the job options it loads zod, which other commands need not wait for.

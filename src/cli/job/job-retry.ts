@@ -15,26 +15,33 @@ import {
 } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
 import { renderJson } from '../terminal/render.ts';
+import { CHANGE_OPTION, codeChangeOf } from './job-code.ts';
 
 export const jobRetry: CliCommand = {
   command: 'retry <id>',
   describe: 'Run the failed points of a job again',
   build: (parser) =>
-    parser.positional('id', JOB_ID).options({
-      range: { type: 'string', requiresArg: true, describe: 'A:B, only failed points from A to B-1' },
-      uncertain: {
-        type: 'boolean',
-        default: false,
-        describe: 'Also uncertain points, which may then take effect twice',
-      },
-      ...outputOption(),
-      ...settingOptions(CLIENT_KEYS),
-    }),
+    parser
+      .positional('id', JOB_ID)
+      .options({
+        range: { type: 'string', requiresArg: true, describe: 'A:B, only failed points from A to B-1' },
+        uncertain: {
+          type: 'boolean',
+          default: false,
+          describe: 'Also uncertain points, which may then take effect twice',
+        },
+        ...CHANGE_OPTION,
+        ...outputOption(),
+        ...settingOptions(CLIENT_KEYS),
+      })
+      .example('$0 job retry 0b5b --code ./score.ts', 'only what failed, with the repaired code'),
   async run(io, args) {
     const text = textOf(args, 'range');
     const range = text === null ? {} : { range: parseRange(text) };
     const client = await clientOf(io, args);
-    const job = await client.retry(positionalOf(args, 'id'), { ...range, uncertain: args['uncertain'] === true });
+    const id = positionalOf(args, 'id');
+    const change = await codeChangeOf(io, args, client, id);
+    const job = await client.retry(id, { ...range, uncertain: args['uncertain'] === true, ...change });
     io.stdout.write(wantsJson(args) ? renderJson(job) : `${job.id} ${job.state}\n`);
     return 0;
   },

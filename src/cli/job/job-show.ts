@@ -2,6 +2,7 @@
  * polaris job show ID
  */
 
+import { shortVersion } from '../../api/code.ts';
 import { undeliveredText } from '../../api/job-findings.ts';
 import { summaryOf } from '../../api/job-summary.ts';
 import type { InputJson, JobJson } from '../../api/jobs.ts';
@@ -26,6 +27,7 @@ import {
   percentOf,
   plainText,
   pointsOf,
+  renderCode,
   renderFields,
   renderJson,
   renderLabels,
@@ -142,6 +144,16 @@ function fixedOptions({ options, controls, partitions }: JobJson): object {
   };
 }
 
+/** The versions that have run points are named unless they are just that of its code. */
+function codeFields({ code, versions = [] }: JobJson): readonly (readonly [string, string])[] {
+  const isPlain = versions.every((version) => version === code?.version);
+  const where = versions.length > 1 ? '; job verify has their ranges' : '';
+  return [
+    ...(code === undefined ? [] : [['code', renderCode(code)] as const]),
+    ...(isPlain ? [] : [['ran', `by code ${versions.map(shortVersion).join(', ')}${where}`] as const]),
+  ];
+}
+
 function inputField({ dataset, handle }: InputJson): readonly [string, string] {
   return ['input', `${dataset ?? 'planned'}: ${handle.rows} rows, ${renderBytes(handle.bytes)}`];
 }
@@ -163,6 +175,7 @@ function fieldsOf(job: JobJson, coloured: boolean): readonly (readonly [string, 
   return [
     ['id', job.id],
     ['name', plainText(job.name)],
+    ...codeFields(job),
     ...(summary === null ? [] : [['does', summary] as const]),
     ...(job.title === null ? [] : [['title', plainText(job.title)] as const]),
     ...(Object.keys(job.labels).length === 0 ? [] : [['labels', plainText(renderLabels(job.labels))] as const]),

@@ -4,7 +4,6 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import type { SubmitRequest } from '../../client/polaris-client.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
 import {
   type CliArguments,
@@ -23,9 +22,19 @@ import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';
 import { renderJson } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
+import { codePathsOf, reportingCode } from './job-code.ts';
 import { dryRun } from './job-dry-run.ts';
 import { fileOptionOf, missingInput, namesFile, readInput } from './job-input.ts';
-import { FIELDS, REQUEST_OPTIONS, requestOf, SUBMIT_OPTIONS, submissionOf, withStart } from './job-request.ts';
+import {
+  FIELDS,
+  NAME_TEXT,
+  REQUEST_OPTIONS,
+  requestOf,
+  SUBMIT_OPTIONS,
+  type Submission,
+  submissionOf,
+  withStart,
+} from './job-request.ts';
 import { createOutputView } from './output-view.ts';
 import { clusterTypes } from './request/known-types.ts';
 
@@ -36,7 +45,7 @@ export const jobSubmit: CliCommand = {
   describesType: true,
   build: (parser) =>
     parser
-      .positional('name', requiredArgument('Job type, such as exec'))
+      .positional('name', requiredArgument(NAME_TEXT))
       .positional('fields', FIELDS)
       .options({
         ...REQUEST_OPTIONS,
@@ -56,6 +65,9 @@ export const jobSubmit: CliCommand = {
       })
       .example('$0 job submit exec --start 0 --end 100 --wait -- echo {start} {end}', 'run a program')
       .example("$0 job submit http --input customers.csv url='http://crm/customers/{row.id}'", 'a request for each row')
+      .example('$0 job submit ./score.py:score --input customers.csv', 'a function for each row; its code is sent')
+      .example('$0 job submit ./jobs/resize --input photos', 'a job type in a folder, which no node has')
+      .example('$0 job submit exec --code . --input photos -- ./tag.sh {row.path}', 'a program, with its folder')
       .example('$0 job submit sql --help', 'the fields of a job type')
       .example('$0 job submit mail --start 0 --end 1000 subject=Hello text=@mail.txt', 'run a job type of your own')
       .example('$0 job submit mail --start 0 --end 1000 --every "0 3 * * *" --key nightly', 'run it every night at 3'),
@@ -70,14 +82,18 @@ export const jobSubmit: CliCommand = {
       return withInput(io, args, client, request, (complete) => dryRun(io, client, complete, timeoutMs));
     }
     const traceparent = io.environment['TRACEPARENT'];
-    const trace = traceparent === undefined ? [] : [{ traceparent }];
-    const job = await withInput(io, args, client, request, (complete) => client.submit(complete, ...trace));
+    const options = { ...(traceparent !== undefined && { traceparent }), ...reportingCode(io, request.code) };
+    const job = await withInput(io, args, client, request, (complete) => client.submit(complete, options));
     printWarnings(io, job);
     io.stdout.write(wantsJson(args) ? renderJson(job) : `${job.id}\n`);
     if (args['wait'] !== true) return 0;
     const view = createProgressView(io.stderr, colours(io, io.stderr));
     const output = createOutputView(io, client, job.id, view);
-    const { exit } = await waitForJob(io, client, job.id, { timeoutMs, view: output.view });
+    const { exit } = await waitForJob(io, client, job.id, {
+      timeoutMs,
+      view: output.view,
+      codePaths: codePathsOf(args),
+    });
     await output.finish();
     return exit;
   },
@@ -111,7 +127,7 @@ async function schedule(io: CliIo, args: CliArguments, cron: string): Promise<nu
     job: await requestOf(io, args, clusterTypes(client)),
     ...(timeZone === null ? {} : { timeZone }),
   };
-  const put = await client.putSchedule(textOf(args, 'key') ?? '', wanted);
+  const put = await client.putSchedule(textOf(args, 'key') ?? '', wanted, reportingCode(io, wanted.job.code));
   printWarnings(io, put);
   io.stdout.write(wantsJson(args) ? renderJson(put) : `${put.key}\n`);
   return 0;
@@ -122,8 +138,8 @@ async function withInput<T>(
   io: CliIo,
   args: CliArguments,
   client: CliClient,
-  request: SubmitRequest,
-  submit: (request: SubmitRequest) => Promise<T>,
+  request: Submission,
+  submit: (request: Submission) => Promise<T>,
 ): Promise<T> {
   const given = textOf(args, 'input');
   if (given === null) return submit(request);

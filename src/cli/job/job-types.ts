@@ -4,6 +4,8 @@
 import type { JobTypeJson } from '../../api/job-types.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { nearestName } from '../../base/nearest-name.ts';
+import type { Archive } from '../../code/archive.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -20,6 +22,7 @@ import { helpWidth } from '../terminal/help-text.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { renderJson } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
+import { namesCode, pack, typeOfCode } from './job-code.ts';
 import { bundledTypes, knownTypes, localTypes } from './request/known-types.ts';
 
 /** Without `--url` there may be no node, and the list should not wait for one. */
@@ -43,7 +46,7 @@ export const jobTypes: CliCommand = {
     if (name !== null) {
       io.stdout.write(
         wantsJson(args)
-          ? renderJson(await typeNamed(io, args, name))
+          ? renderJson(await typeNamed(io, args, name, namesCode(name) ? await pack({ entry: name }) : null))
           : `${await typeHelp(io, args, name, 'polaris job submit')}\n`,
       );
       return 0;
@@ -56,12 +59,17 @@ export const jobTypes: CliCommand = {
 
 /** @param command as in `describeType`. @throws PolarisError UNKNOWN_JOB_TYPE */
 export async function typeHelp(io: CliIo, args: CliArguments, name: string, command: string): Promise<string> {
-  const { describeType } = await import('./request/type-help.ts');
-  return describeType(await typeNamed(io, args, name), command, helpWidth(io.stdout));
+  const { describeFunction, describeType } = await import('./request/type-help.ts');
+  const code = namesCode(name) ? await pack({ entry: name }) : null;
+  const type = await typeNamed(io, args, name, code);
+  return (isFunction(code?.manifest) ? describeFunction : describeType)(type, command, helpWidth(io.stdout));
 }
 
 /** A type of this build or of `--jobs` needs no node, unless the call names a cluster, where it may be another version. */
-async function typeNamed(io: CliIo, args: CliArguments, name: string): Promise<JobTypeJson> {
+async function typeNamed(io: CliIo, args: CliArguments, name: string, code: Archive | null): Promise<JobTypeJson> {
+  const sent = code === null ? null : typeOfCode(code);
+  // Its examples must have the path that was given.
+  if (sent !== null) return { ...sent, name };
   const isNamed = (type: JobTypeJson): boolean => type.name === name;
   const settings = settingsOf(io, args);
   const local = settings.url === undefined ? await localTypes(settings)(name) : undefined;

@@ -9,6 +9,7 @@ import { stdoutOf } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { FollowEnd, ResultFollowOptions } from '../../client/result-pages.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from '../terminal/command.ts';
 import { writeConfirmed } from '../terminal/confirmed-output.ts';
 import { targetFormat } from '../terminal/dataset-formats.ts';
@@ -28,7 +29,7 @@ export const RESULT_OPTIONS = {
 } as const;
 
 export interface ResultChoice {
-  /** By default only for the job type `http`. */
+  /** By default only for functions and the job type `http`. */
   readonly withInput?: boolean | null | undefined;
   /** By default what programs have printed, and otherwise CSV. */
   readonly format?: ResultFormat | null | undefined;
@@ -65,7 +66,7 @@ export async function followResult(
   const job = await client.show(id);
   const stdout = stdoutOf(job);
   const hasInput = job.input !== null || job.stream !== undefined;
-  const withInput = choice.withInput ?? (job.name === 'http' && hasInput);
+  const withInput = choice.withInput ?? ((job.name === 'http' || isFunction(job.code)) && hasInput);
   const format = choice.format ?? (stdout === 'jsonl' ? stdout : stdout === 'bytes' && !withInput ? 'raw' : 'csv');
   const form = formOf({ format, withInput, isRaw: stdout === 'bytes' });
   const [stopped, ended] = [new AbortController(), new AbortController()];

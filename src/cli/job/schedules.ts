@@ -17,6 +17,7 @@ import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import {
   plainText,
+  renderCode,
   renderFields,
   renderJson,
   renderLabels,
@@ -26,7 +27,8 @@ import {
   shortId,
 } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
-import { FIELDS, REQUEST_OPTIONS, requestOf } from './job-request.ts';
+import { reportingCode } from './job-code.ts';
+import { FIELDS, NAME_TEXT, REQUEST_OPTIONS, requestOf } from './job-request.ts';
 import { clusterTypes } from './request/known-types.ts';
 
 const KEY = requiredArgument('Name of the schedule');
@@ -39,7 +41,7 @@ export const schedulePut: CliCommand = {
   build: (parser) =>
     parser
       .positional('key', KEY)
-      .positional('name', requiredArgument('Job type, such as exec'))
+      .positional('name', requiredArgument(NAME_TEXT))
       .positional('fields', FIELDS)
       .options({
         cron: {
@@ -63,7 +65,7 @@ export const schedulePut: CliCommand = {
       job: await requestOf(io, args, clusterTypes(client)),
       ...(timeZone === null ? {} : { timeZone }),
     };
-    const schedule = await client.putSchedule(positionalOf(args, 'key'), wanted);
+    const schedule = await client.putSchedule(positionalOf(args, 'key'), wanted, reportingCode(io, wanted.job.code));
     printWarnings(io, schedule);
     io.stdout.write(wantsJson(args) ? renderJson(schedule) : `${schedule.key} ${schedule.nextAt ?? 'never'}\n`);
     return 0;
@@ -118,6 +120,7 @@ function fieldsOf(schedule: ScheduleJson): readonly (readonly [string, string])[
     ['skipped', String(skipped)],
     ...(lastError === undefined ? [] : [['last error', plainText(errorOf(schedule))] as const]),
     ['job type', plainText(job.name)],
+    ...(job.code === undefined ? [] : [['code', renderCode(job.code)] as const]),
     ['range', schedule.plansEachRun ? 'planned for each run' : rangeText(job.start, job.end)],
     ...(job.title === null ? [] : [['title', plainText(job.title)] as const]),
     ...(Object.keys(job.labels).length === 0 ? [] : [['labels', plainText(renderLabels(job.labels))] as const]),

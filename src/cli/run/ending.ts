@@ -10,6 +10,7 @@ import { exitOf } from '../terminal/job-exit.ts';
 import { explainEnd } from '../terminal/job-explanation.ts';
 import { countOf, plainText, pointsOf, renderSeconds } from '../terminal/render.ts';
 import { exitAfter } from '../terminal/stops.ts';
+import { isReplaceable } from './changed-code.ts';
 import type { Followed } from './follow-job.ts';
 import type { Call, Start } from './job-start.ts';
 import type { Interruption } from './place.ts';
@@ -20,7 +21,9 @@ export async function conclude(call: Call, { job, isWritten }: Followed, { how }
   const { io, engine, signal } = call;
   const say = (line: string): unknown => io.stderr.write(`${hint(io, line)}\n`);
   const verified = await engine.client.verify(job.id);
-  await explainEnd(io, engine.client, job, { next: adviceFor(call, job) });
+  // Changed code replaces such a job by itself.
+  const codePaths = isReplaceable(job, call.place.scope === null) ? null : call.work.codePaths;
+  await explainEnd(io, engine.client, job, { next: adviceFor(call, job), codePaths });
   if (job.progress.uncertain > 0) {
     say(`Uncertain points may have taken effect. They run again only after: polaris job retry ${job.id} --uncertain`);
   }
@@ -70,7 +73,7 @@ function sayNothingRan({ io, place }: Call, job: JobJson): void {
   }
   const endedAt = Date.parse(job.finishedAt ?? '');
   const ended = `${job.state === 'cancelled' ? 'was cancelled' : 'ended'} ${renderSeconds((io.now() - endedAt) / 1_000)} ago`;
-  const edited = place.scope === null ? programEditedAfter(job, endedAt) : undefined;
+  const edited = place.scope === null && job.code === undefined ? programEditedAfter(job, endedAt) : undefined;
   const before = edited === undefined ? '' : `, before ${plainText(edited)} was edited`;
   const again = job.options.delivery === 'at-least-once' ? 'starts anew' : 'would repeat all of its effects';
   const text = `NOTHING RAN: this is the stored result of the same command, which ${ended}${before}. --again ${again}.`;

@@ -40,12 +40,15 @@ export function tuningOf(type: string): Tuning {
  * The key of a run, which is also the id of its first job. It has no user, host or folder: a command that is repeated elsewhere,
  * as in the next pod of a Kubernetes Job, continues on a cluster, and is recognised by the fence of a backfill.
  *
+ * Nor has it the version of sent code: the command finds its job after an edit, and changed-code.ts decides what becomes of that.
+ *
  * @param input stands for the content of the input; null without one
  */
 export function keyOf(request: SubmitRequest, input: string | null, namespace = DEFAULT_NAMESPACE): string {
   const { name, start = null, end = null, points = null, from = null, id = null } = request;
   const { settable, fixed } = tuningOf(name);
   const fields = Object.entries(request.metadata ?? {}).filter(([field]) => ![...settable, ...fixed].includes(field));
-  const work: Json = [namespace, name, Object.fromEntries(fields), start, end, points, input, from, id];
+  const withCode = request.code === undefined ? [] : ['code'];
+  const work: Json = [namespace, name, Object.fromEntries(fields), start, end, points, input, from, id, ...withCode];
   return derivedId('polaris run', canonicalJson(work));
 }

@@ -2,20 +2,23 @@
  * From a command to its job: the one that it has, made to go on, or a new one.
  *
  * The cluster is the only record. The first job of a command has its key as id, so a submit that is repeated after a crash finds it.
- * Jobs of `--again` have random ids, and are found by a label. Each step may be the last one before a crash: the next call does the rest.
+ * Those of `--again` and of changed code are found by a label. Each step may be the last one before a crash: the next call does the rest.
  *
  * Invariant: of the jobs of one command, only the newest is worked.
  */
 import { randomUUID } from 'node:crypto';
 import type { JobJson } from '../../api/jobs.ts';
 import { isEarlierProgress } from '../../api/sink-text.ts';
+import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { SubmitRequest } from '../../client/polaris-client.ts';
+import { reportingCode } from '../job/job-code.ts';
+import type { Submission } from '../job/job-request.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { countOf, pointsOf, renderSettings } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { adjustmentsOf } from './adjustments.ts';
 import { refuseUnfinished, tableOf } from './backfills.ts';
+import { changedCodeError, hasOtherCode, isReplaceable } from './changed-code.ts';
 import type { Engine, Place } from './place.ts';
 import { defaultOptions } from './program-defaults.ts';
 import type { Work } from './work.ts';
@@ -49,15 +52,21 @@ export async function startJob(call: Call): Promise<Start> {
   const known = engine.isNew === true ? [] : await jobsOf(client, work);
   const [newest, ...older] = known;
   if (newest !== undefined && !work.isAgain) {
-    await cancelOpen(io, client, older);
-    return continueJob(call, newest);
+    if (!hasOtherCode(newest, work)) {
+      await cancelOpen(io, client, older);
+      return continueJob(call, newest);
+    }
+    // `--id` names the one job that the command may have.
+    const mayReplace = work.request.id === undefined && isReplaceable(newest, place.scope === null);
+    if (!mayReplace) throw changedCodeError(newest, work);
+    io.stderr.write(`The code has changed since job ${newest.id}, so this is a new one.\n`);
   }
   const table = tableOf(work.request);
   if (table !== null && !work.isAgain) refuseUnfinished(table, await place.backfills(table, work));
   printWarnings(io, { warnings: await place.warningsFor(work) });
   // They are cancelled only once the new job is accepted.
   for (const job of known) await pauseIfPossible(client, job);
-  const job = await submitNew(call, newest !== undefined);
+  const job = await submitNew(call, newest);
   printWarnings(io, job);
   await cancelOpen(io, client, known);
   return { job, how: 'new', retried: 0 };
@@ -79,17 +88,20 @@ async function jobsOf(client: CliClient, { key, request }: Work): Promise<readon
   return first === null ? later : [...later, first];
 }
 
-function laterId(key: string): string {
-  return randomUUID().slice(0, -SHARED_DIGITS) + key.slice(-SHARED_DIGITS);
+function laterId(key: string, id: string = randomUUID()): string {
+  return id.slice(0, -SHARED_DIGITS) + key.slice(-SHARED_DIGITS);
 }
 
 /**
  * A backfill has its key as id whenever it can: if its record is lost, the database still knows that id, and refuses it. Other jobs of
  * `--again` never do, since a receiver would take their idempotency keys for repetitions.
  */
-async function submitNew(call: Call, hasRun: boolean): Promise<JobJson> {
+async function submitNew(call: Call, last: JobJson | undefined): Promise<JobJson> {
   const { key, request, isAgain } = call.work;
-  if (isAgain && (hasRun || tableOf(request) === null)) return submit(call, laterId(key));
+  // Two machines that have the same change submit the same job.
+  if (!isAgain && last !== undefined)
+    return submit(call, laterId(key, derivedId('changed code', `${last.id} ${request.code?.version}`)));
+  if (isAgain && (last !== undefined || tableOf(request) === null)) return submit(call, laterId(key));
   try {
     return await submit(call, request.id ?? key);
   } catch (thrown) {
@@ -105,16 +117,16 @@ async function submitNew(call: Call, hasRun: boolean): Promise<JobJson> {
 }
 
 function submit({ io, engine, work, signal }: Call, id: string): Promise<JobJson> {
-  const trace = { traceparent: io.environment['TRACEPARENT'] };
+  const options = { traceparent: io.environment['TRACEPARENT'], ...reportingCode(io, work.request.code) };
   const labels = { ...work.request.labels, ...(id !== work.key && { [RUN_LABEL]: work.key }) };
   return withRequest(engine, work, (request) => {
     signal.throwIfAborted();
-    return engine.client.submit({ ...request, id, labels }, trace);
+    return engine.client.submit({ ...request, id, labels }, options);
   });
 }
 
 /** Calls `use` with the request for a new job, while the engine has its input. */
-export function withRequest<T>(engine: Engine, work: Work, use: (request: SubmitRequest) => Promise<T>): Promise<T> {
+export function withRequest<T>(engine: Engine, work: Work, use: (request: Submission) => Promise<T>): Promise<T> {
   const options = { ...defaultOptions(work.request, engine.cores), ...work.request.options };
   const request = { ...work.request, options };
   return work.input === null ? use(request) : work.input.store(engine.client, (input) => use({ ...request, input }));

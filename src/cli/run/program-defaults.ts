@@ -6,12 +6,13 @@ import { PolarisError } from '../../base/errors.ts';
 import type { SubmitOptions, SubmitRequest } from '../../client/polaris-client.ts';
 import { findScript, takesArgument } from '../../jobhost/process/program-shell.ts';
 import { CommandTemplate } from '../../jobhost/process/program-template.ts';
+import type { Submission } from '../job/job-request.ts';
 
 /** One word that no program is called, such as `grep x {} | wc -l`. */
 const SCRIPT = /^(?=.*\s).*[{|&;<>$]/s;
 
 /** @param hasRows whether the job has an input. @throws PolarisError BAD_METADATA */
-export function withProgramDefaults(request: SubmitRequest, hasRows: boolean): SubmitRequest {
+export function withProgramDefaults(request: Submission, hasRows: boolean): Submission {
   const { metadata: given = {} } = request;
   const { command: words, stdin, stays } = given;
   const isText = (word: unknown): word is string => typeof word === 'string';

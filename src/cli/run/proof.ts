@@ -1,6 +1,7 @@
 /**
  * The last line of a run: what `verify` proves of its job.
  */
+import { shortVersion } from '../../api/code.ts';
 import type { JobJson, VerifyJson } from '../../api/jobs.ts';
 import { changedText } from '../../api/sink-text.ts';
 import { countOf, pointsOf } from '../terminal/render.ts';
@@ -17,6 +18,7 @@ export function proofLine(job: JobJson, verified: VerifyJson): string {
       `${countOf(total)} of ${pointsOf(total)} done`,
       repeatsOf(job, verified),
       changedText(verified.sink),
+      codeText(job),
     ];
     return `Verified: ${parts.filter((part) => part !== null).join(', ')} (job ${job.id})`;
   }
@@ -25,6 +27,10 @@ export function proofLine(job: JobJson, verified: VerifyJson): string {
   const unconfirmed = verified.sink?.confirmedAt === null ? ['not confirmed by the sink'] : [];
   const parts = [`${countOf(done)} of ${pointsOf(total)} done`, ...lacking, ...unconfirmed];
   return `Incomplete: ${parts.join(', ')} (job ${job.id})`;
+}
+
+function codeText({ versions = [] }: JobJson): string | null {
+  return versions.length === 0 ? null : `by code ${versions.map(shortVersion).join(' and ')}`;
 }
 
 function repeatsOf({ options, progress }: JobJson, { proof }: VerifyJson): string {

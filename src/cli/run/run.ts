@@ -13,7 +13,11 @@ export const run: CliCommand = {
   describesType: true,
   build: (parser) =>
     parser
-      .positional('name', { type: 'string', describe: 'Job type, such as sql or http; none for a program' })
+      .positional('name', {
+        type: 'string',
+        describe:
+          'Function, such as ./score.ts or ./score.py:score; job type, such as sql or ./jobs/resize; none for a program',
+      })
       .positional('fields', FIELDS)
       .options({
         ...REQUEST_OPTIONS,
@@ -28,6 +32,11 @@ export const run: CliCommand = {
         url: { type: 'string', requiresArg: true, describe: 'Run on this cluster, and not here [POLARIS_URL]' },
       })
       .example('ls in/* | $0 run -- sha256sum {} > sums', 'a program for each line; its stdout is the result')
+      .example('$0 run ./score.ts --input customers.csv > scored.csv', 'the default export for each row')
+      .example(
+        "$0 run ./embed.py:embed --chunk 100 python='uv run' --input docs.csv --url http://cluster:7070",
+        'a Python function for lists of rows, on a cluster that gets the code with the job',
+      )
       .example('$0 run --input customers.csv -j 20 -- ./mail {row.email} {row.name}', 'for each row, 20 at a time')
       .example('$0 run --input ID.result -- ./notify {row.score}', 'for each row of the result of the job ID')
       .example('$0 run --start 0 --end 1e6 -- ./reindex {start} {end}', 'for each part of a range')

@@ -1,16 +1,19 @@
 /**
  * Work: what a command line of `polaris run` asks for, with its input read to the end, since the input is part of its identity.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { isResultName } from '../../api/job-tables.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { SubmitRequest } from '../../client/polaris-client.ts';
+import { SCRIPT_FILE } from '../../client/code/code-source.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import { UUID_V4 } from '../../state/model/options.ts';
+import { codePathsOf, namesCode, outputLabels } from '../job/job-code.ts';
 import { fileOptionOf, type Input, namesFile, readInput } from '../job/job-input.ts';
-import { submissionOf, withStart } from '../job/job-request.ts';
+import { type Submission, submissionOf, withStart } from '../job/job-request.ts';
 import { clusterTypes, localTypes } from '../job/request/known-types.ts';
 import { type CliArguments, settingsOf, textOf } from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
+import type { CodePaths } from '../terminal/job-explanation.ts';
 import { FOLDER } from '../terminal/local-runs.ts';
 import { countOf, plainText } from '../terminal/render.ts';
 import { isOwnPath } from './folder/own-paths.ts';
@@ -19,7 +22,9 @@ import { keyOf } from './identity.ts';
 import { withProgramDefaults } from './program-defaults.ts';
 
 export interface Work {
-  readonly request: SubmitRequest;
+  readonly request: Submission;
+  /** Null without code. */
+  readonly codePaths: CodePaths | null;
   /** Equal for commands that are the same run. */
   readonly key: string;
   /** Null without an input, and for one that the cluster has. */
@@ -47,17 +52,22 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
   const id = textOf(args, 'id')?.toLowerCase();
   if (id !== undefined && isAgain) throw new PolarisError('USAGE', '--again needs a new id: leave out --id');
   if (id !== undefined && !UUID_V4.test(id)) throw new PolarisError('USAGE', '--id must be a UUIDv4');
+  const named = withType(args);
   const types = scope === null ? localTypes(settingsOf(io, args)) : clusterTypes(scope.client);
-  const submission = await submissionOf(io, withType(args), types);
+  const submission = await submissionOf(io, named, types);
+  const codePaths = codePathsOf(named);
   const typed = await withStart(io, { ...args, id }, scope?.client ?? NO_OTHER_JOBS, submission);
   const source = typed.input ?? defaultSource(io, typed);
-  const request = typed.name === 'exec' ? withProgramDefaults(typed, source !== null) : typed;
+  const complete = typed.name === 'exec' ? withProgramDefaults(typed, source !== null) : typed;
+  const outputs = codePaths === null ? {} : outputLabels(io, codePaths);
+  const request =
+    Object.keys(outputs).length === 0 ? complete : { ...complete, labels: { ...complete.labels, ...outputs } };
   const isFile = source !== null && (scope === null || namesFile(source));
   const fileOption = isFile ? null : fileOptionOf(args);
   if (fileOption !== null) throw new PolarisError('USAGE', `--${fileOption} needs a file or stdin as input`);
   const input = isFile ? ((await resultOfFolder(io, source)) ?? (await readRows(io, args, source, scope))) : null;
   const content = input?.hash ?? (source === null || scope === null ? null : await contentOf(scope.client, source));
-  return { request, key: keyOf(request, content, scope?.namespace), input, isAgain, isDryRun };
+  return { request, codePaths, key: keyOf(request, content, scope?.namespace), input, isAgain, isDryRun };
 }
 
 async function readRows(io: CliIo, args: CliArguments, source: string, scope: Scope | null): Promise<Input> {
@@ -76,18 +86,29 @@ function withType(args: CliArguments): CliArguments {
   const rest = Array.isArray(args['fields']) ? args['fields'].map(String) : [];
   const hasProgram = Array.isArray(args['--']) && args['--'].length > 0;
   const isType = first !== null && !first.includes('=');
-  if (!hasProgram && (!isType || /[/ ]/.test(first) || rest.some((word) => !word.includes('=')))) {
+  if (
+    !hasProgram &&
+    (!isType || (/[/ ]/.test(first) && !isCodeOrFolder(first)) || rest.some((word) => !word.includes('=')))
+  ) {
     throw new PolarisError(
       'USAGE',
-      'put a program behind --, as in `polaris run -- gzip {}`, or name a job type and its fields, as in `polaris run sql table=users …`',
+      'put a program behind --, as in `polaris run -- gzip {}`, or name a function, or a job type and its fields, as in `polaris run ./score.ts` and `polaris run sql table=users …`',
     );
   }
   return isType ? args : { ...args, name: 'exec', fields: first === null ? rest : [first, ...rest] };
 }
 
+/** `polaris run ./mail.sh` has forgotten the `--`. */
+function isCodeOrFolder(word: string): boolean {
+  const isOtherFile =
+    statSync(word, { throwIfNoEntry: false })?.isFile() === true && !SCRIPT_FILE.test(word) && !word.endsWith('.py');
+  return namesCode(word) && !isOtherFile;
+}
+
 /** @throws PolarisError USAGE in place of a silent wait for the keyboard */
-function defaultSource(io: CliIo, { name, start, points }: SubmitRequest): string | null {
-  if (start !== undefined || points !== undefined || !READ_STDIN.includes(name)) return null;
+function defaultSource(io: CliIo, { name, code, start, points }: Submission): string | null {
+  if (start !== undefined || points !== undefined) return null;
+  if (!READ_STDIN.includes(name) && !isFunction(code?.manifest)) return null;
   if (io.isStdinTerminal?.() !== true) return '-';
   throw new PolarisError(
     'USAGE',

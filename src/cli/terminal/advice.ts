@@ -11,7 +11,9 @@ const REJOIN = 'Start the node with an empty data directory under a new --id, an
 export const ADVICE: { readonly [code in ErrorCode]?: string } = {
   BAD_ID: 'Make an id with uuidgen, or leave out --id.',
   BAD_METADATA: 'For the fields of a job type and an example: polaris job types NAME',
-  UNKNOWN_JOB_TYPE: 'Choose one of polaris job types, or start a node with --jobs DIR or a runner that offers it.',
+  UNKNOWN_JOB_TYPE: 'Choose one of polaris job types, or write ./NAME to send the code in that file or folder.',
+  CODE_TOO_LARGE: 'Leave data out with .gitignore, and pass it as --input.',
+  CODE_DISABLED: 'Start the nodes without --no-code, or install the job type with --jobs DIR.',
   BATCH_TOO_LARGE: 'Write the file with smaller record batches.',
   METADATA_TOO_LARGE: 'Put the data into a file, and give that as --input.',
   JOB_NOT_FOUND: 'For the ids of all jobs: polaris job list',

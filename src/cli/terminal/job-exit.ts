@@ -8,7 +8,7 @@ import { isRowDone } from '../../client/row-wait.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
 import { type CliClient, type CliIo, hint, withHintedReason } from './io.ts';
 import { JobChanges } from './job-changes.ts';
-import { commandLine, explainEnd } from './job-explanation.ts';
+import { type CodePaths, commandLine, explainEnd } from './job-explanation.ts';
 import type { ProgressView } from './job-progress.ts';
 import { plainText, stateText } from './render.ts';
 import { WaitNotes } from './wait-notes.ts';
@@ -37,6 +37,7 @@ export async function waitForJob(
     readonly byEvents?: boolean;
     /** Waits only for this row. */
     readonly row?: number;
+    readonly codePaths?: CodePaths | null;
   },
 ): Promise<{ readonly exit: number; readonly job: JobJson | null }> {
   const { signal, release } = io.interruptible();
@@ -59,7 +60,7 @@ export async function waitForJob(
     });
     options.view.end();
     const exit = options.row === undefined ? exitOf(job) : await exitAtRow(client, job, options.row);
-    if (options.row === undefined || exit !== 0) await explainEnd(io, client, job);
+    if (options.row === undefined || exit !== 0) await explainEnd(io, client, job, { codePaths: options.codePaths });
     return { exit, job };
   } catch (thrown) {
     options.view.end();

@@ -11,7 +11,8 @@ import { noChangeWarning } from '../../api/sink-text.ts';
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
-import { shellWord } from '../../base/shell.ts';
+import { optionWords, shellWord } from '../../base/shell.ts';
+import { hasPausedItself } from '../../state/model/pause-notices.ts';
 import { reasonText } from '../../web/text/sentences.ts';
 import { type CliClient, type CliIo, hint, inNamespace } from './io.ts';
 import { plainText } from './render.ts';
@@ -27,7 +28,16 @@ interface Failure {
   readonly inputText?: string;
 }
 
+/** Where the code of a job is, as it was typed. */
+export interface CodePaths {
+  /** A function, or the folder of a job type. */
+  readonly entry?: string;
+  readonly folder?: string;
+}
+
 export interface ExplainOptions {
+  /** Null: no advice to change the code. */
+  readonly codePaths?: CodePaths | null | undefined;
   /** A line that replaces the advice to retry or resume the job. */
   readonly next?: string;
 }
@@ -97,7 +107,7 @@ function unlessAnswered(thrown: unknown): null {
 }
 
 /** One labelled command per line; empty if there is nothing to do. */
-export function nextSteps(io: CliIo, job: JobJson, { next }: ExplainOptions = {}): string {
+export function nextSteps(io: CliIo, job: JobJson, { next, codePaths }: ExplainOptions = {}): string {
   const own = inNamespace(io, job.namespace);
   const { id, state, progress, partitions, stream, options } = job;
   const step = (label: string, verb: string, of = id): string => commandLine(own, label, verb, of);
@@ -114,13 +124,23 @@ export function nextSteps(io: CliIo, job: JobJson, { next }: ExplainOptions = {}
     failed > 0 ? step('To run the failed points again', 'retry') : '',
     mayResume ? step(failed > 0 ? 'To continue with the others' : 'To continue', 'resume') : '',
   ].join('');
+  const repair = `${commandLine(own, 'To go on with repaired code', failed > 0 ? 'retry' : 'resume', id).trimEnd()} ${codeOptionText(job, codePaths)}\n`;
+  const mayRepair = job.code !== undefined && codePaths !== null && (failed > 0 || (mayResume && hasPausedItself(job)));
   return [
     partitions?.skipped ? step('Failed rows were skipped. To list them', 'verify') : '',
     hasFailures(job) ? step('To list all failures', 'failures') : '',
+    mayRepair ? repair : '',
     next === undefined || remedies === '' ? remedies : `${next.trimEnd()}\n`,
     maySkip ? step('To give up the failed rows', 'skip') : '',
     state === 'paused' && next === undefined ? step('To end the job for good', 'cancel') : '',
   ].join('');
+}
+
+/** `--code` for a retry or a resume. Without the paths, only the last part of the entry is known. */
+export function codeOptionText({ code }: JobJson, paths: CodePaths | null = null): string {
+  const guess = code === undefined || code.kind === 'files' || code.kind === 'type' ? 'FOLDER' : `./${code.label}`;
+  const words = paths === null ? [guess] : [paths.entry ?? [], paths.folder ?? []].flat();
+  return words.flatMap((word) => optionWords('code', word).map(shellWord)).join(' ');
 }
 
 export function commandLine(io: CliIo, label: string, verb: string, id: string): string {

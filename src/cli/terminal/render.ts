@@ -1,6 +1,7 @@
 /**
  * Text output: plain tables like those of kubectl, which `awk` can read.
  */
+import { type CodeJson, shortVersion } from '../../api/code.ts';
 import type { JobJson, RangeJson } from '../../api/jobs.ts';
 import { withControlsSpelled } from '../../base/control-characters.ts';
 import { rangeText } from '../../base/range-text.ts';
@@ -51,6 +52,11 @@ export function renderLabels(labels: JobJson['labels']): string {
   return Object.entries(labels)
     .map(([key, value]) => `${key}=${value}`)
     .join(' ');
+}
+
+/** `3fa1c2 of score.ts` */
+export function renderCode({ version, kind, label }: CodeJson): string {
+  return `${shortVersion(version)} of ${kind === 'files' ? 'a folder' : plainText(label)}`;
 }
 
 export function renderJson(value: unknown): string {

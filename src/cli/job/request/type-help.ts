@@ -5,13 +5,14 @@ import { isDeepStrictEqual } from 'node:util';
 import type { JobTypeJson } from '../../../api/job-types.ts';
 import { shellWord } from '../../../base/shell.ts';
 import type { Json } from '../../../base/types.ts';
+import { pythonEntry } from '../../../code/manifest.ts';
 import { renderExamples, renderTerms, wrapped } from '../../terminal/help-text.ts';
 import { plainText } from '../../terminal/render.ts';
 import { FieldSchema, isKeywords, listOf, typeText } from './field-schema.ts';
 import { withFields } from './fields.ts';
 
 /** @param command the words before the name of the type in an example, such as `polaris run`. */
-export function describeType(type: JobTypeJson, command: string, width: number): string {
+export function describeType(type: JobTypeJson, command: string, width: number, hasRows = false): string {
   const schema = new FieldSchema(type.metadataSchema);
   const required = listOf(schema.keyword('required'));
   const names = schema.names.filter((name) => schema.field(name).keyword('readOnly') !== true);
@@ -32,8 +33,24 @@ export function describeType(type: JobTypeJson, command: string, width: number):
     `${command} ${shellWord(type.name)} [field=value..] [options]`,
     ...(type.description === null ? [] : [wrapped(plainText(type.description), width).join('\n')]),
     terms.length === 0 ? unnamed : `Fields:\n${renderTerms(terms, width)}`,
-    renderExamples(samples.map((metadata) => ({ line: `${command} ${exampleWords(type, metadata).join(' ')}` }))),
+    renderExamples(
+      samples.map((metadata) => ({ line: `${command} ${exampleWords(type, metadata, hasRows).join(' ')}` })),
+    ),
   ].join('\n\n');
+}
+
+/** The same for a function, whose schema is that of all functions. */
+export function describeFunction(type: JobTypeJson, command: string, width: number): string {
+  const { map: _, python, ...fields } = (type.metadataSchema?.['properties'] ?? {}) as Metadata;
+  const isPython = pythonEntry(type.name) !== null;
+  const properties = isPython ? { ...fields, python } : fields;
+  const examples = [{}, { chunk: 100, params: { model: 'small' }, ...(isPython && { python: 'uv run' }) }];
+  return describeType(
+    { ...type, metadataSchema: { ...type.metadataSchema, properties, examples } },
+    command,
+    width,
+    true,
+  );
 }
 
 type Metadata = { readonly [name: string]: Json };
@@ -56,7 +73,7 @@ function sampleOf(schema: FieldSchema, required: readonly unknown[]): Metadata {
 }
 
 /** Quoted for a shell. */
-function exampleWords(type: JobTypeJson, metadata: Metadata): readonly string[] {
+function exampleWords(type: JobTypeJson, metadata: Metadata, hasRows: boolean): readonly string[] {
   const { command, ...others } = metadata;
   const isProgram = Array.isArray(command) && command.length > 0 && command.every((word) => typeof word === 'string');
   const fields = isProgram ? others : metadata;
@@ -66,7 +83,7 @@ function exampleWords(type: JobTypeJson, metadata: Metadata): readonly string[] 
     : ['--metadata', shellWord(JSON.stringify(fields))];
   return [
     shellWord(type.name),
-    ...pointWords(type, metadata),
+    ...(hasRows ? ['--input', 'rows.csv'] : pointWords(type, metadata)),
     ...words,
     ...(isProgram ? ['--', ...command.map(quoted)] : []),
   ];

@@ -1,0 +1,147 @@
+/**
+ * The code that a command line names: a file or folder in the place of the job type, and `--code`.
+ *
+ * It is packed before any node is needed, since its description types the fields, and its version decides what `run` does.
+ */
+import { existsSync, realpathSync, statSync } from 'node:fs';
+import { isAbsolute, join, relative } from 'node:path';
+import type { Options } from 'yargs';
+import { type JobTypeJson, jobTypeJson } from '../../api/job-types.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
+import { type CodeOptions, isCodePath } from '../../client/code/code-source.ts';
+import type { Archive } from '../../code/archive.ts';
+import { FUNCTION_DESCRIPTION } from '../../jobhost/function/description.ts';
+import { LABEL_VALUE_LENGTH_MAX, type Labels } from '../../state/model/annotations.ts';
+import { isFunction, sentTypeName } from '../../state/model/job-code.ts';
+import { type CliArguments, textOf } from '../terminal/command.ts';
+import type { CliClient, CliIo } from '../terminal/io.ts';
+import type { CodePaths } from '../terminal/job-explanation.ts';
+import { countOf, plainText, renderCode } from '../terminal/render.ts';
+import { renderBytes } from '../terminal/transfer-progress.ts';
+
+export const CODE_OPTIONS: { readonly [name: string]: Options } = {
+  code: {
+    type: 'string',
+    requiresArg: true,
+    describe: 'Send this folder: that of the program, or the other files of a function',
+  },
+  chunk: { type: 'string', requiresArg: true, describe: 'Call the function with lists of at most so many rows' },
+};
+
+/** For `job retry` and `job resume`. */
+export const CHANGE_OPTION: { readonly code: Options } = {
+  code: {
+    type: 'string',
+    array: true,
+    nargs: 1,
+    describe: 'Go on with this file or folder as the code; twice for a function and its folder',
+  },
+};
+
+/** By file descriptor. They name the files of `--code DIR` to which a run writes. */
+const OUTPUT_LABELS = { 1: 'polaris-stdout', 2: 'polaris-stderr' };
+
+/** A type may be called `report.js`, and that of a runner `team/mail`. */
+export function namesCode(word: string): boolean {
+  return isCodePath(word) && (/^\.{0,2}(\/|$)/.test(word) || existsSync(word.replace(/:[^/:]*$/, '')));
+}
+
+/** Null for an installed type. @throws PolarisError USAGE */
+export function codePathsOf(args: CliArguments): CodePaths | null {
+  const [name, folder] = [textOf(args, 'name') ?? '', textOf(args, 'code')];
+  if (folder !== null && statSync(folder, { throwIfNoEntry: false })?.isFile() === true) {
+    throw new PolarisError('USAGE', `--code takes a folder; a function stands in the place of the job type: ${folder}`);
+  }
+  if (namesCode(name)) return { entry: name, ...(folder !== null && { folder }) };
+  if (folder === null) return null;
+  if (name === 'exec') return { folder };
+  throw new PolarisError('USAGE', `--code is for a program or a function; to send a job type, write ./${name}`);
+}
+
+/** @param metadata of the job, as far as it is known @param leftOut paths in its folder @throws PolarisError BAD_CODE, CODE_TOO_LARGE */
+export async function pack(paths: CodePaths, metadata: Json = {}, leftOut: readonly string[] = []): Promise<Archive> {
+  const { python, command } = (metadata ?? {}) as { readonly [field: string]: Json };
+  const { packCode } = await import('../../client/code/pack-code.ts');
+  const leavesOut = (path: string): boolean =>
+    leftOut.some((name) => paths.folder !== undefined && path === join(realpathSync(paths.folder), name));
+  return packCode(paths, { python: wordsOf(python), command: wordsOf(command), leavesOut });
+}
+
+function wordsOf(value: Json | undefined): string | readonly string[] | undefined {
+  return typeof value === 'string' ? value : Array.isArray(value) ? value.map(String) : undefined;
+}
+
+/** For the fields of a function that is not packed yet. */
+export function functionType(name: string): JobTypeJson {
+  return jobTypeJson({ ...FUNCTION_DESCRIPTION, name });
+}
+
+/** Null for the files of a program, whose type is `exec`. */
+export function typeOfCode({ manifest }: Archive): JobTypeJson | null {
+  const description = isFunction(manifest) ? FUNCTION_DESCRIPTION : manifest.description;
+  return description === undefined ? null : jobTypeJson({ ...description, name: sentTypeName(manifest.label) });
+}
+
+/** Options of a call, which print what it has sent of its code. */
+export function reportingCode(io: CliIo, code: Archive | undefined): Pick<CodeOptions, 'onCode'> {
+  if (code === undefined) return {};
+  return {
+    onCode({ version, files, bytes, sent }) {
+      const size = `${countOf(files)} ${files === 1 ? 'file' : 'files'}, ${renderBytes(bytes)}`;
+      const how = sent ? 'sent' : 'unchanged, so nothing was sent';
+      io.stderr.write(`Code ${renderCode({ ...code.manifest, version })}: ${size}, ${how}\n`);
+    },
+  };
+}
+
+/**
+ * The files to which a command writes are never part of its code. A later `job retry --code` has other outputs, and must leave out
+ * the same files to get the version that the run will have, so the job keeps their paths.
+ */
+export function outputLabels(io: CliIo, { folder }: CodePaths): Labels {
+  if (folder === undefined) return {};
+  const labels = ([1, 2] as const).flatMap((fd) => {
+    const path = [io.stdout.fd, io.stderr.fd].includes(fd) ? pathBelow(folder, `/dev/fd/${fd}`) : null;
+    return path === null ? [] : [[OUTPUT_LABELS[fd], path] as const];
+  });
+  return Object.fromEntries(labels);
+}
+
+function pathBelow(folder: string, file: string): string | null {
+  try {
+    const path = relative(realpathSync(folder), realpathSync(file));
+    const isBelow = !path.startsWith('../') && !isAbsolute(path) && statSync(file).isFile();
+    return isBelow && path.length <= LABEL_VALUE_LENGTH_MAX && path === plainText(path) ? path : null;
+  } catch {
+    // A pipe has no path.
+    return null;
+  }
+}
+
+/** The options with which a retry or a resume changes the code; none without `--code`. @throws PolarisError USAGE, and as `pack` */
+export async function codeChangeOf(
+  io: CliIo,
+  args: CliArguments,
+  client: Pick<CliClient, 'show'>,
+  id: string,
+): Promise<CodeOptions> {
+  const given = [args['code'] ?? []].flat().map(String);
+  const [first, second] = given;
+  if (first === undefined) return {};
+  if (given.length > 2) throw new PolarisError('USAGE', '--code may be given twice: for a function and for its folder');
+  const job = await client.show(id);
+  if (job.code === undefined) {
+    throw new PolarisError('USAGE', `--code changes code that was sent with a job, and job ${job.id} has none`);
+  }
+  const paths = job.code.kind === 'files' && second === undefined ? { folder: first } : entryAndFolder(first, second);
+  const outputs = Object.values(OUTPUT_LABELS).flatMap((label) => job.labels[label] ?? []);
+  const code = await pack(paths, job.metadata, outputs);
+  return { code, ...reportingCode(io, code) };
+}
+
+/** In either order: the entry is inside of the folder. */
+function entryAndFolder(one: string, other: string | undefined): CodePaths {
+  if (other === undefined) return { entry: one };
+  return relative(one, other).startsWith('..') ? { entry: one, folder: other } : { entry: other, folder: one };
+}
