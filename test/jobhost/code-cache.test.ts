@@ -3,12 +3,15 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { MIB } from '../../src/base/units.ts';
 import { versionOf } from '../../src/code/archive.ts';
 import { codeHandle } from '../../src/code/code-blob.ts';
 import { CodeCache, type CodeCacheOptions } from '../../src/jobhost/node/code-cache.ts';
 import { unpack } from '../../src/jobhost/node/code-files.ts';
 import { CodeFolder } from '../../src/jobhost/protocol/code-folder.ts';
 import type { JobCode } from '../../src/state/model/job-code.ts';
+import { needs } from '../support/needs.ts';
+import { fillDisk, smallDisk } from '../support/small-disk.ts';
 import { MemoryTaskBlobs } from './memory-task-blobs.ts';
 import { FILES, storeCode } from './sent-code.ts';
 
@@ -71,6 +74,26 @@ test('a blob of another version is refused, and a node without sent code fetches
   await expect(closed.use(closed.store({ a: '' }))).rejects.toThrow('--no-code');
   expect(closed.fetches).not.toHaveBeenCalled();
 });
+
+test(
+  'unused versions make room on a small disk, and a full one refuses code until it has room',
+  needs('mount'),
+  async () => {
+    const disk = smallDisk(8 * MIB);
+    fs.mkdirSync(join(disk, 'data'));
+    const { use, store } = openCache({ dataDir: join(disk, 'data') });
+    const large = (name: string): JobCode => store({ [name]: 'x'.repeat(1.5 * MIB) });
+    const versions = [await use(large('a')), await use(large('b'))];
+    expect(versions.map(fs.existsSync)).toEqual([false, true]);
+    const other = fillDisk(disk);
+    await expect(use(large('c'))).rejects.toMatchObject({
+      isLasting: false,
+      message: expect.stringContaining('no room'),
+    });
+    fs.rmSync(other);
+    expect(fs.readdirSync(await use(large('c')))).toEqual(['c']);
+  },
+);
 
 const file = (path: string) => ({ bytes: 0, executable: false, path });
 const link = (path: string, target: string) => ({ link: target, path });

@@ -83,6 +83,14 @@ test.each([
   expect(bench().events.filter(({ kind }) => kind === 'ready')).toEqual([]);
 });
 
+test('so does a module whose thread crashes between its import and its first task', async () => {
+  const source = `import { parentPort } from 'node:worker_threads';
+    parentPort.removeAllListeners('message').on('message', () => process.exit(4));`;
+  const code = compiled('type', source + saying('never'));
+  const ending = await bench().ending(bench().run('./x', { code }));
+  expect(ending).toMatchObject({ ...UNTOUCHED, error: expect.stringContaining('exit(4)'), setUp: 'lasting' });
+});
+
 test('so does a module that hangs, and a task that waits for it is released at once', async () => {
   const own = ownBench(new Map(), true, 2, blobs, { setUpMs: 300 });
   const code = compiled('function', 'await new Promise(() => {});');

@@ -35,6 +35,8 @@ export const CODE_FETCH_MS = 120_000;
 const SMALL_ARCHIVE_BYTES = 4 * MIB;
 /** What a file takes on the disk beyond its content, at most. */
 const BLOCK_BYTES = 4 * KIB;
+/** Of the directories of processes. Others are not removed: a data directory may be one that has a folder `code`. */
+const ROOT_PREFIX = 'unpacked-';
 
 export interface CodeCacheOptions {
   readonly dataDir: string;
@@ -79,7 +81,8 @@ export class CodeCache {
   constructor(options: CodeCacheOptions) {
     this.#options = options;
     const parent = join(options.dataDir, 'code');
-    for (const name of existsSync(parent) ? readdirSync(parent) : []) this.#remove(join(parent, name));
+    const names = existsSync(parent) ? readdirSync(parent) : [];
+    for (const name of names.filter((one) => one.startsWith(ROOT_PREFIX))) this.#remove(join(parent, name));
   }
 
   lease(code: JobCode): CodeLease {
@@ -202,7 +205,7 @@ export class CodeCache {
   /** The directory of this process. Sent modules find the packages that they share with their host there. */
   #openRoot(): string {
     this.#closing.signal.throwIfAborted();
-    this.#root ??= join(realpathSync(this.#options.dataDir), 'code', randomUUID());
+    this.#root ??= join(realpathSync(this.#options.dataDir), 'code', `${ROOT_PREFIX}${randomUUID()}`);
     const packages = join(this.#root, 'node_modules');
     // Each time, since an operator who needs room may remove it.
     mkdirSync(packages, { recursive: true, mode: 0o700 });

@@ -422,7 +422,10 @@ export class HostProcess {
   /** The next task gets another host, and so another try. */
   #setUpFailed({ error, setUp }: FailedSetUp): void {
     if (!this.open) return;
-    this.#failedSetUp = { error: String(error), setUp: setUp === 'lasting' ? setUp : 'transient' };
+    this.#failedSetUp = {
+      error: headOf(String(error), ERROR_TEXT_MAX),
+      setUp: setUp === 'lasting' ? setUp : 'transient',
+    };
     if (setUp !== 'lasting') this.#discardCode();
     this.#warmed();
     this.kill(this.#failedSetUp.error);

@@ -159,6 +159,8 @@ export interface JobThreadEvents {
   /** An attempt ended, and the thread may be free. */
   readonly ended: (epoch: Epoch, tookMs: number) => void;
   readonly exited: () => void;
+  /** It has crashed before it began any attempt, as after a rejection that its import left unhandled. */
+  readonly neverWorked: (failed: FailedSetUp) => void;
 }
 
 export class JobThread {
@@ -189,6 +191,7 @@ export class JobThread {
   /** Set while the thread is terminated; ends the host when it fires. */
   #terminating: { readonly timer: NodeJS.Timeout; readonly at: number } | null = null;
   #hasExited = false;
+  #hasWorked = false;
   #warmed: () => void = () => {};
   /** Set while sent code is set up. */
   #setUpEnded: ((failed: FailedSetUp | null) => void) | null = null;
@@ -400,7 +403,12 @@ export class JobThread {
     this.#events.exited();
     const last = this.#attempts.at(-1);
     const reason = this.#error ?? `job code ended its thread: process.exit(${code})`;
-    this.#setUpEnded?.({ error: this.#outage ?? reason, setUp: this.#outage === null ? 'lasting' : 'transient' });
+    const failed: FailedSetUp = {
+      error: this.#outage ?? reason,
+      setUp: this.#outage === null ? 'lasting' : 'transient',
+    };
+    if (this.#setUpEnded !== null) this.#setUpEnded(failed);
+    else if (last === undefined && !this.#hasWorked && !this.#isRetired) this.#events.neverWorked(failed);
     // A task that had to stop has stopped, however its thread ended.
     const stopped = this.#terminating !== null || (last !== undefined && last.grace !== null);
     await endStarted([this.#mark]);
@@ -415,6 +423,7 @@ export class JobThread {
 
   #end(attempt: ThreadAttempt, outcome: Outcome, tookMs = Number.POSITIVE_INFINITY): void {
     if (attempt.grace !== null) clearTimeout(attempt.grace);
+    this.#hasWorked = true;
     const { skipped } = attempt.progress;
     const position = attempt.position();
     this.#forget(attempt);

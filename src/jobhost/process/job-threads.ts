@@ -182,16 +182,19 @@ export class JobThreads {
     }
   }
 
-  /** Starts threads of sent code for the tasks that wait and have a lane. One that fails releases the first of those. */
+  /** Starts threads of sent code for the tasks that wait and have a lane. */
   #loadMore(order: TaskOrder): void {
     if (this.#options.sent === undefined) return;
     const busyCount = [...this.#threads].filter((thread) => thread.load > 0).length;
     while (this.#loadingCount < Math.min(this.#lanes - busyCount, this.#waiting.size)) {
-      this.setUp(order, (failed) => {
-        const [first] = this.#waiting.values();
-        if (failed !== null && first !== undefined) this.end(first, { ending: 'release', ...failed });
-      });
+      this.setUp(order, (failed) => this.#releaseFirst(failed));
     }
+  }
+
+  /** Each failed set-up ends a task, so that threads are not started without end. */
+  #releaseFirst(failed: FailedSetUp | null): void {
+    const [first] = this.#waiting.values();
+    if (failed !== null && first !== undefined) this.end(first, { ending: 'release', ...failed });
   }
 
   /** Null when the task has to wait. */
@@ -220,6 +223,9 @@ export class JobThreads {
         this.#isQuick = tookMs < QUICK_MS;
         this.#endedCount += 1;
         this.#assign();
+      },
+      neverWorked: (failed) => {
+        if (this.#options.sent !== undefined) this.#releaseFirst(failed);
       },
       exited: () => {
         this.#threads.delete(thread);
