@@ -74,6 +74,12 @@ test('a sent type has the packages of its host, its Master plans, and its errors
 
 test.each([
   ['throws', '\nthrow new Error("no key");', 'index.ts:2: no key', 'lasting'],
+  [
+    'rejects a promise',
+    'Promise.reject(new Error("db")); await new Promise(() => {});',
+    'uncaught error in job code: index.ts:1: db',
+    'lasting',
+  ],
   ['ends its thread', 'process.exit(3);', 'job code ended its thread: process.exit(3)', 'lasting'],
   ['kills its host', 'process.kill(process.pid, "SIGKILL");', 'job host was killed by SIGKILL', 'transient'],
 ])('a module that %s at its import releases the task untouched', async (_, source, error, setUp) => {

@@ -38,6 +38,7 @@ import { captureLines } from '../protocol/log-lines.ts';
 import type { RevealedSecret } from '../protocol/revealed-secrets.ts';
 import type { FailedSetUp } from '../protocol/set-up.ts';
 import { SharedProgress } from '../protocol/shared-progress.ts';
+import { placeIn } from '../protocol/source-lines.ts';
 import { endStarted, MARK_VARIABLE } from '../protocol/started-processes.ts';
 import { type Attempt, type AttemptEvents, releaseGraceMs } from './attempt.ts';
 import { watchBlocking } from './blocked-thread.ts';
@@ -212,7 +213,9 @@ export class JobThread {
       for (const report of reports) this.#receive(report);
     });
     this.#worker.on('error', (error) => {
-      this.#error = exitReason(error, setup.heapMb);
+      const place = setup.code === undefined ? '' : placeIn(error, setup.code.directory);
+      if (place !== '') this.#line({ source: 'log', line: String(error.stack) });
+      this.#error = exitReason(error, setup.heapMb, place);
       this.#outage = waitReason(error);
     });
     this.#worker.once('exit', (code) => void this.#exited(code));
@@ -440,7 +443,7 @@ function outcomeBefore({ progress }: ThreadAttempt): Outcome {
   return progress.cursor === progress.end ? { ending: 'complete', error: '' } : RELEASED;
 }
 
-function exitReason(error: Error & { code?: unknown }, heapMb: number): string {
+function exitReason(error: Error & { code?: unknown }, heapMb: number, place: string): string {
   if (error.code === 'ERR_WORKER_OUT_OF_MEMORY') return `job code used more than ${heapMb} MB of heap`;
-  return `uncaught error in job code: ${errorText(error)}`;
+  return `uncaught error in job code: ${place}${errorText(error)}`;
 }
