@@ -115,8 +115,10 @@ export function tableOf({ index, image }: Backup): StateMachine {
 export interface ReferencedBlobs {
   readonly datasets: number;
   readonly streams: number;
-  /** Jobs with a dataset as input, with outputs or with a result. */
+  /** Jobs with a dataset as input, with sent code, outputs or a result. */
   readonly jobs: number;
+  /** Schedules with sent code. */
+  readonly schedules: number;
   /** Length of each blob. */
   readonly bytes: ReadonlyMap<BlobHash, number>;
 }
@@ -139,7 +141,9 @@ export function referencedBlobs(table: StateView): ReferencedBlobs {
     if (handles.length > 0) jobs += 1;
     for (const handle of handles) bytes.set(handle.hash, handle.bytes);
   }
-  return { datasets, streams, jobs, bytes };
+  const scheduled = [...table.schedules()].flatMap(({ spec }) => spec.code?.handle ?? []);
+  for (const handle of scheduled) bytes.set(handle.hash, handle.bytes);
+  return { datasets, streams, jobs, schedules: scheduled.length, bytes };
 }
 
 /** What the first node of the restored cluster writes to its disk. @throws PolarisError BAD_BACKUP */

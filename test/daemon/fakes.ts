@@ -157,6 +157,7 @@ export interface PendingCollect {
 export class FakeExecutor implements Executor {
   types;
   brokenTypes: readonly BrokenType[] = [];
+  takesCode = false;
   handler: ExecutorHandler | null = null;
   readonly calls: string[] = [];
   readonly deadlines: number[] = [];

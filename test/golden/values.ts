@@ -10,6 +10,7 @@ import type { MemberChange } from '../../src/daemon/membership/roster.ts';
 import type { Configuration } from '../../src/raft/types.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { epochOf } from '../../src/state/model/epochs.ts';
+import { CODE_OFFER, type JobCode } from '../../src/state/model/job-code.ts';
 import type { JobSpec, ScheduledSpec } from '../../src/state/model/job-types.ts';
 import type { Step, StepPart } from '../../src/state/model/partition-types.ts';
 import { encodeRuns } from '../../src/state/model/selection.ts';
@@ -553,6 +554,80 @@ const START_LOG: Log = [
   { ...COMMANDS['task-paused'], epoch: epochOf(SINK_FROM + SINK_LOG.length + 5, 0, 7) },
 ];
 
+const JOB_7 = '77777777-7777-4777-8777-777777777777';
+
+function sentCode(digit: string): JobCode {
+  const able = { overseen: true, inspectsSink: true, plans: true, approval: false, dryRun: true, isPipeline: false };
+  return {
+    handle: { hash: `c${digit}`.repeat(32), bytes: 900, rows: 0, schema: 'c0dec0dec0dec0de' },
+    ...{ version: digit.repeat(64), kind: 'type', label: 'resize' },
+    traits: { exposure: 'window', ...able, collects: 'as-committed', partitions: null },
+  };
+}
+
+/** Index of the first entry of CODE_LOG. */
+const CODE_FROM = SINK_FROM + SINK_LOG.length + START_LOG.length;
+const SENT = { name: './resize', code: sentCode('1') };
+const TAKER = { worker: 'w7', incarnation: CODE_FROM };
+
+/** A schedule with sent code, and a job that gets other code twice while a lease has the first. */
+const CODE_LOG: Log = [
+  { ...COMMANDS['worker-join'], at: AT + 55, worker: 'w7', instanceId: 'i-w7', offers: [CODE_OFFER] },
+  {
+    kind: 'submit-job',
+    stamp: null,
+    codeStamp: CODE_FROM,
+    at: AT + 55,
+    spec: spec(JOB_7, { ...SENT, start: 0, end: 100 }),
+    by: BY,
+  },
+  { ...COMMANDS.grant, at: AT + 55, job: JOB_7, ...TAKER, size: 10 },
+  {
+    kind: 'progress',
+    at: AT + 55,
+    cursors: [{ epoch: epochOf(CODE_FROM + 2, 0, 7), cursor: 4, claimed: 4, outputs: [] }],
+  },
+  {
+    kind: 'control-job',
+    at: AT + 56,
+    id: JOB_7,
+    action: 'resume',
+    code: { ...sentCode('2'), stamp: CODE_FROM },
+    by: BY,
+  },
+  { ...COMMANDS.grant, at: AT + 56, job: JOB_7, ...TAKER, size: 2 },
+  {
+    kind: 'endings',
+    at: AT + 56,
+    endings: [
+      {
+        how: 'fail',
+        epoch: epochOf(CODE_FROM + 5, 0, 7),
+        cursor: 11,
+        begun: 12,
+        error: 'boom',
+        nonRetryable: true,
+        outputs: [],
+      },
+    ],
+  },
+  {
+    kind: 'retry-job',
+    at: AT + 57,
+    id: JOB_7,
+    range: null,
+    uncertain: true,
+    code: { ...sentCode('3'), stamp: CODE_FROM },
+    by: BY,
+  },
+  {
+    ...COMMANDS['put-schedule'],
+    at: AT + 58,
+    codeStamp: CODE_FROM,
+    schedule: { key: 'resize', cron: '0 4 * * *', timeZone: 'UTC', spec: { ...work(), ...SENT } },
+  },
+];
+
 /** Index of the snapshot in the data directory of a version. */
 export function snapshotIndexOf(version: number): number {
   return version < 6 ? 9 : KEYED_FROM + KEYED_LOG.length - 1;
@@ -562,7 +637,8 @@ export function snapshotIndexOf(version: number): number {
 export function logOf(version: number): Log {
   if (version === 1) return LOG;
   const log = LOG.slice(1).map((entry) => withEpochsOf(version, entry));
-  const keyed = version < 6 ? [] : [...KEYED_LOG, ...KEYED_TAIL, ...(version < 7 ? [] : [...SINK_LOG, ...START_LOG])];
+  const keyed =
+    version < 6 ? [] : [...KEYED_LOG, ...KEYED_TAIL, ...(version < 7 ? [] : [...SINK_LOG, ...START_LOG, ...CODE_LOG])];
   return [{ kind: 'set-protocol', protocol: version }, ...log, ...(version < 5 ? [] : STREAM_LOG), ...keyed];
 }
 
@@ -601,7 +677,7 @@ export function messagesOf(version: number): readonly WireMessage[] {
             ...message,
             reports: message.reports
               .map(withNonRetryable)
-              .map((one) => (version >= 7 ? { ...one, services: SERVICES } : one)),
+              .map((one) => (version >= 7 ? { ...one, services: SERVICES, setUp: 'lasting' as const } : one)),
           }
         : message;
     })
@@ -614,6 +690,7 @@ export function messagesOf(version: number): readonly WireMessage[] {
         ...(version >= 7 && {
           options: { ...OPTIONS, ...OPTIONS_6, ...OPTIONS_7 },
           services: { held: [SERVICE], isDeferred: true, hasSucceeded: false },
+          code: SENT.code,
         }),
       };
       return { ...message, orders: message.orders.map((order) => ({ ...order, traceparent: TRACE, ...newer })) };

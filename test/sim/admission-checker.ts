@@ -16,7 +16,9 @@ import type { Epoch, JobId, NodeId } from '../../src/base/types.ts';
 import type { NodeApi } from '../../src/daemon/interfaces/node-api.ts';
 import type { Command, CommandOf } from '../../src/state/commands/table.ts';
 import type { StateEvent } from '../../src/state/model/events.ts';
+import { isSentType } from '../../src/state/model/job-code.ts';
 import type { JobView, StateView, WorkerView } from '../../src/state/model/views.ts';
+import { offersFor } from '../../src/state/namespaces/namespace.ts';
 import { ADMISSION_SINCE, fits, isExcluded, MIXED_TYPES } from './admission.ts';
 import type { AppliedCommand, Auditor } from './auditor.ts';
 import type { Trace } from './trace.ts';
@@ -69,6 +71,8 @@ export class AdmissionChecker {
     const before = waitsFor === null ? undefined : this.#table.job(waitsFor);
     if (before !== undefined && this.isExcused(before)) return true;
     const isMixed = spec.name === MIXED_TYPES.approval || spec.name === MIXED_TYPES.bundled;
+    const takes = (worker: WorkerView) => offersFor(worker, spec) && fits(worker.labels, options.requires);
+    if (spec.code !== undefined && ![...this.#table.workers()].some(takes)) return true;
     if (options.requires.length === 0 && !isMixed) return false;
     return [...this.#options.workers()].every(([id, labels]) => {
       const worker = this.#table.worker(id);
@@ -108,7 +112,7 @@ export class AdmissionChecker {
     if (this.#isRemembering && needsApproval) this.#declared.set(name, true);
     const job = this.#table.job(id);
     // A job without points may have ended and been evicted at once.
-    const isUndeclared = counts && !this.#declared.has(name);
+    const isUndeclared = counts && !isSentType(name) && !this.#declared.has(name);
     const isMarked = job === undefined || (job.spec.isUndeclared ?? false) === isUndeclared;
     expectThat(isMarked, () => `job ${id}, whose type is undeclared (${isUndeclared}), is marked otherwise`);
     if (!needsApproval && !(counts && this.#declared.get(name) === true)) return;

@@ -32,17 +32,29 @@ import { decodeCommand, encodeCommand } from '../../src/state/commands/table.ts'
 import { CollectedState } from '../../src/state/job/collected-state.ts';
 import { Job } from '../../src/state/job/job.ts';
 import { copyOfJob } from '../../src/state/job/job-fields.ts';
+import { JobVersions } from '../../src/state/job/job-versions.ts';
 import { Outputs } from '../../src/state/job/outputs.ts';
 import { ReturnedRanges } from '../../src/state/job/returned-ranges.ts';
 import { SinkRecord } from '../../src/state/job/sink-record.ts';
+import { VersionMap } from '../../src/state/job/version-map.ts';
 import { BlobReferences } from '../../src/state/model/blob-references.ts';
 import { DatasetRegistry } from '../../src/state/model/dataset-registry.ts';
+import type { JobCode } from '../../src/state/model/job-code.ts';
 import type { Controls } from '../../src/state/model/job-types.ts';
 import { NamespaceRegistry } from '../../src/state/namespaces/namespace-registry.ts';
 import { PartitionTable } from '../../src/state/partitions/partition-table.ts';
+import { CodeRegistry } from '../../src/state/registries/code-registry.ts';
 import { EndedJobs } from '../../src/state/registries/ended-jobs.ts';
 import { ScheduleRegistry } from '../../src/state/registries/schedule-registry.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
+import {
+  brokenImport,
+  changedCode,
+  condemnedCode,
+  findingOf,
+  lostDuringSetUp,
+  lostSinkWriter,
+} from './code-scenarios.ts';
 import { SimExecutor } from './executor.ts';
 import { SimPartitionHosts } from './keyed/partition-hosts.ts';
 import type { SeedPlan } from './plan.ts';
@@ -78,6 +90,7 @@ export interface BrokenRule {
   /** The same for jobs that are planned at their start. */
   readonly startChance?: number;
   readonly floodChance?: number;
+  readonly codeChance?: number;
   /** A scenario of its own, for a rule that is one of several defences and rarely the last one. */
   readonly provoke?: (seed: number) => string | null;
   readonly install?: () => () => void;
@@ -766,6 +779,76 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
       replaceMethod(KeyStore.prototype, 'settle', (original) => {
         return function patched(this: KeyStore) {
           original.call(this, true);
+        };
+      }),
+  },
+  {
+    name: 'a worker keeps the first code of a job',
+    seedsMax: 1,
+    provoke: findingOf(changedCode, /was granted \w+, and ran/),
+    install: () =>
+      replaceMethod(SimExecutor.prototype, 'run', (original) => {
+        let first: JobCode | undefined;
+        return function patched(this: SimExecutor, order) {
+          first ??= order.code;
+          original.call(this, { ...order, ...(first && { code: first }) });
+        };
+      }),
+  },
+  {
+    name: 'all ranges of a job get its first version',
+    seedsMax: 1,
+    provoke: findingOf(changedCode, /and the state names/),
+    install: () =>
+      replaceMethod(VersionMap.prototype, 'set', (original) => {
+        return function patched(this: VersionMap, range) {
+          original.call(this, { ...range, versions: this.list[0]?.versions ?? range.versions });
+        };
+      }),
+  },
+  {
+    name: 'rows that a sink took from a lost worker count as those of the next one',
+    seedsMax: 1,
+    provoke: findingOf(lostSinkWriter, /and the state names/),
+    install: () => replaceMethod(JobVersions.prototype, 'touch', () => () => {}),
+  },
+  {
+    name: 'code is released while leases have it',
+    seedsMax: 1,
+    provoke: findingOf(changedCode, /is needed and not held|with a reference count/),
+    install: () =>
+      replaceMethod(BlobReferences.prototype, 'release', (original) => {
+        return function patched(this: BlobReferences, hash) {
+          while (this.isHeld(hash)) original.call(this, hash);
+        };
+      }),
+  },
+  {
+    name: 'a job takes code whose copies were condemned',
+    seedsMax: 1,
+    provoke: findingOf(condemnedCode, /was condemned after/),
+    install: () => replaceMethod(CodeRegistry.prototype, 'refusal', () => () => null),
+  },
+  {
+    name: 'a failed set-up is a failed attempt',
+    seedsMax: 1,
+    provoke: findingOf(brokenImport, /was never set up/),
+    install: () =>
+      replaceMethod(LeaseHolder.prototype, 'ended', (original) => {
+        return function patched(this: LeaseHolder, ending, now) {
+          original.call(this, ending.setUp === undefined ? ending : { ...ending, ending: 'fail' }, now);
+        };
+      }),
+  },
+  {
+    name: 'points are claimed during the set-up',
+    seedsMax: 1,
+    provoke: findingOf(lostDuringSetUp, /was never set up/),
+    install: () =>
+      replaceMethod(LeaseHolder.prototype, 'follow', (original) => {
+        return function patched(this: LeaseHolder, leases, ...rest) {
+          original.call(this, leases, ...rest);
+          for (const { epoch } of leases.orders) this.ready(epoch);
         };
       }),
   },

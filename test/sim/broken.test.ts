@@ -15,8 +15,9 @@ function find(rule: BrokenRule): { finding: string; seedCount: number } | null {
     sinkChance = 0,
     startChance = 0,
     floodChance = 0,
+    codeChance = 0,
   } = rule;
-  const chances = { keyedChance, sinkChance, startChance, floodChance };
+  const chances = { keyedChance, sinkChance, startChance, floodChance, codeChance };
   for (let seedCount = 1; seedCount <= seedsMax; seedCount++) {
     const seed = firstSeed + seedCount - 1;
     // A seed shows a lack of progress only if a correct cluster ends in that time.
@@ -34,12 +35,13 @@ function find(rule: BrokenRule): { finding: string; seedCount: number } | null {
 
 function provoke(rule: BrokenRule, seed: number): string | null {
   if (rule.provoke !== undefined) return rule.provoke(seed);
-  const { bugs, livenessMs, keyedChance = 0, sinkChance = 0, startChance = 0, floodChance = 0 } = rule;
+  const { bugs, livenessMs, keyedChance = 0, sinkChance = 0, startChance = 0, floodChance = 0, codeChance = 0 } = rule;
   return runSeed(seed, {
     keyedChance,
     sinkChance,
     startChance,
     floodChance,
+    codeChance,
     ...(bugs && { bugs }),
     ...(livenessMs && { livenessMs }),
   }).failure;

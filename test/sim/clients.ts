@@ -9,13 +9,14 @@
 import { type ErrorCode, PolarisError } from '../../src/base/errors.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import { SINCE } from '../../src/base/protocol.ts';
-import type { JobId, NodeId, Range } from '../../src/base/types.ts';
+import type { JobId, LogIndex, NodeId, Range } from '../../src/base/types.ts';
 import type { Result } from '../../src/daemon/interfaces/node-api.ts';
 import type { Node } from '../../src/daemon/node.ts';
 import type { Change } from '../../src/state/commands/table.ts';
 import { type AnnotationChanges, type Annotations, NO_ANNOTATIONS } from '../../src/state/model/annotations.ts';
 import type { ClusterLimits } from '../../src/state/model/cluster-limits.ts';
 import type { Dataset } from '../../src/state/model/dataset-registry.ts';
+import type { StampedCode } from '../../src/state/model/job-code.ts';
 import type { Controls, JobSpec, ScheduleSpec } from '../../src/state/model/job-types.ts';
 import type { Outcome } from '../../src/state/model/outcomes.ts';
 import type { Requester } from '../../src/state/model/requester.ts';
@@ -63,12 +64,17 @@ export class Client {
   }
 
   /** Submits with the same id until it is acknowledged, or the attempts are used up. */
-  submit(spec: JobSpec, done: (acknowledged: boolean) => void = () => {}, attempts = ATTEMPTS_MAX): void {
+  submit(given: JobSpec, done: (acknowledged: boolean) => void = () => {}, attempts = ATTEMPTS_MAX): void {
+    const spec = this.#world.code.withCode(given, given.id);
+    this.#world.code.upload(spec, (stamp) => this.#submit(spec, stamp, done, attempts));
+  }
+
+  #submit(spec: JobSpec, stamp: LogIndex | undefined, done: (acknowledged: boolean) => void, attempts: number): void {
     const attempt = this.#world.oracle.submits(spec);
     const operation = this.#world.histories.asked(spec.id, 'submit', this.#world.now);
     const audited = this.#world.audit.request(this.#token);
     this.call<{ readonly kind: 'created' | 'exists' }>(
-      (node, answer) => node.api.submit(spec, answer, audited.by, this.#annotations()),
+      (node, answer) => node.api.submit(spec, answer, audited.by, this.#annotations(), stamp),
       (result) => {
         const ending = endingOf(result);
         this.#world.trace.count(`submit ${ending}`);
@@ -89,16 +95,21 @@ export class Client {
     return { title: null, labels: { attempt: String(++this.#attempts) } };
   }
 
-  control(id: JobId, action: Exclude<Action, 'set'>, done: (acknowledged: boolean) => void = () => {}): void {
+  control(
+    id: JobId,
+    action: Exclude<Action, 'set'>,
+    done: (acknowledged: boolean) => void = () => {},
+    code?: StampedCode,
+  ): void {
     const startedAt = this.#world.now;
     const operation = this.#world.histories.asked(id, action, startedAt);
     const audited = this.#world.audit.request(this.#token);
     const change: Change =
       action === 'retry'
-        ? { kind: 'retry-job', id, range: null, uncertain: this.#prng.chance(0.5) }
+        ? { kind: 'retry-job', id, range: null, uncertain: this.#prng.chance(0.5), ...(code && { code }) }
         : action === 'approve'
           ? { kind: 'approve-job', id }
-          : { kind: 'control-job', id, action };
+          : { kind: 'control-job', id, action, ...(code && { code }) };
     this.call<unknown>(
       (node, answer) => node.api.change(change, answer, audited.by),
       (result) => {
@@ -160,10 +171,13 @@ export class Client {
   }
 
   putSchedule(schedule: ScheduleSpec, done: (code: string) => void): void {
-    this.#change<unknown>(
-      (node, answer, by) => node.api.putSchedule(schedule, answer, by),
-      (result) => done(codeOf(result)),
-    );
+    const spec = this.#world.code.withCode(schedule.spec, schedule.key);
+    this.#world.code.upload(spec, (stamp) => {
+      this.#change<unknown>(
+        (node, answer, by) => node.api.putSchedule({ ...schedule, spec }, answer, by, stamp),
+        (result) => done(codeOf(result)),
+      );
+    });
   }
 
   dropSchedule(key: string, done: (code: string) => void): void {

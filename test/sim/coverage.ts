@@ -356,6 +356,20 @@ const STARTS = [
   'applied set-metadata',
 ] as const;
 
+const CODE = [
+  'code: changed by a retry',
+  'code: changed by a resume',
+  'code: former code covers points',
+  'code: set-up fails, transient',
+  'code: set-up fails, lasting',
+  'code: no worker can set it up',
+  'code: a Master is called',
+  'code: released',
+  'code: refused as condemned',
+  'code: a schedule holds it',
+  'code: a sink has the rows of other code',
+] as const;
+
 const SINKS = [
   'sink: crashes',
   'sink: fails over',
@@ -385,6 +399,7 @@ export function unfired(counts: ReadonlyMap<string, number>): string[] {
     ...ADMISSION,
     ...SINKS,
     ...STARTS,
+    ...CODE,
     ...EVENTS,
   ];
   return all.filter((kind) => (counts.get(kind) ?? 0) === 0);

@@ -67,8 +67,8 @@ export class ExecutionLog {
   readonly #written: (block: Block, repeats: readonly Repeat[]) => void;
   executions = 0;
   repetitions = 0;
-  /** Points were worked or skipped. */
-  onEffect: (job: JobId, range: Range) => void = () => {};
+  /** Points were worked under this epoch, or skipped. */
+  onEffect: (job: JobId, range: Range, epoch?: Epoch) => void = () => {};
 
   constructor(written: (block: Block, repeats: readonly Repeat[]) => void) {
     this.#written = written;
@@ -91,7 +91,7 @@ export class ExecutionLog {
     }
     this.executions += block.to - block.from;
     this.#written(block, repeats);
-    this.onEffect(block.job, { start: block.from, end: block.to });
+    this.onEffect(block.job, { start: block.from, end: block.to }, block.epoch);
   }
 
   /** Job code skipped points that do not exist. */

@@ -26,6 +26,7 @@ import type {
   StartOrder,
   StartResult,
 } from '../../src/daemon/interfaces/env.ts';
+import type { JobCode } from '../../src/state/model/job-code.ts';
 import type { BrokenType, JobTypeInfo } from '../../src/state/model/job-type.ts';
 import type { StampedOutput } from '../../src/state/model/job-types.ts';
 import { DELIVERIES } from '../../src/state/model/job-types.ts';
@@ -34,6 +35,7 @@ import type { TaskOrder } from '../../src/wire/messages.ts';
 import { ADMISSION_SINCE, MIXED_TYPES, REVIEWED_TYPE } from './admission.ts';
 import { Attempt, type JobModel } from './attempt.ts';
 import type { AwakeTime } from './awake-time.ts';
+import { fingerprintOf, type SimCode } from './code.ts';
 import { type Blobs, emittingRanges, handleFor, schemaOf } from './emission.ts';
 import type { ExecutionLog } from './execution-log.ts';
 import type { SimPartitionHosts } from './keyed/partition-hosts.ts';
@@ -68,7 +70,7 @@ const DESCRIBE_MS_MAX = 3_000;
 const PIPE_MS = 0.1;
 
 const TYPE = {
-  hash: 'h1',
+  hash: '',
   exposure: 'window',
   overseen: true,
   inspectsSink: true,
@@ -140,6 +142,10 @@ export interface SimExecutorOptions {
   /** Whether it has the job type with keyed state. Older builds offer it, too. */
   readonly hasKeyedType: boolean;
   readonly partitions: SimPartitionHosts;
+  readonly code: Pick<SimCode, 'setUp' | 'began' | 'called'>;
+  readonly takesCode: boolean;
+  /** Of its installed job types. */
+  readonly version: string;
 }
 
 /** An event that is sent once the outputs of all points below `to` are durable. */
@@ -166,11 +172,16 @@ export class SimExecutor implements Executor {
   readonly types: readonly JobTypeInfo[];
   readonly brokenTypes: readonly BrokenType[] = [{ name: 'broken', reason: 'its package is missing' }];
   readonly partitions: SimPartitionHosts;
+  readonly takesCode: boolean;
   readonly #options: SimExecutorOptions;
   readonly #masters: SimMasters;
   readonly #running = new Map<Epoch, Running>();
   /** Tasks that it took ahead, in the order in which they begin. */
   readonly #waiting = new Map<Epoch, TaskOrder>();
+  /** Those of them whose sent code is being set up. */
+  readonly #settingUp = new Set<Epoch>();
+  /** Versions of sent code that are set up. */
+  readonly #unpacked = new Set<string>();
   /** By job type, the job of the host that began a task last. A host that has died is not here. */
   readonly #hosted = new Map<string, JobId>();
   #handler: ExecutorHandler | null = null;
@@ -186,7 +197,9 @@ export class SimExecutor implements Executor {
     if (options.hasReviews) types.push(...mixedTypes(options.isStrict === true));
     if (options.hasKeyedType) types.push(KEYED);
     this.partitions = options.partitions;
-    this.types = this.#isOld ? types.map((type) => ({ ...type, dryRun: false, approval: false })) : types;
+    this.takesCode = options.takesCode;
+    const old = this.#isOld && { dryRun: false, approval: false };
+    this.types = types.map((type) => ({ ...type, hash: options.version, ...old }));
     this.#masters = new SimMasters(options);
   }
 
@@ -214,9 +227,28 @@ export class SimExecutor implements Executor {
     assert(!this.#running.has(order.epoch) && !this.#waiting.has(order.epoch), 'an epoch runs once');
     if (order.sharesSlot) return this.#begin(order);
     assert(this.#slotsInUse + this.#waiting.size < slots + ahead, 'a worker runs at most one task per slot');
-    if (this.#slotsInUse < slots) return this.#begin(order);
-    trace.count('task taken ahead');
+    if (this.#slotsInUse >= slots) trace.count('task taken ahead');
     this.#waiting.set(order.epoch, order);
+    if (order.code !== undefined) this.#setUp(order, order.code);
+    this.#beginNext();
+  }
+
+  #setUp({ epoch, cursor }: TaskOrder, sent: JobCode): void {
+    const { code, blobs, scheduler } = this.#options;
+    assert(this.takesCode, 'a node that takes no code gets none');
+    if (this.#unpacked.has(sent.version)) return;
+    const { ms, failure } = code.setUp(blobs.isReadable(sent.handle.hash));
+    this.#settingUp.add(epoch);
+    scheduler.after(ms, () => {
+      this.#settingUp.delete(epoch);
+      if (failure === null) this.#unpacked.add(sent.version);
+      else if (this.#waiting.delete(epoch)) {
+        this.#notify((handler) =>
+          handler.ended({ epoch, cursor, begun: cursor, ending: 'release', outputs: [], ...failure }),
+        );
+      }
+      this.#beginNext();
+    });
   }
 
   get #slotsInUse(): number {
@@ -232,6 +264,8 @@ export class SimExecutor implements Executor {
       order.partitions === undefined || this.#options.protocol >= SINCE.partitions,
       'an older build routes no rows',
     );
+    this.#options.code.began(order, order.code?.version ?? this.#options.version);
+    if (order.code !== undefined) this.#notify((handler) => handler.ready?.(order.epoch));
     const attempt = new Attempt(order, inPlaces(order, model(order.job)), scheduler.now);
     const stage = order.checkpoint === null ? 0 : order.checkpoint.stage + 1;
     const running: Running = { attempt, event: null, pending: [], reported: order.cursor, stage, isOver: false };
@@ -324,12 +358,13 @@ export class SimExecutor implements Executor {
     this.#nextStage(running);
   }
 
-  /** A slot is free. */
+  /** A slot may be free. A task that is being set up keeps its slot. */
   #beginNext(): void {
+    let reserved = 0;
     for (const [epoch, order] of this.#waiting) {
-      if (this.#slotsInUse >= this.#options.slots) return;
-      this.#waiting.delete(epoch);
-      this.#begin(order);
+      if (this.#slotsInUse + reserved >= this.#options.slots) return;
+      if (this.#settingUp.has(epoch)) reserved++;
+      else if (this.#waiting.delete(epoch)) this.#begin(order);
     }
   }
 
@@ -359,6 +394,7 @@ export class SimExecutor implements Executor {
   }
 
   fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void {
+    this.#options.code.called(order, this.takesCode);
     let isWanted = !this.#gone;
     if (!isWanted) return () => {};
     const { process, scheduler } = this.#options;
@@ -373,7 +409,12 @@ export class SimExecutor implements Executor {
   }
 
   /** A Master takes a random time, and sometimes throws. */
-  oversee({ kind, report: { job, run } }: MasterCall, done: (error: string | null) => void): void {
+  oversee(call: MasterCall, done: (error: string | null) => void): void {
+    const {
+      kind,
+      report: { job, run },
+    } = call;
+    this.#options.code.called(call, this.takesCode);
     if (this.#gone) return;
     const { prng, scheduler, process, executionLog } = this.#options;
     const error = prng.chance(0.2) ? 'the Master threw' : null;
@@ -383,12 +424,14 @@ export class SimExecutor implements Executor {
 
   inspect(question: SinkQuestion, done: (inspection: Inspection) => void): void {
     if (this.#gone) return;
-    const { sinks, process } = this.#options;
+    const { sinks, process, code } = this.#options;
+    code.called(question, this.takesCode);
     sinks.inspect(question, (inspection) => process.turn('input', () => done(inspection)));
   }
 
   prepare(order: StartOrder, done: (result: StartResult) => void): void {
-    const { process, starts, scheduler } = this.#options;
+    const { process, starts, scheduler, code } = this.#options;
+    code.called(order, this.takesCode);
     const { ms, result } = starts.prepare(order);
     scheduler.after(ms, () => {
       if (!this.#gone) process.turn('input', () => done(result));
@@ -554,7 +597,7 @@ export class SimExecutor implements Executor {
       running.event = null;
       const handle = handleFor(order.job, order, `stage ${stage}`, order.epoch);
       this.#store(running, handle, (stamp) => {
-        const checkpoint = { stage, fingerprint: 'simulated', handle, stamp };
+        const checkpoint = { stage, fingerprint: fingerprintOf(order), handle, stamp };
         this.#notify((handler) => handler.checkpoint(order.epoch, checkpoint));
       });
     });

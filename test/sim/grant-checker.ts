@@ -19,6 +19,7 @@ import type { Replica } from '../../src/daemon/replica/replica.ts';
 import { HOOK_TIMEOUT_MS } from '../../src/daemon/system-hook-client.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { isTried } from '../../src/state/job/returned-ranges.ts';
+import { neededOffers } from '../../src/state/model/job-code.ts';
 import type { Grant as GrantRequest } from '../../src/state/model/lease-types.ts';
 import type { Outcome } from '../../src/state/model/outcomes.ts';
 import { countPoints, pointsOf } from '../../src/state/model/selection.ts';
@@ -341,7 +342,8 @@ export class GrantChecker {
     if (this.#options.now() < (watched.skippedUntil.get(spec.id) ?? 0)) return false;
     if (!servesNamespace(worker, spec.namespace) || !this.#hasRoom(watched, job)) return false;
     const { offers = [], labels = [] } = watched.replica.table.worker(worker) ?? {};
-    if (!offers.some(({ name }) => name === spec.name) || !fits(labels, spec.options.requires)) return false;
+    const isOffered = neededOffers(spec).every((needed) => offers.some(({ name }) => name === needed));
+    if (!isOffered || !fits(labels, spec.options.requires)) return false;
     if (isRunner(worker) ? spec.options.delivery === 'exactly-once' : isExcluded(spec, offers)) return false;
     // Not all runners and workers get these.
     if (spec.options.dryRun || spec.stream !== undefined || spec.partitions !== undefined) return false;

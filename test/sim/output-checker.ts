@@ -145,7 +145,7 @@ export class OutputChecker {
       this.#committed(command.epoch, command.outputs);
     }
     if (command?.kind === 'checkpoint' && events.some(({ kind }) => kind === 'task-checkpointed')) {
-      this.#rely(command.checkpoint.handle, command.stamp);
+      this.rely(command.checkpoint.handle, command.stamp);
     }
     if (command?.kind === 'retry-job' && outcome.kind === 'ok') {
       this.#retries.set(command.id, (this.#retries.get(command.id) ?? 0) + 1);
@@ -167,10 +167,10 @@ export class OutputChecker {
       const { changes, results, stamp } = command.step;
       for (const handle of [changes, results]) {
         // The step may count for none of the partitions that have rows in it.
-        if (handle !== null && this.#options.auditor.table.isHeld(handle.hash)) this.#rely(handle, stamp);
+        if (handle !== null && this.#options.auditor.table.isHeld(handle.hash)) this.rely(handle, stamp);
       }
     } else if (command.kind === 'merge-partitions' || command.kind === 'merge-outputs') {
-      this.#rely(command.handle, command.stamp);
+      this.rely(command.handle, command.stamp);
     } else return false;
     this.#compareAll(command.job);
     return true;
@@ -187,7 +187,12 @@ export class OutputChecker {
         this.#stages.delete(this.#rangeOf(event.epoch));
         return this.#progressed(event.job, event.epoch, event);
       case 'task-checkpointed':
-        this.#stages.set(this.#rangeOf(event.epoch), event.stage);
+        // Other code begins with the first stage.
+        if (auditor.table.task(event.epoch)?.formerCode === undefined)
+          this.#stages.set(this.#rangeOf(event.epoch), event.stage);
+        return true;
+      case 'code-set':
+        this.#forgetStages(event.job, null);
         return true;
       case 'outputs-folded':
         return true;
@@ -235,7 +240,7 @@ export class OutputChecker {
   #folded({ job, state, stamp, outputs }: Extract<Command, { kind: 'fold' }>): void {
     const { trace } = this.#options;
     trace.count(outputs.length > 1 ? 'master: folded several' : 'master: folded one');
-    if (state !== null) this.#rely(state, stamp);
+    if (state !== null) this.rely(state, stamp);
     const { spec } = must(this.#options.auditor.table.job(job), 'a job of which something was folded');
     const taken = this.#options.masterStates.read(state);
     const isBack = ({ start }: EmittedRange, at: number): boolean => at > 0 && must(taken[at - 1], 'there').end > start;
@@ -243,7 +248,7 @@ export class OutputChecker {
     if (back > 0) trace.count('master: collected retried points');
     // Retried points come after what was collected before the retry.
     expectThat(
-      spec.name !== 'roll' || back <= (this.#retries.get(job) ?? 0),
+      !spec.name.endsWith('roll') || back <= (this.#retries.get(job) ?? 0),
       () => `the Master of job ${job} collected ${listOf(taken)}, not in order`,
     );
     this.#compareAll(job);
@@ -251,7 +256,7 @@ export class OutputChecker {
 
   #finished({ job, result, stamp }: Extract<Command, { kind: 'finish-master' }>): void {
     this.#options.trace.count('master: finished');
-    if (result !== null) this.#rely(result, stamp);
+    if (result !== null) this.rely(result, stamp);
     this.#compare(job, this.#made.get(job) ?? [], this.#options.masterStates.read(result));
   }
 
@@ -285,13 +290,14 @@ export class OutputChecker {
     if (view === undefined || outputs.length === 0) return;
     for (const { start, handle, stamp } of outputs) {
       const known = view.outputs.find((output) => output.start === start);
-      if (known?.handle.hash === handle.hash && known.handle.rows === handle.rows) this.#rely(handle, stamp);
+      if (known?.handle.hash === handle.hash && known.handle.rows === handle.rows) this.rely(handle, stamp);
     }
     if (outputs.length > 1) this.#options.trace.count('output: several in a report');
     this.#options.trace.count('output: committed');
   }
 
-  #rely(handle: Handle, stamp: LogIndex): void {
+  /** A committed entry refers to the blob. */
+  rely(handle: Handle, stamp: LogIndex): void {
     const { hash } = handle;
     const reliedOn = this.#reliedOn.get(hash);
     if (stamp < (this.#condemned.get(hash) ?? 0)) {

@@ -78,6 +78,8 @@ export interface SeedPlan {
   readonly outageEveryMs: number;
   /** Whether the cluster has a job type whose jobs must be approved. */
   readonly hasReviews?: boolean;
+  /** Whether some jobs have sent code. */
+  readonly sendsCode?: boolean;
 }
 
 /** Log-uniform: many short runs find more than a few long ones, but some bugs need a long one. */

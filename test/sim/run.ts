@@ -15,6 +15,7 @@ import { SNAPSHOT_LOST_TICKS } from '../../src/raft/progress.ts';
 import { AnnotationClient } from './annotation-client.ts';
 import { ApprovalClient, TOKENS } from './approval-client.ts';
 import { Client } from './clients.ts';
+import { CodeClient, drawCode } from './code-client.ts';
 import { DatasetClient } from './dataset-client.ts';
 import { Faults } from './faults.ts';
 import { KeyedClient } from './keyed/keyed-client.ts';
@@ -59,6 +60,8 @@ export interface RunOptions {
   readonly startChance?: number;
   /** The same for a namespace that finishes more jobs than are kept. */
   readonly floodChance?: number;
+  /** The same for jobs with sent code. */
+  readonly codeChance?: number;
   /** Changes what the seed has drawn. */
   readonly adapt?: (plan: SeedPlan) => SeedPlan;
 }
@@ -79,7 +82,7 @@ export function replayLine(seed: number): string {
 
 export function runSeed(seed: number, options: RunOptions = {}): RunResult {
   const drawn = drawWidths(drawSinks(drawPlan(seed, options.keyedChance), options.sinkChance));
-  const plan = options.adapt?.(drawn) ?? drawn;
+  const plan = drawCode(options.adapt?.(drawn) ?? drawn, options.codeChance);
   const world = new World({
     seed,
     hosts: plan.hosts,
@@ -108,6 +111,8 @@ export function runSeed(seed: number, options: RunOptions = {}): RunResult {
 function play(world: World, plan: SeedPlan, options: RunOptions): void {
   const { bugs, livenessMs = LIVENESS_MS_MAX, startChance, floodChance = FLOOD_CHANCE } = options;
   for (const { spec, model } of plan.jobs) world.models.set(spec.id, model);
+  const codeClient = plan.sendsCode === true ? new CodeClient(world, createPrng(plan.seed ^ 0xc0d2)) : null;
+  codeClient?.start();
   const prng = world.prng.fork();
   for (const id of world.nodes.keys()) world.scheduler.after(prng.next() * 500, () => world.boot(id));
   const traffic = new Traffic(world, plan, prng.fork());
@@ -164,6 +169,7 @@ function play(world: World, plan: SeedPlan, options: RunOptions): void {
   outages.stop();
   sinkFaults.stop();
   startClient?.stop();
+  codeClient?.stop();
   traffic.stop();
   for (const one of runners) one.heal();
   world.hookServices.heal();
@@ -255,6 +261,7 @@ function settle(world: World, options: SettleOptions): void {
   world.control.checkAll();
   world.copies.checkAll();
   world.outputs.checkAll();
+  world.code.checkAll();
   world.trace.count(
     'operations in histories',
     world.histories.checkAll(world.auditor.pausedThemselves, world.admission.reviewed, world.auditor.lost),

@@ -160,6 +160,9 @@ class RunnerProcess {
       // Its functions know no dry runs.
       protocol: 1,
       hasReviews: false,
+      code: world.code,
+      takesCode: false,
+      version: '',
       hasKeyedType: false,
       partitions: world.partitionHostsOf(this.#process),
     });

@@ -147,6 +147,8 @@ export class Scenario {
     stallMs?: number;
     poison?: Point[];
     delivery?: Delivery;
+    /** Its sink confirms it. */
+    confirms?: boolean;
     /** Only every so many points of the range. */
     step?: number;
   }): JobId {
@@ -165,11 +167,12 @@ export class Scenario {
         delivery: job.delivery ?? 'at-least-once',
       }),
       exposure: 'window',
-      overseen: false,
+      overseen: job.confirms === true,
       input: null,
       inputName: null,
       collects: false,
       namespace: 'default',
+      ...(job.confirms && { confirms: true }),
     };
     if (step > 1) spec = { ...spec, points: encodeRuns([{ start: 0, end: spec.end, step }]) };
     const { pointMs, stallMs } = job;

@@ -6,7 +6,7 @@
  */
 import { must } from '../../src/base/assert.ts';
 import { createPrng, type Prng } from '../../src/base/prng.ts';
-import type { JobId, Range } from '../../src/base/types.ts';
+import type { Epoch, JobId, Range } from '../../src/base/types.ts';
 import type { Inspection, SinkQuestion } from '../../src/daemon/interfaces/env.ts';
 import { IntervalSet } from '../../src/state/model/interval-set.ts';
 import { pointsOf } from '../../src/state/model/selection.ts';
@@ -63,12 +63,14 @@ export interface SimSinksOptions {
 export class SimSinks {
   /** Whether sinks lose commits during a confirmation, and Masters throw. */
   isFaulty = false;
+  /** A sink took points that it did not hold from the task with this epoch. */
+  onCommit: (epoch: Epoch, range: Range) => void = () => {};
   readonly #options: SimSinksOptions;
   readonly #sinks = new Map<JobId, Sink>();
 
   constructor(options: SimSinksOptions) {
     this.#options = options;
-    options.auditor.executionLog.onEffect = (job, range) => this.#commit(job, range);
+    options.auditor.executionLog.onEffect = (job, range, epoch) => this.#commit(job, range, epoch);
     options.auditor.onApplied((applied) => this.#applied(applied));
   }
 
@@ -110,11 +112,12 @@ export class SimSinks {
     sink.losses++;
   }
 
-  #commit(job: JobId, range: Range): void {
+  #commit(job: JobId, range: Range, epoch: Epoch | undefined): void {
     if (this.#options.auditor.table.job(job)?.spec.confirms !== true) return;
     const { commits, held, excused } = this.#sinkOf(job);
     for (const fresh of [...held.gaps(range.start, range.end)]) {
       commits.push(fresh);
+      if (epoch !== undefined) this.onCommit(epoch, fresh);
       held.add(fresh.start, fresh.end);
       excused.subtract(fresh.start, fresh.end);
     }

@@ -12,7 +12,7 @@ import { type ErrorCode, errorText, PolarisError } from '../../src/base/errors.t
 import type { BlobHash } from '../../src/base/handle.ts';
 import type { Logger } from '../../src/base/logger.ts';
 import { createPrng, type Prng } from '../../src/base/prng.ts';
-import { PROTOCOL } from '../../src/base/protocol.ts';
+import { PROTOCOL, SINCE } from '../../src/base/protocol.ts';
 import type { JobId, LogIndex, NodeId } from '../../src/base/types.ts';
 import type { NodeConfig } from '../../src/daemon/interfaces/env.ts';
 import { Node } from '../../src/daemon/node.ts';
@@ -24,6 +24,7 @@ import { AuditChecker } from './audit-checker.ts';
 import { Auditor } from './auditor.ts';
 import { SimBlobStores, type Stored } from './blob-stores.ts';
 import { Branches } from './branches.ts';
+import { SimCode } from './code.ts';
 import { ControlChecker } from './control-checker.ts';
 import { CopyChecker } from './copy-checker.ts';
 import { type DiskSpeed, SimDisk } from './disk.ts';
@@ -63,6 +64,8 @@ export interface NodePlan {
   readonly oldProtocol?: number;
   /** Every other life of it, from the first, has the strict code of MIXED_TYPES (admission.ts). Absent: none does. */
   readonly isStrict?: boolean;
+  /** It runs no sent code. Absent: it does, unless its build is too old. */
+  readonly refusesCode?: boolean;
 }
 
 export interface HostPlan {
@@ -173,6 +176,7 @@ export class World {
   readonly partitions: PartitionChecker;
   readonly sinks: SimSinks;
   readonly starts: SimStarts;
+  readonly code: SimCode;
   readonly masterStates = new MasterStates();
   /** A fault: some job hosts die soon after a split of their task, or after they took the next job. */
   hostsDie = false;
@@ -247,6 +251,7 @@ export class World {
       prng: createPrng(options.seed ^ 0x51c6),
       syncs: options.bugs?.confirmsUnsynced !== true,
     });
+    this.code = new SimCode(this, createPrng(options.seed ^ 0xc0d0));
     this.streams = new StreamChecker(this.auditor, this.trace);
     const isHeldByJobs = (hash: BlobHash): boolean => this.outputs.holds(hash) || this.streams.holds(hash);
     this.copies = new CopyChecker(this.auditor, this.trace, () => this.blobStores, isHeldByJobs);
@@ -617,6 +622,10 @@ export class World {
       isStrict: sim.plan.isStrict === true && sim.lives % 2 === 1,
       hasKeyedType: this.#options.hasKeyedType === true,
       partitions: this.partitionHostsOf(process),
+      code: this.code,
+      takesCode: (configOf(sim).protocolMax ?? PROTOCOL) >= SINCE.code && sim.plan.refusesCode !== true,
+      // Neighbours differ, and a restart changes the code.
+      version: `h${([...this.nodes.keys()].indexOf(process.id) + sim.lives) % 3}`,
     });
   }
 

@@ -17,7 +17,7 @@ import { decodeCommand, encodeCommand } from '../../src/state/commands/table.ts'
 import { canonicalJson } from '../../src/state/model/job-spec.ts';
 import { fillOptions, NUMBER_OPTIONS } from '../../src/state/model/options.ts';
 import { codePoint } from '../support/code-point.ts';
-import { roundTrip, specOf } from './fixtures.ts';
+import { roundTrip, sentCode, specOf } from './fixtures.ts';
 import { partitionNumbers, runs, step } from './partitions/arbitraries.ts';
 
 const plain = new Packr({ useRecords: false });
@@ -147,6 +147,7 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
       return some === null ? null : { start: some.start, end: some.start + some.length };
     }),
     uncertain: fc.boolean(),
+    code: fc.option(natural).map((stamp) => ({ ...sentCode(1), stamp })),
     by,
   }),
   'set-job': fc.record({ at: natural, id, changes: controls, by }),

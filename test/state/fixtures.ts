@@ -9,6 +9,7 @@ import type { Command } from '../../src/state/commands/table.ts';
 import { decodeCommand, encodeCommand } from '../../src/state/commands/table.ts';
 import { epochOf } from '../../src/state/model/epochs.ts';
 import type { StateEvent } from '../../src/state/model/events.ts';
+import { type JobCode, traitsOf } from '../../src/state/model/job-code.ts';
 import type { JobSpec, StampedOutput } from '../../src/state/model/job-types.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
 import type { Outcome } from '../../src/state/model/outcomes.ts';
@@ -21,6 +22,13 @@ export const MAIL = 'mail';
 /** A blob with a recognizable hash. */
 export function handleOf(number: number, schema = '0123456789abcdef'): Handle {
   return { hash: number.toString(16).padStart(64, '0'), bytes: 1_000 + number, rows: number, schema };
+}
+
+/** Sent code with a recognizable version, whose blob is that of `handleOf`. */
+export function sentCode(number: number, changes: Partial<JobCode> = {}): JobCode {
+  const traits = traitsOf({ exposure: 'window', overseen: false });
+  const version = String(number).repeat(64).slice(0, 64);
+  return { handle: handleOf(number), version, kind: 'function', label: 'score.ts', traits, ...changes };
 }
 
 /** A UUIDv4 with a recognizable number. */

@@ -77,6 +77,8 @@ export interface ExecutorEnding {
 }
 
 export interface ExecutorHandler {
+  /** The sent code of the task is set up. Called once, unless the task ends before, and never from within `run`. */
+  ready?(epoch: Epoch): void;
   /**
    * All points of the task below `cursor` are done, and `begun` is the first that was not started. Neither ever decreases.
    * `outputs` are those since the last call: ascending, disjoint, below the cursor, and durable. The cursor never passes a

@@ -87,6 +87,8 @@ interface Lease<Order extends LeaseOrder> {
   nonRetryable: boolean;
   services: ServiceReport | null;
   setUp: SetUpFailure | null;
+  /** Its sent code is not set up yet, which may take minutes. It claims no points, since a lost worker would leave them uncertain. */
+  isSettingUp: boolean;
   skipped: number;
   workedUs: number | null;
   readonly pending: PendingOutputs;
@@ -287,6 +289,13 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
 
   // ---- from the executor ------------------------------------------------------------------------------------------
 
+  ready(epoch: Epoch): void {
+    const lease = this.#leases.get(epoch);
+    if (lease?.phase !== 'running') return;
+    lease.isSettingUp = false;
+    this.#due.add(epoch);
+  }
+
   progress(epoch: Epoch, cursor: Point, begun: Point, outputs: readonly StampedOutput[]): void {
     const lease = this.#leases.get(epoch);
     if (lease?.phase === 'running') this.#advance(lease, cursor, begun, outputs);
@@ -425,6 +434,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       nonRetryable: false,
       services: null,
       setUp: null,
+      isSettingUp: order.code !== undefined,
       skipped: 0,
       workedUs: null,
       pending: new PendingOutputs(),
@@ -524,10 +534,11 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   }
 
   /** An at-most-once task claims `commitEvery` points ahead; one that begins all its points at once claims them all. */
-  #wantedClaim({ order, phase, claimed, end, isReleasing, isFenced }: Lease<Order>, cursor: Point): Point {
+  #wantedClaim(lease: Lease<Order>, cursor: Point): Point {
+    const { order, phase, claimed, end, isSettingUp, isReleasing, isFenced } = lease;
     const { delivery, commitEvery } = order.options;
     const held = Math.max(cursor, claimed);
-    if (delivery !== 'at-most-once' || phase !== 'running' || isReleasing || isFenced) return held;
+    if (delivery !== 'at-most-once' || phase !== 'running' || isSettingUp || isReleasing || isFenced) return held;
     return Math.max(held, this.#options.exposure(order) === 'task' ? end : forward(cursor, commitEvery, end));
   }
 }

@@ -127,6 +127,7 @@ export class Worker {
       turn,
     });
     executor.start({
+      ready: (epoch) => turn(() => this.#leases.ready(epoch)),
       progress: (...progress) => turn(() => this.#leases.progress(...progress)),
       setAside: (epoch, range) => turn(() => this.#leases.setAside(epoch, range)),
       checkpoint: (epoch, checkpoint) => {

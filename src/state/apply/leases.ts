@@ -49,8 +49,11 @@ export const LEASE_HANDLERS: Handlers<typeof LEASE_COMMANDS> = {
 
   'task-paused'(state, { epoch, reason }) {
     const job = state.leased(epoch);
-    job?.pauseFor(reason, state.emit);
-    return job === undefined ? ended(epoch) : OK;
+    if (job === undefined) return ended(epoch);
+    // The job may have got its new code for this very reason.
+    if (job.lease(epoch)?.formerCode !== undefined) return NOTHING;
+    job.pauseFor(reason, state.emit);
+    return OK;
   },
 
   complete: (state, command) => end(state, 'complete', command.at, command),

@@ -17,9 +17,10 @@ import { EvictingPool } from '../../base/pool.ts';
 import { AUDIT_ACTIONS, SINCE } from '../../base/protocol.ts';
 import { integer, natural, oneOf, since, struct } from '../../base/shapes.ts';
 import type { JobId, LogIndex } from '../../base/types.ts';
-import { decodeLog, namespaceName, pack, requester, text, unpackAll } from '../codec/log-shapes.ts';
+import { codeVersion, decodeLog, namespaceName, pack, requester, text, unpackAll } from '../codec/log-shapes.ts';
 import type { Command } from '../commands/table.ts';
 import { auditOf } from '../commands/table.ts';
+import type { JobCode } from '../model/job-code.ts';
 import type { JobSpec } from '../model/job-types.ts';
 import type { Outcome } from '../model/outcomes.ts';
 import type { AuditRecord } from '../model/requester.ts';
@@ -37,6 +38,7 @@ const record = struct<AuditRecord & { readonly account: string }>({
   object: text(0, AUDIT_OBJECT_LENGTH_MAX),
   ...requester,
   account: since(SINCE.shares, namespaceName, DEFAULT_NAMESPACE),
+  codeVersion,
 });
 
 /** What tells the namespace of a record. */
@@ -68,7 +70,9 @@ export class AuditLog {
     const [action, object] = must(auditOf(command.kind, command), 'a command with a requester is audited');
     // A job without points may be evicted by the command that submits it.
     const namespace = command.kind === 'submit-job' ? command.spec.namespace : namespaceOf(action, object, known);
-    this.#add(accountOf(namespace, known.protocol), { index, at, action, object, token: by.token, from: by.from });
+    const code = codeIn(command);
+    const added = { index, at, action, object, token: by.token, from: by.from };
+    this.#add(accountOf(namespace, known.protocol), code ? { ...added, codeVersion: code.version } : added);
   }
 
   newest(): AuditRecord[] {
@@ -83,6 +87,14 @@ export class AuditLog {
     const isWork = /^(job|dataset|stream) /.test(added.action);
     (isWork ? this.#work : this.#administration).add(account, added);
   }
+}
+
+function codeIn(command: Command): JobCode | undefined {
+  if (command.kind === 'submit-job') return command.spec.code;
+  if (command.kind === 'put-schedule') return command.schedule.spec.code;
+  return command.kind === 'retry-job' || (command.kind === 'control-job' && command.action === 'resume')
+    ? command.code
+    : undefined;
 }
 
 /** Changes of the cluster belong to `default`. */

@@ -392,6 +392,7 @@ export const stampedCode = since(
   optional(struct<StampedCode>({ ...codeFields, stamp: nullable(natural) })),
   undefined,
 );
+export const codeVersion = since(SINCE.code, optional(sha256), undefined);
 /** Lowest stamp of the copies of the code in a specification. Absent: there is no code, or its blob is held already. */
 export const codeStamp = since(SINCE.code, optional(natural), undefined);
 
@@ -455,7 +456,7 @@ export const jobSpec = checked(
     columnChangeCount: since(SINCE.columnChanges, optional(natural), undefined),
     isUndeclared: since(SINCE.declaredTypes, optional(bit), undefined),
     code,
-    submittedVersion: since(SINCE.code, optional(sha256), undefined),
+    submittedVersion: codeVersion,
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );

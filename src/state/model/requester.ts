@@ -19,4 +19,6 @@ export interface AuditRecord extends Requester {
   readonly action: AuditAction;
   /** Id of a job, token, worker or member, or name of a dataset, schedule or namespace; empty for a backup and for limits. */
   readonly object: string;
+  /** Of the code that was sent with the change. Absent: none was. */
+  readonly codeVersion?: string;
 }
