@@ -204,10 +204,18 @@ describe('a change', () => {
     [withTraits({ overseen: true }), 'whether it has a Master'],
     [withTraits({ collects: 'in-order' }), 'how its Master collects'],
     [withTraits({ partitions: 8 }), 'the number of its partitions'],
-    [withTraits({ routing: '0'.repeat(ROUTING_LENGTH) }), 'its partitionOf()'],
     [withTraits({ approval: true }), 'whether it needs an approval'],
   ])('to code that does not fit is refused: %#', (code, why) => {
     expect(started().resumeWith(code)).toMatchObject({ code: 'WRONG_STATE', detail: expect.stringContaining(why) });
+  });
+
+  test('may correct a partitionOf() that threw for some keys, and not move others', () => {
+    const routed = (first: string) => first.padEnd(ROUTING_LENGTH, '0');
+    const traits = { ...OLD.traits, partitions: 4, routing: routed('--01') };
+    const pen = started({ code: { ...OLD, traits }, partitions: 4, routing: traits.routing });
+    const resume = (first: string) => pen.resumeWith({ ...NEW, traits: { ...traits, routing: routed(first) } });
+    expect(resume('0302')).toMatchObject({ detail: expect.stringContaining('would move keys') });
+    expect(resume('0301').kind).toBe('ok');
   });
 
   test('is refused for an installed type', () => {

@@ -495,6 +495,7 @@ export class TaskDispatcher {
   #codeSet(id: JobId, now: number): void {
     const job = this.#options.table.job(id);
     this.#grantPlanner.liftHolds(id, now);
+    this.#rates.forgetJob(id);
     if (job !== undefined) this.#recall(job, job.taskCount);
   }
 

@@ -3,10 +3,12 @@
  *
  * A command checks with `refusalOfCode` before it changes anything, so it takes effect as a whole or not at all.
  */
+
 import type { Job } from '../job/job.ts';
 import type { CodeKind, CodeTraits, JobCode, StampedCode } from '../model/job-code.ts';
 import type { JobSpec } from '../model/job-types.ts';
 import { type Refusal, refused } from '../model/outcomes.ts';
+import { routesAlike } from '../model/partition-types.ts';
 import type { State } from '../registries/state.ts';
 import { isSubjectToApproval } from './spec.ts';
 
@@ -25,7 +27,6 @@ const FIXED_TRAITS: readonly (readonly [keyof CodeTraits, string])[] = [
   ['collects', 'whether and how its Master collects'],
   ['inspectsSink', 'whether its Master has inspectSink()'],
   ['partitions', 'the number of its partitions'],
-  ['routing', 'its partitionOf()'],
   ['approval', 'whether it needs an approval'],
 ];
 
@@ -41,11 +42,13 @@ export function refusalOfCode(state: State, job: Job, code: StampedCode): Refusa
   return state.code.refusal(spec.namespace, code, job.finished ? undefined : spec.code);
 }
 
-function misfitOf({ awaits, options }: JobSpec, former: JobCode, { kind, traits }: JobCode): string | null {
+function misfitOf({ awaits, options, routing }: JobSpec, former: JobCode, { kind, traits }: JobCode): string | null {
   if (kind !== former.kind) return `it runs ${KINDS[former.kind]}, and this is ${KINDS[kind]}`;
   if (kind === 'files') return null;
   const differing = FIXED_TRAITS.find(([trait]) => traits[trait] !== former.traits[trait]);
   if (differing !== undefined) return `the new code differs in ${differing[1]}`;
+  if (routing !== undefined && !routesAlike(routing, traits.routing ?? routing))
+    return 'the new partitionOf() would move keys';
   if (awaits === 'plan' && !traits.plans) return 'it waits for its plan, and the new Master has no plan()';
   return options.dryRun && !traits.dryRun ? 'it is a dry run, which the new code does not support' : null;
 }

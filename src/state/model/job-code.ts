@@ -65,11 +65,6 @@ export function isFunction(code: Pick<JobCode, 'kind'> | undefined): boolean {
   return code?.kind === 'function' || code?.kind === 'python';
 }
 
-/** As people see a version. */
-export function shortVersion(version: string): string {
-  return version.slice(0, 6);
-}
-
 /** @param type a `JobTypeInfo` or a description with its exposure. */
 export function traitsOf(type: Pick<CodeTraits, 'exposure' | 'overseen'> & Partial<CodeTraits>): CodeTraits {
   const { exposure, overseen, inspectsSink = false, plans = false, collects = null, approval = false } = type;

@@ -9,6 +9,18 @@ import type { LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 
 /** Characters of such a fingerprint. */
 export const ROUTING_LENGTH = 128;
+/** In a fingerprint, for a key that the function refuses. Each answer has as many characters. */
+export const REFUSED_KEY = '--';
+
+/** Keys that either function refuses do not count, so one that throws for some rows can be corrected. */
+export function routesAlike(one: string, other: string): boolean {
+  for (let at = 0; at < ROUTING_LENGTH; at += REFUSED_KEY.length) {
+    const answers = [one, other].map((fingerprint) => fingerprint.slice(at, at + REFUSED_KEY.length));
+    if (answers[0] !== answers[1] && !answers.includes(REFUSED_KEY)) return false;
+  }
+  return true;
+}
+
 /** Of one job. A step lists each partition of its owner, with some 20 bytes. */
 export const PARTITIONS_MAX = 1_024;
 /** Characters of an error in a step, which may have two for each partition. */
