@@ -68,14 +68,7 @@ import {
 import { type ClusterLimits, LIMITS_MAX } from '../model/cluster-limits.ts';
 import { isDatasetName } from '../model/dataset-registry.ts';
 import { olderThrottle, readThrottle } from '../model/hooks.ts';
-import {
-  CODE_KINDS,
-  CODE_LABEL_LENGTH_MAX,
-  type CodeTraits,
-  isSentType,
-  type JobCode,
-  type StampedCode,
-} from '../model/job-code.ts';
+import { CODE_KINDS, type CodeTraits, isSentType, type JobCode, type StampedCode } from '../model/job-code.ts';
 import type {
   Checkpoints,
   Controls,
@@ -372,7 +365,7 @@ const codeFields: Fields<JobCode> = {
   handle,
   version: sha256,
   kind: oneOf(...CODE_KINDS),
-  label: text(1, CODE_LABEL_LENGTH_MAX),
+  label: typeName,
   traits: struct<CodeTraits>({
     exposure: oneOf('window', 'task'),
     overseen: bit,

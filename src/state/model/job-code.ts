@@ -4,16 +4,11 @@
  * The state never reads the blob. What the leader must know of the code is beside the handle.
  */
 import type { Handle } from '../../base/handle.ts';
-import { NAME_LENGTH_MAX } from '../../base/limits.ts';
 import type { LogIndex } from '../../base/types.ts';
-import { clipText } from './text.ts';
 
 /** In the order of their numbers in the log. `files` are the working directory of an installed type; the others are job types. */
 export const CODE_KINDS = ['function', 'python', 'type', 'files'] as const;
 export type CodeKind = (typeof CODE_KINDS)[number];
-
-/** The longest file name of common file systems. */
-export const CODE_LABEL_LENGTH_MAX = 255;
 
 /** What nodes need of a job type to schedule its tasks and call its Master, as in `JobTypeInfo`. */
 export interface CodeTraits {
@@ -58,7 +53,7 @@ export function isSentType(name: string): boolean {
 
 /** The job type of a job with a function or a sent type. */
 export function sentTypeName(label: string): string {
-  return clipText(`${SENT}${label}`, NAME_LENGTH_MAX);
+  return `${SENT}${label}`;
 }
 
 export function isFunction(code: Pick<JobCode, 'kind'> | undefined): boolean {
