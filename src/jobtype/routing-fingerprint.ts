@@ -4,6 +4,7 @@
  *
  * Stored jobs depend on the list, so it never changes.
  */
+import { REFUSED_KEY } from '../state/model/partition-types.ts';
 
 /** Each first letter and digit, numbers of several sizes, and usual forms of ids. */
 const PROBES: readonly string[] = [
@@ -14,8 +15,7 @@ const PROBES: readonly string[] = [
 ];
 /** Two digits hold the number of any partition. */
 const RADIX = 36;
-const WIDTH = 2;
-const REFUSED = '--';
+const WIDTH = REFUSED_KEY.length;
 
 type PartitionOf = (key: string) => number;
 
@@ -30,7 +30,7 @@ export function routingFingerprint(partitionOf: PartitionOf): string {
 export function movedProbe(partitionOf: PartitionOf, fingerprint: string): string | null {
   const moved = PROBES.find((key, at) => {
     const answers = [fingerprint.slice(at * WIDTH, (at + 1) * WIDTH), answerOf(partitionOf, key)];
-    return answers[0] !== answers[1] && !answers.includes(REFUSED);
+    return answers[0] !== answers[1] && !answers.includes(REFUSED_KEY);
   });
   return moved ?? null;
 }
@@ -39,6 +39,6 @@ function answerOf(partitionOf: PartitionOf, key: string): string {
   try {
     return partitionOf(key).toString(RADIX).padStart(WIDTH, '0');
   } catch {
-    return REFUSED;
+    return REFUSED_KEY;
   }
 }

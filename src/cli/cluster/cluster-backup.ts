@@ -35,7 +35,7 @@ export const clusterBackup: CliCommand = {
         datasets: {
           type: 'boolean',
           default: false,
-          describe: 'Include the rows of datasets, outputs and results',
+          describe: 'Include the rows of datasets, outputs and results, and sent code',
         },
         ...outputOption(),
         ...settingOptions(CLIENT_KEYS),
@@ -140,11 +140,12 @@ function renderMade(made: Made): string {
 
 /** `1.5 GiB of 3 datasets and 1 job`. */
 export function dataSize(referenced: ReferencedBlobs): string {
-  const { datasets, streams, jobs } = referenced;
+  const { datasets, streams, jobs, schedules } = referenced;
   const owners = [
     ...(datasets === 0 ? [] : [`${datasets} ${datasets === 1 ? 'dataset' : 'datasets'}`]),
     ...(streams === 0 ? [] : [`${streams} ${streams === 1 ? 'stream' : 'streams'}`]),
     ...(jobs === 0 ? [] : [`${jobs} ${jobs === 1 ? 'job' : 'jobs'}`]),
+    ...(schedules === 0 ? [] : [`${schedules} ${schedules === 1 ? 'schedule' : 'schedules'}`]),
   ];
   return owners.length === 0 ? 'none' : `${renderBytes(totalBytes(referenced))} of ${owners.join(' and ')}`;
 }
