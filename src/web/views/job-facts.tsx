@@ -66,7 +66,7 @@ export function Facts({ job }: { readonly job: JobJson }): JSX.Element {
         )}
         {versions.every((version) => version === code?.version) ? null : (
           <>
-            <dt>Worked by code</dt>
+            <dt>Versions</dt>
             <dd>{versions.map(shortVersion).join(', ')}</dd>
           </>
         )}
