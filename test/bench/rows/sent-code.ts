@@ -48,7 +48,7 @@ async function samplerOf(
 async function openPolaris(dir: string): Promise<Session> {
   const { cluster, url } = await startNodes(dir, 1, { count: WORKERS });
   const python = `python=${rayProgram('python') ?? 'python3'}`;
-  const points = ['--start', '0', '--end', String(WORKERS), '--task-size', '1'];
+  const points = ['--start', '0', '--end', String(WORKERS), '--option', 'taskSize=1'];
   const args = [POLARIS, 'job', 'submit', `./${FUNCTION}:first_point`, python, ...points, '--url', url, '--wait'];
   // As in local-run.ts.
   const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined };
