@@ -17,4 +17,6 @@ export interface AuditJson {
   readonly action: AuditAction;
   /** What was changed: the id of a job, token, worker or member, or the name of a dataset or schedule; null for a backup. */
   readonly object: string | null;
+  /** Of the code that the change gave to a job or a schedule. Absent: none. */
+  readonly codeVersion?: string;
 }

@@ -61,6 +61,14 @@ function isWanted(record: AuditRecord, { after, since, token, action, object }: 
   );
 }
 
-function auditJson({ index, at, token, from, action, object }: AuditRecord): AuditJson {
-  return { index, at: isoTime(at), token, from, action, object: object === '' ? null : object };
+function auditJson({ index, at, token, from, action, object, codeVersion }: AuditRecord): AuditJson {
+  return {
+    index,
+    at: isoTime(at),
+    token,
+    from,
+    action,
+    object: object === '' ? null : object,
+    ...(codeVersion && { codeVersion }),
+  };
 }

@@ -259,6 +259,10 @@ describe('a change of code', () => {
       { start: 0, end: 9, versions: [first.version] },
       { start: 9, end: 10, versions: [version] },
     ]);
+    expect((await ask('GET', '/v1/audit?action=job')).audit).toMatchObject([
+      { action: 'job retry --code', codeVersion: version },
+      { action: 'job submit', codeVersion: first.version },
+    ]);
     for (const repeated of [first.version, version]) {
       const job = { state: 'done', versions: [first.version, version] };
       expect(await submit({ version: repeated }, fields)).toMatchObject(job);
