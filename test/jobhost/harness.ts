@@ -109,7 +109,7 @@ export class Bench {
         this.#emit({ kind: 'progress', epoch, cursor, begun, outputs });
         if (commit) this.commit(epoch, cursor);
       },
-      ...{ ready: (epoch: Epoch) => this.#emit({ kind: 'ready', epoch }) },
+      ready: (epoch) => this.#emit({ kind: 'ready', epoch }),
       setAside: (epoch, range) => this.#emit({ kind: 'set-aside', epoch, range }),
       narrowed: (epoch, end, width) => this.#emit({ kind: 'narrowed', epoch, end, width }),
       checkpoint: (epoch, checkpoint) => {

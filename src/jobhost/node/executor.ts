@@ -130,7 +130,7 @@ class HostExecutor implements NodeExecutor {
   readonly #codeCache: CodeCache;
   readonly #recordsDir: string;
   readonly #spoolDir: string;
-  #handler: (ExecutorHandler & { ready?(epoch: Epoch): void }) | null = null;
+  #handler: ExecutorHandler | null = null;
   /** With the timers of idle hosts, in order of last use: the one that was idle longest comes first. */
   readonly #hosts = new Map<HostProcess, NodeJS.Timeout | null>();
   readonly #hostOf = new Map<Epoch, HostProcess>();

@@ -80,7 +80,7 @@ export interface HostProcessOptions {
   /** Memory limits of each thread and of the process. */
   readonly heapMb: number;
   readonly residentMb: number;
-  readonly handler: ExecutorHandler & { ready?(epoch: Epoch): void };
+  readonly handler: ExecutorHandler;
   /** `order` is that of the running task that printed it; null when that is not known. */
   readonly line: (job: JobId, line: JobLine, order: TaskOrder | null) => void;
   readonly narrowed: (report: Extract<HostReport, { type: 'narrowed' }>) => void;
