@@ -1,14 +1,17 @@
 // @module-tag process
 /** `map` and the change of code, from the SDK against a real node. */
+import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { builtPath } from '../../src/base/package.ts';
 import { type JobJson, PolarisClient, RowFailedError } from '../../src/index.ts';
 import { shareCluster, voters } from '../cluster/harness.ts';
 import { project } from './code-project.ts';
 
 const shared = shareCluster(voters(1, ['n1']));
-const connect = (): PolarisClient => new PolarisClient({ urls: [`http://${shared().cluster.address('n1')}`] });
+const urls = (): string[] => [`http://${shared().cluster.address('n1')}`];
+const connect = (): PolarisClient => new PolarisClient({ urls: urls() });
 
 async function collect(answers: AsyncIterable<unknown>): Promise<{ answers: unknown[]; thrown?: unknown }> {
   const all: unknown[] = [];
@@ -72,4 +75,15 @@ test('a job that no worker can set up ends the call with the reason, and continu
   writeFileSync(code, 'export default () => 1;');
   const resumed = await client.resume(id, { code });
   expect(await client.wait(id)).toMatchObject({ state: 'done', versions: [resumed.code?.version] });
+});
+
+test('the files that are stdout and stderr of a program are not sent with its folder, also not through a link', () => {
+  const cwd = project({
+    'last.txt': { link: 'out.txt' },
+    'main.mjs': `import { PolarisClient } from ${JSON.stringify(builtPath('src/index.js'))};
+      const job = { name: 'exec', code: '.', start: 0, end: 0, metadata: { command: ['true'] } };
+      await new PolarisClient({ urls: ${JSON.stringify(urls())} }).submit(job, { onCode: ({ files }) => console.log(files) });`,
+  });
+  execFileSync('sh', ['-c', '"$0" main.mjs > out.txt 2> errors.txt', process.execPath], { cwd });
+  expect(readFileSync(join(cwd, 'out.txt'), 'utf8')).toBe('1\n');
 });

@@ -1,13 +1,14 @@
 /**
  * Describes a job type as it will be sent: a child process imports the bundle from a temporary folder.
  */
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, realpathSync, symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { errorText } from '../../base/errors.ts';
 import { builtPath, PACKAGE_DIR } from '../../base/package.ts';
 import { badCode, type CodeFile } from '../../code/manifest.ts';
+import { removeFolder, unpack } from '../../jobhost/node/code-files.ts';
 import { loadProblem } from '../../jobhost/node/load-problem.ts';
 import { describeInChild } from '../../jobhost/node/type-loader.ts';
 import type { Description } from '../../jobtype/exported-type.ts';
@@ -19,19 +20,14 @@ export async function describeFiles(files: readonly CodeFile[], entry: string): 
   const folder = join(temporary, 'code');
   try {
     linkOwnPackages(join(temporary, 'node_modules'));
-    for (const file of files) {
-      const path = join(folder, file.path);
-      mkdirSync(dirname(path), { recursive: true });
-      if ('link' in file) symlinkSync(file.link, path);
-      else writeFileSync(path, file.content, { mode: file.executable ? 0o700 : 0o600 });
-    }
+    await unpack(files, folder, new AbortController().signal);
     return await describeInChild(builtPath('src/jobhost/process/describe-main.js'), join(folder, BUNDLE)).catch(
       async (thrown: unknown) => {
         throw badCode(await loadProblem(folder, entry, errorText(thrown)), thrown);
       },
     );
   } finally {
-    rmSync(temporary, { recursive: true, force: true });
+    await removeFolder(temporary);
   }
 }
 
