@@ -80,7 +80,10 @@ interface Jobs {
   resume(id: string): Promise<JobJson>;
   set(id: string, options: { parallel: number }): Promise<JobJson>;
   failures(id: string, options: { range: RangeJson }): Promise<FailuresJson>;
-  wait(id: string, options: { untilStalled: true; signal: AbortSignal }): Promise<JobJson>;
+  wait(
+    id: string,
+    options: { untilStalled: true; onLook: (job: JobJson) => Promise<void>; signal: AbortSignal },
+  ): Promise<JobJson>;
 }
 
 interface MapRequest {
@@ -196,10 +199,10 @@ async function* answersOf(
   texts: readonly string[],
   signal: AbortSignal | undefined,
 ): AsyncGenerator<unknown, void, void> {
-  // The result of a job that has paused itself has no end, so its state is watched as well.
-  const [stalled, left] = [new AbortController(), new AbortController()];
-  void watch(jobs, id, stalled, left.signal);
   let next = 0;
+  // The result says nothing while the job has paused itself, or while no answer follows a failed item.
+  const [stalled, left] = [new AbortController(), new AbortController()];
+  void untilStalled(jobs, id, () => next, left.signal).then(() => stalled.abort());
   try {
     for await (const batch of jobs.results.follow(id, { stop: stalled.signal, ...(signal && { signal }) })) {
       const [points, answers] = [batch.getChild('point'), batch.getChild('answer')];
@@ -215,23 +218,33 @@ async function* answersOf(
   if (next < texts.length) throw await whyMissing(jobs, id, next, texts);
 }
 
-/** Never rejects. The reader of the result reports a cluster that is away, and may outlast that. */
-async function watch(jobs: Jobs, id: string, stalled: AbortController, signal: AbortSignal): Promise<void> {
+/** Until the job has ended or paused itself, or the next item has failed. The reader of the result reports a cluster that is away. */
+async function untilStalled(jobs: Jobs, id: string, next: () => number, left: AbortSignal): Promise<void> {
+  const failed = new AbortController();
+  const signal = AbortSignal.any([left, failed.signal]);
+  const onLook = async ({ progress }: JobJson): Promise<void> => {
+    if (progress.failed + progress.uncertain > 0 && (await errorOf(jobs, id, next())) !== null) failed.abort();
+  };
   while (!signal.aborted) {
     try {
-      await jobs.wait(id, { untilStalled: true, signal });
-      return stalled.abort();
+      await jobs.wait(id, { untilStalled: true, onLook, signal });
+      return;
     } catch {
       await sleep(CLIENT_RETRY_MS_MAX, undefined, { signal }).catch(() => {});
     }
   }
 }
 
-async function whyMissing(jobs: Jobs, id: string, index: number, texts: readonly string[]): Promise<PolarisError> {
+/** Null unless the item has failed or is uncertain. */
+async function errorOf(jobs: Jobs, id: string, index: number): Promise<string | null> {
   const { failed, uncertain } = await jobs.failures(id, { range: [index, index + 1] });
   const has = ({ start, end }: { start: number; end: number }): boolean => start <= index && index < end;
-  const unknown = `its worker was lost, and it may have taken effect: polaris job retry ${id} --uncertain runs it again`;
-  const error = failed.find(has)?.error ?? (uncertain.some(has) ? unknown : null);
+  const unknown = `it may have taken effect; polaris job retry ${id} --uncertain runs it again`;
+  return failed.find(has)?.error ?? (uncertain.some(has) ? unknown : null);
+}
+
+async function whyMissing(jobs: Jobs, id: string, index: number, texts: readonly string[]): Promise<PolarisError> {
+  const error = await errorOf(jobs, id, index);
   if (error !== null) return new RowFailedError(id, index, texts[index] ?? 'null', error);
   const { state, reason } = await jobs.show(id);
   return new PolarisError(

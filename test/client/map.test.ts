@@ -64,6 +64,19 @@ test('a failed item throws with its input after the answers before it, and the s
   expect([...readFileSync(join(folder, 'calls'), 'utf8')].sort().join('')).toBe('01234');
 });
 
+test('a failed item throws while the items behind it still run', async () => {
+  const source = `export default (item, { nonRetryable, signal }) => {
+    if (item === 0) throw nonRetryable('bad');
+    return new Promise((resolve) => signal.addEventListener('abort', resolve));
+  };`;
+  const client = connect();
+  const { thrown } = await collect(
+    client.map(join(project({ 'f.js': source }), 'f.js'), [0, 1], { options: { taskSize: 1 } }),
+  );
+  expect(thrown).toMatchObject({ index: 0, input: 0 });
+  expect(await client.cancel((thrown as RowFailedError).job)).toMatchObject({ state: 'cancelled' });
+});
+
 test('a job that no worker can set up ends the call with the reason, and continues with other code', async () => {
   const code = join(project({ 'f.ts': "throw new Error('no model');\nexport default () => 1;" }), 'f.ts');
   const client = connect();
