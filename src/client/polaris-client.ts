@@ -455,7 +455,7 @@ export class PolarisClient {
    * the items that failed.
    *
    * ```ts
-   * for await (const answer of client.map('./score.ts', rows)) console.log(answer);
+   * for await (const answer of client.map('./score.ts', [{ id: 1 }, { id: 2 }])) console.log(answer);
    * ```
    *
    * @throws RowFailedError in the place of the answer; PolarisError as `submit`, WRONG_STATE if the job is cancelled or pauses itself
