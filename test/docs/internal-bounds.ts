@@ -21,8 +21,10 @@ export const INTERNAL_NAMES: readonly string[] = [
   HEADER_BYTES_MAX JOB_RECORDS_MAX LABEL_CHANGES_MAX NESTING_MAX OPEN_RANGES_MAX OUTPUTS_HELD_MAX PEER_ANSWER_BYTES_MAX
   ROWS_ALONE_MAX SUSPECT_QUARTERS_MAX TEXT_SHARES_MAX TOLERANCE_LENGTH_MAX TREE_DEPTH_MAX TROUBLES_MAX
   UPLOAD_LENGTH_MAX`,
+  // Of packed code: they follow from its limits on the page, from those of job types, or from file systems.
+  `ARCHIVE_BYTES_MAX ARCHIVE_HEADER_BYTES_MAX CHECK_ANSWER_BYTES_MAX FILE_NAME_BYTES_MAX LABEL_LENGTH_MAX SETTABLE_MAX`,
   // Repeats of a client, after which it reports the error.
-  'CODE_UPLOADS_MAX',
+  'MAP_IDS_MAX CODE_UPLOADS_MAX',
   // Time for a step that needs no network and takes seconds.
   'PACK_MS_MAX',
   // Properties of number types and of foreign formats.
