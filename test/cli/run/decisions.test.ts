@@ -5,14 +5,22 @@ import { Sql } from '../../../jobs/sql/index.ts';
 import type { JobJson, VerifyJson } from '../../../src/api/jobs.ts';
 import { adjustmentsOf } from '../../../src/cli/run/adjustments.ts';
 import { refuseUnfinished, tableOf } from '../../../src/cli/run/backfills.ts';
+import { changedCodeError, isReplaceable } from '../../../src/cli/run/changed-code.ts';
 import { keyOf, tuningOf } from '../../../src/cli/run/identity.ts';
 import { defaultOptions, withProgramDefaults } from '../../../src/cli/run/program-defaults.ts';
 import { isProven, proofLine } from '../../../src/cli/run/proof.ts';
 import type { SubmitRequest } from '../../../src/client/polaris-client.ts';
+import { type Archive, writeArchive } from '../../../src/code/archive.ts';
+import { fillOptions } from '../../../src/state/model/options.ts';
 import { ID, jobOf } from '../fake-io.ts';
 
 const FIELDS = { url: 'postgres://app@db/shop', table: 'users', statement: 'UPDATE users SET n = 1' };
 const BACKFILL: SubmitRequest = { name: 'sql', metadata: FIELDS };
+
+function codeOf(text: string): Archive {
+  const files = [{ path: 'tag', content: Buffer.from(text), executable: true }];
+  return writeArchive({ manifest: { kind: 'files', entry: '', label: 'files' }, files });
+}
 
 describe('the key of a run', () => {
   test('is that of earlier releases', () => {
@@ -40,6 +48,12 @@ describe('the key of a run', () => {
     expect(new Set(keys).size).toBe(keys.length);
   });
 
+  test('tells a program with code from one without, and not the versions', () => {
+    const [first, second] = [codeOf('a'), codeOf('b')].map((code) => keyOf({ name: 'exec', code }, null));
+    expect(first).toBe(second);
+    expect(first).not.toBe(keyOf({ name: 'exec' }, null));
+  });
+
   test('leaves out as settable only what the job type lets change', () => {
     expect(Sql.settable).toEqual(expect.arrayContaining([...tuningOf('sql').settable]));
     expect(Http.settable).toEqual(expect.arrayContaining([...tuningOf('http').settable]));
@@ -63,6 +77,36 @@ describe('a repeated command', () => {
     expect(() => adjustmentsOf({ ...BACKFILL, options: { delivery: 'at-most-once' } }, job)).toThrow(
       /at-least-once.*--again/,
     );
+  });
+});
+
+describe('changed code', () => {
+  const jobWith = (state: JobJson['state'], progress: Partial<JobJson['progress']>, delivery = 'at-least-once') =>
+    jobOf({
+      ...{ state, progress, options: fillOptions({ delivery }) },
+      code: { version: codeOf('a').version, kind: 'files', label: 'files' },
+      finishedAt: state === 'running' || state === 'paused' ? null : '2026-01-01T00:00:01.000Z',
+    });
+
+  test('starts anew after a finished job, and after a stopped one without a done point', () => {
+    const jobs = [jobWith('done', { done: 100 }), jobWith('cancelled', { done: 5 }), jobWith('paused', { failed: 5 })];
+    expect(jobs.map((job) => isReplaceable(job, false))).toEqual([true, true, true]);
+    expect([true, false].map((isLocal) => isReplaceable(jobWith('running', {}), isLocal))).toEqual([true, false]);
+  });
+
+  test.each([
+    [jobWith('failed', { done: 99, failed: 1 }), `polaris job retry ${ID} --code 'my dir'`],
+    [jobWith('running', { done: 1 }), `polaris job resume ${ID} --code 'my dir'`],
+    [jobWith('paused', {}, 'exactly-once'), `polaris job resume ${ID} --code 'my dir'`],
+    [
+      jobWith('done', { done: 99, uncertain: 1 }, 'at-most-once'),
+      `polaris job retry ${ID} --uncertain --code 'my dir'`,
+    ],
+    [jobWith('done', { done: 100 }, 'at-most-once'), 'Add --again to run all points once more'],
+  ])('neither repeats nor mixes by itself: %#', (job, way) => {
+    expect(isReplaceable(job, true)).toBe(false);
+    const work = { request: { name: 'exec', code: codeOf('b') }, codePaths: { folder: 'my dir' } };
+    expect(changedCodeError(job, work).detail.slice(-way.length)).toBe(way);
   });
 });
 
