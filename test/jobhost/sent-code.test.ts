@@ -120,6 +120,14 @@ test('the import is neither the cost of a point nor part of taskTimeoutMs, in an
   expect(workedUs).toBeLessThan(500_000);
 });
 
+test('a claim that is committed while its task waits for a thread is not lost', async () => {
+  const code = compiled('type', saying('claimed'));
+  const epochs = [0, 10].map((start) => bench().run('./x', { code, start, end: start + 10, delivery: 'at-most-once' }));
+  await bench().when((event) => (event.kind === 'ready' && event.epoch === epochs[1]) || null);
+  for (const [at, epoch] of epochs.entries()) bench().commit(epoch, 10 * at, 10 * at + 10);
+  for (const epoch of epochs) expect(await bench().ending(epoch)).toMatchObject({ ending: 'complete' });
+});
+
 test('a call that blocks its thread beyond taskTimeoutMs fails', async () => {
   const code = compiled('function', 'export default () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0);');
   const ending = await bench().ending(bench().run('./x', { code, taskTimeoutMs: 100 }));

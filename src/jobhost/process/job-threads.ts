@@ -49,6 +49,8 @@ class PooledAttempt implements Attempt {
   readonly #pool: JobThreads;
   given: ThreadAttempt | null = null;
   thread: JobThread | null = null;
+  /** The claim of an at-most-once task may be committed before a thread has the task. */
+  lastCommit: readonly [cursor: Point, limit: Point] | null = null;
 
   constructor(order: TaskOrder, events: AttemptEvents, pool: JobThreads) {
     this.order = order;
@@ -62,6 +64,7 @@ class PooledAttempt implements Attempt {
   }
 
   committed(cursor: Point, limit: Point): void {
+    this.lastCommit = [cursor, limit];
     this.given?.committed(cursor, limit);
   }
 
@@ -243,6 +246,7 @@ export class JobThreads {
     this.#given.set(order.epoch, attempt);
     attempt.thread = thread;
     attempt.given = thread.run(order, this.#options.deadline(), events);
+    if (attempt.lastCommit !== null) attempt.given.committed(...attempt.lastCommit);
     events.given?.(order);
   }
 
