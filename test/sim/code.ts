@@ -2,10 +2,11 @@
  * SimCode: sent code and its set-up, and the checker of what the state says about code. Job hosts tell it what they really run.
  *
  * Checked: a task runs the code that its job had at the grant, and no checkpoint of other code · the state names the version that
- * covered a point, or whose rows the sink has, and no other unless a sink may have them · a task that never began costs no attempt
- * and no uncertain point · a blob of code is held exactly while a job, a lease or a schedule has it, and its copies stay
- * (output-checker.ts).
+ * covered a point, or whose rows the sink has, and no other unless a sink may have them or the job has many ranges · a task that
+ * never began costs no attempt and no uncertain point · a blob of code is held exactly while a job, a lease or a schedule has it,
+ * and its copies stay (output-checker.ts).
  */
+
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { assert, must } from '../../src/base/assert.ts';
@@ -17,6 +18,7 @@ import type { Epoch, JobId, LogIndex, Range } from '../../src/base/types.ts';
 import type { ExecutorEnding } from '../../src/daemon/interfaces/env.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { coveredByVersion } from '../../src/state/job/job-versions.ts';
+import { UNKNOWN, VERSION_RANGES_MAX, type VersionRange } from '../../src/state/model/code-versions.ts';
 import { IntervalSet } from '../../src/state/model/interval-set.ts';
 import {
   type Coded,
@@ -82,6 +84,8 @@ export class SimCode {
   readonly #ran = new Map<Epoch, string>();
   /** By job and version, the points on which its effect lasts. */
   readonly #effects = new Map<JobId, Map<string, IntervalSet>>();
+  /** How often points of a job were covered. */
+  readonly #coveredCounts = new Map<JobId, number>();
   #held: ReadonlySet<BlobHash> = new Set();
 
   constructor(world: World, prng: Prng) {
@@ -141,8 +145,7 @@ export class SimCode {
   // ---- checks -------------------------------------------------------------------------------------------------------
 
   checkAll(): void {
-    for (const job of this.#world.auditor.table.jobs())
-      this.#checkVersions(job, { start: job.spec.start, end: job.end });
+    for (const job of this.#world.auditor.table.jobs()) this.#checkVersions(job, coveredByVersion(job));
     this.#checkHeld();
   }
 
@@ -184,10 +187,15 @@ export class SimCode {
     );
     if (code?.version !== job.spec.code?.version) this.#world.trace.count('code: former code covers points');
     if (confirms !== true) this.#takeEffect(epoch, range);
-    this.#checkVersions(job, range);
-    for (const { start, end, versions } of overlapping(job, range)) {
-      if (versions.length > 1) this.#world.trace.count('code: a sink has the rows of other code');
-      const isExact = versions.includes(isRecorded ? ran : null) && (versions.length === 1 || confirms === true);
+    const named = namedIn(job, range);
+    this.#checkVersions(job, named);
+    const count = (this.#coveredCounts.get(id) ?? 0) + 1;
+    this.#coveredCounts.set(id, count);
+    // Each adds up to two ranges, and so do uncertain points.
+    const mayBeSeveral = confirms === true || count > VERSION_RANGES_MAX / 4;
+    for (const { start, end, versions } of named) {
+      if (versions.length > 1 && confirms === true) this.#world.trace.count('code: a sink has the rows of other code');
+      const isExact = versions.includes(isRecorded ? ran : null) && (versions.length === 1 || mayBeSeveral);
       expectThat(isExact, () => `[${start}, ${end}) of ${id} was covered by ${ran}, and the state names ${versions}`);
     }
   }
@@ -213,8 +221,8 @@ export class SimCode {
     for (const points of this.#effects.get(job)?.values() ?? []) points.subtract(start, end);
   }
 
-  #checkVersions(job: JobView, range: Range): void {
-    for (const { start, end, versions } of overlapping(job, range)) {
+  #checkVersions(job: JobView, named: readonly VersionRange[]): void {
+    for (const { start, end, versions } of named) {
       for (const [version, points] of this.#effects.get(job.spec.id) ?? []) {
         if (versions.includes(version) || versions.includes(null)) continue;
         const other = [...points.within(start, end)].find((part) => pointsOf(job.spec).count(part.start, part.end) > 0);
@@ -244,11 +252,12 @@ export class SimCode {
   }
 }
 
-/** What the state names for the covered points of a range. */
-function overlapping(job: JobView, { start, end }: Range): ReturnType<typeof coveredByVersion> {
-  return coveredByVersion(job)
-    .map((named) => ({ ...named, start: Math.max(start, named.start), end: Math.min(end, named.end) }))
-    .filter((named) => named.start < named.end && pointsOf(job.spec).count(named.start, named.end) > 0);
+/** What the state names for a range that is covered. `coveredByVersion` would take too long for each report. */
+function namedIn({ versions }: JobView, { start, end }: Range): VersionRange[] {
+  if (versions === null) return [{ start, end, versions: UNKNOWN }];
+  return versions.covered
+    .filter((named) => named.start < end && start < named.end)
+    .map((named) => ({ ...named, start: Math.max(start, named.start), end: Math.min(end, named.end) }));
 }
 
 function sentIn(command: Command): { readonly code: JobCode; readonly stamp: LogIndex | null } | null {

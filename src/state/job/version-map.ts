@@ -1,13 +1,16 @@
 /**
  * VersionMap: versions of code by range, in bounded space.
  *
- * With too many ranges, two neighbours become one that has the versions of both. So the map loses precision, and never the
+ * With too many ranges, pairs of neighbours become one range that has the versions of both. So the map loses precision, and never the
  * version of a point.
  *
  * Invariants: ranges are ascending and disjoint · at most VERSION_RANGES_MAX.
  */
 import type { Point, Range } from '../../base/types.ts';
 import { sameVersions, unionOf, VERSION_RANGES_MAX, type VersionRange } from '../model/code-versions.ts';
+
+/** At a time, so that workers with different versions do not cause a search with each report. */
+const JOINED_PAIRS = VERSION_RANGES_MAX / 8;
 
 export class VersionMap {
   readonly #ranges: VersionRange[];
@@ -85,20 +88,20 @@ export class VersionMap {
     this.#ranges.splice(at, 2, { start: left.start, end: right.end, versions: unionOf(left.versions, right.versions) });
   }
 
-  /** Joins the neighbours of which the fewest points get further versions. */
+  /** Joins the pairs of neighbours of which the fewest points get further versions. */
   #keepBound(): void {
     const ranges = this.#ranges;
-    while (ranges.length > VERSION_RANGES_MAX) {
-      let best = 0;
-      let least = Number.POSITIVE_INFINITY;
-      for (let at = 0; at + 1 < ranges.length && least > 0; at++) {
-        const blurred = blurredPoints(ranges[at]!, ranges[at + 1]!) + blurredPoints(ranges[at + 1]!, ranges[at]!);
-        if (blurred < least) [best, least] = [at, blurred];
-      }
-      this.#join(best);
-      this.#joinIfEqual(best);
-      this.#joinIfEqual(best - 1);
+    if (ranges.length <= VERSION_RANGES_MAX) return;
+    const pairs = ranges.slice(1).map((right, at) => {
+      const left = ranges[at]!;
+      return { at, blurred: blurredPoints(left, right) + blurredPoints(right, left) };
+    });
+    const chosen = new Set<number>();
+    for (const { at } of pairs.sort((one, other) => one.blurred - other.blurred)) {
+      if (chosen.size < JOINED_PAIRS && !chosen.has(at - 1) && !chosen.has(at + 1)) chosen.add(at);
     }
+    for (let at = ranges.length - 2; at >= 0; at--) if (chosen.has(at)) this.#join(at);
+    for (let at = ranges.length - 2; at >= 0; at--) this.#joinIfEqual(at);
   }
 
   /** From the place of the first range that overlaps `[start, end)` to that after the last. */
