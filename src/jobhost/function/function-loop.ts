@@ -35,15 +35,16 @@ export type FunctionTask = TaskContext<FunctionMetadata> & { readonly stopped: b
 
 export class FunctionLoop {
   readonly callee: Callee;
-  readonly placeOf: SeriesTask['placeOf'];
+  /** Of the user's files. */
+  readonly directory: string;
   /** Calls of the next series. */
   seriesCalls = 1;
   /** The parts of a lease with gaps are tasks of their own, and may each be shorter than an interval. */
   #lease: { readonly epoch: Epoch; readonly clock: CommitClock } | null = null;
 
-  constructor(callee: Callee, placeOf: SeriesTask['placeOf']) {
+  constructor(callee: Callee, directory: string) {
     this.callee = callee;
-    this.placeOf = placeOf;
+    this.directory = directory;
   }
 
   async work(task: FunctionTask): Promise<void> {
@@ -83,7 +84,7 @@ class TaskCalls {
       width: this.#window.width,
       budgetMs: SERIES_MS,
       stop: task.signal,
-      placeOf: loop.placeOf,
+      directory: loop.directory,
       interrupt: (thrown) => {
         this.#interruption ??= { thrown };
       },

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
 import type { ClientClass } from '../../jobtype/exported-type.ts';
-import { placeIn } from '../protocol/source-lines.ts';
 import type { UnpackedCode } from '../protocol/unpacked-code.ts';
 import type { Callee } from './callee.ts';
 import type { FunctionMetadata } from './description.ts';
@@ -25,9 +24,7 @@ const ARGUMENTS_SHOWN = 3;
  * @throws what keeps the function from being called
  */
 export async function functionType(code: UnpackedCode, metadata: unknown): Promise<ClientClass> {
-  const loop = new FunctionLoop(await calleeOf(code, metadata as FunctionMetadata), (thrown) =>
-    placeIn(thrown, code.directory),
-  );
+  const loop = new FunctionLoop(await calleeOf(code, metadata as FunctionMetadata), code.directory);
   return class {
     work(task: unknown): Promise<void> {
       const own = task as FunctionTask;

@@ -3,6 +3,7 @@
  *
  * Invariant: its outcomes are those of consecutive points from its start.
  */
+import { pathToFileURL } from 'node:url';
 import type { RecordBatch } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import { errorText, waitReason } from '../../base/errors.ts';
@@ -10,6 +11,7 @@ import { isNonRetryable } from '../../base/non-retryable.ts';
 import { rangeText } from '../../base/range-text.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { PlainRows } from '../../data/rows/plain-rows.ts';
+import { placeIn } from '../protocol/source-lines.ts';
 import { answersOf, rowsOf, UnpairedAnswer, valueColumn } from './answers.ts';
 import type { CallingTask, Series } from './callee.ts';
 import type { Ended, Outcome } from './sliding-calls.ts';
@@ -23,8 +25,8 @@ export interface Returned extends Range {
 export interface SeriesTask extends Pick<Series, 'task' | 'width' | 'budgetMs'> {
   /** Aborts when the task must stop. */
   readonly stop: AbortSignal;
-  /** Where in the user's files an error was thrown, as the start of its text. */
-  readonly placeOf: (thrown: unknown) => string;
+  /** Of the user's files. */
+  readonly directory: string;
   /** The task is to end with this error, once its calls have ended. */
   readonly interrupt: (thrown: unknown) => void;
 }
@@ -86,15 +88,18 @@ export class OpenSeries implements Series {
   }
 
   threw(thrown: unknown): void {
-    const { stop, interrupt, placeOf } = this.#shared;
+    const { stop, interrupt, directory } = this.#shared;
     if (stop.aborted || waitReason(thrown) !== null) {
       interrupt(thrown);
       this.#close({ kind: 'interrupted', hadNoEffect: false, mayStay: true });
     } else if (this.signal.aborted) this.#fail('retry', errorText(this.signal.reason));
     else if (isNonRetryable(thrown)) this.#fail('fail', errorText(thrown));
     else {
-      if (thrown instanceof Error) this.task.log(`${pointsText(this.current)}: ${thrown.stack ?? thrown.message}`);
-      this.#fail('retry', placeOf(thrown) + (errorText(thrown) || 'the function threw something without a message'));
+      if (thrown instanceof Error) this.task.log(`${pointsText(this.current)}: ${traceOf(thrown, directory)}`);
+      this.#fail(
+        'retry',
+        placeIn(thrown, directory) + (errorText(thrown) || 'the function threw something without a message'),
+      );
     }
   }
 
@@ -142,6 +147,14 @@ export class OpenSeries implements Series {
     this.#rows = new PlainRows([]);
     this.#returnedFrom = end;
   }
+}
+
+/** Without the frames of the loop, which follow those of the user's files. */
+function traceOf({ stack, message }: Error, directory: string): string {
+  const lines = String(stack ?? message).split('\n');
+  const folders = [directory, pathToFileURL(directory).href];
+  const isOwn = (line: string) => !/^\s+at /.test(line) || folders.some((folder) => line.includes(folder));
+  return lines.slice(0, lines.findLastIndex(isOwn) + 1).join('\n');
 }
 
 export function pointsText({ start, end }: Range): string {

@@ -1,4 +1,5 @@
 /** One task of a function in the thread of the test, whose leader commits what is reported. */
+import { fileURLToPath } from 'node:url';
 import type { RecordBatch } from 'apache-arrow';
 import { errorText } from '../../../src/base/errors.ts';
 import type { Point, Range } from '../../../src/base/types.ts';
@@ -15,6 +16,8 @@ import type { SetAside } from '../../../src/state/model/set-aside.ts';
 import { MemoryData } from '../../../src/testing/memory-data.ts';
 
 export const JOB = '00000000-0000-4000-8000-000000000001';
+
+const FOLDER = fileURLToPath(new URL('.', import.meta.url)).slice(0, -1);
 
 export interface CalledOptions extends Partial<Range> {
   readonly input?: readonly RecordBatch[];
@@ -77,7 +80,7 @@ export class CalledTask {
   /** The ending of the task, or the text of what ended it. */
   async run(): Promise<string> {
     try {
-      await new FunctionLoop(this.#callee, () => '').work(this.task as unknown as FunctionTask);
+      await new FunctionLoop(this.#callee, FOLDER).work(this.task as unknown as FunctionTask);
       return this.task.finish().ending;
     } catch (thrown) {
       return errorText(thrown);

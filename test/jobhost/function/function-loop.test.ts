@@ -161,7 +161,9 @@ describe('failures', () => {
     expect(calls.toSorted((a, b) => a - b)).toEqual(upTo(900));
     expect(most).toBeLessThanOrEqual(width);
     const lost = upTo(900).filter((id) => failed.includes(id));
-    expect(task.setAside).toEqual(lost.map((start) => ({ start, end: start + 1, how: 'retry', error: 'no' })));
+    expect(task.setAside).toEqual(
+      lost.map((start) => ({ start, end: start + 1, how: 'retry', error: expect.stringMatching(/: no$/) })),
+    );
     expect(task.rows).toEqual(upTo(900).flatMap((id) => (failed.includes(id) ? [] : [[id, { id }]])));
   });
 
@@ -172,11 +174,11 @@ describe('failures', () => {
       if (point === 4) throw Object.create(null);
     });
     expect(task.setAside.map(({ how, error }) => `${how} ${error}`)).toEqual([
-      'retry bad',
+      expect.stringMatching(/^retry function-loop.test.ts:\d+: bad$/),
       'fail gone',
       'retry the function threw something without a message',
     ]);
-    expect(task.lines).toEqual([expect.stringMatching(/^point 2: TypeError: bad\n\s+at /)]);
+    expect(task.lines).toEqual([expect.stringMatching(/^point 2: TypeError: bad\n\s+at .*function-loop.test.ts.*$/)]);
   });
 
   test('retryAfter ends the task, and only its own point may have run', async () => {

@@ -2,6 +2,7 @@
 /** Functions in real job hosts: their outputs, and what is kept when a call ends its thread. */
 import { tableFromArrays } from 'apache-arrow';
 import { expect, test } from 'vitest';
+import { originsOf } from '../../../src/base/row-origins.ts';
 import { readArrowFile } from '../../../src/data/arrow/arrow-file.ts';
 import { encodeRuns } from '../../../src/state/model/selection.ts';
 import { rangesOf } from '../../data/arbitrary.ts';
@@ -25,14 +26,25 @@ function run(fields: Parameters<ReturnType<typeof bench>['run']>[1]): number {
 }
 
 test('each row of an output has its own point, also in a lease with gaps', async () => {
-  const epoch = run({ start: 0, end: 7, points: encodeRuns([{ start: 10, end: 14, step: 1 }, { start: 20, end: 23, step: 1 }]) });
+  const epoch = run({
+    start: 0,
+    end: 7,
+    points: encodeRuns([
+      { start: 10, end: 14, step: 1 },
+      { start: 20, end: 23, step: 1 },
+    ]),
+  });
   expect(await bench().ending(epoch)).toMatchObject({ ending: 'complete' });
   const outputs = bench().events.flatMap((event) => ('outputs' in event ? event.outputs : []));
-  const { handle } = outputs[0]!;
-  const file = await readArrowFile(rangesOf(await blobs.readBytes(handle, { start: 0, end: handle.bytes })).read, handle.bytes);
-  const points = (await blobs.read(handle)).flatMap((batch) => [...batch.getChild('point')!]);
-  expect([outputs.length, points]).toEqual([1, [11, 11, 12, 20, 20, 21]]);
-  expect(file.origins).toBe('1:1:2 0:1:1 1:1:2 0:1:1');
+  const [points, places]: [number[], number[]] = [[], []];
+  for (const { start, end, handle } of outputs) {
+    const bytes = await blobs.readBytes(handle, { start: 0, end: handle.bytes });
+    const { origins } = await readArrowFile(rangesOf(bytes).read, handle.bytes);
+    for (const origin of originsOf(origins, { start, end, rows: handle.rows }))
+      places.push(...Array(origin.rows).fill(origin.end - 1));
+    for (const batch of await blobs.read(handle)) points.push(...batch.getChild('point')!);
+  }
+  expect({ points, places }).toEqual({ points: [11, 11, 12, 20, 20, 21], places: [1, 1, 2, 4, 4, 5] });
 });
 
 test.each([
