@@ -72,3 +72,12 @@ test('the versions of an installed type are shown for workers, jobs and ranges',
   expect(await printed('job', 'show', ID)).toMatch(/^ran +by code 3fa1c2, 77be01; job verify/m);
   expect(await printed('job', 'verify', ID)).toMatch(/^ran +0:9 by code 3fa1c2, 9:10 by 77be01$/m);
 });
+
+test('a wait ends with the cause of a failed set-up, and with the command that changes the code', async () => {
+  const client = new FakeClient();
+  const reason = "no worker can set up its code; w1: No module named 'pandas'";
+  client.jobs = [jobOf({ state: 'paused', reason, code: { version: OLD, kind: 'python', label: 'score.py:score' } })];
+  const { exit, stderr } = await run(['job', 'wait', ID], { client });
+  expect([exit, stderr]).toEqual([7, expect.stringContaining(`The job is paused: ${reason}\n`)]);
+  expect(stderr).toContain(`To go on with repaired code: polaris job resume ${ID} --code ./score.py:score\n`);
+});

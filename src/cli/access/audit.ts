@@ -2,6 +2,7 @@
  * polaris audit: who changed what, when and from where, the newest change last.
  */
 import type { AuditJson } from '../../api/audit.ts';
+import { shortVersion } from '../../api/code.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { PAGE_ITEMS_DEFAULT } from '../../base/limits.ts';
 import {
@@ -44,10 +45,13 @@ export const audit: CliCommand = {
       object: textOf(args, 'object') ?? undefined,
     });
     const records = newest.toReversed();
-    io.stdout.write(wantsJson(args) ? renderJson({ audit: records }) : renderFitted(io.stdout, COLUMNS, records));
+    const columns = records.some(({ codeVersion }) => codeVersion !== undefined) ? [...COLUMNS, CODE] : COLUMNS;
+    io.stdout.write(wantsJson(args) ? renderJson({ audit: records }) : renderFitted(io.stdout, columns, records));
     return 0;
   },
 };
+
+const CODE: Column<AuditJson> = { title: 'code', cell: ({ codeVersion = '-' }) => shortVersion(codeVersion) };
 
 const COLUMNS: readonly Column<AuditJson>[] = [
   { title: 'time', cell: ({ at }) => at, short: ({ at }) => renderMoment(at) },

@@ -50,7 +50,7 @@ export function namesCode(word: string): boolean {
 /** Null for an installed type. @throws PolarisError USAGE */
 export function codePathsOf(args: CliArguments): CodePaths | null {
   const [name, folder] = [textOf(args, 'name') ?? '', textOf(args, 'code')];
-  if (folder !== null && statSync(folder, { throwIfNoEntry: false })?.isFile() === true) {
+  if (folder !== null && existsSync(folder) && statSync(folder).isFile()) {
     throw new PolarisError('USAGE', `--code takes a folder; a function stands in the place of the job type: ${folder}`);
   }
   if (namesCode(name)) return { entry: name, ...(folder !== null && { folder }) };

@@ -5,11 +5,12 @@
 import { shortVersion } from '../../api/code.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { codeOptionText } from '../terminal/job-explanation.ts';
+import type { Submission } from '../job/job-request.ts';
+import { type CodePaths, codeOptionText } from '../terminal/job-explanation.ts';
 import { countOf, pointsOf } from '../terminal/render.ts';
-import type { Work } from './work.ts';
+import type { RunFolder } from './folder/run-folder.ts';
 
-export function hasOtherCode({ code }: JobJson, { request }: Pick<Work, 'request'>): boolean {
+export function hasOtherCode({ code }: JobJson, request: Submission): boolean {
   return code !== undefined && code.version !== request.code?.version;
 }
 
@@ -21,18 +22,22 @@ export function isReplaceable({ state, options, progress }: JobJson, isLocal: bo
   return progress.done === 0 && (isLocal || state === 'paused' || state === 'failed');
 }
 
-export function changedCodeError(
-  job: JobJson,
-  { request, codePaths }: Pick<Work, 'request' | 'codePaths'>,
-): PolarisError {
+/** As far as a run of the folder tells without its node. */
+export function replacesLastJob(folder: RunFolder, run: string, request: Submission): boolean {
+  const [last] = folder.read(run, 'jobs.json')?.jobs ?? [];
+  return last !== undefined && hasOtherCode(last, request) && isReplaceable(last, true);
+}
+
+export function changedCodeError(job: JobJson, request: Submission, codePaths: CodePaths | null): PolarisError {
   const { id, progress, options } = job;
   const [before, now] = [job.code?.version ?? '', request.code?.version ?? ''].map(shortVersion);
-  const standing = `the ${options.delivery} job ${id} has ${countOf(progress.done)} of ${pointsOf(progress.total)} done`;
+  const subject = options.delivery === 'at-least-once' ? 'job' : `the ${options.delivery} job`;
+  const standing = `${subject} ${id} has ${countOf(progress.done)} of ${pointsOf(progress.total)} done`;
   const command = changeCommand(job);
   const ways =
     command === null
       ? 'Add --again to run all points once more'
-      : `Either add --again to run all points anew, or keep those and repeat this command after: ${command} ${codeOptionText(job, codePaths)}`;
+      : `Add --again to run all points anew. To go on with the new code instead, repeat this command after: ${command} ${codeOptionText(job, codePaths)}`;
   return new PolarisError(
     'WRONG_STATE',
     `the code has changed from ${before} to ${now}, and ${standing}; nothing ran. ${ways}`,

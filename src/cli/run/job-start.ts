@@ -52,13 +52,13 @@ export async function startJob(call: Call): Promise<Start> {
   const known = engine.isNew === true ? [] : await jobsOf(client, work);
   const [newest, ...older] = known;
   if (newest !== undefined && !work.isAgain) {
-    if (!hasOtherCode(newest, work)) {
+    if (!hasOtherCode(newest, work.request)) {
       await cancelOpen(io, client, older);
       return continueJob(call, newest);
     }
     // `--id` names the one job that the command may have.
     const mayReplace = work.request.id === undefined && isReplaceable(newest, place.scope === null);
-    if (!mayReplace) throw changedCodeError(newest, work);
+    if (!mayReplace) throw changedCodeError(newest, work.request, work.codePaths);
     io.stderr.write(`The code has changed since job ${newest.id}, so this is a new one.\n`);
   }
   const table = tableOf(work.request);
@@ -97,11 +97,11 @@ function laterId(key: string, id: string = randomUUID()): string {
  * `--again` never do, since a receiver would take their idempotency keys for repetitions.
  */
 async function submitNew(call: Call, last: JobJson | undefined): Promise<JobJson> {
-  const { key, request, isAgain } = call.work;
+  const { key, request, isAgain, isOutdated } = call.work;
   // Two machines that have the same change submit the same job.
   if (!isAgain && last !== undefined)
     return submit(call, laterId(key, derivedId('changed code', `${last.id} ${request.code?.version}`)));
-  if (isAgain && (last !== undefined || tableOf(request) === null)) return submit(call, laterId(key));
+  if (isOutdated || (isAgain && (last !== undefined || tableOf(request) === null))) return submit(call, laterId(key));
   try {
     return await submit(call, request.id ?? key);
   } catch (thrown) {

@@ -59,7 +59,8 @@ async function doWork(outside: CliIo, place: Place, work: Work, wishes: Wishes):
     io.stderr.write(`${STOPPING[causeOf(signal)]}\n`);
   });
   try {
-    const engine = await place.open(work, signal);
+    // A run that is edited again and again must be emptied like one that is repeated.
+    const engine = await place.open({ ...work, isAgain: work.isAgain || work.isOutdated }, signal);
     try {
       return await runJob({ io, place, engine, work, signal }, screen, wishes);
     } finally {

@@ -16,6 +16,7 @@ import type { CliClient, CliIo } from '../terminal/io.ts';
 import type { CodePaths } from '../terminal/job-explanation.ts';
 import { FOLDER } from '../terminal/local-runs.ts';
 import { countOf, plainText } from '../terminal/render.ts';
+import { replacesLastJob } from './changed-code.ts';
 import { isOwnPath } from './folder/own-paths.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { keyOf } from './identity.ts';
@@ -30,6 +31,8 @@ export interface Work {
   /** Null without an input, and for one that the cluster has. */
   readonly input: Input | null;
   readonly isAgain: boolean;
+  /** The folder's last job of the command has other code, and will be replaced. */
+  readonly isOutdated: boolean;
   readonly isDryRun: boolean;
 }
 
@@ -67,7 +70,9 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
   if (fileOption !== null) throw new PolarisError('USAGE', `--${fileOption} needs a file or stdin as input`);
   const input = isFile ? ((await resultOfFolder(io, source)) ?? (await readRows(io, args, source, scope))) : null;
   const content = input?.hash ?? (source === null || scope === null ? null : await contentOf(scope.client, source));
-  return { request, codePaths, key: keyOf(request, content, scope?.namespace), input, isAgain, isDryRun };
+  const key = keyOf(request, content, scope?.namespace);
+  const isOutdated = scope === null && codePaths !== null && replacesLastJob(new RunFolder(), key, request);
+  return { request, codePaths, key, input, isAgain, isOutdated, isDryRun };
 }
 
 async function readRows(io: CliIo, args: CliArguments, source: string, scope: Scope | null): Promise<Input> {
@@ -100,8 +105,7 @@ function withType(args: CliArguments): CliArguments {
 
 /** `polaris run ./mail.sh` has forgotten the `--`. */
 function isCodeOrFolder(word: string): boolean {
-  const isOtherFile =
-    statSync(word, { throwIfNoEntry: false })?.isFile() === true && !SCRIPT_FILE.test(word) && !word.endsWith('.py');
+  const isOtherFile = existsSync(word) && statSync(word).isFile() && !SCRIPT_FILE.test(word) && !word.endsWith('.py');
   return namesCode(word) && !isOtherFile;
 }
 

@@ -5,13 +5,15 @@ import { Sql } from '../../../jobs/sql/index.ts';
 import type { JobJson, VerifyJson } from '../../../src/api/jobs.ts';
 import { adjustmentsOf } from '../../../src/cli/run/adjustments.ts';
 import { refuseUnfinished, tableOf } from '../../../src/cli/run/backfills.ts';
-import { changedCodeError, isReplaceable } from '../../../src/cli/run/changed-code.ts';
+import { changedCodeError, isReplaceable, replacesLastJob } from '../../../src/cli/run/changed-code.ts';
+import { RunFolder } from '../../../src/cli/run/folder/run-folder.ts';
 import { keyOf, tuningOf } from '../../../src/cli/run/identity.ts';
 import { defaultOptions, withProgramDefaults } from '../../../src/cli/run/program-defaults.ts';
 import { isProven, proofLine } from '../../../src/cli/run/proof.ts';
 import type { SubmitRequest } from '../../../src/client/polaris-client.ts';
 import { type Archive, writeArchive } from '../../../src/code/archive.ts';
 import { fillOptions } from '../../../src/state/model/options.ts';
+import { testDirectory } from '../../support/test-directory.ts';
 import { ID, jobOf } from '../fake-io.ts';
 
 const FIELDS = { url: 'postgres://app@db/shop', table: 'users', statement: 'UPDATE users SET n = 1' };
@@ -94,6 +96,15 @@ describe('changed code', () => {
     expect([true, false].map((isLocal) => isReplaceable(jobWith('running', {}), isLocal))).toEqual([true, false]);
   });
 
+  test('is known to replace the last job of a run before its node starts', () => {
+    const folder = new RunFolder(testDirectory());
+    folder.create();
+    folder.createRun(ID);
+    folder.write(ID, 'jobs.json', { jobs: [jobWith('done', { done: 100 })] });
+    const replaces = (text: string) => replacesLastJob(folder, ID, { name: 'exec', code: codeOf(text) });
+    expect(['a', 'b'].map(replaces)).toEqual([false, true]);
+  });
+
   test.each([
     [jobWith('failed', { done: 99, failed: 1 }), `polaris job retry ${ID} --code 'my dir'`],
     [jobWith('running', { done: 1 }), `polaris job resume ${ID} --code 'my dir'`],
@@ -105,8 +116,8 @@ describe('changed code', () => {
     [jobWith('done', { done: 100 }, 'at-most-once'), 'Add --again to run all points once more'],
   ])('neither repeats nor mixes by itself: %#', (job, way) => {
     expect(isReplaceable(job, true)).toBe(false);
-    const work = { request: { name: 'exec', code: codeOf('b') }, codePaths: { folder: 'my dir' } };
-    expect(changedCodeError(job, work).detail.slice(-way.length)).toBe(way);
+    const { detail } = changedCodeError(job, { name: 'exec', code: codeOf('b') }, { folder: 'my dir' });
+    expect(detail.slice(-way.length)).toBe(way);
   });
 });
 
