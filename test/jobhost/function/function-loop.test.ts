@@ -199,15 +199,22 @@ describe('failures', () => {
   });
 
   test('a call that never returns times out alone, and its signal aborts', async () => {
+    vi.useFakeTimers({ toFake: ['Date', 'performance', 'setTimeout', 'clearTimeout'] });
     let signal: AbortSignal | undefined;
-    const task = await called(
+    let calls = 0;
+    const running = called(
       (point: number, context) => {
+        calls++;
         if (point !== 1) return point;
         signal = context.signal;
         return never();
       },
-      { end: 4, width: 4, taskTimeoutMs: 20 },
+      { end: 4, width: 4, taskTimeoutMs: 1_000 },
     );
+    do await nextTurn();
+    while (calls < 4);
+    vi.advanceTimersByTime(1_100);
+    const task = await running;
     expect(task.setAside).toEqual([{ start: 1, end: 2, how: 'retry', error: expect.stringContaining('timed out') }]);
     expect([task.points, signal?.reason.name]).toEqual([[0, 2, 3], 'TimeoutError']);
   });
