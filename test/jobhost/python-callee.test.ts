@@ -272,6 +272,11 @@ describe('set-up', needs('python3'), () => {
 
   test.for<readonly [string, FunctionMetadata, string]>([
     ['\nimport absent', {}, "f.py:2: ModuleNotFoundError: No module named 'absent'"],
+    [
+      'import polarisd\npolarisd.PolarisClient("127.0.0.1:1").map(len, [])',
+      {},
+      'f.py:2: PolarisError: BAD_CODE: workers import',
+    ],
     ['def g(row): pass', {}, 'f.py has no function f; it has g'],
     ['def f(row): pass', { params: { modle: 1 } }, 'f(row) cannot be called with a row and the params modle'],
     ['', { python: 'no-such-python -u' }, '"no-such-python -u" did not import the function (not found on this node)'],

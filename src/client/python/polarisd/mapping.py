@@ -35,6 +35,8 @@ IDS_MAX = 1000
 LOOK_SECONDS = 0.25
 STUCK_LOOKS = 2
 """An answer may be committed between the request for it and the look at the job."""
+PAUSED_BY_REQUEST = "by request"
+"""The reason of a job that an operator has paused, which is waited for."""
 LOG = logging.getLogger("polarisd")
 
 
@@ -132,8 +134,7 @@ def _obstacle(nodes: Nodes, id: str, index: int, row: Any) -> PolarisError | Non
         return RowFailed(id, index, row, failure["error"])
     if failures["uncertain"]:
         return RowFailed(id, index, row, "it may or may not have run; `job logs` has the cause, and retry(id, uncertain=True) runs it again")
-    # A job that an operator has paused has no reason, and is waited for.
-    if job["state"] in ("done", "failed", "cancelled") or (job["state"] == "paused" and job["reason"] is not None):
+    if job["state"] in ("done", "failed", "cancelled") or (job["state"] == "paused" and job["reason"] != PAUSED_BY_REQUEST):
         reason = "" if job["reason"] is None else f": {job['reason']}"
         return PolarisError("WRONG_STATE", f"job {id} is {job['state']} without an answer for row {index}{reason}")
     return None

@@ -37,8 +37,10 @@ def pack(source: Source, folder: Path | None = None) -> Archive:
     if not os.path.isdir(text) or folder is not None:
         advice = "name the function, as in score.py:score" if text.endswith(".py") else "JavaScript is sent by the command line and the TypeScript client"
         raise bad_code(f"{text} must be FILE.py:NAME{' or a folder' if folder is None else ''}; {advice}")
-    root = os.path.realpath(text)
-    return _write("exec", {"kind": "files", "entry": "", "label": _label(os.path.basename(root) or ".")}, Folder(root, is_whole=True).files())
+    files = Folder(os.path.realpath(text), is_whole=True).files()
+    if not files:
+        raise bad_code(f"{text} has no file that can be sent")
+    return _write("exec", {"kind": "files", "entry": "", "label": "files"}, files)
 
 
 def _pack_function(file: str, name: str, folder: Path | None) -> Archive:
@@ -50,7 +52,7 @@ def _pack_function(file: str, name: str, folder: Path | None) -> Archive:
         raise bad_code(f"{file} is not in the folder {folder}")
     relative = os.path.relpath(path, root).replace(os.sep, "/")
     listed = Folder(root, is_whole=folder is not None)
-    files = listed.files()
+    files = listed.files(entry=path)
     if not _has(files, relative):
         raise bad_code(f"{relative} is not sent: {listed.why_left_out(relative)}")
     checked = check(root, f"{relative}:{name}")

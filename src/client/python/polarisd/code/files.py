@@ -17,6 +17,9 @@ from . import ignore
 
 FILES_MAX, BYTES_MAX = 10_000, 64 << 20
 """Of a node."""
+SEARCHED_MAX = 500_000
+"""Entries of folders: some seconds, which only a home or data folder takes."""
+_ADVICE = "leave out with .gitignore what the code does not need, or move the code into a folder of its own"
 _NEVER = re.compile(r"\.env(\..*)?|\.git|\.polaris|__pycache__", re.IGNORECASE | re.DOTALL)
 _OF_ENVIRONMENT = ("pyvenv.cfg", "conda-meta")
 _OF_PYTHON = re.compile(r".*\.py(\.lock)?|pyproject\.toml|(uv|poetry|pdm)\.lock|pylock\.toml|Pipfile(\.lock)?|\.python-version|requirements.*\.txt", re.DOTALL)
@@ -34,6 +37,8 @@ class Folder:
     """@param root without links. @param is_whole false: only Python files, and those that name its packages"""
 
     def __init__(self, root: str, *, is_whole: bool) -> None:
+        if _NEVER.fullmatch(os.path.basename(root)):
+            raise bad_code(f"{root} is never sent")
         self._root, self._is_whole = root, is_whole
         self._top = _repository_of(root) or root
         """From here down, `.gitignore` counts."""
@@ -43,10 +48,12 @@ class Folder:
         self._outputs = _outputs()
         self._entered: set[str] = set()
         self._files: dict[str, File] = {}
-        self._bytes = 0
+        self._entry: str | None = None
+        self._bytes = self._searched = 0
 
-    def files(self) -> dict[str, File]:
-        """By path. @raises PolarisError BAD_CODE, CODE_TOO_LARGE"""
+    def files(self, entry: str | None = None) -> dict[str, File]:
+        """By path. @param entry is sent as a file, also if it is a link. @raises PolarisError BAD_CODE, CODE_TOO_LARGE"""
+        self._entry = entry
         self._enter(self._root)
         contents = {path for path, file in self._files.items() if file.link is None}
         present = {path[:end] for path in contents for end in (len(path), *(found.start() for found in re.finditer("/", path)))} | {"."}
@@ -70,7 +77,10 @@ class Folder:
             return
         if folder != self._root and any(name in names for name in _OF_ENVIRONMENT):
             return
-        is_project = "pyproject.toml" in names and not self._is_ignored(os.path.join(folder, "pyproject.toml"), is_folder=False)
+        self._searched += len(names)
+        if self._searched > SEARCHED_MAX:
+            raise PolarisError("CODE_TOO_LARGE", f"{self._root} has more than {SEARCHED_MAX} files to search: {_ADVICE}")
+        is_project = "pyproject.toml" in names
         for name in names:
             if not _NEVER.fullmatch(name) and (self._is_whole or name != "node_modules"):
                 is_wanted = self._is_whole or bool(_OF_PYTHON.fullmatch(name)) or (is_project and name.startswith(_OF_PROJECT))
@@ -103,6 +113,8 @@ class Folder:
         if self._is_never_sent(real) or self._is_ignored_path(real, is_folder=is_folder):
             return False
         is_inside = is_within(real, self._root)
+        if is_inside and path == self._entry:
+            return True
         if is_inside and (self._is_whole or is_folder):
             self._count(path, 0)
             self._files[self._relative(path)] = File(link=os.path.relpath(real, os.path.dirname(path)).replace(os.sep, "/"))
@@ -118,8 +130,7 @@ class Folder:
         self._bytes += size
         if len(self._files) >= FILES_MAX or self._bytes > BYTES_MAX:
             limit = f"{BYTES_MAX >> 20} MiB" if self._bytes > BYTES_MAX else f"{FILES_MAX} files"
-            advice = "add what the job does not need to .gitignore, or move the code into a folder of its own"
-            raise PolarisError("CODE_TOO_LARGE", f"with {self._relative(path)}, {self._root} has more than {limit}: {advice}")
+            raise PolarisError("CODE_TOO_LARGE", f"with {self._relative(path)}, {self._root} has more than {limit}: {_ADVICE}")
 
     def _relative(self, path: str) -> str:
         return os.path.relpath(path, self._root).replace(os.sep, "/")
