@@ -254,6 +254,13 @@ async def f(point, unit, scale=1):
 });
 
 describe('set-up', needs('python3'), () => {
+  test('the command runs a file beside the function and with its header, where uv looks for packages', async () => {
+    const header = '# /// script\r\n# dependencies = ["six"]\r\n# ///';
+    const python = ['sh', '-c', 'dirname "$1" >&2; head -3 "$1" >&2', 'sh'];
+    const opened = open({ 'lib/f.py': `\ufeff${header}\r\n` }, 'lib/f.py:f', { python });
+    await expect(opened).rejects.toThrow(`/lib\n${header.replaceAll('\r', '')}`);
+  });
+
   const util = { 'util.py': 'N = 7' };
   test.for([
     [

@@ -15,6 +15,7 @@ import { SetUpError } from '../protocol/set-up.ts';
 import type { UnpackedCode } from '../protocol/unpacked-code.ts';
 import type { Callee, CallingTask, Series } from './callee.ts';
 import type { FunctionMetadata } from './description.ts';
+import { preparedCommand, pythonWords } from './python-command.ts';
 import { type PythonOptions, PythonProcess } from './python-process.ts';
 import { columnsJson, hasTags, untagged } from './python-values.ts';
 
@@ -117,15 +118,16 @@ class Interpreter {
 
   /** @throws SetUpError */
   constructor({ directory, manifest }: UnpackedCode, metadata: FunctionMetadata, surroundings: Surroundings) {
-    const command = commandOf(metadata.python ?? (process.env['POLARIS_PYTHON'] || 'python3'));
+    const entry = must(pythonEntry(manifest.entry), 'the entry of an archive is checked');
+    const words = pythonWords(metadata);
     try {
+      const command = preparedCommand(words, directory, entry.file);
       this.#process = new PythonProcess({ ...surroundings, command, directory, line: (line) => this.#receive(line) });
     } catch (cause) {
       const isLasting = cause instanceof TypeError;
-      throw new SetUpError(`${command.join(' ')} cannot be started: ${errorText(cause)}`, { isLasting, cause });
+      throw new SetUpError(`"${words.join(' ')}" cannot be started: ${errorText(cause)}`, { isLasting, cause });
     }
     const { params = {}, chunk, map = false } = metadata;
-    const entry = must(pythonEntry(manifest.entry), 'the entry of an archive is checked');
     // As text, since a parameter may look like a tag.
     const setup = { ...entry, root: directory, params: JSON.stringify(params), isChunked: chunk !== undefined };
     this.#process.send(JSON.stringify({ type: 'setup', ...setup, isMap: map }));
@@ -133,7 +135,7 @@ class Interpreter {
       this.#imported = imported;
       void this.#process.ended.then((cause) => {
         this.#ended(cause);
-        failed(new SetUpError(this.#importError ?? this.#startFailure(command, cause), { isLasting: true }));
+        failed(new SetUpError(this.#importError ?? this.#startFailure(words, cause), { isLasting: true }));
       });
     });
     // The series that has started it may have been aborted.
@@ -240,13 +242,6 @@ class Interpreter {
     const ending = tail === '' ? `; ${advice}` : `: ${tail}`;
     return `"${command.join(' ')}" did not import the function (${cause})${ending}`;
   }
-}
-
-/** The words of a text are split as by a shell, which expands nothing. */
-function commandOf(python: string | readonly string[]): readonly string[] {
-  if (typeof python !== 'string') return python;
-  const words = python.match(/(?:"[^"]*"|'[^']*'|\S)+/g) ?? [];
-  return words.map((word) => word.replace(/"([^"]*)"|'([^']*)'/g, '$1$2'));
 }
 
 function errorOf(thrown: Thrown, task: CallingTask): Error {

@@ -11,20 +11,18 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, existsSync, openSync, readSync, unlinkSync, writeFileSync, writeSync } from 'node:fs';
+import { closeSync, openSync, readSync, unlinkSync, writeFileSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { errorText } from '../../base/errors.ts';
 import { HOST_MEMORY_CHECK_MS, PIPES_CLOSE_MS } from '../../base/limits.ts';
-import { PACKAGE_DIR } from '../../base/package.ts';
 import { MIB } from '../../base/units.ts';
 import { PARALLEL_MAX } from '../../state/model/options.ts';
 import { LineSplitter } from '../protocol/log-lines.ts';
 import { residentMb } from '../protocol/processes.ts';
 import { endStarted, killTree, MARK_VARIABLE, type SeenProcess, seenBelow } from '../protocol/started-processes.ts';
 
-const MAIN = join(PACKAGE_DIR, 'src/client/python/polarisd/callee/main.py');
 /** The answers of one series. It becomes one string, and V8 allows twice as much. */
 const PYTHON_ANSWER_BYTES_MAX = 256 * MIB;
 const COUNTER_BYTES = Uint32Array.BYTES_PER_ELEMENT;
@@ -34,7 +32,6 @@ const TAIL_LINES = 4;
 const SIGNAL_EXIT_BASE = 128;
 
 export interface PythonOptions {
-  /** The path of a Python file is appended. */
   readonly command: readonly string[];
   readonly directory: string;
   /** Resident memory of the process and all that it has started. */
@@ -64,9 +61,7 @@ export class PythonProcess {
     const [program = '', ...args] = command;
     this.#options = options;
     this.#counters = openCounters(directory);
-    // A virtual environment is not sent, so a relative path may also be one of the node.
-    const isOfNode = program.includes('/') && !existsSync(resolve(directory, program));
-    this.#child = spawn(isOfNode ? resolve(program) : program, [...args, MAIN], {
+    this.#child = spawn(program, args, {
       cwd: directory,
       env: { ...process.env, [MARK_VARIABLE]: this.#mark },
       stdio: ['ignore', 'pipe', 'pipe', 'pipe', this.#counters],
