@@ -68,6 +68,8 @@ def error_in(problem: Mapping[str, Any], status: int) -> PolarisError:
 
 GATEWAY_STATUSES = (502, 503, 504)
 """What a proxy answers when it does not reach a node."""
+RETRY_AFTER_MAX = 24 * 3600.0
+"""Of the API, in seconds."""
 RATE_WAIT_SECONDS = 1.0
 """For a 429 whose `Retry-After` a proxy has removed."""
 

@@ -15,15 +15,13 @@ import traceback
 from collections.abc import Iterator as AnyIterator
 from typing import Any, Awaitable, Callable, Iterator, Mapping, NamedTuple
 
-from ..errors import NonRetryable, RetryAfter, ServiceUnavailable, decisive
+from ..errors import RETRY_AFTER_MAX, NonRetryable, RetryAfter, ServiceUnavailable, decisive
 from ..tagged import SAFE_INTEGER, from_json, tag, to_json
 from ..values import Unstorable, plain
 from .channel import Channel, flush_output
 from .context import Context
 from .loader import Function
 
-RETRY_AFTER_MAX = 24 * 3600.0
-"""Of the API, in seconds."""
 _FLAT = frozenset({type(None), str, bool})
 _RESOLVED = _FLAT | {int, float, dict, list}
 _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep

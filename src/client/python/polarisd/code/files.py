@@ -15,9 +15,10 @@ from typing import NamedTuple
 from ..errors import PolarisError, bad_code
 from . import ignore
 
-FILES_MAX, BYTES_MAX = 10_000, 64 << 20
+CODE_FILES_MAX = 10_000
+CODE_BYTES_MAX = 64 << 20
 """Of a node."""
-SEARCHED_MAX = 500_000
+SEARCHED_ENTRIES_MAX = 500_000
 """Entries of folders: some seconds, which only a home or data folder takes."""
 _ADVICE = "leave out with .gitignore what the code does not need, or move the code into a folder of its own"
 _NEVER = re.compile(r"\.env(\..*)?|\.git|\.polaris|__pycache__", re.IGNORECASE | re.DOTALL)
@@ -78,8 +79,8 @@ class Folder:
         if folder != self._root and any(name in names for name in _OF_ENVIRONMENT):
             return
         self._searched += len(names)
-        if self._searched > SEARCHED_MAX:
-            raise PolarisError("CODE_TOO_LARGE", f"{self._root} has more than {SEARCHED_MAX} files to search: {_ADVICE}")
+        if self._searched > SEARCHED_ENTRIES_MAX:
+            raise PolarisError("CODE_TOO_LARGE", f"{self._root} has more than {SEARCHED_ENTRIES_MAX} files to search: {_ADVICE}")
         is_project = "pyproject.toml" in names
         for name in names:
             if not _NEVER.fullmatch(name) and (self._is_whole or name != "node_modules"):
@@ -128,8 +129,8 @@ class Folder:
 
     def _count(self, path: str, size: int) -> None:
         self._bytes += size
-        if len(self._files) >= FILES_MAX or self._bytes > BYTES_MAX:
-            limit = f"{BYTES_MAX >> 20} MiB" if self._bytes > BYTES_MAX else f"{FILES_MAX} files"
+        if len(self._files) >= CODE_FILES_MAX or self._bytes > CODE_BYTES_MAX:
+            limit = f"{CODE_BYTES_MAX >> 20} MiB" if self._bytes > CODE_BYTES_MAX else f"{CODE_FILES_MAX} files"
             raise PolarisError("CODE_TOO_LARGE", f"with {self._relative(path)}, {self._root} has more than {limit}: {_ADVICE}")
 
     def _relative(self, path: str) -> str:

@@ -11,7 +11,7 @@ from .archive import Archive
 
 T = TypeVar("T")
 
-UPLOADS_MAX = 3
+CODE_UPLOADS_MAX = 3
 """An upload that no job holds is collected after some time, which may come before the request."""
 LOG = logging.getLogger("polarisd")
 
@@ -27,7 +27,7 @@ def with_code(nodes: Nodes, archive: Archive | None, request: Callable[[dict[str
         except PolarisError as error:
             if error.code == "BAD_REQUEST" and 'unknown fields: "code"' in error.detail:
                 raise PolarisError("NOT_UNDERSTOOD", "the node is of a release that takes no code: upgrade the nodes", status=error.status) from None
-            if error.code != "CODE_MISSING" or uploads == UPLOADS_MAX:
+            if error.code != "CODE_MISSING" or uploads == CODE_UPLOADS_MAX:
                 raise
         uploads += 1
         headers, timeout = {"Content-Type": "application/octet-stream"}, nodes.timeout + len(archive.data) / BYTES_PER_SECOND

@@ -9,14 +9,12 @@ import traceback
 from contextlib import suppress
 from typing import Any, Callable, Coroutine, Mapping, NamedTuple, Protocol
 
-from ..errors import NonRetryable, RetryAfter, ServiceUnavailable, decisive
+from ..errors import RETRY_AFTER_MAX, NonRetryable, RetryAfter, ServiceUnavailable, decisive
 from .returns import NO_ROWS, Encoded, encode
 from .rules import hide
 from .task import Function, Task
 
 ERROR_LENGTH = 2000
-RETRY_AFTER_MAX = 24 * 3600.0
-"""Of the API."""
 
 
 class JobType(NamedTuple):
