@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 LABEL = "map"
 INPUT_SECONDS = 3600
 """Of the dataset with the values. It only has to outlast the submit, since a job keeps its rows."""
-IDS_MAX = 1000
+MAP_IDS_MAX = 1000
 """Ids that are tried. One is taken by each job of this call whose record was deleted, and by each other namespace that made it."""
 LOOK_SECONDS = 0.25
 STUCK_LOOKS = 2
@@ -61,7 +61,7 @@ def start(client: PolarisClient, archive: Archive, rows: Sequence[Any], fields: 
     client.store(f"map-{key}", ({"item": item} for item in items), ttl=INPUT_SECONDS, types={"item": "utf8"})
     # The id follows from that of the job before, so calls that run at the same time submit one job.
     id = "" if last is None else last["id"]
-    for _ in range(IDS_MAX):
+    for _ in range(MAP_IDS_MAX):
         id = str(uuid.UUID(bytes=hashlib.sha256(f"{key} {id}".encode()).digest()[:16], version=4))
         try:
             if not client.submit(code=archive, input=f"map-{key}", id=id, **{**fields, "labels": labels}).get("deleted"):
@@ -71,7 +71,7 @@ def start(client: PolarisClient, archive: Archive, rows: Sequence[Any], fields: 
                 raise
             if (other := _newest(client, key)) is not None and other["id"] == id:
                 return id
-    raise PolarisError("SPEC_CONFLICT", f"{IDS_MAX} ids of this call are taken: change its params")
+    raise PolarisError("SPEC_CONFLICT", f"{MAP_IDS_MAX} ids of this call are taken: change its params")
 
 
 def _item(at: int, row: Any) -> str:
