@@ -27,6 +27,8 @@ export const INTERNAL_NAMES: readonly string[] = [
   'FAILURES_PER_REPORT_MAX SERIES_CALLS_MAX SERIES_GROWTH_MAX WRITTEN_DIGITS_MAX',
   // Repeats of a client, after which it reports the error.
   'MAP_IDS_MAX CODE_UPLOADS_MAX',
+  // The Python client repeats these of the TypeScript one.
+  'CODE_BYTES_MAX CODE_FILES_MAX CODE_UPLOADS_MAX LABEL_LENGTH_MAX MAP_IDS_MAX SEARCHED_ENTRIES_MAX',
   // Time for a step that needs no network and takes seconds.
   'PACK_MS_MAX',
   // Properties of number types and of foreign formats.
