@@ -192,6 +192,8 @@ export class GrantPlanner {
 
   #fill(workers: Iterable<WorkerView>, mayTakeMore: (worker: WorkerView) => boolean, moment: Moment): GrantCommand[] {
     const planned: GrantCommand[] = [];
+    // To find the first worker may take a look at each of thousands.
+    if (this.#ready.isEmpty) return planned;
     // One task per worker and round, so that the first worker does not get all of a small job.
     for (let open = workers; ; ) {
       const again: WorkerView[] = [];
