@@ -19,6 +19,7 @@ import {
 } from '../base/limits.ts';
 import { Pool, totalOf } from '../base/pool.ts';
 import { SINCE } from '../base/protocol.ts';
+import { atOnce, type Steps } from '../base/steps.ts';
 import type { Range } from '../base/types.ts';
 import { isLastingAdmin } from './access/token-registry.ts';
 import { handlesOf } from './job/checkpoints.ts';
@@ -37,6 +38,11 @@ import { CHUNKS_MAX, STREAMS_MAX } from './streams/stream-registry.ts';
 
 /** @throws InvariantError */
 export function checkInvariants(table: StateView): void {
+  atOnce(checkingInvariants(table));
+}
+
+/** As `checkInvariants`. The state may not change between the steps. */
+export function* checkingInvariants(table: StateView): Steps {
   const epochsOf = new Map<string, number[]>();
   for (const job of table.jobs()) {
     checkJob(job);
@@ -51,11 +57,12 @@ export function checkInvariants(table: StateView): void {
       epochs.push(task.epoch);
       epochsOf.set(task.worker, epochs);
     }
+    yield 1 + job.taskCount + job.outputs.length;
   }
-  checkHeld(table);
-  checkUsed(table);
-  checkPools(table);
-  checkStreams(table);
+  for (const check of [checkHeld, checkUsed, checkPools, checkStreams]) {
+    check(table);
+    yield table.jobCount;
+  }
   const tokens = [...table.tokens()];
   assert(tokens.length === 0 || tokens.some(isLastingAdmin), 'if there are tokens, an administrator can change them');
   for (const worker of table.workers()) {

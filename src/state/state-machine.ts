@@ -13,6 +13,7 @@ import { assert, InvariantError } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { BlobHash } from '../base/handle.ts';
 import { PROTOCOL } from '../base/protocol.ts';
+import { atOnce, type Steps } from '../base/steps.ts';
 import type { Epoch, JobId, LogIndex, NodeId } from '../base/types.ts';
 import type { Token } from './access/token.ts';
 import { CLUSTER_HANDLERS } from './apply/cluster.ts';
@@ -40,8 +41,8 @@ import type { ClockView, JobQuery, JobView, ReplicatedState, Schedule, Task, Wor
 import { DEFAULT_NAMESPACE } from './namespaces/namespace.ts';
 import type { EndState } from './registries/ended-jobs.ts';
 import { State } from './registries/state.ts';
-import { decodeState } from './registries/state-snapshot.ts';
-import { checkInvariants } from './state-invariants.ts';
+import { decodingState } from './registries/state-snapshot.ts';
+import { checkingInvariants } from './state-invariants.ts';
 
 const HANDLERS: Handlers<typeof COMMANDS> = {
   ...CLUSTER_HANDLERS,
@@ -78,16 +79,24 @@ export class StateMachine implements ReplicatedState {
   }
 
   snapshot(head: Uint8Array = NO_HEAD): Uint8Array {
+    return atOnce(this.takingSnapshot(head));
+  }
+
+  takingSnapshot(head: Uint8Array): Steps<Uint8Array> {
     return this.#state.snapshot(head);
   }
 
   /** @throws PolarisError LOG_DAMAGED. The state is then unchanged. */
   restore(index: LogIndex, snapshot: Uint8Array): void {
+    atOnce(this.restoring(index, snapshot));
+  }
+
+  *restoring(index: LogIndex, snapshot: Uint8Array): Steps {
     const { protocolMax } = this.#state;
     const restored = new StateMachine(protocolMax);
     try {
-      restored.#state.load(index, decodeState(snapshot, protocolMax));
-      checkInvariants(restored);
+      yield* restored.#state.load(index, yield* decodingState(snapshot, protocolMax));
+      yield* checkingInvariants(restored);
     } catch (cause) {
       if (!(cause instanceof InvariantError)) throw cause;
       throw new PolarisError('LOG_DAMAGED', `a snapshot contradicts itself: ${cause.message}`, { cause });

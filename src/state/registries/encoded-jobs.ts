@@ -8,6 +8,7 @@
  * Invariant: the bytes are those of the current states, so each change of a job is announced by `changed`.
  */
 import { must } from '../../base/assert.ts';
+import { costOfValues, type Steps } from '../../base/steps.ts';
 
 /** Jobs in one block, some 80 KB. */
 const BLOCK_JOBS = 256;
@@ -50,23 +51,32 @@ export class EncodedJobs<J> {
 
   /** Does a part of the work of the next snapshot. Must not be called while a job changes. */
   prepare(order: readonly (J | null)[]): void {
-    for (const number of this.#crowded) return this.#renew(number, order);
+    for (const number of this.#crowded) return this.#renew(number, [...this.#rows(number, order)]);
   }
 
-  /** The bytes of all jobs in the order of their places. Null stands for an evicted job. */
-  blocks(order: readonly (J | null)[]): readonly Uint8Array[] {
+  /** The bytes of all jobs in the order of their places. Null stands for an evicted job. No job may change between the steps. */
+  *blocks(order: readonly (J | null)[]): Steps<readonly Uint8Array[]> {
     for (let number = 0; number * BLOCK_JOBS < order.length; number++) {
       const known = this.#blocks[number];
-      if (known === undefined || known.stale.size > 0) this.#renew(number, order);
+      if (known !== undefined && known.stale.size === 0) continue;
+      const rows: Uint8Array[] = [];
+      for (const row of this.#rows(number, order)) {
+        rows.push(row);
+        yield costOfValues(row.length);
+      }
+      this.#renew(number, rows);
     }
     return this.#blocks.map(({ bytes }) => bytes);
   }
 
-  #renew(number: number, order: readonly (J | null)[]): void {
+  *#rows(number: number, order: readonly (J | null)[]): Generator<Uint8Array> {
     const first = number * BLOCK_JOBS;
-    const rows = order.slice(first, first + BLOCK_JOBS).map((job, place) => {
-      return job === null ? NOTHING : (this.#row(first + place) ?? this.#encode(job));
-    });
+    for (const [place, job] of order.slice(first, first + BLOCK_JOBS).entries()) {
+      yield job === null ? NOTHING : (this.#row(first + place) ?? this.#encode(job));
+    }
+  }
+
+  #renew(number: number, rows: readonly Uint8Array[]): void {
     this.#blocks[number] = blockOf(rows);
     this.#crowded.delete(number);
   }

@@ -10,6 +10,7 @@
 
 import { assert, must } from '../../base/assert.ts';
 import { SINCE } from '../../base/protocol.ts';
+import type { Steps } from '../../base/steps.ts';
 import type { JobId } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import type { Job } from '../job/job.ts';
@@ -133,7 +134,7 @@ export class JobRegistry {
   }
 
   /** The bytes of all jobs in a snapshot, in order of submission. */
-  encoded(): readonly Uint8Array[] {
+  encoded(): Steps<readonly Uint8Array[]> {
     return this.#encoded.blocks(this.#order);
   }
 

@@ -6,6 +6,7 @@
  * from the rest. Decoding is as strict as for commands, because a snapshot may come from a peer.
  */
 
+import { PolarisError } from '../../base/errors.ts';
 import {
   ADDRESS_LENGTH_MAX,
   CONDEMNED_MAX,
@@ -46,8 +47,10 @@ import {
   since,
   struct,
 } from '../../base/shapes.ts';
+import { atOnce, costOfValues, joined, type Steps } from '../../base/steps.ts';
 import type { LogIndex, Range } from '../../base/types.ts';
 import type { Token } from '../access/token.ts';
+import { ListReader, listHead } from '../codec/list-reader.ts';
 import {
   annotations,
   bit,
@@ -79,7 +82,6 @@ import {
   token,
   ttlMs,
   typeName,
-  unpack,
   width,
   workerLabels,
 } from '../codec/log-shapes.ts';
@@ -342,67 +344,62 @@ const endedJobs = checked(binary, (bytes) => {
 const declaredType = struct<DeclaredType>({ name: typeName, approval: bit });
 const runnerType = struct<RunnerType>({ namespace: namespaceName, name: typeName });
 
-const table: Shape<StateImage> = checked(
-  struct<StateImage>({
-    protocol: positive,
-    jobs: list(job, JOB_RECORDS_MAX),
-    finished: list(natural, JOB_RECORDS_MAX),
-    workers: list(
-      struct<WorkerRecordImage>({
-        id,
-        incarnation: natural,
-        instanceId: id,
-        address: text(1, ADDRESS_LENGTH_MAX),
-        slots: integer(0, SLOTS_MAX),
-        offers,
-        suspectQuarters: integer(0, SUSPECT_QUARTERS_MAX),
-        labels: since(SINCE.workerLabels, workerLabels, []),
-      }),
-      WORKERS_MAX,
-    ),
-    offeredNames: list(typeName, OFFERED_NAMES_MAX),
-    schedules: list(schedule, totalOf(SCHEDULES_MAX)),
-    datasets: list(
-      struct<Dataset>({
-        name: datasetName,
-        handle,
-        version: natural,
-        putAt: natural,
-        ttlMs: nullable(ttlMs),
-        pinned: bit,
-        movedMs: since(SINCE.clusterTime, movedMs, 0),
-      }),
-      totalOf(DATASETS_MAX),
-    ),
-    condemned: list(struct<Condemned>({ hash: blobHash, index: natural }), CONDEMNED_MAX),
-    condemnedFloor: natural,
-    endedJobs: since(SINCE.endedJobs, endedJobs, new Uint8Array(0)),
-    clock: since(SINCE.clusterTime, struct<ClockView>({ shiftMs: movedMs, elapsedMs: natural }), {
-      shiftMs: 0,
-      elapsedMs: 0,
+const table: Shape<StateImage> = struct<StateImage>({
+  protocol: positive,
+  jobs: list(job, JOB_RECORDS_MAX),
+  finished: list(natural, JOB_RECORDS_MAX),
+  workers: list(
+    struct<WorkerRecordImage>({
+      id,
+      incarnation: natural,
+      instanceId: id,
+      address: text(1, ADDRESS_LENGTH_MAX),
+      slots: integer(0, SLOTS_MAX),
+      offers,
+      suspectQuarters: integer(0, SUSPECT_QUARTERS_MAX),
+      labels: since(SINCE.workerLabels, workerLabels, []),
     }),
-    finishedMovedMs: since(SINCE.clusterTime, list(movedMs, JOB_RECORDS_MAX), []),
-    tokens: since(SINCE.tokens, list(storedToken, TOKENS_MAX), []),
-    audit: since(SINCE.audit, binary, new Uint8Array(0)),
-    quotas: since(SINCE.namespaces, list(struct<NamedQuotas>({ name: namespaceName, ...quotas }), NAMESPACES_MAX), []),
-    limits: since(SINCE.clusterLimits, struct<ClusterLimits>(limits), DEFAULT_LIMITS),
-    streams: since(SINCE.streams, streams, { streams: [], producers: [] }),
-    endedJobsApart: since(
-      SINCE.shares,
-      list(struct<EndedJobsOf>({ namespace: namespaceName, records: endedJobs }), NAMESPACES_MAX),
-      [],
-    ),
-    declaredTypes: since(SINCE.declaredTypes, list(declaredType, OFFERED_NAMES_MAX), []),
-    runnerTypes: since(SINCE.declaredTypes, list(runnerType, OFFERED_NAMES_MAX), []),
+    WORKERS_MAX,
+  ),
+  offeredNames: list(typeName, OFFERED_NAMES_MAX),
+  schedules: list(schedule, totalOf(SCHEDULES_MAX)),
+  datasets: list(
+    struct<Dataset>({
+      name: datasetName,
+      handle,
+      version: natural,
+      putAt: natural,
+      ttlMs: nullable(ttlMs),
+      pinned: bit,
+      movedMs: since(SINCE.clusterTime, movedMs, 0),
+    }),
+    totalOf(DATASETS_MAX),
+  ),
+  condemned: list(struct<Condemned>({ hash: blobHash, index: natural }), CONDEMNED_MAX),
+  condemnedFloor: natural,
+  endedJobs: since(SINCE.endedJobs, endedJobs, new Uint8Array(0)),
+  clock: since(SINCE.clusterTime, struct<ClockView>({ shiftMs: movedMs, elapsedMs: natural }), {
+    shiftMs: 0,
+    elapsedMs: 0,
   }),
-  ({ jobs, finished }) => {
-    return finished.every((position) => position < jobs.length) ? null : 'a finished job is not among the jobs';
-  },
-);
+  finishedMovedMs: since(SINCE.clusterTime, list(movedMs, JOB_RECORDS_MAX), []),
+  tokens: since(SINCE.tokens, list(storedToken, TOKENS_MAX), []),
+  audit: since(SINCE.audit, binary, new Uint8Array(0)),
+  quotas: since(SINCE.namespaces, list(struct<NamedQuotas>({ name: namespaceName, ...quotas }), NAMESPACES_MAX), []),
+  limits: since(SINCE.clusterLimits, struct<ClusterLimits>(limits), DEFAULT_LIMITS),
+  streams: since(SINCE.streams, streams, { streams: [], producers: [] }),
+  endedJobsApart: since(
+    SINCE.shares,
+    list(struct<EndedJobsOf>({ namespace: namespaceName, records: endedJobs }), NAMESPACES_MAX),
+    [],
+  ),
+  declaredTypes: since(SINCE.declaredTypes, list(declaredType, OFFERED_NAMES_MAX), []),
+  runnerTypes: since(SINCE.declaredTypes, list(runnerType, OFFERED_NAMES_MAX), []),
+});
 
 export function encodeState(image: StateImage): Uint8Array {
   const jobs = image.jobs.map((one) => encodeJob(one, image.protocol));
-  return joinState(image, { count: jobs.length, pieces: jobs }, new Uint8Array(0));
+  return atOnce(joinState(image, { count: jobs.length, pieces: jobs }, new Uint8Array(0)));
 }
 
 /** The part of a snapshot that describes one job. */
@@ -417,28 +414,15 @@ export interface EncodedList {
 }
 
 /** As `encodeState`, in one buffer with what is to stand in front of it. */
-export function joinState(image: Omit<StateImage, 'jobs'>, jobs: EncodedList, head: Uint8Array): Uint8Array {
+export function* joinState(image: Omit<StateImage, 'jobs'>, jobs: EncodedList, head: Uint8Array): Steps<Uint8Array> {
   const [protocol, , ...others] = table.encode({ ...image, jobs: [] }, image.protocol) as unknown[];
-  const before = [head, listHead(others.length + 2), pack(protocol), listHead(jobs.count)];
-  const parts = [before, jobs.pieces, others.map(pack)];
-  let length = 0;
-  for (const list of parts) for (const part of list) length += part.length;
-  const joined = new Uint8Array(length);
-  let at = 0;
-  for (const list of parts) {
-    for (const part of list) {
-      joined.set(part, at);
-      at += part.length;
-    }
+  const parts = [head, listHead(others.length + 2), pack(protocol), listHead(jobs.count)].concat(jobs.pieces);
+  for (const other of others) {
+    const part = pack(other);
+    parts.push(part);
+    yield costOfValues(part.length);
   }
-  return joined;
-}
-
-/** How MessagePack begins a list of so many elements. */
-function listHead(count: number): Uint8Array {
-  if (count < 16) return Uint8Array.of(0x90 + count);
-  if (count < 2 ** 16) return Uint8Array.of(0xdc, count >>> 8, count);
-  return Uint8Array.of(0xdd, count >>> 24, count >>> 16, count >>> 8, count);
+  return yield* joined(parts);
 }
 
 /**
@@ -446,8 +430,33 @@ function listHead(count: number): Uint8Array {
  * @throws PolarisError LOG_DAMAGED, or PROTOCOL_MISMATCH when a newer version wrote the snapshot.
  */
 export function decodeState(bytes: Uint8Array, protocolMax = PROTOCOL): StateImage {
-  const raw = unpack(bytes, 'a snapshot');
-  const version = Array.isArray(raw) && Number.isSafeInteger(raw[0]) ? Number(raw[0]) : 0;
-  if (version > protocolMax) throw protocolTooNew('a snapshot', version, protocolMax);
-  return decodeLog(table, raw, 'a snapshot', version);
+  return atOnce(decodingState(bytes, protocolMax));
+}
+
+/** As `decodeState`, one job in each step. */
+export function* decodingState(bytes: Uint8Array, protocolMax: number): Steps<StateImage> {
+  const what = 'a snapshot';
+  const reader = new ListReader(bytes, what);
+  const fieldCount = reader.enterList(bytes.length);
+  const protocol = reader.value();
+  const version = Number.isSafeInteger(protocol) ? Number(protocol) : 0;
+  if (version > protocolMax) throw protocolTooNew(what, version, protocolMax);
+  const jobs: JobImage[] = [];
+  for (let left = reader.enterList(JOB_RECORDS_MAX); left > 0; left--) {
+    const { offset } = reader;
+    jobs.push(decodeLog(job, reader.value(), what, version));
+    yield costOfValues(reader.offset - offset);
+  }
+  const fields: unknown[] = [protocol, []];
+  while (fields.length < fieldCount) {
+    const { offset } = reader;
+    fields.push(reader.value());
+    yield costOfValues(reader.offset - offset);
+  }
+  reader.end();
+  const image = decodeLog(table, fields, what, version);
+  if (image.finished.some((position) => position >= jobs.length)) {
+    throw new PolarisError('LOG_DAMAGED', `${what} cannot be decoded: a finished job is not among the jobs`);
+  }
+  return { ...image, jobs };
 }

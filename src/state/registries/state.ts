@@ -9,6 +9,7 @@ import { assert, must } from '../../base/assert.ts';
 import { DATASETS_MAX, OUTPUTS_PER_ENTRY_MAX, OUTPUTS_TOTAL_MAX } from '../../base/limits.ts';
 import { Pool } from '../../base/pool.ts';
 import { SINCE } from '../../base/protocol.ts';
+import { costOfValues, type Steps } from '../../base/steps.ts';
 import type { Epoch, JobId, LogIndex } from '../../base/types.ts';
 import { TokenRegistry } from '../access/token-registry.ts';
 import { AuditLog } from '../audit/audit-log.ts';
@@ -141,8 +142,10 @@ export class State {
     return events;
   }
 
-  snapshot(head: Uint8Array): Uint8Array {
+  /** No command may be applied between the steps. */
+  *snapshot(head: Uint8Array): Steps<Uint8Array> {
     this.jobs.check();
+    const pieces = yield* this.jobs.encoded();
     const state = {
       protocol: this.protocol,
       finished: this.jobs.finishedPlaces(),
@@ -162,11 +165,11 @@ export class State {
       streams: this.streams.image,
       endedJobsApart: this.endedJobs.apart,
     };
-    return joinState(state, { count: this.jobs.count, pieces: this.jobs.encoded() }, head);
+    return yield* joinState(state, { count: this.jobs.count, pieces }, head);
   }
 
   /** Fills an empty state. */
-  load(index: LogIndex, image: StateImage): void {
+  *load(index: LogIndex, image: StateImage): Steps {
     this.protocol = image.protocol;
     this.jobs.setProtocol(image.protocol);
     this.jobs.setLimits(image.limits);
@@ -175,6 +178,7 @@ export class State {
     for (const worker of image.workers) this.workers.add(worker);
     this.types.restore(image);
     this.streams.restore(image.streams);
+    yield image.workers.length + image.streams.streams.length;
     for (const jobImage of image.jobs) {
       const stream = this.streamOf(jobImage.spec);
       const job = Job.restore(jobImage, this.blobs, stream);
@@ -187,8 +191,11 @@ export class State {
         stream?.jobOpened(job);
       }
       for (const task of jobImage.tasks) this.#link(job, task);
+      if (job.view.waitsFor !== null) this.addWaiting(job.spec.id, job.view.waitsFor);
+      yield 1 + jobImage.tasks.length + jobImage.outputs.length;
     }
     this.endedJobs = EndedJobs.from(image.endedJobs, image.endedJobsApart);
+    yield costOfValues(image.endedJobs.length);
     this.blobs.restore(image.condemned, image.condemnedFloor);
     for (const dataset of image.datasets) {
       this.datasets.restore(dataset);
@@ -198,14 +205,15 @@ export class State {
     for (const schedule of image.schedules) this.schedules.restore(schedule);
     for (const token of image.tokens) this.tokens.restore(token);
     this.audit = AuditLog.from(image.audit, image.protocol);
-    for (const job of this.jobs.values())
-      if (job.view.waitsFor !== null) this.addWaiting(job.spec.id, job.view.waitsFor);
+    yield costOfValues(image.audit.length);
     for (const worker of this.workers.inOrder()) worker.sortEpochs();
     image.finished.forEach((place, at) => {
       this.jobs.finish(must(image.jobs[place], 'a finished job is a job').spec.id, image.finishedMovedMs[at]);
     });
     const finished = image.jobs.filter((job) => isFinished(job.state));
     assert(finished.length === image.finished.length, 'the list of finished jobs is complete');
+    // Otherwise each of the next commands would encode a block of jobs.
+    yield* this.jobs.encoded();
   }
 
   /** What is to last for a certain time lasts as long as before. */
