@@ -4,8 +4,12 @@
  */
 import { Unpackr } from 'msgpackr';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { KIB } from '../../base/units.ts';
 
 const unpackr = new Unpackr({ useRecords: false });
+
+/** Elements are unpacked in groups of so many bytes, since each call of msgpackr decodes up to 256 strings ahead. */
+const GROUP_BYTES = 64 * KIB;
 
 const SHORT_LIST = 0x90;
 const SHORT_LIST_LENGTHS = 16;
@@ -19,6 +23,12 @@ export function listHead(count: number): Uint8Array {
   return Uint8Array.of(LIST_32, count >>> 24, count >>> 16, count >>> 8, count);
 }
 
+export interface Element {
+  readonly value: unknown;
+  /** Of its encoding. */
+  readonly bytes: number;
+}
+
 /** All methods throw PolarisError LOG_DAMAGED. */
 export class ListReader {
   readonly #bytes: Uint8Array;
@@ -28,11 +38,6 @@ export class ListReader {
   constructor(bytes: Uint8Array, what: string) {
     this.#bytes = bytes;
     this.#what = what;
-  }
-
-  /** Bytes that were read. */
-  get offset(): number {
-    return this.#offset;
   }
 
   /** Reads the head of a list, and returns the number of its elements. */
@@ -45,21 +50,28 @@ export class ListReader {
     return count;
   }
 
-  value(): unknown {
+  *elements(count: number): Generator<Element> {
+    for (let left = count; left > 0; ) {
+      const group = this.#group(left);
+      left -= group.length;
+      yield* group;
+    }
+  }
+
+  #group(countMax: number): readonly Element[] {
     const rest = this.#bytes.subarray(this.#offset);
     if (rest.length === 0) throw this.#damaged('it is cut off');
-    let read: unknown;
+    const group: Element[] = [];
     try {
-      unpackr.unpackMultiple(rest, (value: unknown, _start?: number, end: number = rest.length) => {
-        read = value;
-        this.#offset += end;
-        return false;
+      unpackr.unpackMultiple(rest, (value: unknown, start: number = 0, end: number = rest.length) => {
+        this.#offset += end - start;
+        return group.push({ value, bytes: end - start }) < countMax && end < GROUP_BYTES;
       });
     } catch (cause) {
       throw this.#damaged(errorText(cause), cause);
     }
     if (this.#offset > this.#bytes.length) throw this.#damaged('it is cut off');
-    return read;
+    return group;
   }
 
   end(): void {

@@ -438,20 +438,18 @@ export function* decodingState(bytes: Uint8Array, protocolMax: number): Steps<St
   const what = 'a snapshot';
   const reader = new ListReader(bytes, what);
   const fieldCount = reader.enterList(bytes.length);
-  const protocol = reader.value();
+  const protocol = [...reader.elements(1)][0]?.value;
   const version = Number.isSafeInteger(protocol) ? Number(protocol) : 0;
   if (version > protocolMax) throw protocolTooNew(what, version, protocolMax);
   const jobs: JobImage[] = [];
-  for (let left = reader.enterList(JOB_RECORDS_MAX); left > 0; left--) {
-    const { offset } = reader;
-    jobs.push(decodeLog(job, reader.value(), what, version));
-    yield costOfValues(reader.offset - offset);
+  for (const { value, bytes } of reader.elements(reader.enterList(JOB_RECORDS_MAX))) {
+    jobs.push(decodeLog(job, value, what, version));
+    yield costOfValues(bytes);
   }
   const fields: unknown[] = [protocol, []];
-  while (fields.length < fieldCount) {
-    const { offset } = reader;
-    fields.push(reader.value());
-    yield costOfValues(reader.offset - offset);
+  for (const { value, bytes } of reader.elements(fieldCount - fields.length)) {
+    fields.push(value);
+    yield costOfValues(bytes);
   }
   reader.end();
   const image = decodeLog(table, fields, what, version);
