@@ -98,3 +98,6 @@ export interface LeaseJson {
 
 /** Stored output of some points. The runner sends it with the report whose cursor reaches the end of these points. */
 export type OutputTicket = StampedOutput;
+
+/** In the answer of a node that has forwarded a claim or a report: `HOST:PORT` of the leader. */
+export const LEADER_HEADER = 'polaris-leader';

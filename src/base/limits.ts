@@ -67,8 +67,8 @@ export const BROKEN_TYPES_MAX = 64;
 export const BROKEN_REASON_MAX = 256;
 /** The longest wait of a claim: half the time that a connection may be silent. */
 export const CLAIM_WAIT_MS_MAX = 30_000;
-/** Claims that wait on one node, so that enough connections remain for other requests. */
-export const CLAIMS_WAITING_MAX = 512;
+/** Claims of one namespace that wait on one node: one for each of its runners, since all of them reach the leader. */
+export const CLAIMS_WAITING_MAX = WORKERS_MAX / 2;
 
 // ---- Jobs -----------------------------------------------------------------------------------------------------------
 

@@ -29,7 +29,7 @@ import type { HttpContext } from './request/context.ts';
 import { isForwarded } from './request/forward.ts';
 import { parseJsonBody } from './request/json-body.ts';
 import { leaderAgents } from './request/leader-agents.ts';
-import { LongPollLimiter } from './request/long-poll-limiter.ts';
+import { claimsMaxOf, LongPollLimiter, processLimits } from './request/long-poll-limiter.ts';
 import { checkOrigin } from './request/origin.ts';
 import { disconnected, endWith, isAbandoned, sendProblem, toPolarisError } from './request/problem.ts';
 import { ReadQueue } from './request/read-queue.ts';
@@ -61,6 +61,8 @@ export type ServerContext = HttpContext &
   Pick<RouteContext, 'queries' | 'metrics' | 'output' | 'firstTokenHash'> & {
     /** With it, the server answers only requests that have this secret. */
     readonly ownerSecret?: string | undefined;
+    /** Claims of one namespace that may wait. Absent: as many as the limit of open files allows. */
+    readonly claimsMax?: number;
   };
 
 /** A server that does not listen yet. Its `server` is that of Node, which peers use for their upgrades. */
@@ -91,7 +93,8 @@ export function createHttpServer(options: ServerContext): FastifyInstance {
     parseJsonBody(body),
   );
   app.server.headersTimeout = REQUEST_TIMEOUT_MS;
-  const connections = new ConnectionLimiter();
+  const longPolls = new LongPollLimiter(options.claimsMax ?? claimsMaxOf(processLimits()));
+  const connections = new ConnectionLimiter(longPolls);
   if (tls === null) app.server.on('connection', (socket) => connections.opened(socket));
   else serveTls(app.server, tls.credentials, connections);
   releaseUpgraded(app, connections);
@@ -119,7 +122,6 @@ export function createHttpServer(options: ServerContext): FastifyInstance {
     sendProblem(reply, isAbandoned(reply, error) ? disconnected() : toPolarisError(error, context.log)),
   );
   app.setNotFoundHandler(rejectUnknown);
-  const longPolls = new LongPollLimiter();
   const { live = new LiveState() } = context;
   const events = new EventStreams(context.api, live);
   app.addHook('preClose', async () => {

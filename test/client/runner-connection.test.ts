@@ -2,7 +2,8 @@
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { LEADER_HEADER } from '../../src/api/tasks.ts';
 import { KIB } from '../../src/base/units.ts';
 import { RunnerConnection } from '../../src/client/runner/runner-connection.ts';
 
@@ -72,4 +73,23 @@ test('are sent in requests that nodes of protocol version 3 accept', async () =>
   const answers = await Promise.all([1, 2, 3].map((epoch) => report(epoch, outputs)));
   expect(answers.map((one) => one.task?.epoch)).toEqual([1, 2, 3]);
   expect(asked.map(([path]) => path).toSorted()).toEqual(['3/progress', 'reports']);
+});
+
+test('go to the leader once a node has named it, but not after it has failed to answer', async () => {
+  const leader = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const follower = createServer((_request, response) => {
+    response.writeHead(200, { [LEADER_HEADER]: leader }).end('{"worker":"forwarded"}');
+  });
+  onTestFinished(() => void follower.close());
+  await new Promise<void>((resolve) => follower.listen(0, '127.0.0.1', resolve));
+  const both = new RunnerConnection([
+    `http://127.0.0.1:${(follower.address() as AddressInfo).port}`,
+    `http://${leader}`,
+  ]);
+  const claim = async () => (await both.ask({ path: 'claim', body: SENDER, timeoutMs: 5_000 })).worker;
+  answer = () => [200, { worker: 'direct' }];
+  expect([await claim(), await claim()]).toEqual(['forwarded', 'direct']);
+  answer = () => [502, {}];
+  await expect(claim()).rejects.toMatchObject({ code: 'UNREACHABLE' });
+  expect([await claim(), await claim()]).toEqual(['forwarded', 'forwarded']);
 });

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { RunnerJson, TaskJson } from '../../src/api/tasks.ts';
 import { must } from '../../src/base/assert.ts';
 import { type ErrorCode, PolarisError } from '../../src/base/errors.ts';
@@ -162,4 +162,40 @@ test.each(['fail', 'release'])('an error of any length is sent with a %s', (endi
   const exchange = new Exchange().working();
   exchange.end({ ending, error: `\ud800${'x'.repeat(ERROR_TEXT_MAX)}` });
   expect(exchange.next('report').body).toMatchObject({ error: `\ufffd${'x'.repeat(ERROR_TEXT_MAX - 2)}…` });
+});
+
+test('a claim waits longer while the runner has no task', () => {
+  const exchange = new Exchange({ slots: 2 });
+  exchange.answer('join');
+  expect(exchange.answer('claim', { tasks: [taskOf(101)] }).body).toMatchObject({ waitMs: 0.6 * TTL });
+  expect(exchange.next('claim').body).toMatchObject({ waitMs: TTL / 4 });
+});
+
+describe('a report of the only task', () => {
+  const renewsAt = ({ protocol }: Exchange, now: number): boolean => {
+    protocol.tick(now);
+    return protocol.takeCalls(now).some(({ kind }) => kind === 'renew');
+  };
+  const reported = (): Exchange => {
+    const exchange = new Exchange().working();
+    exchange.protocol.leases.progress(101, 1, 1, []);
+    exchange.answer('report', { task: { epoch: 101, state: 'live', cursor: 1, end: 100, limit: 11 } });
+    return exchange;
+  };
+
+  test('stands in for renewals for an eighth of the TTL', () => {
+    const exchange = reported();
+    expect(renewsAt(exchange, TTL / 10)).toBe(false);
+    expect(exchange.protocol.nextTickMs(TTL / 10)).toBe(TTL / 8 - TTL / 10);
+    expect(renewsAt(exchange, TTL / 8)).toBe(true);
+  });
+
+  test('that is repeated without an answer does not hold renewals back', () => {
+    const exchange = reported();
+    exchange.protocol.leases.progress(101, 2, 2, []);
+    for (const now of [TTL / 10, TTL / 5]) {
+      for (const call of exchange.protocol.takeCalls(now)) call.failed(new PolarisError('OVERLOADED'));
+    }
+    expect(renewsAt(exchange, TTL / 4)).toBe(true);
+  });
 });

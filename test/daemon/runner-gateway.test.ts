@@ -29,13 +29,48 @@ describe('a claim', () => {
     expect(orders).toMatchObject([{ job: jobId(1), start: 0, end: 20, cursor: 0 }]);
   });
 
-  test('waits only as long as a silent worker is granted tasks', () => {
+  test('waits only as long as a silent worker is granted tasks, if there is a job of its type', () => {
+    bench.submit({ options: { taskSize: 10, maxConcurrency: 1 } });
+    work(join({ worker: runnerId('other') }), { worker: runnerId('other') });
     const session = join();
     const pending = claim(session);
     bench.pass((TTL * 3) / 10 - 1);
     expect(pending.result).toBeNull();
     bench.pass(1);
     expect(answerOf(pending)).toMatchObject({ orders: [], stop: [], drain: false });
+  });
+
+  test.each([
+    [0.6 * TTL, 0.6 * TTL],
+    [6 * TTL, TTL],
+  ])('for %i ms waits %i ms while no job needs its runner, and creates no log entry', (waitMs, waitedMs) => {
+    const pending = claim(join(), { waitMs });
+    for (let ms = 0; ms < waitedMs; ms += TTL / 10) {
+      expect(pending.result).toBeNull();
+      bench.pass(TTL / 10);
+    }
+    expect(answerOf(pending).orders).toEqual([]);
+    expect(bench.commit()).toEqual([]);
+  });
+
+  test('that is dormant is granted nothing, and is answered in the turn of a submit', () => {
+    const session = join();
+    const pending = claim(session);
+    bench.pass(TTL / 2);
+    bench.submit();
+    bench.run();
+    expect(answerOf(pending).orders).toEqual([]);
+    expect(bench.pen.table.worker(WORKER)?.leaseCount).toBe(0);
+    expect(work(session).start).toBe(0);
+  });
+
+  test('that was withdrawn while it was dormant no longer keeps its session', () => {
+    const pending = claim(join());
+    bench.pass(TTL / 2);
+    pending.withdraw();
+    bench.pass(TTL);
+    bench.run();
+    expect(bench.pen.table.worker(WORKER)).toBeUndefined();
   });
 
   test('without a wait is answered at once', () => {

@@ -110,7 +110,9 @@ describe('a session', () => {
   test('that was suspected is answered only after its return is committed', () => {
     const session = join();
     claim(session, { waitMs: 0 });
-    bench.pass(TTL / 4 + 1);
+    bench.pass(TTL / 2 - 1);
+    expect(bench.commit()).toEqual([]);
+    bench.pass(1);
     expect(bench.commit()).toEqual(['worker-suspect']);
     const pending = claim(session, { waitMs: 0 });
     bench.pass(20);

@@ -95,6 +95,16 @@ describe('at the connection limit', () => {
   });
 });
 
+test('waiting claims have connections beyond both limits', () => {
+  const claims = { waitingMax: 10, waitingCount: 3 };
+  const connections = new ConnectionLimiter(claims);
+  const sockets = openMany(connections, CONNECTIONS_MAX + claims.waitingMax);
+  for (const socket of sockets.slice(0, BUSY_CONNECTIONS_MAX + claims.waitingCount)) request(connections, socket);
+  expect(sockets.filter(({ destroyed }) => destroyed)).toHaveLength(0);
+  expect(() => request(connections, open(connections))).toThrow(PolarisError);
+  expect(sockets.filter(({ destroyed }) => destroyed)).toHaveLength(1);
+});
+
 test('above the limit of busy connections, a request on another one is rejected and busy ones may send more', () => {
   const connections = new ConnectionLimiter();
   const busy = openMany(connections, BUSY_CONNECTIONS_MAX);

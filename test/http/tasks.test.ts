@@ -6,9 +6,14 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { RunnerAnswer } from '../../src/api/runner-api.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { CLAIM_WAIT_MS_MAX, CLAIMS_WAITING_MAX, OFFERS_MAX, SLOTS_MAX } from '../../src/base/limits.ts';
+import { SILENT } from '../../src/base/logger.ts';
+import { createPrng } from '../../src/base/prng.ts';
+import { CLAIMS_WAITING_MIN, claimsMaxOf } from '../../src/http/request/long-poll-limiter.ts';
+import { createHttpServer } from '../../src/http/server.ts';
 import { orderOf } from '../daemon/worker-bench.ts';
 import { FakeNode, ID_1, listen, serverOf } from './fake-node.ts';
 
+const CLAIMS_MAX = 4;
 const WHO = { worker: 'py-1', instance: ID_1 };
 const LIVING = { ...WHO, session: 50 };
 const JOIN = { ...WHO, offers: [{ name: 'thumbnails' }] };
@@ -21,7 +26,7 @@ let node: FakeNode;
 let app: ReturnType<typeof serverOf>;
 beforeEach(() => {
   node = new FakeNode();
-  app = serverOf(node);
+  app = createHttpServer({ api: node, log: SILENT, prng: createPrng(1), claimsMax: CLAIMS_MAX });
   node.answerRunner = (_request, done) => done({ ok: true, value: ANSWER });
 });
 afterEach(() => app.close());
@@ -173,21 +178,31 @@ describe('a claim', () => {
     expect(node.takenBack).toBe(1);
   });
 
-  test(`is one of ${CLAIMS_WAITING_MAX} of its namespace that can wait on a node; the next must be retried`, async () => {
+  test('is one of a few of its namespace that can wait on a node; the next must be retried, but not a renewal', async () => {
     const answers: (() => void)[] = [];
     node.answerRunner = (_request, done) => void answers.push(() => done({ ok: true, value: ANSWER }));
-    const waiting = Array.from({ length: CLAIMS_WAITING_MAX }, () => post('claim', { ...LIVING, waitMs: 30_000 }));
-    await expect.poll(() => answers.length).toBe(CLAIMS_WAITING_MAX);
-    const refused = await post('claim', LIVING);
+    const waiting = Array.from({ length: CLAIMS_MAX }, () => post('claim', { ...LIVING, waitMs: 30_000 }));
+    await expect.poll(() => answers.length).toBe(CLAIMS_MAX);
+    const refused = await post('claim', { ...LIVING, waitMs: 1 });
     expect(refused.statusCode).toBe(503);
     expect(refused.headers['retry-after']).toBe('1');
     expect(refused.json()).toMatchObject({ code: 'OVERLOADED', retryable: true });
     waiting.push(post('claim?namespace=team-a', { ...LIVING, waitMs: 30_000 }));
-    await expect.poll(() => answers.length).toBe(CLAIMS_WAITING_MAX + 1);
+    waiting.push(post('claim', { ...LIVING, max: 0 }), post('claim', JOIN));
+    await expect.poll(() => answers.length).toBe(CLAIMS_MAX + 3);
     for (const answer of answers) answer();
     for (const response of await Promise.all(waiting)) expect(response.statusCode).toBe(200);
     node.answerRunner = (_request, done) => done({ ok: true, value: ANSWER });
-    expect((await post('claim', LIVING)).statusCode).toBe(200);
+    expect((await post('claim', { ...LIVING, waitMs: 1 })).statusCode).toBe(200);
+  });
+
+  test.each([
+    ['', CLAIMS_WAITING_MIN],
+    ['Max open files            1024                 1024                 files', CLAIMS_WAITING_MIN],
+    ['Max processes  9  9  processes\nMax open files  16000  16000  files', 2_000],
+    ['Max open files            524288               524288               files', CLAIMS_WAITING_MAX],
+  ])('may wait only if enough open files remain: %j', (limits, claimsMax) => {
+    expect(claimsMaxOf(limits)).toBe(claimsMax);
   });
 });
 

@@ -204,8 +204,8 @@ class RunnerProcess {
   }
 
   #tick(): void {
-    this.#process.timers.after(this.#protocol.tickMs, () => this.#tick());
     this.#run(() => this.#protocol.tick(this.#now));
+    this.#process.timers.after(this.#protocol.nextTickMs(this.#now), () => this.#tick());
   }
 
   /** One event, and all that follows from it. */
@@ -233,6 +233,7 @@ class RunnerProcess {
 
   #send(call: RunnerCall): void {
     const { scheduler, trace } = this.#world;
+    trace.count('runner: request');
     let isSettled = false;
     let withdraw: () => void = () => {};
     const settle = (result: Result<RunnerAnswer>): void => {

@@ -1,19 +1,19 @@
 /**
- * RunnerConnection: sends the requests of a runner, each one to one node.
+ * RunnerConnection: sends the requests of a runner, each one to one node: to the leader, if that is one of its nodes and answers.
  *
  * Requests are not repeated here, unlike those of PolarisClient: their content (leases and cursors) changes, and the
  * time of sending decides how long tasks may run.
  */
 
 import { MEDIA_TYPES } from '../../api/media-types.ts';
-import type { OutputTicket, ReportsJson, RunnerJson } from '../../api/tasks.ts';
+import { LEADER_HEADER, type OutputTicket, type ReportsJson, type RunnerJson } from '../../api/tasks.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { CLIENT_TRY_MS, SLOTS_MAX } from '../../base/limits.ts';
 import { ORIGINS_HEADER, ORIGINS_HEADER_LENGTH_MAX } from '../../base/row-origins.ts';
 import { errorIn, type Tried } from '../transport/answers.ts';
 import { download } from '../transport/download.ts';
 import { type Access, type Endpoint, endpointsOf } from '../transport/endpoint.ts';
-import { askJson, bodiesOf } from '../transport/exchange.ts';
+import { ask, askJson, bodiesOf, jsonIn } from '../transport/exchange.ts';
 import { Upload } from '../transport/upload.ts';
 import type { RunnerCall, TaskAnswer } from './runner-protocol.ts';
 
@@ -36,10 +36,17 @@ interface Parts {
 /** How long reports are sent one by one after an older node has refused many. */
 const ALONE_MS = 60_000;
 
+/** A leader whose request failed is asked through other nodes, longer each time: the runner may have no route to it. */
+const DETOUR_MS_MIN = 2_000;
+const DETOUR_MS_MAX = 300_000;
+const DETOUR_GROWTH = 4;
+
 export class RunnerConnection {
   readonly #nodes: readonly Endpoint[];
-  /** Index of the node that answered last. */
+  /** Index of the node that gets the next request. */
   #preferred = 0;
+  /** By index, of nodes whose last request failed. */
+  readonly #detours = new Map<number, { readonly since: number; readonly ms: number }>();
   #waiting: Waiting[] = [];
   /** Until then, reports are sent one by one. */
   #aloneUntil = Number.NEGATIVE_INFINITY;
@@ -127,18 +134,38 @@ export class RunnerConnection {
   async #atOne<T>(signal: AbortSignal | undefined, tryIt: (node: Endpoint) => Promise<T>): Promise<T> {
     const at = this.#preferred;
     try {
-      return await tryIt(this.#nodes[at] as Endpoint);
+      const result = await tryIt(this.#nodes[at] as Endpoint);
+      this.#detours.delete(at);
+      return result;
     } catch (thrown) {
       if (signal?.aborted === true) throw signal.reason;
       const error = thrown instanceof PolarisError ? thrown : new PolarisError('INTERNAL', errorText(thrown));
       // Of several requests that fail together, only the first one selects the next node.
-      if (error.row.retry && at === this.#preferred) this.#preferred = (at + 1) % this.#nodes.length;
+      if (error.row.retry && at === this.#preferred) this.#avoid(at);
       throw error;
     }
   }
 
   async #try(node: Endpoint, { path, body, timeoutMs }: Request, signal: AbortSignal | undefined): Promise<RunnerJson> {
-    return resultOf(await askJson(node, { method: 'POST', path: `/v1/tasks/${path}`, body }, { timeoutMs, signal }));
+    const answer = resultOf(
+      await ask(node, { method: 'POST', path: `/v1/tasks/${path}`, body }, { timeoutMs, signal }),
+    );
+    const json = resultOf(jsonIn<RunnerJson>(answer, node));
+    const leader = answer.headers[LEADER_HEADER];
+    if (typeof leader === 'string') this.#prefer(leader);
+    return json;
+  }
+
+  #avoid(at: number): void {
+    const ms = Math.min(DETOUR_MS_MAX, Math.max(DETOUR_MS_MIN, DETOUR_GROWTH * (this.#detours.get(at)?.ms ?? 0)));
+    this.#detours.set(at, { since: performance.now(), ms });
+    this.#preferred = (at + 1) % this.#nodes.length;
+  }
+
+  #prefer(address: string): void {
+    const at = this.#nodes.findIndex(({ url }) => url.endsWith(`//${address}`));
+    const { since = 0, ms = 0 } = this.#detours.get(at) ?? {};
+    if (at >= 0 && performance.now() >= since + ms) this.#preferred = at;
   }
 }
 

@@ -2,8 +2,8 @@
  * RunnerProtocol: a runner's side of the HTTP protocol (docs/guides/runners.md), as a pure state machine.
  *
  * Its `leases` decide which tasks run; this part turns what they need into requests, and answers into instructions. The
- * driver sends `takeCalls()`, calls `answered` or `failed` of each one once, and `tick()` every `tickMs`. After an
- * error that may be retried it waits a little first, since the next request follows at once.
+ * driver sends `takeCalls()`, calls `answered` or `failed` of each one once, and `tick()` after `nextTickMs()`.
+ * After an error that may be retried it waits a little first, since the next request follows at once.
  *
  * Invariants: one claim, one renewal, and one report per task are under way at a time · a session begins when no task
  * of the former one runs.
@@ -25,6 +25,14 @@ import type { TaskReport } from '../../wire/messages.ts';
 
 /** A request waits for this part of the TTL: two nodes may hang, and the answer of the third is in time. */
 export const RUNNER_TRIES_PER_TTL = 4;
+
+/** The claim of a runner without tasks waits for this part of the TTL: if its node hangs, the next one gets a claim in time. */
+const IDLE_WAIT_TTL = 3 / 5;
+/**
+ * A report stands in for renewals for this part of the TTL. With the time for two nodes that hang, that is less than the ⅔ after
+ * which tasks stop.
+ */
+const REPORT_RENEWS_TTL = 1 / 8;
 
 export interface RunnerProtocolOptions {
   readonly worker: string;
@@ -96,6 +104,9 @@ export class RunnerProtocol {
   /** Why the outputs of tasks cannot be stored. */
   readonly #refusals = new Map<Epoch, PolarisError>();
   #isRenewalDue = false;
+  /** When the last report was sent, and the last one that was answered. */
+  #reportSentAt = Number.NEGATIVE_INFINITY;
+  #answeredReportSentAt = Number.NEGATIVE_INFINITY;
   #hasLeft = false;
   /** Whether a release says which service is not available. */
   #namesOutages = true;
@@ -118,10 +129,26 @@ export class RunnerProtocol {
     return (this.#session?.ttlMs ?? SESSION_TTL_MS) / KEEP_ALIVES_PER_TTL;
   }
 
+  /** At most `tickMs`. */
+  nextTickMs(now: number): number {
+    const leftMs = Math.ceil(this.#renewedUntil - now);
+    return leftMs > 0 ? Math.min(leftMs, this.tickMs) : this.tickMs;
+  }
+
   tick(now: number): void {
     this.leases.fence(now);
     this.leases.repeat();
-    this.#isRenewalDue = this.leases.size > 0;
+    this.#isRenewalDue = this.leases.size > 0 && now >= this.#renewedUntil;
+  }
+
+  /**
+   * Until when reports make a renewal needless. Not if they are repeated without an answer, and not with several tasks, whose
+   * reports may share a request whose answer does not say which leases have ended.
+   */
+  get #renewedUntil(): number {
+    if (this.#session === null || this.leases.size > 1) return Number.NEGATIVE_INFINITY;
+    const spanMs = REPORT_RENEWS_TTL * this.#session.ttlMs;
+    return Math.min(this.#reportSentAt, this.#answeredReportSentAt + spanMs) + spanMs;
   }
 
   /** A split task begins no point at or beyond `end`. */
@@ -163,7 +190,8 @@ export class RunnerProtocol {
     // A drained runner waits in the same way, for the end of the drain.
     const isWaiting = leases.vacancies > 0 || (leases.isDraining && !leases.isFinishing);
     if (isWaiting && !this.#underWay.has('claim')) {
-      const waitMs = Math.min(this.#session.ttlMs / RUNNER_TRIES_PER_TTL, CLAIM_WAIT_MS_MAX);
+      const part = leases.size === 0 && !leases.isDraining ? IDLE_WAIT_TTL : 1 / RUNNER_TRIES_PER_TTL;
+      const waitMs = Math.min(part * this.#session.ttlMs, CLAIM_WAIT_MS_MAX);
       calls.push(this.#call({ kind: 'claim', fields: { max: leases.vacancies, waitMs }, waitMs }, now));
     }
     if (this.#isRenewalDue && !this.#underWay.has('renew')) {
@@ -222,7 +250,9 @@ export class RunnerProtocol {
         : {}),
       ...(ending === 'fail' && report?.nonRetryable && this.#saysNonRetryable ? { nonRetryable: true } : {}),
     };
+    this.#reportSentAt = now;
     const answered = ({ task }: TaskAnswer, at: number) => {
+      this.#answeredReportSentAt = now;
       if (ending !== null || this.#keeps.get(epoch) === keep) this.#keeps.delete(epoch);
       if (ending !== null) this.#refusals.delete(epoch);
       if (ending === 'complete') this.completed++;

@@ -175,7 +175,7 @@ class Runner {
       this.#turn(() => this.#tick(uptimeMs()));
       this.#tickedAt = uptimeMs();
       this.#tickLater();
-    }, this.#protocol.tickMs);
+    }, this.#protocol.nextTickMs(uptimeMs()));
     timer.unref();
   }
 

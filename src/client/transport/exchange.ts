@@ -69,11 +69,14 @@ export async function ask(node: Endpoint, question: Question, { timeoutMs, signa
 /** The JSON of a response, or the error that it describes. @throws as `ask`; PolarisError INTERNAL if no node responds */
 export async function askJson<T>(node: Endpoint, question: Question, patience: Patience): Promise<Tried<T>> {
   const tried = await ask(node, question, patience);
-  if (!tried.ok) return tried;
-  const { status, body } = tried.value;
-  const text = body.toString();
-  if (isGood(status)) return { ok: true, value: parseAnswer(text, node.url) as T };
-  return { ok: false, error: problemError(text, tried.value, node.url) };
+  return tried.ok ? jsonIn(tried.value, node) : tried;
+}
+
+/** As `askJson`, of a response that has arrived. */
+export function jsonIn<T>(answer: Answer, { url }: Endpoint): Tried<T> {
+  const text = answer.body.toString();
+  if (isGood(answer.status)) return { ok: true, value: parseAnswer(text, url) as T };
+  return { ok: false, error: problemError(text, answer, url) };
 }
 
 /** Splits items into requests that a node accepts. `contentOf` is what a request has of an item. */

@@ -265,6 +265,7 @@ export class Leader {
       prng: env.prng,
       sessionTtlMs,
       fresh,
+      workerCount: () => this.#sessions.size,
       send: (from, message) => this.message(from, message),
       retryAnswer: (worker) => this.#answerLate(worker),
       available: (worker) => this.#dispatcher.workerReady(worker, true),
@@ -394,7 +395,7 @@ export class Leader {
       return this.#sendJoined(from, join.nonce, session.incarnation);
     }
     if (this.#joining.get(from) === join.nonce || this.#isTooEarly(from, join)) return;
-    if (table.worker(from) === undefined && [...table.workers()].length >= WORKERS_MAX) {
+    if (table.worker(from) === undefined && this.#sessions.size >= WORKERS_MAX) {
       const detail = `the cluster has ${WORKERS_MAX} workers already`;
       return send(from, { type: 'join-refused', nonce: join.nonce, code: 'OVERLOADED', detail });
     }
@@ -578,6 +579,7 @@ export class Leader {
   }
 
   #jobChanged(id: JobId): void {
+    this.runners.jobChanged(id);
     const job = this.#options.table.job(id);
     if (job === undefined) return;
     this.#updateMasters(job);

@@ -15,12 +15,12 @@
 import type { RunnerAnswer, RunnerClaim, RunnerJoin, RunnerReport, RunnerRequest } from '../../api/runner-api.ts';
 import { must, unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { KEEP_ALIVES_PER_TTL, WORKERS_MAX } from '../../base/limits.ts';
+import { WORKERS_MAX } from '../../base/limits.ts';
 import { Pool } from '../../base/pool.ts';
 import type { Prng } from '../../base/prng.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { isRunner } from '../../base/runner-id.ts';
-import type { Epoch, Incarnation, InstanceId, LogIndex, NodeId, Range } from '../../base/types.ts';
+import type { Epoch, Incarnation, InstanceId, JobId, LogIndex, NodeId, Range } from '../../base/types.ts';
 import { offersPipeline } from '../../state/model/pipelines.ts';
 import type { StateView, WorkerView } from '../../state/model/views.ts';
 import { refusalOfWork } from '../../state/model/worker-rights.ts';
@@ -29,13 +29,12 @@ import type { LeaderMessage, ReportResult, WorkerMessage } from '../../wire/mess
 import type { Clock } from '../interfaces/env.ts';
 import type { Done, Result } from '../interfaces/node-api.ts';
 import { limitOf, RunnerSession } from './runner-session.ts';
+import { WantedTypes } from './wanted-types.ts';
 
 /** Of one namespace: half of all workers. */
 export const RUNNERS_MAX = WORKERS_MAX / 2;
 /** Of all namespaces, so that runners with invented names cannot prevent nodes from joining. */
 export const RUNNERS_TOTAL_MAX = WORKERS_MAX - 1_000;
-/** The longest wait of a claim, in keep-alives: after that, a silent worker is granted nothing. */
-export const CLAIM_WAIT_KEEP_ALIVES = 3;
 /** Ended epochs that a leader remembers, to answer a repeated ending in the same way. */
 export const ENDED_EPOCHS_REMEMBERED = 10_000;
 
@@ -46,6 +45,8 @@ export interface RunnerGatewayOptions {
   readonly sessionTtlMs: number;
   /** Whether no other node can be the leader now. */
   readonly fresh: () => boolean;
+  /** Workers with a session, nodes included. */
+  readonly workerCount: () => number;
   /** Passes a message to the leader, as if it came from a worker node. */
   readonly send: (from: NodeId, message: WorkerMessage) => void;
   /** The last keep-alive of this worker could not be answered at the time: try again. */
@@ -78,9 +79,13 @@ export class RunnerGateway {
   readonly #joining = new Map<NodeId, Joining>();
   /** The oldest first. Without it, the repetition of an ending whose answer was lost would look like a lost lease. */
   readonly #ended = new Map<Epoch, Ended>();
+  readonly #wantedTypes = new WantedTypes();
+  /** A job type is wanted since this turn, so dormant claims may be due. */
+  #hasNewWork = false;
 
   constructor(options: RunnerGatewayOptions) {
     this.#options = options;
+    for (const job of options.table.jobs()) this.#wantedTypes.follow(job.spec.id, job);
   }
 
   // ---- from runners ---------------------------------------------------------------------------------------------
@@ -132,6 +137,8 @@ export class RunnerGateway {
   }
 
   #lackOfRoom(joining: NodeId): PolarisError | null {
+    // To count them by namespace for each join would take quadratic time.
+    if (this.#options.workerCount() + this.#joining.size < RUNNERS_MAX) return null;
     const runners = new Pool(RUNNERS_MAX);
     for (const id of [...this.#joining.keys(), ...Array.from(this.#options.table.workers(), (worker) => worker.id)]) {
       const namespace = namespaceOfWorker(id);
@@ -220,18 +227,11 @@ export class RunnerGateway {
 
   #serve(request: RunnerClaim | RunnerReport, done: Done<RunnerAnswer>): () => void {
     const runner = this.#openSession(request);
-    const waitMs = request.kind === 'claim' ? this.#waitOf(request) : 0;
-    const dueAt = waitMs === 0 ? 0 : this.#options.clock.now() + waitMs;
     const settled = request.kind === 'report' ? this.#settledBefore(request) : null;
-    const withdraw = runner.ask(request, dueAt, settled, done);
+    const withdraw = runner.ask(request, settled, done);
     if (request.kind === 'report') this.#reporting.add(runner);
     if (runner.leasesMax > 0) this.#options.available(request.worker);
     return withdraw;
-  }
-
-  /** After a longer wait the worker would count as silent, and be granted nothing. */
-  #waitOf({ waitMs }: RunnerClaim): number {
-    return Math.min(waitMs, (CLAIM_WAIT_KEEP_ALIVES * this.#options.sessionTtlMs) / KEEP_ALIVES_PER_TTL);
   }
 
   /** The result of the same report, if this leader has answered it before. */
@@ -268,6 +268,11 @@ export class RunnerGateway {
     }
   }
 
+  /** A job was submitted, or its state has changed. */
+  jobChanged(id: JobId): void {
+    if (this.#wantedTypes.follow(id, this.#options.table.job(id))) this.#hasNewWork = true;
+  }
+
   /** The entry of a join was not accepted by the log. */
   joinLost(worker: NodeId, nonce: number, error: PolarisError): void {
     if (this.#joining.get(worker)?.nonce === nonce) this.#answerJoin(worker, { ok: false, error });
@@ -290,6 +295,9 @@ export class RunnerGateway {
   flush(): void {
     for (const runner of this.#reporting) runner.flush();
     this.#reporting.clear();
+    if (!this.#hasNewWork) return;
+    this.#hasNewWork = false;
+    this.tick();
   }
 
   /** The leader has lost its term: reports in flight may be committed or not. */
@@ -329,6 +337,7 @@ export class RunnerGateway {
       clock,
       sessionTtlMs,
       send,
+      isWanted: (view) => this.#wantedTypes.concern(view),
       ended: (...end) => this.#remember(...end),
     });
     this.#sessions.get(worker)?.close(sessionEnded(this.#sessions.get(worker)?.session ?? session));

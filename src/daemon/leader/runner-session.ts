@@ -6,6 +6,10 @@
  * instructions of the leader for the next answer. All of this is lost with the leader's term: what must survive is in
  * the replicated state, and a runner repeats the rest with each request.
  *
+ * A claim is granted tasks only for a short time after it arrived, since the runner counts its deadline from the sending, and may
+ * be gone. If no job needs the runner, the claim may wait on, dormant: it is granted nothing, and is answered as soon as there is
+ * such a job, so that the runner claims again.
+ *
  * Invariants: one report is under way at a time, with all that arrived before it was sent · at most one claim waits, the
  * newest · a request is answered only after the leader has answered a keep-alive that was sent after the request arrived ·
  * the order of an at-most-once task is sent once (single-orders.ts).
@@ -25,12 +29,17 @@ import type { Done } from '../interfaces/node-api.ts';
 import { ORDER_BYTES_MAX, orderBytes, orderOf, streamRowsFor } from './lease-notifier.ts';
 import { SingleOrders } from './single-orders.ts';
 
+/** For how long a claim is granted tasks, in keep-alives: after that, a silent worker is granted nothing. */
+export const CLAIM_WAIT_KEEP_ALIVES = 3;
+
 export interface RunnerSessionOptions {
   readonly table: StateView;
   readonly clock: Clock;
   readonly sessionTtlMs: number;
   /** Passes a message to the leader, as if it came from a worker node. */
   readonly send: (from: NodeId, message: WorkerMessage) => void;
+  /** Whether there is a job of a type that the runner offers. */
+  readonly isWanted: (worker: WorkerView) => boolean;
   /** A task of this runner has ended as reported. */
   readonly ended: (report: RunnerReport, result: ReportResult) => void;
 }
@@ -52,6 +61,16 @@ interface OpenRequest {
 /** Of a report that no runner has sent. */
 const UNASKED: Done<RunnerAnswer> = () => {};
 
+/** The claim that waits for tasks. */
+interface WaitingClaim {
+  readonly entry: OpenRequest;
+  /** Leases that the runner may hold with it. */
+  readonly leasesMax: number;
+  /** The end of its wait, if it may be dormant until then. */
+  readonly until: number;
+  isDormant: boolean;
+}
+
 type Leases = Extract<LeaderMessage, { type: 'leases' }>;
 
 export class RunnerSession {
@@ -68,8 +87,7 @@ export class RunnerSession {
   #inFlight: readonly OpenRequest[] = [];
   /** When the reports under way are repeated, in case the leader ignored them; null until the next tick. */
   #repeatAt: number | null = null;
-  /** The waiting claim, and how many leases the runner may hold with it. */
-  #waiting: { readonly entry: OpenRequest; readonly leasesMax: number } | null = null;
+  #waiting: WaitingClaim | null = null;
   #release: readonly Epoch[] = [];
   readonly #shrink = new Set<Epoch>();
   #drain = false;
@@ -88,7 +106,8 @@ export class RunnerSession {
 
   /** Leases that the runner may hold now: without a waiting claim no further one. */
   get leasesMax(): number {
-    return this.#waiting === null || !this.#waiting.entry.isProved ? 0 : this.#waiting.leasesMax;
+    const waiting = this.#waiting;
+    return waiting === null || !waiting.entry.isProved || waiting.isDormant ? 0 : waiting.leasesMax;
   }
 
   get hasRequests(): boolean {
@@ -98,12 +117,9 @@ export class RunnerSession {
   /**
    * Accepts a request, with the result of its report if that is known. Returns a function that withdraws the request.
    */
-  ask(
-    request: RunnerClaim | RunnerReport,
-    dueAt: number,
-    settled: ReportResult | null,
-    done: Done<RunnerAnswer>,
-  ): () => void {
+  ask(request: RunnerClaim | RunnerReport, settled: ReportResult | null, done: Done<RunnerAnswer>): () => void {
+    const waitMs = request.kind === 'claim' ? Math.min(request.waitMs, this.#roundMs) : 0;
+    const dueAt = waitMs === 0 ? 0 : this.#options.clock.now() + waitMs;
     const entry = { request, done, sequence: ++this.#sequence, dueAt, isProved: false, result: settled };
     this.#open.add(entry);
     this.#revokeAbandoned(request);
@@ -163,9 +179,34 @@ export class RunnerSession {
 
   /** Answers what is due. True while a request waits for the leader's answer to a keep-alive. */
   tick(now: number): boolean {
+    if (this.#waitsOn(now)) return false;
     if (this.#inFlight.length > 0) this.#repeatReports(now);
     for (const entry of [...this.#open]) this.#settle(entry, now);
     return [...this.#open].some((entry) => !entry.isProved);
+  }
+
+  get #roundMs(): number {
+    return (CLAIM_WAIT_KEEP_ALIVES * this.#options.sessionTtlMs) / KEEP_ALIVES_PER_TTL;
+  }
+
+  /** Whether the only request is a claim that names no lease and has to wait longer. Makes it dormant, or due, at its time. */
+  #waitsOn(now: number): boolean {
+    const waiting = this.#waiting;
+    if (waiting === null || !waiting.entry.isProved) return false;
+    const { entry, until, isDormant } = waiting;
+    const isIdle = this.#open.size === 1 && this.#inFlight.length === 0 && entry.request.epochs?.length === 0;
+    if (!isDormant && now < entry.dueAt) return isIdle;
+    const worker = this.#options.table.worker(this.worker);
+    // A keep-alive for an older request would repeat an outdated `draining`.
+    const isNewest = entry.sequence === this.#sequence;
+    const isUnneeded = worker?.leaseCount === 0 && !this.#options.isWanted(worker);
+    const waitsOn = isIdle && isNewest && isUnneeded && now < until;
+    if (waitsOn && now < entry.dueAt) return true;
+    entry.dueAt = waitsOn ? now + this.#roundMs : 0;
+    waiting.isDormant ||= waitsOn;
+    // The runner is not silent: it waits for this answer.
+    if (waiting.isDormant && isNewest) this.#beat(entry.request);
+    return waitsOn;
   }
 
   /** Answers all open requests with an error. */
@@ -200,16 +241,19 @@ export class RunnerSession {
     if (abandoned.length > 0 && request.kind === 'claim') this.#sendReports();
   }
 
-  #awaitWork(entry: OpenRequest, { tasksMax }: RunnerClaim): void {
+  #awaitWork(entry: OpenRequest, { tasksMax, waitMs }: RunnerClaim): void {
     // A claim for no tasks is only a keep-alive.
     if (tasksMax === 0) return;
     // Two waiting claims of one session could be answered with the same task.
     const former = this.#waiting?.entry;
     if (former !== undefined) former.dueAt = 0;
-    const worker = this.#options.table.worker(this.worker);
+    const { table, clock, sessionTtlMs } = this.#options;
+    const worker = table.worker(this.worker);
     assert(worker?.incarnation === this.session, 'the session exists in the replicated state');
     const leasesMax = Math.min(worker.slots, worker.leaseCount + tasksMax);
-    this.#waiting = { entry, leasesMax };
+    // The session of a runner that is gone lasts that much longer.
+    const until = clock.now() + Math.min(waitMs, sessionTtlMs);
+    this.#waiting = { entry, leasesMax, until, isDormant: false };
     if (former !== undefined) this.#settle(former, 0);
   }
 

@@ -12,8 +12,15 @@
  */
 import { assert } from '../../base/assert.ts';
 import { SUSPECT_QUARTERS_MAX } from '../../base/limits.ts';
+import { isRunner } from '../../base/runner-id.ts';
 import type { Epoch, Incarnation, NodeId } from '../../base/types.ts';
 import type { WorkerTypes } from '../../wire/messages.ts';
+
+/**
+ * Silence that is normal for a runner, whose claim may wait for 3/10 of the TTL. To record it would cost two log entries
+ * per claim.
+ */
+const RUNNER_QUIET_QUARTERS = 1;
 
 export interface Session {
   readonly worker: NodeId;
@@ -87,6 +94,10 @@ export class SessionTable {
     return this.#sessions.get(worker);
   }
 
+  get size(): number {
+    return this.#sessions.size;
+  }
+
   all(): Iterable<Session> {
     return this.#sessions.values();
   }
@@ -106,7 +117,7 @@ export class SessionTable {
       const quarters = Math.floor((4 * (now - session.lastContactAt)) / this.#ttlMs);
       if (quarters > SUSPECT_QUARTERS_MAX) {
         due.push({ kind: 'expire', session, reason: `silent for ${this.#ttlMs} ms` });
-      } else if (quarters > session.suspected) {
+      } else if (quarters > session.suspected && (quarters > RUNNER_QUIET_QUARTERS || !isRunner(session.worker))) {
         due.push({ kind: 'suspect', session, quarters });
       }
     }

@@ -9,11 +9,13 @@
  * Nodes that forward requests keep their connections, and the outcome of a write would be unknown if one closed at that
  * moment. So those are closed last, as long as there is room for new ones.
  *
+ * Runners keep a connection each, mostly for a claim that waits and holds no body. Both limits have room for these in addition.
+ *
  * A node that stops waits for requests in progress, but not for connections without one, which Node would keep open for up to
  * a minute.
  *
- * Invariants: at most CONNECTIONS_MAX connections are open; a connection with a request in progress is never closed for
- * another one, nor because the node stops.
+ * Invariants: at most CONNECTIONS_MAX connections and that room are open; a connection with a request in progress is never closed
+ * for another one, nor because the node stops.
  */
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -21,7 +23,7 @@ import { PolarisError } from '../../base/errors.ts';
 
 /** Requests in progress on one connection: HTTP/1.1 clients may send more before they read, and each response uses memory. */
 export const PIPELINED_REQUESTS_MAX = 16;
-/** Open HTTP connections, a few KB each: more than all 1,500 followers, claims and transfers that one namespace can have. */
+/** Open HTTP connections, a few KB each: more than all followers and transfers that one namespace can have. */
 export const CONNECTIONS_MAX = 2_048;
 /** Connections with a request in progress. The others are reserved for new ones, above all peers not yet identified. */
 export const BUSY_CONNECTIONS_MAX = 1_920;
@@ -29,7 +31,14 @@ export const BUSY_CONNECTIONS_MAX = 1_920;
 /** Idle connections of clients, new ones included, that other nodes leave room for. */
 const IDLE_CLIENTS_MIN = CONNECTIONS_MAX - BUSY_CONNECTIONS_MAX;
 
+/** Claims of runners: how many may wait, and how many do. */
+interface Claims {
+  readonly waitingMax: number;
+  readonly waitingCount: number;
+}
+
 export class ConnectionLimiter {
+  readonly #claims: Claims;
   /** Without a request in progress, longest idle first. */
   readonly #idle = new Set<Socket>();
   /** The same of nodes that forward requests. */
@@ -39,6 +48,10 @@ export class ConnectionLimiter {
   readonly #busy = new Map<Socket, number>();
   #isClosing = false;
 
+  constructor(claims: Claims = { waitingMax: 0, waitingCount: 0 }) {
+    this.#claims = claims;
+  }
+
   opened(socket: Socket): void {
     if (this.#isClosing) {
       socket.destroy();
@@ -46,7 +59,8 @@ export class ConnectionLimiter {
     }
     this.#idle.add(socket);
     socket.once('close', () => this.left(socket));
-    if (this.#idle.size + this.#idleNodes.size + this.#busy.size <= CONNECTIONS_MAX) return;
+    const count = this.#idle.size + this.#idleNodes.size + this.#busy.size;
+    if (count <= CONNECTIONS_MAX + this.#claims.waitingMax) return;
     const [longestIdle] = this.#idle.size > IDLE_CLIENTS_MIN ? this.#idle : [...this.#idleNodes, ...this.#idle];
     longestIdle?.destroy();
   }
@@ -70,7 +84,7 @@ export class ConnectionLimiter {
     if (!this.#idle.has(socket) && !this.#idleNodes.has(socket) && !this.#busy.has(socket)) return;
     if (isForwarded) this.#nodes.add(socket);
     const count = (this.#busy.get(socket) ?? 0) + 1;
-    if (count === 1 && this.#busy.size >= BUSY_CONNECTIONS_MAX) {
+    if (count === 1 && this.#busy.size >= BUSY_CONNECTIONS_MAX + this.#claims.waitingCount) {
       response.setHeader('connection', 'close');
       throw new PolarisError('OVERLOADED', `${BUSY_CONNECTIONS_MAX} connections have requests in progress`);
     }

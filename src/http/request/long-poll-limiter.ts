@@ -6,10 +6,11 @@
  *
  * Invariant: everything that is counted is released once, however its connection ends.
  */
+import { readFileSync } from 'node:fs';
 import type { FastifyReply } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
 import { CLAIMS_WAITING_MAX } from '../../base/limits.ts';
-import { Pool } from '../../base/pool.ts';
+import { Pool, totalOf } from '../../base/pool.ts';
 import { MIB } from '../../base/units.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { type InNamespace, RequestPool } from './request-pool.ts';
@@ -17,24 +18,66 @@ import { type InNamespace, RequestPool } from './request-pool.ts';
 /** Tasks in responses that are not yet read: 30 of the longest responses. */
 const CLAIM_ANSWERS_BYTES_MAX = 32 * MIB;
 
+/** Claims that may wait whatever the limit of open files. */
+export const CLAIMS_WAITING_MIN = 512;
+/**
+ * All namespaces together have twice the claims of one, and a forwarded claim has two connections. So claims take at most half
+ * of the open files; a node that cannot open those of its log ends.
+ */
+const OPEN_FILES_PER_CLAIM = 8;
+
+/** Claims of one namespace that may wait in a process with these limits, as in `/proc/self/limits`. */
+export function claimsMaxOf(limits: string): number {
+  const openFiles = Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? 0);
+  return Math.min(CLAIMS_WAITING_MAX, Math.max(CLAIMS_WAITING_MIN, Math.floor(openFiles / OPEN_FILES_PER_CLAIM)));
+}
+
+/** Empty on other systems than Linux. */
+export function processLimits(): string {
+  try {
+    return readFileSync('/proc/self/limits', 'utf8');
+  } catch {
+    return '';
+  }
+}
+
 export class LongPollLimiter {
-  readonly #waiting = new Set<AbortController>();
-  readonly #claims = new RequestPool(CLAIMS_WAITING_MAX, 'waiting claims');
+  /** Of all namespaces. */
+  readonly waitingMax: number;
+  readonly #open = new Set<AbortController>();
+  readonly #claims: RequestPool;
   readonly #bytes = new Pool(CLAIM_ANSWERS_BYTES_MAX);
 
+  /** @param claimsMax of one namespace */
+  constructor(claimsMax: number) {
+    this.waitingMax = totalOf(claimsMax);
+    this.#claims = new RequestPool(claimsMax, 'waiting claims');
+  }
+
+  get waitingCount(): number {
+    return this.#claims.count;
+  }
+
   /**
-   * Admits a claim. `gone` aborts when nothing waits for its response any more; `leave` must be called at its end.
+   * Admits a claim. `gone` aborts when nothing waits for its response any more; `leave` must be called at its end. A claim that does
+   * not wait is not counted, so that idle runners cannot keep busy ones from renewing their sessions.
    *
    * @throws PolarisError OVERLOADED
    */
-  enter(context: InNamespace, reply: FastifyReply): { readonly gone: AbortSignal; readonly leave: () => void } {
+  enter(
+    context: InNamespace,
+    reply: FastifyReply,
+    waitMs: number,
+  ): { readonly gone: AbortSignal; readonly leave: () => void } {
     const unread = this.#bytes.refusal(context.namespace ?? DEFAULT_NAMESPACE, 'bytes of responses');
     if (unread !== null) throw new PolarisError('OVERLOADED', `${unread} that runners have not yet read`);
-    const release = this.#claims.take(context);
-    const control = goneWith(reply);
-    this.#waiting.add(control);
+    const release = waitMs > 0 ? this.#claims.take(context) : null;
+    const control = new AbortController();
+    // Not after a response that was sent: an abort makes an error with its stack.
+    whenGone(reply, () => control.abort());
+    this.#open.add(control);
     const leave = (): void => {
-      if (this.#waiting.delete(control)) release();
+      if (this.#open.delete(control)) release?.();
     };
     return { gone: control.signal, leave };
   }
@@ -48,7 +91,7 @@ export class LongPollLimiter {
 
   /** The node stops: waiting claims end, and their runners use another node. */
   close(): void {
-    for (const control of this.#waiting) control.abort();
+    for (const control of this.#open) control.abort();
   }
 }
 

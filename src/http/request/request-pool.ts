@@ -28,6 +28,11 @@ export class RequestPool {
     this.#noun = noun;
   }
 
+  /** Of all namespaces. */
+  get count(): number {
+    return this.#pool.total;
+  }
+
   /** Counts one until the response is sent or the client disconnects. @throws PolarisError OVERLOADED */
   enter(context: InNamespace, { raw }: FastifyReply): void {
     if (!raw.destroyed) raw.once('close', this.take(context));

@@ -8,6 +8,7 @@
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { RunnerAnswer, RunnerReport } from '../../api/runner-api.ts';
+import { LEADER_HEADER } from '../../api/tasks.ts';
 import type { Json } from '../../base/types.ts';
 import { json, TEXT } from '../openapi/operation.ts';
 import { accepted, listOf } from '../openapi/schema.ts';
@@ -48,7 +49,8 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
       expectNothing(request.query, 'the query');
       const question = { ...parseClaim(request.body), token: tokenOf(request) };
       const waitMs = question.kind === 'claim' ? question.waitMs : 0;
-      const { gone, leave } = context.longPolls.enter(context, reply);
+      const { gone, leave } = context.longPolls.enter(context, reply, waitMs);
+      nameLeader(context, reply);
       const watch = (left: () => void) => {
         gone.addEventListener('abort', left);
         return () => gone.removeEventListener('abort', left);
@@ -104,11 +106,18 @@ async function report(
 ): Promise<FastifyReply> {
   expectNothing(request.query, 'the query');
   const question = { ...parseReport(kind, pathText(request, 'epoch'), request.body), token: tokenOf(request) };
+  nameLeader(context, reply);
   return onLeader(context, { request, reply, write: true, body: request.body as Json }, async () => {
     await checkTickets(context, question);
     const watch = (leave: () => void) => whenGone(reply, leave);
     return answer(context, reply, await askRunner(context.api, question, { waitMs: 0, watch }));
   });
+}
+
+/** A runner that knows this address can spare the cluster the forwarding, which costs as much as the request itself. */
+function nameLeader({ api }: HttpContext, reply: FastifyReply): void {
+  const address = api.leads() ? null : api.leaderAddress();
+  if (address !== null) reply.header(LEADER_HEADER, address);
 }
 
 /** Checks that the blobs behind the tickets exist. @throws PolarisError as `checkStored` */
