@@ -187,6 +187,8 @@ export class World {
   partitionHosts = FAIR_HOSTS;
   readonly nodes = new Map<NodeId, SimNode>();
   readonly models = new Map<JobId, JobModel>();
+  /** Messages to other nodes, by sender. */
+  readonly sentCounts = new Map<NodeId, number>();
   readonly #options: WorldOptions;
   /** Of partition hosts, so that other random numbers of the seed do not depend on them. */
   readonly #partitionPrng: Prng;
@@ -666,6 +668,7 @@ export class World {
   #sent(from: Process, to: NodeId, message: WireMessage): void {
     this.check(() => this.raft.sent(from, message));
     this.branches.sent(message);
+    this.sentCounts.set(from.id, (this.sentCounts.get(from.id) ?? 0) + 1);
     if (message.type === 'snapshot-chunk') this.trace.count('snapshot chunk');
     if (message.type === 'leases') for (const order of message.orders) this.check(() => this.streams.ordered(order));
     if (message.type !== 'reported') return;
