@@ -17,6 +17,13 @@ export const TOPICS: readonly Topic[] = [
     ],
   },
   {
+    title: 'Runners',
+    rows: ['runners-idle', 'runners-busy', 'runners-cpu'],
+    notes: [
+      'All runners are in one process on the machine of the nodes, have one slot, and know all three nodes. A busy one reports each point.',
+    ],
+  },
+  {
     title: 'Requests',
     rows: ['one-command', 'job-list', 'tls', 'metrics'],
     notes: ['A command costs one `fdatasync` per node, and one append and one reply per follower.'],

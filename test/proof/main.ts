@@ -58,6 +58,11 @@ function measurements(seeds: string): readonly Measurement[] {
       command: ['npx', 'tsx', 'test/mutants/main.ts'],
     },
     {
+      title: 'Many runners',
+      description: 'In the simulator, 5,000 runners are idle, and then work a job whose points take 500 ms.',
+      command: ['npx', 'tsx', 'test/proof/many-runners.ts'],
+    },
+    {
       title: 'Catching up',
       description:
         'A follower returns after 100,000 entries and gets a snapshot. How much slower are commits meanwhile?',
