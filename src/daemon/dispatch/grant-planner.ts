@@ -24,7 +24,7 @@ import type { RetryAfter } from '../../base/retry-after.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
 import type { Command } from '../../state/commands/table.ts';
 import { isFunction } from '../../state/model/job-code.ts';
-import { countPoints } from '../../state/model/selection.ts';
+import { countPoints, inPlaces } from '../../state/model/selection.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
 import { callsOf, countCalls, mayShareSlots } from '../../state/model/width.ts';
 import type { FreeSlots } from './free-slots.ts';
@@ -38,7 +38,7 @@ import { type Candidate, ReadyJobs } from './ready-jobs.ts';
 import { RETRY_MS_MAX, RetryBackoff, type RetryRange } from './retry-backoff.ts';
 import { ServiceRefusals } from './service-refusals.ts';
 import { SlotSharer } from './slot-sharer.ts';
-import { type Deal, isWide, UNDEALT, WidthDealer, wideTaskSize } from './width-dealer.ts';
+import { type Deal, endsTogether, isWide, UNDEALT, WidthDealer, wideTaskSize } from './width-dealer.ts';
 import { boundedMs, type WorkerQueues } from './worker-queues.ts';
 
 /** Grants proposed and not yet applied: enough for one synced batch. */
@@ -579,20 +579,31 @@ export class GrantPlanner {
       return { size: points, retry: start, charge };
     }
     if (this.holes.wantsProbe(job, worker)) return { size: fresh, retry: null, charge: PROBE_POINTS, isProbe: true };
-    const size = options.taskSize ?? this.#adaptedSize(candidate, worker, deal);
+    const size = options.taskSize ?? this.#adaptedSize(candidate, worker, deal, now);
     const charge = limiter === null ? size : Math.min(size, limiter.offer(wanted(candidate), now));
     return { size: keepsBudget ? size : charge, retry: null, charge };
   }
 
-  #adaptedSize({ job, fresh }: Candidate, worker: NodeId, { width = 1 }: Deal): number {
+  #adaptedSize({ job, fresh }: Candidate, worker: NodeId, { width = 1 }: Deal, now: number): number {
     const { rates, freeSlots } = this.#options;
     const { parallel } = job.controls;
-    if (isWide(job)) return wideTaskSize(job, width, fresh, rates.size(job.spec, worker, fresh, parallel ?? 1));
-    if (parallel === null) return inWholeChunks(job, rates.size(job.spec, worker, fresh, freeSlots.slots));
+    const sizeAmong = (tasks: number) => rates.size(job.spec, worker, fresh, tasks, countPoints(job).total);
+    if (isWide(job)) {
+      const left = fresh + (endsTogether(job) ? this.#pointsAtWork(job, worker, now) : 0);
+      return wideTaskSize(job, width, left, sizeAmong(parallel ?? 1));
+    }
+    if (parallel === null) return inWholeChunks(job, sizeAmong(freeSlots.slots));
     const tasks = mayShareSlots(job) ? parallel : Math.min(parallel, freeSlots.slots);
     // Few points are spread too, also where the last job of the type was so fast that one task would do.
     const share = Math.ceil(fresh / Math.max(1, tasks - this.#slotsOf(job)));
-    return Math.min(share, rates.size(job.spec, worker, fresh, tasks));
+    return Math.min(share, sizeAmong(tasks));
+  }
+
+  /** What the tasks and the grants in flight of a job have left, as estimated for a grant to this worker. */
+  #pointsAtWork({ spec, tasks }: JobView, worker: NodeId, now: number): number {
+    let points = this.#inFlightOfJob.get(spec.id)?.points ?? 0;
+    for (const task of tasks) points += this.#options.rates.pointsLeft(inPlaces(spec, task), worker, now);
+    return points;
   }
 }
 

@@ -3,7 +3,8 @@
  *
  * A task should take about TASK_TARGET_MS: long enough to make grants cheap, short enough for an even end of the job.
  * The first task on a worker is small. Later ones follow a moving average of its time per point and grow by at most
- * TASK_GROWTH_MAX at a time. Near the end, no task takes more than half of its slot's share of the remaining points.
+ * TASK_GROWTH_MAX at a time. Near the end, no task takes more than half of its slot's share of the remaining points, unless
+ * it would be very short. The last points may be the slowest, so a task of programs is then only a small part of its job.
  *
  * A program that loads a model takes seconds before its first point. Without that start the speed would fall with the
  * size, and the size with the speed, down to one point. Points therefore get at least as much time as the start.
@@ -46,6 +47,11 @@ const NEWEST = 0.4;
 const RATE_WINDOW_MS = 5_000;
 /** Shorter tasks may cost more to grant and start than to run; starting a program takes about 100 ms. */
 const TASK_FLOOR_MS = 1_000;
+/**
+ * For that time, a task of programs gets at most this part of its slot's share of the whole job. Tasks take half of their share of
+ * the rest, so they reach this size after four rounds, however large the job is.
+ */
+const LAST_TASK_PART = 1 / 16;
 
 /** Weight of the latest task in the estimate of the start: some ten tasks count, since their points may vary. */
 const START_NEWEST = 0.1;
@@ -62,12 +68,17 @@ const START_MEANS_MAX = 2;
 
 export type MeasuredJob = Pick<JobSpec, 'id' | 'name' | 'exposure' | 'code'>;
 
+/** Programs for ranges cannot be split, like pipelines. Those for rows take so long that each split leaves a slot idle. */
+function runsPrograms({ name, exposure }: MeasuredJob): boolean {
+  return exposure === 'task' || name === 'exec';
+}
+
 /**
  * Whether the speed of another job of the same type is a first estimate. Programs and sent code differ from job to job, and
  * the task of a program that turns out to be too large cannot be split.
  */
-function isComparable({ name, exposure, code }: MeasuredJob): boolean {
-  return exposure === 'window' && name !== 'exec' && code === undefined;
+function isComparable(job: MeasuredJob): boolean {
+  return !runsPrograms(job) && job.code === undefined;
 }
 
 /**
@@ -160,6 +171,20 @@ export class RateEstimator {
     if (elapsed >= SHRINK_STUCK_MS) return (end - cursor) * elapsed;
     const measured = this.#workers.get(job)?.get(worker);
     return measured === undefined ? null : ((end - cursor) / begun.width) * measured.msPerPoint;
+  }
+
+  /**
+   * Points that a task has not worked yet. Its cursor lags by seconds while it gathers outputs, so its time counts too.
+   *
+   * @param similar its speed is assumed if the worker of the task has none
+   */
+  pointsLeft({ epoch, job, worker, cursor, end }: Omit<Task, 'claimed'>, similar: NodeId, now: number): number {
+    const begun = this.#begun.get(epoch);
+    const speeds = this.#workers.get(job);
+    const speed = speeds?.get(worker) ?? speeds?.get(similar);
+    if (begun === undefined || speed === undefined) return end - cursor;
+    const worked = now > begun.at ? ((now - begun.at) * begun.width) / speed.msPerPoint : 0;
+    return Math.max(0, Math.min(end - cursor, begun.size - worked));
   }
 
   /** A task made progress: points were acknowledged, or a checkpoint was stored (without a cursor). */
@@ -258,15 +283,22 @@ export class RateEstimator {
     this.#ofTypes.delete(worker);
   }
 
-  /** Points for the next task. `remaining` are the points not yet leased, `slots` those that could work on this job. */
-  size(job: MeasuredJob, worker: NodeId, remaining: number, slots: number): number {
+  /**
+   * Points for the next task.
+   *
+   * @param remaining the points not yet leased, of `total`
+   * @param slots those that could work on this job
+   */
+  size(job: MeasuredJob, worker: NodeId, remaining: number, slots: number, total = remaining): number {
     const measured = this.#workers.get(job.id)?.get(worker);
     if (measured === undefined) return this.#firstSize(this.#similar(job, worker), remaining, slots);
     const { msPerPoint, start, lastSize, sizeMax } = measured;
     const wanted = Math.min(Math.max(TASK_TARGET_MS, start.ms) / msPerPoint, lastSize * TASK_GROWTH_MAX, sizeMax);
     const share = Math.ceil(remaining / (2 * Math.max(1, slots)));
-    const fair = Math.max(share, Math.max(TASK_FLOOR_MS, start.ms) / msPerPoint);
-    return Math.max(1, Math.floor(Math.min(wanted, fair)));
+    const isBounded = runsPrograms(job) && !start.isSlow;
+    const floorMax = isBounded ? (LAST_TASK_PART * total) / Math.max(1, slots) : Number.POSITIVE_INFINITY;
+    const floor = Math.min(Math.max(TASK_FLOOR_MS, start.ms) / msPerPoint, floorMax);
+    return Math.max(1, Math.floor(Math.min(wanted, Math.max(share, floor))));
   }
 
   /** A job that is small compared with the last one of its type is one task. */
@@ -298,12 +330,19 @@ class StartEstimate {
   #variance = 0;
   #covariance = 0;
   #ms = 0;
+  #shortestMs = Number.POSITIVE_INFINITY;
 
   get ms(): number {
     return this.#ms;
   }
 
+  /** Small tasks with slow points look like a slow start, too. One short task shows that they are not. */
+  get isSlow(): boolean {
+    return Math.min(this.#ms, this.#shortestMs) >= TASK_FLOOR_MS;
+  }
+
   add(size: number, ms: number): void {
+    this.#shortestMs = Math.min(this.#shortestMs, ms);
     this.#count += 1;
     const weight = Math.max(START_NEWEST, 1 / this.#count);
     const sizeDelta = size - this.#meanSize;

@@ -114,13 +114,22 @@ export function isWide({ spec, controls }: Pick<JobView, 'spec' | 'controls'>): 
 }
 
 /**
+ * Whether its tasks are sized to end together, so that no smaller ones follow, each of which leaves its width unused for a round.
+ * That needs tasks that can be split if their calls turn out to be slow (task-splitter.ts). Programs differ too much for it.
+ */
+export function endsTogether({ spec, controls }: JobView): boolean {
+  return spec.name === 'http' && callsOf(spec).points === 1 && controls.pointsPerSecond === null;
+}
+
+/**
  * Points of a task with a width: whole rounds of whole calls, and no more rounds than all calls that are left would take.
  *
+ * @param left the points that it shares with the other tasks of the job
  * @param measured the points that one call after the other would work in the usual time of a task
  */
-export function wideTaskSize({ spec, controls }: JobView, width: number, fresh: number, measured: number): number {
+export function wideTaskSize({ spec, controls }: JobView, width: number, left: number, measured: number): number {
   const points = callsOf(spec).points ?? 1;
   const wanted = Math.max(width > 1 ? WIDE_TASK_ROUNDS : 1, Math.floor(measured / points));
-  const roundsLeft = Math.ceil(fresh / (points * (controls.parallel ?? 1)));
+  const roundsLeft = Math.ceil(left / (points * (controls.parallel ?? 1)));
   return Math.max(1, Math.min(wanted, roundsLeft)) * width * points;
 }
