@@ -14,10 +14,15 @@ const TEXT_BYTES_MAX = 16 * ANSWER_BYTES_MAX;
 export function answerText({ headers, body }: Pick<Answer, 'headers' | 'body'>): string {
   const limit = { maxOutputLength: TEXT_BYTES_MAX };
   const unpacked = unpack(body, headers['content-encoding']?.trim().toLowerCase() ?? '', limit);
-  const decoder = decoderOf(charsetOf(unpacked, headers['content-type'] ?? ''));
+  const charset = charsetOf(unpacked, headers['content-type'] ?? '');
+  if (charset.toLowerCase() === 'utf-8') return UTF_8.decode(unpacked);
+  const decoder = decoderOf(charset);
   // Without `stream`, some versions of Node.js read windows-1252 as Latin-1.
   return decoder.decode(unpacked, { stream: true }) + decoder.decode();
 }
+
+/** Shared, since a new decoder costs more than a small answer. */
+const UTF_8 = new TextDecoder();
 
 const BYTE_ORDER_MARKS = { '\xef\xbb\xbf': 'utf-8', '\xff\xfe': 'utf-16le', '\xfe\xff': 'utf-16be' };
 /** HTML has to declare its character set within so many bytes. */

@@ -119,11 +119,7 @@ export class CallPlan {
     const secretHeaders = this.#headers.filter(([, template]) => hasSecret(template)).map(([name]) => name);
     const body = this.#body(valuesIn('body'), headers);
     const method = this.#metadata.method ?? (body === null ? 'GET' : 'POST');
-    return {
-      ...{ start, end, method, url, secretHeaders },
-      headers: Object.fromEntries(headers),
-      body,
-    };
+    return { start, end, method, url, secretHeaders, headers: Object.fromEntries(headers), body };
   }
 
   /** Those of the metadata replace them. */

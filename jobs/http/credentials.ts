@@ -86,10 +86,10 @@ export class Credentials {
    * @param isOwn no redirect has led the call to another origin, even if a later one has led back
    * @throws NoAnswer, also without a token; CallFailed for a redirect that would disclose a secret
    */
-  async exchange(call: Call, outgoing: Outgoing, given: ExchangeOptions, isOwn: boolean): Promise<Answer> {
+  async exchange(call: Call, outgoing: Outgoing, given: Omit<ExchangeOptions, 'tls'>, isOwn: boolean): Promise<Answer> {
     const { ca, ...identity } = this.#rules.tls(outgoing.url.origin);
     // A service must not use the worker's identity at another one by a redirect.
-    const options = { ...given, tls: { ca, ...(isOwn && identity) } };
+    const options = { tls: { ca, ...(isOwn && identity) }, ...given };
     const secured = this.#secured.get(call);
     if (secured === undefined) return exchange(outgoing, options);
     if (!isOwn) this.#checkRedirect(call, outgoing, secured);

@@ -105,8 +105,7 @@ export function fillUrl(template: Template, values: Values): URL {
     if (at === 1 && typeof template[0] === 'object') text = continued(text, part, values);
     else text += typeof part === 'string' ? part : urlText(text, textOf(values(part)), nameOf(part));
   }
-  if (!URL.canParse(text)) throw new BadRequest(`${text} is not a URL`);
-  const url = new URL(text);
+  const url = parseUrl(text);
   if (url.protocol !== 'http:' && url.protocol !== 'https:') throw new BadRequest(`${text} is not an HTTP URL`);
   if (url.username !== '' || url.password !== '') {
     throw new BadRequest('the URL has a user or password; use the header Authorization with a secret');
@@ -114,6 +113,14 @@ export function fillUrl(template: Template, values: Values): URL {
   const [path = ''] = text.slice(text.indexOf('://') + 3).split(/[?#]/);
   if (DOT_SEGMENT.test(path)) throw new BadRequest(`the path of ${text} has a segment of dots, which leads elsewhere`);
   return url;
+}
+
+function parseUrl(text: string): URL {
+  try {
+    return new URL(text);
+  } catch {
+    throw new BadRequest(`${text} is not a URL`);
+  }
 }
 
 /** An address from the data, and the next part of the template. Their queries are joined; a fragment is never sent. */

@@ -2,7 +2,7 @@
  * What an answer means for its point: done, failed, to be sent again, or a service that asks to wait.
  */
 
-import { type AnswerHeaders, askedWaitMs } from '../../src/base/retry-after.ts';
+import { type AnswerHeaders, askedWaitMs, mayAskToWait } from '../../src/base/retry-after.ts';
 
 /** `wait`: the service has refused the request because it is busy or away, so it had no effect. */
 export type Action = 'done' | 'fail' | 'retry' | 'wait';
@@ -29,6 +29,7 @@ export function actionFor(status: number, actions: StatusActions = {}): Action {
 
 /** How long an answer asks to wait before the next request; null if it does not. */
 export function waitMsOf(status: number, headers: AnswerHeaders, action: Action): number | null {
+  if (!mayAskToWait(headers)) return null;
   // With these, `Retry-After` is about fetching the outcome of the call.
   const isQuotaOnly = action === 'done' && (status === 202 || headers.location !== undefined);
   // The last request of a quota may be a bad one. Besides 429, services refuse for a quota with 403.

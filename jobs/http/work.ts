@@ -123,7 +123,8 @@ class TaskRun {
     });
     this.#hosts = new Hosts(task);
     this.#caller = new Caller({
-      ...{ environment, metadata, delivery },
+      // A copy, since each request reads the proxy variables, and `process.env` is slow.
+      ...{ environment: { ...environment }, metadata, delivery },
       addresses: localRules(rules.allowed, environment),
       credentials: this.#credentials,
       mask: (text) => this.#credentials.mask(text),
@@ -137,6 +138,8 @@ class TaskRun {
 
   async work(): Promise<void> {
     const { window = null, start, metadata } = this.#task;
+    // Arrow is loaded while the first calls wait. If that fails, the first result reports it.
+    if (metadata.result !== undefined) import('./results.ts').catch(() => {});
     if (window === null) return this.#workInPieces(start, metadata.concurrency ?? 1);
     return window.width === 1 ? this.#workInPieces(start, 1) : this.#slide(window);
   }

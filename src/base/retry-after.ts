@@ -37,6 +37,14 @@ export function readRetryAfter(text: string): RetryAfter | null {
 /** By name in lower case, as Node gives them. */
 export type AnswerHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
 
+/** Matches each header from which `askedWaitMs` takes a time. */
+const WAIT_HEADER = /retry-after|rate-?limit/;
+
+/** False for most answers, and much faster than `askedWaitMs`, which then gives null. */
+export function mayAskToWait(headers: AnswerHeaders): boolean {
+  return Object.keys(headers).some((name) => WAIT_HEADER.test(name));
+}
+
 /**
  * How long an HTTP answer asks to wait, at most RETRY_AFTER_MS_MAX; null when it names no time in the future.
  *

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import {
   askedWaitMs,
+  mayAskToWait,
   RETRY_AFTER_MS_MAX,
   RETRY_AFTER_MS_MIN,
   readRetryAfter,
@@ -76,4 +77,5 @@ test.each<[number, Record<string, string>, number | null]>([
   [429, {}, null],
 ])('an answer %i with %j asks to wait %j ms', (status, headers, ms) => {
   expect(askedWaitMs(status, headers, NOW)).toBe(ms);
+  if (ms !== null) expect(mayAskToWait(headers)).toBe(true);
 });

@@ -1,7 +1,7 @@
 import { networkInterfaces } from 'node:os';
 import { describe, expect, test } from 'vitest';
 import { blockList, plainAddress, refusalOf } from '../../src/outbound/addresses.ts';
-import { lookupFor } from '../../src/outbound/exchange.ts';
+import { checkAddress, lookupFor, RefusedAddress } from '../../src/outbound/exchange.ts';
 
 describe('an address', () => {
   const rules = { allowed: blockList(['169.254.170.2']), nodePort: 7070, own: ['10.1.2.3', 'fd00::7'] };
@@ -39,4 +39,18 @@ describe('an address', () => {
   test('of this machine is known', () => {
     expect(Object.values(networkInterfaces()).flat().length).toBeGreaterThan(0);
   });
+});
+
+test('an address that was allowed says nothing about another port, another address or other rules', () => {
+  const rules = { allowed: blockList([]), nodePort: 7070, own: [] };
+  const others = [
+    ['127.0.0.1', 7070, rules],
+    ['192.0.2.1', 8080, { ...rules, nodes: [{ address: '192.0.2.1', port: 8080 }] }],
+  ] as const;
+  for (const [address, port, refusing] of others) {
+    checkAddress('192.0.2.1', port, rules);
+    expect(() => checkAddress(address, port, refusing)).toThrow(RefusedAddress);
+    checkAddress(address, 8080, rules);
+    expect(() => checkAddress(address, port, refusing)).toThrow(RefusedAddress);
+  }
 });
