@@ -11,7 +11,7 @@ export interface Topic {
 export const TOPICS: readonly Topic[] = [
   {
     title: 'Jobs and tasks',
-    rows: ['points', 'small-tasks', 'small-jobs', 'runner-progress', 'open-jobs'],
+    rows: ['points', 'small-tasks', 'small-jobs', 'default-jobs', 'runner-progress', 'open-jobs'],
     notes: [
       'A crash repeats at most `commitEvery` points per slot, so by default each slot waits for a synced commit after 100 points. A larger `commitEvery` needs fewer commits. BullMQ runs one job per point, on a Redis without persistence.',
     ],
@@ -30,9 +30,16 @@ export const TOPICS: readonly Topic[] = [
   },
   {
     title: 'Programs',
-    rows: ['exec', 'exec-parallel', 'exec-stays'],
+    rows: ['exec', 'exec-parallel', 'exec-stays', 'tail-rows', 'tail-ranges'],
     notes: [
       'The peer has all cores for its programs. Polaris shares them with three nodes, which commit a lease and its end for each program.',
+    ],
+  },
+  {
+    title: 'HTTP calls',
+    rows: ['http-fast', 'http-slow'],
+    notes: [
+      'The time of Polaris includes the start of its job hosts on three nodes, which commit the answers. The loop keeps them in memory.',
     ],
   },
   {
