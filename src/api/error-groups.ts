@@ -28,7 +28,7 @@ export interface ErrorGroup<T> {
 }
 
 /** The largest group first. */
-export function groupErrors<T extends { readonly error: string }>(
+export function groupErrors<T extends { readonly error: string; readonly group?: { readonly ranges: number } }>(
   failures: readonly T[],
   pointsOf: (failure: T) => number,
 ): readonly ErrorGroup<T>[] {
@@ -36,7 +36,7 @@ export function groupErrors<T extends { readonly error: string }>(
   for (const failure of failures) {
     const pattern = errorPattern(failure.error);
     const { example = failure, points = 0, ranges = 0 } = groups.get(pattern) ?? {};
-    groups.set(pattern, { example, points: points + pointsOf(failure), ranges: ranges + 1 });
+    groups.set(pattern, { example, points: points + pointsOf(failure), ranges: ranges + (failure.group?.ranges ?? 1) });
   }
   return [...groups.values()].sort((one, other) => other.points - one.points);
 }

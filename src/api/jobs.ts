@@ -140,7 +140,12 @@ export interface InputJson {
   readonly handle: Handle;
 }
 
+/** Of each list of ranges in an answer that is not sent in pieces. Only a job with thousands of failures has more. */
+export const LISTED_RANGES_MAX = 32_000;
+
 export interface RangesJson {
+  /** Present if a list was cut off: ask for a part with `range`. */
+  readonly hasMoreRanges?: true;
   readonly done: readonly RangeJson[];
   readonly pending: readonly RangeJson[];
   /** Ranges that workers hold now. */
@@ -167,6 +172,8 @@ export interface VerifyJson {
   /** Neither acknowledged nor failed, nor held by a sink that this request has asked. With partitions, also what not all of them have applied. */
   readonly missing: readonly RangeJson[];
   readonly failed: readonly RangeJson[];
+  /** Present if `missing` or `failed` has only its first ranges. `covered` is about all points. */
+  readonly hasMoreRanges?: true;
   readonly uncertain: readonly RangeJson[];
   readonly reexecuted: readonly Reexecuted[];
   /** Present if the job has partitions: the rows that are left out of its state. */
@@ -189,7 +196,11 @@ export interface VerifyJson {
 }
 
 /** A failed range. `at` is ISO 8601. */
-export type FailedJson = Omit<FailedRange, 'at'> & { readonly at: string } & FailureInputJson;
+export type FailedJson = Omit<FailedRange, 'at'> & {
+  readonly at: string;
+  /** With `groups`: it stands for all failed ranges with an error like this one. */
+  readonly group?: { readonly points: number; readonly ranges: number };
+} & FailureInputJson;
 
 /** An uncertain range. `at` is ISO 8601. */
 export type UncertainJson = Omit<Uncertain, 'at'> & { readonly at: string } & FailureInputJson;
@@ -212,6 +223,8 @@ export interface FailureInputJson {
 
 export interface FailuresJson extends PartitionFailuresJson {
   readonly failed: readonly FailedJson[];
+  /** Present if `failed` was cut off by `count`: the `from` of the next page. */
+  readonly next?: number;
   readonly uncertain: readonly UncertainJson[];
   /** Absent: none. */
   readonly retrying?: readonly RetryingJson[];
@@ -270,6 +283,8 @@ export interface ResultInfoJson {
   readonly handle: Handle | null;
   /** Done ranges whose rows are in the result. */
   readonly ranges: readonly RangeJson[];
+  /** Present if these are only the first of them. */
+  readonly hasMoreRanges?: true;
   /** Of a job with partitions: the numbers of the rows that are left of each. */
   readonly partitions?: readonly RangeJson[];
   /** Present if the result is the stdout of programs, which `application/octet-stream` reads as it was written. */

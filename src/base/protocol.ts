@@ -108,6 +108,8 @@ export const SINCE = {
   code: 7,
   /** Leases and covered ranges have the version of their code. */
   codeVersions: 7,
+  /** A job has more than FAILED_RANGES_MAX failed ranges, and its outputs are merged across them. */
+  manyFailures: 7,
 } as const;
 
 /**

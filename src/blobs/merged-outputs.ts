@@ -1,11 +1,13 @@
 /**
- * The content of a blob that replaces neighbouring outputs: their rows, and the points that emitted these.
+ * The content of a blob that replaces neighbouring outputs, or one with its late ones: their rows, and the points that emitted these.
  *
  * Invariant: where one of the outputs ended, an origin of the merged one ends, so a follower at that point can continue.
  */
 
+import type { RecordBatch } from 'apache-arrow';
 import { encodeOrigins, ORIGINS_LENGTH_MAX, type Origin, originsOf } from '../base/row-origins.ts';
 import type { BatchSource } from '../data/arrow/sources.ts';
+import { firstWithLate } from '../state/job/outputs.ts';
 import type { Output } from '../state/model/job-types.ts';
 import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
 import { batchesOf } from './task-blobs.ts';
@@ -19,10 +21,13 @@ export interface MergedOutputs {
 export function mergedOutputs(outputs: readonly Output[]): MergedOutputs {
   const wholes = outputs.map(({ start, end, handle }): Origin => ({ start, end, rows: handle.rows }));
   const texts: (string | null)[] = [];
-  const encode = (origins: Iterable<Origin>): string => encodeOrigins(outputs[0]?.start ?? 0, origins);
-  function* all(): Generator<Origin> {
-    for (const [at, whole] of wholes.entries()) if (whole.rows > 0) yield* originsOf(texts[at] ?? null, whole);
-  }
+  const encode = (origins: Origin[]): string =>
+    encodeOrigins(
+      outputs[0]?.start ?? 0,
+      origins.sort((one, other) => one.start - other.start),
+    );
+  const originsAt = (at: number): Origin[] =>
+    wholes[at]!.rows > 0 ? [...originsOf(texts[at] ?? null, wholes[at]!)] : [];
   return {
     async *rows(blobStore, signal) {
       const [{ commonColumns }, { fitted }] = await Promise.all([
@@ -33,16 +38,43 @@ export function mergedOutputs(outputs: readonly Output[]): MergedOutputs {
         blobStore,
         outputs.map(({ handle }) => handle),
       );
-      for (const [at, { handle }] of outputs.entries()) {
+      async function* read(at: number): AsyncGenerator<RecordBatch> {
+        const { handle } = outputs[at]!;
         const batches = batchesOf(blobStore, { handle, start: 0, end: handle.rows }, signal, ({ origins }) => {
           texts[at] = origins;
         });
         for await (const batch of batches) yield common === null ? batch : fitted(batch, common);
       }
+      let next = 0;
+      if (firstWithLate(outputs) === 0) {
+        let [row, places]: [number, readonly number[] | null] = [0, null];
+        next = 1;
+        for await (const batch of read(0)) {
+          places ??= rowsBeforeEach(originsAt(0), outputs);
+          let from = 0;
+          for (; next < outputs.length && places[next]! < row + batch.numRows; next++) {
+            if (places[next]! - row > from) yield batch.slice(from, places[next]! - row);
+            from = places[next]! - row;
+            yield* read(next);
+          }
+          yield batch.slice(from);
+          row += batch.numRows;
+        }
+      }
+      for (; next < outputs.length; next++) yield* read(next);
     },
     origins() {
-      const text = encode(all());
+      const text = encode(wholes.flatMap((_, at) => originsAt(at)));
       return text.length <= ORIGINS_LENGTH_MAX ? text : encode(wholes.filter(({ rows }) => rows > 0));
     },
   };
+}
+
+/** For each output, the rows of the origins that begin before it. */
+function rowsBeforeEach(origins: readonly Origin[], outputs: readonly Output[]): readonly number[] {
+  let [at, rows] = [0, 0];
+  return outputs.map(({ start }) => {
+    for (; at < origins.length && origins[at]!.start < start; at++) rows += origins[at]!.rows;
+    return rows;
+  });
 }

@@ -8,7 +8,7 @@ import { SINCE } from '../base/protocol.ts';
 import type { LogIndex } from '../base/types.ts';
 import type { Done, NodeApi } from '../daemon/interfaces/node-api.ts';
 import type { BatchSource } from '../data/arrow/sources.ts';
-import { mergesOutputs, nextOutputMerge } from '../state/job/output-merge-plan.ts';
+import { mergeOf, mergesOutputs, nextOutputMerge } from '../state/job/output-merge-plan.ts';
 import type { Outcome } from '../state/model/outcomes.ts';
 import type { LogChunk } from '../state/model/partition-types.ts';
 import type { StreamView } from '../state/model/stream-types.ts';
@@ -66,7 +66,7 @@ function* mergeOfStream(table: StateView, { name, id, chunks, jobs }: StreamView
 function* mergeOfOutputs(job: JobView): Generator<Merge> {
   const outputs = nextOutputMerge(job);
   if (outputs === null) return;
-  const range = { start: outputs[0]!.start, end: outputs.at(-1)!.end };
+  const range = mergeOf(outputs);
   yield {
     ...mergedOutputs(outputs),
     propose: (api, stored, done) => api.change({ kind: 'merge-outputs', job: job.spec.id, ...range, ...stored }, done),

@@ -236,6 +236,12 @@ export interface FailuresOptions {
   readonly limit?: number;
   /** Only the ranges with some of these points. */
   readonly range?: RangeJson;
+  /** At most so many failed ranges, up to 9,999; all by default. Older nodes send all, which are few. */
+  readonly count?: number;
+  /** `next` of the previous page. */
+  readonly from?: number;
+  /** Only the first failed range of each kind of error, with its `group`; false by default. Older nodes send all. */
+  readonly groups?: boolean;
 }
 
 type JobAction = 'pause' | 'resume' | 'cancel' | 'approve';
@@ -434,8 +440,8 @@ export class PolarisClient {
    * const { failed, tasks } = await client.ranges(id);
    * ```
    */
-  ranges(id: string): Promise<RangesJson> {
-    return this.#call({ method: 'GET', path: `${jobPath(id)}/ranges` });
+  ranges(id: string, { range }: Pick<FailuresOptions, 'range'> = {}): Promise<RangesJson> {
+    return this.#call({ method: 'GET', path: `${jobPath(id)}/ranges${queryText({ range: range?.join(':') })}` });
   }
 
   /**
@@ -648,14 +654,25 @@ export class PolarisClient {
    * for (const { start, end, error } of (await client.failures(id)).failed) console.log(start, end, error);
    * ```
    */
-  async failures(id: string, { input = false, limit, range }: FailuresOptions = {}): Promise<FailuresJson> {
-    const query = queryText({ input: input === false ? undefined : input, limit, range: range?.join(':') });
+  async failures(id: string, options: FailuresOptions = {}): Promise<FailuresJson> {
+    const { input = false, limit, range, count, from, groups = false } = options;
+    const query = queryText({
+      input: input === false ? undefined : input,
+      limit,
+      range: range?.join(':'),
+      count,
+      from,
+      groups: groups ? 'true' : undefined,
+    });
     const ask = (text: string) => this.#call<FailuresJson>({ method: 'GET', path: `${jobPath(id)}/failures${text}` });
     try {
       return await ask(query);
     } catch (thrown) {
       // Nodes before protocol version 7 have no such parameters, and their list has the errors at least.
-      if (input !== 'first' || !(thrown instanceof PolarisError) || thrown.code !== 'BAD_REQUEST') throw thrown;
+      const isOptional =
+        input === 'first' || (input === false && range === undefined && (groups || count !== undefined));
+      if (!isOptional || from !== undefined || !(thrown instanceof PolarisError) || thrown.code !== 'BAD_REQUEST')
+        throw thrown;
       return ask('');
     }
   }

@@ -2,7 +2,8 @@
  * Follows a result page by page (http/results/result-page.ts).
  *
  * Invariant: each row is yielded once. The rows from the start of a page on never change, so after a broken transfer those that
- * were yielded are skipped by count, on whichever node and however the outputs were merged meanwhile.
+ * were yielded are skipped by count, on whichever node and however the outputs were merged meanwhile. A page among whose
+ * rows a retry may add others names its blob, and is continued only from the same one.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RecordBatch } from 'apache-arrow';
@@ -42,6 +43,7 @@ interface PageHeading {
   readonly state: JobState | null;
   readonly from: string | undefined;
   readonly next: string | undefined;
+  readonly blob: string | undefined;
   readonly lacks: boolean;
   readonly isLast: boolean;
 }
@@ -60,6 +62,7 @@ export async function* followPages(
   let from: string | undefined;
   /** Rows from `from` on that were yielded. */
   let known = 0;
+  let blob: string | undefined;
   let complete = true;
   let last: RecordBatch | null = null;
   for (let failures = 0; ; ) {
@@ -73,6 +76,11 @@ export async function* followPages(
     try {
       const page = await requestPage(retries, `${path}/page${query}`, { signal, stop: rest ? undefined : stop });
       if (page === null) continue;
+      if (known > 0 && blob !== undefined && page.state !== null && page.blob !== blob) {
+        for await (const _ of page.body) break;
+        throw new PolarisError('NO_RESULT', 'the result changed while a broken transfer was repeated; read it again');
+      }
+      if (page.state !== null) blob = page.blob;
       from = page.from ?? from;
       complete &&= !page.lacks;
       let received = 0;
@@ -147,6 +155,7 @@ function pageHeading(headers: IncomingHttpHeaders): PageHeading | null {
     state: (text('state') ?? null) as JobState | null,
     from: text('from'),
     next: text('next'),
+    blob: text('blob'),
     lacks: text('lacks') === 'true',
     isLast: text('last') === 'true',
   };

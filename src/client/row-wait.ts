@@ -1,13 +1,13 @@
 /**
  * Whether one row of a job is done: acknowledged, or with partitions applied by all of them.
  */
-import type { JobJson, RangesJson } from '../api/jobs.ts';
+import type { JobJson, RangeJson, RangesJson } from '../api/jobs.ts';
 import type { PartitionJson } from '../api/partitions.ts';
 import { PolarisError } from '../base/errors.ts';
 import { rangeText } from '../base/range-text.ts';
 
 interface JobReads {
-  ranges(id: string): Promise<RangesJson>;
+  ranges(id: string, options?: { readonly range: RangeJson }): Promise<RangesJson>;
   partitions(id: string): Promise<readonly PartitionJson[]>;
 }
 
@@ -28,7 +28,8 @@ export async function isRowDone(client: JobReads, job: JobJson, row: number): Pr
     );
   }
   if (partitions === undefined) {
-    const { done, failed } = await client.ranges(id);
+    const all = await client.ranges(id);
+    const { done, failed } = all.hasMoreRanges ? await client.ranges(id, { range: [row, row + 1] }) : all;
     const failure = failed.find((range) => range.start <= row && row < range.end);
     if (failure !== undefined)
       throw new PolarisError('FAILED_RANGES', `row ${row} of job ${id} failed: ${failure.error}`);

@@ -35,7 +35,7 @@ export function pointsLeft(job: JobView): number {
 }
 
 /** The first row that is neither done nor failed. */
-function firstOpen({ frontier, tasks, returned }: JobView): Point {
+function firstOpen({ frontier, tasks, returned, queued }: JobView): Point {
   const starts = [...tasks.map(({ cursor }) => cursor), ...returned.map(({ start }) => start)];
-  return starts.reduce((first, start) => Math.min(first, start), frontier);
+  return starts.reduce((first, start) => Math.min(first, start), queued.first?.start ?? frontier);
 }

@@ -9,6 +9,7 @@ import { assert } from '../base/assert.ts';
 import type { BlobHash, Handle } from '../base/handle.ts';
 import {
   DATASETS_MAX,
+  FAILED_RANGES_MAX,
   OPEN_RANGES_MAX,
   OUTPUTS_HELD_MAX,
   REEXECUTED_RANGES_MAX,
@@ -23,12 +24,14 @@ import { atOnce, type Steps } from '../base/steps.ts';
 import type { Range } from '../base/types.ts';
 import { isLastingAdmin } from './access/token-registry.ts';
 import { handlesOf } from './job/checkpoints.ts';
-import { fits } from './job/job-failures.ts';
+import { MANY_FAILED_RANGES_MAX } from './job/failed-ranges.ts';
 import { isFinished } from './job/job-lifecycle.ts';
-import { skippedPoints } from './job/skipped-rows.ts';
+import { firstWithLate } from './job/outputs.ts';
+import { SKIPPED_RANGES_MAX, skippedPoints } from './job/skipped-rows.ts';
 import { IntervalSet } from './model/interval-set.ts';
 import { wantsPauseNotices } from './model/pause-notices.ts';
-import { type JobPoints, pointsOf } from './model/selection.ts';
+import { contains, firstAfter, joined } from './model/range-list.ts';
+import { countIn, type JobPoints, pointsOf } from './model/selection.ts';
 import type { JobView, StateView } from './model/views.ts';
 import { maySetAside } from './model/width.ts';
 import { partsOf } from './namespaces/namespace.ts';
@@ -46,6 +49,8 @@ export function* checkingInvariants(table: StateView): Steps {
   const epochsOf = new Map<string, number[]>();
   for (const job of table.jobs()) {
     checkJob(job);
+    const isShort = job.failures.count - job.skipped.count <= FAILED_RANGES_MAX && job.queued.count === 0;
+    assert(isShort || table.protocol >= SINCE.manyFailures, 'older members can read the failed ranges');
     checkPartitions(job, table);
     for (const task of job.tasks) {
       assert(task.epoch <= table.epochMax, 'an epoch was granted by an applied entry');
@@ -162,15 +167,14 @@ export function checkJob(job: JobView): void {
   checkVersions(job);
 }
 
-function checkVersions({ spec, versions, covered, tasks }: JobView): void {
+function checkVersions({ spec, versions, coverage, frontier, tasks }: JobView): void {
   for (const { version, formerCode = spec.code } of tasks) {
     assert(formerCode === undefined || version === formerCode.version, 'a lease has the version of its code');
   }
   if (versions === null) return;
   const recorded = IntervalSet.from(versions.covered);
-  const points = pointsOf(spec);
-  for (const { start, end } of covered) {
-    assert(sumOf(points, [...recorded.gaps(start, end)]) === 0, 'each covered point has its versions');
+  for (const gap of spec.start < frontier ? recorded.gaps(spec.start, frontier) : []) {
+    assert(countIn(pointsOf(spec), coverage, gap) === 0, 'each covered point has its versions');
   }
 }
 
@@ -180,29 +184,36 @@ function checkStart({ spec, startedAt, state }: JobView): void {
   assert(state !== 'done' && state !== 'failed', 'a job that awaits its Master ends only by a cancel');
 }
 
-/** Every point of the job is either covered, leased, returned, failed or not yet granted. */
+/** Every point of the job is either covered, leased, returned, failed, queued or not yet granted. */
 function checkTiling(job: JobView): void {
   const { start, end } = job.spec;
   assert(start <= end && Number.isSafeInteger(end - start), 'a job has from 0 to 2^53-1 points');
   assert(start <= job.frontier && job.frontier <= end, 'the frontier lies within the job');
-  for (let i = 1; i < job.covered.length; i++) {
-    assert(job.covered[i - 1]!.end < job.covered[i]!.start, 'covered ranges are sorted and not adjacent');
-  }
   const rests = job.tasks
     .filter((task) => task.cursor < task.end)
     .map((task) => ({ start: task.cursor, end: task.end }));
-  const pieces: Range[] = [...job.covered, ...rests, ...job.returned, ...job.failed];
-  pieces.sort((left, right) => left.start - right.start);
+  const open: Range[] = [...rests, ...job.returned].sort((left, right) => left.start - right.start);
+  const lists = [job.coverage.spans(), open.values(), job.failures.spans(), job.queued.spans()];
+  const heads = lists.map((list): Range | undefined => list.next().value);
   let reached = start;
-  for (const piece of pieces) {
-    assert(piece.start < piece.end, 'no piece of a job is empty');
-    assert(piece.start === reached, 'the ranges of a job have no gap and no overlap');
-    reached = piece.end;
+  for (let last = -1; ; ) {
+    let at = 0;
+    while (at < heads.length && heads[at]?.start !== reached) at++;
+    if (at === heads.length) break;
+    assert(at > 0 || last !== 0, 'covered ranges are sorted and not adjacent');
+    assert(reached < heads[at]!.end, 'no piece of a job is empty');
+    reached = heads[at]!.end;
+    heads[at] = lists[at]!.next().value;
+    last = at;
   }
+  assert(
+    heads.every((head) => head === undefined),
+    'the ranges of a job have no gap and no overlap',
+  );
   assert(reached === job.frontier, 'the ranges of a job end at its frontier');
   const points = pointsOf(job.spec);
-  assert(sumOf(points, job.covered) === job.coveredPoints, 'the number of covered points is right');
-  assert(sumOf(points, job.failed) === job.failedPoints, 'the number of failed points is right');
+  assert(countIn(points, job.coverage) === job.coveredPoints, 'the number of covered points is right');
+  assert(countIn(points, job.failures) === job.failedPoints, 'the number of failed points is right');
 }
 
 function checkTasks(job: JobView): void {
@@ -215,7 +226,7 @@ function checkTasks(job: JobView): void {
     assert(task.cursor <= task.claimed && task.claimed <= task.end, 'the end of a claim lies between cursor and end');
     const claims = job.spec.options.delivery === 'at-most-once';
     assert(claims || task.claimed === task.cursor, 'only at-most-once jobs claim');
-    const acknowledged = task.cursor === task.start || covers(job.covered, { start: task.start, end: task.cursor });
+    const acknowledged = task.cursor === task.start || contains(job.coverage, { start: task.start, end: task.cursor });
     // What was set aside is failed, returned or leased again: the ranges of a job have no gap.
     assert(acknowledged || maySetAside(job.spec), 'points below a cursor are covered, or were set aside');
     assert(task.checkpoint === null || task.cursor === task.start, 'a range with covered points has no checkpoint');
@@ -243,14 +254,16 @@ function checkUncertain(job: JobView): void {
   let before = job.spec.start;
   for (const range of uncertain) {
     assert(before <= range.start && range.start < range.end, 'uncertain ranges are sorted and not empty');
-    assert(covers(job.covered, range), 'uncertain points are covered');
+    assert(contains(job.coverage, range), 'uncertain points are covered');
     before = range.end;
   }
   assert(sumOf(pointsOf(job.spec), uncertain) === job.uncertainPoints, 'the number of uncertain points is right');
 }
 
 function checkReexecuted(job: JobView): void {
-  assert(fits(job.failed), 'failed ranges are bounded');
+  const { failures, skipped } = job;
+  const isBounded = failures.count - skipped.count <= MANY_FAILED_RANGES_MAX && skipped.count <= SKIPPED_RANGES_MAX;
+  assert(isBounded, 'failed ranges are bounded');
   assert(job.reexecuted.length <= REEXECUTED_RANGES_MAX, 're-executed ranges are bounded');
   let points = 0;
   let last: { readonly end: number; readonly times: number; readonly workers: readonly string[] } = {
@@ -280,17 +293,31 @@ function checkOutputs(job: JobView): void {
   assert(outputs.length <= OUTPUTS_HELD_MAX, 'the outputs of a job are bounded');
   assert(outputs.length === 0 || schema !== null, 'a job with outputs has a schema');
   const lost = job.sink?.lost ?? [];
-  const acknowledged = lost.length === 0 ? job.covered : IntervalSet.from([...job.covered, ...lost]).ranges;
-  let before = job.spec.start;
+  const acknowledged = lost.reduce(joined, job.coverage);
+  // Only outputs that are a job's result are merged across holes.
+  const isMerged = !job.spec.collects && job.partitions === null;
+  let [before, hostEnd] = [job.spec.start, job.spec.start];
   for (const output of outputs) {
-    assert(before <= output.start && output.start < output.end, 'outputs are sorted and not empty');
+    const { start, end } = output;
+    assert(before <= start && start < end, 'outputs are sorted and not empty');
+    const isLate = start < hostEnd;
+    assert(!isLate || (isMerged && end < hostEnd), 'outputs do not overlap, unless they are late');
     const mayDiffer = job.partitions !== null && job.spec.stream !== undefined;
     assert(mayDiffer || output.handle.schema === schema?.schema, 'the outputs of a job have one schema');
-    assert(covers(acknowledged, output), 'the points of an output are covered, or were lost by the sink');
-    const isKnown = job.uncertain.every(({ start, end }) => end <= output.start || output.end <= start);
-    assert(isKnown, 'uncertain points have no outputs');
-    before = output.end;
+    for (const part of isMerged && !isLate
+      ? [
+          { start, end: start + 1 },
+          { start: end - 1, end },
+        ]
+      : [output]) {
+      assert(contains(acknowledged, part), 'the points of an output are covered, or were lost by the sink');
+      const uncertain = job.uncertain[firstAfter(job.uncertain, part.start)];
+      assert(uncertain === undefined || part.end <= uncertain.start, 'uncertain points have no outputs');
+    }
+    before = isLate ? end : start + 1;
+    hostEnd = Math.max(hostEnd, end);
   }
+  assert(job.state !== 'done' || firstWithLate(outputs) < 0, 'the rows of a done job are in the order of their points');
 }
 
 function checkMaster(job: JobView): void {
@@ -351,25 +378,14 @@ function checkState(job: JobView): void {
   const isSettled = state === 'done' || state === 'failed' || (over && state === 'cancelled');
   // If the job collects, it is done only when its Master has returned the result; partitions have to finish, a sink to confirm.
   const lacksResult = job.partitions !== null || (spec.collects && job.failedPoints === skippedPoints(job));
-  const isAwaited = (lacksResult || job.sink?.confirmedAt === null) && !isFinished(state);
+  const isAwaited =
+    (lacksResult || job.sink?.confirmedAt === null || firstWithLate(job.outputs) >= 0) && !isFinished(state);
   assert(over === isSettled || (over && isAwaited), 'a job without open points is finished');
   assert(state !== 'pending' || job.startedAt === null, 'a pending job was never granted');
   assert(state !== 'running' || job.startedAt !== null, 'a running job was granted');
   const isGranted = job.frontier > job.spec.start;
   assert(total === 0 || (job.startedAt !== null) === isGranted, 'the first grant moves the frontier');
   assert((state === 'paused' || state === 'failed') === (job.reason !== null), 'paused and failed jobs have a reason');
-}
-
-function covers(covered: readonly Range[], wanted: Range): boolean {
-  let low = 0;
-  let high = covered.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (covered[middle]!.end < wanted.end) low = middle + 1;
-    else high = middle;
-  }
-  const found = covered[low];
-  return found !== undefined && found.start <= wanted.start && wanted.end <= found.end;
 }
 
 function sumOf(points: JobPoints, ranges: readonly Range[]): number {

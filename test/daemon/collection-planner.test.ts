@@ -13,14 +13,20 @@ import {
   FOLD_OUTPUTS_MAX,
   FOLD_RETRY_MS_MAX,
 } from '../../src/daemon/masters/collection-planner.ts';
+import { NO_FAILURES, rangeList } from '../../src/state/codec/range-shapes.ts';
 import { TOO_MANY_OUTPUTS } from '../../src/state/job/outputs.ts';
+import type { JobView } from '../../src/state/model/views.ts';
 import { jobId, specOf } from '../state/fixtures.ts';
 import { CollectorBench } from './collector-bench.ts';
 
 const WAITS = { kind: 'wait', until: Number.POSITIVE_INFINITY };
 
 /** A job of 10,000 points with outputs of one point each. */
-function jobWith(starts: readonly number[], changes: Partial<CollectedJob> = {}, bytes = 1): CollectedJob {
+function jobWith(
+  starts: readonly number[],
+  { covered = [{ start: 0, end: 5_000 }], failed = [], ...changes }: Partial<JobView> = {},
+  bytes = 1,
+): CollectedJob {
   const handle = { hash: '0'.repeat(64), bytes, rows: 1, schema: '0'.repeat(16) };
   return {
     spec: specOf({ end: 10_000, collects: true }),
@@ -28,9 +34,10 @@ function jobWith(starts: readonly number[], changes: Partial<CollectedJob> = {},
     isOpenEnded: false,
     state: 'running',
     reason: null,
-    covered: [{ start: 0, end: 5_000 }],
+    coverage: rangeList(covered),
     coveredPoints: 5_000,
-    failed: [],
+    skipped: NO_FAILURES,
+    firstFailed: failed[0],
     outputs: starts.map((start) => ({ start, end: start + 1, handle })),
     master: { epoch: 9, state: null, folded: 0 },
     sink: null,

@@ -12,6 +12,7 @@ import { createPrng } from '../../src/base/prng.ts';
 import type { CollectResult } from '../../src/daemon/interfaces/env.ts';
 import type { Done } from '../../src/daemon/interfaces/node-api.ts';
 import { Collector } from '../../src/daemon/masters/collector.ts';
+import { NO_FAILURES, rangeList } from '../../src/state/codec/range-shapes.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import type { CollectMode } from '../../src/state/model/job-type.ts';
 import type { Output } from '../../src/state/model/job-types.ts';
@@ -80,7 +81,9 @@ export class CollectorBench {
       isOpenEnded: false,
       state: this.state,
       reason: this.reason,
-      covered,
+      coverage: rangeList(covered),
+      skipped: NO_FAILURES,
+      failures: NO_FAILURES,
       failed: [],
       coveredPoints: this.#covered.size,
       outputs: this.#outputs,

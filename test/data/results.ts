@@ -9,6 +9,7 @@ import { BLOB_BYTES_MAX } from '../../src/base/limits.ts';
 import type { Range } from '../../src/base/types.ts';
 import { writeArrowFile } from '../../src/data/arrow/arrow-file.ts';
 import { schemaHash } from '../../src/data/arrow/table-schema.ts';
+import { failureList, rangeList } from '../../src/state/codec/range-shapes.ts';
 import type { JobSpec, JobState, Output } from '../../src/state/model/job-types.ts';
 import type { FailedRange, JobView } from '../../src/state/model/views.ts';
 import type { DataCluster } from '../blobs/cluster/cluster.ts';
@@ -38,7 +39,13 @@ export class ResultJob {
     table.job = (id) => {
       const found = job(id);
       if (found === undefined || id !== spec.id) return found;
-      const set = { ...this.standing, spec: { ...found.spec, collects, ...more } };
+      const { covered, failed = [] } = this.standing;
+      const lists = {
+        coverage: rangeList(covered),
+        failures: failureList(failed),
+        skipped: failureList(failed.filter(({ skipped }) => skipped)),
+      };
+      const set = { ...this.standing, ...lists, spec: { ...found.spec, collects, ...more } };
       // The target is an empty object, because a proxy may not change the properties of a frozen one.
       return new Proxy({} as JobView, { get: (_none, name) => Reflect.get(name in set ? set : found, name) });
     };

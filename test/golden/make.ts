@@ -152,7 +152,15 @@ export function replay(
 export function viewOf(table: StateMachine, members: readonly RosterMember[]): unknown {
   const jobs = [...table.jobs()].map((job) => {
     // What follows from the other fields is not part of the format.
-    const { suspectPoints: _suspects, ...copy } = copyOfJob(job);
+    const {
+      coverage: _covered,
+      failures: _failed,
+      skipped: _skipped,
+      firstFailed: _first,
+      queued,
+      ...lists
+    } = copyOfJob(job);
+    const { suspectPoints: _suspects, ...copy } = lists;
     const { taskCount: _, freshPoints: __, tried: ___, end: ____, isOpenEnded: _____, ...stored } = copy;
     // The table of version 1 has no namespaces, and that of version 2 no titles.
     const { namespace, ...named } = stored.spec;
@@ -180,6 +188,7 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
       ...(pauseNotices.count > 0 && { pauseNotices }),
       ...(acknowledgement !== null && { acknowledgement }),
       ...(versions !== null && { versions }),
+      ...(queued.count > 0 && { queued: [...queued] }),
     };
     return { ...known, spec: namespace === 'default' ? spec : { ...spec, namespace } };
   });

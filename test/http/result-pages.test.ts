@@ -10,7 +10,7 @@ import { mergedOutputs } from '../../src/blobs/merged-outputs.ts';
 import { storeRows } from '../../src/blobs/task-blobs.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import type { ResultFollowOptions } from '../../src/client/result-pages.ts';
-import { MERGE_RANGE_OUTPUTS_MIN } from '../../src/state/job/output-merge-plan.ts';
+import { MERGE_RANGE_OUTPUTS_MIN, mergeOf } from '../../src/state/job/output-merge-plan.ts';
 import type { Output } from '../../src/state/model/job-types.ts';
 import { encodeRuns } from '../../src/state/model/selection.ts';
 import { DataCluster } from '../blobs/cluster/cluster.ts';
@@ -40,10 +40,11 @@ function follower(options: ResultFollowOptions = {}, url = `http://${cluster.nod
 
 async function mergeAll(): Promise<void> {
   const { outputs } = job.standing;
+  const { start, end } = mergeOf(outputs);
   const { blobStore } = cluster.node(0);
   const { rows, origins } = mergedOutputs(outputs);
   const { handle } = await storeRows(blobStore, rows(blobStore, new AbortController().signal), origins);
-  job.set({ outputs: [{ start: outputs[0]!.start, end: outputs.at(-1)!.end, handle }] });
+  job.set({ outputs: [{ start, end, handle }] });
 }
 
 test('rows wait for open points before them, and pass over those that have failed', async () => {
@@ -56,6 +57,26 @@ test('rows wait for open points before them, and pass over those that have faile
   expect(await waiting).toEqual([4, 5]);
   await job.emit(6, 10);
   expect(await next()).toEqual([6, 7, 8, 9, { complete: false, state: 'running' }]);
+});
+
+test('the rows of retried points get their place in an output that was merged across them', async () => {
+  for (const [start, end] of [
+    [0, 2],
+    [3, 5],
+    [8, 10],
+  ] as const)
+    await job.emit(start, end);
+  job.set({ failed: [failedRange(2, 3), failedRange(5, 8)] });
+  await mergeAll();
+  expect(await follower()()).toEqual([0, 1, 3, 4, 8, 9, { complete: false, state: 'running' }]);
+  job.set({ failed: [] });
+  await job.emit(6, 8);
+  await mergeAll();
+  await job.emit(2, 3);
+  await job.emit(5, 6);
+  await mergeAll();
+  job.set({ state: 'done' });
+  expect(await follower()()).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, { complete: true, state: 'done' }]);
 });
 
 test('a retry and a merge behind a follower repeat no row, and only the next reader is complete', async () => {

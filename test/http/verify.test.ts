@@ -1,18 +1,24 @@
 /**
  * The coverage check uses ranges, not counters.
  */
+
 import { expect, test } from 'vitest';
 import type { Range } from '../../src/base/types.ts';
 import { rangesJson, verifyJson } from '../../src/http/jobs/job-json.ts';
+import { failureList, rangeList } from '../../src/state/codec/range-shapes.ts';
 import { copyOfJob } from '../../src/state/job/job-fields.ts';
 import type { JobView } from '../../src/state/model/views.ts';
 import { Pen } from '../state/fixtures.ts';
 
-function viewOf(changes: Partial<JobView>): JobView {
+function viewOf({ covered = [], failed = [], ...changes }: Partial<JobView>): JobView {
   const pen = new Pen();
   pen.submit({ start: 0, end: 100 });
+  const lists = {
+    coverage: rangeList(covered.toSorted((one, other) => one.start - other.start)),
+    failures: failureList(failed),
+  };
   // According to the counters all points are done.
-  return { ...copyOfJob(pen.job()), frontier: 100, state: 'done', coveredPoints: 100, ...changes };
+  return { ...copyOfJob(pen.job()), frontier: 100, state: 'done', coveredPoints: 100, ...lists, ...changes };
 }
 
 function rangesOf(...pairs: readonly (readonly [number, number])[]): readonly Range[] {

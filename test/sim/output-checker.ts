@@ -18,6 +18,7 @@ import type { BlobHash, Handle } from '../../src/base/handle.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { Epoch, JobId, LogIndex, NodeId, Point, Range } from '../../src/base/types.ts';
 import type { Command } from '../../src/state/commands/table.ts';
+import { mergeOf } from '../../src/state/job/output-merge-plan.ts';
 import type { StateEvent } from '../../src/state/model/events.ts';
 import type { Output } from '../../src/state/model/job-types.ts';
 import { smallestPosition } from '../../src/state/partitions/positions.ts';
@@ -101,9 +102,9 @@ export class OutputChecker {
     return [...this.#reliedOn.keys()].filter((hash) => !this.holds(hash)).slice(0, RELEASED_MAX);
   }
 
-  /** One output with the rows of these neighbours. */
-  merged(job: JobId, outputs: readonly Output[]): Output {
-    const range = { start: must(outputs[0], 'an output').start, end: must(outputs.at(-1), 'an output').end };
+  /** One output with the rows of these neighbours, or of one and its late outputs. */
+  merged(job: JobId, outputs: readonly Output[]): Output & ReturnType<typeof mergeOf> {
+    const range = mergeOf(outputs);
     const pieces = this.#piecesOf(outputs);
     const rows = outputs.reduce((sum, { handle }) => sum + handle.rows, 0);
     const handle = handleFor(job, range, listOf(pieces), rows);
@@ -233,7 +234,13 @@ export class OutputChecker {
     const made = emittingRanges(data, from, to).map((piece) => ({ ...piece, epoch }));
     this.#made.set(job, [...(this.#made.get(job) ?? []), ...made]);
     const { outputs } = must(this.#options.auditor.table.job(job), 'a job with a lease');
-    this.#compare(job, made, this.#piecesOf(outputs.filter((output) => output.start < to && from < output.end)));
+    this.#compare(
+      job,
+      made,
+      this.#piecesOf(outputs.filter((output) => output.start < to && from < output.end)).filter(
+        (piece) => piece.start < to && from < piece.end,
+      ),
+    );
     return true;
   }
 

@@ -151,6 +151,7 @@ export class Scenario {
     confirms?: boolean;
     /** Only every so many points of the range. */
     step?: number;
+    options?: Partial<JobSpec['options']>;
   }): JobId {
     const { step = 1 } = job;
     let spec: JobSpec = {
@@ -165,6 +166,7 @@ export class Scenario {
         maxConcurrency: job.tasksMax ?? null,
         parallel: job.parallel ?? null,
         delivery: job.delivery ?? 'at-least-once',
+        ...job.options,
       }),
       exposure: 'window',
       overseen: job.confirms === true,

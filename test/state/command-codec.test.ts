@@ -283,7 +283,15 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
     stamp: natural,
   }),
   'skip-rows': fc.record({ at: natural, id, range: fc.option(fc.record({ start: point, end: point })), by }),
-  'merge-outputs': fc.record({ at: natural, job: id, start: point, end: point, handle, stamp: natural }),
+  'merge-outputs': fc.record({
+    at: natural,
+    job: id,
+    start: point,
+    end: point,
+    handle,
+    stamp: natural,
+    late: fc.array(point, { maxLength: 3 }),
+  }),
   'sink-answered': fc.record({
     at: natural,
     job: id,

@@ -160,8 +160,9 @@ describe('a job pauses automatically', () => {
     expect(pen.table.snapshot().length).toBeLessThan(1_000);
   });
 
-  test('when its failed ranges cannot be merged', () => {
+  test('before version 7, when its failed ranges cannot be merged', () => {
     const pen = started({ end: 4 * FAILED_RANGES_MAX, options: { maxAttempts: 1, tolerate: '100%' } });
+    pen.checkEvery = 100;
     for (let i = 0; i < 4 * FAILED_RANGES_MAX && pen.job().state !== 'paused'; i++) {
       const epoch = pen.grant(1);
       if (i % 2 === 0) pen.complete(epoch);

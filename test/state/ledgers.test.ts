@@ -1,7 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { FAILED_RANGES_MAX, REEXECUTED_RANGES_MAX } from '../../src/base/limits.ts';
-import { addFailed } from '../../src/state/job/job-failures.ts';
+import { failureList } from '../../src/state/codec/range-shapes.ts';
+import { shortened, withFailed } from '../../src/state/job/failed-ranges.ts';
 import { addReexecuted, reexecutedPoints } from '../../src/state/job/reexecuted-ranges.ts';
 import { ReturnedRanges } from '../../src/state/job/returned-ranges.ts';
 import type { FailedRange, Reexecuted } from '../../src/state/model/views.ts';
@@ -63,7 +64,11 @@ describe('the list of re-executed ranges', () => {
   });
 });
 
-describe('the list of failed ranges', () => {
+describe('a short list of failed ranges', () => {
+  function addFailed(list: readonly FailedRange[], one: FailedRange): readonly FailedRange[] | null {
+    const added = shortened(withFailed(failureList(list), one));
+    return added && [...added];
+  }
   const failed = (start: number, end: number, error: string, at = 1): FailedRange => ({
     start,
     end,
@@ -81,8 +86,11 @@ describe('the list of failed ranges', () => {
   });
 
   test('when full, merges adjacent ranges with different errors, and loses no point', () => {
-    let list: readonly FailedRange[] = [];
-    for (let i = 0; i <= FAILED_RANGES_MAX + 5; i++) list = addFailed(list, failed(i, i + 1, `error ${i}`, i))!;
+    let list: readonly FailedRange[] = Array.from({ length: FAILED_RANGES_MAX }, (_, i) =>
+      failed(i, i + 1, `error ${i}`, i),
+    );
+    for (let i = FAILED_RANGES_MAX; i <= FAILED_RANGES_MAX + 5; i++)
+      list = addFailed(list, failed(i, i + 1, `error ${i}`, i))!;
     expect(list).toHaveLength(FAILED_RANGES_MAX);
     let reached = 0;
     for (const { start, end } of list) {
@@ -93,8 +101,7 @@ describe('the list of failed ranges', () => {
   });
 
   test('when full without adjacent ranges, accepts no more', () => {
-    let list: readonly FailedRange[] = [];
-    for (let i = 0; i < FAILED_RANGES_MAX; i++) list = addFailed(list, failed(2 * i, 2 * i + 1, 'same'))!;
+    const list = Array.from({ length: FAILED_RANGES_MAX }, (_, i) => failed(2 * i, 2 * i + 1, 'same'));
     expect(addFailed(list, failed(-2, -1, 'same'))).toBeNull();
     expect(addFailed(list, failed(1, 2, 'other'))).not.toBeNull();
   });

@@ -180,11 +180,11 @@ describe('a finished job', () => {
     expect(pen.job().state).toBe('done');
   });
 
-  test('is not confirmed if more ranges are lost than can be listed as failed', () => {
+  test('lists more than a thousand lost ranges as failed', () => {
     const pen = worked({ end: 100_000 });
     pen.answer();
     pen.answer(everyOther(FAILED_RANGES_MAX + 5));
-    expect(pen.job()).toMatchObject({ state: 'failed', failedPoints: FAILED_RANGES_MAX, sink: { confirmedAt: null } });
+    expect(pen.job()).toMatchObject({ state: 'failed', failedPoints: FAILED_RANGES_MAX + 5 });
   });
 
   test('keeps the count of its confirmation', () => {

@@ -14,9 +14,11 @@ import { rangeText } from '../../base/range-text.ts';
 import { type CliCommand, clientOf, JOB_ID, positionalOf, settingOptions, textOf } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
-import type { CliIo } from '../terminal/io.ts';
+import { type CliIo, writeAll } from '../terminal/io.ts';
 import { renderJson, renderMoment } from '../terminal/render.ts';
 
+/** Failed ranges of one request. */
+const PAGE_RANGES = 5_000;
 const FORMS = ['table', 'json', 'csv'] as const;
 
 export const jobFailures: CliCommand = {
@@ -41,21 +43,68 @@ export const jobFailures: CliCommand = {
     const form = textOf(args, 'output');
     const withInput = args['with-input'] === true;
     const isShort = form === 'table' && args['with-input'] !== false;
-    const failures = await client.failures(id, withInput ? { input: true } : isShort ? { input: 'first' } : {});
-    const lines = [...failureLines(failures)];
-    const { inputColumns } = failures;
-    if (withInput && inputColumns === undefined && lines.length > 0) {
+    const input = withInput ? { input: true } : isShort ? { input: 'first' as const } : {};
+    const pageFrom = (from?: number) =>
+      client.failures(id, { ...input, count: PAGE_RANGES, ...(from !== undefined && { from }) });
+    const first = await pageFrom();
+    if (withInput && first.inputColumns === undefined && failureLines(first).next().done !== true) {
       io.stderr.write('No input rows are shown: the job has no input, or they can no longer be read.\n');
     }
-    if (form === 'json') io.stdout.write(renderJson(failures));
-    else if (form !== 'csv') io.stdout.write(table(io, withInput ? byPoint(lines, failures) : lines));
-    else if (inputColumns === undefined) io.stdout.write([...failuresCsv(failures)].join(''));
-    else
-      for await (const text of failuresCsvWithInput(lines, inputColumns, ({ input = [] }) => input))
-        io.stdout.write(text);
+    const pages = pagesOf(first, pageFrom);
+    const texts =
+      form === 'json' ? json(first, pages) : form === 'csv' ? csv(first, pages) : tables(io, pages, withInput);
+    await writeAll(io.stdout, texts);
     return 0;
   },
 };
+
+/** The failed ranges come first, so the other lists of the first page move to the last. */
+async function* pagesOf(
+  first: FailuresJson,
+  pageFrom: (from: number) => Promise<FailuresJson>,
+): AsyncGenerator<FailuresJson> {
+  let page = first;
+  for (; page.next !== undefined; page = await pageFrom(page.next)) {
+    yield { failed: page.failed, uncertain: [], ...(page.inputColumns && { inputColumns: page.inputColumns }) };
+  }
+  const { next: _, ...others } = first;
+  yield { ...others, failed: page.failed };
+}
+
+/** One document. With several pages, each failed range is one line. */
+async function* json(first: FailuresJson, pages: AsyncIterable<FailuresJson>): AsyncGenerator<string> {
+  if (first.next === undefined) return yield renderJson(first);
+  let before = '{\n  "failed": [';
+  for await (const { failed } of pages) {
+    if (failed.length === 0) continue;
+    yield before + failed.map((range) => `\n    ${JSON.stringify(range)}`).join(',');
+    before = ',';
+  }
+  const { failed: _, next: __, ...others } = first;
+  yield `\n  ],${renderJson(others).slice(1)}`;
+}
+
+async function* csv({ inputColumns }: FailuresJson, pages: AsyncIterable<FailuresJson>): AsyncGenerator<string> {
+  let skipped = 0;
+  for await (const page of pages) {
+    const lines: string[] = [];
+    const texts =
+      inputColumns === undefined
+        ? failuresCsv(page)
+        : failuresCsvWithInput(failureLines(page), inputColumns, ({ input = [] }) => input);
+    for await (const line of texts) lines.push(line);
+    yield lines.slice(skipped).join('');
+    // The header.
+    skipped = 1;
+  }
+}
+
+async function* tables(io: CliIo, pages: AsyncIterable<FailuresJson>, withInput: boolean): AsyncGenerator<string> {
+  for await (const page of pages) {
+    const lines = [...failureLines(page)];
+    yield table(io, withInput ? byPoint(lines, page) : lines);
+  }
+}
 
 function byPoint(lines: readonly FailureLine[], { inputColumns = [] }: FailuresJson): readonly FailureLine[] {
   return lines.flatMap(({ input = [], inputText: _, ...line }) => {

@@ -3,7 +3,7 @@
  */
 
 import { versionsText } from '../../api/code.ts';
-import type { VerifyJson } from '../../api/jobs.ts';
+import { LISTED_RANGES_MAX, type VerifyJson } from '../../api/jobs.ts';
 import { skippedText } from '../../api/partitions.ts';
 import { changedText, proofText } from '../../api/sink-text.ts';
 import { ERRORS } from '../../base/errors.ts';
@@ -22,7 +22,7 @@ import { CLIENT_KEYS } from '../terminal/config.ts';
 import { hint } from '../terminal/io.ts';
 import { plainText, renderFields, renderJson, renderRanges } from '../terminal/render.ts';
 
-/** Per line; -o json has all. */
+/** Per line; -o json has more. */
 const RANGES_SHOWN = 10;
 
 export const jobVerify: CliCommand = {
@@ -62,10 +62,14 @@ function fieldsOf(verified: VerifyJson): readonly (readonly [string, string])[] 
     return `${rangeText(start, end)} (x${times} by ${workers.join(',')})`;
   });
   const more = again.length > RANGES_SHOWN ? ` and ${again.length - RANGES_SHOWN} more` : '';
+  const rangesCell = (ranges: VerifyJson['failed']): string =>
+    verified.hasMoreRanges && ranges.length === LISTED_RANGES_MAX
+      ? `${renderRanges(ranges.slice(0, RANGES_SHOWN), RANGES_SHOWN)} and at least ${ranges.length - RANGES_SHOWN} more`
+      : renderRanges(ranges, RANGES_SHOWN);
   return [
     ['covered', verified.covered ? 'yes' : 'no'],
-    ['missing', renderRanges(verified.missing, RANGES_SHOWN)],
-    ['failed', renderRanges(verified.failed, RANGES_SHOWN)],
+    ['missing', rangesCell(verified.missing)],
+    ['failed', rangesCell(verified.failed)],
     ['uncertain', renderRanges(verified.uncertain, RANGES_SHOWN)],
     ...skippedLines(verified).map((line) => ['skipped', line] as const),
     ['reexecuted', again.length === 0 ? 'none' : `${again.slice(0, RANGES_SHOWN).join(' ')}${more}`],

@@ -63,7 +63,7 @@ async function answersFor(client: CliClient, job: JobJson): Promise<Report['answ
 /** As many as the page shows. The map has those of other jobs. */
 async function failuresOf(client: CliClient, { id, state, options }: JobJson): Promise<FailuresJson | null> {
   if (state !== 'paused' && !options.dryRun) return null;
-  const { failed, retrying = [] } = await client.failures(id);
+  const { failed, retrying = [] } = await client.failures(id, { count: MAP_ITEMS_MAX });
   return { failed: failed.slice(0, MAP_ITEMS_MAX), uncertain: [], retrying: retrying.slice(0, MAP_ITEMS_MAX) };
 }
 

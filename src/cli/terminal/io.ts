@@ -141,7 +141,7 @@ function interruptible(): Interruptible {
 /** Writes everything with backpressure: at most one chunk is buffered here. */
 export async function writeAll(
   output: Output,
-  source: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  source: Iterable<Uint8Array> | AsyncIterable<Uint8Array | string>,
 ): Promise<void> {
   for await (const chunk of source) {
     if (output.write(chunk) !== false || output.once === undefined) continue;

@@ -5,7 +5,7 @@
  */
 import { groupErrors } from '../../api/error-groups.ts';
 import { hasFailures } from '../../api/job-findings.ts';
-import type { FailuresJson, JobJson } from '../../api/jobs.ts';
+import type { FailedJson, FailuresJson, JobJson } from '../../api/jobs.ts';
 import { partitionFailureRows } from '../../api/partitions.ts';
 import { noChangeWarning } from '../../api/sink-text.ts';
 import { abridged } from '../../base/cut-text.ts';
@@ -21,7 +21,7 @@ import { plainText } from './render.ts';
 const GROUPS_SHOWN = 5;
 const ERROR_SHOWN_MAX = 500;
 
-interface Failure {
+interface Failure extends Pick<FailedJson, 'group'> {
   readonly start: number;
   readonly end: number;
   readonly error: string;
@@ -65,12 +65,13 @@ export async function explainEnd(
 /** The largest groups, each with its number of points and an example. Empty without errors. */
 export async function errorsText(client: CliClient, job: JobJson): Promise<string> {
   if (!hasFailures(job)) return '';
-  const all = await client.failures(job.id).catch(unlessAnswered);
+  const all = await client.failures(job.id, { groups: true }).catch(unlessAnswered);
   if (all === null) return '';
-  const groups = groupErrors(failuresIn(all), ({ start, end }) => end - start);
+  const groups = groupErrors(failuresIn(all), ({ start, end, group }) => group?.points ?? end - start);
   const lines = groups.slice(0, GROUPS_SHOWN).map(async ({ example, points, ranges }) => {
     // The ranges of a job with only some points include their gaps.
-    const count = job.points === undefined || points === ranges ? points : `up to ${points}`;
+    const count =
+      job.points === undefined || points === ranges || example.group !== undefined ? points : `up to ${points}`;
     const subject = await subjectOf(client, job, example);
     const error = abridged(plainText(example.error).replace(/ +/g, ' ').trim(), ERROR_SHOWN_MAX);
     return `  ${count} × ${error}\n    ${points === 1 ? 'for' : 'first for'} ${subject}\n`;

@@ -63,7 +63,8 @@ export class WaitNotes {
     // The ranges of a job with only some points include their gaps.
     if (points !== undefined) return count;
     try {
-      const { tasks, pending: free } = await this.#client.ranges(id);
+      const { tasks, pending: free, hasMoreRanges } = await this.#client.ranges(id);
+      if (hasMoreRanges) return count;
       const open = [...tasks.map(({ cursor, end }) => [cursor, end] as const), ...free].sort(([a], [b]) => a - b);
       const [[start, end] = [0, 0]] = open;
       if (open.length === 1 && end - start === 1) return `point ${start}, the last one`;

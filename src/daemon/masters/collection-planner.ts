@@ -49,9 +49,10 @@ export type CollectedJob = Pick<
   | 'isOpenEnded'
   | 'state'
   | 'reason'
-  | 'covered'
+  | 'coverage'
   | 'coveredPoints'
-  | 'failed'
+  | 'skipped'
+  | 'firstFailed'
   | 'outputs'
   | 'master'
   | 'sink'
@@ -150,7 +151,7 @@ export function mayCollect({ state, reason }: Pick<JobView, 'state' | 'reason'>)
  * should still be completed.
  */
 export function backlogOf(
-  job: Pick<CollectedJob, 'spec' | 'covered' | 'failed' | 'outputs'>,
+  job: Pick<CollectedJob, 'spec' | 'coverage' | 'skipped' | 'firstFailed' | 'outputs'>,
   collecting: CollectMode | null,
 ): string | null {
   const { spec, outputs } = job;
@@ -160,13 +161,12 @@ export function backlogOf(
 }
 
 /** Whether the first open point has failed. */
-function isBlocked(job: Pick<CollectedJob, 'spec' | 'covered' | 'failed'>): boolean {
-  const open = passedEnd(job, job.spec.start);
-  return job.failed.some(({ start, end }) => start <= open && open < end);
+function isBlocked(job: Pick<CollectedJob, 'spec' | 'coverage' | 'skipped' | 'firstFailed'>): boolean {
+  return job.firstFailed?.start === passedEnd(job, job.spec.start);
 }
 
 /** The number of outputs without an open point before them. */
-function countReady(job: Pick<CollectedJob, 'spec' | 'covered' | 'failed' | 'outputs'>): number {
+function countReady(job: Pick<CollectedJob, 'spec' | 'coverage' | 'skipped' | 'outputs'>): number {
   const open = passedEnd(job, job.spec.start);
   const first = job.outputs.findIndex(({ start }) => start >= open);
   return first === -1 ? job.outputs.length : first;

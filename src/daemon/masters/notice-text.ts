@@ -9,6 +9,7 @@ import { abridged } from '../../base/cut-text.ts';
 import { pointsText } from '../../base/range-text.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
 import type { JobReport } from '../../state/model/job-type.ts';
+import { firstOf } from '../../state/model/range-list.ts';
 import type { JobView } from '../../state/model/views.ts';
 
 /** So many failed ranges are named; the message has the command that lists all. */
@@ -53,7 +54,7 @@ export function noticeText(job: JobView, { state, run, progress }: JobReport): s
     done === total ? `all ${grouped(total)} points are done` : `${grouped(done)} of ${grouped(total)} points are done`;
   const notes = [
     counts,
-    ...(failed > 0 ? [`${grouped(failed)} failed: ${rangesText(job.failed)}`] : []),
+    ...(failed > 0 ? [`${grouped(failed)} failed: ${rangesText(job.failures)}`] : []),
     ...(uncertain > 0 ? [`${grouped(uncertain)} of them ran once or not at all`] : []),
   ];
   if (state === 'paused') {
@@ -67,9 +68,9 @@ function reasonOf({ reason }: JobView): string {
   return abridged(withoutPasswords(reason ?? '').replace(/\s+/g, ' '), REASON_LENGTH_MAX);
 }
 
-function rangesText(failed: JobView['failed']): string {
-  const shown = failed.slice(0, RANGES_SHOWN).map(({ start, end }) => pointsText(start, end));
-  const more = failed.length - shown.length;
+function rangesText(failed: JobView['failures']): string {
+  const shown = firstOf(failed, RANGES_SHOWN).map(({ start, end }) => pointsText(start, end));
+  const more = failed.count - shown.length;
   return more > 0 ? `${shown.join(', ')} and ${grouped(more)} more ranges` : shown.join(', ');
 }
 

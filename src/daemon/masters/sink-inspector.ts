@@ -177,12 +177,12 @@ export class SinkInspector {
   ): void {
     const { propose, stamp, log } = this.#options;
     // The view changes, and these values do not.
-    const { spec, covered, coveredPoints } = job;
+    const { spec, coverage, coveredPoints } = job;
     const losses = job.sink?.losses ?? 0;
     this.#ask(job, true, (inspection) => {
       if (inspection.kind === 'failed') return done(inspection);
       if (this.#isClosed) return done(new PolarisError('NO_LEADER'));
-      const lost = lostRanges({ spec, covered }, inspection.held);
+      const lost = lostRanges({ spec, covered: coverage }, inspection.held);
       if (lost.length > 0) log.warn({ job: spec.id, ranges: lost.length, first: lost[0] }, 'sink-lost-points');
       const answer = { coveredPoints, losses, lost, changed: inspection.changed };
       propose({ kind: 'sink-answered', at: stamp(), job: spec.id, answer, ...(by && { by }) }, (result) => {
@@ -231,7 +231,7 @@ function whyNotAsked({ spec, sink, finishedAt, state }: JobView): string | null 
 
 /** The covered points that are not held, without gaps of the job at their ends. */
 export function lostRanges(
-  { spec, covered }: Pick<JobView, 'spec' | 'covered'>,
+  { spec, covered }: Pick<JobView, 'spec'> & { readonly covered: Iterable<Range> },
   held: readonly Range[],
 ): readonly Range[] {
   const points = pointsOf(spec);

@@ -6,7 +6,7 @@
 import type { WorkerJson } from '../../api/cluster.ts';
 import type { VersionRangeJson } from '../../api/code.ts';
 import { isRunner } from '../../base/runner-id.ts';
-import { coveredByVersion } from '../../state/job/job-versions.ts';
+import { versionSpans } from '../../state/job/job-versions.ts';
 import { isSentType } from '../../state/model/job-code.ts';
 import { BUNDLED_TYPES } from '../../state/model/named-types.ts';
 import { requirementsIn, versionIn } from '../../state/model/requirements.ts';
@@ -17,7 +17,7 @@ export function versionRanges(job: JobView): readonly VersionRangeJson[] {
   const { name, code, isOwnType, options } = job.spec;
   if (job.versions === null || options.dryRun) return [];
   const ranges: VersionRangeJson[] = [];
-  for (const { start, end, versions: recorded } of coveredByVersion(job)) {
+  for (const { start, end, versions: recorded } of versionSpans(job)) {
     // "This one or an unknown one" names no code.
     const versions = recorded.every((version) => version !== null) ? recorded : [];
     const last = ranges.at(-1);

@@ -1,12 +1,12 @@
 /**
  * GET /v1/jobs/:id/failures: failed and uncertain ranges, and those that will be tried again, as JSON or CSV.
  *
- * The response may have a few megabytes, with FAILED_RANGES_MAX failed and some UNCERTAIN_RANGES_MAX uncertain ranges, and with
- * their input rows any size. The lists of the state are never modified in place, so they are kept and encoded piece by piece, as
- * fast as the client reads.
+ * The response may have any size. The lists of the state are never modified in place, so they are kept and encoded piece by piece,
+ * as fast as the client reads, and other work has its turn between the pieces.
  */
 
 import { Readable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
 import {
@@ -18,26 +18,42 @@ import {
 } from '../../api/failures-csv.ts';
 import type { RetryingJson } from '../../api/jobs.ts';
 import { ANSWER_PIECE_CHARACTERS } from '../../base/limits.ts';
-import type { Range } from '../../base/types.ts';
+import type { Point, Range } from '../../base/types.ts';
+import { EVERYWHERE, firstOf } from '../../state/model/range-list.ts';
+import { pointsOf as pointsOfJob } from '../../state/model/selection.ts';
 import type { JobView, Returned } from '../../state/model/views.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { json, TEXT } from '../openapi/operation.ts';
 import { ref } from '../openapi/schema.ts';
 import { caughtUp, readJob } from '../request/caught-up.ts';
 import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
-import { countSchema, rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts';
+import { countSchema, flagSchema, rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts';
 import { parse } from '../request/request-schema.ts';
 import { answerLook, JSON_TYPE, type ReadContext } from '../request/state-reads.ts';
 import { onReplica } from '../results/result-relay.ts';
 import { hasInput } from '../results/result-shape.ts';
 import { type Route, rawRoute } from '../route/route.ts';
+import { type GroupedFailure, groupsOf } from './failure-groups.ts';
 import type { FailureInputs } from './failure-inputs.ts';
 import { failedJson, uncertainJson } from './job-json.ts';
 import { partitionFailuresJson } from './partitions.ts';
 
+const FROM_RULE = 'must be "next" of the previous page';
 const CSV_TYPE = 'text/csv; charset=utf-8; header=present';
 
-type Failures = Pick<JobView, 'spec' | 'failed' | 'uncertain' | 'tried' | 'partitions'>;
+interface Failures extends Pick<JobView, 'spec' | 'uncertain' | 'tried' | 'partitions'> {
+  /** Can be read several times. */
+  readonly failed: Iterable<GroupedFailure>;
+  readonly next?: Point | undefined;
+}
+
+interface FailuresWish {
+  readonly range: Range | null;
+  readonly from: Point | undefined;
+  readonly count: number | undefined;
+  readonly groups: boolean;
+}
+
 /** A node without data sends no input. */
 type FailuresContext = ReadContext &
   Omit<DatasetContext, 'data'> & { readonly data?: DatasetContext['data'] | undefined };
@@ -50,6 +66,18 @@ const failuresSchema = readSchema.extend({
     .default('false')
     .describe('Add the input row of each point, or of the first point of each range.'),
   limit: countSchema(9_999).optional().describe('In JSON, only so many ranges of each list get their input.'),
+  count: countSchema(9_999)
+    .optional()
+    .describe('At most so many failed ranges. In JSON, `next` says where the others begin.'),
+  from: z
+    .string('may be given only once')
+    .regex(/^-?\d{1,16}$/, FROM_RULE)
+    .transform(Number)
+    .optional()
+    .describe('`next` of the previous page. Only the first page has the other lists.'),
+  groups: flagSchema.describe(
+    'Only the first failed range of each kind of error, with their number; the most frequent first.',
+  ),
 });
 
 interface InputWish {
@@ -74,29 +102,32 @@ export const FAILURES_ROUTES: readonly Route<FailuresContext>[] = [
         input,
         limit = Infinity,
         range: text,
+        count,
+        from,
+        groups,
       } = parse(failuresSchema, request.query, 'the query');
       const asCsv = (format ?? wantedForm(request)) === 'csv';
-      const range = rangeOf(text);
+      const wish = { range: rangeOf(text), from, count, groups };
       const { data } = context;
       if (input === 'false' || data === undefined) {
         return answerLook(
           context,
           { request, reply, consistency },
           {
-            look: (table) => failuresOf(findJob(table, id), range),
-            send: (failures) => send(reply, failures, asCsv, null),
+            look: (table) => failuresOf(findJob(table, id), wish),
+            send: (failures) => send(reply, failures, { asCsv, groups }, null),
           },
         );
       }
       const withData = { ...context, data };
       return onReplica(withData, request, reply, async () => {
         const failures = await readJob(context, await caughtUp(context, request, consistency), (job) =>
-          failuresOf(job, range),
+          failuresOf(job, wish),
         );
-        if (!hasInput(failures.spec)) return send(reply, failures, asCsv, null);
+        if (!hasInput(failures.spec)) return send(reply, failures, { asCsv, groups }, null);
         context.streams.enter(context, reply);
         const inputs = new (await import('./failure-inputs.ts')).FailureInputs(withData, failures.spec.id);
-        return send(reply, failures, asCsv, { inputs, isFirstOnly: input === 'first', limit });
+        return send(reply, failures, { asCsv, groups }, { inputs, isFirstOnly: input === 'first', limit });
       });
     },
   }),
@@ -106,15 +137,33 @@ function wantedForm(request: FastifyRequest): 'json' | 'csv' {
   return /^text\/csv\b/i.test(request.headers.accept ?? '') ? 'csv' : 'json';
 }
 
-function failuresOf({ spec, failed, uncertain, tried, partitions }: JobView, range: Range | null): Failures {
+function failuresOf({ spec, failures, uncertain, tried, partitions }: JobView, wish: FailuresWish): Failures {
+  const { from, count } = wish;
+  const range = wish.range ?? EVERYWHERE;
   const within = <T extends Range>(ranges: readonly T[]): readonly T[] =>
-    range === null ? ranges : ranges.filter(({ start, end }) => start < range.end && range.start < end);
-  return { spec, failed: within(failed), uncertain: within(uncertain), tried: within(tried), partitions };
+    from === undefined ? ranges.filter(({ start, end }) => start < range.end && range.start < end) : [];
+  const others = {
+    spec,
+    uncertain: within(uncertain),
+    tried: within(tried),
+    partitions: from === undefined ? partitions : null,
+  };
+  const wanted = { start: Math.max(range.start, from ?? range.start), end: range.end };
+  const failed = { [Symbol.iterator]: () => failures.overlapping(wanted) };
+  if (count === undefined) return { ...others, failed };
+  const page = firstOf(failed, count + 1);
+  return { ...others, failed: page.slice(0, count), next: page[count]?.start };
 }
 
-function send(reply: FastifyReply, failures: Failures, asCsv: boolean, wish: InputWish | null): FastifyReply {
+function send(
+  reply: FastifyReply,
+  all: Failures,
+  { asCsv, groups }: { readonly asCsv: boolean; readonly groups: boolean },
+  wish: InputWish | null,
+): FastifyReply {
   async function* parts(): AsyncGenerator<string> {
     try {
+      const failures = groups ? { ...all, failed: await groupsOf(all.failed, pointsOfJob(all.spec)) } : all;
       yield* asCsv ? csvParts(failures, wish) : jsonParts(failures, wish);
     } finally {
       await wish?.inputs.close();
@@ -126,7 +175,7 @@ function send(reply: FastifyReply, failures: Failures, asCsv: boolean, wish: Inp
 function listsOf({ failed, uncertain, tried, partitions }: Failures) {
   const retrying = tried.filter(({ attempts, error }) => attempts > 0 && error !== '');
   return {
-    failed: each(failed, failedJson),
+    failed: each(failed, (range) => (range.group ? { ...failedJson(range), group: range.group } : failedJson(range))),
     uncertain: each(uncertain, uncertainJson),
     ...(retrying.length > 0 && { retrying: each(retrying, retryingJson) }),
     ...partitionFailuresJson(partitions),
@@ -141,7 +190,10 @@ async function* csvParts(failures: Failures, wish: InputWish | null): AsyncGener
   if (wish === null) return yield* failuresCsv(listsOf(failures));
   const rowsOf = (line: FailureLine) => wish.inputs.rows(pointsOf(line, wish));
   // The header needs the columns, which any row has.
-  for (const line of failureLines(listsOf(failures))) if ((await rowsOf(line).next()).done !== true) break;
+  for (const line of failureLines(listsOf(failures))) {
+    if ((await rowsOf(line).next()).done !== true) break;
+    await setImmediate();
+  }
   yield* failuresCsvWithInput(failureLines(listsOf(failures)), wish.inputs.columns, rowsOf);
 }
 
@@ -154,12 +206,18 @@ async function* jsonParts(failures: Failures, wish: InputWish | null): AsyncGene
     const limit = name === 'partitions' || name === 'skipped' ? 0 : (wish?.limit ?? 0);
     let count = 0;
     for (const item of items) {
-      yield `${count === 0 ? '' : ','}${JSON.stringify(item).slice(0, -1)}`;
-      if (count++ < limit && wish !== null) yield* inputFields(item, wish);
+      const text = `${count === 0 ? '' : ','}${JSON.stringify(item)}`;
+      if (count++ >= limit || wish === null) {
+        yield text;
+        continue;
+      }
+      yield text.slice(0, -1);
+      yield* inputFields(item, wish);
       yield '}';
     }
     yield ']';
   }
+  if (failures.next !== undefined) yield `,"next":${failures.next}`;
   const columns = wish?.inputs.columns ?? [];
   yield columns.length === 0 ? '}' : `,"inputColumns":${JSON.stringify(columns)}}`;
 }
@@ -190,6 +248,8 @@ async function* pieces(parts: AsyncIterable<string>): AsyncGenerator<string> {
     if (buffered.length < ANSWER_PIECE_CHARACTERS) continue;
     yield buffered;
     buffered = '';
+    // A client that keeps up never makes the stream wait.
+    await setImmediate();
   }
   if (buffered !== '') yield buffered;
 }

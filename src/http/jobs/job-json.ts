@@ -16,13 +16,18 @@ import type {
   UndeliveredJson,
   VerifyJson,
 } from '../../api/jobs.ts';
+import { LISTED_RANGES_MAX } from '../../api/jobs.ts';
 import type { PartitionSummaryJson } from '../../api/partitions.ts';
 import { shownPoints } from '../../api/point-list.ts';
 import { unreachable } from '../../base/assert.ts';
 import { isoTime } from '../../base/iso-time.ts';
+import { FAILED_RANGES_MAX } from '../../base/limits.ts';
 import type { JobId, Range } from '../../base/types.ts';
+import { SKIPPED_RANGES_MAX } from '../../state/job/skipped-rows.ts';
+import { IntervalSet } from '../../state/model/interval-set.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { controlsOf, fillOptions } from '../../state/model/options.ts';
+import { EVERYWHERE, firstOf, gapsOf } from '../../state/model/range-list.ts';
 import { countPoints, pointsOf, selectionOf } from '../../state/model/selection.ts';
 import type { SinkView } from '../../state/model/sink-types.ts';
 import type { FailedRange, JobView, Uncertain } from '../../state/model/views.ts';
@@ -140,14 +145,28 @@ export function progressJson(job: JobView, speed: JobSpeed | null): ProgressJson
   };
 }
 
-export function rangesJson(job: JobView): RangesJson {
-  const pending: Range[] = [...job.returned];
-  if (job.frontier < job.end) pending.push({ start: job.frontier, end: job.end });
+/** With its error, a range may take a kilobyte. */
+const ERRORS_LISTED_MAX = FAILED_RANGES_MAX + SKIPPED_RANGES_MAX;
+
+/** @param range only the ranges with some of these points */
+export function rangesJson(job: JobView, range: Range = EVERYWHERE): RangesJson {
+  const overlaps = ({ start, end }: Range): boolean => start < range.end && range.start < end;
+  const done = firstOf(job.coverage.overlapping(range), LISTED_RANGES_MAX + 1);
+  const failed = firstOf(job.failures.overlapping(range), ERRORS_LISTED_MAX + 1);
+  const queued = firstOf(job.queued.spans(range), LISTED_RANGES_MAX + 1);
+  const ahead = job.frontier < job.end ? [{ start: job.frontier, end: job.end }] : [];
+  const open = [...job.returned, ...queued, ...ahead].filter(overlaps).sort((one, other) => one.start - other.start);
+  const isCut = Math.max(done.length, open.length) > LISTED_RANGES_MAX || failed.length > ERRORS_LISTED_MAX;
   return {
-    done: job.covered.map(pair),
-    pending: merged(pending).map(pair),
-    tasks: job.tasks.map(({ start, end, cursor, epoch, worker }) => ({ start, end, cursor, epoch, worker })),
-    failed: job.failed.map(({ start, end, error, attempts }) => ({ start, end, error, attempts })),
+    done: listed(done),
+    pending: listed([...merged(open.slice(0, LISTED_RANGES_MAX))]),
+    tasks: job.tasks
+      .filter(overlaps)
+      .map(({ start, end, cursor, epoch, worker }) => ({ start, end, cursor, epoch, worker })),
+    failed: failed
+      .slice(0, ERRORS_LISTED_MAX)
+      .map(({ start, end, error, attempts }) => ({ start, end, error, attempts })),
+    ...(isCut && { hasMoreRanges: true }),
   };
 }
 
@@ -155,19 +174,21 @@ export function rangesJson(job: JobView): RangesJson {
 export function verifyJson(job: JobView, held: readonly Range[] = []): VerifyJson {
   const whole = { start: job.spec.start, end: job.end };
   if (job.spec.options.dryRun) return dryRunProof(whole);
-  const failed = merged(job.failed);
+  const failed = firstOf(merged(job.failures.spans()), LISTED_RANGES_MAX + 1);
   const { partitions, sink } = job;
   const keyed = partitions === null ? null : summaryJson(partitions);
   const isPlanned = job.spec.awaits !== 'plan';
-  const done = keyed === null ? job.covered : below(job.covered, keyed.position);
+  const done = keyed === null ? job.coverage : job.coverage.split({ ...EVERYWHERE, end: keyed.position }).inside;
+  const missing = firstOf(without(gapsOf([done, job.failures], whole), IntervalSet.from(held)), LISTED_RANGES_MAX + 1);
   const isApplied = keyed === null || keyed.failed + keyed.skipped === 0;
   // The sink of an open-ended job is not asked yet.
   const isConfirmed = sink?.confirmedAt !== null || job.isOpenEnded;
   const versions = versionRanges(job);
   return {
     covered: isPlanned && tilesExactly(done, whole) && isApplied && isConfirmed,
-    missing: gaps(merged([...done, ...failed, ...held]), whole).map(pair),
-    failed: failed.map(pair),
+    missing: listed(missing),
+    failed: listed(failed),
+    ...(Math.max(missing.length, failed.length) > LISTED_RANGES_MAX && { hasMoreRanges: true }),
     uncertain: job.uncertain.map(pair),
     reexecuted: job.reexecuted.map(({ start, end, times, workers }) => ({ start, end, times, workers })),
     ...(job.isOpenEnded && { isOpenEnded: true as const }),
@@ -184,7 +205,7 @@ function dryRunProof(whole: Range): VerifyJson {
   const claim = 'nothing: this is a dry run, which works no point';
   return {
     covered: false,
-    missing: gaps([], whole).map(pair),
+    missing: whole.start < whole.end ? [pair(whole)] : [],
     failed: [],
     uncertain: [],
     reexecuted: [],
@@ -237,45 +258,32 @@ export function uncertainJson({ start, end, epoch, worker, at }: Uncertain): Unc
   return { start, end, epoch, worker, at: isoTime(at) };
 }
 
-/** Whether the ranges, in any order, fill `whole` without gaps, overlaps or points outside. */
-function tilesExactly(ranges: readonly Range[], whole: Range): boolean {
+/** Whether the ascending ranges fill `whole` without gaps, overlaps or points outside. */
+function tilesExactly(ranges: Iterable<Range>, whole: Range): boolean {
   let next = whole.start;
-  for (const range of byStart(ranges)) {
+  for (const range of ranges) {
     if (range.start !== next) return false;
     next = range.end;
   }
   return next === whole.end;
 }
 
-/** The parts of `whole` that are in none of the ranges, which must be ascending and disjoint. */
-function gaps(ranges: readonly Range[], whole: Range): readonly Range[] {
-  const found: Range[] = [];
-  let next = whole.start;
-  for (const range of ranges) {
-    if (range.start > next) found.push({ start: next, end: range.start });
-    next = Math.max(next, range.end);
+function* without(ranges: Iterable<Range>, others: IntervalSet): Generator<Range> {
+  for (const { start, end } of ranges) yield* others.gaps(start, end);
+}
+
+/** Joins those of the ascending ranges that touch. */
+function* merged(ranges: Iterable<Range>): Generator<Range> {
+  let last: Range | undefined;
+  for (const { start, end } of ranges) {
+    if (last !== undefined && last.end < start) yield last;
+    last = { start: last?.end === start ? last.start : start, end };
   }
-  if (next < whole.end) found.push({ start: next, end: whole.end });
-  return found;
+  if (last !== undefined) yield last;
 }
 
-/** Ascending, with touching ranges joined. */
-function merged(ranges: readonly Range[]): readonly Range[] {
-  const result: { start: number; end: number }[] = [];
-  for (const range of byStart(ranges)) {
-    const last = result.at(-1);
-    if (last !== undefined && range.start <= last.end) last.end = Math.max(last.end, range.end);
-    else result.push({ start: range.start, end: range.end });
-  }
-  return result;
-}
-
-function below(ranges: readonly Range[], point: number): readonly Range[] {
-  return ranges.filter(({ start }) => start < point).map(({ start, end }) => ({ start, end: Math.min(end, point) }));
-}
-
-function byStart(ranges: readonly Range[]): readonly Range[] {
-  return [...ranges].sort((a, b) => a.start - b.start);
+function listed(ranges: readonly Range[]): readonly RangeJson[] {
+  return ranges.slice(0, LISTED_RANGES_MAX).map(pair);
 }
 
 function pair(range: Range): RangeJson {

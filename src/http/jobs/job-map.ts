@@ -1,26 +1,30 @@
 /**
  * The map of a job: how many points of each bucket are done, leased, failed or uncertain, and who works on them.
  *
- * The cost grows with the buckets and the ranges of the job, not with its points.
+ * The cost grows with the buckets, not with the points or the failed ranges of the job.
  */
+
 import { type JobMapJson, MAP_ITEMS_MAX } from '../../api/job-map.ts';
 import { headOf } from '../../base/cut-text.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { NodeId, Point, Range } from '../../base/types.ts';
 import type { JobRecord } from '../../live/history/job-record.ts';
+import { EVERYWHERE, firstAfter, firstOf, type RangeList } from '../../state/model/range-list.ts';
 import type { JobView } from '../../state/model/views.ts';
 
 /** Of the error of a failed range: a line on a screen. */
 const ERROR_SHOWN_MAX = 200;
 
+/** With more, it is faster to look up the borders of the buckets. */
+const RANGES_READ_PER_BUCKET = 32;
+
 /** `record` is null where the answering node did not see any work on the job. */
 export function jobMap(job: JobView, view: Range, bucketsMax: number, record: JobRecord | null): JobMapJson {
   const buckets = new Buckets(view, bucketsMax);
-  const done = buckets.count(job.covered);
+  const done = buckets.countIn(job.coverage);
   const uncertain = buckets.count(job.uncertain);
-  const failed = buckets.count(job.failed);
+  const failed = buckets.countIn(job.failures);
   const { leased, holders, tasks, taskCount } = leasedIn(job, view, buckets);
-  const failures = job.failed.filter((range) => range.start < view.end && range.end > view.start);
   const names = new Map<NodeId, number>();
   const nameOf = (worker: NodeId): number => {
     const place = names.get(worker) ?? names.size;
@@ -52,18 +56,20 @@ export function jobMap(job: JobView, view: Range, bucketsMax: number, record: Jo
     secondsPerPoint,
     taskCount,
     tasks,
-    failureCount: failures.length,
-    failures: failures.slice(0, MAP_ITEMS_MAX).map(({ start, end, error, attempts, worker: by, at, skipped }) => {
-      return {
-        start,
-        end,
-        error: headOf(error, ERROR_SHOWN_MAX),
-        attempts,
-        worker: by,
-        at: isoTime(at),
-        ...(skipped && { skipped }),
-      };
-    }),
+    failureCount: job.failures.extentIn(view).count,
+    failures: firstOf(job.failures.overlapping(view), MAP_ITEMS_MAX).map(
+      ({ start, end, error, attempts, worker: by, at, skipped }) => {
+        return {
+          start,
+          end,
+          error: headOf(error, ERROR_SHOWN_MAX),
+          attempts,
+          worker: by,
+          at: isoTime(at),
+          ...(skipped && { skipped }),
+        };
+      },
+    ),
   };
 }
 
@@ -146,6 +152,14 @@ class Buckets {
     return counts;
   }
 
+  /** The same for a list that may have many more ranges than there are buckets. */
+  countIn(ranges: RangeList): number[] {
+    if (ranges.extentIn(this.#view).count <= RANGES_READ_PER_BUCKET * this.size)
+      return this.count([...ranges.spans(this.#view)]);
+    const below = this.#borders.map((end) => ranges.extentIn({ start: EVERYWHERE.start, end }).width);
+    return below.slice(1).map((width, at) => width - below[at]!);
+  }
+
   /** The bucket of a point, or the nearest one. */
   find(point: Point): number {
     const borders = this.#borders;
@@ -167,16 +181,4 @@ class Buckets {
   continues(at: number, end: Point): boolean {
     return at + 1 < this.size && this.#borders[at + 1]! < end;
   }
-}
-
-/** Index of the first range that ends after the point. */
-function firstAfter(ranges: readonly Range[], point: Point): number {
-  let low = 0;
-  let high = ranges.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (ranges[middle]!.end <= point) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -59,8 +59,8 @@ function workerReason(api: NodeApi, spec: JobSpec, offering: readonly WorkerView
 }
 
 /** Failed rows stay in their stream for a retry, and so do all later ones. */
-function keptRowsReason({ spec, failed, partitions }: JobView, table: StateView): string | null {
-  const first = spec.stream === undefined || partitions !== null ? undefined : failed.find(({ skipped }) => !skipped);
+function keptRowsReason({ spec, firstFailed, partitions }: JobView, table: StateView): string | null {
+  const first = spec.stream === undefined || partitions !== null ? undefined : firstFailed;
   const stream = first && table.stream(qualified(spec.namespace, spec.inputName ?? ''));
   if (first === undefined || (stream?.maxBytes ?? stream?.maxAgeMs ?? null) === null) return null;
   return `stream "${spec.inputName}" drops no rows from the failed row ${first.start} on; retry or skip: ${first.error}`;

@@ -1,6 +1,7 @@
 /**
  * /v1/jobs: lists jobs, and shows one job and its ranges.
  */
+
 import type { FastifyRequest } from 'fastify';
 import type { JobJson } from '../../api/jobs.ts';
 import { lagOf } from '../../metrics/stream-lag.ts';
@@ -8,9 +9,11 @@ import { hookRights } from '../../state/model/hook-rights.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { pageOf } from '../openapi/operation.ts';
 import type { HttpContext } from '../request/context.ts';
-import { findJob, JOB_ERRORS, parseGivenId } from '../request/find-job.ts';
+import { findJob, JOB_ERRORS, parseGivenId, pathId } from '../request/find-job.ts';
+import { rangeOf, rangeSchema, readSchema } from '../request/query-parameters.ts';
+import { parse } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
-import { answerSteps, type ReadContext } from '../request/state-reads.ts';
+import { answerSteps, answerText, type ReadContext } from '../request/state-reads.ts';
 import { type Route, rawRoute } from '../route/route.ts';
 import { readRoute } from '../route/state-routes.ts';
 import { acknowledgedAt } from './acknowledgements.ts';
@@ -18,6 +21,8 @@ import { evictedJson, jobJson, rangesJson } from './job-json.ts';
 import { jobReasons, undeliveredOf } from './job-reasons.ts';
 import { parseSearch, SearchedPage, searchSchema } from './job-search.ts';
 import { jobSpeeds, logTime } from './job-speed.ts';
+
+const rangesSchema = readSchema.extend({ range: rangeSchema.describe('Only the ranges with some of these points.') });
 
 export const JOB_ROUTES: readonly Route<ReadContext>[] = [
   rawRoute('GET /v1/jobs', {
@@ -44,14 +49,21 @@ export const JOB_ROUTES: readonly Route<ReadContext>[] = [
     errors: JOB_ERRORS,
     look: (table, { context, request, params }) => showJob(context, request, params.id, table),
   }),
-  readRoute('GET /v1/jobs/:id/ranges', {
+  rawRoute('GET /v1/jobs/:id/ranges', {
     id: 'getRanges',
     summary: 'Returns which ranges are done, pending, failed, or held by a worker',
     access: { role: 'read', namespace: 'request', showsMetadata: false },
-    params: { id: parseGivenId },
+    query: rangesSchema,
     answer: 'RangesJson',
     errors: JOB_ERRORS,
-    look: (table, { params }) => rangesJson(findJob(table, params.id)),
+    handle(context, request, reply) {
+      const id = pathId(request);
+      const { consistency, range: text } = parse(rangesSchema, request.query, 'the query');
+      const range = rangeOf(text) ?? undefined;
+      return answerText(context, { request, reply, consistency }, (table) =>
+        JSON.stringify(rangesJson(findJob(table, id), range)),
+      );
+    },
   }),
 ];
 

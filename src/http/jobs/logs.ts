@@ -4,6 +4,7 @@
  * Any node answers. It asks the leader for the job and the workers, and each of these for its part of the output. The answer
  * is streamed, at the pace of its reader.
  */
+
 import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FastifyRequest } from 'fastify';
@@ -13,12 +14,13 @@ import type { JobJson } from '../../api/jobs.ts';
 import { MEDIA_TYPES } from '../../api/media-types.ts';
 import { type OutputLineJson, outputText } from '../../api/output-lines.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { ANSWER_PIECE_CHARACTERS, PAGE_ITEMS_MAX } from '../../base/limits.ts';
+import { ANSWER_PIECE_CHARACTERS, FAILED_RANGES_MAX, PAGE_ITEMS_MAX } from '../../base/limits.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
 import type { Range } from '../../base/types.ts';
 import type { OutputOrder } from '../../output/reads.ts';
 import { isGap, type OutputRecord } from '../../output/record.ts';
+import { firstOf } from '../../state/model/range-list.ts';
 import { evictedText } from '../../state/registries/ended-jobs.ts';
 import type { OpenResults } from '../datasets/dataset-context.ts';
 import { PLAIN_TEXT, textOf } from '../openapi/operation.ts';
@@ -188,7 +190,9 @@ class Logs {
       readTable(api, 'local', (table) => {
         const job = table.job(this.#job.id);
         if (job === undefined) return [];
-        const named = [...job.failed, ...job.uncertain, ...job.tasks].map(({ worker }) => worker);
+        // Enough to name the workers of a job, and each costs time.
+        const failed = firstOf(job.failures, 10 * FAILED_RANGES_MAX);
+        const named = [...failed, ...job.uncertain, ...job.tasks].map(({ worker }) => worker);
         const repeating = job.reexecuted.flatMap(({ workers }) => workers);
         const all = new Set([...named, ...repeating, ...(live?.history.lostWorkers(this.#job.id) ?? [])]);
         return [...all].filter((id) => !isRunner(id) && !members.has(id) && table.worker(id) === undefined);

@@ -3,15 +3,18 @@
  *
  * Failed and uncertain points are passed over once later rows exist. A retry may add their outputs at any time, so a page has only
  * outputs between which no such point lies. Its rows therefore never change, also not by a merge, and a reader whose transfer broke
- * off asks for the page again and skips the rows that it has.
+ * off asks for the page again and skips the rows that it has. An output that was merged across such points is a page of its own, which
+ * says so.
  *
  * Invariant: the position of a reader is the end of an output that it was sent, so only a merge can span it.
  */
+
 import type { Point, Range } from '../../base/types.ts';
 import type { Output } from '../../state/model/job-types.ts';
-import { pointsOf } from '../../state/model/selection.ts';
+import { contains, gapsOf, joined } from '../../state/model/range-list.ts';
+import { countIn, pointsOf } from '../../state/model/selection.ts';
 import type { JobView } from '../../state/model/views.ts';
-import { firstFrom, firstParts, partOf, resultState, wholeOf } from './result-state.ts';
+import { firstFrom, firstParts, firstUnsettled, partOf, resultState, wholeOf } from './result-state.ts';
 
 export interface PageWish {
   /** Only the outputs that begin there; null for all. */
@@ -30,6 +33,8 @@ export interface ResultPage {
   /** Points that are not done were passed over: before the rows, or on the last page also behind them. */
   readonly lacks: boolean;
   readonly isLast: boolean;
+  /** A retry may add rows among these. */
+  readonly mayChange?: true;
 }
 
 /** Null while there is nothing to send. @throws PolarisError BAD_REQUEST as `resultState` */
@@ -42,48 +47,65 @@ export function nextPage(job: JobView, { range, from, rest }: PageWish): ResultP
   const whole = wholeOf(job);
   const start = Math.max(whole.start, from ?? range?.start ?? whole.start);
   const end = Math.min(whole.end, range?.end ?? whole.end);
-  const reached = isOver ? end : Math.min(end, settledEnd(job, start, end));
-  const at = firstFrom(job.outputs, start);
-  const isSpanned = from !== null && (job.outputs[at - 1]?.end ?? start) > start;
-  const ready = job.outputs.slice(isSpanned ? at - 1 : at, Math.max(at, firstFrom(job.outputs, reached)));
+  const settled = isOver ? whole.end : settledEnd(job, start, whole.end);
+  const unsettled = isOver ? undefined : firstUnsettled(job.outputs, { start, end: Math.max(start + 1, settled) });
+  if (unsettled !== undefined && unsettled.start <= start && start < end) return null;
+  const reached = Math.min(end, settled, unsettled?.start ?? end);
+  const spanning = from === null ? undefined : job.outputs.find((output) => output.start < start && start < output.end);
+  const next = job.outputs.slice(firstFrom(job.outputs, start), firstFrom(job.outputs, reached));
+  const ready = spanning === undefined ? next : [spanning, ...next];
   const [first] = ready;
   if (first === undefined) {
     return reached < end ? null : { outputs: [], points: null, lacks: lacks(job, { start, end }), isLast: true };
   }
-  const limit = unbrokenEnd(job, first);
-  const unbroken = ready.filter((output) => output === first || output.start < limit);
-  const outputs = unbroken.slice(0, firstParts(unbroken.map(partOf)).length);
-  const points = { start: Math.max(start, first.start), end: (outputs.at(-1) ?? first).end };
+  const mayChange = isBroken(job, first, ready[1]);
+  const outputs = mayChange ? ready.filter((output) => output.start < first.end) : unbroken(job, ready);
+  const points = { start: Math.max(start, first.start), end: (mayChange ? first : outputs.at(-1)!).end };
   const isLast = reached >= end && outputs.length === ready.length;
-  return { outputs, points, lacks: lacks(job, { start, end: isLast ? end : points.start }), isLast };
+  const passed = { start, end: isLast ? end : Math.min(end, mayChange ? points.end : points.start) };
+  return { outputs, points, lacks: lacks(job, passed), isLast, ...(mayChange && { mayChange }) };
 }
 
 /** The first point from `start` on that is neither done nor failed. */
-function settledEnd({ spec, covered, failed }: JobView, start: Point, end: Point): Point {
+function settledEnd({ spec, coverage, failures }: JobView, start: Point, end: Point): Point {
   const points = pointsOf(spec);
-  let reached = start;
-  for (const range of [...covered, ...failed].sort((one, other) => one.start - other.start)) {
-    if (range.start > reached && points.count(reached, range.start) > 0) break;
-    reached = Math.max(reached, range.end);
+  for (const gap of gapsOf([coverage, failures], { start, end })) {
+    if (points.count(gap.start, gap.end) > 0) return gap.start;
   }
-  return reached < end && points.count(reached, end) === 0 ? end : reached;
+  return end;
 }
 
-/** The first point behind this output that a retry may run. */
-function unbrokenEnd({ covered, uncertain }: JobView, { start, end }: Output): Point {
-  const coveredEnd = covered.find((range) => range.start <= start && start < range.end)?.end ?? end;
-  return uncertain.reduce((limit, range) => (range.start >= end ? Math.min(limit, range.start) : limit), coveredEnd);
+/** Whether the output was merged across points that a retry may run, or has run. */
+function isBroken({ coverage, uncertain, sink }: JobView, output: Output, next: Output | undefined): boolean {
+  if (next !== undefined && next.start < output.end) return true;
+  if (uncertain.some(({ start, end }) => start < output.end && output.start < end)) return true;
+  // Points that a sink has lost keep their rows.
+  return !contains((sink?.lost ?? []).reduce(joined, coverage), output);
+}
+
+/** The first outputs, as many as fit into a page and have no point between or in them that a retry may run. */
+function unbroken(job: JobView, ready: readonly Output[]): readonly Output[] {
+  const { start, end } = ready[0]!;
+  const coveredEnd = job.coverage.find(start)?.end ?? end;
+  const limit = job.uncertain.reduce(
+    (least, range) => (range.start >= end ? Math.min(least, range.start) : least),
+    coveredEnd,
+  );
+  const beyond = ready.findIndex(
+    (output, at) => at > 0 && (output.end > limit || (ready[at + 1]?.start ?? limit) < output.end),
+  );
+  const outputs = beyond < 0 ? ready : ready.slice(0, beyond);
+  return outputs.slice(0, firstParts(outputs.map(partOf)).length);
 }
 
 /** Whether some of these points are not done, or uncertain. */
-function lacks({ spec, covered, uncertain, end: knownEnd, isOpenEnded }: JobView, { start, end }: Range): boolean {
+function lacks({ spec, coverage, uncertain, end: knownEnd, isOpenEnded }: JobView, { start, end }: Range): boolean {
   if (start >= end) return false;
   if (isOpenEnded && end > knownEnd) return true;
   const points = pointsOf(spec);
-  const within = (ranges: readonly Range[]): number =>
-    ranges.reduce((sum, range) => {
-      const [from, to] = [Math.max(start, range.start), Math.min(end, range.end)];
-      return from < to ? sum + points.count(from, to) : sum;
-    }, 0);
-  return within(covered) < points.count(start, end) || within(uncertain) > 0;
+  if (countIn(points, coverage, { start, end }) < points.count(start, end)) return true;
+  return uncertain.some((range) => {
+    const [from, to] = [Math.max(start, range.start), Math.min(end, range.end)];
+    return from < to && points.count(from, to) > 0;
+  });
 }

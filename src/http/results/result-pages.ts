@@ -78,6 +78,7 @@ async function read(context: DatasetContext, request: FastifyRequest, reply: Fas
     'polaris-state': page.state,
     'polaris-lacks': String(page.lacks),
     'polaris-last': String(page.isLast),
+    ...(page.mayChange && { 'polaris-blob': outputs[0]?.handle.hash ?? '' }),
     ...(points !== null && { 'polaris-from': String(points.start), 'polaris-next': String(points.end) }),
   };
   const [first, ...others] = parts.filter((part) => part.rows > (part.from ?? 0) || points === null);

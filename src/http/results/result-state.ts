@@ -6,10 +6,10 @@
  * begin there, and adjacent ranges together have every row exactly once.
  * With partitions, outputs are only their input, and the result is a log of its own.
  *
- * Invariant: outputs are in range order, committed, and listed once.
+ * Invariant: outputs are in the order of their first points, committed, and listed once.
  */
 
-import type { RangeJson, ResultInfoJson } from '../../api/jobs.ts';
+import { LISTED_RANGES_MAX, type RangeJson, type ResultInfoJson } from '../../api/jobs.ts';
 import { isRaw } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
@@ -18,6 +18,7 @@ import { MIB } from '../../base/units.ts';
 import { passedEnd } from '../../state/job/skipped-rows.ts';
 import type { JobState, Output } from '../../state/model/job-types.ts';
 import type { PartitionLogView } from '../../state/model/partition-types.ts';
+import { contains, firstOf } from '../../state/model/range-list.ts';
 import { OPEN_END } from '../../state/model/stream-types.ts';
 import type { JobView } from '../../state/model/views.ts';
 import { bytesOfLog } from '../../state/partitions/partition-log.ts';
@@ -55,8 +56,8 @@ export interface ResultState {
   readonly isRaw: boolean;
   /** Whether all requested points are done. */
   readonly isComplete: boolean;
-  /** Done points whose rows are in `outputs`: ascending and disjoint. */
-  readonly ranges: readonly Range[];
+  /** The first `count` ranges of done points whose rows are in `outputs`: ascending and disjoint. */
+  readonly ranges: (count: number) => readonly Range[];
   readonly outputs: readonly Output[];
   /** With partitions, the rows are here instead. */
   readonly log: PartitionLogView | null;
@@ -67,18 +68,19 @@ export function resultState(job: JobView, range: Range | null): ResultState {
   const { id, collects } = job.spec;
   const { start, end } = wholeOf(job);
   const base = { id, state: job.state, isCollected: collects, isRaw: isRaw(job.spec), log: null };
-  const { partitions } = job;
+  const { partitions, coverage } = job;
   if (partitions !== null) {
     if (range !== null) {
       throw new PolarisError('BAD_REQUEST', `the result of job ${id} is ordered by partition; leave out the range`);
     }
-    const ranges = clipped([{ start, end: smallestPosition(partitions) }], { start, end });
-    return { ...base, isComplete: job.state === 'done', ranges, outputs: [], log: partitions.results };
+    const applied = clipped([{ start, end: smallestPosition(partitions) }], { start, end });
+    return { ...base, isComplete: job.state === 'done', ranges: () => applied, outputs: [], log: partitions.results };
   }
   if (!collects) {
     const requested = range ?? { start, end };
-    const ranges = clipped(job.covered, requested);
-    const isComplete = job.spec.awaits !== 'plan' && isWhole(ranges, clip({ start, end }, requested));
+    const ranges = (count: number) => firstOf(coverage.spans(requested), count);
+    const wanted = clip({ start, end }, requested);
+    const isComplete = job.spec.awaits !== 'plan' && (wanted.start >= wanted.end || contains(coverage, wanted));
     return { ...base, isComplete, ranges, outputs: within(job, requested) };
   }
   if (range !== null) {
@@ -88,12 +90,12 @@ export function resultState(job: JobView, range: Range | null): ResultState {
     );
   }
   const isComplete = job.state === 'done';
-  const { result } = job;
+  const { result, failedPoints } = job;
   const outputs = result === null ? [] : [{ start, end, handle: result }];
   return {
     ...base,
     isComplete,
-    ranges: result === null ? [] : job.failedPoints > 0 ? job.covered : [{ start, end }],
+    ranges: (count) => (result === null ? [] : failedPoints > 0 ? firstOf(coverage, count) : [{ start, end }]),
     outputs,
   };
 }
@@ -118,7 +120,7 @@ export interface FollowState {
 
 /** @throws PolarisError BAD_REQUEST for a range of a collected result */
 export function followState(job: JobView, range: Range | null, from: FollowPosition | null): FollowState {
-  const { spec, state, covered, uncertain } = job;
+  const { spec, state, coverage, uncertain } = job;
   const over = state === 'failed' || state === 'cancelled' ? `the job is ${state}` : null;
   if (spec.awaits === 'plan') return { position: null, parts: [], isOver: false, broken: over };
   if (spec.collects) {
@@ -133,16 +135,31 @@ export function followState(job: JobView, range: Range | null, from: FollowPosit
   const whole = wholeOf(job);
   const { start, end } = clip(whole, range ?? whole);
   const begin = from?.reached ?? start;
-  const reached = Math.min(passedEnd(job, begin), Math.max(begin, end));
+  const passed = passedEnd(job, begin);
+  const unsettled = begin < end ? firstUnsettled(job.outputs, { start: begin, end: passed }) : undefined;
+  if (unsettled !== undefined && unsettled.start <= begin)
+    return { parts: [], position: from, isOver: false, broken: over };
+  const reached = Math.min(unsettled?.start ?? passed, Math.max(begin, end));
   // Skipped rows are passed, but the result lacks them.
-  const lacks = reached >= end && clipped(job.failed, { start, end }).length > 0 ? 'rows were skipped' : null;
+  const lacks = reached >= end && job.failures.extentIn({ start, end }).count > 0 ? 'rows were skipped' : null;
   const isOver = reached >= end && lacks === null;
   const rest = from === null || begin === start ? [] : restOfMerged(job, from);
   if (rest === null) return { parts: [], position: from, isOver: false, broken: 'outputs were merged; read it again' };
   const parts = [...rest, ...within(job, { start: begin, end: reached }).map(partOf)];
-  const coveredFrom = covered.find((one) => one.start < reached && reached <= one.end)?.start ?? reached;
+  const coveredFrom = coverage.find(reached - 1)?.start ?? reached;
   const position = { reached, coveredFrom, outputs: job.outputs, uncertain };
   return { parts, position, isOver, broken: isOver ? null : (lacks ?? over) };
+}
+
+/**
+ * The first output with points from `settled.start` on that cannot be read in order yet: it was merged across points behind
+ * `settled`, or late outputs are still to be merged into it.
+ */
+export function firstUnsettled(outputs: readonly Output[], settled: Range): Output | undefined {
+  return outputs.find(({ start, end }, at) => {
+    if (end <= settled.start || start >= settled.end) return false;
+    return end > settled.end || (outputs[at + 1]?.start ?? end) < end;
+  });
 }
 
 /**
@@ -158,7 +175,8 @@ function restOfMerged({ outputs }: JobView, seen: FollowPosition): readonly Outp
 }
 
 export function resultInfo(result: ResultState, index: number): ResultInfoJson {
-  const { outputs, ranges, log } = result;
+  const { outputs, log } = result;
+  const ranges = result.ranges(LISTED_RANGES_MAX + 1);
   return {
     job: result.id,
     state: result.state,
@@ -167,7 +185,8 @@ export function resultInfo(result: ResultState, index: number): ResultInfoJson {
     bytes: outputs.reduce((sum, { handle }) => sum + handle.bytes, 0),
     ...{ outputs: outputs.length, schema: outputs[0]?.handle.schema ?? null },
     handle: outputs.length === 1 ? (outputs[0]?.handle ?? null) : null,
-    ranges: ranges.map(({ start, end }): RangeJson => [start, end]),
+    ranges: ranges.slice(0, LISTED_RANGES_MAX).map(({ start, end }): RangeJson => [start, end]),
+    ...(ranges.length > LISTED_RANGES_MAX && { hasMoreRanges: true }),
     ...(result.isRaw && { raw: true }),
     index,
     ...(log !== null && {
@@ -227,11 +246,4 @@ function clip({ start, end }: Range, { start: from, end: to }: Range): Range {
 
 function clipped(ranges: readonly Range[], bounds: Range): readonly Range[] {
   return ranges.map((range) => clip(range, bounds)).filter(({ start, end }) => start < end);
-}
-
-/** Whether the ranges cover `whole`. Covered ranges never touch, so one of them must contain all of it. */
-function isWhole(ranges: readonly Range[], whole: Range): boolean {
-  if (whole.start >= whole.end) return true;
-  const [first] = ranges;
-  return first !== undefined && first.start <= whole.start && first.end >= whole.end;
 }

@@ -125,8 +125,9 @@ function infoOf(context: DatasetContext, id: string, range: Range | null): Promi
 
 /** What a client that reads only the rows needs to know. */
 function headersOf(result: ResultState): Record<string, string> {
-  const shown = result.ranges.slice(0, RESULT_RANGES_SHOWN).map(({ start, end }) => `${start}:${end}`);
-  const more = result.ranges.length > shown.length ? ['...'] : [];
+  const ranges = result.ranges(RESULT_RANGES_SHOWN + 1);
+  const shown = ranges.slice(0, RESULT_RANGES_SHOWN).map(({ start, end }) => `${start}:${end}`);
+  const more = ranges.length > shown.length ? ['...'] : [];
   return {
     'polaris-job': result.id,
     'polaris-state': result.state,

@@ -155,7 +155,7 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
     state.types.declare({ name: spec.name, approval: true });
   }
   const admitted = approval === 'unknown' ? { ...spec, isUndeclared: true } : spec;
-  const job = new Job(admitted, annotations, at, state.blobs, stream);
+  const job = new Job(admitted, annotations, at, state.blobs, stream, state.jobs);
   state.jobs.add(job);
   stream?.jobOpened(job);
   state.keyedJobs.opened(spec);

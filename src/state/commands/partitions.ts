@@ -1,10 +1,12 @@
 /**
  * Commands of partitions, and merges of the blobs with the rows of a job.
  */
+
 import { SINCE } from '../../base/protocol.ts';
 import { natural, nullable, oneOf, struct } from '../../base/shapes.ts';
 import { clippedErrorText, handle, id as job, range } from '../codec/log-shapes.ts';
 import { partitionNumbers, runs, step } from '../codec/partition-shapes.ts';
+import { late } from '../codec/range-shapes.ts';
 import { at, clientCommand, command } from './row.ts';
 import { session } from './workers.ts';
 
@@ -29,11 +31,14 @@ export const PARTITION_COMMANDS = {
     scope: { job: 'job' },
     audit: null,
   }),
-  /** One blob replaces the outputs from the one that starts at `start` to the one that ends at `end`. */
+  /**
+   * One blob replaces the outputs from the one that starts at `start` to the one that ends at `end`; or the one
+   * with this range, and its late outputs that begin at the points of `late`.
+   */
   'merge-outputs': clientCommand({
     number: 59,
     since,
-    fields: { at, job, ...range, handle, stamp: natural },
+    fields: { at, job, ...range, handle, stamp: natural, late },
     scope: { job: 'job' },
     audit: null,
   }),

@@ -5,16 +5,29 @@
  * covered and run again only on request. When the operator resumes or retries a job, its failures so far are forgiven:
  * only new ones count towards the tolerance.
  *
+ * A retry of many ranges moves them to a queue, from which they become returned ranges one by one: there is room for few of those.
+ *
  * Invariants: the sums match the lists · each list is sorted, disjoint, bounded, and never changed after it was
  * returned.
  */
-import { assert } from '../../base/assert.ts';
+
+import { assert, must } from '../../base/assert.ts';
 import { FAILED_RANGES_MAX, UNCERTAIN_RANGES_MAX } from '../../base/limits.ts';
 import type { NodeId, Range } from '../../base/types.ts';
+import { MIB } from '../../base/units.ts';
+import { failureList, NO_FAILURES } from '../codec/range-shapes.ts';
 import type { Controls } from '../model/job-types.ts';
 import { toleratedPoints } from '../model/options.ts';
-import type { JobPoints } from '../model/selection.ts';
+import { EVERYWHERE, type RangeList } from '../model/range-list.ts';
+import { countIn, type JobPoints } from '../model/selection.ts';
 import type { FailedRange, Reexecuted, Uncertain } from '../model/views.ts';
+import {
+  FAILURE_BYTES_STEP,
+  MANY_FAILED_RANGES_MAX,
+  OPEN_FAILURE_BYTES_MAX,
+  shortened,
+  withFailed,
+} from './failed-ranges.ts';
 import { addReexecuted, reexecutedPoints } from './reexecuted-ranges.ts';
 import { SKIPPED_RANGES_MAX } from './skipped-rows.ts';
 
@@ -23,7 +36,8 @@ export const FIRST_FAILURES_MAX = 20;
 
 /** What a snapshot contains of it. */
 export interface JobFailuresImage {
-  readonly failed: readonly FailedRange[];
+  readonly failures: RangeList<FailedRange>;
+  readonly queued: RangeList<FailedRange>;
   readonly uncertain: readonly Uncertain[];
   readonly reexecuted: readonly Reexecuted[];
   /** Failed and uncertain points at the last start, resume or retry. */
@@ -34,18 +48,35 @@ export interface JobFailuresImage {
 
 /** Ranges selected for a retry, and the lists without them. */
 export interface RetrySelection {
-  readonly failed: readonly FailedRange[];
+  readonly failed: RangeList<FailedRange>;
   readonly uncertain: readonly Range[];
-  readonly rest: Pick<JobFailuresImage, 'failed' | 'uncertain'>;
+  readonly rest: { readonly failed: RangeList<FailedRange>; readonly uncertain: readonly Uncertain[] };
 }
+
+/** What the cluster allows a job, which may change while it runs. */
+export interface FailureRoom {
+  /** Whether the protocol version in effect has long lists of failed ranges. */
+  readonly allowsManyFailures: boolean;
+  /** Whether those of all open jobs leave room for more. */
+  hasFailureBytes(): boolean;
+}
+
+export const FEW_FAILURES: FailureRoom = { allowsManyFailures: false, hasFailureBytes: () => false };
 
 /** Shared by all jobs without failures. */
 const NONE: readonly never[] = Object.freeze([]);
 
 export class JobFailures {
   readonly #jobPoints: JobPoints;
-  #failed: readonly FailedRange[] = NONE;
+  readonly #room: FailureRoom;
+  /** Without the skipped ones, which have a bound of their own, since no retry removes them. */
+  #failed = NO_FAILURES;
+  #skipped = NO_FAILURES;
+  /** Both together; null after a change. */
+  #all: RangeList<FailedRange> | null = NO_FAILURES;
   #failedPoints = 0;
+  #queued = NO_FAILURES;
+  #queuedPoints = 0;
   #uncertain: readonly Uncertain[] = NONE;
   #uncertainPoints = 0;
   #reexecuted: readonly Reexecuted[] = NONE;
@@ -53,12 +84,40 @@ export class JobFailures {
   #forgiven = 0;
   #firstFailures: number | null = 0;
 
-  constructor(points: JobPoints) {
+  constructor(points: JobPoints, room: FailureRoom) {
     this.#jobPoints = points;
+    this.#room = room;
   }
 
-  get failed(): readonly FailedRange[] {
-    return this.#failed;
+  get failures(): RangeList<FailedRange> {
+    this.#all ??= this.#failed.merge(this.#skipped);
+    return this.#all;
+  }
+
+  get skipped(): RangeList<FailedRange> {
+    return this.#skipped;
+  }
+
+  get firstFailed(): FailedRange | undefined {
+    return this.#failed.first;
+  }
+
+  get queued(): RangeList<FailedRange> {
+    return this.#queued;
+  }
+
+  get queuedPoints(): number {
+    return this.#queuedPoints;
+  }
+
+  /** Those that count towards the limits of long lists. */
+  get count(): number {
+    return this.#failed.count + this.#queued.count;
+  }
+
+  /** Of a long list; 0 for a short one. */
+  get bytes(): number {
+    return this.count <= FAILED_RANGES_MAX ? 0 : this.#failed.byteLength + this.#queued.byteLength;
   }
 
   get failedPoints(): number {
@@ -89,8 +148,18 @@ export class JobFailures {
     return this.#firstFailures;
   }
 
-  restore({ failed, uncertain, reexecuted, forgiven, firstFailures }: JobFailuresImage): void {
-    this.#setLists({ failed: frozen(failed), uncertain: frozen(uncertain) });
+  /** @param maySkip only a job over a stream has skipped ranges, and others need not unpack theirs. */
+  restore(
+    { failures, queued, uncertain, reexecuted, forgiven, firstFailures }: JobFailuresImage,
+    maySkip: boolean,
+  ): void {
+    const all = maySkip ? [...failures] : [];
+    const skipped = all.filter((range) => range.skipped);
+    if (skipped.length > 0) this.#skipped = failureList(skipped);
+    this.#setFailed(skipped.length === 0 ? failures : failureList(all.filter((range) => !range.skipped)));
+    this.#failedPoints = countIn(this.#jobPoints, failures);
+    this.enqueue(queued);
+    this.#setUncertain(frozen(uncertain));
     this.#reexecuted = Object.freeze([...reexecuted]);
     this.#reexecutedPoints = reexecutedPoints(reexecuted, this.#jobPoints);
     this.#forgiven = forgiven;
@@ -103,39 +172,85 @@ export class JobFailures {
     this.#reexecutedPoints = reexecutedPoints(this.#reexecuted, this.#jobPoints);
   }
 
-  /** False if the list is full and no ranges in it can be merged. */
+  /** False, without a change, if there is no room for it. */
   addFailed(range: FailedRange): boolean {
-    const failed = addFailed(this.#failed, range);
-    if (failed !== null) this.#setLists({ failed, uncertain: this.#uncertain });
-    return failed !== null;
+    const longer = withFailed(this.#failed, range);
+    if (!this.#room.allowsManyFailures) return this.#add(range, shortened(longer));
+    return this.#add(range, longer.count <= this.#failed.count || this.#hasRoom ? longer : null);
+  }
+
+  /** For a finished job, whose `bytes` must not change: only as long as its list is short. */
+  addToShort(range: FailedRange): boolean {
+    if (this.count > FAILED_RANGES_MAX) return false;
+    const failed = shortened(withFailed(this.#failed, range));
+    return this.#add(range, failed !== null && failed.count + this.#queued.count <= FAILED_RANGES_MAX ? failed : null);
+  }
+
+  #add({ start, end }: Range, failed: RangeList<FailedRange> | null): boolean {
+    if (failed === null) return false;
+    this.#setFailed(failed);
+    this.#failedPoints += this.#jobPoints.count(start, end);
+    return true;
+  }
+
+  /** Why a job pauses when `addFailed` fails. */
+  get fullReason(): string {
+    if (!this.#room.allowsManyFailures) return `it has ${FAILED_RANGES_MAX} failed ranges that cannot be merged`;
+    if (this.count >= MANY_FAILED_RANGES_MAX) return `it has ${MANY_FAILED_RANGES_MAX} failed ranges`;
+    return `the errors of open jobs take ${OPEN_FAILURE_BYTES_MAX / MIB} MiB: retry their failed points, or let one of them end`;
+  }
+
+  /** A list without room stays at a count that is checked. */
+  get #hasRoom(): boolean {
+    const { count } = this;
+    if (count < FAILED_RANGES_MAX) return true;
+    return count < MANY_FAILED_RANGES_MAX && (count % FAILURE_BYTES_STEP !== 0 || this.#room.hasFailureBytes());
   }
 
   addUncertain(range: Uncertain): void {
-    this.#setLists({ failed: this.#failed, uncertain: addUncertain(this.#uncertain, range) });
+    this.#setUncertain(addUncertain(this.#uncertain, range));
   }
 
   /** Selects the ranges within `range` (null for all) without changing anything. Skipped ones are never selected. */
   select(range: Range | null, withUncertain: boolean): RetrySelection {
-    const failed = splitAt(this.#failed, range, ({ skipped }) => skipped === true);
+    const failed = this.#failed.split(range ?? EVERYWHERE);
     const uncertain = withUncertain ? splitAt(this.#uncertain, range) : { inside: [], outside: this.#uncertain };
     const rest = { failed: failed.outside, uncertain: uncertain.outside };
     return { failed: failed.inside, uncertain: uncertain.inside, rest };
   }
 
   /** Removes the selected ranges. False, without a change, if splitting has left too many. */
-  remove({ rest }: RetrySelection): boolean {
-    if (!fits(rest.failed)) return false;
-    this.#setLists(rest);
+  remove({ failed, rest }: RetrySelection): boolean {
+    if (!this.#fits(rest.failed)) return false;
+    this.#setFailed(rest.failed);
+    this.#failedPoints -= countIn(this.#jobPoints, failed);
+    this.#setUncertain(rest.uncertain);
     return true;
   }
 
   /** Marks the selected failed ranges as skipped. False, without a change, if there would be too many. */
   skip({ failed, rest }: RetrySelection): boolean {
-    const skipped = failed.map((range): FailedRange => ({ ...range, skipped: true }));
-    const all = [...rest.failed, ...skipped].sort((left, right) => left.start - right.start);
-    if (!fits(all)) return false;
-    this.#setLists({ failed: Object.freeze(all), uncertain: this.#uncertain });
+    if (this.#skipped.count + failed.count > SKIPPED_RANGES_MAX || !this.#fits(rest.failed)) return false;
+    this.#skipped = this.#skipped.merge(failureList([...failed].map((range) => ({ ...range, skipped: true }))));
+    this.#setFailed(rest.failed);
     return true;
+  }
+
+  #fits({ count }: RangeList): boolean {
+    return count + this.#queued.count <= (this.#room.allowsManyFailures ? MANY_FAILED_RANGES_MAX : FAILED_RANGES_MAX);
+  }
+
+  /** Ranges that were removed wait for their retry. */
+  enqueue(ranges: RangeList<FailedRange>): void {
+    this.#queued = this.#queued.merge(ranges);
+    this.#queuedPoints += countIn(this.#jobPoints, ranges);
+  }
+
+  /** Removes the first of them. */
+  dequeue(): void {
+    const first = must(this.#queued.first, 'a range is queued');
+    this.#queued = this.#queued.replace(first, []);
+    this.#queuedPoints -= this.#jobPoints.count(first.start, first.end);
   }
 
   /** A task made progress. */
@@ -168,63 +283,19 @@ export class JobFailures {
     return this.#uncertain.length > UNCERTAIN_RANGES_MAX ? `it has ${this.#uncertain.length} uncertain ranges` : null;
   }
 
-  #setLists({ failed, uncertain }: Pick<JobFailuresImage, 'failed' | 'uncertain'>): void {
+  #setFailed(failed: RangeList<FailedRange>): void {
     this.#failed = failed;
-    this.#failedPoints = this.#count(failed);
-    this.#uncertain = uncertain;
-    this.#uncertainPoints = this.#count(uncertain);
+    this.#all = null;
   }
 
-  #count(ranges: readonly Range[]): number {
-    return ranges.reduce((sum, { start, end }) => sum + this.#jobPoints.count(start, end), 0);
+  #setUncertain(uncertain: readonly Uncertain[]): void {
+    this.#uncertain = uncertain;
+    this.#uncertainPoints = uncertain.reduce((sum, { start, end }) => sum + this.#jobPoints.count(start, end), 0);
   }
 }
 
 function frozen<T>(list: readonly T[]): readonly T[] {
   return list.length === 0 ? NONE : Object.freeze([...list]);
-}
-
-/** Skipped ranges have a bound of their own, since no retry removes them. */
-export function fits(failed: readonly FailedRange[]): boolean {
-  const skipped = failed.filter((range) => range.skipped).length;
-  return skipped <= SKIPPED_RANGES_MAX && failed.length - skipped <= FAILED_RANGES_MAX;
-}
-
-function mayMerge(left: FailedRange, right: FailedRange): boolean {
-  return left.end === right.start && !left.skipped && !right.skipped;
-}
-
-/**
- * Adds a failed range. Adjacent ranges with the same error are merged; if the list is still too long, so are two
- * adjacent ones with different errors. Null if there are none.
- */
-export function addFailed(list: readonly FailedRange[], range: FailedRange): readonly FailedRange[] | null {
-  const place = indexFor(list, range, 'failed ranges do not overlap');
-  const before = list[place - 1];
-  const after = list[place];
-  let merged = range;
-  let from = place;
-  let count = 0;
-  if (before !== undefined && mayMerge(before, merged) && before.error === merged.error) {
-    merged = mergeFailed(before, merged);
-    from -= 1;
-    count += 1;
-  }
-  if (after !== undefined && mayMerge(merged, after) && after.error === merged.error) {
-    merged = mergeFailed(merged, after);
-    count += 1;
-  }
-  const longer = list.toSpliced(from, count, merged);
-  if (fits(longer)) return Object.freeze(longer);
-  const adjacent = longer.findIndex((right, i) => i > 0 && mayMerge(longer[i - 1]!, right));
-  if (adjacent === -1) return null;
-  return Object.freeze(longer.toSpliced(adjacent - 1, 2, mergeFailed(longer[adjacent - 1]!, longer[adjacent]!)));
-}
-
-/** Merges two adjacent ranges: the error of the later failure, and the higher number of attempts. */
-function mergeFailed(left: FailedRange, right: FailedRange): FailedRange {
-  const later = left.at > right.at ? left : right;
-  return { ...later, start: left.start, end: right.end, attempts: Math.max(left.attempts, right.attempts) };
 }
 
 /** Index at which the range is to be inserted. */
@@ -241,18 +312,17 @@ export function addUncertain(list: readonly Uncertain[], range: Uncertain): read
   return Object.freeze(list.toSpliced(indexFor(list, range, 'uncertain ranges do not overlap'), 0, range));
 }
 
-/** Splits the ranges at the borders of `range`. If it is null, all are inside, but for the excluded ones. */
+/** Splits the ranges at the borders of `range`. If it is null, all are inside. */
 function splitAt<T extends Range>(
   list: readonly T[],
   range: Range | null,
-  isExcluded: (one: T) => boolean = () => false,
 ): { readonly inside: readonly T[]; readonly outside: readonly T[] } {
   const inside: T[] = [];
   const outside: T[] = [];
   for (const one of list) {
     const start = Math.max(one.start, range?.start ?? one.start);
     const end = Math.min(one.end, range?.end ?? one.end);
-    if (start >= end || isExcluded(one)) {
+    if (start >= end) {
       outside.push(one);
       continue;
     }

@@ -16,7 +16,7 @@ import {
   type VersionRange,
   type VersionsView,
 } from '../model/code-versions.ts';
-import { IntervalSet } from '../model/interval-set.ts';
+import { EVERYWHERE, gapsOf } from '../model/range-list.ts';
 import { pointsOf } from '../model/selection.ts';
 import type { JobView } from '../model/views.ts';
 import { VersionMap } from './version-map.ts';
@@ -31,14 +31,14 @@ export class JobVersions {
   }
 
   /** For a job that may have run without a record of its versions. */
-  static begin({ spec, frontier, covered }: Pick<JobView, 'spec' | 'frontier' | 'covered'>): JobVersions {
+  static begin({ spec, frontier, coverage }: Pick<JobView, 'spec' | 'frontier' | 'coverage'>): JobVersions {
     if (frontier === spec.start) return new JobVersions({ covered: [], earlier: [] });
     const versions = new JobVersions({
       covered: [{ start: spec.start, end: frontier, versions: UNKNOWN }],
       earlier: [],
     });
     if (spec.options.delivery !== 'exactly-once') return versions;
-    for (const hole of IntervalSet.from(covered).gaps(spec.start, frontier)) versions.touch(hole, null);
+    for (const hole of gapsOf([coverage], { start: spec.start, end: frontier })) versions.touch(hole, null);
     return versions;
   }
 
@@ -66,13 +66,12 @@ export class JobVersions {
 }
 
 /** The covered points of a job with their versions, ascending. Ranges begin and end with a point, and may have gaps of its selection. */
-export function coveredByVersion(job: Pick<JobView, 'spec' | 'covered' | 'versions'>): VersionRange[] {
+export function coveredByVersion(job: Pick<JobView, 'spec' | 'coverage' | 'versions'>): VersionRange[] {
   const points = pointsOf(job.spec);
-  const covered = IntervalSet.from(job.covered);
-  const recorded = job.versions?.covered ?? job.covered.map((range) => ({ ...range, versions: UNKNOWN }));
+  const recorded = job.versions?.covered ?? [{ ...EVERYWHERE, versions: UNKNOWN }];
   const ranges: VersionRange[] = [];
   for (const { start, end, versions } of recorded) {
-    for (const part of covered.within(start, end)) {
+    for (const part of job.coverage.spans({ start, end })) {
       if (points.count(part.start, part.end) === 0) continue;
       const range = { ...points.trim(part.start, part.end), versions };
       const last = ranges.at(-1);
@@ -82,4 +81,21 @@ export function coveredByVersion(job: Pick<JobView, 'spec' | 'covered' | 'versio
     }
   }
   return ranges;
+}
+
+/** For each recorded range with a covered point: from its first one to its last. At most VERSION_RANGES_MAX, however many holes. */
+export function versionSpans({
+  spec,
+  coverage,
+  versions,
+}: Pick<JobView, 'spec' | 'coverage' | 'versions'>): VersionRange[] {
+  const points = pointsOf(spec);
+  const firstWithPoint = (parts: Iterable<Range>): Range | undefined => {
+    for (const { start, end } of parts) if (points.count(start, end) > 0) return points.trim(start, end);
+    return undefined;
+  };
+  return (versions?.covered ?? []).flatMap((range) => {
+    const [first, last] = [firstWithPoint(coverage.spans(range)), firstWithPoint(coverage.spansBackwards(range))];
+    return first === undefined || last === undefined ? [] : [{ ...range, start: first.start, end: last.end }];
+  });
 }

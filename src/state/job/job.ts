@@ -1,7 +1,7 @@
 /**
  * Job: the state of one job in the replicated state machine.
  *
- * Points below the frontier are covered, leased, returned (a lease ended without them) or failed; points from the
+ * Points below the frontier are covered, leased, returned (a lease ended without them), failed or queued for a retry; points from the
  * frontier on were never granted. The job is finished when all points are covered or failed, and its sink, if it has
  * one, has confirmed the covered ones. A retry of failed points starts its next run. A job without points gets no grant: it is finished as soon as nothing holds it. A job that awaits
  * the preflight or plan of its Master gets no grant either, and ends only by a cancel.
@@ -11,7 +11,7 @@
  * A job may have only some points of its range. All numbers of points are those of the job, and gaps count as covered once the
  * points around them are.
  *
- * Invariants: covered, leased, returned and failed ranges and [frontier, end) tile [start, end) · coverage grows only
+ * Invariants: covered, leased, returned, failed and queued ranges and [frontier, end) tile [start, end) · coverage grows only
  * by [old cursor, reported cursor) of a live lease, for at-most-once jobs by uncertain points, and by gaps; it shrinks
  * by what a sink has lost · a finished job has no lease and changes only by a retry or such a loss · outputs are added in the same step as the coverage of their points.
  */
@@ -26,13 +26,14 @@ import {
   RETURNED_RANGES_MAX,
   UNTOLD_RUNS_MAX,
 } from '../../base/limits.ts';
+import { SINCE } from '../../base/protocol.ts';
 import type { Epoch, Incarnation, JobId, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
+import { NO_RANGES } from '../codec/range-shapes.ts';
 import type { CommandOf } from '../commands/table.ts';
 import type { Acknowledgement } from '../model/acknowledgement.ts';
 import type { Annotations } from '../model/annotations.ts';
 import type { BlobReferences } from '../model/blob-references.ts';
 import type { Version, VersionsView } from '../model/code-versions.ts';
-import { IntervalSet } from '../model/interval-set.ts';
 import type { JobCode } from '../model/job-code.ts';
 import type { Controls, JobSpec, Output, OutputSchema, StampedOutput } from '../model/job-types.ts';
 import type { Ending, Headway, TaskEnding } from '../model/lease-types.ts';
@@ -40,7 +41,8 @@ import { controlsOf, toleratedPoints } from '../model/options.ts';
 import { NOTHING, OK, type Outcome, type Refusal, refused } from '../model/outcomes.ts';
 import type { PartitionFailure, PartitionsView, Step } from '../model/partition-types.ts';
 import { wantsPauseNotices } from '../model/pause-notices.ts';
-import { type JobPoints, pointsOf } from '../model/selection.ts';
+import { contains, joined, type RangeList } from '../model/range-list.ts';
+import { countIn, type JobPoints, pointsOf } from '../model/selection.ts';
 import { freshSetAside, type SetAside } from '../model/set-aside.ts';
 import { LOST_BY_SINK, LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
 import { clipApplied } from '../model/text.ts';
@@ -52,7 +54,7 @@ import type { Stream } from '../streams/stream.ts';
 import { goesFurther, handlesOf, handlesOfWork, retryWhole } from './checkpoints.ts';
 import { CollectedState, masterFailureReason } from './collected-state.ts';
 import { type FailedLeaseSplit, splitFailedLease } from './failed-lease.ts';
-import { JobFailures, type JobFailuresImage } from './job-failures.ts';
+import { type FailureRoom, FEW_FAILURES, JobFailures, type JobFailuresImage } from './job-failures.ts';
 import { JobLifecycle, type JobLifecycleImage } from './job-lifecycle.ts';
 import { JobVersions } from './job-versions.ts';
 import {
@@ -67,7 +69,7 @@ import {
 } from './lease.ts';
 import { lostSessionError, splitLostLease } from './lost-lease.ts';
 import { mayMergeOutputs, mergesOutputs } from './output-merge-plan.ts';
-import { freshOutputs, isForOutputs, Outputs, TOO_MANY_IN_ALL, TOO_MANY_OUTPUTS } from './outputs.ts';
+import { firstWithLate, freshOutputs, isForOutputs, Outputs, TOO_MANY_IN_ALL, TOO_MANY_OUTPUTS } from './outputs.ts';
 import { ReturnedRanges, untried, withoutLosses } from './returned-ranges.ts';
 import { awaitsSink, LOSSES_MAX, SinkRecord, sinkFailureReason } from './sink-record.ts';
 import { passedEnd, SKIPPED_RANGES_MAX, skippedPoints } from './skipped-rows.ts';
@@ -79,7 +81,7 @@ export interface JobImage extends JobFailuresImage, JobLifecycleImage {
   readonly controls: Controls;
   readonly createdAt: number;
   readonly frontier: Point;
-  readonly covered: readonly Range[];
+  readonly coverage: RangeList;
   readonly returned: readonly Returned[];
   readonly tasks: readonly Lease[];
   readonly outputs: readonly Output[];
@@ -123,8 +125,8 @@ export class Job implements JobView, JobImage {
   readonly #source: RowSource | null;
   readonly #lifecycle: JobLifecycle;
   #frontier: Point;
-  readonly #covered: IntervalSet;
-  #coveredPoints: number;
+  #coverage = NO_RANGES;
+  #coveredPoints = 0;
   readonly #points: JobPoints;
   readonly #returned: ReturnedRanges;
   readonly #leases: Leases;
@@ -148,7 +150,7 @@ export class Job implements JobView, JobImage {
     createdAt: number,
     blobs: BlobReferences,
     source: RowSource | null = null,
-    covered: readonly Range[] = [],
+    room = FEW_FAILURES,
   ) {
     this.#spec = spec;
     this.#source = source;
@@ -165,9 +167,7 @@ export class Job implements JobView, JobImage {
     this.#sink = sink;
     this.#returned = new ReturnedRanges(this.#points, sink?.isBorder.bind(sink));
     this.#leases = new Leases(this.#points);
-    this.#failures = new JobFailures(this.#points);
-    this.#covered = IntervalSet.from(covered);
-    this.#coveredPoints = covered.reduce((sum, { start, end }) => sum + this.#points.count(start, end), 0);
+    this.#failures = new JobFailures(this.#points, room);
     if (spec.input !== null) blobs.hold(spec.input.hash);
     if (spec.code !== undefined) blobs.hold(spec.code.handle.hash);
     if (spec.partitions !== undefined) {
@@ -175,13 +175,15 @@ export class Job implements JobView, JobImage {
     }
   }
 
-  static restore(image: JobImage, blobs: BlobReferences, source: RowSource | null = null): Job {
-    const job = new Job(image.spec, image.annotations, image.createdAt, blobs, source, image.covered);
+  static restore(image: JobImage, blobs: BlobReferences, source: RowSource | null = null, room?: FailureRoom): Job {
+    const job = new Job(image.spec, image.annotations, image.createdAt, blobs, source, room);
+    job.#coverage = image.coverage;
+    job.#coveredPoints = countIn(job.#points, image.coverage);
     job.#lifecycle.restore(image);
     job.#frontier = image.frontier;
     for (const range of image.returned) job.#returned.restore(range);
     for (const lease of image.tasks) job.#leases.set(lease);
-    job.#failures.restore(image);
+    job.#failures.restore(image, image.spec.stream !== undefined);
     job.#outputs.restore(image.outputs, image.schema);
     job.#collectedState.restore(image.master, image.result);
     job.#partitions = image.partitions && new PartitionTable(image.partitions, blobs);
@@ -214,6 +216,11 @@ export class Job implements JobView, JobImage {
   /** With what its partitions store. */
   get outputCount(): number {
     return this.#outputs.count + (this.#partitions?.weight ?? 0);
+  }
+
+  /** Of a long list of failed ranges; 0 for a short one. */
+  get failureBytes(): number {
+    return this.#failures.bytes;
   }
 
   /** Pauses a job that added outputs while open jobs together have too many. */
@@ -298,8 +305,12 @@ export class Job implements JobView, JobImage {
     return this.#frontier;
   }
 
+  get coverage(): JobView['coverage'] {
+    return this.#coverage;
+  }
+
   get covered(): JobView['covered'] {
-    return this.#covered.ranges;
+    return Object.freeze([...this.#coverage]);
   }
 
   get coveredPoints(): JobView['coveredPoints'] {
@@ -314,8 +325,24 @@ export class Job implements JobView, JobImage {
     return this.#leases.list;
   }
 
+  get failures(): JobView['failures'] {
+    return this.#failures.failures;
+  }
+
   get failed(): JobView['failed'] {
-    return this.#failures.failed;
+    return Object.freeze([...this.failures]);
+  }
+
+  get skipped(): JobView['skipped'] {
+    return this.#failures.skipped;
+  }
+
+  get firstFailed(): JobView['firstFailed'] {
+    return this.#failures.firstFailed;
+  }
+
+  get queued(): JobView['queued'] {
+    return this.#failures.queued;
   }
 
   get failedPoints(): JobView['failedPoints'] {
@@ -383,7 +410,7 @@ export class Job implements JobView, JobImage {
   }
 
   get freshPoints(): number {
-    return this.#returned.freshPoints;
+    return this.#returned.freshPoints + this.#failures.queuedPoints;
   }
 
   get suspectPoints(): number {
@@ -537,14 +564,21 @@ export class Job implements JobView, JobImage {
     return OK;
   }
 
-  mergeOutputs(merged: StampedOutput, protocol: number, emit: Emit): Outcome {
+  mergeOutputs(merged: CommandOf<'merge-outputs'>, protocol: number, emit: Emit): Outcome {
     const lost = this.#outputs.lost([merged]);
     if (lost !== null) return refused('BLOB_CONDEMNED', lost);
-    const count = mergesOutputs(this, protocol) && mayMergeOutputs(this, merged) ? this.#outputs.merge(merged) : 0;
+    const count = mergesOutputs(this, protocol) ? this.#merge(merged, protocol >= SINCE.manyFailures) : 0;
     if (count === 0) return refused('WRONG_STATE', `job ${this.spec.id} has other outputs at these points`);
     emit({ kind: 'outputs-folded', job: this.spec.id, count });
     this.#resumeAfterOutputs(emit);
+    if (merged.late !== undefined) this.#settle(merged.at, emit);
     return OK;
+  }
+
+  /** Returns how many fewer outputs there are. */
+  #merge(merged: CommandOf<'merge-outputs'>, acrossHoles: boolean): number {
+    if (merged.late !== undefined) return this.#outputs.mergeLate(merged, merged.late);
+    return mayMergeOutputs(this, merged, acrossHoles) ? this.#outputs.merge(merged) : 0;
   }
 
   /** The Master has returned its result: the job ends if everything is covered or skipped, and folded. */
@@ -623,7 +657,7 @@ export class Job implements JobView, JobImage {
     if (sink === null) return this.#wrongState('confirm');
     const isCurrent = coveredPoints === this.#coveredPoints && losses === sink.view.losses;
     const isCovered = ({ start, end }: Range) =>
-      this.#covered.containsAll(start, end) && this.#points.count(start, end) > 0;
+      contains(this.#coverage, { start, end }) && this.#points.count(start, end) > 0;
     if (!isCurrent || !lost.every(isCovered)) {
       return refused('WRONG_STATE', `job ${this.spec.id} has changed since its sink was asked; ask again`);
     }
@@ -702,7 +736,7 @@ export class Job implements JobView, JobImage {
     if (this.finished) return `it is ${this.state}`;
     // A gap that stayed failed would stop the partitions, though all points are covered.
     const cut = this.#failures.select(range && this.#points.widen(range.start, range.end), false);
-    const hasPoints = cut.failed.some(({ start, end }) => this.#points.count(start, end) > 0);
+    const hasPoints = countIn(this.#points, cut.failed) > 0;
     if (hasPoints && !this.#failures.remove(cut)) return 'there are too many: choose a larger range';
     if (!table.skip(range, this) && !hasPoints) return 'no rows there failed';
     if (hasPoints) for (const failed of cut.failed) this.#skipPoints(table, failed, null);
@@ -716,7 +750,7 @@ export class Job implements JobView, JobImage {
   skipInStream(range: Range | null, at: number, emit: Emit): string | null {
     if (this.finished) return `it is ${this.state}`;
     const cut = this.#failures.select(range, false);
-    if (cut.failed.length === 0) return 'no rows there failed';
+    if (cut.failed.count === 0) return 'no rows there failed';
     if (!this.#failures.skip(cut)) {
       return `a job keeps ${SKIPPED_RANGES_MAX} skipped ranges; cancel it, and submit one that starts behind them`;
     }
@@ -881,8 +915,8 @@ export class Job implements JobView, JobImage {
   /** The first point that `retry` would make pending again; null if there is none. */
   firstToRetry(range: Range | null, withUncertain: boolean): Point | null {
     const { failed, uncertain } = this.#failures.select(range, withUncertain);
-    const starts = [...failed, ...uncertain].map(({ start }) => start);
-    return starts.length === 0 ? null : starts.reduce((first, start) => Math.min(first, start));
+    const first = Math.min(failed.first?.start ?? Infinity, uncertain[0]?.start ?? Infinity);
+    return first === Infinity ? null : first;
   }
 
   /**
@@ -895,19 +929,18 @@ export class Job implements JobView, JobImage {
     if (withUncertain && this.#partitions !== null) return 'its partitions have passed the uncertain points';
     if (untold.length >= UNTOLD_RUNS_MAX) return `${UNTOLD_RUNS_MAX} completion notices are undelivered`;
     const cut = this.#failures.select(range && this.#points.widen(range.start, range.end), withUncertain);
-    const back = [...cut.failed, ...cut.uncertain].flatMap((range) => this.#sink?.split(range) ?? [range]);
-    const hasPoints = back.some(({ start, end }) => this.#points.count(start, end) > 0);
+    const isQueued = cut.failed.count > FAILED_RANGES_MAX;
+    const back = [...(isQueued ? [] : cut.failed), ...cut.uncertain];
+    const parts = back.flatMap((range) => this.#sink?.split(range) ?? [range]);
+    const hasPoints = isQueued || parts.some(({ start, end }) => this.#points.count(start, end) > 0);
     if (!hasPoints && this.#partitions?.retry(range) !== true) {
       return withUncertain ? 'no points there failed or are uncertain' : 'no points there failed';
     }
-    const open = this.#returned.count + this.#leases.count + back.length;
+    const open = this.#returned.count + this.#leases.count + parts.length;
     if (open > OPEN_RANGES_MAX || !this.#failures.remove(cut)) return 'there are too many: choose a smaller range';
-    for (const { start, end } of cut.uncertain) {
-      this.#covered.subtract(start, end);
-      this.#coveredPoints -= this.#points.count(start, end);
-    }
-    // These points ran, or may have, so the next lease counts them as re-executed.
-    for (const range of back) this.#giveBack(untried(range, range.end));
+    for (const range of cut.uncertain) this.#subtract(range);
+    for (const range of back) this.#giveBackRetried(range);
+    if (isQueued) this.#failures.enqueue(cut.failed);
     this.#checkPointCount();
     this.#forgive();
     if (this.#partitions !== null) {
@@ -944,6 +977,7 @@ export class Job implements JobView, JobImage {
   /** The next range to grant: one that failed, if that is asked for, else a returned one, else one from the frontier. */
   #pickRange({ size, retry, overGaps, isAlone }: GrantRequest): Returned | null {
     assert(size >= 1, 'a grant has at least one point');
+    if (retry === null) this.#dequeue();
     const crowded = this.#hasMaxRanges;
     // Splitting a range adds one, so a job with too many grants only whole ranges.
     const taking = { overGaps, maySplit: !crowded, isAlone };
@@ -959,18 +993,47 @@ export class Job implements JobView, JobImage {
     return untried({ start: from, end: this.#frontier }, from);
   }
 
+  /** Makes the next range of a large retry a returned one, once the others are granted. */
+  #dequeue(): void {
+    const returned = this.#returned;
+    while (returned.freshPoints === returned.suspectPoints && returned.count < RETURNED_RANGES_MAX) {
+      const { first } = this.#failures.queued;
+      if (first === undefined) return;
+      const parts = this.#sink?.split(first).length ?? 1;
+      if (returned.count + this.#leases.count + parts > OPEN_RANGES_MAX) return;
+      this.#failures.dequeue();
+      this.#giveBackRetried(first);
+    }
+  }
+
+  /** These points ran, or may have, so the next lease counts them as re-executed. */
+  #giveBackRetried(range: Range): void {
+    for (const part of this.#sink?.split(range) ?? [range]) this.#giveBack(untried(part, part.end));
+  }
+
   /** Returns how many integers were not covered before, gaps included. */
   #cover(start: Point, end: Point): number {
     if (start === end) return 0;
+    const { width } = this.#coverage;
     this.#coveredPoints += this.#points.count(start, end);
-    return this.#covered.add(start, end);
+    this.#coverage = joined(this.#coverage, { start, end });
+    return this.#coverage.width - width;
+  }
+
+  /** Returns how many points are no longer covered. */
+  #subtract(range: Range): number {
+    const points = this.#points.count(range.start, range.end);
+    this.#coverage = this.#coverage.split(range).outside;
+    this.#coveredPoints -= points;
+    return points;
   }
 
   /** Returns those of the ranges that fit among the failed ones. */
   #failLost(lost: readonly Range[], error: string, at: number, emit: Emit): readonly Range[] {
     const failed: Range[] = [];
     for (const range of lost) {
-      if (!this.#failures.addFailed({ ...range, error, attempts: 0, worker: 'sink', at })) break;
+      const one = { ...range, error, attempts: 0, worker: 'sink', at };
+      if (!(this.finished ? this.#failures.addToShort(one) : this.#failures.addFailed(one))) break;
       emit({ kind: 'range-failed', job: this.spec.id, range, error });
       failed.push(range);
     }
@@ -980,11 +1043,9 @@ export class Job implements JobView, JobImage {
   #uncover(sink: SinkRecord, lost: readonly Range[], emit: Emit): void {
     let points = 0;
     for (const { start, end } of lost) {
-      this.#covered.subtract(start, end);
-      points += this.#points.count(start, end);
+      points += this.#subtract({ start, end });
       if (this.schema !== null) this.#versions?.keepOutputs({ start, end });
     }
-    this.#coveredPoints -= points;
     sink.addLoss(lost);
     emit({ kind: 'points-lost', job: this.spec.id, points });
   }
@@ -1240,8 +1301,8 @@ export class Job implements JobView, JobImage {
       emit({ kind: 'range-failed', job: this.spec.id, range: { start, end }, error });
       return;
     }
-    // The list of failed ranges is full and cannot be merged, so the operator must decide.
-    this.#lifecycle.transition('paused', `it has ${FAILED_RANGES_MAX} failed ranges that cannot be merged`, emit);
+    // The list of failed ranges is full, so the operator must decide.
+    this.#lifecycle.transition('paused', this.#failures.fullReason, emit);
     this.#returned.add({ start, end, touched: Math.min(touched, end), attempts, error, checkpoint: null });
   }
 
@@ -1283,8 +1344,9 @@ export class Job implements JobView, JobImage {
     return !this.isOpenEnded && this.#coveredPoints + this.#failures.failedPoints === this.#total;
   }
 
-  /** Whether a job that is worked still lacks the confirmation of its sink, or its Master's result. */
+  /** Whether a job that is worked still lacks the confirmation of its sink, its Master's result, or the order of its rows. */
   get #isAwaited(): boolean {
+    if (firstWithLate(this.outputs) >= 0) return true;
     return this.#isUnconfirmed || (this.spec.collects && this.#failures.failedPoints === skippedPoints(this));
   }
 
@@ -1332,10 +1394,11 @@ export class Job implements JobView, JobImage {
   /** Checks the sums of the tiling invariant after every change. state/state-invariants.ts checks the ranges. */
   #checkPointCount(): void {
     const ahead = this.#points.count(this.#frontier, this.spec.end);
-    const apart = this.#leases.points + this.#returned.points + this.#failures.failedPoints;
+    const apart =
+      this.#leases.points + this.#returned.points + this.#failures.failedPoints + this.#failures.queuedPoints;
     assert(
       this.#coveredPoints + apart + ahead === this.#points.count(this.spec.start, this.spec.end),
-      'covered, leased, returned, failed and never granted points are all points of a job',
+      'covered, leased, returned, failed, queued and never granted points are all points of a job',
     );
   }
 }

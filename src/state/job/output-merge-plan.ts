@@ -1,14 +1,20 @@
 /**
  * Which outputs of a job become one. A job gets an output for each commit, and unless a Master or partitions take them, they are
  * its result.
+ *
+ * Each failure ends an output. So a job with many merges across them, and the late outputs of their retry (outputs.ts) into the
+ * result, before it ends.
  */
-import { OUTPUTS_PER_JOB_MAX } from '../../base/limits.ts';
+
+import { FAILED_RANGES_MAX, OUTPUTS_PER_JOB_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
-import type { Range } from '../../base/types.ts';
+import type { Point, Range } from '../../base/types.ts';
+import { LATE_OUTPUTS_MAX } from '../codec/range-shapes.ts';
 import type { Output } from '../model/job-types.ts';
+import { contains } from '../model/range-list.ts';
 import type { JobView } from '../model/views.ts';
 import { neighboursToMerge } from '../streams/merge-plan.ts';
-import { isForOutputs } from './outputs.ts';
+import { firstWithLate, isForOutputs } from './outputs.ts';
 
 /** Fewer outputs stay as they are, since the result of a range of points consists of whole outputs. */
 export const MERGE_OUTPUTS_MIN = OUTPUTS_PER_JOB_MAX / 4;
@@ -21,23 +27,54 @@ export function mergesOutputs({ spec, finishedAt }: JobView, protocol: number): 
   return protocol >= (spec.stream === undefined ? SINCE.rangeMerges : SINCE.partitions);
 }
 
-/** Whether the outputs of these points may become one: no retry can add another one between them. */
-export function mayMergeOutputs({ covered, uncertain }: JobView, { start, end }: Range): boolean {
-  const isCovered = covered.some((range) => range.start <= start && end <= range.end);
-  return isCovered && !uncertain.some((range) => range.start < end && start < range.end);
+/**
+ * Whether the outputs of these points may become one.
+ * @param acrossHoles false: only if no retry can add another one between them
+ */
+export function mayMergeOutputs({ coverage, uncertain }: JobView, range: Range, acrossHoles: boolean): boolean {
+  const { start, end } = range;
+  return (acrossHoles || contains(coverage, range)) && !uncertain.some((one) => one.start < end && start < one.end);
 }
 
-/** The next outputs to merge, of a job that `mergesOutputs`; null if there are none. */
-export function nextOutputMerge(job: JobView, countMin = countToMerge(job)): readonly Output[] | null {
-  if (job.outputs.length < countMin) return null;
-  const { outputs } = job;
+/**
+ * The next outputs to merge, of a job that `mergesOutputs`: neighbours, or one with late ones that lie in it. Null if there are none.
+ * @param holesMin with fewer failed ranges, no merge crosses one
+ */
+export function nextOutputMerge(
+  job: JobView,
+  countMin = countToMerge(job),
+  holesMin = FAILED_RANGES_MAX + 1,
+): readonly Output[] | null {
+  const { outputs, failures, skipped, queued, tried } = job;
+  const isCrowded = outputs.length >= countMin;
+  const late = nextLateMerge(job, isCrowded);
+  if (late !== null || !isCrowded) return late;
+  const acrossHoles = failures.count - skipped.count + queued.count + tried.length >= holesMin;
   const sizes = outputs.map(({ start, end, handle }, at) => {
-    return mayMergeOutputs(job, { start: outputs[at - 1]?.end ?? start, end })
-      ? handle.bytes
-      : Number.POSITIVE_INFINITY;
+    const range = { start: outputs[at - 1]?.end ?? start, end };
+    // All outputs of a running task would be late.
+    const isFree = !acrossHoles || !job.tasks.some((task) => task.cursor < end && range.start < task.end);
+    return isFree && mayMergeOutputs(job, range, acrossHoles) ? handle.bytes : Number.POSITIVE_INFINITY;
   });
   const places = neighboursToMerge(sizes);
   return places === null ? null : outputs.slice(places.start, places.end);
+}
+
+/** What the command says of the outputs that it replaces. */
+export function mergeOf(outputs: readonly Output[]): Range & { readonly late?: readonly Point[] } {
+  const { start, end } = outputs[0]!;
+  if (firstWithLate(outputs) !== 0) return { start, end: outputs.at(-1)!.end };
+  return { start, end, late: outputs.slice(1).map((output) => output.start) };
+}
+
+/** Each merge copies the large output, so it waits for the other late ones while there is room. */
+function nextLateMerge({ outputs, coverage, failures }: JobView, isCrowded: boolean): readonly Output[] | null {
+  const place = firstWithLate(outputs);
+  const host = outputs[place];
+  if (host === undefined) return null;
+  const isSettled = coverage.extentIn(host).width + failures.extentIn(host).width === host.end - host.start;
+  if (!isSettled && !isCrowded) return null;
+  return outputs.slice(place, place + 1 + LATE_OUTPUTS_MAX).filter(({ start }) => start < host.end);
 }
 
 function countToMerge({ spec, reason }: JobView): number {

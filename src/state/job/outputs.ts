@@ -4,7 +4,10 @@
  * Outputs are added by the entry that advances the cursor over their points. A lost worker therefore leaves none, and a
  * range that runs again adds none twice. They are kept until a Master folds them or the job is evicted.
  *
- * Invariants: sorted, disjoint, and within the covered points · all have the schema of the first one · each refers to
+ * A job with many failures merges outputs across them. What their retry emits is a late output: it lies within the merged one, until
+ * it is merged into that.
+ *
+ * Invariants: sorted by start, and disjoint but for late outputs · their rows are of covered points · all have the schema of the first one · each refers to
  * its blob · at most OUTPUTS_HELD_MAX.
  */
 import { assert } from '../../base/assert.ts';
@@ -40,6 +43,11 @@ export function freshOutputs(
     before = end;
   }
   return outputs.filter(({ start }) => start >= committed.cursor);
+}
+
+/** Index of the first output that late ones lie in; these follow it. -1 if there is none. */
+export function firstWithLate(outputs: readonly Output[]): number {
+  return outputs.findIndex(({ end }, at) => (outputs[at + 1]?.start ?? end) < end);
 }
 
 const NONE: readonly Output[] = Object.freeze([]);
@@ -100,7 +108,8 @@ export class Outputs {
     const place = this.#placeOf(first.start);
     const added = outputs.map(({ start, end, handle }) => ({ start, end, handle }));
     const last = added.at(-1) ?? first;
-    assert((this.#sorted[place - 1]?.end ?? first.start) <= first.start, 'outputs do not overlap');
+    const endBefore = this.#sorted[place - 1]?.end ?? first.start;
+    assert(endBefore <= first.start || endBefore > last.end, 'outputs do not overlap, unless they are late');
     assert((this.#sorted[place]?.start ?? last.end) >= last.end, 'outputs do not overlap');
     this.#sorted.splice(place, 0, ...added);
     this.#list = null;
@@ -128,12 +137,30 @@ export class Outputs {
     const replaced = this.#sorted.slice(place, this.#placeOf(end));
     const rows = replaced.reduce((sum, output) => sum + output.handle.rows, 0);
     const hasBorders = replaced.length > 1 && replaced[0]?.start === start && replaced.at(-1)?.end === end;
-    if (!hasBorders || rows !== handle.rows || handle.schema !== this.#schema?.schema) return 0;
+    const hasLate = firstWithLate(replaced) >= 0 || this.#sorted.slice(0, place).some((output) => output.end > start);
+    if (!hasBorders || hasLate || rows !== handle.rows || handle.schema !== this.#schema?.schema) return 0;
     this.#blobs.hold(handle.hash);
     for (const output of replaced) this.#blobs.release(output.handle.hash);
     this.#sorted.splice(place, replaced.length, { start, end, handle });
     this.#list = null;
     return replaced.length - 1;
+  }
+
+  /** Replaces an output and the late ones that begin at these points by one with their rows. Returns as `merge`. */
+  mergeLate({ start, end, handle }: Output, starts: readonly Point[]): number {
+    const place = this.#placeOf(start);
+    const [host, ...inside] = this.#sorted.slice(place, this.#placeOf(end));
+    const wanted = new Set(starts);
+    const late = inside.filter((output) => wanted.has(output.start));
+    if (host?.start !== start || host.end !== end || late.length !== starts.length) return 0;
+    const rows = late.reduce((sum, output) => sum + output.handle.rows, host.handle.rows);
+    if (late.length === 0 || rows !== handle.rows || handle.schema !== this.#schema?.schema) return 0;
+    this.#blobs.hold(handle.hash);
+    for (const output of [host, ...late]) this.#blobs.release(output.handle.hash);
+    const others = inside.filter((output) => !wanted.has(output.start));
+    this.#sorted.splice(place, 1 + inside.length, { start, end, handle }, ...others);
+    this.#list = null;
+    return late.length;
   }
 
   /** Removes the outputs of the points below this one. */

@@ -60,7 +60,12 @@ function together(left: readonly NodeId[], right: readonly NodeId[]): readonly N
 }
 
 function alike(left: Reexecuted, right: Reexecuted): boolean {
-  return left.times === right.times && left.workers.join('\0') === right.workers.join('\0');
+  const { workers } = left;
+  return (
+    left.times === right.times &&
+    workers.length === right.workers.length &&
+    workers.every((one, at) => one === right.workers[at])
+  );
 }
 
 function push(result: Reexecuted[], range: Reexecuted): void {
@@ -77,7 +82,9 @@ function mergeCheapest(result: Reexecuted[]): void {
   for (let i = 0; i + 1 < result.length; i++) {
     const left = result[i]!;
     const right = result[i + 1]!;
-    const over = reexecutedPoints([span(left, right)]) - reexecutedPoints([left, right]);
+    const spanned = (right.end - left.start) * Math.max(left.times, right.times);
+    const own = (left.end - left.start) * left.times + (right.end - right.start) * right.times;
+    const over = Math.min(spanned, Number.MAX_SAFE_INTEGER) - Math.min(own, Number.MAX_SAFE_INTEGER);
     if (over < cost) {
       cost = over;
       cheapest = i;

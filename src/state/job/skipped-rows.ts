@@ -4,26 +4,23 @@
  * They stay failed, so the job never ends as done. But no retry runs them again, and therefore nothing waits for them: the stream
  * drops them, and followers and Masters go on behind them.
  */
-import type { Point, Range } from '../../base/types.ts';
+
+import type { Point } from '../../base/types.ts';
+import { gapsOf } from '../model/range-list.ts';
 import type { JobView } from '../model/views.ts';
 
-/** Each is a hole in the coverage, and outputs are not merged across holes: a job has room for 16,384 of those. */
+/** No retry removes them, and each change of the failed ranges merges both lists anew for readers. */
 export const SKIPPED_RANGES_MAX = 10_000;
 
 /** The first point from `from` on that is neither covered nor skipped. */
-export function passedEnd({ covered, failed }: Pick<JobView, 'covered' | 'failed'>, from: Point): Point {
-  const skipped = failed.filter((range) => range.skipped);
-  const passed: readonly Range[] =
-    skipped.length === 0 ? covered : [...covered, ...skipped].sort((left, right) => left.start - right.start);
-  let reached = from;
-  for (const { start, end } of passed) {
-    if (start > reached) break;
-    reached = Math.max(reached, end);
-  }
-  return reached;
+export function passedEnd({ coverage, skipped }: Pick<JobView, 'coverage' | 'skipped'>, from: Point): Point {
+  const coveredEnd = coverage.find(from)?.end ?? from;
+  if (skipped.count === 0) return coveredEnd;
+  const rest = { start: coveredEnd, end: Number.MAX_SAFE_INTEGER };
+  return gapsOf([coverage, skipped], rest).next().value?.start ?? rest.end;
 }
 
 /** A job over a stream has no gaps. */
-export function skippedPoints({ failed }: Pick<JobView, 'failed'>): number {
-  return failed.reduce((sum, { start, end, skipped }) => (skipped ? sum + end - start : sum), 0);
+export function skippedPoints({ skipped }: Pick<JobView, 'skipped'>): number {
+  return skipped.width;
 }

@@ -7,9 +7,11 @@
  *
  * Invariants: runs are sorted and do not overlap · the first one begins with the range of the job, and the last one ends it.
  */
+
 import type { Point, Range } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
 import type { JobSpec } from './job-types.ts';
+import { EVERYWHERE, type RangeList } from './range-list.ts';
 import type { JobView, Task } from './views.ts';
 
 /** The points start, start + step, … below end, which is the last of them plus one. */
@@ -291,6 +293,14 @@ export function selectionOf({ points }: { readonly points?: Uint8Array | undefin
 /** The points of a job, to count and cut them. */
 export function pointsOf(spec: Pick<JobSpec, 'points'>): JobPoints {
   return selectionOf(spec) ?? ALL_POINTS;
+}
+
+/** How many of these points are in the ranges, as far as those lie in `within`. */
+export function countIn(points: JobPoints, ranges: RangeList, within = EVERYWHERE): number {
+  if (points === ALL_POINTS) return ranges.extentIn(within).width;
+  let count = 0;
+  for (const { start, end } of ranges.spans(within)) count += points.count(start, end);
+  return count;
 }
 
 /** Where a point is among those of a job. For a job with all points of its range, that is the point itself. */

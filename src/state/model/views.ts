@@ -4,7 +4,7 @@
  * A job is one record however long its range is: covered points, the frontier of points that were never granted, returned
  * ranges and live tasks. Memory grows with open tasks and holes, never with points.
  *
- * Invariants: tasks of a job never overlap · covered points, open parts of tasks, returned and failed ranges and
+ * Invariants: tasks of a job never overlap · covered points, open parts of tasks, returned, queued and failed ranges and
  * [frontier, end) tile [start, end).
  */
 
@@ -44,6 +44,7 @@ import type { Outcome } from './outcomes.ts';
 import type { PartitionsView } from './partition-types.ts';
 import type { PauseNotices } from './pause-notices.ts';
 import type { Namespace } from './quotas.ts';
+import type { RangeList } from './range-list.ts';
 import type { AuditRecord } from './requester.ts';
 import type { SinkView } from './sink-types.ts';
 import type { StreamView } from './stream-types.ts';
@@ -190,6 +191,8 @@ export interface JobView {
   /** First point that was never granted. */
   readonly frontier: Point;
   /** Acknowledged points, as disjoint, ascending ranges that do not touch. */
+  readonly coverage: RangeList;
+  /** The same as an array, which is made at each call and may have millions: for tests. */
   readonly covered: readonly Range[];
   readonly coveredPoints: number;
   readonly returned: readonly Returned[];
@@ -202,7 +205,14 @@ export interface JobView {
   readonly suspectPoints: number;
   /** Returned ranges with a failure, sorted. The same list until one is added or taken. */
   readonly tried: readonly Returned[];
+  readonly failures: RangeList<FailedRange>;
+  /** The same as an array, like `covered`. */
   readonly failed: readonly FailedRange[];
+  /** Those of them that are `skipped`, and the first of the others. */
+  readonly skipped: RangeList<FailedRange>;
+  readonly firstFailed: FailedRange | undefined;
+  /** Ranges of a large retry that are not returned ones yet. They have not failed since, and count as fresh. */
+  readonly queued: RangeList<FailedRange>;
   readonly failedPoints: number;
   /** Part of what is covered. */
   readonly uncertain: readonly Uncertain[];
@@ -211,7 +221,7 @@ export interface JobView {
   readonly run: number;
   readonly reexecuted: readonly Reexecuted[];
   readonly reexecutedPoints: number;
-  /** Outputs that no Master has collected and not all partitions have applied: disjoint, in range order, of covered points only. */
+  /** Outputs that no Master has collected and not all partitions have applied: in range order, and disjoint but for late ones (job/outputs.ts). */
   readonly outputs: readonly Output[];
   /** Set by the first output. */
   readonly schema: OutputSchema | null;

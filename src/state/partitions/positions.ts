@@ -11,7 +11,7 @@ import type { JobView } from '../model/views.ts';
 export const PARTITION_BACKLOG_MAX = 1 * KIB;
 
 /** All points below it are covered, so their outputs are known and can be applied in range order. */
-export function coveredEnd({ spec, covered: [first] }: Pick<JobView, 'spec' | 'covered'>): Point {
+export function coveredEnd({ spec, coverage: { first } }: Pick<JobView, 'spec' | 'coverage'>): Point {
   return first?.start === spec.start ? first.end : spec.start;
 }
 
@@ -36,7 +36,7 @@ export function failureText(job: JobView, { list }: PartitionsView): string | nu
     const where = failure.start === failure.end ? 'in finish()' : `at rows [${failure.start}, ${failure.end})`;
     return `partition ${number} failed ${where}; retry or skip: ${failure.error}`;
   }
-  const [failed] = job.failed;
+  const failed = job.firstFailed;
   if (failed?.start !== coveredEnd(job)) return null;
   return `all partitions wait for the failed rows [${failed.start}, ${failed.end}); retry or skip: ${failed.error}`;
 }
@@ -48,5 +48,5 @@ export function isStuck(job: JobView, { list }: PartitionsView): boolean {
   if (working.length === 0) return hasFailed;
   const end = coveredEnd(job);
   if (hasAllOutputs(job) || working.some(({ position }) => position < end)) return false;
-  return job.failed[0]?.start === end || (hasFailed && job.outputs.length >= PARTITION_BACKLOG_MAX);
+  return job.firstFailed?.start === end || (hasFailed && job.outputs.length >= PARTITION_BACKLOG_MAX);
 }

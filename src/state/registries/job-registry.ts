@@ -13,7 +13,9 @@ import { SINCE } from '../../base/protocol.ts';
 import type { Steps } from '../../base/steps.ts';
 import type { JobId } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
+import { OPEN_FAILURE_BYTES_MAX } from '../job/failed-ranges.ts';
 import type { Job } from '../job/job.ts';
+import type { FailureRoom } from '../job/job-failures.ts';
 import { isFinished } from '../job/job-lifecycle.ts';
 import type { Emit } from '../job/lease.ts';
 import type { Annotations } from '../model/annotations.ts';
@@ -44,7 +46,7 @@ const SELECTED_PART_MAX = 1 / 8;
 export type KnownJob = Pick<Job, 'spec' | 'annotations' | 'view' | 'finished' | 'outputCount'>;
 type Sized = Pick<Job, 'spec' | 'annotations'>;
 
-export class JobRegistry {
+export class JobRegistry implements FailureRoom {
   readonly #byId = new Map<JobId, Job>();
   /** In order of submission, with gaps where jobs were evicted. */
   #order: (Job | null)[] = [];
@@ -76,6 +78,17 @@ export class JobRegistry {
   /** Negative if the namespace of the job holds more than its share of outputs. */
   roomForOutputs(job: KnownJob): number {
     return this.#retention.roomForOutputs(job);
+  }
+
+  get allowsManyFailures(): boolean {
+    return this.#protocol >= SINCE.manyFailures;
+  }
+
+  /** Asked once in some hundred failures, so the sum is not kept. */
+  hasFailureBytes(): boolean {
+    let bytes = 0;
+    for (const job of this.#byId.values()) if (!job.finished) bytes += job.failureBytes;
+    return bytes < OPEN_FAILURE_BYTES_MAX;
   }
 
   /** A newer protocol version takes effect: it has other limits. */

@@ -1,14 +1,16 @@
 /**
- * JobRetention: what the jobs of each namespace hold of records, metadata and outputs, and which finished job goes next.
+ * JobRetention: what the jobs of each namespace hold of records, metadata, outputs and errors, and which finished job goes next.
  *
- * A namespace loses jobs only while it holds more than its share of one of the three (base/pool.ts). Its job that finished
+ * A namespace loses jobs only while it holds more than its share of one of the four (base/pool.ts). Its job that finished
  * first goes first, but jobs with undelivered completion notices after the others. Open jobs count, and are never evicted.
  *
  * All of it follows from the jobs and the order in which they finished, so no snapshot has it.
  */
+
 import { must } from '../../base/assert.ts';
 import { OUTPUTS_TOTAL_MAX } from '../../base/limits.ts';
 import { EvictingPool, Pool, totalOf } from '../../base/pool.ts';
+import { FINISHED_FAILURE_BYTES_MAX } from '../job/failed-ranges.ts';
 import type { Job } from '../job/job.ts';
 import { accountOf } from '../namespaces/namespace.ts';
 
@@ -31,6 +33,9 @@ export class JobRetention {
   /** The part that belongs to open jobs. */
   readonly #openSpecBytes: Pool;
   readonly #outputs = new EvictingPool(OUTPUTS_TOTAL_MAX);
+  /** Of finished jobs only. A job that starts its next run has lost its failures by then, so each is remembered. */
+  readonly #failureBytes = new EvictingPool(FINISHED_FAILURE_BYTES_MAX);
+  readonly #failureBytesOf = new Map<Job, number>();
   /** Of each namespace, in the order in which they finished, with their places in that order among all namespaces. */
   readonly #finished = new Map<string, Map<Job, number>>();
   #finishedCount = 0;
@@ -74,6 +79,9 @@ export class JobRetention {
     const jobs = this.#finished.get(account) ?? new Map<Job, number>();
     this.#finished.set(account, jobs.set(job, this.#finishedCount++));
     this.#records.add(account, 1);
+    const { failureBytes } = job;
+    if (failureBytes > 0) this.#failureBytesOf.set(job, failureBytes);
+    this.#failureBytes.add(account, failureBytes);
     this.#openSpecBytes.add(account, -bytes);
     if (jobs.size === 1) this.#setOldest(account, jobs);
   }
@@ -85,6 +93,8 @@ export class JobRetention {
     jobs.delete(job);
     if (jobs.size === 0) this.#finished.delete(account);
     this.#records.add(account, -1);
+    this.#failureBytes.add(account, -(this.#failureBytesOf.get(job) ?? 0));
+    this.#failureBytesOf.delete(job);
     this.#openSpecBytes.add(account, bytes);
     this.#setOldest(account, jobs);
   }
@@ -101,6 +111,7 @@ export class JobRetention {
     this.#evictFrom(this.#records, drop, anyJob);
     this.#evictFrom(this.#specBytes, drop, anyJob, (account) => this.#isAtFloor(account));
     this.#evictFrom(this.#outputs, drop, hasOutputs);
+    this.#evictFrom(this.#failureBytes, drop, (job) => this.#failureBytesOf.has(job));
   }
 
   /** The floor yields to the limit of one namespace and to that of all. */
@@ -150,7 +161,8 @@ export class JobRetention {
 
   #setOldest(account: string, jobs: ReadonlyMap<Job, number>): void {
     const [oldest = null] = jobs.values();
-    for (const pool of [this.#records, this.#specBytes, this.#outputs]) pool.setOldest(account, oldest);
+    for (const pool of [this.#records, this.#specBytes, this.#outputs, this.#failureBytes])
+      pool.setOldest(account, oldest);
   }
 
   #accountOf({ spec }: Placed): string {

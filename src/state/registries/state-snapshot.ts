@@ -12,7 +12,6 @@ import {
   CONDEMNED_MAX,
   DATASETS_MAX,
   ENDED_JOBS_MAX,
-  FAILED_RANGES_MAX,
   FINISHED_JOBS_MAX,
   HASH_LENGTH_MAX,
   NAMESPACES_MAX,
@@ -48,7 +47,7 @@ import {
   struct,
 } from '../../base/shapes.ts';
 import { atOnce, costOfValues, joined, type Steps } from '../../base/steps.ts';
-import type { LogIndex, Range } from '../../base/types.ts';
+import type { LogIndex } from '../../base/types.ts';
 import type { Token } from '../access/token.ts';
 import { ListReader, listHead } from '../codec/list-reader.ts';
 import {
@@ -86,8 +85,10 @@ import {
   workerLabels,
 } from '../codec/log-shapes.ts';
 import { partition, partitionFailure, rowRange, runs } from '../codec/partition-shapes.ts';
+import { coveredRanges, failedRanges, NO_FAILURES } from '../codec/range-shapes.ts';
 import { columnChange, readerName, retention, slice } from '../codec/stream-shapes.ts';
 import { versions } from '../codec/version-shapes.ts';
+import { MANY_FAILED_RANGES_MAX } from '../job/failed-ranges.ts';
 import type { JobImage } from '../job/job.ts';
 import type { Lease } from '../job/lease.ts';
 import { SKIPPED_RANGES_MAX } from '../job/skipped-rows.ts';
@@ -109,7 +110,7 @@ import {
 import { NO_PAUSE_NOTICES, type PauseNotices } from '../model/pause-notices.ts';
 import type { Quotas } from '../model/quotas.ts';
 import { type AppliedColumnChange, type Chunk, COLUMN_CHANGES_MAX, type StreamReader } from '../model/stream-types.ts';
-import type { ClockView, FailedRange, MasterView, Reexecuted, Returned, Schedule, Uncertain } from '../model/views.ts';
+import type { ClockView, MasterView, Reexecuted, Returned, Schedule, Uncertain } from '../model/views.ts';
 import { LOG_CHUNKS_MAX } from '../partitions/partition-log.ts';
 import { SKIPPED_MAX } from '../partitions/partition-table.ts';
 import { PRODUCERS_MAX, type Producer } from '../streams/producer-registry.ts';
@@ -213,10 +214,11 @@ const partitions = struct<PartitionsView>({
   newlySkipped: natural,
 });
 
-/** One range for every hole, and holes are made by open and failed ranges. */
-const COVERED_RANGES_MAX = OPEN_RANGES_MAX + FAILED_RANGES_MAX + SKIPPED_RANGES_MAX + 2;
+/** A retry cuts at most two ranges. */
+const FAILURES_MAX = MANY_FAILED_RANGES_MAX + SKIPPED_RANGES_MAX + 2;
+/** One range for every hole, and holes are made by open, failed and queued ranges. */
+const COVERED_RANGES_MAX = OPEN_RANGES_MAX + 2 * FAILURES_MAX;
 
-const skipped = since(SINCE.skippedRows, optional(oneOf(true)), undefined);
 const JOB_RECORDS_MAX = OPEN_JOBS_MAX + totalOf(FINISHED_JOBS_MAX);
 
 const positive = integer(1, Number.MAX_SAFE_INTEGER);
@@ -266,13 +268,10 @@ const storedJob = struct<StoredJob>({
   startedAt: nullable(natural),
   finishedAt: nullable(natural),
   frontier: point,
-  covered: list(struct<Range>(range), COVERED_RANGES_MAX),
+  coverage: coveredRanges(COVERED_RANGES_MAX),
   returned: list(returned, OPEN_RANGES_MAX),
   tasks: list(lease, OPEN_RANGES_MAX),
-  failed: list(
-    struct<FailedRange>({ ...range, error: errorText, attempts: natural, worker: id, at: natural, skipped }),
-    FAILED_RANGES_MAX + SKIPPED_RANGES_MAX,
-  ),
+  failures: failedRanges(FAILURES_MAX),
   // Tasks that were leased when the job paused may still add uncertain ranges.
   uncertain: list(
     struct<Uncertain>({ ...range, epoch: natural, worker: id, at: natural }),
@@ -304,6 +303,7 @@ const storedJob = struct<StoredJob>({
     null,
   ),
   versions: since(SINCE.codeVersions, nullable(versions), null),
+  queued: since(SINCE.manyFailures, failedRanges(FAILURES_MAX), NO_FAILURES),
 });
 
 const job = mapped<JobImage, StoredJob>(storedJob, {

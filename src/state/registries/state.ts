@@ -181,7 +181,7 @@ export class State {
     yield image.workers.length + image.streams.streams.length;
     for (const jobImage of image.jobs) {
       const stream = this.streamOf(jobImage.spec);
-      const job = Job.restore(jobImage, this.blobs, stream);
+      const job = Job.restore(jobImage, this.blobs, stream, this.jobs);
       this.jobs.add(job);
       this.code.add(job.spec);
       if (isFinished(jobImage.state)) this.code.finished(job.spec);

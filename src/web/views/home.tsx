@@ -98,7 +98,7 @@ interface JobFindingProps {
 function JobFinding({ finding, id, hasError }: JobFindingProps): JSX.Element {
   const { title = id.slice(0, 8), detail = finding.problem } = finding;
   const { data } = useFeed<FailuresJson>(
-    hasError && finding.code === 'job-has-failures' ? `v1/jobs/${id}/failures?limit=1` : null,
+    hasError && finding.code === 'job-has-failures' ? `v1/jobs/${id}/failures?count=1` : null,
   );
   const [error = ''] = data?.failed[0]?.error.split('\n') ?? [];
   const text = `${reasonText(detail)}${detail.includes(error) ? '' : `; first error: ${error}`}`;

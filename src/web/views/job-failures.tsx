@@ -38,7 +38,8 @@ export function Failures({ job, map, onShow }: FailuresProps): JSX.Element {
   const isPaused = job.state === 'paused';
   const hasInput = job.input !== null || job.stream !== undefined;
   const inView = map.start > job.start ? `&range=${map.start}:${map.end}` : '';
-  const query = REPORT === null && hasInput ? `?input=first&limit=${MAP_ITEMS_MAX}${inView}` : '';
+  const withInput = hasInput ? `&input=first&limit=${MAP_ITEMS_MAX}${inView}` : '';
+  const query = REPORT === null ? `?count=${MAP_ITEMS_MAX}${withInput}` : '';
   const { data: all } = useFeed<FailuresJson>(
     isPaused || (failureCount > 0 && hasInput) ? path + query : null,
     EVERY_MS,

@@ -13,6 +13,7 @@ import { SINCE } from '../../../src/base/protocol.ts';
 import type { JobId, LogIndex } from '../../../src/base/types.ts';
 import type { Change, Command } from '../../../src/state/commands/table.ts';
 import { nextOutputMerge } from '../../../src/state/job/output-merge-plan.ts';
+import { firstWithLate } from '../../../src/state/job/outputs.ts';
 import type { LogName, PartitionLogView } from '../../../src/state/model/partition-types.ts';
 import { OPEN_END } from '../../../src/state/model/stream-types.ts';
 import type { JobView } from '../../../src/state/model/views.ts';
@@ -113,6 +114,9 @@ export class KeyedClient {
     const open = this.#openJobs();
     this.#wasBalanced ||= open.every((job) => isBalanced(world, job));
     for (const job of open) if (job.state === 'paused' && this.#wasBalanced) this.#repair(job);
+    // These jobs wait for it, as for the merger of a real leader.
+    for (const job of this.#jobs())
+      if (job.finishedAt === null && firstWithLate(job.outputs) >= 0) this.#mergeOutputs(job);
     world.scheduler.after(RETRY_MS, () => this.#settle());
   }
 
@@ -200,11 +204,16 @@ export class KeyedClient {
   }
 
   #mergeOutputs(job: JobView): void {
-    const outputs = nextOutputMerge(job, 2) ?? this.#neighbours(job.outputs);
+    const outputs = nextOutputMerge(job, 2, 1) ?? this.#neighbours(job.outputs);
     if (outputs.length < 2) return;
     const { id } = job.spec;
     const merged = this.#options.world.outputs.merged(id, outputs);
-    this.#propose('outputs', merged.handle, (stamp) => ({ kind: 'merge-outputs', job: id, ...merged, stamp }));
+    this.#propose(merged.late === undefined ? 'outputs' : 'late outputs', merged.handle, (stamp) => ({
+      kind: 'merge-outputs',
+      job: id,
+      ...merged,
+      stamp,
+    }));
   }
 
   #propose(what: string, handle: Handle, mergeOf: (stamp: LogIndex) => Change): void {

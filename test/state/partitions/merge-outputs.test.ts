@@ -2,7 +2,12 @@
 import { expect, test } from 'vitest';
 import { OUTPUTS_PER_JOB_MAX, OUTPUTS_PER_REPORT_MAX } from '../../../src/base/limits.ts';
 import { SINCE } from '../../../src/base/protocol.ts';
-import { MERGE_RANGE_OUTPUTS_MIN, mergesOutputs, nextOutputMerge } from '../../../src/state/job/output-merge-plan.ts';
+import {
+  MERGE_RANGE_OUTPUTS_MIN,
+  mayMergeOutputs,
+  mergesOutputs,
+  nextOutputMerge,
+} from '../../../src/state/job/output-merge-plan.ts';
 import { MERGED_MIN } from '../../../src/state/streams/merge-plan.ts';
 import type { SpecChanges } from '../fixtures.ts';
 import { codeOf, JOB, KeyedPen } from './pen.ts';
@@ -47,12 +52,12 @@ test.each([{ partitions: 2 }, { overseen: true, collects: true }])(
   },
 );
 
-test('no merge spans a failed point, whose retry adds an output', () => {
+test('with few failures no merge is planned across one, and older members refuse it', () => {
   const pen = overStream()
     .cover(1)
     .failPoint()
     .cover(...Array(MERGED_MIN + 1).fill(1));
-  expect(merge(pen, 0, 3)).toBe('WRONG_STATE');
+  expect(mayMergeOutputs(pen.job(), { start: 0, end: 3 }, false)).toBe(false);
   expect(nextOutputMerge(pen.job(), 1)).toEqual(pen.job().outputs.slice(2));
 });
 

@@ -55,6 +55,7 @@ describe('a skipped row', () => {
 
   test('is not merged with a row that fails beside it, and leaves room for new failures', () => {
     const pen = new StreamPen();
+    pen.checkEvery = 100;
     pen.append(3 * FAILED_RANGES_MAX);
     pen.work(0, { options: { maxAttempts: 1, tolerate: '100%' } });
     pen.join();
@@ -91,7 +92,9 @@ describe('a skipped row', () => {
       { start: 1, end: 15 },
       { start: 16, end: 30 },
     ];
-    expect(resultState(pen.job(), null)).toMatchObject({ state: 'failed', isComplete: false, ranges, outputs: [{}] });
+    const result = resultState(pen.job(), null);
+    expect(result).toMatchObject({ state: 'failed', isComplete: false, outputs: [{}] });
+    expect(result.ranges(3)).toEqual(ranges);
     checkInvariants(pen.table);
   });
 });

@@ -107,7 +107,7 @@ export class FolderClients {
     const own: Partial<CliClient> = {
       list: (options) => this.#list(options),
       show: async (id) => (await ofJob(id)).show(id),
-      ranges: async (id) => (await ofJob(id)).ranges(id),
+      ranges: async (id, ...rest) => (await ofJob(id)).ranges(id, ...rest),
       wait: async (id, ...rest) => (await ofJob(id)).wait(id, ...rest),
       failures: async (id, ...rest) => (await ofJob(id)).failures(id, ...rest),
       async *logs(id, ...rest) {

@@ -1,0 +1,166 @@
+/**
+ * The bytes of covered and failed ranges, in memory and in snapshots.
+ *
+ * A block has columns of differences. An error is stored as the words in which it differs from the last one with as many words, so
+ * "no customer 4711" takes a few bytes and no text is lost.
+ */
+import { SINCE } from '../../base/protocol.ts';
+import {
+  binary,
+  list,
+  natural,
+  oneOf,
+  optional,
+  point,
+  type Shape,
+  ShapeError,
+  since,
+  struct,
+} from '../../base/shapes.ts';
+import type { Range } from '../../base/types.ts';
+import { type Packing, RangeList } from '../model/range-list.ts';
+import type { FailedRange } from '../model/views.ts';
+import { errorText, id, pack, range, unpack } from './log-shapes.ts';
+
+/** Longer lists are stored as their blocks. */
+const PLAIN_RANGES_MAX = 1_000;
+
+const WHAT = 'a block of ranges';
+const WORD_BORDER = /\b/;
+
+/** The text itself, or the number of its words followed by the place and the text of each that differs. */
+type StoredError = string | readonly (number | string)[];
+/** One row for each range. Worker and time refer to the row before: null is the same worker. */
+type StoredFailure = readonly [error: StoredError, attempts: number, worker: string | null, at: number, skipped?: 1];
+
+const PLAIN: Packing<Range> = { pack: (ranges) => pack([stepsOf(ranges)]), unpack: spansIn, spans: spansIn };
+
+const FAILED: Packing<FailedRange> = {
+  pack(ranges) {
+    const known = new Map<number, readonly string[]>();
+    const rows = ranges.map(({ error, attempts, worker, at, skipped }, place): StoredFailure => {
+      const last = ranges[place - 1];
+      const row = [
+        storeError(error, known),
+        attempts,
+        worker === last?.worker ? null : worker,
+        at - (last?.at ?? 0),
+      ] as const;
+      return skipped ? [...row, 1] : row;
+    });
+    return pack([stepsOf(ranges), pack(rows)]);
+  },
+  unpack(bytes) {
+    const [, details] = unpack(bytes, WHAT) as [unknown, Uint8Array];
+    const rows = unpack(details, WHAT) as readonly StoredFailure[];
+    const known = new Map<number, string[]>();
+    let [worker, at] = ['', 0];
+    return spansIn(bytes).map(({ start, end }, place): FailedRange => {
+      const [error, attempts, otherWorker, later, skipped] = rows[place]!;
+      worker = otherWorker ?? worker;
+      at += later;
+      const failed = { start, end, error: loadError(error, known), attempts, worker, at };
+      return skipped ? { ...failed, skipped: true } : failed;
+    });
+  },
+  spans: spansIn,
+};
+
+export const rangeList = (ranges: readonly Range[]): RangeList => RangeList.of(PLAIN, ranges);
+export const failureList = (ranges: readonly FailedRange[]): RangeList<FailedRange> => RangeList.of(FAILED, ranges);
+
+/** Shared by all jobs that have none. */
+export const NO_RANGES = rangeList([]);
+export const NO_FAILURES = failureList([]);
+
+/** In one merge, which takes some seconds to read them. */
+export const LATE_OUTPUTS_MAX = 1_024;
+/** The first points of late outputs (job/outputs.ts). */
+export const late = since(SINCE.manyFailures, optional(list(point, LATE_OUTPUTS_MAX)), undefined);
+
+const failedRange = struct<FailedRange>({
+  ...range,
+  error: errorText,
+  attempts: natural,
+  worker: id,
+  at: natural,
+  skipped: since(SINCE.skippedRows, optional(oneOf(true)), undefined),
+});
+
+export const coveredRanges = (countMax: number): Shape<RangeList> =>
+  listShape(PLAIN, struct(range), NO_RANGES, countMax);
+export const failedRanges = (countMax: number): Shape<RangeList<FailedRange>> =>
+  listShape(FAILED, failedRange, NO_FAILURES, countMax);
+
+function listShape<T extends Range>(
+  packing: Packing<T>,
+  element: Shape<T>,
+  empty: RangeList<T>,
+  countMax: number,
+): Shape<RangeList<T>> {
+  const [plain, blocks] = [list(element, countMax), list(binary, countMax)];
+  return {
+    newest: SINCE.manyFailures,
+    encode(ranges, version) {
+      const isPacked = version >= SINCE.manyFailures && ranges.count > PLAIN_RANGES_MAX;
+      return isPacked ? ranges.packed : plain.encode([...ranges], version);
+    },
+    decode(raw, name, version) {
+      if (version < SINCE.manyFailures || !Array.isArray(raw) || !(raw[0] instanceof Uint8Array)) {
+        const ranges = plain.decode(raw, name, version);
+        return ranges.length === 0 ? empty : RangeList.of(packing, ranges);
+      }
+      // Copies, or each block would keep the whole snapshot in memory.
+      const packed = blocks.decode(raw, name, version).map((bytes) => bytes.slice());
+      const ranges = RangeList.ofPacked(packing, packed);
+      if (ranges === null || ranges.count > countMax) throw new ShapeError(`${name} is not a list of ranges`);
+      return ranges;
+    },
+  };
+}
+
+/** The distance of each border from the one before. */
+function stepsOf(ranges: readonly Range[]): readonly number[] {
+  return ranges.flatMap(({ start, end }, place) => [start - (ranges[place - 1]?.end ?? 0), end - start]);
+}
+
+function spansIn(bytes: Uint8Array): readonly Range[] {
+  const columns = unpack(bytes, WHAT);
+  const steps: unknown = Array.isArray(columns) ? columns[0] : null;
+  if (!Array.isArray(steps)) throw new ShapeError(`${WHAT} has no borders`);
+  const spans: Range[] = [];
+  for (let at = 0, end = 0; at < steps.length; at += 2) {
+    const start = end + steps[at];
+    end = start + steps[at + 1];
+    if (!Number.isSafeInteger(start) || !Number.isSafeInteger(end)) throw new ShapeError(`${WHAT} has a wrong border`);
+    spans.push({ start, end });
+  }
+  return spans;
+}
+
+/** @param known the words of the last error, by their number */
+function storeError(error: string, known: Map<number, readonly string[]>): StoredError {
+  const words = error.split(WORD_BORDER);
+  const former = known.get(words.length);
+  known.set(words.length, words);
+  if (former === undefined) return error;
+  const changes: (number | string)[] = [words.length];
+  let length = 0;
+  for (const [place, word] of words.entries()) {
+    if (word === former[place]) continue;
+    changes.push(place, word);
+    length += word.length + 2;
+  }
+  return length < error.length ? changes : error;
+}
+
+function loadError(stored: StoredError, known: Map<number, string[]>): string {
+  if (typeof stored === 'string') {
+    const words = stored.split(WORD_BORDER);
+    known.set(words.length, words);
+    return stored;
+  }
+  const words = known.get(stored[0] as number)!;
+  for (let at = 1; at < stored.length; at += 2) words[stored[at] as number] = stored[at + 1] as string;
+  return words.join('');
+}

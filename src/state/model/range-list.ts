@@ -1,0 +1,373 @@
+/**
+ * RangeList: ascending, disjoint ranges, possibly millions, in a few bytes each. A list never changes; a change gives another one
+ * that shares all but a few blocks with it, so a reader can keep a list while it sends it.
+ *
+ * Only the blocks that were used last are objects, the others are packed. A block begins at each range whose start has a certain
+ * hash. So equal lists have equal blocks however they were made, and a snapshot takes the bytes as they are.
+ *
+ * Invariant: a range is the first of its block exactly if it is the first of all, or its start `isBorder`.
+ */
+import { assert, must } from '../../base/assert.ts';
+import type { Point, Range } from '../../base/types.ts';
+
+/** The bytes of a block. Equal ranges must give equal bytes. */
+export interface Packing<T extends Range> {
+  pack(ranges: readonly T[]): Uint8Array;
+  unpack(bytes: Uint8Array): readonly T[];
+  /** Faster than `unpack`. */
+  spans(bytes: Uint8Array): readonly Range[];
+}
+
+/** Number of ranges, and of the integers in them. */
+export interface Extent {
+  readonly count: number;
+  readonly width: number;
+}
+
+export const EVERYWHERE: Range = { start: Number.NEGATIVE_INFINITY, end: Number.POSITIVE_INFINITY };
+
+/** On average. A change copies one block and the list of all blocks. */
+const BLOCK_RANGES = 256;
+/** A block with fewer ranges is not worth packing: most jobs have one or two. */
+const PACKED_RANGES_MIN = 16;
+/** Unpacked blocks of all lists, some 30 KB each: enough for the tasks that change them at a time. */
+const UNPACKED_BLOCKS = 128;
+
+/** The one that was used longest ago first. No result depends on it. */
+const unpacked = new Set<{ pack(): void }>();
+
+class Block<T extends Range> implements Range, Extent {
+  readonly start: Point;
+  readonly end: Point;
+  readonly count: number;
+  readonly width: number;
+  readonly #packing: Packing<T>;
+  #ranges: readonly T[] | null = null;
+  #bytes: Uint8Array | null = null;
+
+  constructor(packing: Packing<T>, content: readonly T[] | Uint8Array, spans: readonly Range[]) {
+    this.#packing = packing;
+    if (content instanceof Uint8Array) this.#bytes = content;
+    else this.#keep(content);
+    this.start = spans[0]!.start;
+    this.end = spans.at(-1)!.end;
+    this.count = spans.length;
+    this.width = spans.reduce((sum, { start, end }) => sum + (end - start), 0);
+  }
+
+  get ranges(): readonly T[] {
+    return this.#ranges ?? this.#keep(this.#packing.unpack(this.bytes));
+  }
+
+  get spans(): readonly Range[] {
+    return this.#ranges ?? this.#packing.spans(this.bytes);
+  }
+
+  get bytes(): Uint8Array {
+    this.#bytes ??= this.#packing.pack(must(this.#ranges, 'a block has its ranges or its bytes'));
+    return this.#bytes;
+  }
+
+  pack(): void {
+    this.#bytes = this.bytes;
+    this.#ranges = null;
+  }
+
+  #keep(ranges: readonly T[]): readonly T[] {
+    this.#ranges = ranges;
+    if (ranges.length < PACKED_RANGES_MIN) return ranges;
+    for (const oldest of unpacked) {
+      if (unpacked.size < UNPACKED_BLOCKS) break;
+      unpacked.delete(oldest);
+      oldest.pack();
+    }
+    unpacked.add(this);
+    return ranges;
+  }
+}
+
+type Piece<T extends Range> = Block<T> | T;
+
+export class RangeList<T extends Range = Range> implements Iterable<T>, Extent {
+  readonly count: number;
+  readonly width: number;
+  readonly #packing: Packing<T>;
+  readonly #blocks: readonly Block<T>[];
+  /** By block: the extent of all earlier ones. */
+  #before: readonly Extent[] | null = null;
+
+  private constructor(packing: Packing<T>, blocks: readonly Block<T>[], { count, width } = extentOf(blocks)) {
+    this.#packing = packing;
+    this.#blocks = blocks;
+    this.count = count;
+    this.width = width;
+  }
+
+  static of<T extends Range>(packing: Packing<T>, ranges: readonly T[]): RangeList<T> {
+    return new RangeList(packing, blocksOf(packing, ranges));
+  }
+
+  /** Null unless they are the `packed` blocks of a list. */
+  static ofPacked<T extends Range>(packing: Packing<T>, packed: readonly Uint8Array[]): RangeList<T> | null {
+    const blocks: Block<T>[] = [];
+    let reached = Number.NEGATIVE_INFINITY;
+    for (const [number, bytes] of packed.entries()) {
+      const spans = packing.spans(bytes);
+      if (spans.length === 0) return null;
+      for (let at = 0; at < spans.length; at++) {
+        const { start, end } = spans[at]!;
+        if (start < reached || end <= start || (number + at > 0 && isBorder(start) !== (at === 0))) return null;
+        reached = end;
+      }
+      blocks.push(new Block(packing, bytes, spans));
+    }
+    return new RangeList(packing, blocks);
+  }
+
+  get packed(): readonly Uint8Array[] {
+    return this.#blocks.map(({ bytes }) => bytes);
+  }
+
+  get byteLength(): number {
+    return this.#blocks.reduce((sum, { bytes }) => sum + bytes.length, 0);
+  }
+
+  get first(): T | undefined {
+    return this.#blocks[0]?.ranges[0];
+  }
+
+  [Symbol.iterator](): Iterator<T> {
+    return this.overlapping(EVERYWHERE);
+  }
+
+  /** The range that contains the point. */
+  find(point: Point): T | undefined {
+    const ranges = this.#blocks[firstAfter(this.#blocks, point)]?.ranges ?? [];
+    const found = ranges[firstAfter(ranges, point)];
+    return found !== undefined && found.start <= point ? found : undefined;
+  }
+
+  /** The whole ranges that have a part in this one. */
+  *overlapping({ start, end }: Range): Generator<T, undefined> {
+    const blocks = this.#blocks;
+    for (let number = firstAfter(blocks, start); (blocks[number]?.start ?? end) < end; number++) {
+      const { ranges } = blocks[number]!;
+      for (let at = firstAfter(ranges, start); (ranges[at]?.start ?? end) < end; at++) yield ranges[at]!;
+    }
+  }
+
+  /** Their parts in this range, without further fields. */
+  *spans({ start, end }: Range = EVERYWHERE): Generator<Range, undefined> {
+    const blocks = this.#blocks;
+    for (let number = firstAfter(blocks, start); start < end && (blocks[number]?.start ?? end) < end; number++) {
+      const { spans } = blocks[number]!;
+      for (let at = firstAfter(spans, start); (spans[at]?.start ?? end) < end; at++) {
+        const span = spans[at]!;
+        yield { start: Math.max(start, span.start), end: Math.min(end, span.end) };
+      }
+    }
+  }
+
+  /** The same, the last one first. */
+  *spansBackwards({ start, end }: Range): Generator<Range, undefined> {
+    const blocks = this.#blocks;
+    for (
+      let number = Math.min(firstAfter(blocks, end), blocks.length - 1);
+      (blocks[number]?.end ?? start) > start;
+      number--
+    ) {
+      const block = blocks[number]!;
+      yield* [...this.spans({ start: Math.max(start, block.start), end: Math.min(end, block.end) })].reverse();
+    }
+  }
+
+  /** Of `spans`, in a time that does not grow with their number. */
+  extentIn({ start, end }: Range): Extent {
+    if (start >= end) return { count: 0, width: 0 };
+    const [below, upTo] = [this.#below(start), this.#below(end)];
+    return { count: upTo.count - below.count + (below.isCut ? 1 : 0), width: upTo.width - below.width };
+  }
+
+  /** Without the whole ranges that overlap `range`, and with these in their place. */
+  replace(range: Range, ranges: readonly T[]): RangeList<T> {
+    const blocks = this.#blocks;
+    const from = Math.max(0, firstAfter(blocks, range.start) - 1);
+    const near = blocks.slice(from, firstAfter(blocks, range.end) + 2);
+    const { before, after } = divide(near, range);
+    const changed = blocksOf(this.#packing, [...before, ...ranges, ...after]);
+    // Otherwise each change would pack a block that no list has any more.
+    for (const block of near) if (!changed.includes(block)) unpacked.delete(block);
+    const [gone, added] = [extentOf(near), extentOf(changed)];
+    const extent = { count: this.count - gone.count + added.count, width: this.width - gone.width + added.width };
+    return new RangeList(this.#packing, blocks.toSpliced(from, near.length, ...changed), extent);
+  }
+
+  /** The parts inside and outside of a range. */
+  split(range: Range): { readonly inside: RangeList<T>; readonly outside: RangeList<T> } {
+    const { start, end } = range;
+    if (start >= end) return { inside: this.#of([]), outside: this };
+    const { before, overlapping, after } = divide(this.#blocks, range);
+    const inside = overlapping.map((piece) => {
+      if (piece instanceof Block) return piece;
+      if (piece.start < start) before.push({ ...piece, end: start });
+      if (piece.end > end) after.unshift({ ...piece, start: end });
+      return { ...piece, start: Math.max(start, piece.start), end: Math.min(end, piece.end) };
+    });
+    return { inside: this.#of(inside), outside: this.#of(before.concat(after)) };
+  }
+
+  /** With the ranges of another list, which overlap none of these. */
+  merge(other: RangeList<T>): RangeList<T> {
+    if (other.count === 0) return this;
+    if (this.count === 0) return other;
+    // As stacks, with the first piece on top.
+    const left: Piece<T>[] = this.#blocks.toReversed();
+    const right: Piece<T>[] = other.#blocks.toReversed();
+    const merged: Piece<T>[] = [];
+    while (left.length > 0 && right.length > 0) {
+      const [earlier, later] = left.at(-1)!.start < right.at(-1)!.start ? [left, right] : [right, left];
+      const piece = earlier.pop()!;
+      if (piece.end <= later.at(-1)!.start) merged.push(piece);
+      else {
+        assert(piece instanceof Block, 'merged lists do not overlap');
+        earlier.push(...piece.ranges.toReversed());
+      }
+    }
+    return this.#of(merged.concat(left.reverse(), right.reverse()));
+  }
+
+  #of(pieces: readonly Piece<T>[]): RangeList<T> {
+    return new RangeList(this.#packing, blocksOf(this.#packing, pieces));
+  }
+
+  /** `isCut`: the last of them continues at the point. */
+  #below(point: Point): Extent & { readonly isCut: boolean } {
+    const number = firstAfter(this.#blocks, point);
+    const block = this.#blocks[number];
+    if (block === undefined) return { count: this.count, width: this.width, isCut: false };
+    this.#before ??= runningExtents(this.#blocks);
+    let { count, width } = this.#before[number]!;
+    let isCut = false;
+    for (const { start, end } of block.start < point ? block.spans : []) {
+      if (start >= point) break;
+      count += 1;
+      width += Math.min(end, point) - start;
+      isCut = end > point;
+    }
+    return { count, width, isCut };
+  }
+}
+
+/** With this range, which becomes one with those that it overlaps or touches. */
+export function joined(list: RangeList, { start, end }: Range): RangeList {
+  const whole = { start: list.find(start - 1)?.start ?? start, end: list.find(end)?.end ?? end };
+  return list.replace(whole, [whole]);
+}
+
+/** Whether one range of the list contains all of this one. */
+export function contains(list: RangeList, { start, end }: Range): boolean {
+  return end <= (list.find(start)?.end ?? start);
+}
+
+/**
+ * The parts of `range` that are in none of the lists, which must not overlap each other. Bisection skips what has no gap, so the
+ * time grows with the gaps that are read, not with the ranges.
+ */
+export function* gapsOf(lists: readonly RangeList[], range: Range): Generator<Range, undefined> {
+  let gap: Range | undefined;
+  for (const part of gapParts(lists, range)) {
+    if (gap !== undefined && gap.end < part.start) yield gap;
+    gap = gap?.end === part.start ? { start: gap.start, end: part.end } : part;
+  }
+  if (gap !== undefined) yield gap;
+}
+
+function* gapParts(lists: readonly RangeList[], range: Range): Generator<Range> {
+  const { start, end } = range;
+  const { count, width } = extentOf(lists.map((list) => list.extentIn(range)));
+  if (width >= end - start) return;
+  if (count > BLOCK_RANGES) {
+    const middle = start + Math.floor((end - start) / 2);
+    yield* gapParts(lists, { start, end: middle });
+    return yield* gapParts(lists, { start: middle, end });
+  }
+  let reached = start;
+  for (const span of lists.flatMap((list) => [...list.spans(range)]).sort((one, other) => one.start - other.start)) {
+    if (span.start > reached) yield { start: reached, end: span.start };
+    reached = span.end;
+  }
+  if (reached < end) yield { start: reached, end };
+}
+
+/** The first `count` of them. */
+export function firstOf<T>(items: Iterable<T>, count: number): T[] {
+  const first: T[] = [];
+  if (count > 0) for (const item of items) if (first.push(item) >= count) break;
+  return first;
+}
+
+/** The finalizer of MurmurHash3, so that failures at regular distances give blocks of the usual size. */
+function isBorder(start: Point): boolean {
+  let hash = (start | 0) ^ Math.floor(start / 2 ** 32);
+  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
+  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
+  return ((hash ^ (hash >>> 16)) >>> 0) % BLOCK_RANGES === 0;
+}
+
+/** Keeps the blocks among the pieces that are still whole. */
+function blocksOf<T extends Range>(packing: Packing<T>, pieces: readonly Piece<T>[]): Block<T>[] {
+  const blocks: Block<T>[] = [];
+  let ranges: T[] = [];
+  for (let at = 0; at < pieces.length; at++) {
+    const piece = pieces[at]!;
+    const next = pieces[at + 1];
+    const endsBlock = next === undefined || isBorder(next.start);
+    if (!(piece instanceof Block)) ranges.push(piece);
+    else if (endsBlock && ranges.length === 0) blocks.push(piece);
+    else for (const range of piece.ranges) ranges.push(range);
+    if (!endsBlock || ranges.length === 0) continue;
+    blocks.push(new Block(packing, ranges, ranges));
+    ranges = [];
+  }
+  return blocks;
+}
+
+/** Unpacks only the blocks that reach across an end of the range. */
+function divide<T extends Range>(blocks: readonly Block<T>[], { start, end }: Range) {
+  const [before, overlapping, after]: [Piece<T>[], Piece<T>[], Piece<T>[]] = [[], [], []];
+  for (const block of blocks) {
+    const isAcross = (block.start < start && start < block.end) || (block.start < end && end < block.end);
+    for (const piece of isAcross ? block.ranges : [block]) {
+      if (piece.end <= start) before.push(piece);
+      else (piece.start < end ? overlapping : after).push(piece);
+    }
+  }
+  return { before, overlapping, after };
+}
+
+function extentOf(parts: readonly Extent[]): Extent {
+  let [count, width] = [0, 0];
+  for (const part of parts) {
+    count += part.count;
+    width += part.width;
+  }
+  return { count, width };
+}
+
+function runningExtents(parts: readonly Extent[]): Extent[] {
+  const sums = [{ count: 0, width: 0 }];
+  for (const [at, part] of parts.entries()) sums.push(extentOf([sums[at]!, part]));
+  return sums;
+}
+
+/** Index of the first range that ends after the point. */
+export function firstAfter(ranges: readonly Range[], point: Point): number {
+  let low = 0;
+  let high = ranges.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (ranges[middle]!.end <= point) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
