@@ -87,6 +87,18 @@ function measurements(seeds: string): readonly Measurement[] {
       command: ['npx', 'tsx', 'test/proof/data-jobs.ts'],
     },
     {
+      title: 'Many failures',
+      description:
+        'A function fails at every second of 2,000,000 points, on a node with a heap of 256 MB. All failures are listed, the job is verified, and a part of them is retried.',
+      command: ['npx', 'tsx', 'test/proof/many-failures.ts', 'million'],
+    },
+    {
+      title: 'Failures between rows',
+      description:
+        'Each of 20,000 failures ends an output. After their retry the result must have each row once, in order.',
+      command: ['npx', 'tsx', 'test/proof/many-failures.ts', 'rows'],
+    },
+    {
       title: 'Backfill',
       description:
         'A column of 1,000,000 rows with gaps is changed while a worker and the leader are killed twice each, all connections are cut, a lagging replica is promoted twice, and the database crashes with lazy commits. A counter per row says how often it was changed. `PG_BIN` names a second PostgreSQL, and `MYSQLD` the server of MySQL.',
