@@ -64,10 +64,11 @@ export function* checkingInvariants(table: StateView): Steps {
     }
     yield 1 + job.taskCount + job.outputs.length;
   }
-  for (const check of [checkHeld, checkUsed, checkPools, checkStreams]) {
-    check(table);
-    yield table.jobCount;
-  }
+  yield* checkingHeld(table);
+  yield* checkingUsed(table);
+  checkPools(table);
+  checkStreams(table);
+  yield table.jobCount;
   const tokens = [...table.tokens()];
   assert(tokens.length === 0 || tokens.some(isLastingAdmin), 'if there are tokens, an administrator can change them');
   for (const worker of table.workers()) {
@@ -82,14 +83,17 @@ export function* checkingInvariants(table: StateView): Steps {
 }
 
 /** The number of references to each blob is right. */
-function checkHeld(table: StateView): void {
+function* checkingHeld(table: StateView): Steps {
   const references = new Map<BlobHash, number>();
   const refer = ({ hash }: Handle): void => void references.set(hash, (references.get(hash) ?? 0) + 1);
   for (const { version, handle } of table.datasets()) {
     assert(version <= table.appliedIndex, 'a version is the index of an applied entry');
     refer(handle);
   }
-  for (const job of table.jobs()) for (const handle of handlesOf(job)) refer(handle);
+  for (const job of table.jobs()) {
+    for (const handle of handlesOf(job)) refer(handle);
+    yield 1;
+  }
   for (const { chunks } of table.streams()) for (const { handle } of chunks) refer(handle);
   for (const { spec } of table.schedules()) if (spec.code !== undefined) refer(spec.code.handle);
   const held = [...table.heldBlobs()];
@@ -98,29 +102,31 @@ function checkHeld(table: StateView): void {
 }
 
 /** What each namespace uses is counted right. */
-function checkUsed(table: StateView): void {
+function* checkingUsed(table: StateView): Steps {
   const used = new Map<string, { openJobs: number; slots: number; datasetBytes: number }>();
   const usedBy = (namespace: string) => {
     const known = used.get(namespace) ?? { openJobs: 0, slots: 0, datasetBytes: 0 };
     used.set(namespace, known);
     return known;
   };
-  for (const { spec, state, taskCount } of table.jobs()) {
-    const { namespace } = spec;
-    if (!isFinished(state)) usedBy(namespace).openJobs++;
-    usedBy(namespace).slots += taskCount;
-  }
-  for (const { name, handle } of table.datasets()) usedBy(partsOf(name).namespace).datasetBytes += handle.bytes;
-  for (const { name, bytes } of table.streams()) usedBy(partsOf(name).namespace).datasetBytes += bytes;
-  const users = [...[...table.jobs()].filter(({ state }) => !isFinished(state)), ...table.schedules()];
   const counted = new Set<string>();
-  for (const { namespace, code } of users.map(({ spec }) => spec)) {
-    if (code === undefined) continue;
+  const countCode = ({ namespace, code }: Pick<JobView['spec'], 'namespace' | 'code'>): void => {
+    if (code === undefined) return;
     assert(table.code(code.version, namespace) !== undefined, 'code is found by its version');
     const key = `${namespace} ${code.version} ${code.handle.hash}`;
     if (!counted.has(key)) usedBy(namespace).datasetBytes += code.handle.bytes;
     counted.add(key);
+  };
+  for (const { spec, state, taskCount } of table.jobs()) {
+    usedBy(spec.namespace).slots += taskCount;
+    if (isFinished(state)) continue;
+    usedBy(spec.namespace).openJobs++;
+    countCode(spec);
+    yield 1;
   }
+  for (const { spec } of table.schedules()) countCode(spec);
+  for (const { name, handle } of table.datasets()) usedBy(partsOf(name).namespace).datasetBytes += handle.bytes;
+  for (const { name, bytes } of table.streams()) usedBy(partsOf(name).namespace).datasetBytes += bytes;
   for (const one of table.namespaces()) {
     const { openJobs, slots, datasetBytes } = usedBy(one.name);
     const isRight =
