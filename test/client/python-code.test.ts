@@ -149,12 +149,69 @@ refused(f)`,
 test('the values of map come back as they were, and equal ones have one text', needs('python3'), () => {
   const program = `
 import datetime as d, decimal, fractions, json, pathlib, uuid
-from polarisd.tagged import from_json, tag, to_json
+from polarisd.mapping import items_of
+from polarisd.tagged import from_json, pack_params, tag, to_json, unpack_params
 values = [None, True, 2.0, -0.0, float("nan"), -2**53, b"\\xff", "\\ud800é", (1, [2]), {1: "a", (1, 2): None}, {"$int": "1"}, {}, {3}, frozenset(),
     decimal.Decimal("1.50"), d.date.min, d.time(1, 2, 3, 4), d.timedelta(-1, 2, 3), d.datetime(2024, 1, 2, tzinfo=d.timezone.utc),
     uuid.UUID(int=1), pathlib.Path("a/b"), fractions.Fraction(1, 3), 1j]
+try:
+    import zoneinfo
+    values.append(d.datetime(2024, 10, 27, 2, 30, fold=1, tzinfo=zoneinfo.ZoneInfo("Europe/Berlin")))
+except (ImportError, KeyError): pass
+class Local(d.tzinfo):
+    def utcoffset(self, at): return at and d.timedelta(hours=1)
+try: assert not tag(d.datetime(2024, 1, 1, tzinfo=Local()))
+except TypeError as error: assert "would lose its zone" in str(error)
+row = {}
+assert items_of(row.update(n=n) or row for n in range(2)) == ['{"n":0}', '{"n":1}']
+assert pack_params({"model": "small", "cuts": [1, 0.5]}) == {"model": "small", "cuts": [1, 0.5]}
+for value in values: assert repr(unpack_params(json.loads(json.dumps(pack_params({"one": value}), sort_keys=True)))["one"]) == repr(value)
 text = to_json(tag(values))
 json.loads(text, parse_constant=lambda name: 1 / 0)
 print(repr(from_json(text)) == repr(values), text.isascii(), to_json(tag({8, 0})) == to_json(tag({0, 8})))`;
   expect(run(PACKAGE_DIR, '-c', program)).toEqual(['True True True']);
+});
+
+test('a function that reads a global which its script changes is refused', needs('python3'), () => {
+  const cwd = project({
+    'work.py': 'K, TABLE = 1, {}\ndef scaled(x): return x * K\ndef looked_up(x): return TABLE[x]\n',
+    'script.py': `import sys, work
+from polarisd.code.functions import entry_of
+from work import TABLE
+K, CONFIG, LIMIT, MODEL = 1, {}, 1, None
+class Scaler:
+    def scale(self, x): return x * K
+scaler = Scaler()
+def indirect(x): return scaler.scale(x)
+def configured(x): return CONFIG["k"]
+def limited(x): return LIMIT
+def through_module(x): return work.K
+def lazy(row):
+    global MODEL
+    MODEL = MODEL or [K for K in sys.path]
+    return row
+def main():
+    global LIMIT
+    LIMIT = 5
+if __name__ == "__main__":
+    K = row = 10
+    CONFIG.update(k=2)
+    work.K = 3
+    TABLE[1] = 2
+    sys.path.append("lib")
+    main()
+    for one in (indirect, configured, limited, through_module, work.scaled, work.looked_up, lazy):
+        try: print(entry_of(one).rpartition(":")[2])
+        except Exception as error: print(error.detail.partition(",")[0])
+    lazy = None`,
+  });
+  expect(run(cwd, 'script.py')).toEqual([
+    'script.py:20: indirect reads K',
+    'script.py:21: configured reads CONFIG',
+    'script.py:18: limited reads LIMIT',
+    'script.py:22: through_module reads work.K',
+    'script.py:22: scaled reads work.K',
+    'script.py:23: looked_up reads TABLE',
+    'lazy',
+  ]);
 });

@@ -442,13 +442,14 @@ import os, sys, time
 from polarisd import PolarisClient, PolarisError, RowFailed
 HERE = ${JSON.stringify(dir)}
 ROWS = [None, [], {"a": 1}, "crash", 2**70, [1, 2], {"b": 2.0}]
-def echo(row):
+def echo(row, table):
+    assert repr(table) == "{2: 2.0, 1: None}"
     with open(HERE + "/calls", "a") as calls: print(row, file=calls)
     if row == "crash" and not os.path.exists(HERE + "/repaired"): os._exit(3)
     return row
 if __name__ == "__main__":
     polaris, seen = PolarisClient(), []
-    call = lambda rows=ROWS, **more: polaris.map(echo, rows, python=[sys.executable, "-S"], options={"maxAttempts": 1}, **more)
+    call = lambda rows=ROWS, **more: polaris.map(echo, rows, python=[sys.executable, "-S"], params={"table": {2: 2.0, 1: None}}, options={"maxAttempts": 1}, **more)
     try:
         for answer in call(): seen.append(answer)
     except RowFailed as error: failed = error

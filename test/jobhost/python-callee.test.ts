@@ -8,7 +8,7 @@ import { errorText, waitReason } from '../../src/base/errors.ts';
 import { isNonRetryable, NonRetryableError } from '../../src/base/non-retryable.ts';
 import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
 import type { Value } from '../../src/data/arrow/column-values.ts';
-import { jsonField } from '../../src/data/text/as-written.ts';
+import { fieldOf, jsonField } from '../../src/data/text/as-written.ts';
 import type { CallingTask, Series } from '../../src/jobhost/function/callee.ts';
 import type { FunctionMetadata } from '../../src/jobhost/function/description.ts';
 import { openPython } from '../../src/jobhost/function/python-callee.ts';
@@ -115,6 +115,7 @@ describe('values', needs('python3'), () => {
       [new arrow.Binary(), Uint8Array.of(0, 255), "b'\\x00\\xff'"],
       [new arrow.Utf8(), 'é\n😀{"$int":"1"}', `'é\\n😀{"$int":"1"}'`],
       [new arrow.Struct([int]), { $int: '10' }, "{'$int': '10'}"],
+      [fieldOf('long', new arrow.Utf8(), true), '0.33333333333333333333', "Decimal('0.33333333333333333333')"],
       [jsonField('json'), '{"$int":[12345678901234567890]}', "{'$int': [12345678901234567890]}"],
     ];
     const columns = cases.map(([type, value], at) => {
@@ -133,7 +134,7 @@ describe('values', needs('python3'), () => {
       ['{"price": Decimal("1.50"), "day": date(2024, 2, 29)}', { price: '1.50', day: '2024-02-29' }],
       ['b"\\x00\\xff"', Buffer.of(0, 255)],
       ['{"$int": "10"}', { $int: '10' }],
-      ['({"n": n} for n in range(2))', [{ n: 0 }, { n: 1 }]],
+      ['(kept.update(n=n) or kept for n in range(2))', [{ n: 0 }, { n: 1 }]],
       ['(1, "a")', { result_0: 1, result_1: 'a' }],
       ['kept.update(n=1) or kept', { n: 1 }],
       ['kept.update(n=2) or kept', { n: 2 }],

@@ -17,6 +17,7 @@ from .code.sending import with_code
 from .errors import PolarisError, error_in, range_text
 from .events import follow
 from .results import follow_result
+from .tagged import pack_params
 from .transport import BYTES_PER_SECOND, SILENCE_SECONDS, TIMEOUT, TRY_TIMEOUT, Answer, Nodes, lines_of
 from .types import Job
 from .values import has
@@ -100,6 +101,8 @@ class PolarisClient:
         archive = _packed(code, folder)
         if archive is None and name is None:
             raise TypeError("submit() needs the name of a job type, or code=")
+        if archive is not None and archive.name != "exec" and metadata and isinstance(metadata.get("params"), Mapping):
+            metadata = {**metadata, "params": pack_params(metadata["params"])}
         given = {
             "start": start,
             "end": end,
@@ -145,19 +148,19 @@ class PolarisClient:
         rows are another job, and so is `again` after a job has ended. A row that has failed raises `RowFailed` in its place.
         """
         guard.refuse_map()
-        archive, values = pack(function, folder), mapping.listed(rows)
+        archive, items = pack(function, folder), mapping.items_of(rows)
         if archive.name == "exec":
             raise TypeError(f"map() needs a function or FILE.py:NAME, and {function!r} is a folder")
-        if not values:
+        if not items:
             return iter(())
-        given = {"chunk": chunk, "params": params, "python": python, "map": True}
+        given = {"chunk": chunk, "params": params and pack_params(params), "python": python, "map": True}
         fields = {
             "metadata": {key: value for key, value in given.items() if value is not None},
             "options": {**(options or {}), **({} if parallel is None else {"parallel": parallel})},
             "title": title,
             "labels": labels or {},
         }
-        return mapping.answers(self._nodes, mapping.start(self, archive, values, fields, again), values)
+        return mapping.answers(self._nodes, mapping.start(self, archive, items, fields, again), items)
 
     def submit_batch(self, jobs: Sequence[Mapping[str, Any]]) -> List[dict[str, Any]]:
         """Submits many jobs with few requests. Each has the fields of `submit`, and a range, points or an input.

@@ -40,15 +40,14 @@ PAUSED_BY_REQUEST = "by request"
 LOG = logging.getLogger("polarisd")
 
 
-def listed(rows: Iterable[Any]) -> list[Any]:
-    """A table gives its rows, where its own iteration would give its columns."""
+def items_of(rows: Iterable[Any]) -> list[str]:
+    """Each is encoded as it is read, since a generator may fill the same object again. A table gives its rows, not its columns."""
     found = rows_of(rows)
-    return list(rows) if found is None else found
+    return [_item(at, row) for at, row in enumerate(rows if found is None else found)]
 
 
-def start(client: PolarisClient, archive: Archive, rows: Sequence[Any], fields: Mapping[str, Any], again: bool) -> str:
+def start(client: PolarisClient, archive: Archive, items: Sequence[str], fields: Mapping[str, Any], again: bool) -> str:
     """The id of the job that has or will have the answers. @param fields for `submit`"""
-    items = [_item(at, row) for at, row in enumerate(rows)]
     options = fields["options"]
     digest = hashlib.sha256(json.dumps([archive.version, fields["metadata"], options.get("delivery"), options.get("dryRun")], sort_keys=True).encode())
     for item in items:
@@ -104,10 +103,10 @@ def _continue(client: PolarisClient, job: Job, options: Mapping[str, Any]) -> st
     return id
 
 
-def answers(nodes: Nodes, id: str, rows: Sequence[Any]) -> Iterator[Any]:
+def answers(nodes: Nodes, id: str, items: Sequence[str]) -> Iterator[Any]:
     """@raises RowFailed, PolarisError"""
     index = stuck = 0
-    while index < len(rows):
+    while index < len(items):
         before = index
         query = {"from": index or None, "rest": stuck > 0 or None}
         page = nodes.call("GET", f"/v1/jobs/{id}/result/page", query=query, headers={"Accept": tables.LINES}, timeout=SILENCE_SECONDS, long=True, patient=True)
@@ -119,7 +118,7 @@ def answers(nodes: Nodes, id: str, rows: Sequence[Any]) -> Iterator[Any]:
         if index > before:
             stuck = 0
             continue
-        obstacle = _obstacle(nodes, id, index, rows[index])
+        obstacle = _obstacle(nodes, id, index, from_json(items[index]))
         stuck = 0 if obstacle is None else stuck + 1
         if obstacle is not None and (stuck >= STUCK_LOOKS or isinstance(obstacle, RowFailed)):
             raise obstacle

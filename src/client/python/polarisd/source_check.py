@@ -82,7 +82,7 @@ def _imports(tree: ast.AST) -> Iterator[ast.Import | ast.ImportFrom]:
     for node in nodes:
         if isinstance(node, (ast.Import, ast.ImportFrom)):
             yield node
-        elif isinstance(node, ast.If) and _is_never_true(node.test):
+        elif isinstance(node, ast.If) and is_never_true(node.test):
             nodes += node.orelse
         elif isinstance(node, ast.Try) and any(map(_catches_import, node.handlers)):
             nodes += node.finalbody
@@ -90,7 +90,7 @@ def _imports(tree: ast.AST) -> Iterator[ast.Import | ast.ImportFrom]:
             nodes += (child for child in ast.iter_child_nodes(node) if not isinstance(child, ast.expr))
 
 
-def _is_never_true(test: ast.expr) -> bool:
+def is_never_true(test: ast.expr) -> bool:
     if isinstance(test, ast.Compare):
         return isinstance(test.ops[0], ast.Eq) and "'__name__'" in ast.dump(test) and "'__main__'" in ast.dump(test)
     return getattr(test, "id", None) == "TYPE_CHECKING" or getattr(test, "attr", None) == "TYPE_CHECKING"

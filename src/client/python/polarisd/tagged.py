@@ -18,8 +18,9 @@ from typing import Any, Callable
 from .values import Unstorable, classes_of, plain
 
 SAFE_INTEGER = 2**53 - 1
+_PARAMS = "$params"
 _AS_THEY_ARE = frozenset({type(None), str, bool})
-_TEXTS = {"builtins.complex": "$complex", "fractions.Fraction": "$fraction", "uuid.UUID": "$uuid", "pathlib.PurePath": "$path"}
+_TEXTS = {"builtins.complex": "$complex", "fractions.Fraction": "$fraction", "uuid.UUID": "$uuid", "pathlib.Path": "$path"}
 """By package and name, so that none is imported without need."""
 
 to_json = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
@@ -61,8 +62,27 @@ def _tag_scalar(value: Any) -> dict[str, Any] | None:
     # A subclass stands before its base.
     for kind in (datetime.datetime, datetime.date, datetime.time):
         if isinstance(value, kind):
-            return {f"${kind.__name__}": value.isoformat()}
+            tagged = {f"${kind.__name__}": value.isoformat()}
+            key, fold = _zone_key(value), getattr(value, "fold", 0)
+            return tagged if key is None and not fold else {"$zoned": [tagged, key, fold]}
     return next(({name: str(value)} for base, name in _TEXTS.items() if base in classes), None)
+
+
+def _zone_key(value: Any) -> str | None:
+    """None if the offset says all. Other classes than these two calculate differently across a change of the clocks."""
+    zone = getattr(value, "tzinfo", None)
+    if zone is None:
+        return None
+    if "zoneinfo.ZoneInfo" in classes_of(zone) and zone.key is not None and type(value) in (datetime.datetime, datetime.time):
+        return zone.key
+    if zone.utcoffset(None) is not None:
+        return None
+    raise Unstorable(f"a {type(value).__name__} would lose its zone {zone}: convert it to UTC, or to a datetime with a zoneinfo.ZoneInfo")
+
+
+def _zoned(parts: list[Any]) -> Any:
+    value, key, fold = parts
+    return value.replace(fold=fold, tzinfo=value.tzinfo if key is None else importlib.import_module("zoneinfo").ZoneInfo(key))
 
 
 def _as_builtin(value: Any) -> Any:
@@ -108,6 +128,7 @@ _BUILDERS: dict[str, Callable[[Any], Any]] = {
     "$datetime": datetime.datetime.fromisoformat,
     "$date": datetime.date.fromisoformat,
     "$time": datetime.time.fromisoformat,
+    "$zoned": _zoned,
     "$complex": complex,
     "$fraction": _built_by("fractions", "Fraction"),
     "$uuid": _built_by("uuid", "UUID"),
@@ -131,3 +152,28 @@ _from_tagged = json.JSONDecoder(object_hook=_untag).decode
 
 def from_json(text: str) -> Any:
     return _from_tagged(text) if '{"$' in text else json.loads(text)
+
+
+def pack_params(params: Mapping[str, Any]) -> Mapping[str, Any]:
+    """As metadata can have them. That is canonical JSON, which sorts keys and makes 2 of 2.0. @raises Unstorable"""
+    if list(params) == [_PARAMS]:
+        return params
+    if not all(type(name) is str for name in params):
+        raise Unstorable("the names of params must be texts")
+    try:
+        tagged = tag(dict(sorted(params.items())), only_scalars)
+    except Unstorable as error:
+        raise Unstorable(f"in params, {error}") from None
+    return tagged if all(map(_is_canonical, tagged.values())) and not _looks_tagged(params) else {_PARAMS: to_json(tagged)}
+
+
+def unpack_params(params: dict[str, Any]) -> dict[str, Any]:
+    return from_json(params[_PARAMS]) if list(params) == [_PARAMS] else params
+
+
+def _is_canonical(tagged: Any) -> bool:
+    if type(tagged) is list:
+        return all(map(_is_canonical, tagged))
+    if type(tagged) is str:
+        return not any("\ud800" <= character <= "\udfff" for character in tagged)
+    return type(tagged) is not dict and not (type(tagged) is float and tagged.is_integer())

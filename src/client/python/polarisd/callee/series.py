@@ -6,6 +6,7 @@ eager series begins no call before the answer of the last one is written.
 
 from __future__ import annotations
 
+import copy
 import inspect
 import itertools
 import os
@@ -99,7 +100,7 @@ class Series:
     def _returned(self, made: Any) -> None:
         setting = self._setting
         if type(made) not in _RESOLVED and isinstance(made, AnyIterator) and not hasattr(made, "read"):
-            made = list(made)
+            made = list(map(_snapshot, made))
         if setting.channel.is_forked:
             _end_fork(None)
         if self._context is not None and self._context._has_seen_stop:
@@ -136,7 +137,15 @@ class Series:
 async def _resolve(made: Any) -> Any:
     while inspect.isawaitable(made):
         made = await made
-    return [item async for item in made] if inspect.isasyncgen(made) else made
+    return [_snapshot(item) async for item in made] if inspect.isasyncgen(made) else made
+
+
+def _snapshot(item: Any) -> Any:
+    """A generator may fill the same object again. What cannot be copied is refused when it is converted."""
+    try:
+        return item.copy() if type(item) is dict and _is_flat(item) else copy.deepcopy(item)
+    except Exception:
+        return item
 
 
 def _answers_of(made: Any) -> Any:

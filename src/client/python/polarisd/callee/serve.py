@@ -17,6 +17,7 @@ import traceback
 import weakref
 from typing import TYPE_CHECKING, Any, Callable, Iterator, NoReturn
 
+from ..tagged import unpack_params
 from . import guard
 from .channel import Channel, flush_output
 from .loader import Unusable, load
@@ -37,9 +38,10 @@ def serve() -> NoReturn:
     setup = next(messages, None) or _exit(0)
     server = _Server()
     _start(lambda: server.read(messages))
-    root, params = setup["root"], json.loads(setup["params"])
+    root = setup["root"]
     os.environ[guard.VARIABLE] = guard.IMPORTING
     try:
+        params = unpack_params(json.loads(setup["params"]))
         function = load(root, setup["file"], setup["name"], params)
     except BaseException as error:
         is_own = isinstance(error, Unusable)

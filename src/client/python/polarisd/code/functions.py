@@ -6,10 +6,12 @@ import functools
 import inspect
 import os
 import sys
+from types import ModuleType
 from typing import Any, Callable
 
 from ..callee.guard import unguarded
 from ..errors import bad_code
+from .script_globals import Script
 
 _AT_TOP = "define it with `def` at the top level of a file"
 _PARAMS = "pass the values that it needs as params={…}"
@@ -33,7 +35,9 @@ def entry_of(function: Callable[..., Any]) -> str:
         raise bad_code(f"{name} cannot be imported by its name: {_AT_TOP}")
     if not file.endswith(".py") or _is_installed(file):
         raise bad_code(f"{name} belongs to an installed package: call it from a function in a file of your own")
+    assert module is not None, "it has a file"
     _require_guard(vars(module), file)
+    _require_unchanged(module, name)
     return f"{os.path.abspath(file)}:{name}"
 
 
@@ -50,3 +54,45 @@ def _require_guard(namespace: dict[str, Any], file: str) -> None:
         frame = frame.f_back
     if frame is not None and "__name__" not in frame.f_code.co_names:
         raise unguarded(f"{os.path.basename(file)}:{frame.f_lineno}: ")
+
+
+def _require_unchanged(module: ModuleType, name: str) -> None:
+    """Refuses a function that reads a global which the running script changes."""
+    main = sys.modules["__main__"]
+    script, own = _script_of(main), _script_of(module)
+    if script is None or own is None:
+        return
+    read = own.reached([name])
+    for target, line in script.changes([name] if module is main else []).items():
+        first, _, attribute = target.partition(".")
+        value = vars(main).get(first)
+        # As in `for score in polaris.map(score, rows)`, the name gets another value only later.
+        if not attribute and inspect.isfunction(value) and value.__name__ == first:
+            continue
+        if module is main and isinstance(value, ModuleType):
+            # A library may be set up for the script alone, as by `sys.path.append`.
+            is_read = first in read and attribute in _attributes_of(vars(main), read) and not _is_installed(getattr(value, "__file__", None) or os.__file__)
+        elif module is main or value is module:
+            is_read = (first if module is main else attribute) in read
+        else:
+            # `from work import SETTINGS`: a change in place shows in both modules.
+            is_read = first in read and isinstance(value, (dict, list, set)) and value is vars(module).get(first)
+        if is_read:
+            place = f"{os.path.basename(main.__file__ or '')}:{line}"
+            raise bad_code(f"{place}: {name} reads {target}, and a worker would not see this change of it: {_PARAMS}")
+
+
+def _attributes_of(namespace: dict[str, Any], names: set[str]) -> set[str]:
+    """The names in the code of these functions."""
+    codes = [one.__code__ for one in (inspect.unwrap(namespace[name]) for name in names if inspect.isfunction(namespace.get(name))) if inspect.isfunction(one)]
+    for code in codes:
+        codes += filter(inspect.iscode, code.co_consts)
+    return {name for code in codes for name in code.co_names}
+
+
+def _script_of(module: ModuleType) -> Script | None:
+    try:
+        with open(getattr(module, "__file__", None) or "", "rb") as file:
+            return Script(file.read())
+    except (OSError, SyntaxError, ValueError, RecursionError):
+        return None

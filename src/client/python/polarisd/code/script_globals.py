@@ -1,0 +1,81 @@
+"""Finds a global that a function reads, and that its script changes below the guard. A worker would use the value of the import.
+
+It reads the source, so it finds assignments and the usual methods of containers, in the guarded part and in the functions of
+the script that only this part calls.
+"""
+
+from __future__ import annotations
+
+import ast
+from typing import Iterable, Iterator, Mapping
+
+from ..source_check import is_never_true
+
+_FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda)
+_DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
+_CHANGING = frozenset({"add", "append", "clear", "discard", "extend", "insert", "pop", "remove", "reverse", "setdefault", "sort", "update"})
+
+
+class Script:
+    def __init__(self, source: bytes) -> None:
+        body = ast.parse(source).body
+        guards = [node for node in body if isinstance(node, ast.If) and is_never_true(node.test)]
+        self._guarded = [inner for node in guards for inner in node.body]
+        imported = [node for node in body if node not in guards]
+        self._definitions = {node.name: node for node in imported if isinstance(node, _DEFINITIONS)}
+        self._statements = [node for node in imported if not isinstance(node, _DEFINITIONS)]
+        self._needs = {name: _globals_of(node) for name, node in self._definitions.items()}
+        for node in self._statements:
+            # Of an object, the class counts. Other values were used at the import, which is the same on a worker.
+            needed = _globals_of(node) | (_names(node, ast.Load) & self._definitions.keys())
+            for name in _names(node, ast.Store):
+                self._needs.setdefault(name, set()).update(needed)
+
+    def reached(self, names: Iterable[str]) -> set[str]:
+        """These globals, and all that their functions read."""
+        waiting, found = list(names), set()
+        while waiting:
+            if (name := waiting.pop()) not in found:
+                found.add(name)
+                waiting += self._needs.get(name, ())
+        return found
+
+    def changes(self, on_worker: Iterable[str]) -> Mapping[str, int]:
+        """The line of each change that a worker does not make, by `NAME` and by `NAME.ATTRIBUTE`."""
+        shared = self.reached({*on_worker, *(name for node in self._statements for name in _names(node, ast.Load))})
+        called = self.reached(name for node in self._guarded for name in _names(node, ast.Load)) - shared
+        changes = [change for node in self._guarded for change in _changes(node)]
+        for node in (self._definitions[name] for name in called & self._definitions.keys()):
+            used = _globals_of(node)
+            changes += (change for inner in node.body for change in _changes(inner, enters=True) if change[0].partition(".")[0] in used)
+        return dict(sorted(changes, reverse=True))
+
+
+def _names(node: ast.AST, use: type) -> set[str]:
+    return {one.id for one in ast.walk(node) if isinstance(one, ast.Name) and isinstance(one.ctx, use)}
+
+
+def _globals_of(node: ast.AST) -> set[str]:
+    """That the functions in it use when they are called."""
+    if not isinstance(node, _FUNCTIONS):
+        return {name for child in ast.iter_child_nodes(node) for name in _globals_of(child)}
+    declared = {name for one in ast.walk(node) if isinstance(one, ast.Global) for name in one.names}
+    local = _names(node, ast.Store) | {one.arg for one in ast.walk(node) if isinstance(one, ast.arg)}
+    return (_names(node, ast.Load) - local) | declared
+
+
+def _changes(node: ast.AST, enters: bool = False) -> Iterator[tuple[str, int]]:
+    """@param enters also the functions that it defines"""
+    target: ast.AST | None = None
+    if isinstance(node, (ast.Name, ast.Attribute, ast.Subscript)) and not isinstance(node.ctx, ast.Load):
+        target = node
+    elif isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in _CHANGING:
+        target = node.func.value
+    attribute = None
+    while isinstance(target, (ast.Attribute, ast.Subscript)):
+        target, attribute = target.value, getattr(target, "attr", None)
+    if isinstance(target, ast.Name):
+        yield target.id if attribute is None else f"{target.id}.{attribute}", target.lineno
+    for child in [node.iter, *node.ifs] if isinstance(node, ast.comprehension) else ast.iter_child_nodes(node):
+        if enters or not isinstance(node, _FUNCTIONS):
+            yield from _changes(child, enters)
