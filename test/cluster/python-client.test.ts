@@ -144,6 +144,54 @@ except PolarisError as error:
 `);
 });
 
+test('the map of the guide yields its answers', needs('python3'), async () => {
+  expect(await run(ofGuide('lengths.py').replace('"not"])', `"not"], python=${JSON.stringify(barePython())})`))).toBe(
+    '2\n2\n2\n3\n',
+  );
+});
+
+test('map raises at a failed row, and the same call runs only what has no answer', needs('python3'), async () => {
+  await run(`
+import os, sys, time
+from polarisd import PolarisClient, PolarisError, RowFailed
+HERE = ${JSON.stringify(dir)}
+ROWS = [None, [], {"a": 1}, "crash", 2**70, [1, 2], {"b": 2.0}]
+def echo(row, table):
+    assert repr(table) == "{2: 2.0, 1: None}"
+    with open(HERE + "/calls", "a") as calls: print(row, file=calls)
+    if row == "crash" and not os.path.exists(HERE + "/repaired"): os._exit(3)
+    return row
+if __name__ == "__main__":
+    polaris, seen = PolarisClient(), []
+    call = lambda rows=ROWS, **more: polaris.map(echo, rows, python=[sys.executable, "-S"], params={"table": {2: 2.0, 1: None}}, options={"maxAttempts": 1}, **more)
+    try:
+        for answer in call(): seen.append(answer)
+    except RowFailed as error: failed = error
+    assert (seen, failed.index, failed.input) == (ROWS[:3], 3, "crash") and "exit 3" in failed.error, (seen, failed)
+    assert polaris.wait(failed.job)["state"] == "failed"
+    open("repaired", "w").close()
+    os.remove("calls")
+    assert repr(list(call())) == repr(ROWS) and list(call()) == ROWS
+    assert open("calls").read() == "crash\\n"
+    assert list(call(ROWS[:5], chunk=2)) == ROWS[:5]
+    assert len(polaris.list(name="./program.py:echo")) == 2`);
+});
+
+test('a retry with repaired code runs only what has failed', needs('python3'), async () => {
+  await run(`
+import pathlib, sys
+from polarisd import PolarisClient
+polaris, file = PolarisClient(), pathlib.Path("inverse/f.py")
+file.parent.mkdir()
+file.write_text("def f(point): return 1 / point")
+job = polaris.submit(code=f"{file}:f", start=0, end=2, metadata={"python": [sys.executable, "-S"]}, options={"maxAttempts": 1})
+assert polaris.wait(job["id"])["state"] == "failed"
+assert polaris.failures(job["id"])["failed"][0]["error"] == "f.py:1: ZeroDivisionError: division by zero"
+file.write_text("def f(point): return -1")
+polaris.wait(polaris.retry(job["id"], code=f"{file}:f")["id"])
+assert [row["result"] for row in polaris.result(job["id"], "rows")] == [-1, 1]`);
+});
+
 test('many jobs are submitted at once, and their events followed', needs('python3'), async () => {
   await run(`
 from polarisd import PolarisClient
@@ -428,52 +476,4 @@ assert id not in [job["id"] for job in PolarisClient(token="${admin.secret}", na
 worker.stop()
 thread.join()
 `);
-});
-
-test('the map of the guide yields its answers', needs('python3'), async () => {
-  expect(await run(ofGuide('lengths.py').replace('"not"])', `"not"], python=${JSON.stringify(barePython())})`))).toBe(
-    '2\n2\n2\n3\n',
-  );
-});
-
-test('map raises at a failed row, and the same call runs only what has no answer', needs('python3'), async () => {
-  await run(`
-import os, sys, time
-from polarisd import PolarisClient, PolarisError, RowFailed
-HERE = ${JSON.stringify(dir)}
-ROWS = [None, [], {"a": 1}, "crash", 2**70, [1, 2], {"b": 2.0}]
-def echo(row, table):
-    assert repr(table) == "{2: 2.0, 1: None}"
-    with open(HERE + "/calls", "a") as calls: print(row, file=calls)
-    if row == "crash" and not os.path.exists(HERE + "/repaired"): os._exit(3)
-    return row
-if __name__ == "__main__":
-    polaris, seen = PolarisClient(), []
-    call = lambda rows=ROWS, **more: polaris.map(echo, rows, python=[sys.executable, "-S"], params={"table": {2: 2.0, 1: None}}, options={"maxAttempts": 1}, **more)
-    try:
-        for answer in call(): seen.append(answer)
-    except RowFailed as error: failed = error
-    assert (seen, failed.index, failed.input) == (ROWS[:3], 3, "crash") and "exit 3" in failed.error, (seen, failed)
-    assert polaris.wait(failed.job)["state"] == "failed"
-    open("repaired", "w").close()
-    os.remove("calls")
-    assert repr(list(call())) == repr(ROWS) and list(call()) == ROWS
-    assert open("calls").read() == "crash\\n"
-    assert list(call(ROWS[:5], chunk=2)) == ROWS[:5]
-    assert len(polaris.list(name="./program.py:echo")) == 2`);
-});
-
-test('a retry with repaired code runs only what has failed', needs('python3'), async () => {
-  await run(`
-import pathlib, sys
-from polarisd import PolarisClient
-polaris, file = PolarisClient(), pathlib.Path("inverse/f.py")
-file.parent.mkdir()
-file.write_text("def f(point): return 1 / point")
-job = polaris.submit(code=f"{file}:f", start=0, end=2, metadata={"python": [sys.executable, "-S"]}, options={"maxAttempts": 1})
-assert polaris.wait(job["id"])["state"] == "failed"
-assert polaris.failures(job["id"])["failed"][0]["error"] == "f.py:1: ZeroDivisionError: division by zero"
-file.write_text("def f(point): return -1")
-polaris.wait(polaris.retry(job["id"], code=f"{file}:f")["id"])
-assert [row["result"] for row in polaris.result(job["id"], "rows")] == [-1, 1]`);
 });
