@@ -5,21 +5,31 @@
 import { PolarisError } from '../base/errors.ts';
 import { significantDigits } from '../base/json-numbers.ts';
 import { JSON_DEPTH_MAX } from '../base/limits.ts';
+import { className, isRecord } from '../base/object-kinds.ts';
 
 /** An integer beyond 2^53 with so few, such as 1e18, is meant as it is. A rounded id has more. */
 const ROUND_DIGITS_MAX = 12;
 /** From here on, JavaScript writes a number with an exponent, as a float. */
 const INTEGER_TEXT_END = 1e21;
 
-/** @throws PolarisError BAD_METADATA */
-export function checkExact(value: unknown, path: readonly string[] = ['metadata']): void {
+/**
+ * @param isStrict also refuses what has another type in JSON, such as a `Date`, and what JSON leaves out, such as a function
+ * @throws PolarisError BAD_METADATA
+ */
+export function checkExact(value: unknown, path: readonly string[] = ['metadata'], isStrict = false): void {
+  const refusal = (what: string) => new PolarisError('BAD_METADATA', `${path.join('.')} is ${what}`);
   const problem = problemOf(value);
-  if (problem !== null) {
-    throw new PolarisError('BAD_METADATA', `${path.join('.')} is ${value}, which ${problem}; pass it as a string`);
-  }
+  if (problem !== null) throw refusal(`${value}, which ${problem}; pass it as a string`);
+  if (isStrict && (typeof value === 'function' || typeof value === 'symbol'))
+    throw refusal(`a ${typeof value}, which JSON does not have`);
   // Deeper values, and cycles, are refused when they are sent.
   if (typeof value !== 'object' || value === null || path.length > JSON_DEPTH_MAX) return;
-  for (const [key, item] of Object.entries(value)) checkExact(item, [...path, key]);
+  const convertsItself = 'toJSON' in value && typeof value.toJSON === 'function';
+  if (convertsItself ? isStrict : !Array.isArray(value) && !isRecord(value))
+    throw refusal(
+      `an object of ${className(value)}, which JSON does not have; pass a string, a list or a plain object`,
+    );
+  for (const [key, item] of Object.entries(value)) checkExact(item, [...path, key], isStrict);
 }
 
 function problemOf(value: unknown): string | null {

@@ -113,7 +113,8 @@ export async function* mapItems(
     ...(params && { params }),
     ...(python && { python }),
   };
-  checkExact(metadata);
+  // Items keep their types, so a caller expects that of params, too.
+  checkExact(metadata, ['metadata'], true);
   const code = await packedFor(source, async () => ({ metadata }));
   const { kind, label } = code.manifest;
   if (kind !== 'function' && kind !== 'python') throw badCode(`map needs a function, and ${label} is a folder`);

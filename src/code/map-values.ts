@@ -4,6 +4,7 @@
  * What JSON lacks is an object with one key, its tag: `{"$bytes": "AQI="}`. The Python client has the same tags. Objects of the
  * user's classes become their JSON.
  */
+import { className, isRecord } from '../base/object-kinds.ts';
 
 /** @throws TypeError for a value that is not data, such as a function */
 export function encodeValue(value: unknown): string {
@@ -35,9 +36,7 @@ function encodedObject(value: object, inner: (item: unknown) => unknown): unknow
   if (value instanceof Map) return { $map: Array.from(value, inner) };
   if (ArrayBuffer.isView(value) && Symbol.iterator in value) return Array.from(value as Iterable<unknown>, inner);
   if ('toJSON' in value && typeof value.toJSON === 'function') return inner(value.toJSON());
-  // The content of an Error, a Promise or a RegExp is not in its fields, so it would arrive empty.
-  const kind = Object.prototype.toString.call(value).slice('[object '.length, -1);
-  if (kind !== 'Object') throw new TypeError(`a value of the class ${kind} is not data`);
+  if (!isRecord(value)) throw new TypeError(`a value of the class ${className(value)} is not data; convert it`);
   const entries = Object.entries(value).map(([key, item]) => [key, inner(item)] as const);
   return tagOf(entries) === null ? Object.fromEntries(entries) : { $dict: entries };
 }

@@ -18,7 +18,21 @@ test('a value of map arrives as it was', () => {
 test('what is not data is refused, and does not arrive empty', () => {
   const cycle: unknown[] = [];
   cycle.push({ cycle });
-  for (const value of [() => 1, Promise.resolve(), /a/, { error: new Error('x') }, cycle]) {
+  class Account {
+    readonly #balance = 1;
+    get balance(): number {
+      return this.#balance;
+    }
+  }
+  for (const value of [
+    new Account(),
+    [{ a: new Account() }],
+    () => 1,
+    Promise.resolve(),
+    /a/,
+    { error: new Error('x') },
+    cycle,
+  ]) {
     expect(() => encodeValue(value)).toThrow('is not data');
   }
 });
