@@ -21,8 +21,8 @@ export interface Reading {
   readonly isAppend?: boolean;
   /** A column is text unless its type keeps the spelling of every value, and blank rows of CSV are skipped. */
   readonly asWritten?: boolean;
-  /** Is told which lines above the header of CSV were taken for titles or comments. */
-  readonly onSkipped?: (warning: string) => void;
+  /** Is told after the last row of CSV which lines were taken for titles or comments, and which cells made text of numbers. */
+  readonly onWarnings?: (warnings: readonly string[]) => void;
 }
 
 export function fieldOf(name: string, type: DataType, hasWrittenNumbers: boolean): Field {

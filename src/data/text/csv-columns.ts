@@ -12,7 +12,9 @@ import { makeColumn } from '../arrow/column-builder.ts';
 import { asMeaning, type Meaning } from './as-written.ts';
 import { COMMA, POINT, shortDecimal, shortInteger, ZERO } from './cell-numbers.ts';
 import type { ChangedCell } from './changed-cells.ts';
+import type { CsvRows } from './csv-records.ts';
 import { LateTypeError } from './late-type.ts';
+import { type StrayCell, StrayCells } from './stray-cells.ts';
 import {
   type CellKind,
   type CellType,
@@ -28,18 +30,6 @@ import {
   typesHint,
 } from './text-cells.ts';
 import { ThousandsPoints } from './thousands-points.ts';
-
-/** Rows of a table, as positions in their bytes. Valid until the next ones are read. */
-export interface CsvRows {
-  readonly bytes: Buffer;
-  /** Start and end of each cell, row by row. */
-  readonly bounds: Int32Array;
-  /** Cells of each row. */
-  readonly width: number;
-  readonly count: number;
-  /** Line on which each row begins. */
-  readonly lines: Int32Array;
-}
 
 /** The kind of a column with these cells, too. */
 export function kindOfCells(
@@ -129,6 +119,7 @@ export class CsvColumn {
   readonly #hasCommas: boolean;
   readonly #isExact: boolean;
   readonly #thousands: ThousandsPoints | null;
+  readonly #strays: StrayCells | null;
   #kind: CellKind;
   #meant: CellKind;
   /** The first cell whose comma may mean two things. */
@@ -144,6 +135,7 @@ export class CsvColumn {
     this.#asWritten = asWritten;
     this.#meant = asWritten && this.type === 'utf8' ? meant : 'text';
     this.meaning = asMeaning(this.#meant);
+    this.#strays = asWritten && this.type === 'utf8' && this.meaning === null ? new StrayCells(name, at) : null;
     this.#separator = separator;
     this.#isGiven = given !== undefined;
     this.#kind = kind;
@@ -155,6 +147,11 @@ export class CsvColumn {
   /** The first cell so far whose value is written in another way. */
   get changed(): ChangedCell | null {
     return this.#changed;
+  }
+
+  /** The first cell that makes text of a column of numbers that is kept as written. */
+  get stray(): StrayCell | null {
+    return this.#strays?.found ?? null;
   }
 
   get hasDecimalCommas(): boolean {
@@ -179,6 +176,7 @@ export class CsvColumn {
         return this.#booleans(rows);
       case 'utf8':
         if (!this.#isGiven && this.#kind !== 'text') this.#requireText(rows);
+        this.#strays?.add(rows);
         return this.#texts(rows);
     }
   }

@@ -14,11 +14,12 @@ import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
 import { fieldOf, meaningField, type Reading } from './as-written.ts';
 import type { ChangedCell } from './changed-cells.ts';
-import { CsvColumn, type CsvRows, kindOfCells, losesSpelling, meantByCells } from './csv-columns.ts';
+import { CsvColumn, kindOfCells, losesSpelling, meantByCells } from './csv-columns.ts';
 import { type CsvLayout, detectLayout, LAYOUT_SAMPLE_BYTES, SEPARATOR_LINE } from './csv-dialect.ts';
-import { type Cells, CsvRecords } from './csv-records.ts';
+import { type Cells, CsvRecords, type CsvRows } from './csv-records.ts';
 import { lineFeedsIn, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { INFER_ROWS_MAX } from './row-chunks.ts';
+import { strayWarning } from './stray-cells.ts';
 import { type CellKind, cellDataType, excerpt, type GivenTypes, givenType, missingColumn } from './text-cells.ts';
 
 /** What the cells of each column are, by position, and what they mean if they are kept as written. */
@@ -49,7 +50,11 @@ export async function* readCsv(
   const hasDecimalCommas = columns.some((column) => column.hasDecimalCommas);
   for (const column of columns) column.requireMeaning(hasDecimalCommas);
   const { skipped } = table;
-  if (skipped !== null) reading.onSkipped?.(skipped);
+  const strays = columns.flatMap(({ stray }) => stray ?? []);
+  reading.onWarnings?.([
+    ...(skipped === null ? [] : [skipped]),
+    ...(strays.length === 0 ? [] : [strayWarning(strays)]),
+  ]);
   onChanged?.(columns.flatMap(({ changed }) => changed ?? []));
 }
 

@@ -17,6 +17,18 @@ import type { Row } from './row-chunks.ts';
 
 export type Cells = readonly string[];
 
+/** Rows of a table, as positions in their bytes. Valid until the next ones are read. */
+export interface CsvRows {
+  readonly bytes: Buffer;
+  /** Start and end of each cell, row by row. */
+  readonly bounds: Int32Array;
+  /** Cells of each row. */
+  readonly width: number;
+  readonly count: number;
+  /** Line on which each row begins. */
+  readonly lines: Int32Array;
+}
+
 /** How the rows of a file are written. */
 export interface Dialect {
   /** One ASCII character. */
