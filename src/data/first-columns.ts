@@ -55,6 +55,6 @@ function withNames(batch: RecordBatch, wanted: Schema): RecordBatch {
 
 function changed(what: string, cause?: unknown): PolarisError {
   const advice =
-    'use -o jsonl, or get all columns from the finished job: repeat the same `polaris run` until it ends, or use `polaris job result` then';
+    'use -o jsonl, or repeat `polaris run` with `> FILE`, which continues the job and writes all columns; so does `polaris job result` when the job has ended';
   return new PolarisError('BAD_SCHEMA', `later rows of the result have ${what}; ${advice}`, { cause });
 }

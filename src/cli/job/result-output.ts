@@ -4,16 +4,16 @@
  * Invariant: one batch is in memory, and the next is requested when the reader has taken it.
  */
 import type { RecordBatch } from 'apache-arrow';
-import { FORMAT_NAMES, type FormatName } from '../../api/media-types.ts';
+import { FORMAT_NAMES, type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
 import { stdoutOf } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { FollowEnd, ResultFollowOptions } from '../../client/result-pages.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from '../terminal/command.ts';
-import { writeConfirmed } from '../terminal/confirmed-output.ts';
 import { targetFormat } from '../terminal/dataset-formats.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
+import { RepeatableOutput } from '../terminal/repeatable-output.ts';
 
 /** `raw` is the stdout of programs as they wrote it. */
 export type ResultFormat = FormatName | 'raw';
@@ -53,7 +53,8 @@ export interface FollowedResult {
 
 /**
  * Writes the whole result to stdout in the order of its points, as it arrives; nothing for a job without one. When the job has
- * ended or paused itself, it writes the rows of the remaining done points and resolves.
+ * ended or paused itself, it writes the rows of the remaining done points and resolves. If later rows do not fit the columns that
+ * were written, a file or a terminal then gets the whole table again.
  *
  * @throws the reason of the signal; PolarisError FILE_FAILED, and as `results.follow`
  */
@@ -72,7 +73,8 @@ export async function followResult(
   const [stopped, ended] = [new AbortController(), new AbortController()];
   const ending = signal === undefined ? ended.signal : AbortSignal.any([signal, ended.signal]);
   // If the wait fails, the cluster is lost for the follower, too.
-  client.wait(job.id, { untilStalled: true, signal: ending }).then(
+  const waited = client.wait(job.id, { untilStalled: true, signal: ending });
+  waited.then(
     ({ finishedAt }) => finishedAt === null && stopped.abort(),
     () => {},
   );
@@ -81,9 +83,19 @@ export async function followResult(
     stop: stopped.signal,
     signal: ending,
   });
+  const output = new RepeatableOutput(io);
   try {
-    await untilAborted(ending, writeConfirmed(io.stdout, follower.bytes(form), 'end'));
+    await untilAborted(ending, output.write(follower.bytes(form)));
     return { rows: follower.rows, complete: follower.end?.complete === true };
+  } catch (thrown) {
+    const hasChanged = thrown instanceof PolarisError && thrown.code === 'BAD_SCHEMA';
+    if (!hasChanged || format === 'raw' || !output.canRepeat) throw thrown;
+    io.stderr.write('Later rows have other columns, so the whole result is written when the job has ended.\n');
+    await waited;
+    if (!output.canRepeat) throw thrown;
+    const whole = await client.results.get(job.id, { accept: MEDIA_TYPES[format], withInput, signal: ending });
+    await untilAborted(ending, output.repeat(whole.body));
+    return { rows: whole.rows ?? follower.rows, complete: whole.complete === true };
   } finally {
     ended.abort();
   }

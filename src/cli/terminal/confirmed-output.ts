@@ -30,7 +30,8 @@ export async function writeConfirmed(
   if (isFile) await confirmed(async () => fdatasyncSync(fd));
 }
 
-function confirmed(write: () => Promise<void>): Promise<void> {
+/** @throws PolarisError FILE_FAILED */
+export function confirmed(write: () => Promise<void>): Promise<void> {
   return write().catch((cause: unknown) => {
     throw new PolarisError('FILE_FAILED', `stdout cannot be written: ${errorText(cause)}`, { cause });
   });
