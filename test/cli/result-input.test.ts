@@ -1,9 +1,9 @@
 /** Results and failures beside their input, the stdout of programs as a result, and `ID.result` as an input. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, statSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Binary, Int32, Int64, Table, tableFromArrays, Utf8, vectorFromArray } from 'apache-arrow';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { derivedId } from '../../src/base/derived-id.ts';
 import { createTaskBlobs } from '../../src/blobs/task-blobs.ts';
 import { followResult } from '../../src/cli/job/result-output.ts';
@@ -52,6 +52,79 @@ async function followed(job: ResultJob): Promise<unknown[]> {
   const { complete } = await followResult(io, client, job.id, {});
   return [Buffer.concat(chunks).toString('latin1'), complete];
 }
+
+function scratchPath(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'polaris-rows-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return join(folder, 'file');
+}
+
+describe('the result of a function', () => {
+  const code = { kind: 'function', version: 'a'.repeat(64), label: 'f.ts', handle: { hash: 'a'.repeat(64), bytes: 1 } };
+  const functionJob = () => jobWith({ name: './f.ts', code } as unknown as JobSpec);
+
+  /** One output, with a row for each point from `start` on. */
+  async function answer(job: ResultJob, start: number, answers: readonly object[]): Promise<void> {
+    const [path, rows, end] = [scratchPath(), new PlainRows([]), start + answers.length];
+    for (const [at, row] of answers.entries()) rows.add(row, at, null, ['id', 'name']);
+    const file = new RowFile(path, undefined);
+    file.add(rows, { start, end });
+    file.end(start);
+    const { handle } = await createTaskBlobs(cluster.node(0).blobStore).storeFile(path, new AbortController().signal);
+    job.add({ start, end, handle });
+    if (end === 4) job.set({ state: 'done', finishedAt: 1 });
+  }
+
+  test.each<[string, object[], unknown[]]>([
+    ['name', [{ name: 'Z' }, {}, { name: null }, {}], ['Z', 'Bob, Jr.', null, 'Di']],
+    ['id', [{}, { id: null }, {}, {}], [7, null, 9, 10]],
+    ['id', [{}, {}, { id: null }, { id: 0.5 }], [7, -8, null, 0.5]],
+    ['name', [{ name: 1 }, { name: 2 }, { name: 3 }, {}], ['1', '2', '3', 'Di']],
+    ['name', [{ name: 1 }, { name: 2 }, { name: 3 }, { name: null }], [1, 2, 3, null]],
+  ])('has the input cell of %s unless the answer names it, wherever outputs end: %j', async (name, answers, cells) => {
+    const rows = answers.map((row) => ({ ...row, ok: true }));
+    for (const cut of [1, 3]) {
+      const job = await functionJob();
+      await answer(job, 0, rows.slice(0, cut));
+      await answer(job, cut, rows.slice(cut));
+      const lines = (await cli(job, 'result', '--with-input -o jsonl')).stdout.trim().split('\n');
+      expect(lines.map((line) => JSON.parse(line)[name])).toEqual(cells);
+      expect(Object.keys(JSON.parse(lines[0]!))).toEqual(['id', 'name', 'ok']);
+      expect((await cli(job, 'result', '-o csv')).stdout).toMatch(new RegExp(`^(${name},ok|ok,${name})\n`));
+    }
+  });
+
+  test.each(['w', 'a'])('is written again into a file that is open with "%s" if a column comes late', async (flags) => {
+    const [job, path] = [await functionJob(), scratchPath()];
+    const fd = openSync(path, flags);
+    onTestFinished(() => closeSync(fd));
+    writeSync(fd, 'before\n');
+    await answer(job, 0, [{ v: 1 }, { v: 2 }]);
+    const io = { stdout: { fd }, stderr: { write: () => {} } } as unknown as CliIo;
+    const written = followResult(io, client, job.id, {});
+    await vi.waitUntil(() => readFileSync(path, 'utf8').endsWith(',2\n'));
+    await answer(job, 2, [{ v: 3, error: 'x' }, { v: 4 }]);
+    expect(await written).toEqual({ rows: 4, complete: true });
+    writeSync(fd, 'after\n');
+    expect(readFileSync(path, 'utf8')).toBe(
+      'before\nid,name,v,error\n7,Ada,1,\n-8,"Bob, Jr.",2,\n9,=cmd(),3,x\n10,Di,4,\nafter\n',
+    );
+  });
+
+  test('is not written again into a file that has the bytes of another writer', async () => {
+    const [job, path] = [await functionJob(), scratchPath()];
+    const fd = openSync(path, 'a');
+    onTestFinished(() => closeSync(fd));
+    await answer(job, 0, [{ v: 1 }, { v: 2 }]);
+    const written = followResult({ stdout: { fd }, stderr: {} } as unknown as CliIo, client, job.id, {});
+    const refused = expect(written).rejects.toThrow('further column "error"');
+    await vi.waitUntil(() => statSync(path).size > 0);
+    writeSync(fd, 'other\n');
+    await answer(job, 2, [{ error: 'x' }, { v: 4 }]);
+    await refused;
+    expect(readFileSync(path, 'utf8')).toContain('other\n');
+  });
+});
 
 describe('job result --with-input', () => {
   test.each(['', '--follow'])(
@@ -105,13 +178,11 @@ describe('job result --with-input', () => {
 
   test('pairs the plain rows that a task has stored, whose columns differ between outputs', async () => {
     const job = await jobWith();
-    const folder = mkdtempSync(join(tmpdir(), 'polaris-rows-'));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
     for (const [start, row] of [
       [0, { a: 'x' }],
       [2, { b: 'y' }],
     ] as const) {
-      const path = join(folder, String(start));
+      const path = scratchPath();
       const file = new RowFile(path, undefined);
       file.add(new PlainRows([row]), { start: start + 1, end: start + 2 });
       file.end(start);

@@ -27,9 +27,10 @@ import { formatNamed } from '../../src/data/formats.ts';
 import { pairedFor } from '../../src/data/paired-text.ts';
 import { rowReader } from '../../src/data/rows/input-values.ts';
 import { PlainRows } from '../../src/data/rows/plain-rows.ts';
-import { replacedColumn } from '../../src/data/rows/replaced-column.ts';
-import { asOrdinary, batchesOfRows, fitted } from '../../src/data/rows/row-batches.ts';
+import { replacedColumn, resultColumns } from '../../src/data/rows/replaced-column.ts';
+import { asOrdinary, batchesOfRows, fitted, withCleared } from '../../src/data/rows/row-batches.ts';
 import { storeTable } from '../../src/data/store-table.ts';
+import { readCsv } from '../../src/data/text/csv-reader.ts';
 import { writeCsv } from '../../src/data/text/csv-writer.ts';
 import { writeJsonLines } from '../../src/data/text/json-writer.ts';
 import { INFER_ROWS_MAX } from '../../src/data/text/row-chunks.ts';
@@ -60,14 +61,17 @@ async function textOf(batch: RecordBatch, format: 'csv' | 'jsonl'): Promise<stri
 
 /** The result of a function that returns the columns of its input. */
 function returned(input: RecordBatch, change: (row: Row) => Row = (row) => ({ ...row })): RecordBatch {
-  const rows = new PlainRows(rowsOf(input).map(change));
+  const rows = new PlainRows([]);
+  for (const row of rowsOf(input)) rows.add(change(row), 0, null, Object.keys(row));
   const output = concatBatches([...batchesOfRows(() => [rows])]);
-  const result = fitted(output, asOrdinary(output.schema));
+  const result = fitted(output, withCleared(asOrdinary(output.schema)));
   const columnAt = ({ schema, data }: RecordBatch, at: number) => ({
     field: schema.fields[at]!,
     data: data.children[at]!,
   });
-  const columns = input.schema.fields.map((_, at) => replacedColumn(columnAt(input, at), columnAt(result, at)));
+  const columns = input.schema.fields.map((_, at) =>
+    replacedColumn(columnAt(input, at), resultColumns(result)[at]!, false),
+  );
   return batchOf(
     new Schema(columns.map(({ field }) => field)),
     columns.map(({ data }) => data),
@@ -110,8 +114,8 @@ describe('CSV', () => {
       ['1', '12345678901234567890123'],
     ],
     [
-      ['0.10000000000000001', '12345678901234567.89'],
-      [0.1, '12345678901234567.89'],
+      ['0.10000000000000001', '0.50000000000000000000', '0.33333333333333333333'],
+      [0.1, 0.5, 1 / 3],
     ],
     [
       ['TRUE', 'false', ''],
@@ -135,6 +139,21 @@ describe('CSV', () => {
   ])('a column of %s has the same values in all rows if it ends with %s', async (first, last, separator, value) => {
     const input = await csvOf([...Array<string>(INFER_ROWS_MAX).fill(first), last], separator);
     expect(rowReader(input)(0)['v']).toBe(value);
+  });
+
+  test.each<[string[], string | null, GivenTypes?]>([
+    [['2.25', '-3', 'n/a'], 'column "v" has "n/a" in line 4'],
+    [['-', '1', '', '2'], 'column "v" has "-" in line 2'],
+    [['2.25', '3', 'n/a'], null, { v: 'utf8' }],
+    [['120', '130', '007'], null],
+    [['a', 'b', '1'], null],
+    [['1.50', '2'], null],
+  ])('the cells %j give the warning: %s', async (cells, warning, types = {}) => {
+    const warnings: string[] = [];
+    const reading = { asWritten: true, onWarnings: (all: readonly string[]) => void warnings.push(...all) };
+    const source = inPieces(Buffer.from(`v,w\n${cells.map((cell) => `${cell},x\n`).join('')}`), 4_096);
+    await collect(readCsv(source, types, undefined, undefined, reading));
+    expect(warnings).toEqual(warning === null ? [] : [expect.stringMatching(`${warning}.*--types "v:utf8"`)]);
   });
 
   test('a column that is declared as text stays text', async () => {
@@ -188,7 +207,7 @@ test.each<[DataType, Value[], unknown[]]>([
   [new Int64(), [2n ** 63n - 1n, -5n, null], [2n ** 63n - 1n, -5, null]],
   [new Float32(), [Math.fround(0.1)], [0.1]],
   [new Decimal(2, 10, 128), [150n, -7n], [1.5, -0.07]],
-  [new Decimal(2, 38, 128), [10n ** 22n + 1n, 150n], ['100000000000000000000.01', 1.5]],
+  [new Decimal(2, 38, 128), [10n ** 22n + 1n, 150n], [1e20, 1.5]],
   [new Decimal(0, 38, 128), [10n ** 22n + 1n], [10n ** 22n + 1n]],
   [new DateDay(), [19_727, 2 ** 31 - 1], [new Date('2024-01-05'), 'infinity']],
   [new TimestampMillisecond('UTC'), [1_500n], [new Date(1_500)]],

@@ -22,6 +22,6 @@ test.each([
   async function* rows() {
     yield { batch: batchOf({ c: [7], a: [20] }), points: [{ start: 1, end: 2 }] };
   }
-  const paired = withInput(rows(), input as unknown as JobInput, pairing!);
+  const paired = withInput(rows(), input as unknown as JobInput, pairing!, async () => new Set());
   expect(Buffer.from(await bytesOfAll(writeCsv(paired))).toString()).toBe(csv);
 });

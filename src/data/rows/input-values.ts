@@ -1,7 +1,8 @@
 /**
  * The rows of a table as ordinary JavaScript objects, for functions.
  *
- * Invariant: no value is rounded. An integer or a decimal is a number if that keeps its digits, and otherwise a bigint or its text.
+ * Invariant: a column of numbers gives no text, which `+` would join. An integer is never rounded, and beyond 2^53 a bigint; a fraction
+ * is the nearest float.
  * A `Date` whose column says less or more than an instant in milliseconds has the exact text as its `toJSON`.
  */
 import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
@@ -59,7 +60,7 @@ function writtenConverter(field: Field): Convert | null {
     case 'number': {
       const hasCommas = meaningOf(field) === 'comma-float';
       const withPoint = (text: string) => (hasCommas ? text.replaceAll('.', '').replace(',', '.') : text);
-      return (text) => (text === '' ? null : (exactNumber(withPoint(text as string)) ?? text));
+      return (text) => (text === '' ? null : (numberOf(withPoint(text as string)) ?? text));
     }
     case null:
       return null;
@@ -75,7 +76,7 @@ function converter(type: DataType): Convert {
     case 'float':
       return shortestOf(type) as Convert;
     case 'decimal':
-      return (value) => exactNumber(text(value)) ?? text(value);
+      return (value) => numberOf(text(value)) ?? text(value);
     case 'time':
       return text;
     case 'date':
@@ -121,30 +122,15 @@ function exactInteger(value: bigint): number | bigint {
   return Number.isSafeInteger(number) ? number : value;
 }
 
-/** A float keeps any decimal of so many digits (IEEE 754, 5.12.2). */
-const KEPT_DIGITS = 15;
-/** The most that `toExponential` writes. */
-const WRITTEN_DIGITS_MAX = 100;
+/** Integers of so many characters are safe. */
+const SAFE_LENGTH = 15;
 
-/** Null for text that is not a number, and for a fraction with more digits than a float keeps. */
-function exactNumber(text: string): number | bigint | null {
+/** Null for text that is not a number. */
+function numberOf(text: string): number | bigint | null {
   const number = parseCell('float64', text);
   if (typeof number !== 'number') return null;
-  if (text.length <= KEPT_DIGITS && !/e/i.test(text)) return number;
-  const integer = /^(-?\d+)(?:\.0*)?$/.exec(text)?.[1];
-  if (integer !== undefined) return exactInteger(BigInt(integer));
-  const digits = digitsOf(text);
-  if (digits === '') return number;
-  if (digits.length > WRITTEN_DIGITS_MAX) return null;
-  const isKept = digitsOf(String(number)) === digits || digitsOf(number.toExponential(digits.length - 1)) === digits;
-  return isKept ? number : null;
-}
-
-/** The significant ones. */
-function digitsOf(number: string): string {
-  const digits = number.replace(/e.*|\D/gi, '');
-  const first = digits.search(/[1-9]/);
-  return first < 0 ? '' : digits.slice(first, digits.search(/[1-9]0*$/) + 1);
+  const integer = text.length <= SAFE_LENGTH ? undefined : /^(-?\d+)(?:\.0*)?$/.exec(text)?.[1];
+  return integer === undefined ? number : exactInteger(BigInt(integer));
 }
 
 const DAY_MS = 86_400_000;

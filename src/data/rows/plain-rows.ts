@@ -6,12 +6,19 @@
  */
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_MAX, COLUMNS_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
+import { className, classOf, hidesContent } from '../../base/object-kinds.ts';
 
 /** One row, such as `{ id: 7, name: 'Ada' }`, or a list of rows. */
 export type Rows = object | readonly object[];
 
 export type Cell = null | boolean | number | bigint | string | Date | Uint8Array | readonly Cell[] | CopiedRow;
 export type CopiedRow = ReadonlyMap<string, Cell>;
+
+/**
+ * A column of outputs that no reader of the result gets. A table has null both for a key that is null and for one that is missing,
+ * so this lists the columns of the input that a function has set to null, one JSON string per line.
+ */
+export const CLEARED_COLUMN = 'polaris.cleared';
 
 /** A row must fit into a batch, also if its values are stored as text. */
 const PLAIN_ROW_BYTES_MAX = BATCH_BYTES_MAX / 2;
@@ -64,15 +71,23 @@ export class PlainRows {
   /**
    * Adds a row of a single point. If it throws, `truncate` must follow.
    *
-   * @param point becomes its first column, unless the row has one of that name
+   * @param point becomes its first column
+   * @param inputColumns those that the row sets to null are listed in CLEARED_COLUMN
    * @throws PolarisError BAD_DATA, BATCH_TOO_LARGE
    */
-  add(row: object, offset: number, point: number | null): void {
+  add(row: object, offset: number, point: number | null, inputColumns: readonly string[] = []): void {
     const before = this.#bytes;
     if (hidesContent(row)) throw notARow(row);
     const copy = new Map<string, Cell>();
     if (point !== null) copy.set('point', point);
-    this.#push(this.#copyInto(copy, row, 0), before);
+    this.#copyInto(copy, row, 0);
+    if (point !== null && copy.get('point') !== point) {
+      throw new PolarisError('BAD_DATA', 'column "point" has the point of each row; give the field another name');
+    }
+    const cleared = inputColumns.filter((name) => copy.get(name) === null);
+    if (cleared.length > 0)
+      copy.set(CLEARED_COLUMN, this.#copy(cleared.map((name) => JSON.stringify(name)).join('\n'), 0));
+    this.#push(copy, before);
     this.offsets.push(offset);
   }
 
@@ -177,21 +192,10 @@ export function mixedWithArrow(): PolarisError {
   return new PolarisError('BAD_SCHEMA', 'a job emits either plain objects or Arrow batches, not both');
 }
 
-function classOf(value: object): string {
-  return Object.prototype.toString.call(value).slice('[object '.length, -1);
-}
-
-/** An instance without properties has its content in private fields. */
-function hidesContent(value: object): boolean {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype === null || Object.getPrototypeOf(prototype) === null) return false;
-  return Symbol.iterator in value || Object.keys(value).length === 0;
-}
-
 function described(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   if (typeof value !== 'object') return `a ${typeof value}`;
-  return Array.isArray(value) ? 'a list' : `an object of ${value.constructor?.name || classOf(value)}`;
+  return Array.isArray(value) ? 'a list' : `an object of ${className(value)}`;
 }
 
 function notARow(value: unknown): PolarisError {

@@ -1,37 +1,127 @@
 /**
  * A column of a result that takes the place of the input's column of its name, as after `{ ...row, score }`.
  *
- * A function gets values, and `1.50` comes back as 1.5. Invariant: a value that came back unchanged is written as in the input.
+ * A function gets values, and `1.50` comes back as 1.5.
+ *
+ * Invariants: a value that came back unchanged is written as in the input · a row keeps its input cell unless its own answer names
+ * that column.
  */
-import { type Data, type Field, Utf8 } from 'apache-arrow';
+import { type Data, type Field, type RecordBatch, Utf8 } from 'apache-arrow';
+import { PolarisError } from '../../base/errors.ts';
 import { dataOf } from '../arrow/column-builder.ts';
 import { kindOf, typeText } from '../arrow/column-type.ts';
 import { reader, type Value } from '../arrow/column-values.ts';
 import { fieldOf, hasWrittenNumbers, jsonField, meaningOf } from '../text/as-written.ts';
 import { textOf } from '../text/value-text.ts';
 import { plainReader, writtenKind } from './input-values.ts';
-import { type Cell, cellOf } from './plain-rows.ts';
+import { type Cell, CLEARED_COLUMN, cellOf } from './plain-rows.ts';
 import { cellText, jsonText, loaderFor } from './row-batches.ts';
+import { kindOfField } from './row-shape.ts';
 
 export interface Column {
   readonly field: Field;
   readonly data: Data;
 }
 
-/** Both have the same rows. The type of the answer depends on their types alone, so all batches get the same. */
-export function replacedColumn(input: Column, result: Column): Column {
-  const written = kindOf(input.field.type) === 'decimal' ? 'number' : writtenKind(input.field);
-  const kind = kindOf(result.field.type);
-  const mayBeUnchanged = { number: kind === 'int' || kind === 'float', boolean: kind === 'bool', json: true };
-  if (written === null || !(mayBeUnchanged[written] || kind === 'utf8')) {
-    const isFloat = hasWrittenNumbers(input.field) && typeText(input.field.type) === typeText(result.field.type);
-    return isFloat ? { field: input.field, data: result.data } : result;
+/** A column of the rows that a function has returned. */
+export interface ResultColumn extends Column {
+  /** The rows whose answer did not name it. */
+  readonly unnamed: ReadonlySet<number>;
+}
+
+/** Without CLEARED_COLUMN. `unnamed` is computed when it is read. */
+export function resultColumns({ schema, data }: RecordBatch): ResultColumn[] {
+  const clearedData = data.children[schema.fields.findIndex(({ name }) => name === CLEARED_COLUMN)];
+  const cleared = clearedData === undefined ? () => null : reader(clearedData);
+  const unnamedRows = (name: string, column: Data): Set<number> => {
+    const [rows, line] = [new Set<number>(), JSON.stringify(name)];
+    for (let row = 0; row < column.length && column.nullCount > 0; row++) {
+      if (
+        !column.getValid(row) &&
+        !String(cleared(row) ?? '')
+          .split('\n')
+          .includes(line)
+      )
+        rows.add(row);
+    }
+    return rows;
+  };
+  return schema.fields
+    .map((field, at) => ({
+      field,
+      data: data.children[at]!,
+      get unnamed() {
+        return unnamedRows(field.name, this.data);
+      },
+    }))
+    .filter(({ field }) => field.name !== CLEARED_COLUMN);
+}
+
+/** Whether the type of `replacedColumn` depends on `isPartial`. */
+export function mayNeedText(input: Field, result: Field): boolean {
+  return !keepsSpelling(input, result) && !hasInputType(input, result);
+}
+
+/**
+ * Both have the same rows. The type of the answer depends on their types and on `isPartial` alone, so all batches get the same.
+ *
+ * @param isPartial whether a row of any batch keeps its input cell
+ * @throws PolarisError BAD_SCHEMA if one does although that was not known, and does not fit
+ */
+export function replacedColumn(input: Column, result: ResultColumn, isPartial: boolean): Column {
+  const { unnamed } = result;
+  if (keepsSpelling(input.field, result.field)) return spelledColumn(input, result, unnamed);
+  if (hasInputType(input.field, result.field)) {
+    const isNull = kindOfField(result.field) === 'none';
+    const field = (isNull || hasWrittenNumbers(input.field) ? input.field : result.field).clone({ nullable: true });
+    if (unnamed.size === 0 && !isNull) return { field, data: result.data };
+    const [given, returned] = [reader(input.data), reader(result.data)];
+    const values = Array.from({ length: result.data.length }, (_, row) => (unnamed.has(row) ? given : returned)(row));
+    return { field, data: dataOf(field.type, values) };
   }
+  if (isPartial) return mixedColumn(input, result, unnamed);
+  if (unnamed.size === 0) return result;
+  throw new PolarisError('BAD_SCHEMA', `later rows have values of another type in column "${result.field.name}"`);
+}
+
+function spelledKind(field: Field): ReturnType<typeof writtenKind> {
+  return kindOf(field.type) === 'decimal' ? 'number' : writtenKind(field);
+}
+
+function isNumeric({ type }: Field): boolean {
+  return kindOf(type) === 'int' || kindOf(type) === 'float';
+}
+
+function keepsSpelling(input: Field, result: Field): boolean {
+  const [written, kind] = [spelledKind(input), kindOf(result.type)];
+  const mayBeUnchanged = { number: isNumeric(result), boolean: kind === 'bool', json: true };
+  return written !== null && (mayBeUnchanged[written] || kind === 'utf8');
+}
+
+function hasInputType(input: Field, result: Field): boolean {
+  return kindOfField(result) === 'none' || typeText(input.type) === typeText(result.type);
+}
+
+/** Values of two types are text, and numbers of two types are marked as such. */
+function mixedColumn(input: Column, result: Column, unnamed: ReadonlySet<number>): Column {
+  const given = kindOf(input.field.type) === 'utf8' ? reader(input.data) : plainReader(input.field, input.data);
+  const [returned, load] = [reader(result.data), loaderFor(result.field)];
+  const texts = Array.from({ length: result.data.length }, (_, row) => {
+    const cell = unnamed.has(row) ? cellOf(given(row)) : load(returned(row));
+    return cell === null ? null : cellText(cell);
+  });
+  const isNumbers = isNumeric(input.field) && isNumeric(result.field);
+  return { field: fieldOf(result.field.name, new Utf8(), isNumbers), data: dataOf(new Utf8(), texts) };
+}
+
+function spelledColumn(input: Column, result: Column, unnamed: ReadonlySet<number>): Column {
+  const [written, kind] = [spelledKind(input.field), kindOf(result.field.type)];
   const [given, spelled] = [plainReader(input.field, input.data), reader(input.data)];
   const spelling: (value: Value) => string = textOf(input.field.type) ?? String;
   const [returned, load] = [reader(result.data), loaderFor(result.field)];
   const changed = written === 'json' ? jsonText : textLike(input.field);
   const texts = Array.from({ length: result.data.length }, (_, row) => {
+    if (unnamed.has(row)) return spelled(row) === null ? null : spelling(spelled(row));
     const cell = load(returned(row));
     const before = given(row);
     if (cell === null) return before === null && spelled(row) === '' ? '' : null;

@@ -3,7 +3,7 @@
  *
  * Invariant: a value keeps its type, or becomes the text that CSV would show for it. A missing key is null.
  */
-import type { Field, RecordBatch, Schema } from 'apache-arrow';
+import { Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import { batchOf, dataOf } from '../arrow/column-builder.ts';
@@ -11,7 +11,7 @@ import { elementOf, fieldText, kindOf } from '../arrow/column-type.ts';
 import { type StructValue, structOf, type Value, valuesOf } from '../arrow/column-values.ts';
 import { INFERRED_KEY, sameSchema } from '../arrow/table-schema.ts';
 import { textOf } from '../text/value-text.ts';
-import type { Cell, CopiedRow, PlainRows } from './plain-rows.ts';
+import { type Cell, CLEARED_COLUMN, type CopiedRow, type PlainRows } from './plain-rows.ts';
 import { kindOfField, RowShape } from './row-shape.ts';
 
 export type SizedRows = Pick<PlainRows, 'rows' | 'sizes'>;
@@ -56,17 +56,27 @@ export function isInferred({ metadata }: Schema): boolean {
 
 /** The columns of outputs as a reader of the result gets them: an ordinary table, with integers as such. */
 export function asOrdinary(schema: Schema): Schema {
-  return shapeOf([schema]).schema('result');
+  return shapeOf(shownFields(schema)).schema('result');
+}
+
+/** These columns of a result, and CLEARED_COLUMN. */
+export function withCleared({ fields }: Schema): Schema {
+  return new Schema([...fields, new Field(CLEARED_COLUMN, new Utf8(), true)]);
 }
 
 /** `common`, widened for the rows of another output. @throws PolarisError BAD_SCHEMA */
 export function widenedFor(common: Schema, other: Schema): Schema {
-  return shapeOf([common, other]).schema(isInferred(common) ? 'output' : 'result');
+  if (isInferred(common)) return shapeOf([...common.fields, ...other.fields]).schema('output');
+  return shapeOf([...common.fields, ...shownFields(other)]).schema('result');
 }
 
-function shapeOf(schemas: readonly Schema[]): RowShape {
+function shownFields({ fields }: Schema): Field[] {
+  return fields.filter(({ name }) => name !== CLEARED_COLUMN);
+}
+
+function shapeOf(fields: readonly Field[]): RowShape {
   const shape = new RowShape();
-  for (const { fields } of schemas) shape.addFields(fields);
+  shape.addFields(fields);
   return shape;
 }
 

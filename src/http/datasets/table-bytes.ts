@@ -117,17 +117,17 @@ export async function readBody<T extends object>(
   const onChanged = (cells: readonly ChangedCell[]): void => {
     changed = cells.filter(({ column, type }) => givenType(asked, column) !== type);
   };
-  let skipped: readonly string[] = [];
-  const onSkipped = (warning: string): void => {
-    skipped = [warning];
+  let noted: readonly string[] = [];
+  const onWarnings = (warnings: readonly string[]): void => {
+    noted = warnings;
   };
   const stored = await storeTable(
     format,
     source,
-    { ...reading, types, charset, spoolPath, spoolBytesMax: bytesMax, onChanged, onSkipped },
+    { ...reading, types, charset, spoolPath, spoolBytesMax: bytesMax, onChanged, onWarnings },
     store,
   );
-  const warnings = changed.length === 0 ? skipped : [...skipped, changeWarning(changed, asked !== types)];
+  const warnings = changed.length === 0 ? noted : [...noted, changeWarning(changed, asked !== types)];
   return warnings.length === 0 ? stored : { ...stored, warnings };
 }
 
@@ -211,9 +211,10 @@ async function* batchesOf(
 export async function commonReader(
   blobStore: DataPlane['blobStore'],
   parts: Iterable<Part>,
+  extended = (columns: Schema): Schema => columns,
 ): Promise<(part: Part) => BatchSource> {
   const common = await commonColumns(blobStore, parts);
-  const columns = common && asOrdinary(common);
+  const columns = common && extended(asOrdinary(common));
   return (part) => (columns === null ? readPart(blobStore, part) : fittedBatches(blobStore, [[part]], columns));
 }
 

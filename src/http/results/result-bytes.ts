@@ -10,12 +10,13 @@ import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { pairedFor } from '../../data/paired-text.ts';
 import { stdoutBytes } from '../../data/program-output.ts';
+import { withCleared } from '../../data/rows/row-batches.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { commonReader, type GivenOut, giveOut, readPart, writerFor } from '../datasets/table-bytes.ts';
 import { JobInput } from './job-input.ts';
 import type { Pairing, ResultShape } from './result-shape.ts';
 import { firstParts, type OutputPart } from './result-state.ts';
-import { attributed, withInput } from './with-input.ts';
+import { attributed, partialColumns, withInput } from './with-input.ts';
 
 export interface ResultParts {
   readonly first: OutputPart;
@@ -71,10 +72,11 @@ async function* pairedBatches(
 ): BatchSource {
   const { blobStore } = context.data;
   const { first, rest, known = Symbol.iterator in rest ? rest : [] } = parts;
-  const read = await commonReader(blobStore, [first, ...known]);
+  const read = await commonReader(blobStore, [first, ...known], pairing.replaces === true ? withCleared : undefined);
+  const partial = partialColumns(() => batchesOf({ first, rest: Symbol.iterator in rest ? rest : known }, read));
   const input = new JobInput(context, id);
   try {
-    yield* batchesOf(parts, (part) => withInput(attributed(blobStore, part, pairing, read), input, pairing));
+    yield* batchesOf(parts, (part) => withInput(attributed(blobStore, part, pairing, read), input, pairing, partial));
   } finally {
     await input.close();
   }

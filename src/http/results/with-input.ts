@@ -13,7 +13,7 @@ import { joinBatches } from '../../data/arrow/batch-joiner.ts';
 import { batchOf } from '../../data/arrow/column-builder.ts';
 import { takeRows } from '../../data/arrow/row-copies.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
-import { replacedColumn } from '../../data/rows/replaced-column.ts';
+import { type Column, mayNeedText, replacedColumn, resultColumns } from '../../data/rows/replaced-column.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { openFile, type Part, readPart } from '../datasets/table-bytes.ts';
 import type { InputBatch, JobInput } from './job-input.ts';
@@ -40,24 +40,51 @@ export async function* attributed(
   for await (const batch of joinBatches(read(part))) yield { batch, points: points.of(batch) };
 }
 
-/** Nothing for a source without rows. @throws PolarisError BAD_REQUEST, ROWS_DROPPED */
-export function withInput(source: AsyncIterable<Attributed>, input: JobInput, pairing: Pairing): BatchSource {
+/** The columns that some answer of a function does not name, among all rows that are sent together. */
+export type PartialColumns = () => Promise<ReadonlySet<string>>;
+
+/** Reads the rows once, and only if it is called. */
+export function partialColumns(read: () => BatchSource): PartialColumns {
+  let found: Promise<ReadonlySet<string>> | undefined;
+  const find = async () => {
+    const names = new Set<string>();
+    for await (const batch of read()) {
+      for (const column of resultColumns(batch))
+        if (!names.has(column.field.name) && column.unnamed.size > 0) names.add(column.field.name);
+    }
+    return names;
+  };
+  return () => (found ??= find());
+}
+
+/** Nothing for a source without rows. @throws PolarisError BAD_REQUEST, BAD_SCHEMA, ROWS_DROPPED */
+export function withInput(
+  source: AsyncIterable<Attributed>,
+  input: JobInput,
+  pairing: Pairing,
+  partial: PartialColumns,
+): BatchSource {
   async function* all(): BatchSource {
-    for await (const rows of source) yield* paired(rows, input, pairing);
+    for await (const rows of source) yield* paired(rows, input, pairing, partial);
   }
   return joinBatches(all());
 }
 
-async function* paired({ batch, points }: Attributed, input: JobInput, { hidden, replaces }: Pairing): BatchSource {
+async function* paired(
+  { batch, points }: Attributed,
+  input: JobInput,
+  { hidden, replaces }: Pairing,
+  partial: PartialColumns,
+): BatchSource {
   const own = batch.selectAt(batch.schema.fields.flatMap(({ name }, at) => (hidden.includes(name) ? [] : [at])));
   const ownBytes = batchBytes(batch);
   let source: InputBatch | null = null;
   let sourceBytes = 0;
   let [inputRows, ownRows]: [number[], number[]] = [[], []];
-  const take = (from: InputBatch): RecordBatch => {
-    const taken = (replaces === true ? merged : sideBySide)(takeRows(from.batch, inputRows), takeRows(own, ownRows));
+  const take = async (from: InputBatch): Promise<RecordBatch> => {
+    const [given, returned] = [takeRows(from.batch, inputRows), takeRows(own, ownRows)];
     [inputRows, ownRows] = [[], []];
-    return taken;
+    return replaces === true ? merged(given, returned, partial) : sideBySide(given, returned);
   };
   for (const [row, { start, end }] of points.entries()) {
     for (let point = start; point < end; point++) {
@@ -82,13 +109,16 @@ function mayBeLarge(rows: readonly number[], bytes: number): boolean {
 }
 
 /** A column of the result whose name the input has takes its place. */
-function merged(input: RecordBatch, own: RecordBatch): RecordBatch {
-  const columnsOf = ({ schema, data }: RecordBatch) =>
-    schema.fields.map((field, at) => ({ field, data: data.children[at]! }));
-  const columns = new Map(columnsOf(input).map((column) => [column.field.name, column]));
-  for (const column of columnsOf(own)) {
-    const replaced = columns.get(column.field.name);
-    columns.set(column.field.name, replaced === undefined ? column : replacedColumn(replaced, column));
+async function merged(input: RecordBatch, own: RecordBatch, partial: PartialColumns): Promise<RecordBatch> {
+  const columns = new Map<string, Column>(
+    input.schema.fields.map((field, at) => [field.name, { field, data: input.data.children[at]! }]),
+  );
+  for (const column of resultColumns(own)) {
+    const { name } = column.field;
+    const replaced = columns.get(name);
+    const isPartial =
+      replaced !== undefined && mayNeedText(replaced.field, column.field) && (await partial()).has(name);
+    columns.set(name, replaced === undefined ? column : replacedColumn(replaced, column, isPartial));
   }
   const all = [...columns.values()];
   return batchOf(

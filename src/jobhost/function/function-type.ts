@@ -10,6 +10,7 @@ import type { Callee } from './callee.ts';
 import type { FunctionMetadata } from './description.ts';
 import type { JobFunction } from './function-context.ts';
 import { FunctionLoop, type FunctionTask } from './function-loop.ts';
+import { collecting } from './generator-function.ts';
 import { argumentsOf, LocalCallee } from './local-callee.ts';
 import { mapped } from './mapped-function.ts';
 import { SeriesInput } from './series-input.ts';
@@ -39,7 +40,7 @@ async function calleeOf(code: UnpackedCode, metadata: FunctionMetadata): Promise
   const exported: { readonly default?: unknown } = await import(pathToFileURL(join(directory, manifest.entry)).href);
   if (typeof exported.default !== 'function')
     throw new Error(`the default export of ${manifest.label} is not a function`);
-  const called = exported.default as JobFunction<unknown>;
+  const called = collecting(exported.default as JobFunction<unknown>);
   return new LocalCallee(metadata.map === true ? mapped(called, metadata.chunk !== undefined) : called);
 }
 

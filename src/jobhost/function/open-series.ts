@@ -43,6 +43,7 @@ export class OpenSeries implements Series {
   readonly signal: AbortSignal;
   readonly #shared: SeriesTask;
   readonly #isChunk: boolean;
+  readonly #inputColumns: readonly string[];
   readonly #column: string;
   /** Without an input, nothing else shows what a row belongs to. */
   readonly #namesPoints: boolean;
@@ -63,7 +64,8 @@ export class OpenSeries implements Series {
     this.signal = signal;
     this.#shared = shared;
     this.#isChunk = chunk !== undefined;
-    this.#column = valueColumn(batches?.[0]?.schema.fields.map(({ name }) => name) ?? []);
+    this.#inputColumns = batches?.[0]?.schema.fields.map(({ name }) => name) ?? [];
+    this.#column = valueColumn(this.#inputColumns);
     this.#namesPoints = batches === null || map;
     this.#returnedFrom = start;
     this.#next = start;
@@ -125,7 +127,7 @@ export class OpenSeries implements Series {
 
   #add(answer: unknown, point: Point): void {
     for (const row of rowsOf(answer, this.#column))
-      this.#rows.add(row, point - this.#returnedFrom, this.#namesPoints ? point : null);
+      this.#rows.add(row, point - this.#returnedFrom, this.#namesPoints ? point : null, this.#inputColumns);
   }
 
   #close(outcome: Outcome<Returned>): void {

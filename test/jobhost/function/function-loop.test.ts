@@ -6,6 +6,7 @@ import { createPrng } from '../../../src/base/prng.ts';
 import { decodeValue, encodeValue } from '../../../src/code/map-values.ts';
 import type { Callee } from '../../../src/jobhost/function/callee.ts';
 import type { FunctionContext } from '../../../src/jobhost/function/function-context.ts';
+import { collecting } from '../../../src/jobhost/function/generator-function.ts';
 import { mapped } from '../../../src/jobhost/function/mapped-function.ts';
 import { CalledTask, called, JOB } from './called-task.ts';
 
@@ -55,6 +56,28 @@ describe('answers', () => {
   test('without an input the function gets the point, and its rows name it', async () => {
     const { rows } = await called((point: number) => point * 2, { start: -1, end: 1 });
     expect(rows.map(([, row]) => JSON.stringify(row))).toEqual(['{"point":-1,"result":-2}', '{"point":0,"result":0}']);
+  });
+
+  test('a field "point" that is not the point fails its row', async () => {
+    const { rows, setAside } = await called((point: number) => ({ point: point * point }), { start: 1, end: 3 });
+    expect(rows).toEqual([[1, { point: 1 }]]);
+    expect(setAside).toMatchObject([{ start: 2, how: 'reject', error: expect.stringContaining('another name') }]);
+  });
+
+  test('a generator gives the rows that it yields, and none if it throws', async () => {
+    function* plain(point: unknown) {
+      yield { a: 1 };
+      if (point === 1) throw new Error('no');
+      yield { a: 2 };
+    }
+    async function* later(point: unknown) {
+      yield* plain(point);
+    }
+    for (const generator of [plain, later]) {
+      const { rows, setAside } = await called(collecting(generator), { end: 2 });
+      expect(rows.map(([, row]) => row)).toEqual([1, 2].map((a) => ({ point: 0, a })));
+      expect(setAside).toMatchObject([{ start: 1, how: 'retry' }]);
+    }
   });
 
   test('a value does not take the place of an input column "result"', async () => {
