@@ -24,7 +24,7 @@ export const INTERNAL_NAMES: readonly string[] = [
   // Of packed code: they follow from its limits on the page, from those of job types, or from file systems.
   `ARCHIVE_BYTES_MAX ARCHIVE_HEADER_BYTES_MAX CHECK_ANSWER_BYTES_MAX FILE_NAME_BYTES_MAX LABEL_LENGTH_MAX SETTABLE_MAX`,
   // The series of a function's calls, and its values.
-  'FAILURES_PER_REPORT_MAX SERIES_CALLS_MAX SERIES_GROWTH_MAX WRITTEN_DIGITS_MAX',
+  'FAILURES_PER_REPORT_MAX SERIES_CALLS_MAX SERIES_GROWTH_MAX',
   // Repeats of a client, after which it reports the error.
   'MAP_IDS_MAX CODE_UPLOADS_MAX',
   // The Python client repeats these of the TypeScript one.
