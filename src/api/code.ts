@@ -19,6 +19,16 @@ export interface CodeJson {
   readonly kind: 'function' | 'python' | 'type' | 'files';
   /** Such as `score.ts` or `score.py:score`. */
   readonly label: string;
+  /** A folder was sent beside the entry, so new code needs one too. */
+  readonly hasFolder?: true | undefined;
+}
+
+/** Of a job with a Master or partitions. They run the code that the job has at the time, and their versions are not recorded. */
+export interface CodeChangeJson {
+  /** The version of the submit. */
+  readonly first: string;
+  /** That of the last change. */
+  readonly last: string;
 }
 
 /** Code with what it declares. */
@@ -50,6 +60,10 @@ export function shortVersion(version: string): string {
 /** Such as `score.ts, version 3fa1c2`. */
 export function codeText({ label, version }: CodeJson): string {
   return `${label}, version ${shortVersion(version)}`;
+}
+
+export function codeChangeText({ first, last }: CodeChangeJson): string {
+  return `its Master or partitions began with code ${shortVersion(first)}, which was changed, last to ${shortVersion(last)}`;
 }
 
 /** Two lines of a terminal. A retry of scattered points makes many more. */

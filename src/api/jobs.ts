@@ -8,7 +8,7 @@ import type { Labels } from '../state/model/annotations.ts';
 import type { Controls, JobOptions, JobState } from '../state/model/job-types.ts';
 import type { Skipped } from '../state/model/partition-types.ts';
 import type { FailedRange, Reexecuted, Uncertain } from '../state/model/views.ts';
-import type { CodeJson, VersionRangeJson } from './code.ts';
+import type { CodeChangeJson, CodeJson, VersionRangeJson } from './code.ts';
 import type { PartitionFailuresJson, PartitionSummaryJson } from './partitions.ts';
 import type { Problem } from './problem.ts';
 
@@ -50,6 +50,8 @@ export interface JobJson {
   readonly code?: CodeJson;
   /** The versions of sent code or of the user's job type that have run its done points. Absent: none is known. */
   readonly versions?: readonly string[];
+  /** Present if a Master or partitions may have run other versions than those of the points. */
+  readonly codeChange?: CodeChangeJson;
   /** Null without one. */
   readonly title: string | null;
   readonly labels: Labels;
@@ -182,6 +184,8 @@ export interface VerifyJson {
   readonly sink?: SinkJson & { readonly lost: readonly RangeJson[] };
   /** Which version of the code has run the done points, in their order. Absent: none is known. */
   readonly versions?: readonly VersionRangeJson[];
+  /** Present if a Master or partitions may have run other versions than those of the points. */
+  readonly codeChange?: CodeChangeJson;
   /** Present for a dry run, of which all points are missing. */
   readonly dryRun?: true;
   /** What this proves about the job, as a sentence. */

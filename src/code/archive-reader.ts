@@ -22,6 +22,9 @@ const HEADER = z.object({
     entry: z.string(),
     label: z.string(),
     description: DESCRIPTION.optional(),
+    hasFolder: z.literal(true).optional(),
+    cwd: z.string().optional(),
+    emptyFolders: z.array(z.string()).optional(),
   }),
   files: z.array(
     z.union([
@@ -51,14 +54,14 @@ export function readArchive(bytes: Uint8Array): Archive {
 }
 
 function parseHeader(header: Uint8Array): z.infer<typeof HEADER> {
-  let json: { readonly files?: unknown } | null;
+  let json: { readonly files?: unknown; readonly manifest?: { readonly emptyFolders?: unknown } } | null;
   try {
     json = JSON.parse(new TextDecoder().decode(header));
   } catch {
     throw badCode('the archive does not begin with a line of JSON');
   }
   // Before the validator, which would collect an error for each item, and recurse without a bound.
-  if (Array.isArray(json?.files) && json.files.length > CODE_FILES_MAX) {
+  if ([json?.files, json?.manifest?.emptyFolders].some((all) => Array.isArray(all) && all.length > CODE_FILES_MAX)) {
     throw codeTooLarge(`the code has more than ${CODE_FILES_MAX} files`);
   }
   if (isDeeper(json, JSON_DEPTH_MAX)) throw badCode('the header of the archive is nested too deeply');

@@ -15,6 +15,7 @@ import {
   type CodeManifest,
   codeTooLarge,
   LABEL_LENGTH_MAX,
+  namedFolders,
   pythonEntry,
 } from './manifest.ts';
 
@@ -54,7 +55,7 @@ export function versionOf(archive: Uint8Array): string {
 }
 
 /** By UTF-8 bytes, on which all languages agree. */
-export function sortedByPath(files: readonly CodeFile[]): CodeFile[] {
+export function sortedByPath<T extends { readonly path: string }>(files: readonly T[]): T[] {
   const keyed = files.map((file) => ({ file, key: Buffer.from(file.path) }));
   return keyed.sort((left, right) => left.key.compare(right.key)).map(({ file }) => file);
 }
@@ -62,9 +63,11 @@ export function sortedByPath(files: readonly CodeFile[]): CodeFile[] {
 /** The first line of the archive, with its line end. @throws PolarisError BAD_CODE, CODE_TOO_LARGE */
 export function checkedHeader({ manifest, files }: Code): Buffer {
   const contentBytes = files.reduce((sum, file) => sum + ('link' in file ? 0 : file.content.length), 0);
-  if (files.length > CODE_FILES_MAX) throw codeTooLarge(`the code has more than ${CODE_FILES_MAX} files`);
+  const folders = namedFolders(manifest);
+  if (files.length + folders.length > CODE_FILES_MAX)
+    throw codeTooLarge(`the code has more than ${CODE_FILES_MAX} files`);
   if (contentBytes > CODE_BYTES_MAX) throw codeTooLarge(`the code has more than ${CODE_BYTES_MAX / MIB} MiB`);
-  checkPaths(files);
+  checkPaths(files, folders);
   checkManifest(manifest, files);
   const listed = files.map((file) =>
     'link' in file
@@ -76,7 +79,7 @@ export function checkedHeader({ manifest, files }: Code): Buffer {
   throw codeTooLarge(`the names of the files of the code have more than ${ARCHIVE_HEADER_BYTES_MAX / MIB} MiB`);
 }
 
-function checkPaths(files: readonly CodeFile[]): void {
+function checkPaths(files: readonly CodeFile[], named: readonly string[]): void {
   const paths = new Set<string>();
   const links = new Set<string>();
   for (const file of files) {
@@ -89,8 +92,12 @@ function checkPaths(files: readonly CodeFile[]): void {
     }
     links.add(folded(file.path));
   }
+  for (const path of named) {
+    const problem = pathProblem(path);
+    if (problem !== null) throw badCode(`the path ${quoted(path)} ${problem}`);
+  }
   const folders = new Set<string>();
-  for (const path of paths) {
+  for (const path of [...paths, ...named.map((folder) => `${folder}/`)]) {
     for (let end = path.lastIndexOf('/'); end > 0; end = path.lastIndexOf('/', end - 1)) {
       const folder = path.slice(0, end);
       if (folders.has(folder)) break;

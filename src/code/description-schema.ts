@@ -30,4 +30,8 @@ export const DESCRIPTION: z.ZodType<Description> = z.object({
   approval: z.boolean(),
   partitions: z.number().int().min(1).max(PARTITIONS_MAX).nullable(),
   routing: z.string().length(ROUTING_LENGTH).optional(),
+  keyHash: z
+    .string()
+    .regex(/^[0-9a-f]{64}$/)
+    .optional(),
 });

@@ -19,6 +19,12 @@ export interface CodeManifest {
   readonly label: string;
   /** Of a `type`, and of no other kind. */
   readonly description?: Description | undefined;
+  /** A folder was named beside the entry, so all its files are there. */
+  readonly hasFolder?: true | undefined;
+  /** Where relative paths begin, if a bundle has modules from above the folder of its code. */
+  readonly cwd?: string | undefined;
+  /** Other folders follow from the paths of the files. */
+  readonly emptyFolders?: readonly string[] | undefined;
 }
 
 /** Paths are relative, with `/`. A link's target is relative to the folder of the link. */
@@ -35,6 +41,11 @@ export interface Code {
 export function pythonEntry(entry: string): { readonly file: string; readonly name: string } | null {
   const [, file, name] = /^(.+\.py):([^\s:/\\.]+)$/.exec(entry) ?? [];
   return file === undefined || name === undefined ? null : { file, name };
+}
+
+/** The folders that must be there also without a file. */
+export function namedFolders({ cwd, emptyFolders = [] }: Partial<CodeManifest>): readonly string[] {
+  return cwd === undefined ? emptyFolders : [cwd, ...emptyFolders];
 }
 
 export function badCode(detail: string, cause?: unknown): PolarisError {

@@ -5,6 +5,7 @@
  * copy of this package, or none.
  */
 
+import { createHash } from 'node:crypto';
 import { pathToFileURL } from 'node:url';
 import { errorText } from '../base/errors.ts';
 import { COMMIT_EVERY_MAX, METADATA_BYTES_MAX, NAME_LENGTH_MAX } from '../base/limits.ts';
@@ -80,6 +81,8 @@ export interface Description {
   readonly partitions: number | null;
   /** Fingerprint of its `partitionOf`; absent without keyed state. */
   readonly routing?: string | undefined;
+  /** SHA-256 of its `static key`; absent without keyed state. */
+  readonly keyHash?: string | undefined;
 }
 
 /**
@@ -162,7 +165,10 @@ export function describeExports(module: Readonly<Record<string, unknown>>): Desc
     deliveriesWhen: deliveriesWhenOf(declared.deliveriesWhen, deliveries),
     commitEvery: commitEveryOf(declared.commitEvery) ?? (partition === null ? null : KEYED_COMMIT_EVERY),
     partitions: partition?.count ?? null,
-    ...(partition !== null && { routing: routingFingerprint((key) => partition.partitionOf(key, {})) }),
+    ...(partition !== null && {
+      routing: routingFingerprint((key) => partition.partitionOf(key, {})),
+      keyHash: createHash('sha256').update(partition.key).digest('hex'),
+    }),
     dryRun: flagOf('dryRun', declared.dryRun),
     approval: flagOf('approval', declared.approval),
     // A Master that only reads sinks is told nothing, so jobs without a fence never start it.

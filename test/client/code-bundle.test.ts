@@ -200,3 +200,50 @@ describe('a job type', () => {
     await expect(packCode(folder)).rejects.toThrow(/^BAD_CODE: lib.ts:3: no model$/);
   });
 });
+
+describe('as under Node', () => {
+  test('classes keep their names, and a bare import runs', async () => {
+    const cwd = project({
+      ...installed('k', { sideEffects: false }, 'globalThis.K = 1;'),
+      's.mjs': `import 'k'; class Shape { static make() { return new Shape(); } }
+        export default () => [Shape.make().constructor.name, globalThis.K];`,
+    });
+    expect(answerOf(await packCode('s.mjs', { cwd }))).toEqual(['Shape', 1]);
+  });
+
+  test('a computed import gets no second copy of a module: it is bundled, or fails', async () => {
+    const plugins = {
+      'reg.mjs': 'export const rules = [];',
+      'plug/a.mjs': "import { rules } from '../reg.mjs'; rules.push('a');",
+    };
+    const answerWith = async (path: string) => {
+      const main = `import { rules } from './reg.mjs';
+        export default (name = 'a') => import(${path}).then(() => rules, String);`;
+      return answerOf(await packCode({ entry: 's.mjs', folder: '.' }, { cwd: project({ ...plugins, 's.mjs': main }) }));
+    };
+    expect(await answerWith("'./plug/' + name + '.mjs'")).toEqual(['a']);
+    expect(await answerWith("new URL('plug/' + name + '.mjs', import.meta.url)")).toMatch(/reg.mjs .* a second time/);
+  });
+
+  test('two copies of one version of a package are refused if their data differ', async () => {
+    const user = (name: string, data: string): Tree => ({
+      ...installed(name, {}, "module.exports = require('dat');"),
+      ...installed('dat', {}, 'module.exports = __dirname;', `node_modules/${name}/node_modules/dat`),
+      [`node_modules/${name}/node_modules/dat/d.txt`]: data,
+    });
+    const main = { 's.mjs': "import a from 'a'; import b from 'b'; export default () => [a, b];" };
+    const pack = (data: string) =>
+      packCode('s.mjs', { cwd: project({ ...user('a', 'a'), ...user('b', data), ...main }) });
+    expect(pathsOf(await pack('a'))).toContain('node_modules/dat@1.0.0/d.txt');
+    await expect(pack('b')).rejects.toThrow('differ in node_modules/dat@1.0.0/d.txt');
+  });
+
+  test('the manifest says where relative paths begin, and whether a folder was sent', async () => {
+    const cwd = project({ 'app/s.mjs': "export { default } from '../f.mjs';", 'f.mjs': 'export default () => 1;' });
+    expect((await packCode({ entry: 'app/s.mjs', folder: 'app' }, { cwd })).manifest).toMatchObject({
+      cwd: 'app',
+      hasFolder: true,
+    });
+    expect(Object.keys((await packCode('f.mjs', { cwd })).manifest)).toEqual(['kind', 'entry', 'label']);
+  });
+});

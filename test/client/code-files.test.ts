@@ -1,5 +1,5 @@
 /** Which files of a folder are sent. */
-import { chmodSync, linkSync, truncateSync } from 'node:fs';
+import { chmodSync, linkSync, mkdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { PackOptions } from '../../src/client/code/code-source.ts';
@@ -47,8 +47,33 @@ describe('a folder', () => {
     ]);
   });
 
+  test('without a repository has the rules from the working directory down', async () => {
+    const cwd = project({ '.gitignore': '*.pem', ...named('app/key.pem', 'app/x') });
+    expect(pathsOf(await packCode({ folder: 'app' }, { cwd }))).toEqual(['x']);
+    expect(pathsOf(await packCode({ folder: '.' }, { cwd: join(cwd, 'app') }))).toEqual(['key.pem', 'x']);
+  });
+
+  test.each(['dist/', '/out', '*', 'out/**', 'dis*'])('that %s ignores keeps the other rules', async (rule) => {
+    const tree = {
+      '.gitignore': `*.pem\n${rule}\nsub/`,
+      ...named('.git/HEAD', 'out/dist/key.pem', 'out/dist/sub/y', 'out/dist/x'),
+    };
+    expect(await sent(tree, 'out/dist')).toEqual(['x']);
+  });
+
+  test('lists its empty folders, and refuses a name that is not UTF-8 unless it is ignored', async () => {
+    const folder = project(named('a'));
+    mkdirSync(join(folder, 'tmp/in'), { recursive: true });
+    expect((await packCode({ folder })).manifest.emptyFolders).toEqual(['tmp/in']);
+    if (process.platform !== 'linux') return;
+    writeFileSync(Buffer.from(`${folder}/\xff.txt`, 'latin1'), '');
+    await expect(packCode({ folder })).rejects.toThrow(/BAD_CODE: the name of .\.txt is not UTF-8/);
+    writeFileSync(join(folder, '.gitignore'), '*.txt');
+    expect(pathsOf(await packCode({ folder }))).toEqual(['.gitignore', 'a']);
+  });
+
   test('is not subject to rules above its repository, or to those that ignore the folder itself', async () => {
-    expect(await sent({ '.gitignore': 'x', ...named('app/x') }, 'app')).toEqual(['x']);
+    expect(await sent({ '.gitignore': 'x', ...named('app/x', 'app/.git/HEAD') }, 'app')).toEqual(['x']);
     const tree = { '.gitignore': 'tmp/', 'tmp/try/.gitignore': 'y', ...named('.git/HEAD', 'tmp/try/x', 'tmp/try/y') };
     expect(await sent(tree, 'tmp/try')).toEqual(['x']);
   });
@@ -135,6 +160,12 @@ describe('a Python function', needs('python3'), () => {
     const links = { 'app/lib': { link: '../shared' }, 'app/keys.py': { link: '.env' }, 'app/up': { link: '..' } };
     const cwd = project({ ...named('shared/util.py', 'app/.env'), ...links, 'app/score.py': SCORE });
     expect(pathsOf(await packCode('app/score.py:score', { cwd }))).toEqual(['lib/util.py', 'score.py']);
+  });
+
+  test('gets a folder through each link to it, and ends at a cycle', async () => {
+    const links = { 'app/a': { link: '../shared' }, 'app/b': { link: '../shared' }, 'shared/self': { link: '.' } };
+    const cwd = project({ ...named('shared/util.py'), ...links, 'app/score.py': SCORE });
+    expect(pathsOf(await packCode('app/score.py:score', { cwd }))).toEqual(['a/util.py', 'b/util.py', 'score.py']);
   });
 
   test.each([

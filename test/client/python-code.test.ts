@@ -1,6 +1,6 @@
 /** What the Python client sends as code, and what it refuses. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync } from 'node:fs';
+import { chmodSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { PACKAGE_DIR } from '../../src/base/package.ts';
@@ -64,8 +64,12 @@ test('both clients send the same files, and so compute the same version', needs(
     'app/hidden.py': { link: 'top.py' },
     'app/nowhere.py': { link: 'absent' },
     'scratch/shared': { link: '../shared' },
+    'scratch/twice': { link: '../shared' },
+    'shared/self': { link: '.' },
+    'scratch/gen_2.py': '',
   });
   chmodSync(join(cwd, 'app/tag.sh'), 0o755);
+  mkdirSync(join(cwd, 'app/tmp/in'), { recursive: true });
   const sources: readonly CodePaths[] = [
     { entry: 'app/score.py:f' },
     { entry: 'app/pkg/sub/deep.py:f' },

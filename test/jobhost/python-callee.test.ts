@@ -45,7 +45,7 @@ async function open(files: Record<string, string>, entry: string, metadata: Func
   }
   const printed = { stdout: '', stderr: '', log: '' };
   const callee = await openPython(
-    { directory, manifest: { kind: 'python', entry, label: entry }, version: '' },
+    { directory, cwd: directory, manifest: { kind: 'python', entry, label: entry }, version: '' },
     { python: barePython(), ...metadata },
     { memoryMb, output: (source, bytes) => (printed[source] += bytes) },
   );

@@ -142,6 +142,24 @@ test('programs run in the sent folder, and what one writes changes the code of n
   expect(bench().lines('stdout')).toEqual(['sent tag.sh', 'sent own tag.sh', 'sent tag.sh', 'sent own tag.sh']);
 });
 
+test('each program finds the sent content and the empty folders, also among many files', async () => {
+  const many = Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`f${at}`, '']));
+  const code = storeCode(blobs, { ...FILES, emptyFolders: ['tmp/in'] }, { ...many, v: 'clean\n' });
+  const metadata = { command: ['sh', '-c', 'test -d tmp/in && cat v; echo dirty > v'], perPoint: true };
+  await bench().ending(bench().run('exec', { code, metadata, end: 3 }));
+  expect(bench().lines('stdout')).toEqual(['clean', 'clean', 'clean']);
+});
+
+test('a relative path of a function begins in the sent folder, and a file that it leaves there is named', async () => {
+  const main = `import fs from 'node:fs';
+    export default () => { console.log(fs.readFileSync('package.json', 'utf8')); fs.writeFileSync('out.txt', ''); };`;
+  const manifest = { kind: 'function', entry: 'main.mjs', label: 'x', cwd: 'app' } as const;
+  const code = storeCode(blobs, manifest, { 'main.mjs': main, 'app/package.json': 'sent' });
+  expect(await bench().ending(bench().run('./x', { code, end: 1 }))).toMatchObject({ ending: 'complete' });
+  expect(bench().lines('stdout')).toEqual(['sent']);
+  expect(bench().lines().join()).toContain("app/out.txt was written into the job's copy of its code");
+});
+
 test('code that cannot be fetched, or was damaged in the cache, releases its task and is fetched again', async () => {
   const code = storeCode(blobs, FILES, { 'say.sh': '#!/bin/sh\necho whole' });
   const run = (job: string) => bench().ending(bench().run('exec', { job, code, metadata: { command: ['./say.sh'] } }));

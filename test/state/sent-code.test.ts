@@ -3,6 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { referencedBlobs } from '../../src/daemon/backup.ts';
 import { orderOf } from '../../src/daemon/leader/lease-notifier.ts';
+import { codeChangeOf } from '../../src/http/code/versions.ts';
 import { encodeCommand } from '../../src/state/commands/table.ts';
 import { coveredByVersion } from '../../src/state/job/job-versions.ts';
 import { CODE_OFFER, type CodeTraits, type JobCode } from '../../src/state/model/job-code.ts';
@@ -216,6 +217,27 @@ describe('a change', () => {
     const resume = (first: string) => pen.resumeWith({ ...NEW, traits: { ...traits, routing: routed(first) } });
     expect(resume('0302')).toMatchObject({ detail: expect.stringContaining('would move keys') });
     expect(resume('0301').kind).toBe('ok');
+  });
+
+  test('is refused without the folder that the job has, and with another key', () => {
+    const traits = { ...OLD.traits, keyHash: 'a'.repeat(64) };
+    const pen = started({ code: { ...OLD, hasFolder: true, traits } });
+    expect(pen.restored().job(JOB)?.spec.code).toMatchObject({ hasFolder: true, traits });
+    expect(pen.resumeWith({ ...NEW, traits })).toMatchObject({ detail: expect.stringContaining('files of a folder') });
+    const rekeyed = { ...NEW, hasFolder: true, traits: { ...traits, keyHash: 'b'.repeat(64) } } as const;
+    expect(pen.resumeWith(rekeyed)).toMatchObject({ detail: expect.stringContaining('the key of its partitions') });
+    expect(pen.resumeWith({ ...rekeyed, traits }).kind).toBe('ok');
+  });
+
+  test('is named as such if partitions run the code, whose versions no range has', () => {
+    const changeWith = (traits: CodeTraits) => {
+      const pen = started({ code: { ...OLD, traits } });
+      expect(codeChangeOf(pen.job())).toEqual({});
+      pen.resumeWith({ ...NEW, traits });
+      return codeChangeOf(pen.job()).codeChange;
+    };
+    expect(changeWith(OLD.traits)).toBeUndefined();
+    expect(changeWith({ ...OLD.traits, partitions: 4 })).toEqual({ first: OLD.version, last: NEW.version });
   });
 
   test('is refused for an installed type', () => {

@@ -2,7 +2,7 @@
  * polaris job show ID
  */
 
-import { shortVersion } from '../../api/code.ts';
+import { codeChangeText, shortVersion } from '../../api/code.ts';
 import { undeliveredText } from '../../api/job-findings.ts';
 import { summaryOf } from '../../api/job-summary.ts';
 import type { InputJson, JobJson } from '../../api/jobs.ts';
@@ -145,12 +145,13 @@ function fixedOptions({ options, controls, partitions }: JobJson): object {
 }
 
 /** The versions that have run points are named unless they are just that of its code. */
-function codeFields({ code, versions = [] }: JobJson): readonly (readonly [string, string])[] {
+function codeFields({ code, versions = [], codeChange }: JobJson): readonly (readonly [string, string])[] {
   const isPlain = versions.every((version) => version === code?.version);
   const where = versions.length > 1 ? '; job verify has their ranges' : '';
   return [
     ...(code === undefined ? [] : [['code', renderCode(code)] as const]),
     ...(isPlain ? [] : [['ran', `by code ${versions.map(shortVersion).join(', ')}${where}`] as const]),
+    ...(codeChange === undefined ? [] : [['changed', codeChangeText(codeChange)] as const]),
   ];
 }
 

@@ -2,7 +2,7 @@
  * polaris job verify ID [--sink]
  */
 
-import { versionsText } from '../../api/code.ts';
+import { codeChangeText, versionsText } from '../../api/code.ts';
 import type { VerifyJson } from '../../api/jobs.ts';
 import { skippedText } from '../../api/partitions.ts';
 import { changedText, proofText } from '../../api/sink-text.ts';
@@ -70,11 +70,16 @@ function fieldsOf(verified: VerifyJson): readonly (readonly [string, string])[] 
     ...skippedLines(verified).map((line) => ['skipped', line] as const),
     ['reexecuted', again.length === 0 ? 'none' : `${again.slice(0, RANGES_SHOWN).join(' ')}${more}`],
     ...(verified.isOpenEnded === true ? [['end', 'open: more rows can come'] as const] : []),
-    ...(verified.versions?.length ? [['ran', versionsText(verified.versions)] as const] : []),
+    ...ranFields(verified),
     ...sinkFields(verified),
     ['proof', proofText(verified)],
     ['claim', verified.claim],
   ];
+}
+
+function ranFields({ versions = [], codeChange }: VerifyJson): readonly (readonly [string, string])[] {
+  const parts = [versionsText(versions), codeChange === undefined ? '' : codeChangeText(codeChange)].filter(Boolean);
+  return parts.length === 0 ? [] : [['ran', parts.join('; ')]];
 }
 
 function sinkFields({ sink }: VerifyJson): readonly (readonly [string, string])[] {

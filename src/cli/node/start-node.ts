@@ -52,6 +52,8 @@ export interface NodeSurroundings {
   readonly owner?: { readonly secret: string; readonly mayGrant: () => boolean };
   /** A job host for this job type starts beside the node. */
   readonly expectedType?: string | undefined;
+  /** Of a local run: the working directory of its command. */
+  readonly localCwd?: string;
 }
 
 export interface StartedNode {
@@ -66,7 +68,7 @@ export interface StartedNode {
 export async function startNode(
   config: NodeProcessConfig,
   { store, contents, disk, compaction }: DataDir,
-  { log, fatal, firstTokenHash, owner, expectedType }: NodeSurroundings,
+  { log, fatal, firstTokenHash, owner, expectedType, localCwd }: NodeSurroundings,
 ): Promise<StartedNode> {
   const { id, role, slots, labels, dataDir, join, promote, sessionTtlMs, takesCode } = config;
   const { types, broken } = await openTypes(config, log);
@@ -78,7 +80,7 @@ export async function startNode(
   if (owner === undefined) process.env[NODE_PORT_VARIABLE] = String(splitAddress(port.address)?.port);
   const network = createPeers({ log, prng: systemPrng, address, tls, rejectUpgrade: endWith });
   const printed = new OutputStore({ directory: resolve(dataDir, 'output'), log });
-  const shared = { slots, dataDir, log, hostEntry: HOST_ENTRY, nodeId: id, output: printed, takesCode };
+  const shared = { slots, dataDir, log, hostEntry: HOST_ENTRY, nodeId: id, output: printed, takesCode, localCwd };
   const executor = createExecutor({ types, brokenTypes: broken.map(({ retry: _, ...type }) => type), ...shared });
   const metrics = new NodeMetrics();
   const live = new LiveState();

@@ -1,7 +1,7 @@
 /**
  * The last line of a run: what `verify` proves of its job.
  */
-import { shortVersion } from '../../api/code.ts';
+import { codeChangeText, shortVersion } from '../../api/code.ts';
 import type { JobJson, VerifyJson } from '../../api/jobs.ts';
 import { changedText } from '../../api/sink-text.ts';
 import { countOf, pointsOf } from '../terminal/render.ts';
@@ -29,8 +29,9 @@ export function proofLine(job: JobJson, verified: VerifyJson): string {
   return `Incomplete: ${parts.join(', ')} (job ${job.id})`;
 }
 
-function codeText({ versions = [] }: JobJson): string | null {
-  return versions.length === 0 ? null : `by code ${versions.map(shortVersion).join(' and ')}`;
+function codeText({ versions = [], codeChange }: JobJson): string | null {
+  const change = codeChange === undefined ? '' : `; ${codeChangeText(codeChange)}`;
+  return versions.length === 0 ? null : `by code ${versions.map(shortVersion).join(' and ')}${change}`;
 }
 
 function repeatsOf({ options, progress }: JobJson, { proof }: VerifyJson): string {

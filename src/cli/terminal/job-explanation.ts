@@ -139,7 +139,8 @@ export function nextSteps(io: CliIo, job: JobJson, { next, codePaths }: ExplainO
 /** `--code` for a retry or a resume. Without the paths, only the last part of the entry is known. */
 export function codeOptionText({ code }: JobJson, paths: CodePaths | null = null): string {
   const guess = code === undefined || code.kind === 'files' || code.kind === 'type' ? 'FOLDER' : `./${code.label}`;
-  const words = paths === null ? [guess] : [paths.entry ?? [], paths.folder ?? []].flat();
+  const words =
+    paths === null ? [guess, ...(code?.hasFolder ? ['FOLDER'] : [])] : [paths.entry ?? [], paths.folder ?? []].flat();
   return words.flatMap((word) => optionWords('code', word).map(shellWord)).join(' ');
 }
 

@@ -17,6 +17,7 @@ import type { FileList } from './file-list.ts';
 import { namedFiles, PLACE_NAMES, placeHelpers } from './module-places.ts';
 import { Packages } from './packages.ts';
 import { commonFolder, isWithin } from './paths.ts';
+import { BUNDLE_MARK, withoutSecondCopies } from './second-copies.ts';
 import { sourceText } from './source-text.ts';
 
 /** The path of the bundle in the archive. */
@@ -33,6 +34,9 @@ const OPTIONS = {
   // As Node does: no bundler conditions, and no sources instead of built files.
   conditions: [],
   mainFields: ['main'],
+  // As under Node, a class has its own name, and a module that is imported runs.
+  keepNames: true,
+  ignoreAnnotations: true,
   define: PLACE_NAMES,
   // Its line is replaced by the helpers.
   banner: { js: '//' },
@@ -56,8 +60,15 @@ interface Built {
   readonly metafile: Metafile;
 }
 
-/** The bundle, and the files of the list. @param entry real path @throws PolarisError BAD_CODE with file and line */
-export async function bundleFiles(entry: string, kind: 'function' | 'type', list: FileList): Promise<CodeFile[]> {
+interface Bundled {
+  /** The bundle, and the files of the list. */
+  readonly files: readonly CodeFile[];
+  /** As in the manifest. */
+  readonly cwd?: string;
+}
+
+/** @param entry real path @throws PolarisError BAD_CODE with file and line */
+export async function bundleFiles(entry: string, kind: 'function' | 'type', list: FileList): Promise<Bundled> {
   const { root } = list.rules;
   const packages = new Packages();
   const plugin = new BundlePlugin(list.rules, packages);
@@ -80,8 +91,10 @@ export async function bundleFiles(entry: string, kind: 'function' | 'type', list
     /^\w+:/.test(source) ? source : nameOf(resolve(root, decodedPath(source))).replace(/^(?:\.\.\/)+/, ''),
   );
   const map = Buffer.from(JSON.stringify({ ...built.map, sources })).toString('base64');
-  const text = `${placeHelpers(relative(base, root))}${code.slice(OPTIONS.banner.js.length)}${MAP_COMMENT}${map}\n`;
-  return list.read(nameOf, [{ path: BUNDLE, content: Buffer.from(text), executable: false }]);
+  const cwd = relative(base, root);
+  const text = `${placeHelpers(cwd)}${BUNDLE_MARK}${code.slice(OPTIONS.banner.js.length)}${MAP_COMMENT}${map}\n`;
+  const files = list.read(nameOf, [{ path: BUNDLE, content: Buffer.from(text), executable: false }]);
+  return { files: withoutSecondCopies(files, code, new Set(inputs.map(nameOf))), ...(cwd !== '' && { cwd }) };
 }
 
 async function build(input: BuildOptions, root: string, { plugin }: BundlePlugin): Promise<Built> {

@@ -12,10 +12,11 @@ import {
   statSync,
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { KIB, MIB } from '../../base/units.ts';
-import { CODE_BYTES_MAX, CODE_FILES_MAX } from '../../code/archive.ts';
-import { badCode, type CodeFile, codeTooLarge } from '../../code/manifest.ts';
-import { isWithin } from './paths.ts';
+import { CODE_BYTES_MAX, CODE_FILES_MAX, sortedByPath } from '../../code/archive.ts';
+import { badCode, type CodeFile, type CodeManifest, codeTooLarge } from '../../code/manifest.ts';
+import { findUpward, isWithin } from './paths.ts';
 import type { SendRules } from './send-rules.ts';
 
 /** Entries of folders that are searched for files to send: some seconds, which only a home or data folder takes. */
@@ -41,8 +42,8 @@ export class FileList {
   readonly #leavesOut: (path: string) => boolean;
   /** By absolute path. */
   readonly #listed = new Map<string, Listed>();
-  /** Real paths of the outer folders that links have led to. */
-  readonly #followed = new Set<string>();
+  /** Folders that are sent whole, and have no entry. */
+  readonly #empty = new Set<string>();
   #searchedCount = 0;
 
   constructor(rules: SendRules, leavesOut: (path: string) => boolean = () => false) {
@@ -52,6 +53,13 @@ export class FileList {
 
   get paths(): readonly string[] {
     return [...this.#listed.keys()];
+  }
+
+  /** For the manifest. @param root the path of the root in the archive */
+  emptyFolders(root = ''): Pick<CodeManifest, 'emptyFolders'> {
+    const below = [...this.#empty].filter((path) => path !== this.rules.root);
+    const paths = below.map((path) => ({ path: join(root, relative(this.rules.root, path)) }));
+    return paths.length === 0 ? {} : { emptyFolders: sortedByPath(paths).map(({ path }) => path) };
   }
 
   /** Adds a file or folder that the code needs. @param place such as `score.ts:3: ` @throws PolarisError if it is left out */
@@ -85,11 +93,18 @@ export class FileList {
     if (this.#searchedCount > SEARCHED_ENTRIES_MAX) {
       throw codeTooLarge(`${this.rules.root} has more than ${SEARCHED_ENTRIES_MAX} files to search: ${ADVICE}`);
     }
+    if (entries.length === 0 && selection.file === undefined) this.#empty.add(folder);
     const names = new Set(entries.map(({ name }) => name));
     for (const entry of entries) {
       const isWanted = selection.file?.(entry.name, names) ?? true;
       if ((entry.isFile() && !isWanted) || (entry.name === 'node_modules' && !selection.entersPackages)) continue;
       const path = join(folder, entry.name);
+      if (entry.name.includes('\ufffd') && lstatSync(path, { throwIfNoEntry: false }) === undefined) {
+        if (!isWanted || this.rules.ignores(path, entry.isDirectory())) continue;
+        throw badCode(
+          `the name of ${relative(this.rules.root, path)} is not UTF-8: rename it, or add it to .gitignore`,
+        );
+      }
       if (entry.isSymbolicLink()) {
         this.#addLink(path, selection, isWanted);
         continue;
@@ -114,12 +129,7 @@ export class FileList {
       throw badCode(`the link ${link} leads out of the folder, to ${target}: copy that, or add the link to .gitignore`);
     } else if (selection.outerLinks === 'followed' && stats.isFile()) {
       this.#add(path, { stats });
-    } else if (
-      selection.outerLinks === 'followed' &&
-      !this.#followed.has(target) &&
-      !isWithin(target, this.rules.root)
-    ) {
-      this.#followed.add(target);
+    } else if (selection.outerLinks === 'followed' && !isCycle(path, target) && !isWithin(target, this.rules.root)) {
       this.addFolder(path, selection);
     }
   }
@@ -161,8 +171,7 @@ export class FileList {
       if ('target' in one) return { path: nameOf(path), link: relative(dirname(path), one.target) || '.' };
       return { path: nameOf(path), content: readFileSync(path), executable: (one.stats.mode & 0o100) !== 0 };
     });
-    // Two installations of one version of a package have the same paths.
-    return [...new Map(files.map((file) => [file.path, file])).values(), ...made];
+    return [...eachOnce(files), ...made];
   }
 
   /** Without links to what is not sent, and without paths through a link: its target has them. */
@@ -179,6 +188,18 @@ export class FileList {
   }
 }
 
+/** Two installations of one version of a package have the same paths. @throws PolarisError BAD_CODE if they differ */
+function eachOnce(files: readonly CodeFile[]): Iterable<CodeFile> {
+  const byPath = new Map<string, CodeFile>();
+  for (const file of files) {
+    if (!isDeepStrictEqual(byPath.get(file.path) ?? file, file)) {
+      throw badCode(`two installed copies of a package differ in ${file.path}: give the changed one another version`);
+    }
+    byPath.set(file.path, file);
+  }
+  return byPath.values();
+}
+
 type Counted = readonly [name: string, count: number];
 
 function largest(all: readonly Counted[], text: (count: number) => string): string {
@@ -188,6 +209,11 @@ function largest(all: readonly Counted[], text: (count: number) => string): stri
 
 function sizeText(bytes: number): string {
   return bytes < MIB ? `${Math.ceil(bytes / KIB)} KiB` : `${Math.ceil(bytes / MIB)} MiB`;
+}
+
+/** Whether the link leads to a folder through which it was reached. */
+function isCycle(link: string, target: string): boolean {
+  return findUpward(dirname(link), (folder) => realPathOf(folder) === target) !== null;
 }
 
 function realPathOf(path: string): string | null {

@@ -7,23 +7,30 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import ignore, { type Ignore } from 'ignore';
-import { findUpward, isWithin } from './paths.ts';
+import { commonFolder, findUpward, isWithin } from './paths.ts';
 import { sourceText } from './source-text.ts';
 
+/** Only a pattern for all names matches it. */
+const ANY_NAME = '\u0001\u0001';
+
 export class GitIgnore {
-  /** The root of the repository, or else the folder. */
+  /** The root of the repository, or else the nearest folder that has the code and the working directory. */
   readonly #top: string;
   /** By folder, for its entries. Null: no rules. */
   readonly #rules = new Map<string, Ignore | null>();
 
-  /** A folder that its repository ignores was named on purpose, so only the rules inside it count. */
-  static around(folder: string): GitIgnore {
-    const rules = new GitIgnore(findUpward(folder, (one) => existsSync(join(one, '.git'))) ?? folder);
-    return rules.ignores(folder, true) ? new GitIgnore(folder) : rules;
+  /** The folder, if it is ignored: it was named on purpose, so the rules that leave it out as a whole do not count. */
+  readonly #named: string | null;
+
+  static around(folder: string, cwd: string): GitIgnore {
+    const top = findUpward(folder, (one) => existsSync(join(one, '.git'))) ?? commonFolder(cwd, [folder]);
+    const rules = new GitIgnore(top, null);
+    return rules.ignores(folder, true) ? new GitIgnore(top, folder) : rules;
   }
 
-  private constructor(top: string) {
+  private constructor(top: string, named: string | null) {
     this.#top = top;
+    this.#named = named;
   }
 
   ignores(path: string, isFolder: boolean): boolean {
@@ -37,18 +44,39 @@ export class GitIgnore {
     const isTop = folder === this.#top;
     const outer = isTop ? null : this.#rulesOf(dirname(folder));
     const files = isTop ? ['.git/info/exclude', '.gitignore'] : ['.gitignore'];
-    const patterns = files
+    const written = files
       .flatMap((name) => patternsIn(join(folder, name)))
       .map((pattern) => (isTop ? pattern : rebased(pattern, relative(this.#top, folder))));
+    const named = this.#named;
+    const isAbove = named !== null && folder !== named && isWithin(folder, named);
+    const patterns = isAbove ? including(relative(this.#top, named), written) : written;
     const rules =
       patterns.length === 0
         ? outer
-        : ignore({ ignorecase: false, allowRelativePaths: true })
+        : matcher()
             .add(outer ?? [])
             .add(patterns);
     this.#rules.set(folder, rules);
     return rules;
   }
+}
+
+function matcher(): Ignore {
+  return ignore({ ignorecase: false, allowRelativePaths: true });
+}
+
+/** The patterns, changed so that they leave out neither this folder nor all that is in it. */
+function including(folder: string, patterns: readonly string[]): string[] {
+  const way = folder.split('/').map((_, at, names) => `!/${escaped(names.slice(0, at + 1).join('/'))}/`);
+  const isForAll = (pattern: string): boolean =>
+    matcher()
+      .add([pattern, ...way])
+      .ignores(`${folder}/${ANY_NAME}`);
+  return [...patterns.filter((pattern) => !isForAll(pattern)), ...way];
+}
+
+function escaped(path: string): string {
+  return path.replaceAll(/[*?[\]\\]/g, '\\$&');
 }
 
 function patternsIn(file: string): string[] {
@@ -62,6 +90,5 @@ function rebased(line: string, folder: string): string {
   const negation = line.startsWith('!') ? '!' : '';
   const pattern = line.slice(negation.length);
   const isAnchored = pattern.trimEnd().slice(0, -1).includes('/');
-  const start = folder.replaceAll(/[*?[\]\\]/g, '\\$&');
-  return `${negation}/${start}/${isAnchored ? pattern.replace(/^\//, '') : `**/${pattern}`}`;
+  return `${negation}/${escaped(folder)}/${isAnchored ? pattern.replace(/^\//, '') : `**/${pattern}`}`;
 }

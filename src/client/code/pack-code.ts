@@ -6,7 +6,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { type Archive, writeArchive } from '../../code/archive.ts';
-import { badCode, type Code, LABEL_LENGTH_MAX, pythonEntry } from '../../code/manifest.ts';
+import { badCode, type Code, type CodeManifest, LABEL_LENGTH_MAX, pythonEntry } from '../../code/manifest.ts';
 import { BUNDLE, bundleFiles } from './bundle.ts';
 import { type CodeSource, type PackOptions, SCRIPT_FILE } from './code-source.ts';
 import { FileList } from './file-list.ts';
@@ -54,10 +54,15 @@ function existing(named: string, { cwd = '.' }: PackOptions): string {
 }
 
 /** @param folder was given, so that all its files are sent @param own the root without it */
-function listOf(entry: string, folder: string | null, own: string, { leavesOut }: PackOptions): FileList {
+function listOf(entry: string, folder: string | null, own: string, { cwd = '.', leavesOut }: PackOptions): FileList {
   if (folder !== null && !isWithin(folder, entry))
     throw badCode(`${entry} is not in the folder of the code, ${folder}`);
-  return new FileList(new SendRules(folder ?? own), leavesOut);
+  return new FileList(new SendRules(folder ?? own, realpathSync(cwd)), leavesOut);
+}
+
+/** The fields of the manifest of code that may have been given a folder. */
+function folderFields(folder: string | null, list: FileList, cwd = ''): Partial<CodeManifest> {
+  return { ...(folder !== null && { hasFolder: true }), ...list.emptyFolders(cwd) };
 }
 
 function labelOf(name: string): string {
@@ -81,7 +86,7 @@ function programFolder(folder: string, options: PackOptions): Code {
   const files = list.read((path) => relative(folder, path));
   if (files.length === 0) throw badCode(`${folder} has no file that can be sent`);
   // The name of the folder would give each checkout of one project another version.
-  return { manifest: { kind: 'files', entry: '', label: 'files' }, files };
+  return { manifest: { kind: 'files', entry: '', label: 'files', ...list.emptyFolders() }, files };
 }
 
 async function pythonFunction(path: string, name: string, folder: string | null, options: PackOptions): Promise<Code> {
@@ -96,15 +101,16 @@ async function pythonFunction(path: string, name: string, folder: string | null,
   if (error !== null) throw badCode(error);
   for (const one of imports) list.require(join(root, one.path), `${one.place}: `);
   const manifest = { kind: 'python', entry, label: labelOf(`${basename(file)}:${name}`) } as const;
-  return { manifest, files: list.read((one) => relative(root, one)) };
+  return { manifest: { ...manifest, ...folderFields(folder, list) }, files: list.read((one) => relative(root, one)) };
 }
 
 async function scriptFunction(path: string, folder: string | null, options: PackOptions): Promise<Code> {
   const entry = realpathSync(path);
   const list = listOf(entry, folder, dirname(entry), options);
   if (folder !== null) list.addFolder(folder, { entersPackages: false, outerLinks: 'refused' });
-  const files = await bundleFiles(entry, 'function', list);
-  return { manifest: { kind: 'function', entry: BUNDLE, label: labelOf(basename(path)) }, files };
+  const { files, ...place } = await bundleFiles(entry, 'function', list);
+  const fields = { ...place, ...folderFields(folder, list, place.cwd) };
+  return { manifest: { kind: 'function', entry: BUNDLE, label: labelOf(basename(path)), ...fields }, files };
 }
 
 async function jobType(path: string, folder: string | null, options: PackOptions): Promise<Code> {
@@ -115,10 +121,11 @@ async function jobType(path: string, folder: string | null, options: PackOptions
   if (entry === undefined) throw badCode(`${path} is not a job type: it has no index.ts and no index.js`);
   // The bundler follows the links that the code imports through.
   list.addFolder(folder ?? own, { entersPackages: false, outerLinks: folder === null ? 'skipped' : 'refused' });
-  const [files, { describeFiles }] = await Promise.all([
+  const [{ files, ...place }, { describeFiles }] = await Promise.all([
     bundleFiles(realpathSync(entry), 'type', list),
     import('./type-description.ts'),
   ]);
-  const description = await describeFiles(files, entry);
-  return { manifest: { kind: 'type', entry: BUNDLE, label: labelOf(basename(path)), description }, files };
+  const fields = { ...place, ...folderFields(folder, list, place.cwd) };
+  const description = await describeFiles(files, fields, entry);
+  return { manifest: { kind: 'type', entry: BUNDLE, label: labelOf(basename(path)), description, ...fields }, files };
 }

@@ -21,12 +21,12 @@ export class SendRules {
   readonly #folderBans = new Map<string, string | null>();
   readonly #ownOutputs = [1, 2].flatMap(fileOfDescriptor);
 
-  /** @throws PolarisError BAD_CODE if the folder itself is never sent */
-  constructor(root: string) {
+  /** @param cwd real path of the working directory @throws PolarisError BAD_CODE if the folder itself is never sent */
+  constructor(root: string, cwd: string) {
     const ban = nameBan(basename(root));
     if (ban !== null) throw badCode(`${root} cannot be sent, since ${ban}`);
     this.root = root;
-    this.#gitIgnore = GitIgnore.around(root);
+    this.#gitIgnore = GitIgnore.around(root, cwd);
   }
 
   /** Why no rule of the user can have it sent; null if one can. */
@@ -42,6 +42,10 @@ export class SendRules {
   /** Why it is left out; null if it is sent. */
   reason(path: string, stats: Stats): string | null {
     return this.ban(path, stats) ?? (this.#gitIgnore.ignores(path, stats.isDirectory()) ? IGNORED : null);
+  }
+
+  ignores(path: string, isFolder: boolean): boolean {
+    return this.#gitIgnore.ignores(path, isFolder);
   }
 
   /** For a path that may lead through links: both it and its target count. */

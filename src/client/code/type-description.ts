@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { errorText } from '../../base/errors.ts';
 import { builtPath, PACKAGE_DIR } from '../../base/package.ts';
-import { badCode, type CodeFile } from '../../code/manifest.ts';
+import { badCode, type CodeFile, type CodeManifest, namedFolders } from '../../code/manifest.ts';
 import { removeFolder, unpack } from '../../jobhost/node/code-files.ts';
 import { loadProblem } from '../../jobhost/node/load-problem.ts';
 import { describeInChild } from '../../jobhost/node/type-loader.ts';
@@ -15,17 +15,26 @@ import type { Description } from '../../jobtype/exported-type.ts';
 import { BUNDLE } from './bundle.ts';
 
 /** @param entry its index.ts or index.js, for errors @throws PolarisError BAD_CODE with file and line */
-export async function describeFiles(files: readonly CodeFile[], entry: string): Promise<Description> {
+export async function describeFiles(
+  files: readonly CodeFile[],
+  fields: Partial<CodeManifest>,
+  entry: string,
+): Promise<Description> {
   const temporary = realpathSync(mkdtempSync(join(tmpdir(), 'polaris-code-')));
   const folder = join(temporary, 'code');
   try {
     linkOwnPackages(join(temporary, 'node_modules'));
     await unpack(files, folder, new AbortController().signal);
-    return await describeInChild(builtPath('src/jobhost/process/describe-main.js'), join(folder, BUNDLE)).catch(
-      async (thrown: unknown) => {
-        throw badCode(await loadProblem(folder, entry, errorText(thrown)), thrown);
-      },
-    );
+    for (const path of namedFolders(fields)) mkdirSync(join(folder, path), { recursive: true });
+    const cwd = join(folder, fields.cwd ?? '');
+    return await describeInChild(
+      builtPath('src/jobhost/process/describe-main.js'),
+      join(folder, BUNDLE),
+      undefined,
+      cwd,
+    ).catch(async (thrown: unknown) => {
+      throw badCode(await loadProblem(folder, entry, errorText(thrown)), thrown);
+    });
   } finally {
     await removeFolder(temporary);
   }

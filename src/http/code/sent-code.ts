@@ -36,8 +36,8 @@ function installedType(api: NodeApi, name: string): JobTypeInfo | undefined {
   return api.types.find((type) => type.name === name);
 }
 
-export function codeJson({ version, kind, label }: JobCode): CodeJson {
-  return { version, kind, label };
+export function codeJson({ version, kind, label, hasFolder }: JobCode): CodeJson {
+  return { version, kind, label, ...(hasFolder && { hasFolder }) };
 }
 
 export function takesCode({ id, offers }: Pick<WorkerView, 'id' | 'offers'>): boolean {
@@ -89,9 +89,9 @@ export async function findCode(
   checkName(stored, name);
   const type = sentType(stored, name);
   if (isNew) checkMasterRuns(api, type);
-  const { kind, label } = stored.manifest;
+  const { kind, label, hasFolder } = stored.manifest;
   const traits = traitsOf(type ?? installedType(api, name) ?? PROGRAM);
-  const code = { handle: stored.handle, version, kind, label, traits };
+  const code = { handle: stored.handle, version, kind, label, ...(hasFolder && { hasFolder }), traits };
   return { code, type, stamp: held?.handle.hash === code.handle.hash ? null : await restamp(context, code) };
 }
 

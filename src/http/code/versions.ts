@@ -4,7 +4,7 @@
  * The version of a bundled job type is that of the build, which changes with each upgrade and tells a user nothing.
  */
 import type { WorkerJson } from '../../api/cluster.ts';
-import type { VersionRangeJson } from '../../api/code.ts';
+import type { CodeChangeJson, VersionRangeJson } from '../../api/code.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import { coveredByVersion } from '../../state/job/job-versions.ts';
 import { isSentType } from '../../state/model/job-code.ts';
@@ -27,6 +27,15 @@ export function versionRanges(job: JobView): readonly VersionRangeJson[] {
   // With several, one of them may be a user's type of that name.
   const mayBeBundled = code === undefined && isOwnType !== true && BUNDLED_TYPES.includes(name);
   return versionsIn(ranges).length > (mayBeBundled ? 1 : 0) ? ranges : [];
+}
+
+/** Empty if the code has not changed, or only tasks run it. */
+export function codeChangeOf({ spec }: JobView): { readonly codeChange?: CodeChangeJson } {
+  const { code, submittedVersion } = spec;
+  if (code === undefined || submittedVersion === undefined) return {};
+  const { overseen, plans, collects, inspectsSink, partitions } = code.traits;
+  const runsBesideTasks = overseen || plans || inspectsSink || collects !== null || partitions !== null;
+  return runsBesideTasks ? { codeChange: { first: submittedVersion, last: code.version } } : {};
 }
 
 /** In the order of their first points. */

@@ -28,7 +28,7 @@ import type { SinkView } from '../../state/model/sink-types.ts';
 import type { FailedRange, JobView, Uncertain } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { codeJson } from '../code/sent-code.ts';
-import { versionRanges, versionsIn } from '../code/versions.ts';
+import { codeChangeOf, versionRanges, versionsIn } from '../code/versions.ts';
 import type { JobSpeed } from './job-speed.ts';
 import { summaryJson } from './partitions.ts';
 
@@ -54,6 +54,7 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     name,
     ...(code !== undefined && { code: codeJson(code) }),
     ...(versions.length > 0 && { versions }),
+    ...codeChangeOf(job),
     title: job.annotations.title,
     labels: job.annotations.labels,
     start,
@@ -175,6 +176,7 @@ export function verifyJson(job: JobView, held: readonly Range[] = []): VerifyJso
     proof: proofOf(job),
     ...(sink !== null && { sink: { ...sinkJson(job, sink), lost: sink.lost.map(pair) } }),
     ...(versions.length > 0 && { versions }),
+    ...codeChangeOf(job),
     claim: keyed === null ? claimOf(job) : `${keyedClaimOf(keyed)}; tasks: ${claimOf(job)}`,
   };
 }

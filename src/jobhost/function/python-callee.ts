@@ -117,7 +117,7 @@ class Interpreter {
   #isAbandoned = false;
 
   /** @throws SetUpError */
-  constructor({ directory, manifest }: UnpackedCode, metadata: FunctionMetadata, surroundings: Surroundings) {
+  constructor({ directory, cwd, manifest }: UnpackedCode, metadata: FunctionMetadata, surroundings: Surroundings) {
     const entry = must(pythonEntry(manifest.entry), 'the entry of an archive is checked');
     const words = pythonWords(metadata);
     try {
@@ -129,7 +129,7 @@ class Interpreter {
     }
     const { params = {}, chunk, map = false } = metadata;
     // As text, since a parameter may look like a tag.
-    const setup = { ...entry, root: directory, params: JSON.stringify(params), isChunked: chunk !== undefined };
+    const setup = { ...entry, root: directory, cwd, params: JSON.stringify(params), isChunked: chunk !== undefined };
     this.#process.send(JSON.stringify({ type: 'setup', ...setup, isMap: map }));
     this.ready = new Promise((imported, failed) => {
       this.#imported = imported;

@@ -19,7 +19,7 @@ import { PACKAGE_DIR } from '../../base/package.ts';
 import { KIB, MIB } from '../../base/units.ts';
 import type { Archive } from '../../code/archive.ts';
 import type { TaskBlobs } from '../../daemon/interfaces/env.ts';
-import type { JobCode } from '../../state/model/job-code.ts';
+import { isFunction, type JobCode } from '../../state/model/job-code.ts';
 import { measureDisk, withRoom } from '../../store/disk-room.ts';
 import type { CachedCode, CodeSetup } from '../protocol/code-folder.ts';
 import { SetUpError } from '../protocol/set-up.ts';
@@ -43,6 +43,8 @@ export interface CodeCacheOptions {
   readonly blobs: () => Pick<TaskBlobs, 'readBytes'>;
   /** False: every lease fails. */
   readonly takesCode: boolean;
+  /** Of a local run: the working directory of its command. */
+  readonly localCwd?: string | undefined;
   /** Lower in tests. */
   readonly versionsMax?: number;
   readonly bytesMax?: number;
@@ -95,7 +97,10 @@ export class CodeCache {
     entry.users += 1;
     const ready = entry.unpacked.then(async (cached) => {
       await this.#withRoom(entry.bytes, async () => {});
-      return { ...cached, directory: join(this.#openRoot(), name) };
+      const { manifest } = cached;
+      const directory = join(this.#openRoot(), name);
+      const local = isFunction(manifest) && manifest.hasFolder !== true ? this.#options.localCwd : undefined;
+      return { ...cached, directory, cwd: local ?? join(directory, manifest.cwd ?? '') };
     });
     entry.unpacked.catch(discard);
     return {

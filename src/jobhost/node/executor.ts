@@ -16,7 +16,7 @@
  *   not.
  */
 
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { assert, must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { ABORT_GRACE_MS, HOST_MEMORY_CHECK_MS, THREAD_HEAP_MB } from '../../base/limits.ts';
@@ -90,6 +90,8 @@ export interface ExecutorOptions {
   readonly output?: OutputSink;
   /** Whether it runs sent code. Absent: yes. */
   readonly takesCode?: boolean;
+  /** Of a local run: the working directory of its command. */
+  readonly localCwd?: string | undefined;
   /** Time limit for the set-up of sent code in a thread. Shorter in tests. */
   readonly setUpMs?: number;
 }
@@ -153,13 +155,15 @@ class HostExecutor implements NodeExecutor {
     this.#loaded = new Map(options.types);
     this.types = [...options.types.values()].map((type) => type.info);
     this.brokenTypes = options.brokenTypes ?? [];
-    const { dataDir, takesCode = true } = options;
+    const { takesCode = true, localCwd } = options;
+    // Hosts of sent code have another working directory.
+    const dataDir = resolve(options.dataDir);
     this.takesCode = takesCode;
-    this.#codeCache = new CodeCache({ dataDir, takesCode, blobs: () => this.#blobs ?? NO_BLOBS });
-    this.#recordsDir = recordsDirOf(options.dataDir);
-    this.#spoolDir = emptySpool(options.dataDir);
+    this.#codeCache = new CodeCache({ dataDir, takesCode, localCwd, blobs: () => this.#blobs ?? NO_BLOBS });
+    this.#recordsDir = recordsDirOf(dataDir);
+    this.#spoolDir = emptySpool(dataDir);
     this.#masterInstances = new MasterInstances({
-      directory: join(options.dataDir, 'folds'),
+      directory: join(dataDir, 'folds'),
       blobs: () => this.#blobs ?? NO_BLOBS,
       hostReference: (order) => this.#hostReference(order),
     });

@@ -224,11 +224,13 @@ export async function describeInChild(
   describerEntry: string,
   module: string,
   limitMs = DESCRIBE_MS,
+  cwd?: string,
 ): Promise<Description> {
   let answer: unknown;
-  await runDescriber(describerEntry, [module], limitMs, (message) => {
+  const answered = (message: unknown): void => {
     answer = message;
-  });
+  };
+  await runDescriber(describerEntry, [module], limitMs, answered, cwd);
   const parsed = ANSWER.safeParse(answer);
   if (!parsed.success) throw new Error('its description is malformed');
   if (!parsed.data.ok) throw new Error(parsed.data.error);
@@ -259,9 +261,11 @@ async function runDescriber(
   modules: readonly string[],
   limitMs: number,
   answered: (message: unknown) => void,
+  cwd?: string,
 ): Promise<void> {
   await new Promise<void>((resolve, reject) => {
     const child = fork(describerEntry, modules, {
+      cwd,
       execArgv: [],
       env: withoutSecrets(process.env),
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],

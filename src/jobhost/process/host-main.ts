@@ -89,7 +89,12 @@ class Host {
     this.#setup = setup;
     this.#deadline = setup.deadline;
     const { module, installed, code, worker, heapMb, codeHash, spoolDir, kind, reuse, secrets, setUpMs } = setup;
-    const unpacked = code && { directory: code.directory, manifest: code.manifest, version: code.version };
+    const unpacked = code && {
+      directory: code.directory,
+      cwd: code.cwd,
+      manifest: code.manifest,
+      version: code.version,
+    };
     this.#threadSetup = { module, installed, code: unpacked, worker, heapMb, secrets };
     this.#folder = code && new CodeFolder(code, logLine);
     withoutFolder = code ? relativeTo(code.directory) : null;
@@ -235,7 +240,13 @@ class Host {
     clearTimeout(this.#timers.get(ending.epoch));
     this.#timers.delete(ending.epoch);
     this.#sampler.ended(ending.epoch);
+    this.#warnOfWrites();
     report({ type: 'ended', ending });
+  }
+
+  /** Programs often have scratch files there. */
+  #warnOfWrites(): void {
+    if (this.#setup.kind !== 'program') this.#folder?.warnOfWrites();
   }
 
   #startProgram(order: TaskOrder, slots: readonly number[], events: AttemptEvents): Attempt {
@@ -270,7 +281,10 @@ class Host {
     this.#masterThread.run(id, order, {
       progressed: () => report({ type: 'master-progressed', id }),
       ask: (question, dataset) => report({ type: 'ask', id, question, dataset }),
-      returned: (returned) => report({ type: 'master-returned', id, returned }),
+      returned: (returned) => {
+        this.#warnOfWrites();
+        report({ type: 'master-returned', id, returned });
+      },
     });
   }
 

@@ -9,6 +9,7 @@ import {
   chmodSync,
   lstatSync,
   mkdirSync,
+  readdirSync,
   readFileSync,
   renameSync,
   rmSync,
@@ -19,6 +20,7 @@ import {
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { errorText } from '../../base/errors.ts';
+import { namedFolders } from '../../code/manifest.ts';
 import { SetUpError } from './set-up.ts';
 import { relativeTo } from './source-lines.ts';
 import type { UnpackedCode } from './unpacked-code.ts';
@@ -27,7 +29,7 @@ export type ListedFile =
   | { readonly path: string; readonly executable: boolean; readonly digest: string }
   | { readonly path: string; readonly link: string };
 
-export interface CachedCode extends Omit<UnpackedCode, 'directory'> {
+export interface CachedCode extends Omit<UnpackedCode, 'directory' | 'cwd'> {
   /** Its folder in the cache. */
   readonly source: string;
   readonly files: readonly ListedFile[];
@@ -38,32 +40,32 @@ export interface CodeSetup extends CachedCode, UnpackedCode {}
 
 /** Of all copied files, so that a write shows also within one tick of the file system's clock. Zip has no dates before 1980. */
 const MODIFIED = new Date('2000-01-01T00:00:00Z');
-/** With so many files, a check takes about as long as the start of a program. */
-const FILES_CHECKED_ALWAYS = 200;
-/** With more, the pause between two checks for programs, per file: some twenty times what the check takes. */
-const CHECK_PAUSE_MS_PER_FILE = 0.1;
+/** What Python and its package managers leave beside the code. */
+const OF_TOOLS = /^\.|^__pycache__$|\.(?:lock|egg-info)$/;
 
 export class CodeFolder {
   readonly #setup: CodeSetup;
   readonly #log: (line: string) => void;
   /** By path: the files as they were copied. */
   readonly #stamps = new Map<string, string>();
-  #nextCheckAt = 0;
+  readonly #namedFolders: readonly { readonly path: string }[];
+  #hasWarned = false;
 
   constructor(setup: CodeSetup, log: (line: string) => void) {
     this.#setup = setup;
     this.#log = log;
+    this.#namedFolders = namedFolders(setup.manifest).map((path) => ({ path: `${path}/.` }));
   }
 
   /** The working directory of a program that starts now. @throws SetUpError */
   enter(cwd = '.'): string {
-    if (performance.now() >= this.#nextCheckAt) this.restore();
+    this.restore();
     return resolve(this.#setup.directory, cwd);
   }
 
-  /** Copies the files that are missing or changed: at first, all. @throws SetUpError */
+  /** Copies the files that are missing or changed: at first, all. JavaScript then has its working directory. @throws SetUpError */
   restore(): void {
-    const { directory, source, files } = this.#setup;
+    const { directory, source, files, manifest } = this.#setup;
     const changed = files.filter(({ path }) => !this.#isUnchanged(path));
     const [first] = changed;
     if (first !== undefined && this.#stamps.has(first.path)) {
@@ -71,14 +73,37 @@ export class CodeFolder {
       this.#log(`the job has changed its own file ${first.path}${others}; the sent content is put back`);
     }
     try {
-      for (const folder of ['', ...foldersOf(changed)]) makeFolder(join(directory, folder));
+      for (const folder of ['', ...foldersOf([...changed, ...this.#namedFolders])]) makeFolder(join(directory, folder));
       for (const file of changed) this.#copy(file);
+      // Programs and Python are processes with their own.
+      if (manifest.kind === 'function' || manifest.kind === 'type') process.chdir(this.#setup.cwd);
     } catch (cause) {
       const detail = relativeTo(source)(errorText(cause));
       throw new SetUpError(`the code cannot be copied for its job: ${detail}`, { isLasting: false, cause });
     }
-    const pauseMs = files.length > FILES_CHECKED_ALWAYS ? files.length * CHECK_PAUSE_MS_PER_FILE : 0;
-    this.#nextCheckAt = performance.now() + pauseMs;
+  }
+
+  /** Says once that what the job has written into its copy will not last. */
+  warnOfWrites(): void {
+    if (this.#hasWarned || this.#stamps.size === 0) return;
+    const written = this.#setup.files.find(({ path }) => !this.#isUnchanged(path))?.path ?? this.#newEntry();
+    if (written === undefined) return;
+    this.#hasWarned = true;
+    this.#log(
+      `warning: ${written} was written into the job's copy of its code, which is not kept: write to an absolute path`,
+    );
+  }
+
+  #newEntry(): string | undefined {
+    const folders = new Set(['', ...foldersOf([...this.#setup.files, ...this.#namedFolders])]);
+    for (const folder of folders) {
+      const paths = namesIn(join(this.#setup.directory, folder)).flatMap((name) =>
+        OF_TOOLS.test(name) ? [] : join(folder, name),
+      );
+      const found = paths.find((path) => !this.#stamps.has(path) && !folders.has(path));
+      if (found !== undefined) return found;
+    }
+    return undefined;
   }
 
   #isUnchanged(path: string): boolean {
@@ -109,6 +134,15 @@ export class CodeFolder {
       throw thrown;
     }
     this.#stamps.set(file.path, stampOf(lstatSync(target)));
+  }
+}
+
+function namesIn(folder: string): string[] {
+  try {
+    return readdirSync(folder);
+  } catch {
+    // The job has removed it.
+    return [];
   }
 }
 

@@ -27,6 +27,7 @@ const FIXED_TRAITS: readonly (readonly [keyof CodeTraits, string])[] = [
   ['collects', 'whether and how its Master collects'],
   ['inspectsSink', 'whether its Master has inspectSink()'],
   ['partitions', 'the number of its partitions'],
+  ['keyHash', 'the key of its partitions'],
   ['approval', 'whether it needs an approval'],
 ];
 
@@ -39,6 +40,10 @@ export function refusalOfCode(state: State, job: Job, code: StampedCode): Refusa
   if (spec.code.version === code.version) return null;
   const misfit = isSubjectToApproval(state, job) ? 'it needs an approval' : misfitOf(spec, spec.code, code);
   if (misfit !== null) return wrong(misfit);
+  if (spec.code.hasFolder === true && code.hasFolder !== true) {
+    const advice = 'name the folder too, with a second --code or as `folder`';
+    return refused('WRONG_STATE', `job ${spec.id} has the files of a folder, which the new code lacks: ${advice}`);
+  }
   return state.code.refusal(spec.namespace, code, job.finished ? undefined : spec.code);
 }
 

@@ -366,6 +366,7 @@ const codeFields: Fields<JobCode> = {
   version: sha256,
   kind: oneOf(...CODE_KINDS),
   label: typeName,
+  hasFolder: optional(oneOf(true)),
   traits: struct<CodeTraits>({
     exposure: oneOf('window', 'task'),
     overseen: bit,
@@ -377,6 +378,7 @@ const codeFields: Fields<JobCode> = {
     isPipeline: bit,
     partitions: nullable(integer(1, PARTITIONS_MAX)),
     routing,
+    keyHash: since(SINCE.code, optional(sha256), undefined),
   }),
 };
 export const code = since(SINCE.code, optional(struct<JobCode>(codeFields)), undefined);

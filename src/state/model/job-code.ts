@@ -22,6 +22,8 @@ export interface CodeTraits {
   readonly isPipeline: boolean;
   readonly partitions: number | null;
   readonly routing?: string | undefined;
+  /** SHA-256 of the name of the column by which rows go to partitions. */
+  readonly keyHash?: string | undefined;
 }
 
 export interface JobCode {
@@ -31,6 +33,8 @@ export interface JobCode {
   readonly kind: CodeKind;
   /** For display, such as `score.py:score`. */
   readonly label: string;
+  /** A folder was sent beside the entry. */
+  readonly hasFolder?: true | undefined;
   /** With `files`, those of the installed type, which each node takes from its own copy. */
   readonly traits: CodeTraits;
 }
@@ -63,10 +67,11 @@ export function isFunction(code: Pick<JobCode, 'kind'> | undefined): boolean {
 /** @param type a `JobTypeInfo` or a description with its exposure. */
 export function traitsOf(type: Pick<CodeTraits, 'exposure' | 'overseen'> & Partial<CodeTraits>): CodeTraits {
   const { exposure, overseen, inspectsSink = false, plans = false, collects = null, approval = false } = type;
-  const { dryRun = false, isPipeline = false, partitions = null, routing } = type;
+  const { dryRun = false, isPipeline = false, partitions = null, routing, keyHash } = type;
   return {
     ...{ exposure, overseen, inspectsSink, plans, collects, approval, dryRun, isPipeline, partitions },
     ...(routing !== undefined && { routing }),
+    ...(keyHash !== undefined && { keyHash }),
   };
 }
 

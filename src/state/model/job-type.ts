@@ -40,6 +40,8 @@ export interface JobTypeInfo {
   readonly partitions?: number | null;
   /** Fingerprint of its `partitionOf`; absent without keyed state. */
   readonly routing?: string | undefined;
+  /** SHA-256 of its `static key`. */
+  readonly keyHash?: string | undefined;
   /** Whether its tasks are worked as a unit, with checkpoints. Absent: no. */
   readonly isPipeline?: boolean;
 }

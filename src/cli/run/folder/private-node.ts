@@ -69,7 +69,14 @@ export async function startPrivateNode(io: CliIo, wish: NodeWish): Promise<Priva
   let started: StartedNode | null = null;
   try {
     folder.remove(id, 'jobs.json');
-    started = await startNode(config, dir, { log, fatal, firstTokenHash: null, owner, expectedType });
+    started = await startNode(config, dir, {
+      log,
+      fatal,
+      firstTokenHash: null,
+      owner,
+      expectedType,
+      localCwd: process.cwd(),
+    });
     await hasJoined(started.node);
     const { node, address, stop } = started;
     const holder = { ...thisProcess(), url: `http://${address}`, token: owner.secret, isWorking };

@@ -42,6 +42,7 @@ def serve() -> NoReturn:
     os.environ[guard.VARIABLE] = guard.IMPORTING
     try:
         params = unpack_params(json.loads(setup["params"]))
+        os.chdir(setup["cwd"])
         function = load(root, setup["file"], setup["name"], params)
     except BaseException as error:
         is_own = isinstance(error, Unusable)

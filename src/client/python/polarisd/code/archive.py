@@ -37,10 +37,11 @@ def pack(source: Source, folder: Path | None = None) -> Archive:
     if not os.path.isdir(text) or folder is not None:
         advice = "name the function, as in score.py:score" if text.endswith(".py") else "JavaScript is sent by the command line and the TypeScript client"
         raise bad_code(f"{text} must be FILE.py:NAME{' or a folder' if folder is None else ''}; {advice}")
-    files = Folder(os.path.realpath(text), is_whole=True).files()
+    listed = Folder(os.path.realpath(text), is_whole=True)
+    files = listed.files()
     if not files:
         raise bad_code(f"{text} has no file that can be sent")
-    return _write("exec", {"kind": "files", "entry": "", "label": "files"}, files)
+    return _write("exec", {"kind": "files", "entry": "", "label": "files"}, files, listed.empty_folders)
 
 
 def _pack_function(file: str, name: str, folder: Path | None) -> Archive:
@@ -62,7 +63,8 @@ def _pack_function(file: str, name: str, folder: Path | None) -> Archive:
         if not _has(files, imported["path"]):
             raise bad_code(f"{imported['place']}: imports {imported['path']}, which is not sent: {listed.why_left_out(imported['path'])}")
     label = _label(f"{os.path.basename(file)}:{name}")
-    return _write(f"./{label}", {"kind": "python", "entry": f"{relative}:{name}", "label": label}, files)
+    manifest = {"kind": "python", "entry": f"{relative}:{name}", "label": label}
+    return _write(f"./{label}", manifest if folder is None else {**manifest, "hasFolder": True}, files, listed.empty_folders)
 
 
 def _root_of(path: str) -> str:
@@ -88,10 +90,12 @@ def _label(text: str) -> str:
     return text.encode("utf-16-le", "replace")[-2 * LABEL_LENGTH_MAX :].decode("utf-16-le", "ignore")
 
 
-def _write(name: str, manifest: Mapping[str, str], files: Mapping[str, File]) -> Archive:
+def _write(name: str, manifest: Mapping[str, object], files: Mapping[str, File], empty_folders: list[str]) -> Archive:
     """The node checks the paths."""
     try:
         ordered = sorted(files.items(), key=lambda item: item[0].encode())
+        if empty_folders:
+            manifest = {**manifest, "emptyFolders": sorted(empty_folders, key=str.encode)}
     except UnicodeEncodeError as error:
         raise bad_code(f"the name {error.object!r} is not UTF-8: rename it, or add it to .gitignore") from None
     listed = [

@@ -22,6 +22,8 @@ SEARCHED_ENTRIES_MAX = 500_000
 """Entries of folders: some seconds, which only a home or data folder takes."""
 _ADVICE = "leave out with .gitignore what the code does not need, or move the code into a folder of its own"
 _NEVER = re.compile(r"\.env(\..*)?|\.git|\.polaris|__pycache__", re.IGNORECASE | re.DOTALL)
+_ANY_NAME = "\x01\x01"
+"""Only a pattern for all names matches it."""
 _OF_ENVIRONMENT = ("pyvenv.cfg", "conda-meta")
 _OF_PYTHON = re.compile(r".*\.py(\.lock)?|pyproject\.toml|(uv|poetry|pdm)\.lock|pylock\.toml|Pipfile(\.lock)?|\.python-version|requirements.*\.txt", re.DOTALL)
 _OF_PROJECT = ("README", "LICENSE")
@@ -41,13 +43,17 @@ class Folder:
         if _NEVER.fullmatch(os.path.basename(root)):
             raise bad_code(f"{root} is never sent")
         self._root, self._is_whole = root, is_whole
-        self._top = _repository_of(root) or root
+        self._top = _repository_of(root) or os.path.commonpath([os.getcwd(), root])
         """From here down, `.gitignore` counts."""
         self._rules: dict[str, list[ignore.Rule]] = {}
+        self._is_named = False
+        """The root is ignored, and was named on purpose: the rules that leave it out as a whole do not count."""
         if self._is_ignored_path(root, is_folder=True):
-            self._top, self._rules = root, {}
+            self._is_named, self._rules = True, {}
         self._outputs = _outputs()
-        self._entered: set[str] = set()
+        self._entered: list[str] = []
+        """Real paths of the folders that are being searched."""
+        self.empty_folders: list[str] = []
         self._files: dict[str, File] = {}
         self._entry: str | None = None
         self._bytes = self._searched = 0
@@ -81,11 +87,15 @@ class Folder:
         self._searched += len(names)
         if self._searched > SEARCHED_ENTRIES_MAX:
             raise PolarisError("CODE_TOO_LARGE", f"{self._root} has more than {SEARCHED_ENTRIES_MAX} files to search: {_ADVICE}")
+        if self._is_whole and not names and folder != self._root:
+            self.empty_folders.append(self._relative(folder))
+        self._entered.append(os.path.realpath(folder))
         is_project = "pyproject.toml" in names
         for name in names:
             if not _NEVER.fullmatch(name) and (self._is_whole or name != "node_modules"):
                 is_wanted = self._is_whole or bool(_OF_PYTHON.fullmatch(name)) or (is_project and name.startswith(_OF_PROJECT))
                 self._visit(os.path.join(folder, name), is_wanted)
+        self._entered.pop()
 
     def _visit(self, path: str, is_wanted: bool) -> None:
         try:
@@ -122,10 +132,7 @@ class Folder:
             return False
         if self._is_whole:
             raise bad_code(f"the link {self._relative(path)} leaves the folder of the code: replace it by a copy, or add it to .gitignore")
-        if is_folder and (real in self._entered or is_within(self._root, real)):
-            return False
-        self._entered.add(real)
-        return True
+        return not (is_folder and (real in self._entered or is_within(self._root, real)))
 
     def _count(self, path: str, size: int) -> None:
         self._bytes += size
@@ -148,6 +155,8 @@ class Folder:
 
     def _is_ignored(self, path: str, *, is_folder: bool) -> bool:
         """The nearest `.gitignore` that has a rule for it decides."""
+        if self._is_named and is_within(self._root, path):
+            return False
         folder = path
         while folder != self._top:
             folder = os.path.dirname(folder)
@@ -161,6 +170,9 @@ class Folder:
             self._rules[folder] = []
             for name in (".git/info/exclude", ".gitignore") if folder == self._top else (".gitignore",):
                 self._rules[folder] += ignore.parse(_text_of(os.path.join(folder, name)))
+            if self._is_named and folder != self._root and is_within(self._root, folder):
+                anything = f"{os.path.relpath(self._root, folder).replace(os.sep, '/')}/{_ANY_NAME}"
+                self._rules[folder] = [rule for rule in self._rules[folder] if not ignore.verdict([rule], anything, False)]
         return self._rules[folder]
 
 

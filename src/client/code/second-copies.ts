@@ -1,0 +1,28 @@
+/**
+ * Keeps a module from being loaded twice. The bundler cannot follow a computed `import()`, so Node.js loads that file from the
+ * folder, with new instances of the modules that it imports. A registry in one of them would silently be two.
+ *
+ * So the sent sources of bundled modules throw where the bundle has run. Other threads and processes may load them.
+ */
+import type { CodeFile } from '../../code/manifest.ts';
+import { SCRIPT_FILE } from './code-source.ts';
+
+const MARK = "globalThis[Symbol.for('polaris.bundle')]";
+/** As the bundler prints it: a literal path has double quotes. */
+const COMPUTED_IMPORT = /(?:\bimport|[rR]equire\d*)\((?!\)|"[^"\n]*"[,)])/;
+
+/** For the first line of the bundle. */
+export const BUNDLE_MARK = `${MARK} = true;`;
+
+/** @param code as the bundler has printed it @param bundled the paths of its modules in the archive */
+export function withoutSecondCopies(files: CodeFile[], code: string, bundled: ReadonlySet<string>): CodeFile[] {
+  if (!COMPUTED_IMPORT.test(code)) return files;
+  return files.map((file) => {
+    if ('link' in file || !bundled.has(file.path) || !SCRIPT_FILE.test(file.path)) return file;
+    const error =
+      `${file.path} is in the bundle, and a computed import would load it a second time: ` +
+      `begin the path of that import with its folder, as in import(\`./plugins/\${name}.js\`)`;
+    const guard = `\n;if (${MARK}) throw new Error(${JSON.stringify(error)});\n`;
+    return { ...file, content: Buffer.concat([file.content, Buffer.from(guard)]) };
+  });
+}
