@@ -10,6 +10,8 @@ import type { SlidingWindow } from './sliding-calls.ts';
 export const REPORT_INTERVAL_MS = 500;
 /** Failed calls after which a report is due at once, so that a job whose calls all fail is paused after few of them. */
 const FAILURES_PER_REPORT_MAX = 8;
+/** The same once a call has succeeded: waiting for a commit after every few failures would cost more than they do. */
+const SCATTERED_FAILURES_PER_REPORT = 128;
 
 /** The window of a task whose code decides when to commit. */
 export interface ReportingWindow extends SlidingWindow {
@@ -31,6 +33,7 @@ export class CommitClock {
   /** Since the last report. */
   #hasSettled = false;
   #failures = 0;
+  #failuresMax = FAILURES_PER_REPORT_MAX;
   #last: () => boolean = COMMITTED;
   #lastButOne: () => boolean = COMMITTED;
   #timer: NodeJS.Timeout | null = null;
@@ -45,6 +48,7 @@ export class CommitClock {
       ...window,
       acknowledge: (end) => {
         window.acknowledge(end);
+        this.#failuresMax = SCATTERED_FAILURES_PER_REPORT;
         this.#settled(window);
       },
       setAside: (range) => {
@@ -57,7 +61,7 @@ export class CommitClock {
 
   /** Resolves when the next call may begin, or the task must stop. It may block the thread, and with it the timer. */
   async turn(window: ReportingWindow): Promise<void> {
-    if (this.#hasSettled && (this.#leftMs <= 0 || this.#failures >= FAILURES_PER_REPORT_MAX)) this.#report(window);
+    if (this.#hasSettled && (this.#leftMs <= 0 || this.#failures >= this.#failuresMax)) this.#report(window);
     if (!this.#lastButOne()) await window.until(this.#lastButOne);
   }
 

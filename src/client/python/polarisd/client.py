@@ -262,6 +262,8 @@ class PolarisClient:
             raise PolarisError("BAD_RANGE", f"job {id} has the rows {rows}, and {row} is not among them")
         if keyed is None:
             ranges = self.request("GET", f"{_job(id)}/ranges")
+            if ranges.get("hasMoreRanges"):
+                ranges = self.request("GET", f"{_job(id)}/ranges?range={row}:{row + 1}")
             failures = [one for one in ranges["failed"] if one["start"] <= row < one["end"]]
             is_done = any(first <= row < last for first, last in ranges["done"])
         else:
