@@ -7,6 +7,8 @@ import {
   TASK_GROWTH_MAX,
   TASK_SIZE_FIRST,
 } from '../../src/daemon/dispatch/rate-estimator.ts';
+import { traitsOf } from '../../src/state/model/job-code.ts';
+import { handleOf } from '../state/fixtures.ts';
 
 const HUGE = 2 ** 50;
 
@@ -83,6 +85,15 @@ test("near the end a task takes half of its slot's share, unless that would be t
   expect(rates.size(JOB, 'w', 100_000, 10)).toBe(5_000);
   expect(rates.size(JOB, 'w', 40_000, 10)).toBe(2_000);
   expect(rates.size(JOB, 'w', 4_000, 10)).toBe(1_000);
+});
+
+test('the last tasks of sent code are a small part of their job, but take a tenth of a second', () => {
+  const traits = traitsOf({ exposure: 'window', overseen: false });
+  const code = { handle: handleOf(1), version: 'c'.repeat(64), kind: 'function', label: 'f.ts', traits } as const;
+  const rates = new RateEstimator();
+  run(rates, 1, 10_000, 0, 10_000);
+  const sizes = [3_200, 64_000, 1e9].map((total) => rates.size({ ...JOB, code }, 'w', 1_000, 10, total));
+  expect(sizes).toEqual([100, 400, 1_000]);
 });
 
 test('a small task at the end of a range does not change the measured speed', () => {

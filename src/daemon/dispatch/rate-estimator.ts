@@ -48,10 +48,12 @@ const RATE_WINDOW_MS = 5_000;
 /** Shorter tasks may cost more to grant and start than to run; starting a program takes about 100 ms. */
 const TASK_FLOOR_MS = 1_000;
 /**
- * For that time, a task of programs gets at most this part of its slot's share of the whole job. Tasks take half of their share of
+ * For that time, a task of programs or sent code gets at most this part of its slot's share of the whole job. Tasks take half of their share of
  * the rest, so they reach this size after four rounds, however large the job is.
  */
 const LAST_TASK_PART = 1 / 16;
+/** A whole job of a fast function may take a second, and the start and end of one of its tasks some 10 ms. */
+const SENT_CODE_FLOOR_MS = 100;
 
 /** Weight of the latest task in the estimate of the start: some ten tasks count, since their points may vary. */
 const START_NEWEST = 0.1;
@@ -295,9 +297,7 @@ export class RateEstimator {
     const { msPerPoint, start, lastSize, sizeMax } = measured;
     const wanted = Math.min(Math.max(TASK_TARGET_MS, start.ms) / msPerPoint, lastSize * TASK_GROWTH_MAX, sizeMax);
     const share = Math.ceil(remaining / (2 * Math.max(1, slots)));
-    const isBounded = runsPrograms(job) && !start.isSlow;
-    const floorMax = isBounded ? (LAST_TASK_PART * total) / Math.max(1, slots) : Number.POSITIVE_INFINITY;
-    const floor = Math.min(Math.max(TASK_FLOOR_MS, start.ms) / msPerPoint, floorMax);
+    const floor = sizeFloor(job, measured, total / Math.max(1, slots));
     return Math.max(1, Math.floor(Math.min(wanted, Math.max(share, floor))));
   }
 
@@ -357,6 +357,14 @@ class StartEstimate {
     const isStart = atSizeZero <= START_MEANS_MAX * this.#meanMs;
     this.#ms = isStart ? Math.min(Math.max(0, atSizeZero), this.#meanMs) : 0;
   }
+}
+
+/** Points below which the last tasks of a job do not shrink. `slotPoints` are a slot's share of the whole job. */
+function sizeFloor(job: MeasuredJob, { msPerPoint, start }: WorkerSpeed, slotPoints: number): number {
+  const usual = Math.max(TASK_FLOOR_MS, start.ms) / msPerPoint;
+  if (start.isSlow || !(runsPrograms(job) || job.code !== undefined)) return usual;
+  const least = runsPrograms(job) ? 0 : SENT_CODE_FLOOR_MS / msPerPoint;
+  return Math.min(usual, Math.max(least, LAST_TASK_PART * slotPoints));
 }
 
 /** Replaces the latest position if it followed the one before too soon, and drops those before the measured time. */
