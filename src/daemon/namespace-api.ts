@@ -96,7 +96,15 @@ export class NamespaceApi implements NodeApi {
 
   status(): ClusterStatus {
     const status = this.#all.status();
-    return { ...status, workers: status.workers.filter(({ id }) => servesNamespace(id, this.#namespace)) };
+    const { id, leader, term, commitIndex, appliedIndex, protocol, members } = status;
+    const namespace = this.#namespace;
+    return {
+      ...{ id, leader, term, commitIndex, appliedIndex, protocol, members },
+      // On demand, as those of the node.
+      get workers() {
+        return status.workers.filter((worker) => servesNamespace(worker.id, namespace));
+      },
+    };
   }
 
   workers(): readonly WorkerStatus[] | null {

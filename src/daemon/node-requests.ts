@@ -106,7 +106,6 @@ export class NodeRequests implements NodeApi {
     const raft = replica?.status() ?? null;
     const leader = this.#node.leaderId();
     const members = membership.members();
-    const workers = replica === null ? [] : [...replica.table.workers()];
     return {
       id: membership.clusterId,
       leader,
@@ -120,7 +119,11 @@ export class NodeRequests implements NodeApi {
         const unreachable = since === null ? {} : { unreachableSince: isoTime(since) };
         return { id, address, role: memberRole(id, leader, raft), matchIndex, ...unreachable };
       }),
-      workers: workers.map(({ id, slots, epochs }) => ({ id, slots, busy: Math.min(slots, epochs.length) })),
+      // On demand: there may be thousands, and each request between nodes asks for the id or the members.
+      get workers() {
+        const workers = replica === null ? [] : [...replica.table.workers()];
+        return workers.map(({ id, slots, epochs }) => ({ id, slots, busy: Math.min(slots, epochs.length) }));
+      },
     };
   }
 

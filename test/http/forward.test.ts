@@ -52,6 +52,14 @@ describe('a follower', () => {
     expect((await submit({ ...GOOD, id: ID_1 })).status).toBe(200);
   });
 
+  test('names the leader to a runner, and does not send a claim again that was withdrawn', async () => {
+    leader.answerRunner = () => void followerApp.close();
+    const payload = { worker: 'r', instance: ID_1, session: 5, waitMs: 30_000 };
+    const response = await followerApp.inject({ method: 'POST', url: '/v1/tasks/claim', payload });
+    expect(response.json()).toMatchObject({ code: 'NO_LEADER', detail: 'the request was withdrawn' });
+    expect(response.headers['polaris-leader']).toBe(follower.leader);
+  });
+
   test('passes the trace of a submit on', async () => {
     const traceparent = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
     expect(await (await submit(GOOD, { traceparent })).json()).toMatchObject({ traceparent });

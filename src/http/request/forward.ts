@@ -202,6 +202,8 @@ async function requestLeader(
     const address = api.leaderAddress();
     const response = address === null ? null : await askLeader(context, request, address, deadline);
     if (response !== null) return response;
+    // Each further attempt would only open a connection and close it.
+    if (request.patient?.gone.aborted === true) throw new PolarisError('NO_LEADER', 'the request was withdrawn');
     await sleep(FORWARD_RETRY_MS);
   }
   return null;
