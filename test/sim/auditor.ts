@@ -72,6 +72,10 @@ export interface AppliedCommand {
 /** Times closer than this are equal: they are sums of many small ones. */
 const ROUNDING_MS = 1e-3;
 
+/** The check of a job sorts its tasks. With more than these, as in fleet.ts, it follows only one of so many entries. */
+const CHECKED_TASKS = 200;
+const CHECKED_EVERY_ENTRIES = 100;
+
 export class Auditor {
   readonly table: ReplicatedState = new StateMachine();
   readonly executionLog = new ExecutionLog((block, repeats) => this.#executed(block, repeats));
@@ -129,7 +133,7 @@ export class Auditor {
     }
     for (const id of touched) {
       const job = this.table.job(id);
-      if (job !== undefined) checkJob(job);
+      if (job !== undefined && (job.taskCount <= CHECKED_TASKS || index % CHECKED_EVERY_ENTRIES === 0)) checkJob(job);
     }
     for (const listener of this.#listeners) listener({ index, term, at, command, outcome, events });
   }
@@ -288,10 +292,8 @@ export class Auditor {
     this.calls.granted(epoch, view);
     if (lease.width > 1) this.#trace.count('task granted with a width');
     const list = this.#leasesOfJob.get(job) ?? [];
-    for (const other of list) {
-      const overlaps = other.endedAt === null && other.cursor < lease.end && lease.start < other.end;
-      expectThat(!overlaps, () => `double lease: epochs ${other.epoch} and ${epoch} both live`);
-    }
+    const other = list.find(({ endedAt, cursor, end }) => endedAt === null && cursor < lease.end && lease.start < end);
+    expectThat(other === undefined, () => `double lease: epochs ${other?.epoch} and ${epoch} both live`);
     list.push(lease);
     this.#leasesOfJob.set(job, list);
   }

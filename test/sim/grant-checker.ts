@@ -180,8 +180,10 @@ export class GrantChecker {
     this.#hookAllows(watched, job);
     if (grant.sharesSlot) return this.#mayShare(watched, job, grant);
     this.#mayWait(watched, job, grant);
+    const jobs = [...watched.replica.table.jobs()];
+    if (jobs.length === 1) return;
     const own = slots - this.#leases(watched, job).filter(({ sharesSlot }) => sharesSlot).length;
-    for (const { spec } of watched.replica.table.jobs()) {
+    for (const { spec } of jobs) {
       const other = must(watched.replica.table.job(spec.id), 'a job of the table');
       if (other.spec.id !== grant.job) this.#isInOrder(watched, { job, slots: own }, other, grant);
     }
@@ -216,8 +218,8 @@ export class GrantChecker {
     return [...tasks, ...[...underWay].filter((one) => one.job === spec.id)];
   }
 
-  #slots(watched: LeaderTerm, job: JobView): number {
-    return this.#leases(watched, job).length;
+  #slots({ underWay }: LeaderTerm, { spec, taskCount }: JobView): number {
+    return taskCount + [...underWay].filter((one) => one.job === spec.id).length;
   }
 
   // ---- Rates ---------------------------------------------------------------------------------------------------------

@@ -47,20 +47,21 @@ export function widthInUse({ tasks }: JobView): number {
 /** After a grant. */
 export function checkWidths(job: JobView): void {
   const { parallel } = job.controls;
+  if (parallel === null) return;
   const used = widthInUse(job);
-  expectThat(
-    parallel === null || used <= parallel,
-    () => `job ${job.spec.id} may have ${parallel} calls, and has ${used}`,
-  );
+  expectThat(used <= parallel, () => `job ${job.spec.id} may have ${parallel} calls, and has ${used}`);
 }
 
 /** Adds up what the job hosts of all workers have in progress, whatever the leader thinks of their widths. */
 export class CallCounter {
   /** The `parallel` of its job when a lease was granted. */
   readonly #limits = new Map<Epoch, number | null>();
+  /** Jobs that ever had one. */
+  readonly #limited = new Set<JobId>();
   readonly #atWork = new Map<JobId, Map<Epoch, () => number>>();
 
-  granted(epoch: Epoch, { controls }: JobView): void {
+  granted(epoch: Epoch, { spec, controls }: JobView): void {
+    if (controls.parallel !== null) this.#limited.add(spec.id);
     this.#limits.set(epoch, controls.parallel);
   }
 
@@ -72,6 +73,7 @@ export class CallCounter {
   began({ job, epoch }: TaskOrder, calls: () => number): void {
     const tasks = this.#atWork.get(job) ?? new Map<Epoch, () => number>();
     this.#atWork.set(job, tasks.set(epoch, calls));
+    if (!this.#limited.has(job)) return;
     for (const [other, count] of tasks) if (count() === 0) tasks.delete(other);
     const limit = this.#limits.get(Math.max(...tasks.keys())) ?? Number.POSITIVE_INFINITY;
     const sum = this.count(job);
