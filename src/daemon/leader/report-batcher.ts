@@ -87,6 +87,10 @@ export class ReportBatcher {
   readonly #endedCursors = new Map<NodeId, Map<Epoch, Point>>();
   /** By worker, the oldest first. */
   readonly #waiting = new Map<NodeId, Waiting[]>();
+  /** The applied index at which all waiting reports were last examined; null if some have got their index since. */
+  #examinedIndex: LogIndex | null = null;
+  /** Workers that have reported since the last answers. Thousands of others may wait for the same entry. */
+  readonly #unexamined = new Set<NodeId>();
   /** Their cursors were in the last entry, and their next reports are about to arrive. */
   #awaited: ReadonlySet<NodeId> = new Set();
   #progressing = false;
@@ -116,6 +120,7 @@ export class ReportBatcher {
     const open = this.#waiting.get(worker) ?? [];
     if (open.length >= REPORTS_WAITING_MAX) open.shift();
     open.push(waiting);
+    this.#unexamined.add(worker);
     this.#waiting.set(worker, open);
   }
 
@@ -153,6 +158,7 @@ export class ReportBatcher {
 
   /** Something that was gathered is in the entry with this index. */
   #proposed(index: LogIndex): void {
+    this.#examinedIndex = null;
     for (const open of this.#waiting.values()) {
       for (const waiting of open) {
         if (!waiting.isGathering) continue;
@@ -262,7 +268,11 @@ export class ReportBatcher {
   /** Answers all reports whose entries are applied. */
   answer(): void {
     const { table, send } = this.#options;
-    for (const [worker, open] of [...this.#waiting]) {
+    const workers = [...(this.#examinedIndex === table.appliedIndex ? this.#unexamined : this.#waiting.keys())];
+    this.#examinedIndex = table.appliedIndex;
+    this.#unexamined.clear();
+    for (const worker of workers) {
+      const open = this.#waiting.get(worker) ?? [];
       const due = open.filter(({ isGathering, index }) => !isGathering && index <= table.appliedIndex);
       if (due.length === 0) continue;
       // One answer for all of them: it reflects the same state.
