@@ -8,8 +8,8 @@ import { RUNNERS_MAX } from '../../src/daemon/leader/runner-gateway.ts';
 import { type Load, runFleet } from '../sim/fleet.ts';
 
 const SEED = 1;
-/** 10 s of work, twice the TTL of a session. */
-const POINTS_PER_RUNNER = 20;
+/** 6 s of work, longer than the TTL of a session. */
+const POINTS_PER_RUNNER = 12;
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en-US');
 const loadText = ({ requests, messages, entries }: Load): string =>
