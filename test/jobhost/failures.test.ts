@@ -26,6 +26,17 @@ describe('job code that fails', () => {
     expect(ending).toEqual({ epoch, cursor: 4, begun: 5, ending: 'fail', error: 'no such user', nonRetryable: true });
   });
 
+  it('a thread goes on after such an error, unless the code has left something running', async () => {
+    const bench = await openBench({ commit: true });
+    const errors: string[] = [];
+    for (const leavesTimer of [false, true, false]) {
+      const epoch = bench.run('misbehave', { metadata: { at: 4, how: 'count-refusals', leavesTimer } });
+      errors.push((await bench.ending(epoch)).error);
+    }
+    expect(errors).toEqual([1, 2, 1].map((count) => `refusal ${count} of this thread`));
+    expect(bench.lines().join()).not.toContain('refusal');
+  });
+
   it.each(['miss-service', 'miss-service-unawaited'])(
     'code that cannot reach a service gives its task back, with the reason: %s',
     async (how) => {

@@ -9,7 +9,7 @@
  * - An attempt ends exactly once, by its own report or by the exit of its thread.
  * - When a thread has exited, the processes that its code started end before the attempt does.
  * - After `work()` threw, the thread is terminated before the attempt ends, because parts of a `Promise.all` may still
- *   run.
+ *   run. It stays after a non-retryable error that left no timer, socket or request.
  */
 
 import { Worker } from 'node:worker_threads';

@@ -104,6 +104,12 @@ function leftSomething(): boolean {
   return process.getActiveResourcesInfo().some((name) => !QUIET.has(name));
 }
 
+/** Whether something that the task has started is still running. */
+function hasLeftWork(): boolean {
+  clearImmediate(reporting);
+  return leftSomething();
+}
+
 /** Runs the waiting orders, one after the other. */
 async function runAll(): Promise<void> {
   for (let order = waiting.shift(); order !== undefined; order = waiting.shift()) {
@@ -173,10 +179,12 @@ async function work(task: RunningTask, { order }: RunOrder): Promise<Outcome> {
       return { ending: 'release', error: outage, nonRetryable: false, threw: false };
     if (task.stopped) return { ending: 'release', error: '', nonRetryable: false, threw: true };
     if (outage !== null) return { ending: 'release', error: outage, nonRetryable: false, threw: true };
-    if (thrown instanceof Error && thrown.stack !== undefined) task.log(thrown.stack);
+    // Code that refuses a point has not broken. Its thread goes on, since a new one costs some 30 ms of CPU.
+    const nonRetryable = isNonRetryable(thrown);
+    if (!nonRetryable && thrown instanceof Error && thrown.stack !== undefined) task.log(thrown.stack);
     const place = setup.code?.manifest.kind === 'type' ? placeIn(thrown, setup.code.directory) : '';
     const error = place + (errorText(thrown) || 'work() threw something without a message');
-    return { ending: 'fail', error, nonRetryable: isNonRetryable(thrown), threw: true };
+    return { ending: 'fail', error, nonRetryable, threw: !nonRetryable || hasLeftWork() };
   }
 }
 

@@ -4,6 +4,8 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { open } from 'node:fs/promises';
 
+let refusals = 0;
+
 /** As another copy of the package would throw it. */
 function serviceUnavailable() {
   return Object.assign(new Error('SERVICE_UNAVAILABLE: the mail server is away'), { code: 'SERVICE_UNAVAILABLE' });
@@ -33,6 +35,10 @@ const failures = {
   },
   'throw-for-good'(task) {
     throw task.nonRetryable('no such user');
+  },
+  'count-refusals'(task) {
+    if (task.metadata.leavesTimer) setInterval(() => {}, 1_000);
+    throw task.nonRetryable(`refusal ${++refusals} of this thread`);
   },
   uncaught() {
     setImmediate(() => {
