@@ -115,6 +115,7 @@ function structWriter(fields: readonly Field[]): Writer {
 /** With a point, so that a whole one is a float there too. */
 function floatJson(value: number): string {
   if (!Number.isFinite(value)) return `{"$float":"${value}"}`;
+  if (!Number.isInteger(value)) return String(value);
   const text = Object.is(value, -0) ? '-0' : String(value);
   return /[.e]/.test(text) ? text : `${text}.0`;
 }

@@ -109,7 +109,7 @@ def _bound(function: Callable[..., Any], name: str, params: Mapping[str, Any]) -
 
     def calling(target: Callable[..., Any]) -> Callable[[Any, Any], Any]:
         if context is None:
-            return lambda row, _: target(row, **given)
+            return (lambda row, _: target(row, **given)) if given else (lambda row, _: target(row))
         if context is others[0] and context.kind != context.KEYWORD_ONLY:
             return lambda row, value: target(row, value, **given)
         key = context.name

@@ -49,9 +49,16 @@ class Series:
 
     def run(self, wait: Callable[[Awaitable[Any]], Any]) -> None:
         """@param wait runs a coroutine to its end"""
+        setting = self._setting
+        call, channel = setting.function.call, setting.channel
+        is_plain = not (setting.is_map or setting.is_chunked or setting.function.takes_context)
         for argument in self._arguments():
             try:
-                made = self._call(argument)
+                made = call(argument, None) if is_plain else self._call(argument)
+                # The usual case, without the calls below, each of which costs as much as a short function.
+                if is_plain and type(made) is dict and _is_flat(made) and not channel.is_forked:
+                    self._values.append(made.copy())
+                    continue
                 if type(made) not in _RESOLVED and (inspect.isawaitable(made) or inspect.isasyncgen(made)):
                     made = wait(_resolve(made))
                 self._returned(made)
@@ -71,13 +78,14 @@ class Series:
         start, end, is_eager = order["start"], order["end"], order["isEager"]
         ends_at = time.monotonic() + order["budgetMs"] / 1000
         rows, counters, slot = self._rows(), setting.channel.counters, order["slot"]
+        is_stopped, now, takes_context = self.stop.is_set, time.monotonic, setting.function.takes_context
         for point, argument in zip(range(start, end), [list(rows)] if setting.is_chunked else rows):
             # After an error the job may pause, or wait for a service.
-            if self._errors or self.stop.is_set() or (point > start and time.monotonic() >= ends_at):
+            if self._errors or is_stopped() or (point > start and now() >= ends_at):
                 break
             if is_eager and point > start:
                 self._send(is_last=False)
-            if setting.function.takes_context:
+            if takes_context:
                 self._context = Context(setting.channel, order, self.stop, setting.params, point, end if setting.is_chunked else None)
             counters[slot] = point - start + 1
             yield argument
@@ -89,7 +97,7 @@ class Series:
         if names is None:
             return iter(range(order["start"], order["end"]))
         cells = zip(*columns) if columns else itertools.repeat((), order["end"] - order["start"])
-        return (dict(zip(names, row)) for row in cells)
+        return map(dict, map(zip, itertools.repeat(names), cells))
 
     def _call(self, argument: Any) -> Any:
         setting = self._setting
@@ -174,11 +182,13 @@ def _stored(made: Any) -> Any:
 
 def _is_flat(row: dict[Any, Any]) -> bool:
     """Whether JSON has it as it is. Most rows are so, and this takes a fifth of the time of a conversion."""
+    # Only a single key can be a tag.
+    is_single = len(row) == 1
     for key, item in row.items():
         kind = type(item)
-        if type(key) is not str or key[:1] == "$":
+        if type(key) is not str or (is_single and key[:1] == "$"):
             return False
-        if kind not in _FLAT and not ((kind is int or kind is float) and -SAFE_INTEGER <= item <= SAFE_INTEGER):
+        if kind not in _FLAT and not ((kind is int or kind is float) and abs(item) <= SAFE_INTEGER):
             return False
     return True
 
