@@ -24,18 +24,29 @@ export interface Origin extends Range {
   readonly rows: number;
 }
 
+/** So many equal origins, each after a gap of points without rows. */
+interface Run {
+  readonly gap: number;
+  readonly points: number;
+  readonly rows: number;
+  times: number;
+}
+
 /** @param origins ascending; those of the same or of overlapping points become one */
 export function encodeOrigins(start: Point, origins: Iterable<Origin>): string {
-  const runs: { readonly text: string; times: number }[] = [];
+  const runs: Run[] = [];
   let before = start;
   for (const origin of disjoint(origins)) {
-    const text = `${origin.start - before}:${origin.end - origin.start}:${origin.rows}`;
-    const last = runs.at(-1);
-    if (last?.text === text) last.times++;
-    else runs.push({ text, times: 1 });
+    const gap = origin.start - before;
+    const points = origin.end - origin.start;
+    const last = runs[runs.length - 1];
+    if (last?.gap === gap && last.points === points && last.rows === origin.rows) last.times++;
+    else runs.push({ gap, points, rows: origin.rows, times: 1 });
     before = origin.end;
   }
-  return runs.map(({ text, times }) => (times === 1 ? text : `${text}*${times}`)).join(' ');
+  return runs
+    .map(({ gap, points, rows, times }) => `${gap}:${points}:${rows}${times === 1 ? '' : `*${times}`}`)
+    .join(' ');
 }
 
 /** Without a valid text, the output as a whole is the only origin. Older nodes and runners write none. */
@@ -88,7 +99,7 @@ function describes(text: string, output: Origin): boolean {
 }
 
 /** Ends at the first text that is no run, so the rows then do not add up. */
-function* runsOf(text: string): Generator<{ gap: number; points: number; rows: number; times: number }> {
+function* runsOf(text: string): Generator<Run> {
   const runs = /(\d{1,16}):([1-9]\d{0,15}):([1-9]\d{0,15})(?:\*([1-9]\d{0,15}))?(?: |$)/gy;
   for (const [, gap, points, rows, times = 1] of text.matchAll(runs)) {
     yield { gap: Number(gap), points: Number(points), rows: Number(rows), times: Number(times) };

@@ -29,17 +29,22 @@ export class MemoryTaskBlobs implements TaskBlobs {
     this.gate = Promise.resolve();
   }
 
-  async storeFile(path: string, signal: AbortSignal): ReturnType<TaskBlobs['storeFile']> {
+  storeFile(path: string, signal: AbortSignal): ReturnType<TaskBlobs['storeFile']> {
+    return this.#keep(() => {
+      signal.throwIfAborted();
+      return readFileSync(path);
+    });
+  }
+
+  storeBytes(file: Uint8Array): ReturnType<TaskBlobs['storeBytes']> {
+    return this.#keep(() => file);
+  }
+
+  async #keep(read: () => Uint8Array): ReturnType<TaskBlobs['storeBytes']> {
     this.keeps += 1;
     for (const wake of this.#keepWaiters.splice(0)) wake();
     await this.gate;
-    signal.throwIfAborted();
-    const failure = this.failures.shift();
-    if (failure !== undefined) throw failure;
-    return { handle: await this.put(readFileSync(path)), stamp: 7 };
-  }
-
-  async storeBytes(file: Uint8Array): ReturnType<TaskBlobs['storeBytes']> {
+    const file = read();
     const failure = this.failures.shift();
     if (failure !== undefined) throw failure;
     return { handle: await this.put(file), stamp: 7 };

@@ -6,11 +6,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Binary, Field, makeData, RecordBatch, Schema, Struct, tableFromArrays } from 'apache-arrow';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { PolarisError } from '../../src/base/errors.ts';
 import { BATCH_BYTES_MAX, OUTPUT_SEAL_BYTES } from '../../src/base/limits.ts';
+import { PlainRows } from '../../src/data/rows/plain-rows.ts';
 import { HostedData } from '../../src/jobhost/node/hosted-data.ts';
 import type { DataAnswer, SealedSegment } from '../../src/jobhost/protocol/data-messages.ts';
 import { SharedProgress } from '../../src/jobhost/protocol/shared-progress.ts';
-import { segmentFile } from '../../src/jobhost/protocol/spool-files.ts';
+import { HELD_SEGMENT_BYTES_MAX, segmentFile } from '../../src/jobhost/protocol/spool-files.ts';
 import { plainBatches } from '../../src/jobhost/thread/plain-batches.ts';
 import { OUTPUT_PENDING_BYTES_MAX, SegmentWriter } from '../../src/jobhost/thread/segment-writer.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
@@ -57,6 +59,31 @@ function work({ progress, writer }: Fixture, point: number, batch: unknown): voi
   writer.acknowledged(point + 1);
 }
 
+function takeContent({ segment, content }: SealedSegment): Buffer {
+  if (content !== undefined) return Buffer.from(content);
+  const bytes = readFileSync(segmentFile(spool, segment));
+  rmSync(segmentFile(spool, segment));
+  return bytes;
+}
+
+describe('small segments', () => {
+  test.each([
+    ['batches', () => blob(HELD_SEGMENT_BYTES_MAX / 3)],
+    ['plain rows', () => new PlainRows({ text: 'x'.repeat(HELD_SEGMENT_BYTES_MAX / 3) })],
+  ])('of %s need no file, unless too many wait to be stored', (_, emitted) => {
+    const bench = openWriter(4);
+    for (let point = 0; point < 4; point++) {
+      if (point === 3) for (const { segment } of bench.sealed) bench.writer.stored(segment);
+      work(bench, point, emitted());
+      bench.writer.seal();
+    }
+    expect(bench.sealed.map(({ content }) => content !== undefined)).toEqual([true, true, false, true]);
+    expect(readdirSync(spool)).toHaveLength(1);
+    const [first, ...others] = bench.sealed.map(takeContent);
+    expect(others.map((other) => other.equals(first!))).toEqual([true, true, true]);
+  });
+});
+
 describe('limits', () => {
   test('a batch may have the largest size, and not one byte more', () => {
     for (const bytes of [BATCH_BYTES_MAX - 1, BATCH_BYTES_MAX]) expect(plainBatches(blob(bytes))).toHaveLength(1);
@@ -71,9 +98,8 @@ describe('limits', () => {
     const measure = openWriter(2);
     work(measure, 0, blob(bytes));
     measure.writer.seal();
-    const one = readFileSync(segmentFile(spool, 1)).byteLength;
+    const one = measure.sealed[0]!.content!.byteLength;
     expect(one).toBeGreaterThan(bytes);
-    rmSync(segmentFile(spool, 1));
     for (const [more, sealed] of [
       [-64, 0],
       [64, 1],
@@ -115,19 +141,22 @@ describe('the reported cursor', () => {
 });
 
 describe('failures', () => {
-  test('the outputs of a failed point are removed from the file without a trace', async () => {
+  test.each([
+    [100, 5_000],
+    [100, HELD_SEGMENT_BYTES_MAX],
+    [HELD_SEGMENT_BYTES_MAX, 5_000],
+  ])('after %i bytes, the %i of a failed point are removed without a trace', (good, bad) => {
     const clean = openWriter(3);
-    work(clean, 0, blob(100));
+    work(clean, 0, blob(good));
     clean.writer.close();
-    const expected = readFileSync(segmentFile(spool, 1));
-    rmSync(segmentFile(spool, 1));
+    const expected = takeContent(clean.sealed[0]!);
     const failed = openWriter(3);
-    work(failed, 0, blob(100));
+    work(failed, 0, blob(good));
     failed.progress.begin(2);
-    failed.writer.write(blob(5_000), { start: 1, end: 2 });
+    failed.writer.write(blob(bad), { start: 1, end: 2 });
     failed.writer.close();
-    expect(readFileSync(segmentFile(spool, 1)).equals(expected)).toBe(true);
-    expect(failed.sealed).toEqual([{ segment: 1, start: 0, end: 1 }]);
+    expect(failed.sealed).toMatchObject([{ segment: 1, start: 0, end: 1 }]);
+    expect(takeContent(failed.sealed[0]!).equals(expected)).toBe(true);
   });
 
   test('a failed first point leaves no file', () => {
@@ -147,7 +176,7 @@ describe('failures', () => {
     const mixed = { batches: [blob(100), tableFromArrays({ blob: Uint8Array.of(1) }).batches[0]] };
     expect(() => bench.writer.write(mixed, { start: 1, end: 2 })).toThrow(/BAD_SCHEMA/);
     bench.writer.seal();
-    expect(bench.sealed).toEqual([{ segment: 1, start: 0, end: 1 }]);
+    expect(bench.sealed).toMatchObject([{ segment: 1, start: 0, end: 1 }]);
   });
 
   test('nothing is emitted after the end of the task', () => {
@@ -157,8 +186,8 @@ describe('failures', () => {
   });
 });
 
-describe('invalid messages from a job host', () => {
-  function hosted(): { data: HostedData; answers: DataAnswer[] } {
+describe('messages from a job host', () => {
+  function hosted(blobs = new MemoryTaskBlobs(), stored = () => {}): { data: HostedData; answers: DataAnswer[] } {
     const options = fillOptions({});
     const order: TaskOrder = {
       epoch: 1,
@@ -179,16 +208,38 @@ describe('invalid messages from a job host', () => {
     const data = new HostedData({
       order,
       spool,
-      blobs: new MemoryTaskBlobs(),
+      blobs,
       answer: (answer) => answers.push(answer),
       sealed: silent,
-      stored: silent,
+      stored,
       setAside: () => {},
       checkpoint: silent,
       failed: silent,
     });
     return { data, answers };
   }
+
+  test('small segments are stored at once, and none is reported before all earlier ones are stored', async () => {
+    const bench = openWriter(20);
+    for (const point of [12, 13]) {
+      work(bench, point, blob(16));
+      bench.writer.seal();
+    }
+    const blobs = new MemoryTaskBlobs();
+    blobs.failures.push(new PolarisError('TOO_FEW_COPIES'));
+    let stored = () => {};
+    const { data, answers } = hosted(blobs, () => stored());
+    for (const segment of bench.sealed) data.receive({ kind: 'sealed', ...segment });
+    expect(blobs.keeps).toBe(2);
+    await blobs.keepCalls(3);
+    expect([data.reportableCursor(14), answers]).toEqual([12, []]);
+    while (data.isStoring)
+      await new Promise<void>((resolve) => {
+        stored = resolve;
+      });
+    expect(answers).toEqual([1, 2].map((segment) => ({ kind: 'stored', segment })));
+    expect(data.takeOutputs(data.reportableCursor(14)).map(({ start }) => start)).toEqual([12, 13]);
+  });
 
   test('are rejected: segments outside of the task, out of order or overlapping, and unknown requests', () => {
     const sealed = (segment: number, start: number, end: number) => ({ kind: 'sealed', segment, start, end });
@@ -205,6 +256,11 @@ describe('invalid messages from a job host', () => {
       [{ kind: 'checkpoint', number: 1, stage: -1, fingerprint: 'f' }],
       [{ kind: 'checkpoint', number: 1, stage: 0, fingerprint: 'f'.repeat(1_000) }],
       [{ kind: 'read', reader: 1, source: { of: 'file', path: '/etc/passwd' } }],
+      [{ ...sealed(1, 12, 14), content: 'text' }],
+      [1, 2].map((at) => ({
+        ...sealed(at, 12 + at, 13 + at),
+        content: new Uint8Array(HELD_SEGMENT_BYTES_MAX / 2 + 1),
+      })),
       [{ kind: 'unknown' }],
       [null],
     ]) {

@@ -7,11 +7,13 @@
  * the task.
  *
  * Invariants:
- * - Segments are stored one after the other, in order.
+ * - Segments count as stored in order. Files are stored one after the other; segments that came in messages at once, so that they
+ *   share a request and a sync.
  * - No output is reported twice.
  * - After `close` nothing is reported or answered, and the folder is removed, if there is one.
  */
 
+import { setMaxListeners } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { headOf } from '../../base/cut-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
@@ -32,7 +34,7 @@ import {
   type SealedSegment,
   type WrittenCheckpoint,
 } from '../protocol/data-messages.ts';
-import { checkpointFile, segmentFile } from '../protocol/spool-files.ts';
+import { checkpointFile, HELD_SEGMENT_BYTES_MAX, segmentFile } from '../protocol/spool-files.ts';
 import { TaskInputs } from './task-inputs.ts';
 
 export interface HostedDataOptions {
@@ -51,7 +53,9 @@ export interface HostedDataOptions {
   readonly failed: (error: string) => void;
 }
 
-interface Segment extends SealedSegment {
+type Stored = ReturnType<TaskBlobs['storeFile']>;
+
+interface Segment extends Omit<SealedSegment, 'content'> {
   /** Null until the segment is stored. */
   output: StampedOutput | null;
 }
@@ -64,6 +68,8 @@ export class HostedData {
   /** Sealed segments that are not reported yet. */
   #segments: Segment[] = [];
   #lastSegment = 0;
+  /** Of the segments that came in messages and are not stored yet. */
+  #heldBytes = 0;
   /** Where the last segment, or the last range that was set aside, ends. */
   #end: Point;
   /** Stores segments and checkpoints one after the other; after a failure the remaining ones are skipped. */
@@ -77,6 +83,8 @@ export class HostedData {
   #hasFiles = false;
 
   constructor(options: HostedDataOptions) {
+    // Each segment that waits for another attempt listens.
+    setMaxListeners(0, this.#closing.signal);
     this.#options = options;
     this.#end = options.order.cursor;
     this.#committedCheckpoint = options.order.checkpoint;
@@ -147,15 +155,19 @@ export class HostedData {
     void settled.then(() => rm(this.#options.spool, { recursive: true, force: true })).catch(() => {});
   }
 
-  #sealed({ segment, start, end }: SealedSegment): boolean {
+  #sealed({ segment, start, end, content }: SealedSegment): boolean {
     if (segment !== this.#lastSegment + 1 || start < this.#end || end <= start || end > this.#options.order.end) {
       return false;
     }
+    if (this.#heldBytes + (content?.byteLength ?? 0) > HELD_SEGMENT_BYTES_MAX) return false;
     this.#lastSegment = segment;
     this.#end = end;
     const sealed: Segment = { segment, start, end, output: null };
     this.#segments.push(sealed);
-    this.#store(() => this.#storeSegment(sealed));
+    const storing = content === undefined ? null : this.#storeContent(content);
+    // It is awaited in its turn, or after a failure not at all.
+    storing?.catch(() => {});
+    this.#store(() => this.#storeSegment(sealed, storing));
     this.#options.sealed(end);
     return true;
   }
@@ -185,9 +197,9 @@ export class HostedData {
     this.#options.failed(error);
   }
 
-  async #storeSegment(sealed: Segment): Promise<void> {
+  async #storeSegment(sealed: Segment, storing: Stored | null): Promise<void> {
     const { segment, start, end } = sealed;
-    const { handle, stamp } = await this.#storeFile(segmentFile(this.#options.spool, segment));
+    const { handle, stamp } = await (storing ?? this.#storeFile(segmentFile(this.#options.spool, segment)));
     sealed.output = { start, end, handle, stamp };
     this.#options.answer({ kind: 'stored', segment });
   }
@@ -198,7 +210,16 @@ export class HostedData {
     this.#options.checkpoint({ stage, fingerprint, handle, stamp });
   }
 
-  async #storeFile(path: string): ReturnType<TaskBlobs['storeFile']> {
+  async #storeContent(content: Uint8Array): Stored {
+    const { signal } = this.#closing;
+    this.#heldBytes += content.byteLength;
+    const stored = await withRetry(signal, () => this.#options.blobs.storeBytes(content));
+    signal.throwIfAborted();
+    this.#heldBytes -= content.byteLength;
+    return stored;
+  }
+
+  async #storeFile(path: string): Stored {
     const { signal } = this.#closing;
     return withRetry(signal, async () => {
       const stored = await this.#options.blobs.storeFile(path, signal);

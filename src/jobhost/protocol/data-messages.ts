@@ -13,10 +13,16 @@ const NUMBER = z.number().int().nonnegative();
 
 export const DATA_REQUEST = z.discriminatedUnion('kind', [
   /**
-   * A segment is complete in its file: what the points `[start, end)` emitted. Segments are numbered from 1, without
-   * gaps.
+   * A segment is complete: what the points `[start, end)` emitted. A small one has its `content` here, and any other in its file.
+   * Segments are numbered from 1, without gaps.
    */
-  z.strictObject({ kind: z.literal('sealed'), segment: NUMBER, start: POINT, end: POINT }),
+  z.strictObject({
+    kind: z.literal('sealed'),
+    segment: NUMBER,
+    start: POINT,
+    end: POINT,
+    content: z.instanceof(Uint8Array).optional(),
+  }),
   /** The cursor will pass these points, which are not done. They follow all segments and ranges that were announced. */
   z.strictObject({
     kind: z.literal('set-aside'),
@@ -48,7 +54,7 @@ export const DATA_REQUEST = z.discriminatedUnion('kind', [
 /** From the thread of a task to its node. */
 export type DataRequest = z.infer<typeof DATA_REQUEST>;
 export type InputSource = Extract<DataRequest, { kind: 'read' }>['source'];
-/** A file of emitted batches, and the points that they belong to. */
+/** An Arrow file of emitted batches, and the points that they belong to. */
 export type SealedSegment = Omit<Extract<DataRequest, { kind: 'sealed' }>, 'kind'>;
 export type WrittenCheckpoint = Omit<Extract<DataRequest, { kind: 'checkpoint' }>, 'kind'>;
 

@@ -11,6 +11,13 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Epoch, Point } from '../../base/types.ts';
+import { KIB } from '../../base/units.ts';
+
+/**
+ * Segments of one task that come in messages and are not stored yet, and so take memory of the node. Further ones are files. It is the
+ * size of a small blob, above which storing costs a file in any case.
+ */
+export const HELD_SEGMENT_BYTES_MAX = 256 * KIB;
 
 /** Creates the spool folder of a node, without what the previous process left there. */
 export function emptySpool(dataDir: string): string {

@@ -4,7 +4,7 @@
  *
  * Rows wait in memory. Those of a point with more than a segment's worth wait in a file without a name.
  */
-import { closeSync, mkdirSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readSync, unlinkSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { deserialize, serialize } from 'node:v8';
 import { assert } from '../../base/assert.ts';
@@ -16,7 +16,7 @@ import { type Routing, withPartitions } from '../../data/keyed/routing.ts';
 import type { CopiedRow, PlainRows } from '../../data/rows/plain-rows.ts';
 import { batchesOfRows, type SizedRows } from '../../data/rows/row-batches.ts';
 import { awaitRoomSync } from '../../store/disk-room.ts';
-import { SpoolFile } from './spool-file.ts';
+import { SpoolFile, writeAt } from './spool-file.ts';
 
 /** The disk is measured for the first row, and then once for so many bytes. */
 const ROOM_STEP_BYTES = MIB;
@@ -34,16 +34,19 @@ interface Group {
 export class RowFile {
   readonly #path: string;
   readonly #routing: Routing | undefined;
+  readonly #heldBytesMax: number;
   readonly #groups: Group[] = [];
   #bytes = 0;
   #roomBytes = 0;
   #memoryBytes = 0;
   #spill: { readonly file: number; length: number } | null = null;
 
-  constructor(path: string, routing: Routing | undefined) {
+  /** @param heldBytesMax as for a SpoolFile */
+  constructor(path: string, routing: Routing | undefined, heldBytesMax = 0) {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     this.#path = path;
     this.#routing = routing;
+    this.#heldBytesMax = heldBytesMax;
   }
 
   /** An estimate. */
@@ -73,13 +76,13 @@ export class RowFile {
     }
   }
 
-  /** Writes the file. Its room was checked as the rows came, since finished points would be lost with a refusal now. */
-  end(start?: Point): void {
+  /** As `SpoolFile.end`. Its room was checked as the rows came, since finished points would be lost with a refusal now. */
+  end(start?: Point): Uint8Array<ArrayBuffer> | null {
     let file: SpoolFile | null = null;
     try {
       for (const plain of batchesOfRows(() => this.#read())) {
         const batch = this.#routing === undefined ? plain : withPartitions(plain, this.#routing);
-        file ??= new SpoolFile(this.#path, batch.schema, { hasRoom: true });
+        file ??= new SpoolFile(this.#path, batch.schema, { hasRoom: true, heldBytesMax: this.#heldBytesMax });
         file.add(batch);
       }
     } catch (thrown) {
@@ -87,8 +90,9 @@ export class RowFile {
       throw thrown;
     }
     assert(file !== null, 'a segment has a row');
-    file.end(start, this.#groups.flatMap(originsOf));
+    const content = file.end(start, originsOf(this.#groups));
     this.discard();
+    return content;
   }
 
   discard(): void {
@@ -121,9 +125,7 @@ export class RowFile {
     const spill = this.#spill;
     for (const group of this.#groups.filter(({ content }) => 'rows' in content)) {
       const bytes = serialize(group.content);
-      // With an explicit position, since a write that fails may have moved the descriptor's own one.
-      for (let at = 0; at < bytes.length; )
-        at += writeSync(spill.file, bytes, at, bytes.length - at, spill.length + at);
+      writeAt(spill.file, bytes, spill.length);
       group.content = { at: spill.length, length: bytes.length };
       spill.length += bytes.length;
       this.#memoryBytes -= group.bytes;
@@ -144,7 +146,9 @@ export class RowFile {
   }
 }
 
-function originsOf({ work: { start, end }, offsets, count }: Group): Origin[] {
-  if (offsets === null) return [{ start, end, rows: count }];
-  return offsets.map((offset) => ({ start: start + offset, end: start + offset + 1, rows: 1 }));
+function* originsOf(groups: readonly Group[]): Generator<Origin> {
+  for (const { work, offsets, count } of groups) {
+    if (offsets === null) yield { start: work.start, end: work.end, rows: count };
+    else for (const offset of offsets) yield { start: work.start + offset, end: work.start + offset + 1, rows: 1 };
+  }
 }

@@ -1,6 +1,6 @@
 /**
- * SegmentWriter: collects the emitted batches of a task in segments, each a file with all outputs of some consecutive
- * points.
+ * SegmentWriter: collects the emitted batches of a task in segments, each an Arrow file with all outputs of some consecutive
+ * points. A small one goes to the node in a message, and others through the disk.
  *
  * The outputs of a point count once it is acknowledged; if it fails before that, they are truncated from the file. A
  * segment is sealed and sent to the node when it is large or old enough, when the task waits for a commit, and when the
@@ -25,7 +25,7 @@ import { checkKeys, type Routing, withPartitions } from '../../data/keyed/routin
 import { ColumnNames, mixedWithArrow, PlainRows } from '../../data/rows/plain-rows.ts';
 import type { SealedSegment } from '../protocol/data-messages.ts';
 import type { SharedProgress } from '../protocol/shared-progress.ts';
-import { segmentFile } from '../protocol/spool-files.ts';
+import { HELD_SEGMENT_BYTES_MAX, segmentFile } from '../protocol/spool-files.ts';
 import { plainBatches } from './plain-batches.ts';
 import { RowFile } from './row-file.ts';
 import { SpoolFile } from './spool-file.ts';
@@ -48,7 +48,7 @@ export interface SegmentWriterOptions {
   readonly bytesMax?: number;
   /** Absent for a job without partitions. */
   readonly routing?: Routing | undefined;
-  /** Announces a complete file to the node. */
+  /** Announces a complete segment to the node. */
   readonly sealed: (segment: SealedSegment) => void;
 }
 
@@ -138,13 +138,14 @@ export class SegmentWriter {
     if (segment === null || segment.hasUnacknowledged || segment.acknowledged === null) return;
     const { start, file, acknowledged, timer } = segment;
     clearTimeout(timer);
-    file.end(start);
+    const content = file.end(start);
+    const bytes = content?.byteLength ?? file.bytes;
     this.#segment = null;
     this.#last += 1;
-    this.#pending.set(this.#last, file.bytes);
-    this.#pendingBytes += file.bytes;
+    this.#pending.set(this.#last, bytes);
+    this.#pendingBytes += bytes;
     this.#options.progress.seal();
-    this.#options.sealed({ segment: this.#last, start, end: acknowledged.end });
+    this.#options.sealed({ segment: this.#last, start, end: acknowledged.end, ...(content !== null && { content }) });
     this.#options.progress.hold(null);
   }
 
@@ -221,7 +222,11 @@ export class SegmentWriter {
 
   #begin(start: Point): Segment {
     const path = segmentFile(this.#options.spool, this.#last + 1);
-    const file = this.#schema === null ? new RowFile(path, this.#options.routing) : new SpoolFile(path, this.#schema);
+    const heldBytesMax = HELD_SEGMENT_BYTES_MAX - this.#pendingBytes;
+    const file =
+      this.#schema === null
+        ? new RowFile(path, this.#options.routing, heldBytesMax)
+        : new SpoolFile(path, this.#schema, { heldBytesMax });
     this.#options.progress.hold(start);
     const timer = setTimeout(() => this.seal(), OUTPUT_SEAL_MS);
     timer.unref();

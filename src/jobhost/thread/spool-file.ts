@@ -1,5 +1,6 @@
 /**
- * SpoolFile: an Arrow file on disk that is written batch by batch and can be truncated to an earlier mark.
+ * SpoolFile: an Arrow file that is written batch by batch and can be truncated to an earlier mark. It is in memory while it is
+ * small, and on disk from then on.
  *
  * Writes are synchronous: the thread has nothing else to do, and a batch is in the file before job code continues.
  * Nothing is synced, because a file that a crash of the machine destroys was never reported to the node.
@@ -20,21 +21,31 @@ export interface SpoolMark {
   readonly emitted: number;
 }
 
+export interface SpoolFileOptions {
+  /** The caller has checked the disk. */
+  readonly hasRoom?: boolean;
+  /** Up to this size no file is created. Absent: 0. */
+  readonly heldBytesMax?: number;
+}
+
 export class SpoolFile {
   readonly #path: string;
-  readonly #file: number;
+  /** Null while the content is in `#held`. */
+  #file: number | null = null;
+  #held = Buffer.alloc(0);
+  readonly #heldBytesMax: number;
   readonly #writing: ArrowEncoder;
   readonly #hasRoom: boolean;
   /** One for each batch of an output. */
   readonly #emitted: Origin[] = [];
   #bytes = 0;
 
-  /** Creates the file, which must not exist, and its folder. With `hasRoom`, the caller has checked the disk. */
-  constructor(path: string, schema: Schema, { hasRoom = false } = {}) {
+  /** The file must not exist. Creates its folder. */
+  constructor(path: string, schema: Schema, { hasRoom = false, heldBytesMax = 0 }: SpoolFileOptions = {}) {
+    this.#heldBytesMax = heldBytesMax;
     this.#hasRoom = hasRoom;
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     this.#path = path;
-    this.#file = openSync(path, 'wx', 0o600);
     this.#writing = ArrowEncoder.file(schema);
     try {
       this.#write(this.#writing.start());
@@ -59,7 +70,7 @@ export class SpoolFile {
   }
 
   rewind({ bytes, writing, emitted }: SpoolMark): void {
-    ftruncateSync(this.#file, bytes);
+    if (this.#file !== null) ftruncateSync(this.#file, bytes);
     this.#writing.rewind(writing);
     this.#emitted.length = emitted;
     this.#bytes = bytes;
@@ -70,27 +81,55 @@ export class SpoolFile {
    *
    * @param start of an output: its first point
    * @param emitted where its rows come from, if its batches have not said so
+   * @returns the content, if no file has it
    */
-  end(start?: Point, emitted: readonly Origin[] = this.#emitted): void {
+  end(start?: Point, emitted: Iterable<Origin> = this.#emitted): Uint8Array<ArrayBuffer> | null {
     const origins = start === undefined ? null : encodeOrigins(start, emitted);
     this.#write(this.#writing.end(origins), false);
+    // A copy, since a message would take along all the memory behind a view.
+    if (this.#file === null) return new Uint8Array(this.#held.subarray(0, this.#bytes));
     closeSync(this.#file);
+    return null;
   }
 
   discard(): void {
+    if (this.#file === null) return;
     closeSync(this.#file);
     unlinkSync(this.#path);
   }
 
   #write(chunks: readonly Uint8Array[], needsRoom = !this.#hasRoom): void {
     for (const chunk of joinSmall(chunks)) {
-      if (needsRoom) awaitRoomSync(this.#path, chunk.byteLength);
-      // With an explicit position, since the descriptor's own one is not moved by a rewind.
-      for (let at = 0; at < chunk.byteLength; ) {
-        const written = writeSync(this.#file, chunk, at, chunk.byteLength - at, this.#bytes);
-        at += written;
-        this.#bytes += written;
-      }
+      // Also for what is held, which the node stores on the same disk.
+      if (needsRoom) awaitRoomSync(dirname(this.#path), chunk.byteLength);
+      if (this.#file === null && this.#bytes + chunk.byteLength <= this.#heldBytesMax) this.#hold(chunk);
+      else writeAt(this.#file ?? this.#create(), chunk, this.#bytes);
+      this.#bytes += chunk.byteLength;
     }
   }
+
+  #hold(chunk: Uint8Array): void {
+    const end = this.#bytes + chunk.byteLength;
+    if (end > this.#held.length) this.#held = Buffer.concat([this.#held], 2 * end);
+    this.#held.set(chunk, this.#bytes);
+  }
+
+  /** If it throws, the content is still held. */
+  #create(): number {
+    const file = openSync(this.#path, 'wx', 0o600);
+    try {
+      writeAt(file, this.#held.subarray(0, this.#bytes), 0);
+    } catch (thrown) {
+      closeSync(file);
+      unlinkSync(this.#path);
+      throw thrown;
+    }
+    this.#file = file;
+    return file;
+  }
+}
+
+/** With an explicit position, since the descriptor's own one is not moved by a rewind, and may be by a write that fails. */
+export function writeAt(file: number, bytes: Uint8Array, position: number): void {
+  for (let at = 0; at < bytes.byteLength; ) at += writeSync(file, bytes, at, bytes.byteLength - at, position + at);
 }
