@@ -1,7 +1,7 @@
 /**
  * Three Ray nodes on loopback. `BENCH_RAY` names the conda environment that has Ray:
  *
- *   micromamba create --prefix DIR --channel conda-forge ray-default
+ *   micromamba create --prefix DIR --channel conda-forge ray-default pandas pyarrow-core distributed
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,6 +16,8 @@ const NOWHERE = 'http://127.0.0.1:9';
 export interface RayNodes {
   /** All variables for the command `ray`. */
   readonly environment: NodeJS.ProcessEnv;
+  /** `RAY_ADDRESS` for a program that calls `ray.init`. */
+  readonly driverAddress: string;
   stop(): Promise<void>;
 }
 
@@ -25,11 +27,11 @@ export function rayProgram(name: 'ray' | 'python'): string | null {
   return prefix !== undefined && existsSync(join(prefix, 'bin/ray')) ? join(prefix, 'bin', name) : null;
 }
 
-/** From the name of its package, so that Ray need not be started. */
-export function rayVersion(): string | null {
+/** Of a package in that environment, from its name, so that nothing need be started. */
+export function condaVersion(name: string): string | null {
   if (rayProgram('ray') === null) return null;
   const packages = readdirSync(`${process.env['BENCH_RAY']}/conda-meta`).join('\n');
-  return /^ray-core-([\d.]+)-/m.exec(packages)?.[1] ?? null;
+  return new RegExp(`^${name}-([\\d.]+)-`, 'm').exec(packages)?.[1] ?? null;
 }
 
 /** Ray then talks to nothing but itself, and writes only into `dir`. */
@@ -59,10 +61,12 @@ export async function startRay(python: string, dir: string): Promise<RayNodes> {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   const exited = once(child, 'exit');
-  const isReady = await Promise.race([once(child.stdout, 'data').then(() => true), exited.then(() => false)]);
-  if (!isReady) throw new Error('the nodes of Ray did not start');
+  const ready = await Promise.race([once(child.stdout, 'data').then(String), exited.then(() => '')]);
+  const driverAddress = /^ready (127\.0\.0\.1:\d+)/.exec(ready)?.[1];
+  if (driverAddress === undefined) throw new Error('the nodes of Ray did not start');
   return {
     environment: { ...environment, RAY_ADDRESS: `http://127.0.0.1:${port}` },
+    driverAddress,
     async stop() {
       child.stdin.end();
       await exited;

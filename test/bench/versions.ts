@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { postgresBinDir, redisServerPath } from '../../chaos/servers.ts';
 import { PACKAGE_DIR } from '../../src/base/package.ts';
 import { chromiumPath } from '../support/needs.ts';
-import { rayVersion } from './ray.ts';
+import { condaVersion } from './ray.ts';
 
 /** Such as `etcd 3.5.21`, of those that are installed. */
 export function peerVersions(): string[] {
@@ -13,11 +13,12 @@ export function peerVersions(): string[] {
   const versions = {
     BullMQ: packageVersion(process.env['BENCH_PEERS'], 'bullmq'),
     Chromium: programVersion(chromiumPath()),
+    Dask: condaVersion('distributed'),
     etcd: programVersion('etcd'),
     'GNU parallel': programVersion('parallel'),
     'nodejs-polars': packageVersion(PACKAGE_DIR, 'nodejs-polars'),
     PostgreSQL: programVersion(postgres === null ? null : join(postgres, 'postgres')),
-    Ray: rayVersion(),
+    Ray: condaVersion('ray-core'),
     Redis: programVersion(redisServerPath()),
   };
   return Object.entries(versions).flatMap(([name, version]) => (version === null ? [] : `${name} ${version}`));

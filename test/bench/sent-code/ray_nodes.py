@@ -13,7 +13,7 @@ try:
     cluster.add_node(**NODE, include_dashboard=True, dashboard_host="127.0.0.1", dashboard_port=int(sys.argv[1]))
     for _ in range(WORKERS - 1):
         cluster.add_node(**NODE)
-    print("ready", flush=True)
+    print(f"ready {cluster.address}", flush=True)
     sys.stdin.read()
 finally:
     cluster.shutdown()
