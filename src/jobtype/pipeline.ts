@@ -262,7 +262,7 @@ class Run<M> {
       if (returned === null) continue;
       if (isPlainRows(returned)) {
         const rows = new PlainRows(returned);
-        if (rows.rows.length > 0) gathered.push(rows);
+        if (rows.count > 0) gathered.push(rows);
         bytes += rows.bytes;
       } else expected = this.#checkSchema(stage, returned, expected);
       if (gathered.length > 0) this.#checkRows(stage, bytes, expected);

@@ -64,7 +64,7 @@ export class MemoryData implements TaskData {
   }
 
   #emitRows(rows: PlainRows, work: Range): void {
-    if (rows.rows.length === 0) return;
+    if (rows.count === 0) return;
     if (this.emitted.length + this.#unacknowledged.length > 0) throw mixedWithArrow();
     this.#columns ??= new ColumnNames();
     this.#columns.add(rows);

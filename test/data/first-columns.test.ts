@@ -3,13 +3,12 @@ import type { RecordBatch } from 'apache-arrow';
 import { expect, test } from 'vitest';
 import { bytesOf, sourceOf } from '../../src/data/arrow/sources.ts';
 import { withFirstColumns, writeFollowedCsv } from '../../src/data/first-columns.ts';
+import { PlainRows } from '../../src/data/rows/plain-rows.ts';
 import { batchesOfRows } from '../../src/data/rows/row-batches.ts';
 import { writeJsonLines } from '../../src/data/text/json-writer.ts';
 
 const pages = (...rows: Record<string, string | boolean>[]) =>
-  sourceOf<RecordBatch>(
-    ...rows.flatMap((row) => [...batchesOfRows(() => [{ rows: [new Map(Object.entries(row))], sizes: [1] }])]),
-  );
+  sourceOf<RecordBatch>(...rows.flatMap((row) => [...batchesOfRows(() => [new PlainRows(row)])]));
 const text = async (source: AsyncIterable<Uint8Array>) => Buffer.from(await bytesOf(source)).toString();
 
 test('CSV has one header, and later rows under it whatever their order of columns and their types', async () => {

@@ -1,6 +1,7 @@
 import { tableFromArrays } from 'apache-arrow';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { BATCH_ROWS } from '../../src/base/limits.ts';
 import { readArrowFile, writeArrowFile } from '../../src/data/arrow/arrow-file.ts';
 import { bytesOf, sourceOf } from '../../src/data/arrow/sources.ts';
 import { describeSchema } from '../../src/data/arrow/table-schema.ts';
@@ -110,4 +111,19 @@ test('what cannot be stored is refused with its column', () => {
   refusalOf([1, 2]).toThrow('a row is an object such as { id: 7 }, not a number');
   refusalOf(Promise.resolve({})).toThrow('not an object of Promise');
   refusalOf(Array.from({ length: 5_000 }, (_, at) => ({ [at]: 1 }))).toThrow('different keys');
+});
+
+test('each cell stays in its row and column when keys change, a row is taken back, and a batch is full', () => {
+  const rowAt = (at: number) =>
+    [{ a: at, b: -at - 1 }, { a: at, b: -at - 1 }, { b: -at - 1, a: at }, {}, { b: at }][at % 5]!;
+  const rows = new PlainRows([]);
+  for (let at = 0; at < BATCH_ROWS + 3; at++) {
+    rows.add(rowAt(at), at, null);
+    if (at % 1_000 !== 1) continue;
+    expect(() => rows.add({ a: 1, b: Symbol() }, at, null)).toThrow('column "b"');
+    rows.truncate(at + 1);
+  }
+  const batches = [...batchesOfRows(() => [rows])];
+  expect(batches.map(({ numRows }) => numRows)).toEqual([BATCH_ROWS, 3]);
+  expect(batches.flatMap(objectsOf)).toEqual(rows.offsets.map((at) => ({ a: null, b: null, ...rowAt(at) })));
 });

@@ -116,13 +116,13 @@ export class RunnerData implements TaskData {
 
   async #emitRows(rows: PlainRows, work: Range): Promise<void> {
     this.#requireOpen();
-    if (rows.rows.length === 0) return;
+    if (rows.count === 0) return;
     if (this.#schema !== null) throw mixedWithArrow();
     const emitted = this.#emittedFor(work, rows.bytes);
     this.#columns ??= new ColumnNames();
     this.#columns.add(rows);
     emitted.rows.push(rows);
-    emitted.count += rows.rows.length;
+    emitted.count += rows.count;
     await this.#added(emitted, rows.bytes);
   }
 

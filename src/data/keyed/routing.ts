@@ -9,7 +9,7 @@ import { kindOf, typeText } from '../arrow/column-type.ts';
 import { valuesOf } from '../arrow/column-values.ts';
 import { takeRows } from '../arrow/row-copies.ts';
 import { nullableSchema } from '../arrow/table-schema.ts';
-import type { PlainRows } from '../rows/plain-rows.ts';
+import { type PlainRows, unpacked } from '../rows/plain-rows.ts';
 import { columnNamed } from './named-columns.ts';
 
 const PARTITION = new Field('polaris.partition', new Uint16(), false);
@@ -36,8 +36,8 @@ export function withPartitions(batch: RecordBatch, { key, partitionOf }: Routing
 }
 
 /** Plain rows become a batch later, when their point could no longer fail. @throws Error as `withPartitions` would */
-export function checkKeys({ rows }: PlainRows, { key, partitionOf }: Routing): void {
-  for (const row of rows) {
+export function checkKeys(rows: PlainRows, { key, partitionOf }: Routing): void {
+  for (const row of unpacked(rows)) {
     const value = row.get(key) ?? null;
     if (value === null) throw new Error(`a row has no value for the key "${key}"`);
     if (typeof value === 'object') throw new Error(`the key "${key}" must be text or a number`);

@@ -14,6 +14,16 @@ export type Rows = object | readonly object[];
 export type Cell = null | boolean | number | bigint | string | Date | Uint8Array | readonly Cell[] | CopiedRow;
 export type CopiedRow = ReadonlyMap<string, Cell>;
 
+/** Rows without an object for each: collecting those would cost more than the function that returns them. */
+export interface PackedRows {
+  /** Of each row. Neighbours with equal keys mostly share one list. */
+  readonly keys: (readonly string[])[];
+  /** One for each key, row after row. */
+  readonly cells: Cell[];
+  /** Estimated bytes of each row in memory. */
+  readonly sizes: number[];
+}
+
 /**
  * A column of outputs that no reader of the result gets. A table has null both for a key that is null and for one that is missing,
  * so this lists the columns of the input that a function has set to null, one JSON string per line.
@@ -41,12 +51,26 @@ export function isRow(value: unknown): value is object {
 
 /** The checked copy of one value. @throws PolarisError BAD_DATA */
 export function cellOf(value: unknown): Cell {
-  return new PlainRows({ value }).rows[0]?.get('value') ?? null;
+  return new PlainRows({ value }).cells[0] ?? null;
 }
 
-export class PlainRows {
-  readonly rows: CopiedRow[] = [];
-  /** Estimated bytes of each row in memory. */
+/** Each row as a Map. */
+export function* unpacked({ keys, cells }: PackedRows): Generator<CopiedRow> {
+  let at = 0;
+  for (const names of keys) yield new Map(names.map((name) => [name, cells[at++] ?? null]));
+}
+
+/** Of the last row that was copied, which may belong to another `emit`. */
+let lastKeys: readonly string[] = [];
+
+function sharedKeys(keys: readonly string[]): readonly string[] {
+  if (keys.length !== lastKeys.length || keys.some((key, at) => key !== lastKeys[at])) lastKeys = keys;
+  return lastKeys;
+}
+
+export class PlainRows implements PackedRows {
+  readonly keys: (readonly string[])[] = [];
+  readonly cells: Cell[] = [];
   readonly sizes: number[] = [];
   /** For each row that belongs to a single point, how far that is from the first of the points for which all are emitted. */
   readonly offsets: number[] = [];
@@ -57,11 +81,14 @@ export class PlainRows {
   /** @throws PolarisError BAD_DATA, BATCH_TOO_LARGE */
   constructor(given: Rows) {
     for (const row of Array.isArray(given) ? given : [given]) {
-      const before = this.#bytes;
-      const copy = isPlainRows(row) ? this.#copy(row, 0) : null;
-      if (!(copy instanceof Map)) throw notARow(row);
-      this.#push(copy, before);
+      if (!isPlainRows(row)) throw notARow(row);
+      if (isRow(row)) this.#addRow(row, null, []);
+      else this.#addConverted(row);
     }
+  }
+
+  get count(): number {
+    return this.keys.length;
   }
 
   get bytes(): number {
@@ -76,34 +103,63 @@ export class PlainRows {
    * @throws PolarisError BAD_DATA, BATCH_TOO_LARGE
    */
   add(row: object, offset: number, point: number | null, inputColumns: readonly string[] = []): void {
-    const before = this.#bytes;
-    if (hidesContent(row)) throw notARow(row);
-    const copy = new Map<string, Cell>();
-    if (point !== null) copy.set('point', point);
-    this.#copyInto(copy, row, 0);
-    if (point !== null && copy.get('point') !== point) {
-      throw new PolarisError('BAD_DATA', 'column "point" has the point of each row; give the field another name');
-    }
-    const cleared = inputColumns.filter((name) => copy.get(name) === null);
-    if (cleared.length > 0)
-      copy.set(CLEARED_COLUMN, this.#copy(cleared.map((name) => JSON.stringify(name)).join('\n'), 0));
-    this.#push(copy, before);
+    this.#addRow(row, point, inputColumns);
     this.offsets.push(offset);
   }
 
   /** Keeps only so many rows. */
   truncate(count: number): void {
-    for (const list of [this.rows, this.sizes, this.offsets]) list.splice(count);
+    for (const list of [this.keys, this.sizes, this.offsets]) list.splice(count);
+    this.cells.length = this.keys.reduce((sum, keys) => sum + keys.length, 0);
     this.#bytes = this.sizes.reduce((sum, size) => sum + size, 0);
     this.#path.length = 0;
   }
 
-  #push(copy: CopiedRow, bytesBefore: number): void {
+  #addRow(row: object, point: number | null, inputColumns: readonly string[]): void {
+    const before = this.#bytes;
+    if (hidesContent(row)) throw notARow(row);
+    const { cells } = this;
+    const first = cells.length;
+    let keys = Object.keys(row);
+    if (point !== null) {
+      if (keys.includes('point') && this.#copyField(row, 'point', 0) !== point) {
+        throw new PolarisError('BAD_DATA', 'column "point" has the point of each row; give the field another name');
+      }
+      keys = keys.filter((key) => key !== 'point');
+      cells.push(point);
+    }
+    this.#bytes += OBJECT_BYTES;
+    let hasNull = false;
+    for (const key of keys) {
+      const cell = this.#copyField(row, key, 0);
+      hasNull ||= cell === null;
+      cells.push(cell);
+    }
+    if (point !== null) keys.unshift('point');
+    const nulls = hasNull ? new Set(keys.filter((_, at) => cells[first + at] === null)) : null;
+    const cleared = nulls && inputColumns.filter((name) => nulls.has(name));
+    if (cleared !== null && cleared.length > 0) {
+      keys.push(CLEARED_COLUMN);
+      cells.push(this.#copy(cleared.map((name) => JSON.stringify(name)).join('\n'), 0));
+    }
+    this.#push(keys, before);
+  }
+
+  /** An object that is a row by its `toJSON`. */
+  #addConverted(row: object): void {
+    const before = this.#bytes;
+    const copy = this.#copy(row, 0);
+    if (!(copy instanceof Map)) throw notARow(row);
+    for (const cell of copy.values()) this.cells.push(cell);
+    this.#push([...copy.keys()], before);
+  }
+
+  #push(keys: readonly string[], bytesBefore: number): void {
     const size = this.#bytes - bytesBefore;
     if (size > PLAIN_ROW_BYTES_MAX) {
       throw new PolarisError('BATCH_TOO_LARGE', `a row has ${size} bytes; ${PLAIN_ROW_BYTES_MAX} are allowed`);
     }
-    this.rows.push(copy);
+    this.keys.push(sharedKeys(keys));
     this.sizes.push(size);
   }
 
@@ -149,17 +205,17 @@ export class PlainRows {
       if (this.#path.length === 0) throw notARow(value);
       throw this.#refusal(`${described(value)}, which cannot be stored; convert it`);
     }
-    return this.#copyInto(new Map(), value, depth);
+    this.#bytes += OBJECT_BYTES;
+    const copy = new Map<string, Cell>();
+    for (const key of Object.keys(value)) copy.set(key, this.#copyField(value, key, depth));
+    return copy;
   }
 
-  #copyInto(copy: Map<string, Cell>, value: object, depth: number): CopiedRow {
-    this.#bytes += OBJECT_BYTES;
-    for (const key of Object.keys(value)) {
-      this.#path.push(key);
-      copy.set(key, this.#copy((value as Record<string, unknown>)[key], depth + 1));
-      this.#path.pop();
-    }
-    return copy;
+  #copyField(value: object, key: string, depth: number): Cell {
+    this.#path.push(key);
+    const cell = this.#copy((value as Record<string, unknown>)[key], depth + 1);
+    this.#path.pop();
+    return cell;
   }
 
   #refusal(what: string): PolarisError {
@@ -172,9 +228,13 @@ export class ColumnNames {
   readonly #names = new Set<string>();
 
   /** @throws PolarisError BAD_SCHEMA, and has then added nothing */
-  add({ rows }: PlainRows): void {
+  add({ keys }: PackedRows): void {
     const added = new Set<string>();
-    for (const row of rows) for (const name of row.keys()) if (!this.#names.has(name)) added.add(name);
+    let last: readonly string[] | null = null;
+    for (const names of keys) {
+      if (names !== last) for (const name of names) if (!this.#names.has(name)) added.add(name);
+      last = names;
+    }
     // One is left for the partition of each row.
     if (this.#names.size + added.size >= COLUMNS_MAX) throw tooManyColumns();
     for (const name of added) this.#names.add(name);

@@ -11,43 +11,83 @@ import { elementOf, fieldText, kindOf } from '../arrow/column-type.ts';
 import { type StructValue, structOf, type Value, valuesOf } from '../arrow/column-values.ts';
 import { INFERRED_KEY, sameSchema } from '../arrow/table-schema.ts';
 import { textOf } from '../text/value-text.ts';
-import { type Cell, CLEARED_COLUMN, type CopiedRow, type PlainRows } from './plain-rows.ts';
+import { type Cell, CLEARED_COLUMN, type CopiedRow, type PackedRows } from './plain-rows.ts';
 import { kindOfField, RowShape } from './row-shape.ts';
-
-export type SizedRows = Pick<PlainRows, 'rows' | 'sizes'>;
 
 /** A null takes as many bytes as a number. */
 const NULL_BYTES = 8;
 
 /** All batches have the same columns. `groups` is called twice. */
-export function* batchesOfRows(groups: () => Iterable<SizedRows>): Generator<RecordBatch> {
+export function* batchesOfRows(groups: () => Iterable<PackedRows>): Generator<RecordBatch> {
   const shape = new RowShape();
-  for (const { rows } of groups()) for (const row of rows) shape.add(row);
-  const schema = shape.schema();
-  const rowBytesMin = shape.count * NULL_BYTES;
-  let held: CopiedRow[] = [];
-  let bytes = 0;
-  for (const { rows, sizes } of groups()) {
-    for (const [at, row] of rows.entries()) {
-      held.push(row);
-      bytes += Math.max(rowBytesMin, sizes[at] ?? 0);
-      if (held.length < BATCH_ROWS && bytes < BATCH_BYTES_TARGET) continue;
-      yield batchOfRows(schema, held);
-      [held, bytes] = [[], 0];
+  let rowsLeft = 0;
+  for (const rows of groups()) {
+    shape.addRows(rows);
+    rowsLeft += rows.keys.length;
+  }
+  const builder = new BatchBuilder(shape, rowsLeft);
+  for (const { keys, cells, sizes } of groups()) {
+    for (let row = 0, first = 0; row < keys.length; first += keys[row++]!.length) {
+      const batch = builder.add(keys[row]!, cells, first, sizes[row]!);
+      if (batch !== null) yield batch;
     }
   }
-  if (held.length > 0) yield batchOfRows(schema, held);
 }
 
-function batchOfRows(schema: Schema, rows: readonly CopiedRow[]): RecordBatch {
-  const columns = schema.fields.map((field) => {
-    const store = storerFor(field);
-    return dataOf(
-      field.type,
-      rows.map((row) => store(row.get(field.name) ?? null)),
+class BatchBuilder {
+  readonly #schema: Schema;
+  readonly #columns: ReadonlyMap<string, Column>;
+  readonly #rowBytesMin: number;
+  #rowsLeft: number;
+  /** Of the present batch. */
+  #count = 0;
+  #bytes = 0;
+  /** The keys of the last row, and their columns. */
+  #keys: readonly string[] = [];
+  #named: readonly Column[] = [];
+
+  /** @param rowCount of all rows that will be added */
+  constructor(shape: RowShape, rowCount: number) {
+    this.#schema = shape.schema();
+    this.#columns = new Map(
+      this.#schema.fields.map((field) => [field.name, { field, store: storerFor(field), values: [] }]),
     );
-  });
-  return batchOf(schema, columns, rows.length);
+    this.#rowBytesMin = shape.count * NULL_BYTES;
+    this.#rowsLeft = rowCount;
+  }
+
+  /** Adds the row whose cells begin at `first`. Returns the batch that it completes. */
+  add(keys: readonly string[], cells: readonly Cell[], first: number, size: number): RecordBatch | null {
+    if (this.#count === 0) this.#begin();
+    if (keys !== this.#keys) this.#named = keys.map((name) => this.#columns.get(name)!);
+    this.#keys = keys;
+    let at = first;
+    for (const { values, store } of this.#named) values[this.#count] = store(cells[at++] ?? null);
+    this.#count += 1;
+    this.#rowsLeft -= 1;
+    this.#bytes += Math.max(this.#rowBytesMin, size);
+    return this.#rowsLeft > 0 && this.#count < BATCH_ROWS && this.#bytes < BATCH_BYTES_TARGET ? null : this.#end();
+  }
+
+  #begin(): void {
+    const rowsMax = Math.min(this.#rowsLeft, BATCH_ROWS, Math.ceil(BATCH_BYTES_TARGET / this.#rowBytesMin));
+    for (const column of this.#columns.values()) column.values = new Array<Value>(rowsMax).fill(null);
+  }
+
+  #end(): RecordBatch {
+    const count = this.#count;
+    [this.#count, this.#bytes] = [0, 0];
+    const columns = Array.from(this.#columns.values(), ({ field, values }) =>
+      dataOf(field.type, values.slice(0, count)),
+    );
+    return batchOf(this.#schema, columns, count);
+  }
+}
+
+interface Column {
+  readonly field: Field;
+  readonly store: (cell: Cell) => Value;
+  values: Value[];
 }
 
 export function isInferred({ metadata }: Schema): boolean {
@@ -119,7 +159,7 @@ function storerFor(field: Field): (cell: Cell) => Value {
     case 'int':
       return nullOr((cell) => BigInt(cell as number | bigint));
     case 'float':
-      return nullOr(Number);
+      return (cell) => (cell === null ? null : Number(cell));
     case 'timestamp':
       return nullOr((cell) => BigInt(Number(cell)));
     case 'list': {

@@ -24,7 +24,7 @@ import {
 import { COLUMNS_MAX } from '../../base/limits.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
-import { type Cell, tooManyColumns } from './plain-rows.ts';
+import { type Cell, type PackedRows, tooManyColumns } from './plain-rows.ts';
 
 /** A nested object with more keys is a dictionary of data. As columns, nearly all its cells would be null, so it is JSON text. */
 const NESTED_KEYS_MAX = 256;
@@ -54,16 +54,24 @@ export class RowShape {
   #kind: Kind = 'none';
   readonly #children = new Map<string, RowShape>();
 
-  /** Takes in a row, or a value of one. */
-  add(value: Cell, isRow = true): void {
+  addRows({ keys, cells }: PackedRows): void {
+    let at = 0;
+    let columns: RowShape[] = [];
+    for (let row = 0; row < keys.length; row++) {
+      if (row === 0 || keys[row] !== keys[row - 1]) columns = keys[row]!.map((name) => this.#child(name));
+      for (const column of columns) column.#add(cells[at++] ?? null);
+    }
+  }
+
+  #add(value: Cell): void {
     if (value === null) return;
     const kind = this.#widen(kindOfCell(value));
     if (kind === 'list') {
       const element = this.#child(ELEMENT);
-      for (const item of value as readonly Cell[]) element.add(item, false);
+      for (const item of value as readonly Cell[]) element.#add(item);
     } else if (kind === 'object') {
-      for (const [name, item] of value as ReadonlyMap<string, Cell>) this.#child(name).add(item, false);
-      if (!isRow) this.#bound();
+      for (const [name, item] of value as ReadonlyMap<string, Cell>) this.#child(name).#add(item);
+      this.#bound();
     }
   }
 

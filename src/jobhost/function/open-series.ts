@@ -77,7 +77,7 @@ export class OpenSeries implements Series {
   }
 
   returned(value: unknown): void {
-    const count = this.#rows.rows.length;
+    const count = this.#rows.count;
     try {
       if (this.#isChunk) this.#addChunk(value);
       else this.#add(value, this.#next);
@@ -144,7 +144,7 @@ export class OpenSeries implements Series {
   #closeReturned(): void {
     const [start, end, rows] = [this.#returnedFrom, this.#next, this.#rows];
     if (start === end) return;
-    const result = rows.rows.length === 0 ? null : { start, end, rows };
+    const result = rows.count === 0 ? null : { start, end, rows };
     this.#parts.push({ range: { start, end }, outcome: { kind: 'done', result, isLast: false } });
     this.#rows = new PlainRows([]);
     this.#returnedFrom = end;

@@ -186,7 +186,7 @@ class JsonLines {
     if (text.trim() === '') return false;
     if (!isUtf8(line)) throw this.#refusal('is not UTF-8');
     try {
-      return new PlainRows(rowOf(text)).rows.length > 0;
+      return new PlainRows(rowOf(text)).count > 0;
     } catch (thrown) {
       const why = thrown instanceof PolarisError ? `cannot be a row (${thrown.detail})` : 'is not a JSON object';
       throw this.#refusal(`${why}: ${abridged(text.trim(), QUOTED_CHARACTERS)}`);

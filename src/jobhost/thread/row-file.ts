@@ -13,8 +13,8 @@ import type { Origin } from '../../base/row-origins.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import { type Routing, withPartitions } from '../../data/keyed/routing.ts';
-import type { CopiedRow, PlainRows } from '../../data/rows/plain-rows.ts';
-import { batchesOfRows, type SizedRows } from '../../data/rows/row-batches.ts';
+import type { PackedRows, PlainRows } from '../../data/rows/plain-rows.ts';
+import { batchesOfRows } from '../../data/rows/row-batches.ts';
 import { awaitRoomSync } from '../../store/disk-room.ts';
 import { SpoolFile, writeAt } from './spool-file.ts';
 
@@ -26,9 +26,15 @@ interface Group {
   readonly work: Range;
   /** Of the single point of each row from the start of `work`; null if the rows belong to all its points. */
   readonly offsets: number[] | null;
-  content: { readonly rows: CopiedRow[]; readonly sizes: number[] } | { readonly at: number; readonly length: number };
+  content: PackedRows | { readonly at: number; readonly length: number };
   count: number;
   bytes: number;
+}
+
+type HeldGroup = Group & { readonly content: PackedRows };
+
+function isHeld(group: Group): group is HeldGroup {
+  return 'cells' in group.content;
 }
 
 export class RowFile {
@@ -55,13 +61,24 @@ export class RowFile {
   }
 
   /** If it throws, nothing was added. @throws PolarisError BLOB_STORE_FULL; errors of the disk */
-  add({ rows, sizes, offsets, bytes }: PlainRows, work: Range): void {
+  add({ keys, cells, sizes, offsets, bytes }: PlainRows, work: Range): void {
     if (this.#bytes + bytes > this.#roomBytes) {
       awaitRoomSync(dirname(this.#path), this.#bytes + bytes);
       this.#roomBytes = this.#bytes + bytes + ROOM_STEP_BYTES;
     }
     if (this.#memoryBytes > 2 * OUTPUT_SEAL_BYTES) this.#spillAll();
-    for (let at = 0; at < rows.length; at++) this.#addRow(rows[at]!, sizes[at]!, work, offsets[at]);
+    for (let row = 0, at = 0; row < keys.length; row++) {
+      const group = this.#openGroup(work, offsets.length > 0);
+      const { content } = group;
+      for (const end = at + keys[row]!.length; at < end; at++) content.cells.push(cells[at] ?? null);
+      content.keys.push(keys[row]!);
+      content.sizes.push(sizes[row]!);
+      if (row < offsets.length) group.offsets?.push(offsets[row]!);
+      group.count += 1;
+      group.bytes += sizes[row]!;
+    }
+    this.#bytes += bytes;
+    this.#memoryBytes += bytes;
   }
 
   /** Only between the rows of different points. */
@@ -72,7 +89,7 @@ export class RowFile {
   rewind(mark: number): void {
     for (const { content, bytes } of this.#groups.splice(mark)) {
       this.#bytes -= bytes;
-      if ('rows' in content) this.#memoryBytes -= bytes;
+      if ('cells' in content) this.#memoryBytes -= bytes;
     }
   }
 
@@ -100,21 +117,15 @@ export class RowFile {
     this.#spill = null;
   }
 
-  #addRow(row: CopiedRow, size: number, work: Range, offset: number | undefined): void {
-    const last = this.#groups.at(-1);
+  /** The group for the next row. */
+  #openGroup(work: Range, hasOffsets: boolean): HeldGroup {
+    const last = this.#groups[this.#groups.length - 1];
     const isOpen = last?.work.start === work.start && last.work.end === work.end && last.bytes < BATCH_BYTES_TARGET;
-    if (isOpen && 'rows' in last.content) {
-      last.content.rows.push(row);
-      last.content.sizes.push(size);
-      if (offset !== undefined) last.offsets?.push(offset);
-      last.count += 1;
-      last.bytes += size;
-    } else {
-      const offsets = offset === undefined ? null : [offset];
-      this.#groups.push({ work, offsets, content: { rows: [row], sizes: [size] }, count: 1, bytes: size });
-    }
-    this.#bytes += size;
-    this.#memoryBytes += size;
+    if (isOpen && isHeld(last)) return last;
+    const content = { keys: [], cells: [], sizes: [] };
+    const group = { work, offsets: hasOffsets ? [] : null, content, count: 0, bytes: 0 };
+    this.#groups.push(group);
+    return group;
   }
 
   #spillAll(): void {
@@ -123,7 +134,7 @@ export class RowFile {
       unlinkSync(this.#path);
     }
     const spill = this.#spill;
-    for (const group of this.#groups.filter(({ content }) => 'rows' in content)) {
+    for (const group of this.#groups.filter(({ content }) => 'cells' in content)) {
       const bytes = serialize(group.content);
       writeAt(spill.file, bytes, spill.length);
       group.content = { at: spill.length, length: bytes.length };
@@ -132,9 +143,9 @@ export class RowFile {
     }
   }
 
-  *#read(): Generator<SizedRows> {
+  *#read(): Generator<PackedRows> {
     for (const { content } of this.#groups) {
-      if ('rows' in content) {
+      if ('cells' in content) {
         yield content;
         continue;
       }

@@ -183,7 +183,7 @@ export class SegmentWriter {
   }
 
   #writeRows(rows: PlainRows, work: Range): void {
-    if (rows.rows.length === 0) return;
+    if (rows.count === 0) return;
     if (this.#schema !== null) throw mixedWithArrow();
     const { routing } = this.#options;
     if (routing !== undefined) checkKeys(rows, routing);

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import type { RecordBatch } from 'apache-arrow';
 import { errorText } from '../../../src/base/errors.ts';
 import type { Point, Range } from '../../../src/base/types.ts';
-import type { PlainRows } from '../../../src/data/rows/plain-rows.ts';
+import { type PlainRows, unpacked } from '../../../src/data/rows/plain-rows.ts';
 import type { Callee } from '../../../src/jobhost/function/callee.ts';
 import { type FunctionMetadata, functionCommitEvery } from '../../../src/jobhost/function/description.ts';
 import type { JobFunction } from '../../../src/jobhost/function/function-context.ts';
@@ -51,7 +51,8 @@ export class CalledTask {
     const data = Object.assign(new MemoryData(input), {
       setAside: (range: SetAside) => void this.setAside.push(range),
       emit: async (emitted: unknown, work: Range) => {
-        const { rows, offsets } = emitted as PlainRows;
+        const { offsets } = emitted as PlainRows;
+        const rows = [...unpacked(emitted as PlainRows)];
         this.emits++;
         for (const [at, row] of rows.entries()) this.rows.push([work.start + offsets[at]!, Object.fromEntries(row)]);
       },
