@@ -110,7 +110,7 @@ test('what cannot be stored is refused with its column', () => {
   refusalOf(cycle).toThrow('a cycle');
   refusalOf([1, 2]).toThrow('a row is an object such as { id: 7 }, not a number');
   refusalOf(Promise.resolve({})).toThrow('not an object of Promise');
-  refusalOf(Array.from({ length: 5_000 }, (_, at) => ({ [at]: 1 }))).toThrow('different keys');
+  refusalOf({ ...Array.from({ length: 5_000 }, () => 1) }).toThrow('different keys');
 });
 
 test('each cell stays in its row and column when keys change, a row is taken back, and a batch is full', () => {

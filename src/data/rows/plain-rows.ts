@@ -7,6 +7,7 @@
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_MAX, COLUMNS_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
 import { className, classOf, hidesContent } from '../../base/object-kinds.ts';
+import { GROWING_KEYS, KeyGrowth } from '../text/key-growth.ts';
 
 /** One row, such as `{ id: 7, name: 'Ada' }`, or a list of rows. */
 export type Rows = object | readonly object[];
@@ -226,17 +227,20 @@ export class PlainRows implements PackedRows {
 /** The columns of the rows of one task. They are counted at each `emit`, so that the point fails that has too many. */
 export class ColumnNames {
   readonly #names = new Set<string>();
+  readonly #growth = new KeyGrowth();
 
   /** @throws PolarisError BAD_SCHEMA, and has then added nothing */
   add({ keys }: PackedRows): void {
     const added = new Set<string>();
     let last: readonly string[] | null = null;
     for (const names of keys) {
+      const before = added.size;
       if (names !== last) for (const name of names) if (!this.#names.has(name)) added.add(name);
       last = names;
+      // One is left for the partition of each row.
+      if (this.#names.size + added.size >= COLUMNS_MAX) throw tooManyColumns();
+      if (this.#growth.isEndlessWith(added.size > before)) throw new PolarisError('BAD_SCHEMA', GROWING_KEYS);
     }
-    // One is left for the partition of each row.
-    if (this.#names.size + added.size >= COLUMNS_MAX) throw tooManyColumns();
     for (const name of added) this.#names.add(name);
   }
 }

@@ -75,9 +75,10 @@ export class RowShape {
     }
   }
 
-  /** Takes in the rows of another output. */
+  /** Takes in the rows of another output. @throws PolarisError BAD_SCHEMA, before further outputs are read in vain */
   addFields(fields: readonly Field[]): void {
-    for (const field of fields) this.#child(field.name).#addField(field);
+    this.#addFields(fields);
+    if (this.#children.size >= COLUMNS_MAX) throw tooManyColumns();
   }
 
   /** Columns are in the order of their first appearance. @throws PolarisError BAD_SCHEMA */
@@ -95,11 +96,15 @@ export class RowShape {
     return [...this.#children.values()].reduce((sum, child) => sum + child.count, 1);
   }
 
+  #addFields(fields: readonly Field[]): void {
+    for (const field of fields) this.#child(field.name).#addField(field);
+  }
+
   #addField(field: Field): void {
     const kind = this.#widen(kindOfField(field));
     if (kind === 'list' && kindOf(field.type) === 'list') this.#child(ELEMENT).#addField(elementOf(field.type));
     if (kind !== 'object' || kindOf(field.type) !== 'struct') return;
-    this.addFields(field.type.children);
+    this.#addFields(field.type.children);
     this.#bound();
   }
 

@@ -9,6 +9,7 @@
  */
 import { type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
+import { COLUMNS_MAX } from '../../base/limits.ts';
 import { batchOf, dataOf, emptyBatch } from '../arrow/column-builder.ts';
 import type { Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
@@ -25,7 +26,8 @@ import {
   parseJson,
   propertyOf,
 } from './json-parser.ts';
-import { jsonText, mergeShapes, ShapeError, shapeOf, shapeType, toValue, UNKNOWN } from './json-shapes.ts';
+import { columnCount, jsonText, mergeShapes, ShapeError, shapeOf, shapeType, toValue, UNKNOWN } from './json-shapes.ts';
+import { GROWING_KEYS, KeyGrowth } from './key-growth.ts';
 import { LateTypeError } from './late-type.ts';
 import { readLines, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { chunksOf, type Row } from './row-chunks.ts';
@@ -51,6 +53,9 @@ import {
   writtenText,
 } from './written-json.ts';
 
+/** Cells of a batch: more than its text can have, so this cuts only batches of which most cells are missing. */
+const BATCH_CELLS_MAX = 2 ** 20;
+
 interface JsonRow extends Row<JsonObject> {
   readonly text: string;
   /** Set if values are kept as written. */
@@ -69,8 +74,9 @@ export async function* readJsonLines(
 ): BatchSource {
   let columns: Columns | null = null;
   for await (const chunk of chunksOf(readRows(source, asWritten))) {
-    columns ??= columnsOf(types, inferred ?? shapesOf(types, chunk), asWritten);
-    yield batch(columns, chunk, isAppend);
+    columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten);
+    const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
+    for (let at = 0; at < chunk.length; at += rowsMax) yield batch(columns, chunk.slice(at, at + rowsMax), isAppend);
   }
   if (columns === null) yield emptyBatch(columnsOf(types, new Map(), asWritten).schema);
 }
@@ -80,9 +86,9 @@ export async function inferJson(
   types: GivenTypes = {},
   { asWritten = false }: Reading = {},
 ): Promise<JsonShapes> {
-  const shapes = new Map<string, ColumnShape>();
-  for await (const rows of readRows(source, asWritten)) shapesOf(types, rows, shapes);
-  return shapes;
+  const inference = new Inference(types);
+  for await (const rows of readRows(source, asWritten)) inference.add(rows);
+  return inference.shapes;
 }
 
 async function* readRows(source: ByteSource, asWritten: boolean): AsyncGenerator<JsonRow[]> {
@@ -140,23 +146,58 @@ interface Columns {
   readonly given: readonly (CellType | undefined)[];
   readonly names: ReadonlySet<string>;
   readonly shapes: JsonShapes;
+  /** Nested ones included. */
+  readonly count: number;
 }
 
-/** Adds the values of these rows to what is known of each column. */
-function shapesOf(types: GivenTypes, rows: readonly JsonRow[], shapes = new Map<string, ColumnShape>()): JsonShapes {
-  for (const { row, line, text, spellings } of rows) {
+/** What is known of each column from the rows so far. */
+class Inference {
+  readonly shapes = new Map<string, ColumnShape>();
+  readonly #types: GivenTypes;
+  readonly #growth = new KeyGrowth();
+  #count = 0;
+
+  constructor(types: GivenTypes) {
+    this.#types = types;
+  }
+
+  /** @throws PolarisError BAD_DATA; BAD_SCHEMA at the first row that shows that there are too many keys */
+  add(rows: readonly JsonRow[]): this {
+    for (const row of rows) {
+      const before = this.#count;
+      this.#addRow(row);
+      if (this.shapes.size > COLUMNS_MAX) {
+        const why = `the rows have more than ${COLUMNS_MAX} columns: make the keys values of a column`;
+        throw new PolarisError('BAD_SCHEMA', `Line ${row.line}: ${why}.`);
+      }
+      if (this.#growth.isEndlessWith(this.#count > before)) {
+        throw new PolarisError('BAD_SCHEMA', `Line ${row.line}: ${GROWING_KEYS}, or read a nested object as utf8.`);
+      }
+    }
+    return this;
+  }
+
+  #addRow({ row, line, text, spellings }: JsonRow): void {
+    const types = this.#types;
     const isInferred = [...keysOf(row)].some((name) => givenType(types, name) === undefined);
     const typed = isInferred ? ((parseForTypes(text) ?? row) as JsonObject) : row;
     for (const [name, json] of entriesOf(typed)) {
-      const known = shapes.get(name) ?? UNKNOWN;
+      const before = this.shapes.get(name);
+      const known = before ?? UNKNOWN;
       const merged = (): ColumnShape =>
         spellings === undefined && isShape(known)
           ? mergeShapes(known, shapeOf(json))
           : withWritten(known, json, spellings?.has(name) === true);
-      shapes.set(name, givenType(types, name) === undefined ? withLocation(line, name, merged) : UNKNOWN);
+      const shape = givenType(types, name) === undefined ? withLocation(line, name, merged) : UNKNOWN;
+      if (shape === before) continue;
+      this.shapes.set(name, shape);
+      this.#count += countOf(shape) - (before === undefined ? 0 : countOf(before));
     }
   }
-  return shapes;
+}
+
+function countOf(shape: ColumnShape): number {
+  return isShape(shape) ? columnCount(shape) : 1;
 }
 
 function columnsOf(types: GivenTypes, shapes: JsonShapes, asWritten: boolean): Columns {
@@ -170,7 +211,8 @@ function columnsOf(types: GivenTypes, shapes: JsonShapes, asWritten: boolean): C
   });
   const schema = new Schema(fields);
   checkSchema(schema);
-  return { schema, given, names, shapes };
+  const count = [...names].reduce((sum, name) => sum + countOf(shapes.get(name) ?? UNKNOWN), 0);
+  return { schema, given, names, shapes, count };
 }
 
 /** Adds line, column and a solution to errors about a value. */

@@ -124,22 +124,39 @@ const MERGED_KINDS: Readonly<Record<string, NumberKind | TextKind>> = {
   'float-text uint-text': 'text',
 };
 
-/** The narrowest shape that fits both. @throws ShapeError when there is none. */
+/** The narrowest shape that fits both: `one` itself if it does. @throws ShapeError when there is none. */
 export function mergeShapes(one: Shape, other: Shape): Shape {
   if (one.kind === 'unknown') return other;
   if (other.kind === 'unknown') return one;
-  if (one.kind === 'list' && other.kind === 'list')
-    return { kind: 'list', element: mergeShapes(one.element, other.element) };
+  if (one.kind === 'list' && other.kind === 'list') {
+    const element = mergeShapes(one.element, other.element);
+    return element === one.element ? one : { kind: 'list', element };
+  }
   if (one.kind === 'struct' && other.kind === 'struct') {
-    const fields = new Map(one.fields);
-    for (const [name, shape] of other.fields) fields.set(name, mergeShapes(fields.get(name) ?? UNKNOWN, shape));
+    let fields: Map<string, Shape> | null = null;
+    for (const [name, shape] of other.fields) {
+      const known = one.fields.get(name);
+      const merged = mergeShapes(known ?? UNKNOWN, shape);
+      if (merged === known) continue;
+      fields ??= new Map(one.fields);
+      fields.set(name, merged);
+    }
+    if (fields === null) return one;
     if (fields.size > COLUMNS_MAX) throw new ShapeError(`has more than ${COLUMNS_MAX} columns`);
     return { kind: 'struct', fields };
   }
   if (one.kind === other.kind) return one;
   const kind = MERGED_KINDS[[one.kind, other.kind].sort().join(' ')];
   if (kind === undefined) throw new ShapeError(`is ${kindText(other)}, but earlier rows have ${kindText(one)}`);
-  return { kind };
+  return kind === one.kind ? one : { kind };
+}
+
+/** Of a column with this shape, nested ones included. */
+export function columnCount(shape: Shape): number {
+  if (shape.kind === 'list') return 1 + columnCount(shape.element);
+  let count = 1;
+  if (shape.kind === 'struct') for (const field of shape.fields.values()) count += columnCount(field);
+  return count;
 }
 
 function kindText({ kind }: Shape): string {
