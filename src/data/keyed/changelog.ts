@@ -42,9 +42,20 @@ export function* changelogBatches(changes: readonly Change[]): Generator<RecordB
   }
 }
 
+/** The keys of a batch as UTF-8, without a copy: that of a row is between its offset and the next. @throws PolarisError BAD_SCHEMA */
+export function keyBytesOf(batch: RecordBatch): { readonly bytes: Uint8Array; readonly offsets: Int32Array } {
+  requireChangelog(batch);
+  const { values, valueOffsets } = batch.data.children[0]!;
+  return { bytes: values, offsets: valueOffsets };
+}
+
+function requireChangelog({ schema }: RecordBatch): void {
+  if (!sameSchema(schema, CHANGELOG_SCHEMA)) throw new PolarisError('BAD_SCHEMA', 'The blob is not a changelog.');
+}
+
 /** @throws PolarisError BAD_SCHEMA */
 export function changesOf(batch: RecordBatch): Change[] {
-  if (!sameSchema(batch.schema, CHANGELOG_SCHEMA)) throw new PolarisError('BAD_SCHEMA', 'The blob is not a changelog.');
+  requireChangelog(batch);
   const [keys, values, positions] = batchValues(batch) as [(string | null)[], string[], Point[]];
   return keys.map((key, at) => ({ key, value: values[at]!, position: positions[at]! }));
 }

@@ -2,20 +2,27 @@
  * KeyReader: the keyed state of a job at one position, from its changelog. The owners of the partitions take no part.
  *
  * The value of a key is its last row up to that position. A partition that does not fit into memory is read in several passes, each
- * for the next range of keys.
+ * for the next range of keys. A look-up leaves a Bloom filter of the rows that it has read, so the next one reads only those that may
+ * have its key.
  *
  * Invariant: one turn of the event loop handles at most one batch.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
+import { LRUCache } from 'lru-cache';
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
+import { sliceRows } from '../../data/arrow/batch-cutter.ts';
 import { batchOf, dataOf } from '../../data/arrow/column-builder.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
-import { changesOf, DELETED } from '../../data/keyed/changelog.ts';
+import { changesOf, DELETED, keyBytesOf } from '../../data/keyed/changelog.ts';
+import { KeyFilter } from '../../data/keyed/key-filter.ts';
 import { hashedPartition } from '../../data/keyed/key-hash.ts';
+import type { PartitionLogView } from '../../state/model/partition-types.ts';
+import type { Slice } from '../../state/model/stream-types.ts';
+import { slicesOfPartition } from '../../state/partitions/partition-log.ts';
 import { LogReader, type LogSource } from './log-reader.ts';
 import { sortedKeys } from './sorted-keys.ts';
 
@@ -27,26 +34,37 @@ const ENTRY_BYTES = 80;
 /** Enough to find the last third of the keys within a few percent. */
 const SAMPLE_KEYS = 1_024;
 
+/** Filters of all jobs on a node: those of some 30 million rows. */
+const FILTERS_BYTES_MAX = 64 * MIB;
+/** Heap of a filter and its name, without its bits. */
+const FILTER_BYTES = 400;
+
+/** By blob and rows in it. A blob never changes, so no filter is ever out of date. */
+const filters = new LRUCache<string, KeyFilter>({
+  maxSize: FILTERS_BYTES_MAX,
+  sizeCalculation: ({ bytes }) => FILTER_BYTES + bytes,
+});
+
 const KEYS_SCHEMA = new Schema([new Field('key', new Utf8()), new Field('value', new Utf8())]);
 
 export class KeyReader {
   readonly #log: LogReader;
-  readonly #rows: readonly Range[];
+  readonly #view: PartitionLogView;
   readonly #position: Point;
 
   constructor(source: LogSource, position: Point) {
     this.#log = new LogReader(source);
-    this.#rows = source.log.rows;
+    this.#view = source.log;
     this.#position = position;
   }
 
   /** Columns `key` and `value`: partition after partition, each sorted by key. @throws PolarisError TRANSFER_BROKEN */
   async *all(passBytesMax = PASS_BYTES_MAX): BatchSource {
     yield keysBatch([], []);
-    for (const partition of this.#rows.keys()) {
+    for (const [partition, rows] of this.#view.rows.entries()) {
       for (let first: string | null = ''; first !== null; ) {
         const range: KeyRange = new KeyRange(first);
-        for await (const batch of this.#changes(partition)) {
+        for await (const batch of this.#changes(partition, rows)) {
           for (const { key, value, position } of changesOf(batch)) {
             if (key !== null && position <= this.#position) range.set(key, value);
           }
@@ -60,22 +78,41 @@ export class KeyReader {
 
   /** The row of one key; null if it has no value. @throws PolarisError TRANSFER_BROKEN */
   async one(key: string): Promise<RecordBatch | null> {
+    const { rows } = this.#view;
+    const wanted = Buffer.from(key);
     // Its job type may have chosen another partition.
-    for (const partition of new Set([hashedPartition(key, this.#rows.length), ...this.#rows.keys()])) {
-      let value: string | null = null;
-      for await (const batch of this.#changes(partition)) {
-        if (!mayHave(batch, key)) continue;
-        const last = changesOf(batch).findLast((change) => change.key === key && change.position <= this.#position);
-        if (last !== undefined) value = last.value;
+    for (const partition of new Set([hashedPartition(key, rows.length), ...rows.keys()])) {
+      for (const slice of slicesOfPartition(this.#view, partition, rows[partition]!.start).reverse()) {
+        if (filters.get(nameOf(slice))?.mayHave(wanted) === false) continue;
+        const value = await this.#lastValue(partition, slice, key);
+        if (value !== null) return value === DELETED ? null : keysBatch([key], [value]);
       }
-      if (value !== null) return value === DELETED ? null : keysBatch([key], [value]);
     }
     return null;
   }
 
-  async *#changes(partition: number): BatchSource {
+  /** Null if no row of the slice has the key. Only rows with its bytes are decoded. */
+  async #lastValue(partition: number, slice: Slice, key: string): Promise<string | null> {
+    const filter = filters.has(nameOf(slice)) ? null : new KeyFilter(slice.end - slice.start);
+    const wanted = Buffer.from(key);
+    let value: string | null = null;
+    for await (const batch of this.#changes(partition, slice)) {
+      const { bytes, offsets } = keyBytesOf(batch);
+      for (let row = 0, count = batch.numRows; row < count; row++) {
+        const [start, end] = [offsets[row]!, offsets[row + 1]!];
+        filter?.add(bytes, start, end);
+        if (!isAt(wanted, bytes, start, end)) continue;
+        const [change] = changesOf(sliceRows(batch, row, row + 1));
+        if (change?.key === key && change.position <= this.#position) value = change.value;
+      }
+    }
+    if (filter !== null) filters.set(nameOf(slice), filter);
+    return value;
+  }
+
+  async *#changes(partition: number, rows: Range): BatchSource {
     try {
-      for await (const { batch } of this.#log.partition(partition, this.#rows[partition]!)) {
+      for await (const { batch } of this.#log.partition(partition, rows)) {
         yield batch;
         await nextTurn();
       }
@@ -140,11 +177,15 @@ function bytesOf(key: string, value: string): number {
   return value === DELETED ? 0 : ENTRY_BYTES + key.length + value.length;
 }
 
-/** Searches the bytes of all keys, which costs far less than to decode them. */
-function mayHave({ data }: RecordBatch, key: string): boolean {
-  const { values, valueOffsets, length } = data.children[0]!;
-  const { buffer, byteOffset, byteLength } = values.subarray(valueOffsets[0], valueOffsets[length]) as Uint8Array;
-  return Buffer.from(buffer, byteOffset, byteLength).includes(key);
+function nameOf({ handle, offset, start, end }: Slice): string {
+  return `${handle.hash} ${offset} ${end - start}`;
+}
+
+/** In JavaScript, since a native call for each row would cost more than to compare the few bytes. */
+function isAt(wanted: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {
+  if (end - start !== wanted.length) return false;
+  for (let at = wanted.length - 1; at >= 0; at--) if (bytes[start + at] !== wanted[at]) return false;
+  return true;
 }
 
 function keysBatch(keys: readonly string[], values: readonly string[]): RecordBatch {

@@ -1,6 +1,6 @@
 /** The keys of a job, read from its changelog: by the SDK, on the command line and in SQL. */
 import { text } from 'node:stream/consumers';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { PolarisClient } from '../../../src/client/polaris-client.ts';
 import { valuesNamed } from '../../../src/data/keyed/named-columns.ts';
 import { KeyReader } from '../../../src/http/partitions/key-reader.ts';
@@ -57,6 +57,24 @@ test('one key is found in any partition', async () => {
     exit: 1,
     stderr: expect.stringContaining('no key "007" at row 20'),
   });
+});
+
+test('a look-up reads only blobs that may have its key, once an earlier one has seen them', async () => {
+  const job = new KeyedJob(cluster.data);
+  const keys = Array.from({ length: 300 }, (_, at) => `user-${at}`);
+  await job.step(10, [{ set: keys.map((key, at) => [key, at]) }, set({ other: 1 }), {}]);
+  const { blobStore } = cluster.node(0);
+  const log = job.view.changes;
+  const source = { blobStore, log, lookAgain: async () => log, gone: new AbortController().signal };
+  const one = (key: string) => new KeyReader(source, 10).one(key);
+  expect(await one('user-')).toBeNull();
+  const open = vi.spyOn(blobStore, 'open');
+  for (const key of ['user', '1', 'user-300']) expect(await one(key)).toBeNull();
+  expect(open).not.toHaveBeenCalled();
+  open.mockRestore();
+  await job.step(20, [set({ user: 'new' }), {}, {}]);
+  const values = ['user', 'user-0', 'user-299', 'other'].map((key) => client.keys.value(job.id, key));
+  expect(await Promise.all(values)).toEqual(['new', 0, 299, 1]);
 });
 
 test('a key whose rows are compacted during its read is read again, at a later position', async () => {
