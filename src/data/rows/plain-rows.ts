@@ -7,6 +7,7 @@
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_MAX, COLUMNS_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
 import { className, classOf, hidesContent } from '../../base/object-kinds.ts';
+import { pauseText } from '../../base/task-pause.ts';
 import { GROWING_KEYS, KeyGrowth } from '../text/key-growth.ts';
 
 /** One row, such as `{ id: 7, name: 'Ada' }`, or a list of rows. */
@@ -229,7 +230,7 @@ export class ColumnNames {
   readonly #names = new Set<string>();
   readonly #growth = new KeyGrowth();
 
-  /** @throws PolarisError BAD_SCHEMA, and has then added nothing */
+  /** @throws PolarisError BAD_SCHEMA, or one that pauses the job, and has then added nothing */
   add({ keys }: PackedRows): void {
     const added = new Set<string>();
     let last: readonly string[] | null = null;
@@ -239,7 +240,9 @@ export class ColumnNames {
       last = names;
       // One is left for the partition of each row.
       if (this.#names.size + added.size >= COLUMNS_MAX) throw tooManyColumns();
-      if (this.#growth.isEndlessWith(added.size > before)) throw new PolarisError('BAD_SCHEMA', GROWING_KEYS);
+      // A failure would not stop the job, since the next attempt begins with no names.
+      if (this.#growth.isEndlessWith(added.size > before))
+        throw new PolarisError('SERVICE_UNAVAILABLE', pauseText(GROWING_KEYS));
     }
     for (const name of added) this.#names.add(name);
   }
