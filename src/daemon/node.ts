@@ -15,6 +15,7 @@ import { TICK_MS } from '../base/limits.ts';
 import { PROTOCOL_MIN, SINCE } from '../base/protocol.ts';
 import type { Address, LogIndex, NodeId, Term } from '../base/types.ts';
 import type { StateEvent } from '../state/model/events.ts';
+import type { StateMachine } from '../state/state-machine.ts';
 import type { Formation, StoreContents } from '../store/types.ts';
 import type { Hello, Refusal, WireMessage, WorkerMessage } from '../wire/messages.ts';
 import { channelOf } from '../wire/network.ts';
@@ -130,12 +131,14 @@ export class Node {
     });
   }
 
-  start(): void {
+  /** @param loaded the state of the stored snapshot. Without it, that is loaded in this turn. */
+  start(loaded?: StateMachine): void {
     assert(this.#phase === 'new', 'a node is started once');
     this.#phase = 'running';
     this.#tickedAt = this.#env.clock.now();
     this.#busy();
-    if (this.#membership.clusterId !== null && this.#config.role === 'voter') this.#becomeReplica(this.#contents);
+    if (this.#membership.clusterId !== null && this.#config.role === 'voter')
+      this.#becomeReplica(this.#contents, loaded);
     this.#env.network.start({
       hello: () => this.#membership.hello(),
       admit: (hello) => this.#admit(hello),
@@ -234,6 +237,8 @@ export class Node {
   /** Without another turn of the event loop for the pump: nothing that may arrive in this one is worth the wait. */
   #turnAtOnce(run: () => void): void {
     if (this.#phase === 'stopped') return;
+    // Each of many messages in one turn would do another slice of that work.
+    if (this.#replica?.isBusy === true) return this.#turn(run);
     this.#runSafely(() => {
       run();
       // A drain may have ended in this turn.
@@ -347,12 +352,14 @@ export class Node {
     });
   }
 
-  #becomeReplica(contents: StoreContents): void {
+  #becomeReplica(contents: StoreContents, loaded?: StateMachine): void {
     const memberIds = () => this.#membership.members().map(({ id }) => id);
     this.#replica = new Replica({
       env: this.#env,
       id: this.id,
       contents,
+      loaded,
+      costPerTurn: this.#config.costPerTurn,
       snapshotEveryEntries: this.#config.snapshotEveryEntries,
       logTailEntries: this.#config.logTailEntries,
       snapshotEveryBytes: this.#config.snapshotEveryBytes,

@@ -241,6 +241,7 @@ export class RaftLog {
 
   /** Entries for the state machine: committed, and on this node's disk, so that they survive a restart. */
   takeCommitted(bytesMax: number): { readonly snapshot: Snapshot | null; readonly committed: readonly Entry[] } {
+    if (bytesMax === 0) return { snapshot: null, committed: [] };
     const snapshot = this.#readySnapshot;
     this.#readySnapshot = null;
     if (snapshot !== null) this.#applying = snapshot.meta.index;

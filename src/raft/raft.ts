@@ -236,6 +236,7 @@ export class Raft implements RaftCore {
     return this.#leadership?.hasWork() ?? false;
   }
 
+  /** @param committedBytesMax 0 while the state machine is busy: it gets neither entries nor a snapshot. */
   ready(committedBytesMax: number): Ready {
     const messages = this.#durableState.takeOutgoing();
     if (this.#leadership !== null) this.#collect(this.#leadership, messages);

@@ -9,7 +9,7 @@
 import { assert, must } from '../base/assert.ts';
 import { openRecord } from '../base/log-record.ts';
 import type { LogIndex, Term } from '../base/types.ts';
-import type { Entry, HardState } from '../raft/types.ts';
+import type { Entry, HardState, Snapshot } from '../raft/types.ts';
 import * as cells from './store-records.ts';
 import type { StoreBatch, StoreContents } from './types.ts';
 
@@ -34,6 +34,8 @@ export interface LogBounds {
 
 export interface BatchPlan {
   readonly changes: readonly Change[];
+  /** To be written with the changes. Its record may take several turns to make. */
+  readonly snapshot: Snapshot | null;
   readonly bounds: LogBounds;
   /** Existing entries are deleted from the end of the log, or overwritten. */
   readonly truncates: boolean;
@@ -85,11 +87,9 @@ export function planBatch(before: LogBounds, batch: StoreBatch): BatchPlan {
   }
   if (batch.hardState) bounds = { ...bounds, ...voteOf(batch.hardState) };
   if (batch.keepFrom !== undefined) bounds = planCompaction(bounds, batch.keepFrom, changes);
-  // Last, because LevelDB copies all of a batch when it outgrows its buffer.
-  if (snapshot) changes.push({ key: cells.SNAPSHOT_KEY, value: cells.encodeSnapshot(snapshot) });
   assert(bounds.first <= bounds.snapshotIndex + 1, 'no gap between the snapshot and the log on disk');
   assert(bounds.snapshotIndex <= bounds.last, 'a snapshot does not go beyond the log on disk');
-  return { changes, bounds, truncates };
+  return { changes, snapshot: snapshot ?? null, bounds, truncates };
 }
 
 function planMeta(batch: StoreBatch, changes: Change[]): void {

@@ -10,29 +10,27 @@
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { Level } from 'level';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { type ChainedBatch as ChainedBatchOf, Level } from 'level';
 import { v4 as uuidv4 } from 'uuid';
 import { assert, InvariantError } from '../base/assert.ts';
 import { writeBufferBytes } from '../base/disk-space.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
-import { TICK_MS } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
-import { MIB } from '../base/units.ts';
+import { advance, costOfBytes, inTurns, type Steps } from '../base/steps.ts';
 import { type BatchPlan, boundsOf, type LogBounds, markOf, planBatch } from './batch-plan.ts';
 import { measureDisk } from './disk-room.ts';
-import { readContents } from './recovery.ts';
-import { encodeIdentity, IDENTITY_KEY, logDamaged } from './store-records.ts';
+import { readingContents } from './recovery.ts';
+import { encodeIdentity, encodingSnapshot, IDENTITY_KEY, logDamaged, SNAPSHOT_KEY } from './store-records.ts';
 import { SyncMarkFile, syncDirectory } from './sync-mark.ts';
 import type { Store, StoreBatch, StoreContents } from './types.ts';
 
 type Database = Level<string, Uint8Array>;
 
-/**
- * A snapshot is copied twice for its record and twice into the batch, all in the main thread. With 100,000 jobs that can take
- * as long as an election timeout. From this size on, a tick in between sends the heartbeats.
- */
-const PAUSE_FROM_BYTES = 4 * MIB;
+type ChainedBatch = ChainedBatchOf<Database, string, Uint8Array>;
+
+/** LevelDB takes some 2 µs for each key. */
+const CHANGE_COST = 0.2;
 
 export interface CompactingStore extends Store {
   /** Returns the space of deleted entries and former snapshots to the file system, by writing the rest again. */
@@ -55,11 +53,11 @@ export async function openLevelStore(
   try {
     checkRecovery(logDir);
     mark = new SyncMarkFile(join(dir, 'mark'));
-    let contents = readContents(await database.iterator().all(), mark.found);
+    let contents = await inTurns(readingContents(await database.iterator().all(), mark.found), nextTurn);
     if (contents === null) {
       const identity = encodeIdentity(uuidv4({ random: options.prng.bytes(16) }));
       await database.batch().put(IDENTITY_KEY, identity).write({ sync: true });
-      contents = readContents(await database.iterator().all(), mark.found);
+      contents = await inTurns(readingContents(await database.iterator().all(), mark.found), nextTurn);
     }
     assert(contents !== null, 'a disk with an identity is not empty');
     return { store: new LevelStore(database, mark, boundsOf(contents)), contents };
@@ -148,6 +146,20 @@ function recordDamage(dir: string, thrown: unknown): unknown {
   return thrown;
 }
 
+function* filling(chained: ChainedBatch, { changes, snapshot }: BatchPlan): Steps {
+  for (const { key, value } of changes) {
+    if (value === null) chained.del(key);
+    else chained.put(key, value);
+    yield CHANGE_COST;
+  }
+  if (snapshot === null) return;
+  const record = yield* encodingSnapshot(snapshot);
+  // LevelDB copies it in one call, so that gets a turn of its own.
+  yield costOfBytes(record.length);
+  // Last, because LevelDB copies all of a batch when it outgrows its buffer.
+  chained.put(SNAPSHOT_KEY, record);
+}
+
 class LevelStore implements CompactingStore {
   readonly #database: Database;
   readonly #mark: SyncMarkFile;
@@ -194,14 +206,12 @@ class LevelStore implements CompactingStore {
   /** Never rejects. A failure is stored and reported for this and all later writes. */
   async #commit(plan: BatchPlan | null): Promise<void> {
     if (plan === null) return;
-    if (plan.changes.some(({ value }) => value !== null && value.length >= PAUSE_FROM_BYTES)) await sleep(TICK_MS);
     try {
       if (plan.truncates) this.#mark.lower();
       const chained = this.#database.batch();
-      for (const { key, value } of plan.changes) {
-        if (value === null) chained.del(key);
-        else chained.put(key, value);
-      }
+      const steps = filling(chained, plan);
+      // Nearly all batches are complete at once, and their write begins in this turn.
+      if (advance(steps).done !== true) await nextTurn().then(() => inTurns(steps, nextTurn));
       await chained.write({ sync: true });
       this.#mark.raise(markOf(plan.bounds));
       this.#bounds = plan.bounds;

@@ -11,12 +11,16 @@
  */
 import { PolarisError } from '../base/errors.ts';
 import { openRecord } from '../base/log-record.ts';
+import { costOfBytes, type Steps } from '../base/steps.ts';
 import type { LogIndex } from '../base/types.ts';
 import type { Entry } from '../raft/types.ts';
 import type { Mark } from './batch-plan.ts';
 import { boundsOf } from './batch-plan.ts';
 import * as cells from './store-records.ts';
 import type { StoreContents } from './types.ts';
+
+/** Some 2 µs for a small record, as in base/steps.ts. */
+const RECORD_COST = 0.2;
 
 type Log = Pick<StoreContents, 'entries' | 'snapshot' | 'hardState'>;
 
@@ -25,13 +29,17 @@ type Log = Pick<StoreContents, 'entries' | 'snapshot' | 'hardState'>;
  * @returns null for a disk that was never written.
  * @throws PolarisError LOG_DAMAGED, or OTHER_FORMAT for what another version wrote.
  */
-export function readContents(all: Iterable<readonly [string, Uint8Array]>, mark: Mark | null): StoreContents | null {
+export function* readingContents(
+  all: Iterable<readonly [string, Uint8Array]>,
+  mark: Mark | null,
+): Steps<StoreContents | null> {
   const meta = new Map<string, Uint8Array>();
   const records: (readonly [LogIndex, Uint8Array])[] = [];
   for (const [key, value] of all) {
     const index = cells.logIndexOf(key);
     if (index === null) meta.set(key, value);
     else records.push([index, value]);
+    yield RECORD_COST;
   }
   if (meta.size === 0 && records.length === 0) {
     if (mark !== null && mark.index > 0) throw cells.logDamaged(`it is empty, but held ${mark.index} entries`);
@@ -45,7 +53,11 @@ export function readContents(all: Iterable<readonly [string, Uint8Array]>, mark:
   // First, because it contains the format version of all other records.
   const instanceId = read(cells.IDENTITY_KEY, cells.decodeIdentity);
   if (instanceId === null) throw cells.logDamaged('its instance id is missing');
-  const entries = records.map(([index, record]) => readEntry(index, record));
+  const entries: Entry[] = [];
+  for (const [index, record] of records) {
+    entries.push(readEntry(index, record));
+    yield RECORD_COST * costOfBytes(record.length);
+  }
   const formation = read(cells.FORMATION_KEY, cells.decodeFormation);
   const joined = read(cells.CLUSTER_KEY, cells.decodeCluster);
   const hardState = read(cells.HARD_STATE_KEY, cells.decodeHardState);

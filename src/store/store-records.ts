@@ -9,6 +9,7 @@ import { crc32 } from 'node:zlib';
 import { z } from 'zod';
 import { assert } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
+import { inPieces, joined, type Steps } from '../base/steps.ts';
 import type { ClusterId, InstanceId, LogIndex } from '../base/types.ts';
 import type { HardState, Snapshot } from '../raft/types.ts';
 import type { Formation } from './types.ts';
@@ -109,11 +110,17 @@ export function decodeHardState(cell: Uint8Array): HardState {
 }
 
 /** Layout after the CRC: length of the metadata, metadata as JSON, data. */
-export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
+export function* encodingSnapshot(snapshot: Snapshot): Steps<Uint8Array> {
   const meta = Buffer.from(JSON.stringify(snapshot.meta));
   const length = Buffer.allocUnsafe(LENGTH_BYTES);
   length.writeUInt32BE(meta.length, 0);
-  return seal(SNAPSHOT_KEY, length, meta, snapshot.data);
+  const cell = yield* joined([NO_CRC, length, meta, snapshot.data]);
+  let crc = crc32(SNAPSHOT_KEY);
+  yield* inPieces(cell.subarray(CRC_BYTES), (piece) => {
+    crc = crc32(piece, crc);
+  });
+  new DataView(cell.buffer).setUint32(0, crc);
+  return cell;
 }
 
 export function decodeSnapshot(cell: Uint8Array): Snapshot {
@@ -121,11 +128,11 @@ export function decodeSnapshot(cell: Uint8Array): Snapshot {
   const metaEnd = LENGTH_BYTES + (body.length < LENGTH_BYTES ? 0 : body.readUInt32BE(0));
   if (body.length < metaEnd) throw logDamaged('the snapshot is truncated');
   const meta = parse(SNAPSHOT_KEY, body.subarray(LENGTH_BYTES, metaEnd), snapshotMetaSchema);
-  return { meta, data: new Uint8Array(body.subarray(metaEnd)) };
+  return { meta, data: new Uint8Array(body.buffer, body.byteOffset + metaEnd, body.length - metaEnd) };
 }
 
-function seal(key: string, ...body: readonly Uint8Array[]): Uint8Array {
-  const cell = Buffer.concat([NO_CRC, ...body]);
+function seal(key: string, body: Uint8Array): Uint8Array {
+  const cell = Buffer.concat([NO_CRC, body]);
   cell.writeUInt32BE(crc32(cell.subarray(CRC_BYTES), crc32(key)), 0);
   return cell;
 }

@@ -39,6 +39,7 @@ export class Bench {
       snapshotEveryEntries?: number;
       snapshotEveryBytes?: number;
       logTailBytes?: number;
+      costPerTurn?: number;
     } = {},
   ) {
     const { disk = new MemoryDisk(), snapshotEveryEntries, ...bytes } = options;

@@ -85,6 +85,11 @@ class TestChannel {
     while (this.waiting.length > 0) this.deliverOne(spoil);
   }
 
+  /** Large snapshots are offered once they are hashed. */
+  hashAll(): void {
+    for (const sender of this.senders.values()) while (sender.prepare(this.now));
+  }
+
   tick(ms: number): void {
     this.now += ms;
     for (const sender of this.senders.values()) sender.tick(this.now);
@@ -137,6 +142,7 @@ describe('a snapshot in chunks', () => {
     const channel = new TestChannel();
     const chunkBytes = SNAPSHOT_BURST_BYTES / 4;
     channel.leader('n1', chunkBytes).start(snapshotOf(20, 16 * SNAPSHOT_BURST_BYTES), 0);
+    channel.hashAll();
     channel.deliverAll();
     expect(channel.chunkBytes).toBe(SNAPSHOT_BURST_BYTES);
     for (let ticks = 0; ticks < 10; ticks++) {
@@ -155,6 +161,7 @@ describe('a snapshot in chunks', () => {
     const chunkBytes = SNAPSHOT_BURST_BYTES / 4;
     const leader = channel.leader('n1', chunkBytes);
     for (const to of ['n2', 'n3']) leader.start(snapshotOf(20, 16 * SNAPSHOT_BURST_BYTES, 1, 'n1', to), 0);
+    channel.hashAll();
     channel.waiting = [];
     const order: string[] = [];
     for (const [to, attempt] of [

@@ -260,6 +260,8 @@ function drawTransfers(plan: SeedPlan): SeedPlan {
     ...often,
     snapshotChunkBytes: Math.floor(spread(prng, 20, 1_000)),
     stateHashEveryEntries: Math.floor(spread(prng, 10, 300)),
+    // As with a large state: applying, and taking or installing a snapshot, take several turns.
+    ...(plan.seed % 3 === 0 && { costPerTurn: 4 + (plan.seed % 37) }),
   };
   const warmUpPieceRows = [1, 3, 10, PIECE_ROWS][plan.seed % 4]!;
   return {

@@ -11,9 +11,16 @@ import { v4 as uuidv4 } from 'uuid';
 import { assert } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import type { Prng } from '../../src/base/prng.ts';
+import { atOnce } from '../../src/base/steps.ts';
 import { boundsOf, type Change, type LogBounds, type Mark, markOf, planBatch } from '../../src/store/batch-plan.ts';
-import { readContents } from '../../src/store/recovery.ts';
-import { encodeIdentity, IDENTITY_KEY, logDamaged } from '../../src/store/store-records.ts';
+import { readingContents } from '../../src/store/recovery.ts';
+import {
+  encodeIdentity,
+  encodingSnapshot,
+  IDENTITY_KEY,
+  logDamaged,
+  SNAPSHOT_KEY,
+} from '../../src/store/store-records.ts';
 import type { Store, StoreBatch, StoreContents } from '../../src/store/types.ts';
 
 /**
@@ -110,7 +117,7 @@ export function openMemoryStore(
   if (disk.full) throw new PolarisError('DISK_FAILED', 'the disk in memory is full');
   if (disk.dropped !== null) throw logDamaged(disk.dropped);
   // Copies, so that changes to the contents do not change the disk.
-  const read = () => readContents(sortedCells(disk), disk.mark);
+  const read = () => atOnce(readingContents(sortedCells(disk), disk.mark));
   let contents = read();
   if (contents === null) {
     disk.cells.set(IDENTITY_KEY, encodeIdentity(uuidv4({ random: options.prng.bytes(16) })));
@@ -156,10 +163,12 @@ class MemoryStore implements Store {
     assert(this.#state === 'open', 'a store that is closing is not written to');
     assert(this.#inFlight === null, 'one write is in flight at a time');
     // After a failure the contents of the disk are unknown, so no further batch can be planned.
-    const idle = { changes: [], bounds: this.#bounds, truncates: false };
+    const idle = { changes: [], snapshot: null, bounds: this.#bounds, truncates: false };
     const plan = this.#failed === null ? planBatch(this.#bounds, batch) : idle;
     if (plan.truncates) this.#disk.lowerMark();
-    const inFlight = { changes: plan.changes, bounds: plan.bounds, done };
+    const snapshots =
+      plan.snapshot === null ? [] : [{ key: SNAPSHOT_KEY, value: atOnce(encodingSnapshot(plan.snapshot)) }];
+    const inFlight = { changes: [...plan.changes, ...snapshots], bounds: plan.bounds, done };
     this.#inFlight = inFlight;
     let returned = false;
     this.#schedule(() => {

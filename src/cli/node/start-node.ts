@@ -7,14 +7,17 @@
 
 import { createWriteStream } from 'node:fs';
 import { resolve } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isLoopback, splitAddress } from '../../base/address.ts';
 import type { Logger } from '../../base/logger.ts';
 import { builtPath } from '../../base/package.ts';
+import { inTurns } from '../../base/steps.ts';
 import type { Address } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import type { Env } from '../../daemon/interfaces/env.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
 import { Node } from '../../daemon/node.ts';
+import { loadingState } from '../../daemon/replica/replica.ts';
 import { systemClock, systemPrng, systemTimers } from '../../daemon/system-env.ts';
 import { createHookClient } from '../../daemon/system-hook-client.ts';
 import { checkScheduled } from '../../http/jobs/type-check.ts';
@@ -29,6 +32,7 @@ import { NODE_PORT_VARIABLE } from '../../outbound/addresses.ts';
 import { ClusterAddresses } from '../../outbound/cluster-addresses.ts';
 import { OutputStore } from '../../output/output-store.ts';
 import type { TraceEvent } from '../../raft/types.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
 import { CredentialStore } from '../../tls/credentials.ts';
 import { PeerTls } from '../../tls/peer-tls.ts';
 import { createPeers } from '../../wire/peers.ts';
@@ -56,6 +60,9 @@ export interface NodeSurroundings {
   readonly localCwd?: string;
 }
 
+/** Some 3,000 jobs, which take a tenth of a second to load. */
+const LOGGED_SNAPSHOT_BYTES = 1 * MIB;
+
 export interface StartedNode {
   readonly node: Node;
   readonly address: Address;
@@ -74,6 +81,7 @@ export async function startNode(
   const { types, broken } = await openTypes(config, log);
   const blobs = await openBlobStore(config, log);
   const tls = await openTls(config, log);
+  const state = await openState(contents, log);
   const port = await openPort(config.listen, id, tls !== null);
   const address = config.advertise ?? port.address;
   // Job hosts inherit it: neither hooks nor the job type `http` call their own node. They lack the secret of a private one.
@@ -122,7 +130,7 @@ export async function startNode(
   if (owner === undefined) network.attach(app.server);
   await app.ready();
   port.serve(app.server);
-  node.start();
+  node.start(state);
   data.start();
   disk.shrinkWith({ snapshot: (bytesMax) => node.snapshotWithin(bytesMax), compact: () => store.compact() });
   void retryTypes({ broken, loaded: (type) => executor.addType(type), log });
@@ -159,6 +167,15 @@ async function openTypes({ jobsDir, dataDir }: NodeProcessConfig, log: Logger): 
     log.warn({ jobType: name, path }, 'job type has index.js and index.ts: index.js runs');
   }
   return loaded;
+}
+
+/** A large state takes seconds, which the log explains. @throws PolarisError LOG_DAMAGED, PROTOCOL_MISMATCH */
+async function openState(contents: DataDir['contents'], log: Logger): Promise<StateMachine> {
+  const bytes = contents.snapshot?.data.length ?? 0;
+  if (bytes >= LOGGED_SNAPSHOT_BYTES) log.info({ bytes }, 'snapshot-loading');
+  const state = await inTurns(loadingState(contents), nextTurn);
+  if (bytes >= LOGGED_SNAPSHOT_BYTES) log.info({ jobs: state.jobCount }, 'snapshot-loaded');
+  return state;
 }
 
 /** Null without certificates. @throws PolarisError USAGE */

@@ -319,6 +319,8 @@ export interface NodeConfig {
   readonly logTailEntries?: number;
   readonly snapshotChunkBytes?: number;
   readonly stateHashEveryEntries?: number;
+  /** Smaller in tests, so that work on the state takes several turns. The default is in base/steps.ts. */
+  readonly costPerTurn?: number;
   /** What the disk allows for the entries after a snapshot, and for those kept before it. Absent: as in replica.ts. */
   readonly snapshotEveryBytes?: number;
   readonly logTailBytes?: number;

@@ -5,6 +5,9 @@
  * synced batch. Once it is on the disks of a quorum, the command is decoded from the entry and applied, and the proposer gets
  * the outcome.
  *
+ * Applying, and taking, hashing or installing a snapshot, is one sequence of steps, of which each turn does a bounded part. So no
+ * entry changes the state while a snapshot is taken, and Raft goes on meanwhile.
+ *
  * Invariants: one write in flight · a message is sent only after the state that it reports is synced · each index is applied
  * once, in order · a proposal is answered exactly once.
  */
@@ -20,11 +23,21 @@ import {
 } from '../../base/limits.ts';
 import { openRecord, sealRecord } from '../../base/log-record.ts';
 import { PROTOCOL } from '../../base/protocol.ts';
+import { advance, atOnce, costOfValues, type Steps } from '../../base/steps.ts';
 import type { LogIndex, NodeId, Term } from '../../base/types.ts';
 import { KIB, MIB } from '../../base/units.ts';
 import { NO_MEMBERS } from '../../raft/configuration.ts';
 import { Raft } from '../../raft/raft.ts';
-import type { BasicStatus, Entry, ProposeResult, RaftMessage, RaftStatus, Snapshot } from '../../raft/types.ts';
+import type {
+  BasicStatus,
+  Entry,
+  ProposeResult,
+  RaftMessage,
+  RaftStatus,
+  Ready,
+  ReadyRead,
+  Snapshot,
+} from '../../raft/types.ts';
 import type { Command } from '../../state/commands/table.ts';
 import { encodeCommand } from '../../state/commands/table.ts';
 import type { StateEvent } from '../../state/model/events.ts';
@@ -46,7 +59,7 @@ import {
 } from '../membership/roster.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
-import { StateHashes, tableHash } from './state-hash.ts';
+import { hashing, StateHashes } from './state-hash.ts';
 
 /** 100 ms: the usual fifth of the shortest election timeout. */
 export const HEARTBEAT_TICKS = 5;
@@ -56,8 +69,10 @@ export const ELECTION_TICKS_MIN = 25;
 export const INFLIGHT_MESSAGES_MAX = 128;
 /** Bounds the memory of a leader without a quorum. */
 export const UNCOMMITTED_BYTES_MAX = 16 * MIB;
-/** Entries applied in one turn, before other events are handled. */
+/** Entries that are taken from the log at once, to be applied. */
 export const APPLY_BYTES_AT_ONCE_MAX = 256 * KIB;
+/** Of the smallest command with its events, as in base/steps.ts: some 30 µs. */
+const ENTRY_COST = 3;
 /** Entries between two snapshots: some 3 MB of grants and progress, and one second of replay. */
 export const SNAPSHOT_EVERY_ENTRIES = 10_000;
 /** Some three times the bytes of an entry: a snapshot of 32 MB is taken after 32,000 entries. */
@@ -82,6 +97,9 @@ export interface ReplicaOptions {
   readonly id: NodeId;
   /** Contents of the data directory, with a snapshot and a HardState if the cluster is formed. */
   readonly contents: StoreContents;
+  /** The state of that snapshot, if it is loaded already (`loadingState`). */
+  readonly loaded?: StateMachine | undefined;
+  readonly costPerTurn?: number | undefined;
   readonly snapshotEveryEntries?: number | undefined;
   readonly logTailEntries?: number | undefined;
   readonly snapshotEveryBytes?: number | undefined;
@@ -125,13 +143,20 @@ interface SentRound {
 }
 
 export class Replica {
-  readonly table: ReplicatedState;
   readonly roster = new Roster();
   readonly raft: Raft;
+  readonly #machine: StateMachine;
   readonly #options: ReplicaOptions;
   readonly #env: Env;
   readonly #proposals = new Map<LogIndex, WaitingProposal>();
   readonly #reads = new Map<number, Done<void>>();
+  /** Confirmed reads that wait for their index to be applied, in its order. */
+  readonly #confirmedReads: ReadyRead[] = [];
+  /** What is left of the work on the state. No further entries are taken meanwhile. */
+  #work: Steps | null = null;
+  #isHashing = false;
+  /** A snapshot was asked for, if it has at most so many bytes. */
+  #wantedBytesMax: number | null = null;
   #readId = 0;
   #term: Term;
   #leading = false;
@@ -154,14 +179,14 @@ export class Replica {
     this.#options = options;
     this.#env = options.env;
     const { contents } = options;
-    this.table = new StateMachine(options.protocolMax);
+    this.#machine = options.loaded ?? atOnce(loadingState(contents, options.protocolMax));
     // A new member has no state until it receives the leader's snapshot.
     const snapshot = contents.snapshot ?? {
       meta: { index: 0, term: 0, configuration: NO_MEMBERS },
       data: new Uint8Array(0),
     };
     const hardState = contents.hardState ?? { term: 0, vote: null, commit: 0 };
-    if (contents.snapshot !== null) this.#load(contents.snapshot);
+    if (contents.snapshot !== null) this.#loadRoster(contents.snapshot);
     this.#appliedTerm = snapshot.meta.term;
     this.#term = hardState.term;
     this.raft = new Raft(
@@ -200,6 +225,10 @@ export class Replica {
     this.#stateHashes = new StateHashes({ id, log });
   }
 
+  get table(): ReplicatedState {
+    return this.#machine;
+  }
+
   /** Term of the last applied entry. When it equals the term of a leader, its no-op is applied. */
   get appliedTerm(): Term {
     return this.#appliedTerm;
@@ -225,6 +254,11 @@ export class Replica {
     const answered = this.raft.quorumRound();
     const sent = this.#rounds.findLast((one) => one.round <= answered);
     return sent !== undefined && this.#env.clock.now() - sent.at < ELECTION_TICKS_MIN * TICK_MS;
+  }
+
+  /** Whether work on the state, or the hash of a snapshot, waits for the next turn. */
+  get isBusy(): boolean {
+    return this.#work !== null || this.#isHashing;
   }
 
   /** Whether the one request under way, or an idle disk, waits for this message. Under load, those of one turn share a pump. */
@@ -325,10 +359,14 @@ export class Replica {
     this.#options.wake();
   }
 
-  /** The complete state at the applied index, for a snapshot or a backup. */
+  /** The complete state at the applied index, for a backup. */
   image(): { readonly index: LogIndex; readonly term: Term; readonly image: Uint8Array } {
-    const image = this.table.snapshot(imageHead(this.roster.snapshot()));
+    const image = atOnce(this.#takingImage());
     return { index: this.table.appliedIndex, term: this.#appliedTerm, image };
+  }
+
+  #takingImage(): Steps<Uint8Array> {
+    return this.#machine.takingSnapshot(imageHead(this.roster.snapshot()));
   }
 
   receive(from: NodeId, message: ReplicaMessage): void {
@@ -379,31 +417,52 @@ export class Replica {
   /** Does one slice of work. Returns true when there is more. */
   pump(): boolean {
     this.#watchTerm();
-    const ready = this.raft.ready(APPLY_BYTES_AT_ONCE_MAX);
+    const ready = this.raft.ready(this.#work === null ? APPLY_BYTES_AT_ONCE_MAX : 0);
     this.#noteRound();
     // Followers write while this node still prepares its own write.
     for (const message of ready.messages) this.#send(message);
     this.#startWrite();
     for (const id of ready.failedReads) this.#finishRead(id, new PolarisError('NO_LEADER'));
-    if (ready.snapshot !== null) this.#restore(ready.snapshot);
-    for (const entry of ready.committed) this.#apply(entry);
-    for (const read of ready.reads) {
-      assert(read.index <= this.table.appliedIndex, 'a read is served after its index is applied');
-      this.#finishRead(read.id, null);
-    }
-    this.#considerSnapshot();
+    for (const read of ready.reads) this.#confirmedReads.push(read);
+    this.#work ??= this.#workOn(ready);
+    if (advance(this.#work, this.#options.costPerTurn).done === true) this.#work = null;
+    this.#serveReads();
+    this.#isHashing = this.#snapshotSender.prepare(this.#env.clock.now());
     this.#startWrite();
     this.#watchTerm();
-    return this.raft.hasReady();
+    return this.isBusy || this.raft.hasReady();
   }
 
-  /** Takes a snapshot now, to make the log smaller, unless it would have more bytes. */
+  *#workOn({ snapshot, committed }: Ready): Steps {
+    if (snapshot !== null) yield* this.#restore(snapshot);
+    for (const entry of committed) {
+      this.#apply(entry);
+      if (this.#isHashDue(entry.index)) yield* this.#sendStateHash(entry.index);
+      yield ENTRY_COST * costOfValues(entry.record.length);
+    }
+    if (this.#isSnapshotDue(1)) this.#takeSnapshot(yield* this.#takingImage());
+    if (this.#wantedBytesMax !== null) yield* this.#takeWantedSnapshot(this.#wantedBytesMax);
+  }
+
+  #serveReads(): void {
+    if (this.#confirmedReads.length === 0) return;
+    const later = this.#confirmedReads.findIndex(({ index }) => index > this.table.appliedIndex);
+    assert(later === -1 || this.#work !== null, 'a read waits only for entries that are being applied');
+    const served = this.#confirmedReads.splice(0, later === -1 ? this.#confirmedReads.length : later);
+    for (const { id } of served) this.#finishRead(id, null);
+  }
+
+  /** Takes a snapshot soon, to make the log smaller, unless it would have more bytes. */
   snapshotWithin(bytesMax: number): void {
-    if (this.#ownSnapshot !== null || this.table.appliedIndex <= this.raft.basicStatus().snapshotIndex) return;
-    const { image } = this.image();
-    if (image.length > bytesMax) return;
-    this.#takeSnapshot(image);
+    this.#wantedBytesMax = bytesMax;
     this.#options.wake();
+  }
+
+  *#takeWantedSnapshot(bytesMax: number): Steps {
+    this.#wantedBytesMax = null;
+    if (this.#ownSnapshot !== null || this.table.appliedIndex <= this.raft.basicStatus().snapshotIndex) return;
+    const image = yield* this.#takingImage();
+    if (image.length <= bytesMax) this.#takeSnapshot(image);
   }
 
   /** Fails all waiting proposals and reads, because the node stops. */
@@ -488,7 +547,6 @@ export class Replica {
     this.#appliedTerm = term;
     this.#appliedBytes += entry.record.length;
     this.raft.applied(index);
-    if (this.#isHashDue(index)) this.#sendStateHash(index);
     this.#options.onApplied(index, events);
     this.#finishProposal(index, term, outcome);
   }
@@ -499,23 +557,22 @@ export class Replica {
     return index % every === 0 && index % (every * 2 ** Math.floor(Math.log2(1 + this.table.jobCount / every))) === 0;
   }
 
-  /** Called before any request is answered from this state, which may have diverged. */
-  #sendStateHash(index: LogIndex): void {
+  /** No later entry is applied before the comparison, since this state may have diverged. */
+  *#sendStateHash(index: LogIndex): Steps {
     const { voters } = this.raft.basicStatus();
     const { id } = this.#options;
     if (voters.length === 1) return;
-    const { image } = this.image();
-    const hash = tableHash(image);
-    this.#considerSnapshot(image);
+    const image = yield* this.#takingImage();
+    const hash = yield* hashing(image);
+    // The image is used a little earlier, so that the next ones serve for both.
+    if (this.#isSnapshotDue(1 / 2)) this.#takeSnapshot(image);
     for (const to of voters) if (to !== id) this.#options.send(to, { type: 'state-hash', index, hash });
     endIf(this.#stateHashes.own(index, hash, voters));
   }
 
-  #load({ meta, data }: Snapshot): void {
-    const { roster, table } = decodeImage(data);
+  #loadRoster({ data }: Snapshot): void {
     this.#snapshotBytes = data.length;
-    this.roster.restore(roster);
-    this.table.restore(meta.index, table);
+    this.roster.restore(decodeImage(data).roster);
   }
 
   #changeMembers(index: LogIndex, memberChange: MemberChange): void {
@@ -534,9 +591,11 @@ export class Replica {
     waiting.done({ ok: true, value: outcome });
   }
 
-  #restore(snapshot: Snapshot): void {
+  /** Until the last step, readers see the former state. */
+  *#restore(snapshot: Snapshot): Steps {
     assert(snapshot.meta.index > this.table.appliedIndex, 'a snapshot is ahead of the state');
-    this.#load(snapshot);
+    yield* this.#machine.restoring(snapshot.meta.index, decodeImage(snapshot.data).table);
+    this.#loadRoster(snapshot);
     this.#appliedTerm = snapshot.meta.term;
     this.#appliedBytes = 0;
     this.raft.applied(snapshot.meta.index);
@@ -547,16 +606,14 @@ export class Replica {
   /**
    * Does not wait for an idle disk, because a busy node always has a write in flight and would never compact its log. Only
    * entries on the local disk are applied, so the snapshot is never ahead of the log. It is the next write.
+   *
+   * @param share of the usual number of entries between two snapshots
    */
-  #considerSnapshot(made: Uint8Array | null = null): void {
-    if (this.#ownSnapshot !== null) return;
-    const { snapshotIndex } = this.raft.basicStatus();
-    const entries = this.table.appliedIndex - snapshotIndex;
+  #isSnapshotDue(share: number): boolean {
+    if (this.#ownSnapshot !== null) return false;
+    const entries = this.table.appliedIndex - this.raft.basicStatus().snapshotIndex;
     const every = this.#options.snapshotEveryEntries ?? this.#entriesPerSnapshot;
-    // An image that was made for a hash is used a little earlier, so that the next ones serve for both.
-    const due = entries >= (made === null ? every : every / 2);
-    if (entries === 0 || (!due && this.#appliedBytes < this.#bytesPerSnapshot)) return;
-    this.#takeSnapshot(made ?? this.image().image);
+    return entries > 0 && (entries >= share * every || this.#appliedBytes >= this.#bytesPerSnapshot);
   }
 
   #takeSnapshot(data: Uint8Array): void {
@@ -588,6 +645,13 @@ export class Replica {
     this.#proposals.clear();
     for (const one of waiting) one.done({ ok: false, error });
   }
+}
+
+/** The state in the snapshot of a data directory; empty without one. @throws PolarisError LOG_DAMAGED, PROTOCOL_MISMATCH */
+export function* loadingState({ snapshot }: StoreContents, protocolMax?: number): Steps<StateMachine> {
+  const machine = new StateMachine(protocolMax);
+  if (snapshot !== null) yield* machine.restoring(snapshot.meta.index, decodeImage(snapshot.data).table);
+  return machine;
 }
 
 /** A thrown error ends the turn and stops the node. */

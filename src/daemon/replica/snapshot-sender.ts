@@ -2,6 +2,8 @@
  * Snapshot sender: the leader's side of a transfer. The Raft core sends a snapshot as one message, which becomes an offer and
  * chunks on the bulk channel.
  *
+ * A transfer begins when its snapshot is hashed, which for a large one takes several turns.
+ *
  *   offering --ack--> sending --all acked--> finished
  *       ^                |  no progress for SNAPSHOT_OFFER_MS, for example after a broken connection
  *       +----------------+
@@ -17,11 +19,12 @@ import { crc32 } from 'node:zlib';
 import { assert } from '../../base/assert.ts';
 import { SNAPSHOT_BYTES_MAX, SNAPSHOT_TRANSFER_MS_MAX } from '../../base/limits.ts';
 import type { Logger } from '../../base/logger.ts';
+import { advance, type Steps } from '../../base/steps.ts';
 import type { NodeId, Term } from '../../base/types.ts';
 import { KIB, MIB } from '../../base/units.ts';
 import type { RaftMessage, Snapshot } from '../../raft/types.ts';
 import type { TransferMessage } from '../../wire/messages.ts';
-import { tableHash } from './state-hash.ts';
+import { hashing } from './state-hash.ts';
 import { TokenBucket } from './token-bucket.ts';
 
 /** One chunk: 2 ms on a gigabit line, and small against the buffers of a socket. */
@@ -55,7 +58,7 @@ interface Transfer {
   readonly to: NodeId;
   readonly term: Term;
   readonly snapshot: Snapshot;
-  readonly hash: string;
+  readonly digest: Digest;
   readonly startedAt: number;
   attempt: number;
   /** Whether the current offer is answered. */
@@ -71,6 +74,13 @@ interface Transfer {
   offerDelayMs: number;
 }
 
+/** The hash of a snapshot, or the steps that are left to compute it. */
+interface Digest {
+  readonly data: Uint8Array;
+  readonly steps: Steps<string>;
+  hash: string | null;
+}
+
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #chunkBytes: number;
@@ -79,7 +89,7 @@ export class SnapshotSender {
   readonly #transfers = new Map<NodeId, Transfer>();
   #attempt = 0;
   /** Cached, because several followers mostly get the same bytes. */
-  #hashed: { readonly data: Uint8Array; readonly hash: string } | null = null;
+  #digest: Digest | null = null;
 
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
@@ -107,13 +117,26 @@ export class SnapshotSender {
       this.#options.log.info({ to, index: present.snapshot.meta.index, by: index }, 'snapshot-replaced');
     }
     const transfer: Transfer = {
-      ...{ to, term, snapshot, hash: this.#hash(snapshot.data), startedAt: now },
+      ...{ to, term, snapshot, digest: this.#digestOf(snapshot.data), startedAt: now },
       ...{ attempt: 0, answered: false, acked: 0, next: 0, best: 0 },
       ...{ progressAt: now, offerAt: now, offerDelayMs: SNAPSHOT_OFFER_MS },
     };
     this.#transfers.set(to, transfer);
     this.#options.log.info({ to, index, bytes }, 'snapshot-offered');
     this.#offer(transfer, now, SNAPSHOT_OFFER_MS);
+  }
+
+  /** Does one turn of hashing, and offers a snapshot whose hash is complete. Returns true when there is more. */
+  prepare(now: number): boolean {
+    if (this.#transfers.size === 0) return false;
+    const waiting = [...this.#transfers.values()].filter(({ digest }) => digest.hash === null);
+    if (waiting[0] === undefined) return false;
+    continueHash(waiting[0].digest);
+    for (const transfer of waiting) {
+      this.#progressed(transfer, now);
+      this.#offer(transfer, now, SNAPSHOT_OFFER_MS);
+    }
+    return true;
   }
 
   acknowledged(from: NodeId, ack: Ack, now: number): void {
@@ -146,15 +169,17 @@ export class SnapshotSender {
   /** This node is no longer the leader of the term in which the transfers started. */
   stop(): void {
     this.#transfers.clear();
-    this.#hashed = null;
+    this.#digest = null;
   }
 
   #offer(transfer: Transfer, now: number, nextDelayMs: number): void {
+    const { hash } = transfer.digest;
+    if (hash === null) return;
     transfer.attempt = ++this.#attempt;
     transfer.answered = false;
     transfer.offerDelayMs = nextDelayMs;
     transfer.offerAt = now + nextDelayMs;
-    const { to, term, attempt, snapshot, hash } = transfer;
+    const { to, term, attempt, snapshot } = transfer;
     const { meta, data } = snapshot;
     this.#options.send(to, { type: 'snapshot-offer', term, attempt, meta, bytes: data.length, hash });
   }
@@ -205,8 +230,16 @@ export class SnapshotSender {
     return true;
   }
 
-  #hash(data: Uint8Array): string {
-    if (this.#hashed?.data !== data) this.#hashed = { data, hash: tableHash(data) };
-    return this.#hashed.hash;
+  #digestOf(data: Uint8Array): Digest {
+    if (this.#digest?.data !== data) {
+      this.#digest = { data, steps: hashing(data), hash: null };
+      continueHash(this.#digest);
+    }
+    return this.#digest;
   }
+}
+
+function continueHash(digest: Digest): void {
+  const step = advance(digest.steps);
+  if (step.done === true) digest.hash = step.value;
 }

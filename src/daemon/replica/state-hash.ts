@@ -5,9 +5,7 @@
  * which could become the leader much later.
  *
  * The hash is SHA-256, because it also identifies snapshots that are resumed from another leader, where equal hashes must mean
- * equal bytes. Two CRCs with different seeds are not enough: for texts of equal length both differ in the same way. Encoding
- * and hashing takes half a millisecond for a typical state, and some 110 ms for the largest, with 18 MB of metadata: a fifth of
- * the shortest election timeout, once per 10,000 entries.
+ * equal bytes. Two CRCs with different seeds are not enough: for texts of equal length both differ in the same way.
  *
  * Invariants: a node stops only if a majority of all voters has another hash, not of those that sent one · the number of stored
  * hashes is bounded.
@@ -15,14 +13,17 @@
 import { createHash } from 'node:crypto';
 import { PolarisError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
+import { inPieces, type Steps } from '../../base/steps.ts';
 import type { LogIndex, NodeId } from '../../base/types.ts';
 
 /** Hashes stored per voter: a replica that is 70,000 entries behind can still be compared. */
 export const STATE_HASHES_KEPT = 8;
 
 /** Hash of the canonical bytes of a snapshot, in hexadecimal. */
-export function tableHash(bytes: Uint8Array): string {
-  return createHash('sha256').update(bytes).digest('hex');
+export function* hashing(bytes: Uint8Array): Steps<string> {
+  const hash = createHash('sha256');
+  yield* inPieces(bytes, (piece) => hash.update(piece));
+  return hash.digest('hex');
 }
 
 export class StateHashes {
