@@ -13,6 +13,7 @@ import { assert, must } from '../base/assert.ts';
 import { ERRORS, type ErrorCode, PolarisError } from '../base/errors.ts';
 import { TICK_MS } from '../base/limits.ts';
 import { PROTOCOL_MIN, SINCE } from '../base/protocol.ts';
+import { advance, type Steps } from '../base/steps.ts';
 import type { Address, LogIndex, NodeId, Term } from '../base/types.ts';
 import type { StateEvent } from '../state/model/events.ts';
 import type { StateMachine } from '../state/state-machine.ts';
@@ -82,6 +83,8 @@ export class Node {
   readonly #logsTasks: boolean;
   #replica: Replica | null = null;
   #leadership: Leadership | null = null;
+  /** A leadership that begins once it has adopted all jobs. */
+  #takeover: { readonly leadership: Leadership; readonly steps: Steps } | null = null;
   /** The leader that workers and waiting requests were last notified of. */
   #knownLeader: NodeId | null = null;
   /** Ends this node once another one leads; set while it hands its leadership over. */
@@ -231,14 +234,14 @@ export class Node {
     if (startsAtOnce && this.#leadership !== null) this.#worker?.beatIfDue();
     this.#leadership?.leader.flush();
     this.#worker?.flush();
-    return hasMore;
+    return hasMore || this.#takeover !== null;
   }
 
   /** Without another turn of the event loop for the pump: nothing that may arrive in this one is worth the wait. */
   #turnAtOnce(run: () => void): void {
     if (this.#phase === 'stopped') return;
     // Each of many messages in one turn would do another slice of that work.
-    if (this.#replica?.isBusy === true) return this.#turn(run);
+    if (this.#replica?.isBusy === true || this.#takeover !== null) return this.#turn(run);
     this.#runSafely(() => {
       run();
       // A drain may have ended in this turn.
@@ -305,6 +308,7 @@ export class Node {
     this.#timer?.cancel();
     this.#leadership?.leader.close();
     this.#leadership = null;
+    this.#abandonTakeover();
     this.#replica?.close();
     this.api.leaderFound(false);
   }
@@ -378,7 +382,7 @@ export class Node {
         for (const event of events) {
           this.#logEvent(index, event);
           this.#env.observer?.applied(event, must(this.#replica, 'a replica applies entries').table);
-          this.#leadership?.leader.applied(event);
+          this.#leader?.applied(event);
         }
         this.#clockApplied();
       },
@@ -422,14 +426,30 @@ export class Node {
       this.#leadership = null;
       this.#env.log.info({ term }, 'stepped-down');
     }
+    if (!leads || term !== this.#takeover?.leadership.term) this.#abandonTakeover();
     // Later, each tick asks.
     const hasTime = role !== 'leader' || this.#leadership !== null || this.#askClocks(replica, voters);
     // A job that is submitted just before the version rises would lack what that version adds, such as the check of its sink.
-    if (leads && hasTime && this.#leadership === null && !replica.canRaiseProtocol) {
-      this.#leadership = this.#lead(replica, term);
+    if (leads && hasTime && this.#leader === undefined && !replica.canRaiseProtocol) {
+      const leadership = this.#lead(replica, term);
+      this.#takeover = { leadership, steps: leadership.leader.adoptingJobs() };
+    }
+    if (this.#takeover !== null && advance(this.#takeover.steps, this.#config.costPerTurn).done === true) {
+      this.#leadership = this.#takeover.leadership;
+      this.#takeover = null;
       this.#env.log.info({ term }, 'became-leader');
     }
     this.#noteLeader(this.#leaderId());
+  }
+
+  /** Also during its takeover, in which it must miss no event. */
+  get #leader(): Leader | undefined {
+    return (this.#leadership ?? this.#takeover?.leadership)?.leader;
+  }
+
+  #abandonTakeover(): void {
+    this.#takeover?.leadership.leader.close();
+    this.#takeover = null;
   }
 
   /** Whether the leader can tell the time. With old members, it goes by its own clock. */
@@ -529,7 +549,7 @@ export class Node {
     this.#membership.connected(peer, dialled);
     this.#features.announced(peer);
     this.#reachable.connected(peer.nodeId, peer.address);
-    this.#leadership?.leader.connected(peer.nodeId);
+    this.#leader?.connected(peer.nodeId);
     if (peer.role === 'worker' || peer.joining) this.#sendLeader(peer.nodeId);
   }
 
@@ -537,7 +557,7 @@ export class Node {
     this.#busy();
     this.#membership.disconnected(peer);
     this.#reachable.disconnected(peer);
-    this.#leadership?.leader.disconnected(peer);
+    this.#leader?.disconnected(peer);
   }
 
   #sendLeader(to: NodeId): void {

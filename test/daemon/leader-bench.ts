@@ -5,6 +5,7 @@
 import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
+import { atOnce } from '../../src/base/steps.ts';
 import type { Done } from '../../src/daemon/interfaces/node-api.ts';
 import { Leader } from '../../src/daemon/leader/leader.ts';
 import type { Command } from '../../src/state/commands/table.ts';
@@ -53,6 +54,7 @@ export class LeaderBench {
       },
       voterClocks: { elapsedMs: null, errorMs: () => 0 },
     });
+    atOnce(this.#leader.adoptingJobs());
     return this.#leader;
   }
 

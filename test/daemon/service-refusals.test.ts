@@ -86,6 +86,7 @@ class Bench {
       },
       ...{ leasesMax: () => 2, expectedRows: () => 0, isBehind: () => false, settled: () => {}, wake: () => {} },
     });
+    for (const job of this.pen.table.jobs()) this.dispatcher.adopt(job);
     return this.dispatcher;
   }
 

@@ -30,6 +30,7 @@ test('a job that waited for its Master continues once outputs are collected', ()
     settled: () => {},
     wake: () => {},
   });
+  dispatcher.adopt(pen.job());
   dispatcher.flush();
   expect(proposed).toEqual([]);
 

@@ -157,7 +157,6 @@ export class GrantPlanner {
       inFlightOfJob: (job) => this.#widths.inFlightOf(job),
       inFlightOf: (worker) => this.inFlightOf(worker),
     });
-    for (const { spec } of options.table.jobs()) this.jobChanged(spec.id);
   }
 
   /** Monotonic time at which another plan is useful without any event; infinite if there is none. */

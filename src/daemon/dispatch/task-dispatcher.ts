@@ -108,10 +108,13 @@ export class TaskDispatcher {
     this.#taskSplitter = new TaskSplitter({ table, rates: this.#rates, wantsMore: (job) => this.#wantsMore(job) });
     for (const worker of table.workers())
       for (const epoch of worker.epochs) this.#taskGranted(epoch, clock.now(), 'found');
-    for (const job of table.jobs()) {
-      if (job.tasks.length > 0) this.#taskSplitter.granted(job.spec.id);
-      this.#jobChanged(job);
-    }
+  }
+
+  /** To be called for each job that existed before this leader. */
+  adopt(job: JobView): void {
+    if (job.tasks.length > 0) this.#taskSplitter.granted(job.spec.id);
+    this.#grantPlanner.jobChanged(job.spec.id);
+    this.#jobChanged(job);
   }
 
   jobPace(job: JobView): JobPace {

@@ -16,6 +16,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { KEEP_ALIVES_PER_TTL, WORKERS_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { isRunner } from '../../base/runner-id.ts';
+import type { Steps } from '../../base/steps.ts';
 import type { Address, Incarnation, JobId, LogIndex, NodeId } from '../../base/types.ts';
 import type { Command } from '../../state/commands/table.ts';
 import type { StateEvent } from '../../state/model/events.ts';
@@ -51,6 +52,9 @@ import { ScheduleTrigger } from './schedule-trigger.ts';
 import { type Session, SessionTable, type SessionTimeout } from './session-table.ts';
 import { StreamRetention } from './stream-retention.ts';
 import { SuspectIsolator } from './suspect-isolator.ts';
+
+/** Of one job, as in base/steps.ts: some 3 µs. */
+const ADOPTION_COST = 0.3;
 
 export interface LeaderOptions {
   readonly env: Env;
@@ -162,7 +166,6 @@ export class Leader {
       this.#sessions.open(worker.id, worker.incarnation, now, worker.suspectQuarters);
       if (!options.isConnected(worker.id)) this.#crashDetector.disconnected(worker.id, worker.address);
     }
-    for (const job of table.jobs()) this.#updateMasters(job);
     this.#partitions = new PartitionScheduler({
       ...{ table, clock, prng, log, stamp, propose, send, wake },
       warmUpPieceRows: options.warmUpPieceRows,
@@ -175,6 +178,15 @@ export class Leader {
     });
     this.#suspects = this.#makeSuspectIsolator();
     this.#dispatcher = this.#makeDispatcher();
+  }
+
+  /** Until the last step, this leader gets events of the state, but no messages, ticks or requests. */
+  *adoptingJobs(): Steps {
+    for (const job of this.#options.table.jobs()) {
+      this.#updateMasters(job);
+      this.#dispatcher.adopt(job);
+      yield ADOPTION_COST;
+    }
   }
 
   #makeSuspectIsolator(): SuspectIsolator {
