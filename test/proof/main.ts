@@ -63,6 +63,24 @@ function measurements(seeds: string): readonly Measurement[] {
       command: ['npx', 'tsx', 'test/proof/many-runners.ts'],
     },
     {
+      title: 'Stalls',
+      description:
+        'Three nodes with 100,000 open jobs and heaps of 768 MiB. No turn of the event loop may take more than 100 ms of CPU time, but those that load the program.',
+      command: ['npx', 'tsx', 'test/proof/stalls.ts'],
+    },
+    {
+      title: 'Look-ups',
+      description:
+        'The CPU time of a node with a heap of 256 MiB for a key that does not exist, and for rows that each have another key.',
+      command: ['npx', 'tsx', 'test/proof/look-ups.ts'],
+    },
+    {
+      title: 'Many outputs',
+      description:
+        'A job over a range, without an option, emits 10^8 rows in more outputs than a job may hold, on a node with a heap of 256 MiB.',
+      command: ['npx', 'tsx', 'test/proof/many-outputs.ts'],
+    },
+    {
       title: 'Catching up',
       description:
         'A follower returns after 100,000 entries and gets a snapshot. How much slower are commits meanwhile?',
