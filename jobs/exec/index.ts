@@ -47,7 +47,11 @@ export const exec = {
         description:
           "The program reads the rows of its range on stdin, from the job's input. text: one column, one value per line.",
       },
-      cwd: { type: 'string', minLength: 1, description: 'Working directory. Default: the folder of sent code, or else that of the node.' },
+      cwd: {
+        type: 'string',
+        minLength: 1,
+        description: 'Working directory. Default: the folder of sent code, or else that of the node.',
+      },
       env: {
         type: 'object',
         additionalProperties: { type: 'string' },
