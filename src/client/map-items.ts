@@ -1,5 +1,6 @@
 /**
- * `map`: a function over items, as a job with a label that follows from code and items, by which the same call finds it again.
+ * `map`: a function over items, as a job with a label that follows from the items. The same call finds it again by that label
+ * and by the code that it has now, which a retry may have changed.
  *
  * Each item is a row with its JSON, and each call gives one row with its point and the JSON of its answer.
  *
@@ -27,7 +28,7 @@ import type { SubmitOptions } from './submit-options.ts';
 
 /** The job keeps its rows, so the dataset only has to outlast the submit. */
 const ITEMS_TTL_MS = 3_600_000;
-/** Ids that a call tries. Each of its jobs that was deleted has taken one, and so has each other namespace that made it. */
+/** Ids that a call tries. Each of its jobs that was deleted or got other code has taken one, and so has each other namespace that made it. */
 const MAP_IDS_MAX = 1_000;
 /** Of an item in the text of an error: a line. */
 const ITEM_TEXT_LENGTH = 200;
@@ -43,7 +44,7 @@ export interface MapItemsOptions extends Pick<CodeOptions, 'onCode'> {
   readonly params?: { readonly [name: string]: Json };
   /** The command that starts Python, such as `uv run`. */
   readonly python?: string;
-  /** Further options of a job that the call submits. */
+  /** Further options of a job that the call submits. One that it continues keeps its own. */
   readonly options?: SubmitOptions;
   readonly title?: string;
   /** Run all items anew if the job of the same call has ended. */
@@ -107,6 +108,8 @@ export async function* mapItems(
   options: MapItemsOptions,
 ): AsyncGenerator<unknown, void, void> {
   const { chunk, params, python, signal } = options;
+  const { delivery = 'at-least-once', dryRun = false } = options.options ?? {};
+  if (dryRun) throw new PolarisError('BAD_OPTION', 'map takes no dryRun, since a dry run has no answers');
   const metadata = {
     map: true,
     ...(chunk !== undefined && { chunk }),
@@ -120,8 +123,7 @@ export async function* mapItems(
   if (kind !== 'function' && kind !== 'python') throw badCode(`map needs a function, and ${label} is a folder`);
   const texts = await textsOf(items, signal);
   if (texts.length === 0) return;
-  const { delivery = 'at-least-once', dryRun = false } = options.options ?? {};
-  const hash = createHash('sha256').update(canonicalJson([code.version, metadata, delivery, dryRun]));
+  const hash = createHash('sha256').update(canonicalJson([metadata, delivery]));
   for (const text of texts) hash.update(`\n${text}`);
   const job = await jobOf(jobs, { code, metadata, labels: { map: hash.digest('hex').slice(0, 32) } }, texts, options);
   options.onJob?.(job);
@@ -155,12 +157,15 @@ async function jobOf(
   options: MapItemsOptions,
 ): Promise<JobJson> {
   const { again = false, parallel, title, onCode, signal } = options;
-  const newest = async (): Promise<JobJson | undefined> => (await jobs.list({ limit: 1, labels: call.labels }))[0];
+  const { version } = call.code;
+  const hasCode = (job: JobJson): boolean => job.code?.version === version;
+  const newest = async (): Promise<JobJson | undefined> =>
+    (await jobs.list({ limit: MAP_IDS_MAX, labels: call.labels })).find(hasCode);
   const last = await newest();
   signal?.throwIfAborted();
   if (last !== undefined && last.state !== 'cancelled' && !(again && hasEnded(last)))
     return continued(jobs, last, options);
-  const input = `map-${call.labels['map']}`;
+  const input = `map-${call.labels['map']}-${version.slice(0, 16)}`;
   await jobs.store(input, { item }, { ttlMs: ITEMS_TTL_MS });
   signal?.throwIfAborted();
   const request = {
@@ -174,7 +179,7 @@ async function jobOf(
   for (let tries = 0; tries < MAP_IDS_MAX; tries++) {
     id = derivedId(input, id);
     const job = (await jobs.submit({ ...request, id }, { onCode }).catch(unless('SPEC_CONFLICT'))) ?? (await newest());
-    if (job?.id === id && job.deleted !== true) return job;
+    if (job?.id === id && job.deleted !== true && hasCode(job)) return job;
   }
   throw new PolarisError('SPEC_CONFLICT', `${MAP_IDS_MAX} ids of this call are taken: change its params`);
 }

@@ -134,3 +134,8 @@ describe('on the command line', () => {
     expect(stderr).toContain('the job option is --option priority=…');
   });
 });
+
+test('params without a schema are numbers as the cells of a file are', () => {
+  const words = ['a=2.0', 'b=0.50', 'c=1e-5', 'd=007', 'e=12e345', 'f="1.10"'].map((word) => `params.${word}`);
+  expect(read('free', words).metadata).toEqual({ params: { a: 2, b: 0.5, c: 1e-5, d: '007', e: '12e345', f: '1.10' } });
+});

@@ -4,9 +4,11 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { builtPath } from '../../src/base/package.ts';
+import { builtPath, PACKAGE_DIR } from '../../src/base/package.ts';
 import { type JobJson, PolarisClient, RowFailedError } from '../../src/index.ts';
 import { shareCluster, voters } from '../cluster/harness.ts';
+import { needs } from '../support/needs.ts';
+import { barePython } from '../support/python-interpreter.ts';
 import { project } from './code-project.ts';
 
 const shared = shareCluster(voters(1, ['n1']));
@@ -99,4 +101,50 @@ test('the files that are stdout and stderr of a program are not sent with its fo
   });
   execFileSync('sh', ['-c', '"$0" main.mjs > out.txt 2> errors.txt', process.execPath], { cwd });
   expect(readFileSync(join(cwd, 'out.txt'), 'utf8')).toBe('1\n');
+});
+
+test('a job that a retry gave other code belongs to the call with that code', async () => {
+  const broken =
+    "export default (item, { nonRetryable }) => { if (item === 1) throw nonRetryable('no'); return item; };";
+  const code = join(project({ 'f.js': broken }), 'f.js');
+  const client = connect();
+  const jobs: string[] = [];
+  const call = () => collect(client.map(code, [0, 1], { onJob: ({ id }) => void jobs.push(id) }));
+  const { job } = (await call()).thrown as RowFailedError;
+  await client.wait(job);
+  writeFileSync(code, 'export default (item) => item + 100;');
+  await client.retry(job, { code });
+  expect(await call()).toEqual({ answers: [0, 101] });
+  writeFileSync(code, broken);
+  expect(await call()).toMatchObject({ answers: [0], thrown: { index: 1 } });
+  expect(jobs.map((id) => id === job)).toEqual([true, true, false]);
+});
+
+test('a dry run is refused', async () => {
+  const { thrown } = await collect(connect().map('./f.js', [1], { options: { dryRun: true } }));
+  expect(thrown).toMatchObject({ code: 'BAD_OPTION' });
+});
+
+test('in Python, a call finds its job by the present code, and lifts no pause of an operator', needs('python3'), () => {
+  const cwd = project({ 'f.py': 'def f(item): return item / item\n' });
+  const program = `
+from pathlib import Path
+from polarisd import PolarisClient, mapping
+from polarisd.code.archive import pack
+polaris, old = PolarisClient(${JSON.stringify(urls()[0])}), pack("f.py:f")
+def start(archive, **options):
+    fields = {"metadata": {"map": True, "python": "absent"}, "labels": {}, "options": options}
+    return mapping.start(polaris, archive, ["0", "1"], fields, False)
+id = start(old)
+Path("f.py").write_text("def f(item): return 1")
+polaris.resume(id, code="f.py:f")
+assert start(pack("f.py:f")) == id != start(old)
+class Paused:
+    def resume(self, id): raise AssertionError("resumed")
+mapping._continue(Paused(), {**polaris.show(id), "state": "paused", "reason": "by request"}, {})
+try: start(old, dryRun=True)
+except Exception as error: print(error.code)`;
+  const [python, ...flags] = barePython();
+  const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
+  expect(execFileSync(python, [...flags, '-c', program], { cwd, env, encoding: 'utf8' })).toBe('BAD_OPTION\n');
 });

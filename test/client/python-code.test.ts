@@ -58,6 +58,7 @@ test('both clients send the same files, and so compute the same version', needs(
     ...named('app/.env', 'app/.ENV.local', 'app/__pycache__/a.py', 'app/.polaris/a.py', 'app/env/pyvenv.cfg'),
     ...named('app/env/a.py', 'app/node_modules/a.py', 'app/pyproject.toml', 'app/README.md', 'app/lib/README.md'),
     ...named('app/uv.lock', 'app/requirements-dev.txt', 'app/tag.sh', 'app/ｚ.py', 'app/lib-x.py', 'shared/s.py'),
+    ...named('app/n1/log/CURRENT', 'app/n1/mark', 'app/n1/code/other.py'),
     'app/alias.py': { link: 'score.py' },
     'app/words': { link: 'lib' },
     'app/secret.py': { link: '.env' },
@@ -217,5 +218,27 @@ if __name__ == "__main__":
     'script.py:22: scaled reads work.K',
     'script.py:23: looked_up reads TABLE',
     'lazy',
+  ]);
+});
+
+test('a function that reads an environment variable which its script sets is refused', needs('python3'), () => {
+  const cwd = project({
+    'script.py': `import os
+from polarisd.code.functions import entry_of
+def mode(x): return os.environ.get("MODE", "slow")
+def level(x): return os.getenv("LEVEL")
+def other(x): return os.environ["KEY"]
+def main(): os.environ.update(LEVEL="2")
+if __name__ == "__main__":
+    os.environ["MODE"] = "fast"
+    main()
+    for one in (mode, level, other):
+        try: print(entry_of(one).rpartition(":")[2])
+        except Exception as error: print(error.detail.partition(",")[0])`,
+  });
+  expect(run(cwd, 'script.py')).toEqual([
+    'script.py:8: mode reads the environment variable MODE',
+    'script.py:6: level reads the environment variable LEVEL',
+    'other',
   ]);
 });

@@ -12,6 +12,8 @@ const SECRETS = /^\.env(?:\..*)?$/i;
 const NOT_CODE = /^(?:\.git|\.polaris|__pycache__)$/i;
 /** A virtual environment has one of these, whatever its name. */
 const ENVIRONMENT_MARKS = ['pyvenv.cfg', 'conda-meta'];
+/** The data directory of a node has all of these. It holds the code and the data of other jobs. */
+const DATA_DIR_MARKS = ['log/CURRENT', 'mark'];
 const IGNORED = '.gitignore leaves it out: add a rule with "!" for it there';
 
 export class SendRules {
@@ -64,7 +66,7 @@ export class SendRules {
     if (isWithin(folder, this.root)) return null;
     let ban = this.#folderBans.get(folder);
     if (ban === undefined) {
-      ban = this.#folderBan(dirname(folder)) ?? nameBan(basename(folder)) ?? environmentBan(folder);
+      ban = this.#folderBan(dirname(folder)) ?? nameBan(basename(folder)) ?? markBan(folder);
       this.#folderBans.set(folder, ban);
     }
     return ban;
@@ -76,9 +78,10 @@ function nameBan(name: string): string | null {
   return NOT_CODE.test(name) ? `${name} is never sent` : null;
 }
 
-function environmentBan(folder: string): string | null {
-  const isEnvironment = ENVIRONMENT_MARKS.some((mark) => existsSync(join(folder, mark)));
-  return isEnvironment ? `${basename(folder)} is a virtual environment` : null;
+function markBan(folder: string): string | null {
+  const has = (mark: string): boolean => existsSync(join(folder, mark));
+  if (DATA_DIR_MARKS.every(has)) return `${basename(folder)} is the data directory of a node`;
+  return ENVIRONMENT_MARKS.some(has) ? `${basename(folder)} is a virtual environment` : null;
 }
 
 function fileOfDescriptor(descriptor: number): Stats[] {

@@ -2,6 +2,7 @@
  * Reads the value of a `field=value` as the type that its schema has.
  *
  * Invariant: where text is allowed, a word becomes a number only if that number is written the same way.
+ * The `params` of a function can have no schema, so there `2.0` is a number, as in a cell of its input.
  */
 import { abridged } from '../../../base/cut-text.ts';
 import { errorText, PolarisError } from '../../../base/errors.ts';
@@ -14,6 +15,8 @@ import { type FieldSchema, typeText } from './field-schema.ts';
 /** Characters of a wrong value that its error shows. */
 const SHOWN_LENGTH = 60;
 const DECIMAL = /^[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i;
+/** With a point or a signed exponent: `007` and `12e345` may be ids. */
+const FRACTION = /^-?(0|[1-9]\d*)(\.\d+(e[+-]?\d+)?|e[+-]\d+)$/i;
 /** Meant as JSON. `{row.id}` and `[a-z]` are not. */
 const JSON_START = /^\s*(\[\s*)*(\{\s*"|\[\s*")/;
 
@@ -52,6 +55,7 @@ function singleValue(name: string, schema: FieldSchema, text: string): Json | un
   }
   // Without a schema, quotes are the way to write the text `17`.
   if (schema.isAny && /^".*"$/s.test(text)) return parsed(name, text, false) ?? text;
+  if (schema.isAny && name.startsWith('params.') && FRACTION.test(text)) return parsed(name, text, true);
   const scalar = scalarValue(name, schema, text, isText);
   return scalar === undefined && isText ? text : scalar;
 }

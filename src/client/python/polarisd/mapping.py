@@ -3,8 +3,8 @@
 A table would change values: it fills missing keys, and makes rows of a list. So each value travels as one text of tagged JSON,
 in the column `item`, and comes back in `answer`.
 
-Invariants: the nth answer is that of the nth value; an iteration that ends without an error has yielded all. Code and values
-decide the label of the job, by which the same call finds it again.
+Invariants: the nth answer is that of the nth value; an iteration that ends without an error has yielded all. The values
+decide the label of the job. The same call finds it by that label and by the code that it has now, which a retry may have changed.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ LABEL = "map"
 INPUT_SECONDS = 3600
 """Of the dataset with the values. It only has to outlast the submit, since a job keeps its rows."""
 MAP_IDS_MAX = 1000
-"""Ids that are tried. One is taken by each job of this call whose record was deleted, and by each other namespace that made it."""
+"""Ids that are tried. One is taken by each job of this call that was deleted or got other code, and by each other namespace that made it."""
 LOOK_SECONDS = 0.25
 STUCK_LOOKS = 2
 """An answer may be committed between the request for it and the look at the job."""
@@ -49,26 +49,30 @@ def items_of(rows: Iterable[Any]) -> list[str]:
 def start(client: PolarisClient, archive: Archive, items: Sequence[str], fields: Mapping[str, Any], again: bool) -> str:
     """The id of the job that has or will have the answers. @param fields for `submit`"""
     options = fields["options"]
-    digest = hashlib.sha256(json.dumps([archive.version, fields["metadata"], options.get("delivery"), options.get("dryRun")], sort_keys=True).encode())
+    if options.get("dryRun"):
+        raise PolarisError("BAD_OPTION", "map takes no dryRun, since a dry run has no answers")
+    digest = hashlib.sha256(json.dumps([fields["metadata"], options.get("delivery")], sort_keys=True).encode())
     for item in items:
         digest.update(f"\n{item}".encode())
     key = digest.hexdigest()[:32]
     labels = {**fields["labels"], LABEL: key}
-    last = _newest(client, key)
+    last = _newest(client, key, archive)
     if last is not None and last["state"] != "cancelled" and not (again and last["state"] in ("done", "failed")):
         return _continue(client, last, options)
-    client.store(f"map-{key}", ({"item": item} for item in items), ttl=INPUT_SECONDS, types={"item": "utf8"})
+    dataset = f"map-{key}-{archive.version[:16]}"
+    client.store(dataset, ({"item": item} for item in items), ttl=INPUT_SECONDS, types={"item": "utf8"})
     # The id follows from that of the job before, so calls that run at the same time submit one job.
     id = "" if last is None else last["id"]
     for _ in range(MAP_IDS_MAX):
-        id = str(uuid.UUID(bytes=hashlib.sha256(f"{key} {id}".encode()).digest()[:16], version=4))
+        id = str(uuid.UUID(bytes=hashlib.sha256(f"{dataset} {id}".encode()).digest()[:16], version=4))
         try:
-            if not client.submit(code=archive, input=f"map-{key}", id=id, **{**fields, "labels": labels}).get("deleted"):
+            job = client.submit(code=archive, input=dataset, id=id, **{**fields, "labels": labels})
+            if not job.get("deleted") and _has_code(job, archive):
                 return id
         except PolarisError as error:
             if error.code != "SPEC_CONFLICT":
                 raise
-            if (other := _newest(client, key)) is not None and other["id"] == id:
+            if (other := _newest(client, key, archive)) is not None and other["id"] == id:
                 return id
     raise PolarisError("SPEC_CONFLICT", f"{MAP_IDS_MAX} ids of this call are taken: change its params")
 
@@ -80,8 +84,12 @@ def _item(at: int, row: Any) -> str:
         raise Unstorable(f"in row {at}, {error}") from None
 
 
-def _newest(client: PolarisClient, key: str) -> Job | None:
-    return next(iter(client.list(limit=1, labels={LABEL: key})), None)
+def _newest(client: PolarisClient, key: str, archive: Archive) -> Job | None:
+    return next((job for job in client.list(limit=MAP_IDS_MAX, labels={LABEL: key}) if _has_code(job, archive)), None)
+
+
+def _has_code(job: Job, archive: Archive) -> bool:
+    return "code" in job and job["code"]["version"] == archive.version
 
 
 def _continue(client: PolarisClient, job: Job, options: Mapping[str, Any]) -> str:
@@ -92,7 +100,7 @@ def _continue(client: PolarisClient, job: Job, options: Mapping[str, Any]) -> st
     try:
         if job["progress"]["failed"] > 0:
             job = client.retry(id)
-        if job["state"] == "paused":
+        if job["state"] == "paused" and job["reason"] != PAUSED_BY_REQUEST:
             job = client.resume(id)
         if "parallel" in options:
             client.set(id, parallel=options["parallel"])

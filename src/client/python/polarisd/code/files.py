@@ -25,6 +25,8 @@ _NEVER = re.compile(r"\.env(\..*)?|\.git|\.polaris|__pycache__", re.IGNORECASE |
 _ANY_NAME = "\x01\x01"
 """Only a pattern for all names matches it."""
 _OF_ENVIRONMENT = ("pyvenv.cfg", "conda-meta")
+_OF_DATA_DIR = ("log/CURRENT", "mark")
+"""The data directory of a node has all of these. It holds the code and the data of other jobs."""
 _OF_PYTHON = re.compile(r".*\.py(\.lock)?|pyproject\.toml|(uv|poetry|pdm)\.lock|pylock\.toml|Pipfile(\.lock)?|\.python-version|requirements.*\.txt", re.DOTALL)
 _OF_PROJECT = ("README", "LICENSE")
 """`uv run` cannot build a project without the files that its pyproject.toml names."""
@@ -82,7 +84,7 @@ class Folder:
             if self._is_whole or folder == self._root:
                 raise bad_code(f"{folder} cannot be read: {error.strerror}") from None
             return
-        if folder != self._root and any(name in names for name in _OF_ENVIRONMENT):
+        if folder != self._root and _is_marked(folder):
             return
         self._searched += len(names)
         if self._searched > SEARCHED_ENTRIES_MAX:
@@ -145,7 +147,7 @@ class Folder:
 
     def _is_never_sent(self, path: str) -> bool:
         for part in _way(os.path.commonpath([path, self._root]), path):
-            if _NEVER.fullmatch(os.path.basename(part)) or any(os.path.lexists(os.path.join(part, name)) for name in _OF_ENVIRONMENT):
+            if _NEVER.fullmatch(os.path.basename(part)) or _is_marked(part):
                 return True
         return False
 
@@ -182,6 +184,15 @@ def target_of(path: str, link: str) -> str:
 
 def is_within(path: str, folder: str) -> bool:
     return path == folder or path.startswith(os.path.join(folder, ""))
+
+
+def _is_marked(folder: str) -> bool:
+    """As a virtual environment or a data directory."""
+
+    def has(name: str) -> bool:
+        return os.path.lexists(os.path.join(folder, name))
+
+    return any(map(has, _OF_ENVIRONMENT)) or all(map(has, _OF_DATA_DIR))
 
 
 def _way(folder: str, path: str) -> list[str]:

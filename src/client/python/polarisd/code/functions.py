@@ -57,13 +57,22 @@ def _require_guard(namespace: dict[str, Any], file: str) -> None:
 
 
 def _require_unchanged(module: ModuleType, name: str) -> None:
-    """Refuses a function that reads a global which the running script changes."""
+    """Refuses a function that reads a global or an environment variable which the running script changes."""
     main = sys.modules["__main__"]
     script, own = _script_of(main), _script_of(module)
     if script is None or own is None:
         return
     read = own.reached([name])
-    for target, line in script.changes([name] if module is main else []).items():
+    on_worker = [name] if module is main else []
+
+    def refusal(target: str, line: int) -> Exception:
+        place = f"{os.path.basename(main.__file__ or '')}:{line}"
+        return bad_code(f"{place}: {name} reads {target}, and a worker would not see this change of it: {_PARAMS}")
+
+    for variable, line in script.variables_set(on_worker).items():
+        if variable in own.variables_read(read):
+            raise refusal(f"the environment variable {variable}", line)
+    for target, line in script.changes(on_worker).items():
         first, _, attribute = target.partition(".")
         value = vars(main).get(first)
         # As in `for score in polaris.map(score, rows)`, the name gets another value only later.
@@ -78,8 +87,7 @@ def _require_unchanged(module: ModuleType, name: str) -> None:
             # `from work import SETTINGS`: a change in place shows in both modules.
             is_read = first in read and isinstance(value, (dict, list, set)) and value is vars(module).get(first)
         if is_read:
-            place = f"{os.path.basename(main.__file__ or '')}:{line}"
-            raise bad_code(f"{place}: {name} reads {target}, and a worker would not see this change of it: {_PARAMS}")
+            raise refusal(target, line)
 
 
 def _attributes_of(namespace: dict[str, Any], names: set[str]) -> set[str]:

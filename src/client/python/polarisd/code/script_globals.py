@@ -42,13 +42,43 @@ class Script:
 
     def changes(self, on_worker: Iterable[str]) -> Mapping[str, int]:
         """The line of each change that a worker does not make, by `NAME` and by `NAME.ATTRIBUTE`."""
-        shared = self.reached({*on_worker, *(name for node in self._statements for name in _names(node, ast.Load))})
-        called = self.reached(name for node in self._guarded for name in _names(node, ast.Load)) - shared
         changes = [change for node in self._guarded for change in _changes(node)]
-        for node in (self._definitions[name] for name in called & self._definitions.keys()):
+        for node in self._only_of_script(on_worker):
             used = _globals_of(node)
             changes += (change for inner in node.body for change in _changes(inner, enters=True) if change[0].partition(".")[0] in used)
         return dict(sorted(changes, reverse=True))
+
+    def variables_set(self, on_worker: Iterable[str]) -> Mapping[str, int]:
+        """The line of each change of `os.environ` that a worker does not make, by the name of the variable."""
+        nodes: list[ast.AST] = [*self._guarded, *self._only_of_script(on_worker)]
+        return {name: line for node in nodes for one in ast.walk(node) for name, line in _variables_set(one)}
+
+    def variables_read(self, names: set[str]) -> set[str]:
+        """The texts in these definitions that may name a variable: all, if one of them reads the environment."""
+        nodes = [one for name in names & self._definitions.keys() for one in ast.walk(self._definitions[name])]
+        return _texts(nodes) if any(_last_name(one) in ("environ", "getenv") for one in nodes) else set()
+
+    def _only_of_script(self, on_worker: Iterable[str]) -> list[ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef]:
+        """The definitions that only the guarded part uses."""
+        shared = self.reached({*on_worker, *(name for node in self._statements for name in _names(node, ast.Load))})
+        called = self.reached(name for node in self._guarded for name in _names(node, ast.Load)) - shared
+        return [node for name, node in self._definitions.items() if name in called]
+
+
+def _last_name(node: ast.AST) -> str | None:
+    return node.attr if isinstance(node, ast.Attribute) else node.id if isinstance(node, ast.Name) else None
+
+
+def _texts(nodes: Iterable[ast.AST | None]) -> set[str]:
+    return {one.value for one in nodes if isinstance(one, ast.Constant) and isinstance(one.value, str)}
+
+
+def _variables_set(node: ast.AST) -> Iterator[tuple[str, int]]:
+    if isinstance(node, ast.Subscript) and not isinstance(node.ctx, ast.Load) and _last_name(node.value) == "environ":
+        yield from ((name, node.lineno) for name in _texts(ast.walk(node.slice)))
+    elif isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in _CHANGING and _last_name(node.func.value) == "environ":
+        keys = [key for first in node.args[:1] for key in (first.keys if isinstance(first, ast.Dict) else [first])]
+        yield from ((name, node.lineno) for name in _texts(keys) | {one.arg for one in node.keywords if one.arg})
 
 
 def _names(node: ast.AST, use: type) -> set[str]:
