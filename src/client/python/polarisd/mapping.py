@@ -88,7 +88,7 @@ def _newest(client: PolarisClient, key: str, archive: Archive) -> Job | None:
     return next((job for job in client.list(limit=MAP_IDS_MAX, labels={LABEL: key}) if _has_code(job, archive)), None)
 
 
-def _has_code(job: Job, archive: Archive) -> bool:
+def _has_code(job: Mapping[str, Any], archive: Archive) -> bool:
     return "code" in job and job["code"]["version"] == archive.version
 
 
