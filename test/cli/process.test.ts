@@ -59,7 +59,7 @@ test('a submit prints only the id, and nothing on stderr', async () => {
 test('an error of the server has its code on stderr and its exit code', async () => {
   const { exit, stdout, stderr } = await polaris('job', 'submit', 'nope', '--start', '0', '--end', '9');
   expect([exit, stdout]).toEqual([2, '']);
-  expect(stderr).toMatch(/^polaris: UNKNOWN_JOB_TYPE: .*"nope"; the leader itself has mail\n {2}.*--jobs DIR/);
+  expect(stderr).toMatch(/^polaris: UNKNOWN_JOB_TYPE: .*"nope"; the leader itself has mail\n {2}.*polaris job types/);
 });
 
 test('a node whose port is in use reports CANNOT_LISTEN', async () => {

@@ -115,7 +115,7 @@ describe('values', needs('python3'), () => {
       [new arrow.Binary(), Uint8Array.of(0, 255), "b'\\x00\\xff'"],
       [new arrow.Utf8(), 'é\n😀{"$int":"1"}', `'é\\n😀{"$int":"1"}'`],
       [new arrow.Struct([int]), { $int: '10' }, "{'$int': '10'}"],
-      [fieldOf('long', new arrow.Utf8(), true), '0.33333333333333333333', "Decimal('0.33333333333333333333')"],
+      [fieldOf('long', new arrow.Utf8(), true), '0.33333333333333333333', '0.3333333333333333'],
       [jsonField('json'), '{"$int":[12345678901234567890]}', "{'$int': [12345678901234567890]}"],
     ];
     const columns = cases.map(([type, value], at) => {

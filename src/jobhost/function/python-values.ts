@@ -7,7 +7,6 @@ import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
 import { elementOf, kindOf, type Unit, unitOf } from '../../data/arrow/column-type.ts';
 import { reader, type StructValue, type Value } from '../../data/arrow/column-values.ts';
 import { plainReader, writtenKind } from '../../data/rows/input-values.ts';
-import { meaningOf } from '../../data/text/as-written.ts';
 import { shortestOf, textOf } from '../../data/text/value-text.ts';
 
 type Writer = (value: Value) => string;
@@ -17,7 +16,6 @@ const NS_PER_UNIT: Readonly<Record<Unit, bigint>> = { s: 1_000_000_000n, ms: 1_0
 const TIMEDELTA_US = 999_999_999n * 86_400_000_000n;
 /** The years 1 to 9999, the hours 0 to 23, and microseconds. */
 const PYTHON_TIME = /^(?!0000)((?:\d{4}-\d\d-\d\dT?)?(?:(?!24)\d\d:\d\d:\d\d(?:\.\d{3}|\.\d{6})?)?)(?:000)?(Z?)$/;
-const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d{1,9})?$/i;
 
 /** The fields `names` and `columns` of a message. */
 export function columnsJson(batches: readonly RecordBatch[] | null): string {
@@ -42,14 +40,9 @@ function cellWriter(field: Field, data: Data): (at: number) => string {
   const written = writtenKind(field);
   if (written === 'number' || written === 'boolean') {
     const read = plainReader(field, data);
-    const hasCommas = meaningOf(field) === 'comma-float';
-    const withPoint = (text: string) => (hasCommas ? text.replaceAll('.', '').replace(',', '.') : text);
     return (at) => {
       const value = read(at);
       if (typeof value === 'number') return floatJson(value);
-      // A float would round it, and as text it would be repeated by `* 2`.
-      const digits = written === 'number' && typeof value === 'string' ? withPoint(value) : '';
-      if (DECIMAL.test(digits)) return `{"$decimal":"${digits}"}`;
       return typeof value === 'bigint' ? integerJson(value) : JSON.stringify(value);
     };
   }
