@@ -129,7 +129,34 @@ describe('CSV', () => {
     const input = await csvOf(cells, separator);
     expect(valuesOf(input)).toEqual(values);
     expect(await textOf(returned(input), 'csv')).toBe(await textOf(input, 'csv'));
-    expect(await textOf(returned(input), 'jsonl')).toBe(await textOf(input, 'jsonl'));
+    const lines = (await textOf(returned(input), 'jsonl')).trim().split('\n');
+    if (values.some((value) => typeof value === 'bigint'))
+      expect(`${lines.join('\n')}\n`).toBe(await textOf(input, 'jsonl'));
+    else expect(lines.map((line) => JSON.parse(line).v)).toEqual(values);
+  });
+
+  test('JSON lines have the numbers that a function has computed, and the digits of unchanged ones', async () => {
+    const change = (row: Row) => ({ ...row, v: row['v'] && Math.min(row['v'] as number, 2) });
+    expect(await textOf(returned(await csvOf(['1.50', '4.25', '', '.5']), change), 'jsonl')).toBe(
+      ['1.50', '2', 'null', '0.5'].map((value) => `{"v":${value},"w":"x"}\n`).join(''),
+    );
+    const nulls = returned(await csvOf(['1.50', '']), (row) => ({ ...row, v: null }));
+    expect(await textOf(nulls, 'jsonl')).toBe('{"v":null,"w":"x"}\n'.repeat(2));
+  });
+
+  test.each([
+    ['750 2.500 1.200', ';', '"2.500" in line 3'],
+    ['1,200 750 2,500', ';', '"1,200" in line 2'],
+    ['1.25 1,5', ';', '"1,5" in line 3'],
+    ['5 1.125 "1,200"', ',', '"1,200" in line 4'],
+    ['"1,200.50" "3,000.00"', ',', '"1,200.50" in line 2'],
+    ['0.5 9007199254740993', ',', '"9007199254740993" in line 3'],
+  ])('the numbers %s beside "%s" are text, with a warning', async (cells, separator, place) => {
+    const warnings: string[] = [];
+    const reading = { asWritten: true, onWarnings: (all: readonly string[]) => void warnings.push(...all) };
+    const text = ['v', ...cells.split(' ')].map((cell) => `${cell}${separator}w\n`).join('');
+    await collect(readCsv(inPieces(Buffer.from(text), 4_096), {}, undefined, undefined, reading));
+    expect(warnings).toEqual([expect.stringMatching(`${place}.*without thousands separators.*--types "v:utf8"`)]);
   });
 
   test.each([

@@ -11,7 +11,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { dataOf } from '../arrow/column-builder.ts';
 import { kindOf, typeText } from '../arrow/column-type.ts';
 import { reader, type Value } from '../arrow/column-values.ts';
-import { fieldOf, hasWrittenNumbers, jsonField, meaningOf } from '../text/as-written.ts';
+import { fieldOf, hasWrittenNumbers, jsonField, meaningOf, returnedField } from '../text/as-written.ts';
 import { textOf } from '../text/value-text.ts';
 import { plainReader, writtenKind } from './input-values.ts';
 import { type Cell, CLEARED_COLUMN, cellOf } from './plain-rows.ts';
@@ -95,6 +95,7 @@ function isNumeric({ type }: Field): boolean {
 function keepsSpelling(input: Field, result: Field): boolean {
   const [written, kind] = [spelledKind(input), kindOf(result.type)];
   const mayBeUnchanged = { number: isNumeric(result), boolean: kind === 'bool', json: true };
+  if (meaningOf(input) !== null && kindOfField(result) === 'none') return true;
   return written !== null && (mayBeUnchanged[written] || kind === 'utf8');
 }
 
@@ -130,8 +131,9 @@ function spelledColumn(input: Column, result: Column, unnamed: ReadonlySet<numbe
   const { name } = result.field;
   const isNumbers = written === 'number' && meaningOf(input.field) === null;
   const ofText = written === 'json' ? jsonField(name) : fieldOf(name, new Utf8(), isNumbers);
+  const hasText = kind === 'utf8' && kindOfField(result.field) !== 'none';
   return {
-    field: kind !== 'utf8' && meaningOf(input.field) !== null ? input.field : ofText,
+    field: !hasText && meaningOf(input.field) !== null ? returnedField(input.field) : ofText,
     data: dataOf(new Utf8(), texts),
   };
 }

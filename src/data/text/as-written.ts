@@ -4,13 +4,14 @@
  * A column has a type only if that loses no spelling, so `1.50` and `TRUE` are text. What a type cannot say is a mark in the
  * metadata of the column: that its values were numbers. The writers then put no quotes around `1.50` in JSON, and no `.0`
  * behind `2` in CSV. Another mark says that each text is JSON, which is written into JSON as it is. A third one says what all cells of
- * a text column of CSV mean; only functions, which get values, look at it.
+ * a text column of CSV mean; only functions, which get values, look at it. A fourth says that a function has returned these values.
  */
 import { type DataType, Field, Utf8 } from 'apache-arrow';
 
 const MARK = 'polaris:numbers-as-written';
 const JSON_MARK = 'polaris:json-as-written';
 const MEANING_MARK = 'polaris:meaning';
+const RETURNED_MARK = 'polaris:returned';
 
 const MEANINGS = ['float', 'comma-float', 'bool'] as const;
 export type Meaning = (typeof MEANINGS)[number];
@@ -44,6 +45,15 @@ export function meaningField(name: string, meaning: Meaning): Field {
 
 export function meaningOf({ metadata }: Field): Meaning | null {
   return asMeaning(metadata.get(MEANING_MARK));
+}
+
+/** A column with a meaning, as a function has returned it. */
+export function returnedField({ name, type, metadata }: Field): Field {
+  return new Field(name, type, true, new Map([...metadata, [RETURNED_MARK, 'true']]));
+}
+
+export function isReturned({ metadata }: Field): boolean {
+  return metadata.has(RETURNED_MARK);
 }
 
 export function jsonField(name: string): Field {

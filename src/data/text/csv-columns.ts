@@ -14,7 +14,7 @@ import { COMMA, POINT, shortDecimal, shortInteger, ZERO } from './cell-numbers.t
 import type { ChangedCell } from './changed-cells.ts';
 import type { CsvRows } from './csv-records.ts';
 import { LateTypeError } from './late-type.ts';
-import { type StrayCell, StrayCells } from './stray-cells.ts';
+import { type StrayCell, StrayCells, THOUSANDS } from './stray-cells.ts';
 import {
   type CellKind,
   type CellType,
@@ -47,9 +47,6 @@ export function kindOfCells(
   }
   return kind;
 }
-
-/** Beside semicolons, `1.234` may be a thousand and more. */
-const THOUSANDS = /^-?[1-9]\d{0,2}\.\d{3}$/;
 
 /** Whether one of these cells is written in another way, or may mean another number, as a value of this kind. */
 export function losesSpelling(rows: CsvRows, at: number, kind: CellKind, hasSemicolons: boolean): boolean {
@@ -135,7 +132,8 @@ export class CsvColumn {
     this.#asWritten = asWritten;
     this.#meant = asWritten && this.type === 'utf8' ? meant : 'text';
     this.meaning = asMeaning(this.#meant);
-    this.#strays = asWritten && this.type === 'utf8' && this.meaning === null ? new StrayCells(name, at) : null;
+    this.#strays =
+      asWritten && this.type === 'utf8' && this.meaning === null ? new StrayCells(name, at, hasSemicolons) : null;
     this.#separator = separator;
     this.#isGiven = given !== undefined;
     this.#kind = kind;

@@ -1,8 +1,9 @@
 /**
  * A few cells such as `n/a` make text of a whole column of numbers. In a job's input that changes what each row gives: `price + 1` is
- * `"2.251"`. Only the user knows what these cells mean, so they are reported.
+ * `"2.251"`. So does a number that can be read in two ways, such as `1,200`. Only the user knows what these cells mean, so they are
+ * reported.
  */
-import { COMMA, POINT, shortDecimal } from './cell-numbers.ts';
+import { POINT, shortDecimal } from './cell-numbers.ts';
 import type { CsvRows } from './csv-records.ts';
 import { cellKind, excerpt } from './text-cells.ts';
 
@@ -12,47 +13,61 @@ const TEXT_LEAD = 1_000;
 const COLUMNS_NAMED = 5;
 /** Such as `007` and `+49`, which show that their column has codes. */
 const CODE = /^\+?\d+$/;
+/** Digits in groups of three, such as `1,200.50` and `1.200.000`. */
+const GROUPED = /^-?[1-9]\d{0,2}((,\d{3})+(\.\d+)?|(\.\d{3}){2,})$/;
+/** Beside semicolons, `1.234` may be a thousand and more. */
+export const THOUSANDS = /^-?[1-9]\d{0,2}\.\d{3}$/;
 
 export interface StrayCell {
   readonly column: string;
   readonly line: number;
   readonly cell: string;
+  /** Whether it is a number that is ambiguous, or written unlike the others. */
+  readonly isNumber: boolean;
 }
 
 /** Looks at the cells of one text column. */
 export class StrayCells {
   readonly #column: string;
   readonly #at: number;
+  readonly #hasSemicolons: boolean;
   /** Numbers less other cells. */
   #lead = 0;
   #first: StrayCell | null = null;
+  #unclear: StrayCell | null = null;
 
-  constructor(column: string, at: number) {
+  constructor(column: string, at: number, hasSemicolons: boolean) {
     this.#column = column;
     this.#at = at;
+    this.#hasSemicolons = hasSemicolons;
   }
 
-  /** The first cell that is not a number, if most are. */
+  /** If most cells are numbers: the first that is none, or else the first unclear one. */
   get found(): StrayCell | null {
-    return this.#lead > 0 ? this.#first : null;
+    return this.#lead > 0 ? (this.#first ?? this.#unclear) : null;
   }
 
   add({ bytes, bounds, width, count, lines }: CsvRows): void {
     for (let row = 0, bound = 2 * this.#at; row < count && this.#lead > -TEXT_LEAD; row++, bound += 2 * width) {
       const [from, to] = [bounds[bound]!, bounds[bound + 1]!];
       if (from === to) continue;
-      if (shortDecimal(bytes, from, to, POINT) >= 0 || shortDecimal(bytes, from, to, COMMA) >= 0) this.#lead++;
+      const mayBeThousands = this.#hasSemicolons && bytes[to - 4] === POINT;
+      if (!mayBeThousands && shortDecimal(bytes, from, to, POINT) >= 0) this.#lead++;
       else this.#addCell(bytes.toString('utf8', from, to), lines[row]!);
     }
   }
 
   #addCell(cell: string, line: number): void {
     const kind = cellKind(cell, true);
-    if (kind !== 'text' && kind !== 'bool') this.#lead++;
-    else if (CODE.test(cell)) this.#lead = -TEXT_LEAD;
+    const isUnclear =
+      kind === 'wide-int' || cell.includes(',') || kind === 'text' || (this.#hasSemicolons && THOUSANDS.test(cell));
+    if ((kind !== 'text' && kind !== 'bool') || GROUPED.test(cell)) {
+      this.#lead++;
+      if (isUnclear) this.#unclear ??= { column: this.#column, line, cell, isNumber: true };
+    } else if (CODE.test(cell)) this.#lead = -TEXT_LEAD;
     else {
       this.#lead--;
-      this.#first ??= { column: this.#column, line, cell };
+      this.#first ??= { column: this.#column, line, cell, isNumber: false };
     }
   }
 }
@@ -64,5 +79,12 @@ export function strayWarning(cells: readonly StrayCell[]): string {
   );
   const more = cells.length > shown.length ? `, and ${cells.length - shown.length} more columns have such cells` : '';
   const types = shown.map(({ column }) => excerpt(`${column}:utf8`).slice(1, -1));
-  return `Numbers are read as text, since ${places.join(', ')}${more}. Leave such cells empty to get numbers, or confirm the text with --types "${types}".`;
+  const remedies = new Set(
+    shown.map(({ isNumber }) =>
+      isNumber
+        ? 'write them without thousands separators, with a decimal point and at most 15 digits'
+        : 'leave cells without a number empty',
+    ),
+  );
+  return `Numbers are read as text, since ${places.join(', ')}${more}. To get numbers, ${[...remedies].join(' and ')}; or confirm the text with --types "${types}".`;
 }
