@@ -60,7 +60,8 @@ class _Server:
         self._setting: Setting | None = None
         self._open: weakref.WeakValueDictionary[int, Series] = weakref.WeakValueDictionary()
         self._waiting: queue.SimpleQueue[Series] = queue.SimpleQueue()
-        self._idle = threading.Semaphore(1)
+        self._unfinished: set[Series] = set()
+        """Those that wait for a thread or have one. Each needs its own, or the job would make fewer calls at a time than it may."""
         self._thread_count = 1
         self._loop: asyncio.AbstractEventLoop | None = None
         self._loop_lock = threading.Lock()
@@ -91,15 +92,19 @@ class _Server:
         if self._setting.function.is_async and self._loop is not None:
             self._loop.call_soon_threadsafe(self._add_task, self._loop, series)
             return
+        self._unfinished.add(series)
         self._waiting.put(series)
-        if not self._idle.acquire(blocking=False) and self._thread_count < order["width"]:
+        if self._thread_count < min(len(self._unfinished), order["width"]):
             self._thread_count += 1
             _start(self._work)
 
     def _work(self) -> None:
         while True:
-            self._waiting.get().run(self._wait)
-            self._idle.release()
+            self._run(self._waiting.get())
+
+    def _run(self, series: Series) -> None:
+        series.run(self._wait)
+        self._unfinished.remove(series)
 
     def _add_task(self, loop: asyncio.AbstractEventLoop, series: Series) -> None:
         task = loop.create_task(series.run_async())
