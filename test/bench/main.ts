@@ -1,11 +1,12 @@
 /**
  * `npm run bench`: measures Polaris beside its peers and writes docs/benchmarks.md.
  *
- *   npm run bench [-- [--runs 5] [--long-runs 1] [--only WORD]… [--renew]]
+ *   npm run bench [-- [--runs 5] [--long-runs 1] [--only WORD]… [--renew | --profile]]
  *
  * The page is written at the end, and says of each figure at which commit and on which machine it was measured. `--only` prints the
  * rows whose name contains a word; with `--renew` it also replaces them on the page. A row that fails and a peer that is not
- * installed are named in their place; after a failed row the exit code is 1.
+ * installed are named in their place; after a failed row the exit code is 1. `--profile` writes a CPU profile of each
+ * thread of Node.js during the last sample of Polaris into `profiles/ROW/`, and leaves the page as it is.
  */
 import '../support/no-cloud.ts';
 import { fork } from 'node:child_process';
@@ -17,11 +18,13 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { origin } from '../support/origin.ts';
 import { lineOf, type Outcome, pageOf } from './page.ts';
+import { profilingInto } from './profiles.ts';
 import { TOPICS } from './topics.ts';
 import { peerVersions } from './versions.ts';
 
 const ROW_MAIN = fileURLToPath(new URL('./row-main.ts', import.meta.url));
 const PAGE = fileURLToPath(new URL('../../docs/benchmarks.md', import.meta.url));
+const PROFILES = fileURLToPath(new URL('../../profiles', import.meta.url));
 /** For each of `--long-runs`: three times what the longest row takes on two cores. */
 const ROW_MS_MAX = 7 * 60_000;
 const EXIT_USAGE = 2;
@@ -35,10 +38,11 @@ interface Samples {
  * Memory that earlier rows have left would slow down every program that a row starts, so each has a process of its own. It leads a
  * process group, so that the servers of a failed row can be ended before they disturb the next one.
  */
-async function measure(row: string, { runs, longRuns }: Samples): Promise<Outcome> {
+async function measure(row: string, { runs, longRuns }: Samples, isProfiled: boolean): Promise<Outcome> {
   const dir = mkdtempSync(join(tmpdir(), 'polaris-bench-'));
   const args = [row, String(runs), String(longRuns), dir];
-  const child = fork(ROW_MAIN, args, { detached: true, timeout: ROW_MS_MAX * longRuns, killSignal: 'SIGKILL' });
+  const env = { ...process.env, ...(isProfiled && profilingInto(join(PROFILES, row))) };
+  const child = fork(ROW_MAIN, args, { env, detached: true, timeout: ROW_MS_MAX * longRuns, killSignal: 'SIGKILL' });
   const cleanUp = (): void => {
     if (child.pid !== undefined) killGroup(child.pid);
     rmSync(dir, { recursive: true, force: true, maxRetries: 5 });
@@ -67,6 +71,7 @@ async function main(): Promise<number> {
       'long-runs': { type: 'string', default: '1' },
       only: { type: 'string', multiple: true },
       renew: { type: 'boolean', default: false },
+      profile: { type: 'boolean', default: false },
     },
   });
   const samples = { runs: Number(values.runs), longRuns: Number(values['long-runs']) };
@@ -80,11 +85,12 @@ async function main(): Promise<number> {
   const command = `npm run bench -- --runs ${samples.runs} --long-runs ${samples.longRuns}${only}`;
   const run = { origin: origin(), command, versions: peerVersions(), outcomes: new Map<string, Outcome>() };
   for (const row of rows) {
-    const outcome = await measure(row, samples);
+    const outcome = await measure(row, samples, values.profile);
     run.outcomes.set(row, outcome);
     process.stdout.write(`${lineOf(outcome)}\n`);
   }
-  if (values.only === undefined) writeFileSync(PAGE, pageOf(run, TOPICS));
+  if (values.profile) process.stdout.write(`Written: ${PROFILES}\n`);
+  else if (values.only === undefined) writeFileSync(PAGE, pageOf(run, TOPICS));
   else if (values.renew) writeFileSync(PAGE, pageOf(run, TOPICS, readFileSync(PAGE, 'utf8')));
   return [...run.outcomes.values()].some((outcome) => 'failure' in outcome) ? 1 : 0;
 }

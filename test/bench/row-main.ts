@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { errorText } from '../../src/base/errors.ts';
 import { type Benchmark, type Contender, median, type Session } from './benchmark.ts';
 import type { Measured, Outcome } from './page.ts';
+import { profiled } from './profiles.ts';
 
 async function measure(benchmark: Benchmark, samples: number, dir: string): Promise<Measured> {
   const { title, unit, goal, polaris, peer, remark } = benchmark;
@@ -25,7 +26,7 @@ async function measure(benchmark: Benchmark, samples: number, dir: string): Prom
     const theirs = peer === null || missing !== null ? null : await open(peer, 'peer');
     const figures: { readonly ours: number[]; readonly theirs: number[] } = { ours: [], theirs: [] };
     for (let sample = 0; sample < samples; sample++) {
-      figures.ours.push(await ours.sample());
+      figures.ours.push(await (sample < samples - 1 ? ours.sample() : profiled(() => ours.sample())));
       if (theirs !== null) figures.theirs.push(await theirs.sample());
     }
     const other = peer === null ? null : { name: peer.name, median: missing ?? median(figures.theirs) };
