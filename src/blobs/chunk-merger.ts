@@ -3,7 +3,7 @@
  *
  * Invariant: one merge runs at a time. One that fails, or whose chunks have changed meanwhile, leaves the state as it was.
  */
-import { errorText, type PolarisError } from '../base/errors.ts';
+import { errorText, PolarisError } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import type { NodeApi } from '../daemon/interfaces/node-api.ts';
 import { readLocalState } from './local-state.ts';
@@ -57,7 +57,7 @@ export class ChunkMerger {
       hasMerged = false;
       for (const merge of await readLocalState(api, (table) => [...dueMerges(table)])) {
         if (this.#stopping.signal.aborted) return;
-        if (await this.#merge(merge).catch((cause: unknown) => this.#failed(cause))) hasMerged = true;
+        if (await this.#merge(merge).catch((cause: unknown) => this.#failed(cause, merge))) hasMerged = true;
       }
     }
   }
@@ -82,7 +82,10 @@ export class ChunkMerger {
     });
   }
 
-  #failed(cause: unknown): void {
-    if (!this.#stopping.signal.aborted) this.#options.log.warn({ error: errorText(cause) }, 'chunks-not-merged');
+  #failed(cause: unknown, merge?: Merge): void {
+    if (this.#stopping.signal.aborted) return;
+    const { api, log } = this.#options;
+    log.warn({ error: errorText(cause) }, 'chunks-not-merged');
+    if (cause instanceof PolarisError && !cause.row.retry) merge?.refused?.(api, errorText(cause));
   }
 }

@@ -3,12 +3,14 @@
  *
  * Loaded on demand, because it needs Arrow.
  */
+
 import type { Schema } from 'apache-arrow';
 import type { BlobHash } from '../base/handle.ts';
 import { readArrowFile } from '../data/arrow/arrow-file.ts';
 import { isInferred } from '../data/rows/row-batches.ts';
 import { RowShape } from '../data/rows/row-shape.ts';
 import { AdjacentReads } from './adjacent-reads.ts';
+import { BLOB_SOCKETS_MAX } from './blob-peers.ts';
 import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
 
 type Blobs = Pick<ReplicatedBlobStore, 'open'>;
@@ -18,14 +20,19 @@ interface Stored {
   readonly bytes?: number;
 }
 
+/** Thousands are read before the first row is sent, and each waits for a disk or another node: one for each connection to it. */
+const FOOTERS_AT_ONCE = BLOB_SOCKETS_MAX;
+
 /** Reads the footer of each output. Null if the first one says that all have its columns. @throws PolarisError BLOB_MISSING, BAD_SCHEMA */
 export async function commonColumns(blobStore: Blobs, outputs: Iterable<Stored>): Promise<Schema | null> {
   let shape: RowShape | null = null;
-  for (const output of outputs) {
-    const schema = await schemaOf(blobStore, output);
-    if (!isInferred(schema)) return null;
-    shape ??= new RowShape();
-    shape.addFields(schema.fields);
+  const all = [...outputs];
+  for (let at = 0, count = 1; at < all.length; at += count, count = FOOTERS_AT_ONCE) {
+    for (const schema of await Promise.all(all.slice(at, at + count).map((output) => schemaOf(blobStore, output)))) {
+      if (!isInferred(schema)) return null;
+      shape ??= new RowShape();
+      shape.addFields(schema.fields);
+    }
   }
   return shape?.schema() ?? null;
 }

@@ -1,14 +1,17 @@
 /**
  * The content of a blob that replaces neighbouring outputs, or one with its late ones: their rows, and the points that emitted these.
  *
- * Invariant: where one of the outputs ended, an origin of the merged one ends, so a follower at that point can continue.
+ * Invariants: no origin spans the end of one of the outputs, so a follower at that point can continue · none spans points that may
+ * get a late output, so that finds its place.
  */
-
 import type { RecordBatch } from 'apache-arrow';
 import { encodeOrigins, ORIGINS_LENGTH_MAX, type Origin, originsOf } from '../base/row-origins.ts';
+import type { Range } from '../base/types.ts';
 import type { BatchSource } from '../data/arrow/sources.ts';
-import { firstWithLate } from '../state/job/outputs.ts';
+import { firstFrom, firstWithLate } from '../state/job/outputs.ts';
 import type { Output } from '../state/model/job-types.ts';
+import { contains } from '../state/model/range-list.ts';
+import type { JobView } from '../state/model/views.ts';
 import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
 import { batchesOf } from './task-blobs.ts';
 
@@ -18,7 +21,11 @@ export interface MergedOutputs {
   readonly origins: () => string;
 }
 
-export function mergedOutputs(outputs: readonly Output[]): MergedOutputs {
+/** @param job as it is when the merge is planned */
+export function mergedOutputs(outputs: readonly Output[], job: Pick<JobView, 'coverage' | 'outputs'>): MergedOutputs {
+  const { coverage, outputs: all } = job;
+  const staysEmpty = (gap: Range): boolean =>
+    contains(coverage, gap) && (all[firstFrom(all, gap.start)]?.start ?? gap.end) >= gap.end;
   const wholes = outputs.map(({ start, end, handle }): Origin => ({ start, end, rows: handle.rows }));
   const texts: (string | null)[] = [];
   const encode = (origins: Origin[]): string =>
@@ -65,9 +72,22 @@ export function mergedOutputs(outputs: readonly Output[]): MergedOutputs {
     },
     origins() {
       const text = encode(wholes.flatMap((_, at) => originsAt(at)));
-      return text.length <= ORIGINS_LENGTH_MAX ? text : encode(wholes.filter(({ rows }) => rows > 0));
+      if (text.length <= ORIGINS_LENGTH_MAX) return text;
+      return encode(wholes.flatMap((_, at) => coarse(originsAt(at), staysEmpty)));
     },
   };
+}
+
+/** Joins neighbours, unless rows may come between them. */
+function coarse(origins: readonly Origin[], staysEmpty: (gap: Range) => boolean): Origin[] {
+  const joined: Origin[] = [];
+  for (const origin of origins) {
+    const last = joined.at(-1);
+    if (last !== undefined && (last.end === origin.start || staysEmpty({ start: last.end, end: origin.start }))) {
+      joined[joined.length - 1] = { start: last.start, end: origin.end, rows: last.rows + origin.rows };
+    } else joined.push(origin);
+  }
+  return joined;
 }
 
 /** For each output, the rows of the origins that begin before it. */

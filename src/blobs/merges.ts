@@ -33,6 +33,8 @@ export interface Merge {
     stored: { readonly handle: Handle; readonly stamp: LogIndex },
     done: Done<Outcome>,
   ) => void;
+  /** Present if a job waits for this merge, and must be told of an error that a repetition would have again. */
+  readonly refused?: (api: MergeApi, error: string) => void;
 }
 
 /** The next merge of each list of chunks that has one. */
@@ -68,8 +70,11 @@ function* mergeOfOutputs(job: JobView): Generator<Merge> {
   if (outputs === null) return;
   const range = mergeOf(outputs);
   yield {
-    ...mergedOutputs(outputs),
+    ...mergedOutputs(outputs, job),
     propose: (api, stored, done) => api.change({ kind: 'merge-outputs', job: job.spec.id, ...range, ...stored }, done),
+    ...(range.late !== undefined && {
+      refused: (api, error) => api.change({ kind: 'merge-failed', job: job.spec.id, error }, () => {}),
+    }),
   };
 }
 

@@ -389,6 +389,7 @@ export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
     handle: HANDLES.output,
     stamp: 27,
   },
+  'merge-failed': { kind: 'merge-failed', at: AT + 46, job: JOB_3, error: 'too many columns' },
   'sink-answered': {
     ...{ kind: 'sink-answered', at: AT + 47, job: JOB_5, by: BY },
     answer: { coveredPoints: 1_000, losses: 0, lost: [{ start: 300, end: 400 }], changed: 70_000 },
@@ -725,6 +726,7 @@ const SINCE: { readonly [kind: string]: number } = {
   'merge-partitions': 6,
   'skip-rows': 6,
   'merge-outputs': 6,
+  'merge-failed': 7,
   'sink-answered': 7,
   'sink-counted': 7,
   'sink-failed': 7,

@@ -1,8 +1,9 @@
 /** Results that are followed by point: each row once and in order, across failed points, retries, merges and broken transfers. */
+
 import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tableFromIPC } from 'apache-arrow';
+import { tableFromArrays, tableFromIPC } from 'apache-arrow';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { PROTOCOL } from '../../src/base/protocol.ts';
 import { ChunkMerger, type ChunkMergerOptions } from '../../src/blobs/chunk-merger.ts';
@@ -10,6 +11,8 @@ import { mergedOutputs } from '../../src/blobs/merged-outputs.ts';
 import { storeRows } from '../../src/blobs/task-blobs.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import type { ResultFollowOptions } from '../../src/client/result-pages.ts';
+import { INFERRED_KEY } from '../../src/data/arrow/table-schema.ts';
+import { rangeList } from '../../src/state/codec/range-shapes.ts';
 import { MERGE_RANGE_OUTPUTS_MIN, mergeOf } from '../../src/state/job/output-merge-plan.ts';
 import type { Output } from '../../src/state/model/job-types.ts';
 import { encodeRuns } from '../../src/state/model/selection.ts';
@@ -39,10 +42,10 @@ function follower(options: ResultFollowOptions = {}, url = `http://${cluster.nod
 }
 
 async function mergeAll(): Promise<void> {
-  const { outputs } = job.standing;
+  const { outputs, covered } = job.standing;
   const { start, end } = mergeOf(outputs);
   const { blobStore } = cluster.node(0);
-  const { rows, origins } = mergedOutputs(outputs);
+  const { rows, origins } = mergedOutputs(outputs, { outputs, coverage: rangeList(covered) });
   const { handle } = await storeRows(blobStore, rows(blobStore, new AbortController().signal), origins);
   job.set({ outputs: [{ start, end, handle }] });
 }
@@ -77,6 +80,26 @@ test('the rows of retried points get their place in an output that was merged ac
   await mergeAll();
   job.set({ state: 'done' });
   expect(await follower()()).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, { complete: true, state: 'done' }]);
+});
+
+test('they get it also if the merged output cannot say which point emitted each row', async () => {
+  // Every third point has no row and the others alternate, which takes 3 MB of origins for each half.
+  const [half, times] = [750_000, 250_000];
+  const origins = Array.from({ length: times }, () => '1:1:1 0:1:2').join(' ');
+  job = new ResultJob(cluster, { id: '0b5b0000-0000-4000-8000-000000000007', end: 2 * half + 2 });
+  for (const start of [0, half + 1]) {
+    const n = Int32Array.from({ length: half }, (_, row) => start + row);
+    job.add({ start, end: start + half, handle: await job.store(tableFromArrays({ n }), origins) });
+  }
+  await mergeAll();
+  await job.emit(2 * half + 1, 2 * half + 2);
+  await mergeAll();
+  await job.emit(half, half + 1);
+  await mergeAll();
+  job.set({ state: 'done' });
+  const table = await new PolarisClient({ urls: [`http://${cluster.node(1).address}`] }).results.load(job.id);
+  const numbers: Int32Array = table.getChild('n')!.toArray();
+  expect([numbers.length, numbers.findIndex((n, row) => n !== row)]).toEqual([2 * half + 2, -1]);
 });
 
 test('a retry and a merge behind a follower repeat no row, and only the next reader is complete', async () => {
@@ -114,6 +137,28 @@ test('the merge of the leader lets a follower continue inside its output', async
   await new ChunkMerger({ api, blobStore: cluster.node(0).blobStore } as unknown as ChunkMergerOptions).round();
   const page = await fetch(`http://${cluster.node(0).address}/v1/jobs/${job.id}/result/page?from=5`);
   expect(tableFromIPC(await page.arrayBuffer()).numRows).toBe((job.standing.outputs[0]?.end ?? 0) - 5);
+});
+
+test('the leader reports late outputs that cannot be merged', async () => {
+  const keyed = async (start: number, end: number): Promise<Output> => {
+    const columns = Array.from({ length: 3_000 }, (_, at) => [`k${start}-${at}`, Int32Array.of(1)]);
+    const table = tableFromArrays(Object.fromEntries(columns));
+    table.schema.metadata.set(INFERRED_KEY, 'true');
+    table.batches[0]!.schema.metadata.set(INFERRED_KEY, 'true');
+    return { start, end, handle: await job.store(table) };
+  };
+  job.set({ outputs: [await keyed(0, 10), await keyed(4, 5)], covered: [{ start: 0, end: 10 }] });
+  const table = { protocol: PROTOCOL, streams: () => [], jobs: () => [cluster.pen.table.job(job.id)] };
+  const changes: object[] = [];
+  const api = {
+    leads: () => true,
+    read: (_: unknown, look: (state: object) => unknown, done: (result: object) => void) =>
+      done({ ok: true, value: look(table) }),
+    change: (change: object) => changes.push(change),
+  };
+  const options = { api, blobStore: cluster.node(0).blobStore, log: { warn() {} } };
+  await new ChunkMerger(options as unknown as ChunkMergerOptions).round();
+  expect(changes).toEqual([{ kind: 'merge-failed', job: job.id, error: expect.stringContaining('different keys') }]);
 });
 
 test('a position inside an output without origins is an error, and not a guess', async () => {

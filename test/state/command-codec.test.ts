@@ -283,6 +283,7 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
     stamp: natural,
   }),
   'skip-rows': fc.record({ at: natural, id, range: fc.option(fc.record({ start: point, end: point })), by }),
+  'merge-failed': fc.record({ at: natural, job: id, error: text }),
   'merge-outputs': fc.record({
     at: natural,
     job: id,

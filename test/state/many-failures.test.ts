@@ -1,15 +1,19 @@
 /** Jobs with more failed ranges than protocol version 6 has room for. */
+
 import { describe, expect, test } from 'vitest';
 import { FAILED_RANGES_MAX } from '../../src/base/limits.ts';
+import { PROTOCOL } from '../../src/base/protocol.ts';
+import type { Range } from '../../src/base/types.ts';
 import { groupsOf } from '../../src/http/jobs/failure-groups.ts';
 import { rangesJson, verifyJson } from '../../src/http/jobs/job-json.ts';
 import { nextPage } from '../../src/http/results/result-page.ts';
-import { followState } from '../../src/http/results/result-state.ts';
+import { followState, noResult, resultState } from '../../src/http/results/result-state.ts';
 import { NO_FAILURES } from '../../src/state/codec/range-shapes.ts';
 import { JobFailures } from '../../src/state/job/job-failures.ts';
-import { mergeOf, nextOutputMerge } from '../../src/state/job/output-merge-plan.ts';
+import { mergeOf, mergesOutputs, nextOutputMerge } from '../../src/state/job/output-merge-plan.ts';
 import type { Output } from '../../src/state/model/job-types.ts';
 import { ALL_POINTS } from '../../src/state/model/selection.ts';
+import type { JobView } from '../../src/state/model/views.ts';
 import { checkInvariants } from '../../src/state/state-invariants.ts';
 import { codeOf, JOB, KeyedPen } from './partitions/pen.ts';
 
@@ -114,6 +118,35 @@ describe('an output that was merged across failed points', () => {
     expect(pen.job().state).toBe('running');
     expect(merge(pen, nextOutputMerge(pen.job())!)).toBe('ok');
     expect(pen.job()).toMatchObject({ state: 'done', outputs: [{}, { start: 1, end: 6, handle: { rows: 25 } }, {}] });
+  });
+
+  test('pauses its job if they cannot be merged, and is tried again after a resume', () => {
+    const pen = across();
+    const fail = () => codeOf(pen.apply({ kind: 'merge-failed', job: JOB, error: 'too many columns' }));
+    expect(fail()).toBe('WRONG_STATE');
+    pen.cover(1);
+    expect(fail()).toBe('ok');
+    expect(pen.job()).toMatchObject({ state: 'paused', reason: expect.stringContaining('too many columns') });
+    expect(mergesOutputs(pen.job(), PROTOCOL)).toBe(false);
+    pen.control('resume');
+    expect(mergesOutputs(pen.job(), PROTOCOL)).toBe(true);
+  });
+
+  test('has its late outputs in the range in which it begins', () => {
+    const pen = across().cover(1);
+    pen.control('cancel');
+    const [below, above] = [
+      { start: 1, end: 3 },
+      { start: 3, end: 7 },
+    ];
+    for (const read of [
+      resultState,
+      (job: JobView, range: Range) => nextPage(job, { range, from: null, rest: false })!,
+    ]) {
+      const starts = (range: Range) => read(pen.job(), range).outputs.map(({ start }) => start);
+      expect([starts(below), starts(above)]).toEqual([[1, 4], [6]]);
+    }
+    expect(noResult(resultState(pen.job(), { start: 3, end: 5 })).message).toContain('points 1:6');
   });
 
   test('is held back from readers until its rows are in order', () => {

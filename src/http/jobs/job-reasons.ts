@@ -5,9 +5,11 @@
 import type { UndeliveredJson } from '../../api/jobs.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import { firstWithLate } from '../../state/job/outputs.ts';
 import type { HookRight } from '../../state/model/hook-rights.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { exclusionFrom } from '../../state/model/requirements.ts';
+import { countPoints } from '../../state/model/selection.ts';
 import { shownClipped } from '../../state/model/text.ts';
 import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
@@ -33,6 +35,7 @@ export function jobReasons(api: NodeApi, table: StateView, rights: readonly Hook
     if (job.reason !== null) return shownClipped(job.reason);
     if (state !== 'pending' && state !== 'running') return null;
     if (waitsFor !== null) return `waits for job ${waitsFor}`;
+    if (awaitsMerge(job)) return 'merges the rows of its retry with the others';
     const { at } = spec.options;
     // The clock of the cluster may have been set back after the start.
     if (at !== null && at > now) return `${startedAt === null ? 'starts' : 'continues'} at ${isoTime(at)}`;
@@ -40,6 +43,10 @@ export function jobReasons(api: NodeApi, table: StateView, rights: readonly Hook
       workerReason(api, spec, workersFor(spec)) ?? api.blockedReason(spec.id, rights) ?? keptRowsReason(job, table)
     );
   };
+}
+
+function awaitsMerge(job: JobView): boolean {
+  return countPoints(job).open === 0 && firstWithLate(job.outputs) >= 0;
 }
 
 /** Null if one of the workers that offer its type may get the job. */

@@ -14,7 +14,7 @@ import type { Output } from '../../state/model/job-types.ts';
 import { contains, gapsOf, joined } from '../../state/model/range-list.ts';
 import { countIn, pointsOf } from '../../state/model/selection.ts';
 import type { JobView } from '../../state/model/views.ts';
-import { firstFrom, firstParts, firstUnsettled, partOf, resultState, wholeOf } from './result-state.ts';
+import { firstParts, firstUnsettled, outputAcross, partOf, resultState, wholeOf, within } from './result-state.ts';
 
 export interface PageWish {
   /** Only the outputs that begin there; null for all. */
@@ -51,8 +51,8 @@ export function nextPage(job: JobView, { range, from, rest }: PageWish): ResultP
   const unsettled = isOver ? undefined : firstUnsettled(job.outputs, { start, end: Math.max(start + 1, settled) });
   if (unsettled !== undefined && unsettled.start <= start && start < end) return null;
   const reached = Math.min(end, settled, unsettled?.start ?? end);
-  const spanning = from === null ? undefined : job.outputs.find((output) => output.start < start && start < output.end);
-  const next = job.outputs.slice(firstFrom(job.outputs, start), firstFrom(job.outputs, reached));
+  const spanning = from === null ? undefined : outputAcross(job.outputs, start);
+  const next = within(job, { start, end: reached });
   const ready = spanning === undefined ? next : [spanning, ...next];
   const [first] = ready;
   if (first === undefined) {

@@ -13,8 +13,10 @@ import { LISTED_RANGES_MAX, type RangeJson, type ResultInfoJson } from '../../ap
 import { isRaw } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
+import { rangeText } from '../../base/range-text.ts';
 import type { JobId, Point, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
+import { firstFrom } from '../../state/job/outputs.ts';
 import { passedEnd } from '../../state/job/skipped-rows.ts';
 import type { JobState, Output } from '../../state/model/job-types.ts';
 import type { PartitionLogView } from '../../state/model/partition-types.ts';
@@ -59,6 +61,8 @@ export interface ResultState {
   /** The first `count` ranges of done points whose rows are in `outputs`: ascending and disjoint. */
   readonly ranges: (count: number) => readonly Range[];
   readonly outputs: readonly Output[];
+  /** An output that begins before the requested points, and may have rows of them. */
+  readonly earlier?: Range | undefined;
   /** With partitions, the rows are here instead. */
   readonly log: PartitionLogView | null;
 }
@@ -81,7 +85,8 @@ export function resultState(job: JobView, range: Range | null): ResultState {
     const ranges = (count: number) => firstOf(coverage.spans(requested), count);
     const wanted = clip({ start, end }, requested);
     const isComplete = job.spec.awaits !== 'plan' && (wanted.start >= wanted.end || contains(coverage, wanted));
-    return { ...base, isComplete, ranges, outputs: within(job, requested) };
+    const earlier = outputAcross(job.outputs, requested.start);
+    return { ...base, isComplete, ranges, outputs: within(job, requested), earlier };
   }
   if (range !== null) {
     throw new PolarisError(
@@ -207,11 +212,19 @@ export function noResult({
   state,
   isCollected,
   log,
-}: Pick<ResultState, 'id' | 'state' | 'isCollected' | 'log'>): PolarisError {
+  earlier,
+}: Pick<ResultState, 'id' | 'state' | 'isCollected' | 'log' | 'earlier'>): PolarisError {
   const isOver = state === 'done' || state === 'failed' || state === 'cancelled';
   if (!isCollected) {
     const yet = isOver ? '' : ' yet';
     if (log !== null) return new PolarisError('NO_RESULT', `the partitions of job ${id} have returned no rows${yet}`);
+    if (earlier !== undefined) {
+      const range = rangeText(earlier.start, earlier.end);
+      return new PolarisError(
+        'NO_RESULT',
+        `the rows of the points ${range} of job ${id} are one output: ask for that range`,
+      );
+    }
     return new PolarisError('NO_RESULT', `the requested points of job ${id} have no output${yet}`);
   }
   const why = isOver ? `is ${state}, and its Master made no result` : 'gets its result when its Master has finished';
@@ -223,21 +236,15 @@ export function wholeOf({ spec, end, isOpenEnded }: JobView): Range {
   return { start: spec.start, end: isOpenEnded ? OPEN_END : end };
 }
 
-/** Binary search: outputs are in range order. */
-function within({ outputs }: Pick<JobView, 'outputs'>, { start, end }: Range): readonly Output[] {
-  return outputs.slice(firstFrom(outputs, start), firstFrom(outputs, end));
+/** The outputs that begin in the range. Late ones count as part of the one that they lie in, as they will after their merge. */
+export function within({ outputs }: Pick<JobView, 'outputs'>, { start, end }: Range): readonly Output[] {
+  const placeOf = (point: Point) => firstFrom(outputs, outputAcross(outputs, point)?.end ?? point);
+  return outputs.slice(placeOf(start), placeOf(end));
 }
 
-/** Index of the first output that begins at or behind this point. */
-export function firstFrom(outputs: readonly Output[], point: Point): number {
-  let low = 0;
-  let high = outputs.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((outputs[middle]?.start ?? point) < point) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+/** The first output with points on both sides of this border. */
+export function outputAcross(outputs: readonly Output[], point: Point): Output | undefined {
+  return outputs.find(({ start, end }) => start < point && point < end);
 }
 
 function clip({ start, end }: Range, { start: from, end: to }: Range): Range {

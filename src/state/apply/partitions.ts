@@ -22,6 +22,7 @@ export const PARTITION_HANDLERS: Handlers<typeof PARTITION_COMMANDS> = {
   'merge-partitions': (state, command) => change(state, command.job, (job) => job.mergePartitions(command, state.emit)),
   'merge-outputs': (state, command) =>
     state.jobs.change(command.job)?.mergeOutputs(command, state.protocol, state.emit) ?? state.noJob(command.job),
+  'merge-failed': (state, { job: id, error }) => change(state, id, (job) => job.mergeFailed(error, state.emit)),
 };
 
 /** The chunks of partitions count as outputs, and no event tells how their number changes. */

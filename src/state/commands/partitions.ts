@@ -1,7 +1,6 @@
 /**
  * Commands of partitions, and merges of the blobs with the rows of a job.
  */
-
 import { SINCE } from '../../base/protocol.ts';
 import { natural, nullable, oneOf, struct } from '../../base/shapes.ts';
 import { clippedErrorText, handle, id as job, range } from '../codec/log-shapes.ts';
@@ -39,6 +38,14 @@ export const PARTITION_COMMANDS = {
     number: 59,
     since,
     fields: { at, job, ...range, handle, stamp: natural, late },
+    scope: { job: 'job' },
+    audit: null,
+  }),
+  /** The job pauses, because its late outputs cannot be merged. */
+  'merge-failed': clientCommand({
+    number: 86,
+    since: SINCE.manyFailures,
+    fields: { at, job, error: clippedErrorText },
     scope: { job: 'job' },
     audit: null,
   }),

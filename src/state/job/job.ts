@@ -68,7 +68,7 @@ import {
   Leases,
 } from './lease.ts';
 import { lostSessionError, splitLostLease } from './lost-lease.ts';
-import { mayMergeOutputs, mergesOutputs } from './output-merge-plan.ts';
+import { MERGE_FAILED, mayMergeOutputs, mergesOutputs } from './output-merge-plan.ts';
 import { firstWithLate, freshOutputs, isForOutputs, Outputs, TOO_MANY_IN_ALL, TOO_MANY_OUTPUTS } from './outputs.ts';
 import { ReturnedRanges, untried, withoutLosses } from './returned-ranges.ts';
 import { awaitsSink, LOSSES_MAX, SinkRecord, sinkFailureReason } from './sink-record.ts';
@@ -572,6 +572,12 @@ export class Job implements JobView, JobImage {
     emit({ kind: 'outputs-folded', job: this.spec.id, count });
     this.#resumeAfterOutputs(emit);
     if (merged.late !== undefined) this.#settle(merged.at, emit);
+    return OK;
+  }
+
+  mergeFailed(error: string, emit: Emit): Outcome {
+    if (this.state !== 'running' || firstWithLate(this.outputs) < 0) return this.#wrongState('merge');
+    this.#lifecycle.transition('paused', clipApplied(`${MERGE_FAILED}: ${error}`, ERROR_TEXT_MAX), emit);
     return OK;
   }
 

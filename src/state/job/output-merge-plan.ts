@@ -9,6 +9,7 @@
 import { FAILED_RANGES_MAX, OUTPUTS_PER_JOB_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { Point, Range } from '../../base/types.ts';
+import { KIB } from '../../base/units.ts';
 import { LATE_OUTPUTS_MAX } from '../codec/range-shapes.ts';
 import type { Output } from '../model/job-types.ts';
 import { contains } from '../model/range-list.ts';
@@ -20,10 +21,16 @@ import { firstWithLate, isForOutputs } from './outputs.ts';
 export const MERGE_OUTPUTS_MIN = OUTPUTS_PER_JOB_MAX / 4;
 /** The same for a job with an end, which may never reach the limit. The last quarter is room for the time that merges take. */
 export const MERGE_RANGE_OUTPUTS_MIN = 3 * MERGE_OUTPUTS_MIN;
+/** Begins the reason of a pause, in which the merge is not repeated. */
+export const MERGE_FAILED = 'the rows of its retry cannot be merged with the others';
+
+/** A hole counts as so many bytes of its output. A merged one then has at most 65,536, and its origins have room for each. */
+const HOLE_BYTES = KIB;
 
 /** Whether the job's outputs are its result, and all members know how to merge them. */
-export function mergesOutputs({ spec, finishedAt }: JobView, protocol: number): boolean {
+export function mergesOutputs({ spec, finishedAt, reason }: JobView, protocol: number): boolean {
   if (spec.collects || spec.partitions !== undefined || finishedAt !== null) return false;
+  if (reason?.startsWith(MERGE_FAILED) === true) return false;
   return protocol >= (spec.stream === undefined ? SINCE.rangeMerges : SINCE.partitions);
 }
 
@@ -45,7 +52,7 @@ export function nextOutputMerge(
   countMin = countToMerge(job),
   holesMin = FAILED_RANGES_MAX + 1,
 ): readonly Output[] | null {
-  const { outputs, failures, skipped, queued, tried } = job;
+  const { outputs, coverage, failures, skipped, queued, tried } = job;
   const isCrowded = outputs.length >= countMin;
   const late = nextLateMerge(job, isCrowded);
   if (late !== null || !isCrowded) return late;
@@ -54,7 +61,9 @@ export function nextOutputMerge(
     const range = { start: outputs[at - 1]?.end ?? start, end };
     // All outputs of a running task would be late.
     const isFree = !acrossHoles || !job.tasks.some((task) => task.cursor < end && range.start < task.end);
-    return isFree && mayMergeOutputs(job, range, acrossHoles) ? handle.bytes : Number.POSITIVE_INFINITY;
+    if (!isFree || !mayMergeOutputs(job, range, acrossHoles)) return Number.POSITIVE_INFINITY;
+    const holes = contains(coverage, { start, end }) ? 0 : coverage.extentIn({ start, end }).count;
+    return Math.max(handle.bytes, holes * HOLE_BYTES);
   });
   const places = neighboursToMerge(sizes);
   return places === null ? null : outputs.slice(places.start, places.end);

@@ -45,6 +45,18 @@ export function freshOutputs(
   return outputs.filter(({ start }) => start >= committed.cursor);
 }
 
+/** Index of the first output that begins at or behind this point. */
+export function firstFrom(outputs: readonly Output[], point: Point): number {
+  let low = 0;
+  let high = outputs.length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if ((outputs[middle]?.start ?? point) < point) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 /** Index of the first output that late ones lie in; these follow it. -1 if there is none. */
 export function firstWithLate(outputs: readonly Output[]): number {
   return outputs.findIndex(({ end }, at) => (outputs[at + 1]?.start ?? end) < end);
@@ -105,7 +117,7 @@ export class Outputs {
     const [first] = outputs;
     if (first === undefined) return;
     assert(this.hasRoomFor(outputs.length), 'the outputs of a job are bounded');
-    const place = this.#placeOf(first.start);
+    const place = firstFrom(this.#sorted, first.start);
     const added = outputs.map(({ start, end, handle }) => ({ start, end, handle }));
     const last = added.at(-1) ?? first;
     const endBefore = this.#sorted[place - 1]?.end ?? first.start;
@@ -133,8 +145,8 @@ export class Outputs {
 
   /** Replaces neighbours by one output with their rows. Returns how many fewer there are; 0 if it does not fit them. */
   merge({ start, end, handle }: Output): number {
-    const place = this.#placeOf(start);
-    const replaced = this.#sorted.slice(place, this.#placeOf(end));
+    const place = firstFrom(this.#sorted, start);
+    const replaced = this.#sorted.slice(place, firstFrom(this.#sorted, end));
     const rows = replaced.reduce((sum, output) => sum + output.handle.rows, 0);
     const hasBorders = replaced.length > 1 && replaced[0]?.start === start && replaced.at(-1)?.end === end;
     const hasLate = firstWithLate(replaced) >= 0 || this.#sorted.slice(0, place).some((output) => output.end > start);
@@ -148,8 +160,8 @@ export class Outputs {
 
   /** Replaces an output and the late ones that begin at these points by one with their rows. Returns as `merge`. */
   mergeLate({ start, end, handle }: Output, starts: readonly Point[]): number {
-    const place = this.#placeOf(start);
-    const [host, ...inside] = this.#sorted.slice(place, this.#placeOf(end));
+    const place = firstFrom(this.#sorted, start);
+    const [host, ...inside] = this.#sorted.slice(place, firstFrom(this.#sorted, end));
     const wanted = new Set(starts);
     const late = inside.filter((output) => wanted.has(output.start));
     if (host?.start !== start || host.end !== end || late.length !== starts.length) return 0;
@@ -165,7 +177,7 @@ export class Outputs {
 
   /** Removes the outputs of the points below this one. */
   releaseBelow(point: Point): void {
-    for (const { handle } of this.#sorted.splice(0, this.#placeOf(point))) this.#blobs.release(handle.hash);
+    for (const { handle } of this.#sorted.splice(0, firstFrom(this.#sorted, point))) this.#blobs.release(handle.hash);
     this.#list = null;
   }
 
@@ -175,18 +187,6 @@ export class Outputs {
     this.#list = null;
     for (const output of outputs) this.#sorted.push(output);
     this.#schema = schema;
-  }
-
-  /** Index of the first output that begins at or after this point. */
-  #placeOf(start: Point): number {
-    let low = 0;
-    let high = this.#sorted.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#sorted[middle]?.start ?? start) < start) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 }
 

@@ -208,6 +208,12 @@ export class KeyedClient {
     if (outputs.length < 2) return;
     const { id } = job.spec;
     const merged = this.#options.world.outputs.merged(id, outputs);
+    if (merged.late !== undefined && this.#options.prng.chance(0.1)) {
+      return this.#options.client.call<unknown>(
+        (node, answer) => node.api.change({ kind: 'merge-failed', job: id, error: 'too many columns' }, answer),
+        () => {},
+      );
+    }
     this.#propose(merged.late === undefined ? 'outputs' : 'late outputs', merged.handle, (stamp) => ({
       kind: 'merge-outputs',
       job: id,

@@ -22,6 +22,8 @@ from .watchdog import Watchdog
 
 WAIT_MAX = 1.0
 """Of a claim, and so of `stop`."""
+IDLE_WAIT_MAX = 3.0
+"""The same after a TTL without a task, so that many idle workers cost the leader little."""
 
 
 class Offer(NamedTuple):
@@ -41,6 +43,7 @@ class Dispatcher:
         self._told: list[int] = []
         self._is_stopping = False
         self._failing_since = math.inf
+        self._busy_at = now()
         self._ended: deque[tuple[int, BaseException | None]] = deque()
         # Released to wake the loop. An Event can deadlock in a signal handler, and SimpleQueue.get can miss a short timeout.
         self._asleep = threading.Lock()
@@ -100,7 +103,10 @@ class Dispatcher:
         session, held = self._session, list(self._leases)
         is_open = not self._is_stopping and not session.is_draining
         free = max(self._offer.slots - len(held) - self._executor.blocked_slots(), 0) if is_open else 0
-        wait = min(session.ttl / 10, WAIT_MAX)
+        if held or free == 0:
+            self._busy_at = now()
+        is_idle = now() > self._busy_at + session.ttl
+        wait = min(0.6 * session.ttl, IDLE_WAIT_MAX) if is_idle else min(session.ttl / 10, WAIT_MAX)
         fields = {"epochs": held, "max": free, "waitMs": round(1000 * wait) if free > 0 else 0}
         answer = session.ask("claim", fields, timeout=wait + session.ttl / 3)
         session.is_draining = answer["drain"]
