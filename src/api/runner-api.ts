@@ -92,4 +92,6 @@ export interface RunnerAnswer {
   readonly shrink: readonly Epoch[];
   /** Whether the runner is drained: it must return its tasks and gets no new ones. */
   readonly drain: boolean;
+  /** Present if the leader has many runners: a request within this time renews the session often enough. */
+  readonly paceMs?: number;
 }

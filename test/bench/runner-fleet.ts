@@ -1,6 +1,7 @@
 /** Three nodes without slots, and many runners of the SDK in this process, spread evenly over the nodes. */
 import { setMaxListeners } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { globalAgent } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { runner } from '../../src/client/runner/runner.ts';
 import type { Work } from '../../src/client/runner/runner-attempt.ts';
@@ -14,6 +15,9 @@ const POLL_MS = 100;
 const RUN_MS_MAX = 60_000;
 /** Runners start in groups, as machines do; one process cannot open all their connections at once. */
 const STARTS_PER_POLL = 50;
+
+// Each runner keeps its connection, as it does in a process of its own.
+globalAgent.maxFreeSockets = Number.POSITIVE_INFINITY;
 
 export interface FleetRun {
   readonly seconds: number;

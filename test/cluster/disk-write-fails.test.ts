@@ -46,7 +46,7 @@ test(
       // A node whose program has no code cache yet writes and syncs one when it ends.
       .filter((line) => /\bf(data)?sync\(/.test(line) && line.includes(cluster.dataDir(leader)));
     expect(syncs[0]).toContain('EIO (Input/output error) (INJECTED)');
-    expect(syncs).toHaveLength(1);
+    expect(syncs.slice(1)).toEqual([]);
 
     const next = await cluster.leader();
     expect(next).not.toBe(leader);

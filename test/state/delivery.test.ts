@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { UNCERTAIN_RANGES_MAX } from '../../src/base/limits.ts';
+import { rangeList } from '../../src/state/codec/range-shapes.ts';
 import { decodeState, encodeState } from '../../src/state/registries/state-snapshot.ts';
 import { jobId, Pen, type SpecChanges } from './fixtures.ts';
 
@@ -11,9 +12,9 @@ function withUncertain(pen: Pen, count: number): void {
   const uncertain = Array.from({ length: count }, (_, at) => {
     return { start: 2 * at, end: 2 * at + 1, epoch: 1, worker: 'w1', at: pen.at };
   });
-  const covered = [{ start: 0, end: 2 * count }];
+  const coverage = rangeList([{ start: 0, end: 2 * count }]);
   const begun = { state: 'running', startedAt: pen.at, frontier: 2 * count } as const;
-  const jobs = [{ ...job, ...begun, uncertain, covered }];
+  const jobs = [{ ...job, ...begun, uncertain, coverage }];
   pen.table.restore(pen.table.appliedIndex, encodeState({ ...image, jobs }));
 }
 

@@ -186,6 +186,7 @@ describe('the bulk channel', () => {
       complete: (one) => complete(one),
     });
     sender.start(message, performance.now());
+    while (sender.prepare(performance.now()));
     const ticking = setInterval(() => sender.tick(performance.now()), 20);
     endings.push(() => clearInterval(ticking));
     let rounds = 0;

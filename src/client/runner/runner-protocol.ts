@@ -33,6 +33,8 @@ const IDLE_WAIT_TTL = 3 / 5;
  * which tasks stop.
  */
 const REPORT_RENEWS_TTL = 1 / 8;
+/** The same at a pace that the leader has set: a little more than the time between two reports. */
+const REPORT_RENEWS_PACES = 1.25;
 
 export interface RunnerProtocolOptions {
   readonly worker: string;
@@ -107,6 +109,9 @@ export class RunnerProtocol {
   /** When the last report was sent, and the last one that was answered. */
   #reportSentAt = Number.NEGATIVE_INFINITY;
   #answeredReportSentAt = Number.NEGATIVE_INFINITY;
+  /** As the leader has asked, and when the last claim or renewal that it has answered was sent. */
+  #paceMs = 0;
+  #claimSentAt = Number.NEGATIVE_INFINITY;
   #hasLeft = false;
   /** Whether a release says which service is not available. */
   #namesOutages = true;
@@ -138,7 +143,8 @@ export class RunnerProtocol {
   tick(now: number): void {
     this.leases.fence(now);
     this.leases.repeat();
-    this.#isRenewalDue = this.leases.size > 0 && now >= this.#renewedUntil;
+    const pacedUntil = this.#claimSentAt + this.#paceMs;
+    this.#isRenewalDue = this.leases.size > 0 && now >= Math.max(this.#renewedUntil, pacedUntil);
   }
 
   /**
@@ -147,7 +153,7 @@ export class RunnerProtocol {
    */
   get #renewedUntil(): number {
     if (this.#session === null || this.leases.size > 1) return Number.NEGATIVE_INFINITY;
-    const spanMs = REPORT_RENEWS_TTL * this.#session.ttlMs;
+    const spanMs = Math.max(REPORT_RENEWS_TTL * this.#session.ttlMs, REPORT_RENEWS_PACES * this.#paceMs);
     return Math.min(this.#reportSentAt, this.#answeredReportSentAt + spanMs) + spanMs;
   }
 
@@ -282,6 +288,7 @@ export class RunnerProtocol {
         if (this.#session !== session) return;
         if (kind === 'leave') this.#hasLeft = true;
         this.leases.prove(sentAt, now);
+        if (kind !== 'report') this.#paced(answer.paceMs ?? 0, sentAt);
         answered?.(answer, now);
         // A task is not split again before the leader knows of the first time.
         const shrink = answer.shrink.filter((one) => !this.#keeps.has(one));
@@ -294,6 +301,11 @@ export class RunnerProtocol {
         else this.#failed(error, epoch);
       },
     };
+  }
+
+  #paced(paceMs: number, sentAt: number): void {
+    this.#paceMs = paceMs;
+    this.#claimSentAt = Math.max(this.#claimSentAt, sentAt);
   }
 
   #failed(error: PolarisError, epoch: Epoch | undefined): void {

@@ -331,12 +331,13 @@ export class RunnerGateway {
   #openSession({ worker, session }: RunnerClaim | RunnerReport): RunnerSession {
     const known = this.#session(worker, session);
     if (known !== undefined) return known;
-    const { table, clock, sessionTtlMs, send } = this.#options;
+    const { table, clock, sessionTtlMs, send, workerCount } = this.#options;
     const runner = new RunnerSession(worker, session, {
       table,
       clock,
       sessionTtlMs,
       send,
+      workerCount,
       isWanted: (view) => this.#wantedTypes.concern(view),
       ended: (...end) => this.#remember(...end),
     });

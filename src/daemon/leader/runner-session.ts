@@ -32,12 +32,21 @@ import { SingleOrders } from './single-orders.ts';
 /** For how long a claim is granted tasks, in keep-alives: after that, a silent worker is granted nothing. */
 export const CLAIM_WAIT_KEEP_ALIVES = 3;
 
+/** Busy runners report and renew less often the more there are: together a thousand times a second, some 40 % of a core. */
+const PACE_MS_PER_WORKER = 1;
+/** Of the TTL. A runner then has the time to ask one node that hangs before its tasks stop. */
+const PACE_TTL_MAX = 1 / 5;
+/** Of the TTL. A shorter pace would change nothing. */
+const PACE_TTL_MIN = 1 / 20;
+
 export interface RunnerSessionOptions {
   readonly table: StateView;
   readonly clock: Clock;
   readonly sessionTtlMs: number;
   /** Passes a message to the leader, as if it came from a worker node. */
   readonly send: (from: NodeId, message: WorkerMessage) => void;
+  /** Workers with a session. */
+  readonly workerCount: () => number;
   /** Whether there is a job of a type that the runner offers. */
   readonly isWanted: (worker: WorkerView) => boolean;
   /** A task of this runner has ended as reported. */
@@ -187,6 +196,13 @@ export class RunnerSession {
 
   get #roundMs(): number {
     return (CLAIM_WAIT_KEEP_ALIVES * this.#options.sessionTtlMs) / KEEP_ALIVES_PER_TTL;
+  }
+
+  /** 0 while there are few runners. */
+  get #paceMs(): number {
+    const { workerCount, sessionTtlMs } = this.#options;
+    const ms = Math.min(workerCount() * PACE_MS_PER_WORKER, PACE_TTL_MAX * sessionTtlMs);
+    return ms < PACE_TTL_MIN * sessionTtlMs ? 0 : Math.floor(ms);
   }
 
   /** Whether the only request is a claim that names no lease and has to wait longer. Makes it dormant, or due, at its time. */
@@ -356,6 +372,7 @@ export class RunnerSession {
   }
 
   #answerTo({ request, result }: OpenRequest, worker: WorkerView): RunnerAnswer {
+    const paceMs = this.#paceMs;
     const live = new Set(worker.epochs);
     for (const epoch of this.#shrink) if (!live.has(epoch)) this.#shrink.delete(epoch);
     return {
@@ -369,6 +386,7 @@ export class RunnerSession {
       release: this.#drain ? worker.epochs : this.#release.filter((epoch) => live.has(epoch)),
       shrink: [...this.#shrink],
       drain: this.#drain,
+      ...(paceMs > 0 && { paceMs }),
     };
   }
 
@@ -390,7 +408,9 @@ export class RunnerSession {
       if (isAtMostOnce(job) && (kind !== 'claim' || this.#singleOrders.wasSent(epoch))) continue;
       // Runners of all builds ask for rows if there is a handle, and name them by their points.
       const input = job.spec.input ?? streamRowsFor(this.#options.table, job, task)?.slices?.[0]?.handle ?? null;
-      orders.push({ ...orderOf(job, task, null), input });
+      const order = orderOf(job, task, null);
+      const commitIntervalMs = Math.max(order.options.commitIntervalMs, this.#paceMs);
+      orders.push({ ...order, input, options: { ...order.options, commitIntervalMs } });
       bytes += orderBytes(job);
     }
     return orders;

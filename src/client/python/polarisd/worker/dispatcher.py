@@ -118,7 +118,7 @@ class Dispatcher:
         for order in answer["tasks"]:
             if order["epoch"] not in self._leases:
                 self._begin(order)
-        return wait if free == 0 else 0
+        return max(wait, min(answer.get("paceMs", 0) / 1000, WAIT_MAX)) if free == 0 else 0
 
     def _begin(self, order: Mapping[str, Any]) -> None:
         task = Task(order)
