@@ -78,6 +78,8 @@ export class RunnerAttempt {
   #timedOut = false;
   #reported: Point;
   #reporting: Promise<void> | null = null;
+  /** A report was due while the one before was not committed. */
+  #isReportDue = false;
 
   constructor(options: RunnerAttemptOptions) {
     const { order, worker, deadline } = options;
@@ -139,7 +141,7 @@ export class RunnerAttempt {
   committed(cursor: Point, limit: Point): void {
     this.#progress.commit(cursor, limit);
     this.#task.wake();
-    this.#report();
+    if (this.#isReportDue) this.#report();
   }
 
   checkpointed(): void {
@@ -222,8 +224,8 @@ export class RunnerAttempt {
   /** Reports new progress, once the progress reported before is committed. */
   #report(): void {
     const { cursor, committed } = this.#progress;
-    const isWaiting = this.#reporting !== null || this.#reported > committed;
-    if (isWaiting || this.#hasReturned || cursor <= this.#reported) return;
+    this.#isReportDue = this.#reporting !== null || this.#reported > committed;
+    if (this.#isReportDue || this.#hasReturned || cursor <= this.#reported) return;
     this.#reporting = this.#store(cursor).then((outputs) => {
       this.#reporting = null;
       if (outputs === null) return this.stop();
