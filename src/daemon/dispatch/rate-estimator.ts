@@ -17,6 +17,7 @@
  *
  * Time is an argument, in monotonic milliseconds. Measurements are in the leader's memory; a new leader starts again.
  */
+import { isFunction } from '../../state/model/job-code.ts';
 import { must } from '../../base/assert.ts';
 import { TASK_SIZE_MAX } from '../../base/limits.ts';
 import type { Epoch, JobId, NodeId, Point } from '../../base/types.ts';
@@ -29,6 +30,8 @@ export const TASK_TARGET_MS = 5_000;
 export const TASK_SIZE_FIRST = 16;
 /** Maximal growth from one task to the next on the same worker. */
 export const TASK_GROWTH_MAX = 4;
+/** The same for a function. Its calls may take a microsecond, and the input and output of a task tens of milliseconds. */
+const FUNCTION_GROWTH_MAX = 64;
 /** The present speed of a task is that of about this time. Without any progress for so long, it counts as one point. */
 export const SHRINK_STUCK_MS = 1_000;
 /** Positions of a task within that time. */
@@ -48,12 +51,14 @@ const RATE_WINDOW_MS = 5_000;
 /** Shorter tasks may cost more to grant and start than to run; starting a program takes about 100 ms. */
 const TASK_FLOOR_MS = 1_000;
 /**
- * For that time, a task of programs or sent code gets at most this part of its slot's share of the whole job. Tasks take half of their share of
+ * For that time, a task of programs gets at most this part of its slot's share of the whole job. Tasks take half of their share of
  * the rest, so they reach this size after four rounds, however large the job is.
  */
 const LAST_TASK_PART = 1 / 16;
-/** A whole job of a fast function may take a second, and the start and end of one of its tasks some 10 ms. */
-const SENT_CODE_FLOOR_MS = 100;
+/** The same for sent code, whose tasks can be split. A whole job of a fast function may take a second. */
+const LAST_SENT_TASK_PART = 1 / 2;
+/** The floor is at least this for each slot, so that thousands of them do not end their last tasks faster than the leader grants them. */
+const FLOOR_MS_PER_SLOT = 2;
 
 /** Weight of the latest task in the estimate of the start: some ten tasks count, since their points may vary. */
 const START_NEWEST = 0.1;
@@ -232,8 +237,10 @@ export class RateEstimator {
     // A small task at the end of a range measures the cost of its start, unless all tasks are small.
     if (known !== undefined && size < known.lastSize / 2 && ++known.smallTasks < SMALL_TASKS_MAX) return;
     const isFirst = known === undefined || SINCE.indexOf(since) > SINCE.indexOf(known.since);
+    // The time of much smaller tasks was mostly that of their start.
+    const isFarLarger = known !== undefined && size > 2 * TASK_GROWTH_MAX * known.lastSize;
     speeds.set(worker, {
-      msPerPoint: isFirst ? msPerPoint : NEWEST * msPerPoint + (1 - NEWEST) * known.msPerPoint,
+      msPerPoint: isFirst || isFarLarger ? msPerPoint : NEWEST * msPerPoint + (1 - NEWEST) * known.msPerPoint,
       start,
       lastSize: size,
       sizeMax: Math.min(Number.MAX_SAFE_INTEGER, TASK_SIZE_MAX * (size / Math.max(1, size - skipped))),
@@ -295,9 +302,10 @@ export class RateEstimator {
     const measured = this.#workers.get(job.id)?.get(worker);
     if (measured === undefined) return this.#firstSize(this.#similar(job, worker), remaining, slots);
     const { msPerPoint, start, lastSize, sizeMax } = measured;
-    const wanted = Math.min(Math.max(TASK_TARGET_MS, start.ms) / msPerPoint, lastSize * TASK_GROWTH_MAX, sizeMax);
+    const grown = lastSize * (isFunction(job.code) ? FUNCTION_GROWTH_MAX : TASK_GROWTH_MAX);
+    const wanted = Math.min(Math.max(TASK_TARGET_MS, start.ms) / msPerPoint, grown, sizeMax);
     const share = Math.ceil(remaining / (2 * Math.max(1, slots)));
-    const floor = sizeFloor(job, measured, total / Math.max(1, slots));
+    const floor = sizeFloor(job, measured, total, Math.max(1, slots));
     return Math.max(1, Math.floor(Math.min(wanted, Math.max(share, floor))));
   }
 
@@ -359,12 +367,11 @@ class StartEstimate {
   }
 }
 
-/** Points below which the last tasks of a job do not shrink. `slotPoints` are a slot's share of the whole job. */
-function sizeFloor(job: MeasuredJob, { msPerPoint, start }: WorkerSpeed, slotPoints: number): number {
-  const usual = Math.max(TASK_FLOOR_MS, start.ms) / msPerPoint;
+/** Points below which the last tasks of a job with so many points do not shrink. */
+function sizeFloor(job: MeasuredJob, { msPerPoint, start }: WorkerSpeed, total: number, slots: number): number {
+  const usual = Math.max(TASK_FLOOR_MS, start.ms, slots * FLOOR_MS_PER_SLOT) / msPerPoint;
   if (start.isSlow || !(runsPrograms(job) || job.code !== undefined)) return usual;
-  const least = runsPrograms(job) ? 0 : SENT_CODE_FLOOR_MS / msPerPoint;
-  return Math.min(usual, Math.max(least, LAST_TASK_PART * slotPoints));
+  return Math.min(usual, ((runsPrograms(job) ? LAST_TASK_PART : LAST_SENT_TASK_PART) * total) / slots);
 }
 
 /** Replaces the latest position if it followed the one before too soon, and drops those before the measured time. */
