@@ -1,7 +1,7 @@
 /**
  * What is wrong with a job, as one finding.
  */
-import { AWAITS_APPROVAL, PAUSED_BY_REQUEST } from '../state/model/job-types.ts';
+import { AWAITS_APPROVAL, AWAITS_MERGE, PAUSED_BY_REQUEST } from '../state/model/job-types.ts';
 import { isOrdinaryWait } from '../state/model/ordinary-waits.ts';
 import { errorPattern } from './error-groups.ts';
 import type { Finding } from './findings.ts';
@@ -65,7 +65,7 @@ function workAdvice(job: ExaminedJob, now: number): Advice | null {
   if (state === 'done' || state === 'cancelled' || (options.dryRun && state === 'failed')) return null;
   const [failures, show] = [`polaris job failures ${id}`, `polaris job show ${id}`];
   if (state === 'paused') {
-    if (reason === PAUSED_BY_REQUEST) return null;
+    if (reason === PAUSED_BY_REQUEST || reason === AWAITS_MERGE) return null;
     if (reason === AWAITS_APPROVAL) return { code: 'job-unapproved', next: `polaris job approve ${id}` };
     return { code: 'job-paused', next: hasFailures(job) ? failures : show, remedy: `polaris job resume ${id}` };
   }
@@ -80,7 +80,7 @@ function noticeAdvice({ to }: UndeliveredJson): Advice {
 
 /** Whether an open job waits for anything but an operator's resume, another job, its time or its rows. */
 function isHeld({ state, reason, options: { after, at } }: ExaminedJob, now: number): boolean {
-  if (reason === null || reason === PAUSED_BY_REQUEST || isOrdinaryWait(reason)) return false;
+  if (reason === null || reason === PAUSED_BY_REQUEST || reason === AWAITS_MERGE || isOrdinaryWait(reason)) return false;
   if (state === 'pending') return after === null && (at === null || at <= now);
   return state === 'running' || state === 'paused';
 }

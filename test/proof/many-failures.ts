@@ -125,10 +125,10 @@ async function measure(name: string, { failures, every, hasRows, prepare }: Case
   }
 
   /** CPU time of the node and its job hosts, by failure. */
-  async function cost(what: string, step: () => Promise<void>): Promise<string> {
+  async function cost(what: string, count: number, step: () => Promise<void>): Promise<string> {
     const before = treeCpuMs(cluster.pid('n1'));
     await step();
-    const text = `${what} ${((treeCpuMs(cluster.pid('n1')) - before) / failures).toFixed(2)} ms`;
+    const text = `${what} ${((treeCpuMs(cluster.pid('n1')) - before) / count).toFixed(2)} ms`;
     process.stderr.write(`${name}: ${text}\n`);
     return text;
   }
@@ -139,12 +139,12 @@ async function measure(name: string, { failures, every, hasRows, prepare }: Case
     const probing = probe();
     const end = failures * every;
     const job = prepare(dir, repaired, `http://127.0.0.1:${(service.address() as AddressInfo).port}`);
-    const worked = await cost('run', async () => {
+    const worked = await cost('run', failures, async () => {
       const options = ['--id', ID, '--start', '0', '--end', String(end), '--option', 'tolerate=100%'];
       assert((await polaris(['submit', ...options, ...job])) === 0, 'the job is accepted');
       assert((await polaris(['wait', ID])) === 3, 'the job ends as failed');
     });
-    const listed = await cost('list', async () => {
+    const listed = await cost('list', failures, async () => {
       let next = every - 1;
       await polaris(['failures', ID, '-o', 'csv'], (line) => {
         if (line.startsWith('kind,')) return;
@@ -157,7 +157,7 @@ async function measure(name: string, { failures, every, hasRows, prepare }: Case
     });
     writeFileSync(repaired, '');
     const retriedEnd = Math.min(end, RETRIED_MAX * every);
-    const retried = await cost('retry', async () => {
+    const retried = await cost('retry', retriedEnd / every, async () => {
       await polaris(['retry', ID, ...(retriedEnd < end ? ['--range', `0:${retriedEnd}`] : [])]);
       await polaris(['wait', ID]);
       assert((await client.show(ID)).progress.failed === failures - retriedEnd / every, 'the retried points are done');

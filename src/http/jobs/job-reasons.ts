@@ -5,9 +5,10 @@
 import type { UndeliveredJson } from '../../api/jobs.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
-import { firstWithLate } from '../../state/job/outputs.ts';
+import { mergesOutputs, nextOutputMerge } from '../../state/job/output-merge-plan.ts';
+import { firstWithLate, TOO_MANY_OUTPUTS } from '../../state/job/outputs.ts';
 import type { HookRight } from '../../state/model/hook-rights.ts';
-import type { JobSpec } from '../../state/model/job-types.ts';
+import { AWAITS_MERGE, type JobSpec } from '../../state/model/job-types.ts';
 import { exclusionFrom } from '../../state/model/requirements.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import { shownClipped } from '../../state/model/text.ts';
@@ -32,10 +33,11 @@ export function jobReasons(api: NodeApi, table: StateView, rights: readonly Hook
   const now = api.time();
   return (job) => {
     const { spec, state, startedAt, waitsFor } = job;
+    if (isMerging(job, table)) return AWAITS_MERGE;
     if (job.reason !== null) return shownClipped(job.reason);
     if (state !== 'pending' && state !== 'running') return null;
     if (waitsFor !== null) return `waits for job ${waitsFor}`;
-    if (awaitsMerge(job)) return 'merges the rows of its retry with the others';
+    if (awaitsLateMerge(job)) return 'merges the rows of its retry with the others';
     const { at } = spec.options;
     // The clock of the cluster may have been set back after the start.
     if (at !== null && at > now) return `${startedAt === null ? 'starts' : 'continues'} at ${isoTime(at)}`;
@@ -45,7 +47,11 @@ export function jobReasons(api: NodeApi, table: StateView, rights: readonly Hook
   };
 }
 
-function awaitsMerge(job: JobView): boolean {
+function isMerging(job: JobView, { protocol }: StateView): boolean {
+  return job.reason === TOO_MANY_OUTPUTS && mergesOutputs(job, protocol) && nextOutputMerge(job) !== null;
+}
+
+function awaitsLateMerge(job: JobView): boolean {
   return countPoints(job).open === 0 && firstWithLate(job.outputs) >= 0;
 }
 

@@ -20,6 +20,8 @@ export type Delivery = 'at-least-once' | 'at-most-once' | 'exactly-once';
 
 /** The reason of a job that a user paused. Any other reason means that it needs attention before it can continue. */
 export const PAUSED_BY_REQUEST = 'by request';
+/** Shown instead of the stored reason of a job that has too many outputs, while the leader can merge some. It then resumes by itself. */
+export const AWAITS_MERGE = 'until its outputs are merged';
 
 /** The reason of a job that another person has to approve before it starts. */
 export const AWAITS_APPROVAL = 'waits for approval';

@@ -35,8 +35,8 @@ MAP_IDS_MAX = 1000
 LOOK_SECONDS = 0.25
 STUCK_LOOKS = 2
 """An answer may be committed between the request for it and the look at the job."""
-PAUSED_BY_REQUEST = "by request"
-"""The reason of a job that an operator has paused, which is waited for."""
+AWAITED_PAUSES = ("by request", "until its outputs are merged")
+"""The reasons of a pause that an operator or the leader will end."""
 LOG = logging.getLogger("polarisd")
 
 
@@ -100,7 +100,7 @@ def _continue(client: PolarisClient, job: Job, options: Mapping[str, Any]) -> st
     try:
         if job["progress"]["failed"] > 0:
             job = client.retry(id)
-        if job["state"] == "paused" and job["reason"] != PAUSED_BY_REQUEST:
+        if job["state"] == "paused" and job["reason"] not in AWAITED_PAUSES:
             job = client.resume(id)
         if "parallel" in options:
             client.set(id, parallel=options["parallel"])
@@ -141,7 +141,7 @@ def _obstacle(nodes: Nodes, id: str, index: int, row: Any) -> PolarisError | Non
         return RowFailed(id, index, row, failure["error"])
     if failures["uncertain"]:
         return RowFailed(id, index, row, "it may or may not have run; `job logs` has the cause, and retry(id, uncertain=True) runs it again")
-    if job["state"] in ("done", "failed", "cancelled") or (job["state"] == "paused" and job["reason"] != PAUSED_BY_REQUEST):
+    if job["state"] in ("done", "failed", "cancelled") or (job["state"] == "paused" and job["reason"] not in AWAITED_PAUSES):
         reason = "" if job["reason"] is None else f": {job['reason']}"
         return PolarisError("WRONG_STATE", f"job {id} is {job['state']} without an answer for row {index}{reason}")
     return None
