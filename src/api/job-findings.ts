@@ -80,7 +80,8 @@ function noticeAdvice({ to }: UndeliveredJson): Advice {
 
 /** Whether an open job waits for anything but an operator's resume, another job, its time or its rows. */
 function isHeld({ state, reason, options: { after, at } }: ExaminedJob, now: number): boolean {
-  if (reason === null || reason === PAUSED_BY_REQUEST || reason === AWAITS_MERGE || isOrdinaryWait(reason)) return false;
+  if (reason === null || reason === PAUSED_BY_REQUEST || reason === AWAITS_MERGE || isOrdinaryWait(reason))
+    return false;
   if (state === 'pending') return after === null && (at === null || at <= now);
   return state === 'running' || state === 'paused';
 }

@@ -110,6 +110,8 @@ export const SINCE = {
   codeVersions: 7,
   /** A job has more than FAILED_RANGES_MAX failed ranges, and its outputs are merged across them. */
   manyFailures: 7,
+  /** A node stores a large snapshot in several values. */
+  snapshotParts: 7,
 } as const;
 
 /**

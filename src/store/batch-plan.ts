@@ -36,6 +36,7 @@ export interface BatchPlan {
   readonly changes: readonly Change[];
   /** To be written with the changes. Its record may take several turns to make. */
   readonly snapshot: Snapshot | null;
+  readonly inParts: boolean;
   readonly bounds: LogBounds;
   /** Existing entries are deleted from the end of the log, or overwritten. */
   readonly truncates: boolean;
@@ -89,7 +90,7 @@ export function planBatch(before: LogBounds, batch: StoreBatch): BatchPlan {
   if (batch.keepFrom !== undefined) bounds = planCompaction(bounds, batch.keepFrom, changes);
   assert(bounds.first <= bounds.snapshotIndex + 1, 'no gap between the snapshot and the log on disk');
   assert(bounds.snapshotIndex <= bounds.last, 'a snapshot does not go beyond the log on disk');
-  return { changes, snapshot: snapshot ?? null, bounds, truncates };
+  return { changes, snapshot: snapshot ?? null, inParts: batch.inParts === true, bounds, truncates };
 }
 
 function planMeta(batch: StoreBatch, changes: Change[]): void {

@@ -8,6 +8,7 @@
  * Invariants: a batch is acknowledged only after fdatasync · nothing is written after a failed write, whose outcome is
  * unknown · a damaged directory never opens again.
  */
+
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -16,12 +17,20 @@ import { v4 as uuidv4 } from 'uuid';
 import { assert, InvariantError } from '../base/assert.ts';
 import { writeBufferBytes } from '../base/disk-space.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
+import { SNAPSHOT_BYTES_MAX } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
 import { advance, costOfBytes, inTurns, type Steps } from '../base/steps.ts';
 import { type BatchPlan, boundsOf, type LogBounds, markOf, planBatch } from './batch-plan.ts';
 import { measureDisk } from './disk-room.ts';
 import { readingContents } from './recovery.ts';
-import { encodeIdentity, encodingSnapshot, IDENTITY_KEY, logDamaged, SNAPSHOT_KEY } from './store-records.ts';
+import {
+  encodeIdentity,
+  encodingSnapshot,
+  IDENTITY_KEY,
+  logDamaged,
+  SNAPSHOT_PART_BYTES,
+  snapshotKey,
+} from './store-records.ts';
 import { SyncMarkFile, syncDirectory } from './sync-mark.ts';
 import type { Store, StoreBatch, StoreContents } from './types.ts';
 
@@ -31,6 +40,7 @@ type ChainedBatch = ChainedBatchOf<Database, string, Uint8Array>;
 
 /** LevelDB takes some 2 µs for each key. */
 const CHANGE_COST = 0.2;
+const SNAPSHOT_PARTS_MAX = Math.ceil(SNAPSHOT_BYTES_MAX / SNAPSHOT_PART_BYTES);
 
 export interface CompactingStore extends Store {
   /** Returns the space of deleted entries and former snapshots to the file system, by writing the rest again. */
@@ -146,7 +156,7 @@ function recordDamage(dir: string, thrown: unknown): unknown {
   return thrown;
 }
 
-function* filling(chained: ChainedBatch, { changes, snapshot }: BatchPlan): Steps {
+function* filling(chained: ChainedBatch, { changes, snapshot, inParts }: BatchPlan): Steps {
   for (const { key, value } of changes) {
     if (value === null) chained.del(key);
     else chained.put(key, value);
@@ -154,10 +164,18 @@ function* filling(chained: ChainedBatch, { changes, snapshot }: BatchPlan): Step
   }
   if (snapshot === null) return;
   const record = yield* encodingSnapshot(snapshot);
-  // LevelDB copies it in one call, so that gets a turn of its own.
-  yield costOfBytes(record.length);
+  const partBytes =
+    inParts && record.length <= SNAPSHOT_PARTS_MAX * SNAPSHOT_PART_BYTES ? SNAPSHOT_PART_BYTES : record.length;
+  const count = Math.ceil(record.length / partBytes);
+  // The former snapshot may have had more.
+  for (let part = count; part < SNAPSHOT_PARTS_MAX; part++) chained.del(snapshotKey(part));
   // Last, because LevelDB copies all of a batch when it outgrows its buffer.
-  chained.put(SNAPSHOT_KEY, record);
+  for (let part = 0; part < count; part++) {
+    const bytes = record.subarray(part * partBytes, (part + 1) * partBytes);
+    // Before the copy, so that a large one gets a turn of its own.
+    yield costOfBytes(bytes.length);
+    chained.put(snapshotKey(part), bytes);
+  }
 }
 
 class LevelStore implements CompactingStore {

@@ -11,7 +11,7 @@
  */
 import { PolarisError } from '../base/errors.ts';
 import { openRecord } from '../base/log-record.ts';
-import { costOfBytes, type Steps } from '../base/steps.ts';
+import { costOfBytes, joined, type Steps } from '../base/steps.ts';
 import type { LogIndex } from '../base/types.ts';
 import type { Entry } from '../raft/types.ts';
 import type { Mark } from './batch-plan.ts';
@@ -59,17 +59,20 @@ export function* readingContents(
     yield RECORD_COST * costOfBytes(record.length);
   }
   const formation = read(cells.FORMATION_KEY, cells.decodeFormation);
-  const joined = read(cells.CLUSTER_KEY, cells.decodeCluster);
+  const joinedCluster = read(cells.CLUSTER_KEY, cells.decodeCluster);
   const hardState = read(cells.HARD_STATE_KEY, cells.decodeHardState);
-  const snapshot = read(cells.SNAPSHOT_KEY, cells.decodeSnapshot);
+  const parts: Uint8Array[] = [];
+  while (meta.has(cells.snapshotKey(parts.length))) read(cells.snapshotKey(parts.length), (part) => parts.push(part));
+  const record = parts.length > 1 ? yield* joined(parts) : parts[0];
+  const snapshot = record === undefined ? null : cells.decodeSnapshot(record);
   for (const key of meta.keys()) throw cells.logDamaged(`it has an unknown record ${JSON.stringify(key)}`);
-  if (formation !== null && joined !== null && formation.clusterId !== joined) {
-    throw cells.logDamaged(`it names two clusters, ${formation.clusterId} and ${joined}`);
+  if (formation !== null && joinedCluster !== null && formation.clusterId !== joinedCluster) {
+    throw cells.logDamaged(`it names two clusters, ${formation.clusterId} and ${joinedCluster}`);
   }
   checkLog({ entries, snapshot, hardState });
   checkHardState({ entries, snapshot, hardState });
   if (mark !== null) checkMark(mark, { entries, snapshot, hardState });
-  return { instanceId, clusterId: formation?.clusterId ?? joined, formation, hardState, snapshot, entries };
+  return { instanceId, clusterId: formation?.clusterId ?? joinedCluster, formation, hardState, snapshot, entries };
 }
 
 function readEntry(index: LogIndex, record: Uint8Array): Entry {

@@ -11,6 +11,7 @@ import { assert } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import { inPieces, joined, type Steps } from '../base/steps.ts';
 import type { ClusterId, InstanceId, LogIndex } from '../base/types.ts';
+import { MIB } from '../base/units.ts';
 import type { HardState, Snapshot } from '../raft/types.ts';
 import type { Formation } from './types.ts';
 
@@ -23,12 +24,20 @@ export const FORMATION_KEY = 'meta/formation';
 export const HARD_STATE_KEY = 'meta/hard-state';
 export const SNAPSHOT_KEY = 'meta/snapshot';
 
+/** LevelDB copies a value twice in one call, which for this size takes some 10 ms. */
+export const SNAPSHOT_PART_BYTES = 4 * MIB;
+
 const LOG_PREFIX = 'log/';
 /** 2^53 - 1 has fourteen hexadecimal digits. */
 const LOG_DIGITS = 14;
 const CRC_BYTES = 4;
 const NO_CRC = new Uint8Array(CRC_BYTES);
 const LENGTH_BYTES = 4;
+
+/** The record of a snapshot may continue in further values, whose bytes its CRC covers too. */
+export function snapshotKey(part: number): string {
+  return part === 0 ? SNAPSHOT_KEY : `${SNAPSHOT_KEY}/${part}`;
+}
 
 export function logKey(index: LogIndex): string {
   assert(Number.isSafeInteger(index) && index > 0, `a log index is a positive safe integer: ${index}`);

@@ -22,6 +22,8 @@ export interface StoreBatch {
   readonly snapshot?: Snapshot | null;
   /** With `snapshot`: true for a snapshot from the leader, which replaces the log; false for one of this node. */
   readonly resetLog?: boolean;
+  /** With `snapshot`: it may be stored in parts, which builds before protocol version 7 cannot read. */
+  readonly inParts?: boolean;
   /** Entries below this index are deleted. */
   readonly keepFrom?: LogIndex;
   readonly formation?: Formation;

@@ -190,6 +190,16 @@ describe('a report of the only task', () => {
     expect(renewsAt(exchange, TTL / 8)).toBe(true);
   });
 
+  test('stands in for them longer at the pace of a leader with many runners, and so does a claim', () => {
+    const exchange = new Exchange();
+    exchange.answer('join');
+    exchange.answer('claim', { tasks: [taskOf(101)], paceMs: TTL / 5 });
+    expect(renewsAt(exchange, TTL / 5 - 1)).toBe(false);
+    exchange.protocol.leases.progress(101, 1, 1, []);
+    exchange.answer('report', { task: { epoch: 101, state: 'live', cursor: 1, end: 100, limit: 11 } });
+    expect([TTL / 4 - 1, TTL / 4].map((now) => renewsAt(exchange, now))).toEqual([false, true]);
+  });
+
   test('that is repeated without an answer does not hold renewals back', () => {
     const exchange = reported();
     exchange.protocol.leases.progress(101, 2, 2, []);

@@ -87,13 +87,32 @@ test("near the end a task takes half of its slot's share, unless that would be t
   expect(rates.size(JOB, 'w', 4_000, 10)).toBe(1_000);
 });
 
-test('the last tasks of sent code are a small part of their job, but take a tenth of a second', () => {
-  const traits = traitsOf({ exposure: 'window', overseen: false });
-  const code = { handle: handleOf(1), version: 'c'.repeat(64), kind: 'function', label: 'f.ts', traits } as const;
+const traits = traitsOf({ exposure: 'window', overseen: false });
+const FUNCTION = {
+  ...JOB,
+  code: { handle: handleOf(1), version: 'c'.repeat(64), kind: 'function', label: 'f.ts', traits },
+} as const;
+
+test("the last tasks of sent code have half of a slot's share of the job, or a second of work", () => {
   const rates = new RateEstimator();
   run(rates, 1, 10_000, 0, 10_000);
-  const sizes = [3_200, 64_000, 1e9].map((total) => rates.size({ ...JOB, code }, 'w', 1_000, 10, total));
-  expect(sizes).toEqual([100, 400, 1_000]);
+  expect([8_000, 1e9].map((total) => rates.size(FUNCTION, 'w', 1_000, 10, total))).toEqual([400, 1_000]);
+});
+
+test('the last tasks take longer with thousands of slots', () => {
+  const rates = new RateEstimator();
+  run(rates, 1, 10_000, 0, 10_000);
+  expect([10, 2_000].map((slots) => rates.size(JOB, 'w', 4_000, slots))).toEqual([1_000, 4_000]);
+});
+
+test('a fast function has large tasks after three small ones, although its first one loads its code', () => {
+  const rates = new RateEstimator();
+  const sizes = [300, 20, 20, 20].map((startMs, epoch) => {
+    const size = rates.size(FUNCTION, 'w', HUGE, 1);
+    run(rates, epoch, size, 0, startMs + size / 500);
+    return size;
+  });
+  expect(sizes[3]).toBeGreaterThan(500_000);
 });
 
 test('a small task at the end of a range does not change the measured speed', () => {

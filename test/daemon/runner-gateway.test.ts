@@ -53,6 +53,15 @@ describe('a claim', () => {
     expect(bench.commit()).toEqual([]);
   });
 
+  test('is answered with a pace once there are many runners, which also holds for the reports of its task', () => {
+    bench.submit({ options: { commitIntervalMs: 10 } });
+    const session = join();
+    const count = TTL / 10;
+    for (let at = 1; at < count; at++) join({ worker: runnerId(`other-${at}`) });
+    expect(work(session).options.commitIntervalMs).toBe(count);
+    expect(answerOf(claim(session, { tasksMax: 0, waitMs: 0 })).paceMs).toBe(count);
+  });
+
   test('that is dormant is granted nothing, and is answered in the turn of a submit', () => {
     const session = join();
     const pending = claim(session);

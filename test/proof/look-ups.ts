@@ -12,8 +12,9 @@ const HEAP_MIB = 256;
 const RESIDENT_MIB_MAX = 512;
 const LOOK_UPS = 200;
 const LOOK_UP_MS_MAX = 10;
-/** Of the first look-up, which reads all keys, and of a refusal. */
-const ONCE_MS_MAX = 1_000;
+/** Of the first look-up on a node, which reads all keys. */
+const FIRST_MS_MAX = 3_000;
+const REFUSAL_MS_MAX = 1_000;
 const TYPES = {
   counts: `
     export class Counts {
@@ -89,7 +90,7 @@ async function measure({ cluster, client, peakMib }: CappedNodes): Promise<boole
       `and a present one ${presentMs / LOOK_UPS} ms; as many rows with another key each are refused after ${refusalMs} ms, ` +
       `emitted ones after ${emittedMs} ms; ${peakMib()} MiB resident`,
   );
-  const isQuick = absentMs / LOOK_UPS <= LOOK_UP_MS_MAX && Math.max(firstMs, refusalMs) <= ONCE_MS_MAX;
+  const isQuick = absentMs / LOOK_UPS <= LOOK_UP_MS_MAX && firstMs <= FIRST_MS_MAX && refusalMs <= REFUSAL_MS_MAX;
   return isQuick && stopped.state === 'paused' && peakMib() <= RESIDENT_MIB_MAX;
 }
 

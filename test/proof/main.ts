@@ -107,7 +107,7 @@ function measurements(seeds: string): readonly Measurement[] {
     {
       title: 'Many failures',
       description:
-        'A function fails at every second of 2,000,000 points, on a node with a heap of 256 MB. All failures are listed, the job is verified, and a part of them is retried.',
+        'A function fails at every second of 2,000,000 points, on a node with a heap of 256 MB. All failures are listed, verified and retried.',
       command: ['npx', 'tsx', 'test/proof/many-failures.ts', 'million'],
     },
     {

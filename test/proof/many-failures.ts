@@ -125,10 +125,10 @@ async function measure(name: string, { failures, every, hasRows, prepare }: Case
   }
 
   /** CPU time of the node and its job hosts, by failure. */
-  async function cost(what: string, count: number, step: () => Promise<void>): Promise<string> {
+  async function cost(what: string, step: () => Promise<void>): Promise<string> {
     const before = treeCpuMs(cluster.pid('n1'));
     await step();
-    const text = `${what} ${((treeCpuMs(cluster.pid('n1')) - before) / count).toFixed(2)} ms`;
+    const text = `${what} ${((treeCpuMs(cluster.pid('n1')) - before) / failures).toFixed(2)} ms`;
     process.stderr.write(`${name}: ${text}\n`);
     return text;
   }
@@ -139,12 +139,12 @@ async function measure(name: string, { failures, every, hasRows, prepare }: Case
     const probing = probe();
     const end = failures * every;
     const job = prepare(dir, repaired, `http://127.0.0.1:${(service.address() as AddressInfo).port}`);
-    const worked = await cost('run', failures, async () => {
+    const worked = await cost('run', async () => {
       const options = ['--id', ID, '--start', '0', '--end', String(end), '--option', 'tolerate=100%'];
       assert((await polaris(['submit', ...options, ...job])) === 0, 'the job is accepted');
       assert((await polaris(['wait', ID])) === 3, 'the job ends as failed');
     });
-    const listed = await cost('list', failures, async () => {
+    const listed = await cost('list', async () => {
       let next = every - 1;
       await polaris(['failures', ID, '-o', 'csv'], (line) => {
         if (line.startsWith('kind,')) return;
@@ -156,12 +156,10 @@ async function measure(name: string, { failures, every, hasRows, prepare }: Case
       assert(!covered && missing.length === 0, 'all other points are done');
     });
     writeFileSync(repaired, '');
-    const retriedEnd = Math.min(end, RETRIED_MAX * every);
-    const retried = await cost('retry', retriedEnd / every, async () => {
-      await polaris(['retry', ID, ...(retriedEnd < end ? ['--range', `0:${retriedEnd}`] : [])]);
-      await polaris(['wait', ID]);
-      assert((await client.show(ID)).progress.failed === failures - retriedEnd / every, 'the retried points are done');
-      assert((await client.verify(ID)).covered === (retriedEnd === end), 'the job is verified once nothing has failed');
+    const retried = await cost('retry', async () => {
+      await polaris(['retry', ID]);
+      assert((await polaris(['wait', ID])) === 0, 'the job is done');
+      assert((await client.verify(ID)).covered, 'the job is verified');
     });
     if (hasRows) {
       let next = 0;
@@ -175,7 +173,7 @@ async function measure(name: string, { failures, every, hasRows, prepare }: Case
     const peakMb =
       Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${cluster.pid('n1')}/status`, 'utf8'))?.[1]) / 1_000;
     const node = `the node took ${peakMb.toFixed(0)} MB and answered within ${answerMsMax.toFixed(0)} ms`;
-    return `${name}: ${failures} of ${end} points failed, ${retriedEnd / every} were retried; CPU for each failure with its good points: ${worked}, ${listed}, ${retried}; ${node}`;
+    return `${name}: ${failures} of ${end} points failed and were retried; CPU for each failure with its good points: ${worked}, ${listed}, ${retried}; ${node}`;
   } finally {
     isProbing = false;
     service.close().closeAllConnections();
@@ -183,9 +181,6 @@ async function measure(name: string, { failures, every, hasRows, prepare }: Case
     rmSync(dir, { recursive: true, force: true });
   }
 }
-
-/** Each retried point is a task, and the measurement is to take about two minutes. */
-const RETRIED_MAX = 50_000;
 
 const [name = 'million', count] = process.argv.slice(2);
 const chosen = must(CASES[name], 'the case is one of those above');

@@ -14,8 +14,8 @@ import { type CappedNodes, say, withCappedNodes } from './capped-nodes.ts';
 
 const ROWS_PER_POINT = 40;
 const HEAP_MIB = 256;
-const RESIDENT_MIB_MAX = 512;
-/** Of the peak at the end to that at 60 %, by which the job has held as many outputs as it ever will. */
+const RESIDENT_MIB_MAX = 768;
+/** Of the peak at the end to that at 70 %, by which the job has held as many outputs as it ever will. */
 const GROWTH_MAX = 1.25;
 const ARROW = pathToFileURL(createRequire(import.meta.url).resolve('apache-arrow')).href;
 const CODE = `
@@ -60,10 +60,10 @@ async function measure({ cluster, client, peakMib }: CappedNodes): Promise<boole
   const took = seconds();
   const right = await rightRows(`${cluster.url(await cluster.leader())}/v1/jobs/${id}/result`);
   const outputs = rowCount / ROWS_PER_POINT / options.commitEvery;
-  const [early, end] = [must(peaks[5], 'six tenths'), must(peaks[9], 'ten tenths')];
+  const [early, end] = [must(peaks[6], 'seven tenths'), must(peaks[9], 'ten tenths')];
   say(
     `${right.toLocaleString('en')} right rows of ${outputs.toLocaleString('en')} outputs after ${took} s, without a pause; ` +
-      `the node had at most ${early} MiB at 60 %, ${end} MiB at the end and ${peakMib()} MiB with the read`,
+      `the node had at most ${early} MiB at 70 %, ${end} MiB at the end and ${peakMib()} MiB with the read`,
   );
   const isFlat = end <= GROWTH_MAX * early && peakMib() <= RESIDENT_MIB_MAX;
   return right === rowCount && outputs > OUTPUTS_PER_JOB_MAX && isFlat;

@@ -9,7 +9,14 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { logFileRecords } from '../../chaos/disk-faults.ts';
 import { createPrng } from '../../src/base/prng.ts';
 import { openLevelStore } from '../../src/store/level-store.ts';
-import { encodeHardState, HARD_STATE_KEY, IDENTITY_KEY } from '../../src/store/store-records.ts';
+import {
+  encodeHardState,
+  HARD_STATE_KEY,
+  IDENTITY_KEY,
+  SNAPSHOT_PART_BYTES,
+  snapshotKey,
+} from '../../src/store/store-records.ts';
+import type { StoreBatch } from '../../src/store/types.ts';
 import { entries, hardState, identityOfFormat, snapshot, storeSuite, write } from './conformance.ts';
 
 const prng = createPrng(1);
@@ -50,6 +57,24 @@ describe('level store on a real disk', () => {
   afterEach(async () => {
     for (const child of children) child.kill('SIGKILL');
     await rm(join(dir, '../../../..'), { recursive: true, force: true });
+  });
+
+  test('a snapshot in parts is read whole, leaves none behind, and is damaged without one of them', async () => {
+    const sized = (index: number, parts: number) => snapshot(index, 1, 'x'.repeat((parts - 0.5) * SNAPSHOT_PART_BYTES));
+    const stored = async (batch: StoreBatch) => {
+      const { store } = await openLevelStore(dir, { prng });
+      await write(store, batch).finally(() => store.close());
+      const opened = await openLevelStore(dir, { prng });
+      await opened.store.close();
+      return Buffer.compare(opened.contents.snapshot!.data, batch.snapshot!.data);
+    };
+    const reset = { hardState: hardState(1), resetLog: true };
+    expect(await stored({ ...reset, snapshot: sized(5, 3), inParts: true })).toBe(0);
+    expect(await stored({ ...reset, snapshot: sized(6, 2) })).toBe(0);
+    await editCells(join(dir, 'log'), (cells) => expect(cells.has(snapshotKey(1))).toBe(false));
+    expect(await stored({ ...reset, snapshot: sized(7, 2), inParts: true })).toBe(0);
+    await editCells(join(dir, 'log'), (cells) => expect(cells.delete(snapshotKey(1))).toBe(true));
+    await expect(openLevelStore(dir, { prng })).rejects.toMatchObject({ code: 'LOG_DAMAGED' });
   });
 
   async function fill(): Promise<void> {

@@ -17,10 +17,11 @@
  *
  * Time is an argument, in monotonic milliseconds. Measurements are in the leader's memory; a new leader starts again.
  */
-import { isFunction } from '../../state/model/job-code.ts';
+
 import { must } from '../../base/assert.ts';
 import { TASK_SIZE_MAX } from '../../base/limits.ts';
 import type { Epoch, JobId, NodeId, Point } from '../../base/types.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import type { Task } from '../../state/model/views.ts';
 

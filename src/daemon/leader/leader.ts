@@ -183,6 +183,7 @@ export class Leader {
   /** Until the last step, this leader gets events of the state, but no messages, ticks or requests. */
   *adoptingJobs(): Steps {
     for (const job of this.#options.table.jobs()) {
+      this.runners.jobChanged(job.spec.id);
       this.#updateMasters(job);
       this.#dispatcher.adopt(job);
       yield ADOPTION_COST;

@@ -85,7 +85,6 @@ export class RunnerGateway {
 
   constructor(options: RunnerGatewayOptions) {
     this.#options = options;
-    for (const job of options.table.jobs()) this.#wantedTypes.follow(job.spec.id, job);
   }
 
   // ---- from runners ---------------------------------------------------------------------------------------------

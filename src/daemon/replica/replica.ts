@@ -22,7 +22,7 @@ import {
   TICK_MS,
 } from '../../base/limits.ts';
 import { openRecord, sealRecord } from '../../base/log-record.ts';
-import { PROTOCOL } from '../../base/protocol.ts';
+import { PROTOCOL, SINCE } from '../../base/protocol.ts';
 import { advance, atOnce, costOfValues, type Steps } from '../../base/steps.ts';
 import type { LogIndex, NodeId, Term } from '../../base/types.ts';
 import { KIB, MIB } from '../../base/units.ts';
@@ -528,7 +528,8 @@ export class Replica {
 
   #write(batch: Parameters<Env['store']['write']>[0], synced: () => void): void {
     this.#writing = true;
-    this.#env.store.write(batch, (error) => {
+    const inParts = this.table.protocol >= SINCE.snapshotParts;
+    this.#env.store.write(batch.snapshot ? { ...batch, inParts } : batch, (error) => {
       if (error !== null) return this.#env.fatal(error);
       this.#writing = false;
       synced();

@@ -1,13 +1,17 @@
 /** Outputs of a job become fewer, and keep their rows. */
+
 import { expect, test } from 'vitest';
 import { OUTPUTS_PER_JOB_MAX, OUTPUTS_PER_REPORT_MAX } from '../../../src/base/limits.ts';
 import { SINCE } from '../../../src/base/protocol.ts';
+import type { NodeApi } from '../../../src/daemon/interfaces/node-api.ts';
+import { jobReasons } from '../../../src/http/jobs/job-reasons.ts';
 import {
   MERGE_RANGE_OUTPUTS_MIN,
   mayMergeOutputs,
   mergesOutputs,
   nextOutputMerge,
 } from '../../../src/state/job/output-merge-plan.ts';
+import { AWAITS_MERGE } from '../../../src/state/model/job-types.ts';
 import { MERGED_MIN } from '../../../src/state/streams/merge-plan.ts';
 import type { SpecChanges } from '../fixtures.ts';
 import { codeOf, JOB, KeyedPen } from './pen.ts';
@@ -105,6 +109,8 @@ test('a job over a range is merged only near the limit, and resumes if it has re
   expect(nextOutputMerge(pen.job())).not.toBeNull();
   coverUpTo(OUTPUTS_PER_JOB_MAX);
   expect(pen.job().state).toBe('paused');
+  const api = { time: () => 0 } as NodeApi;
+  expect(jobReasons(api, pen.table, [])(pen.job())).toBe(AWAITS_MERGE);
   for (let next = nextOutputMerge(pen.job()); next !== null; next = nextOutputMerge(pen.job())) {
     const rows = next.reduce((sum, { handle }) => sum + handle.rows, 0);
     expect(merge(pen, next[0]!.start, next.at(-1)!.end, { ...pen.blob(rows), bytes: 1_000 * next.length })).toBe('ok');
