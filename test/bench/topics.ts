@@ -20,7 +20,7 @@ export const TOPICS: readonly Topic[] = [
     title: 'Runners',
     rows: ['runners-idle', 'runners-busy', 'runners-cpu'],
     notes: [
-      'All runners are in one process on the machine of the nodes, have one slot, and know all three nodes. A busy one reports each point.',
+      'All runners are in one process on the machine of the nodes, have one slot, and know all three nodes.',
     ],
   },
   {

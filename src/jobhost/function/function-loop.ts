@@ -26,6 +26,8 @@ const SERIES_CALLS_MAX = 8_192;
 const SERIES_GROWTH_MAX = 4;
 /** Series for each that is in progress, which may end behind a slow one and wait for it. */
 const OPEN_ROUNDS_MAX = 16;
+/** Begun points cannot be split off a task. If calls have been slow for so long, and those left would take as long, they go back. */
+const BACKLOG_MS = 500;
 /** After a failed attempt, each call of so few points is committed, and those of more points after SERIES_MS. */
 const FEW_SUSPECTS = 256;
 /** Without `taskTimeoutMs`, a call that takes so long is named in the log. */
@@ -50,8 +52,11 @@ export class FunctionLoop {
   async work(task: FunctionTask): Promise<void> {
     const { epoch, attempts, start, end } = task;
     const suspectMs = end - start <= FEW_SUSPECTS ? 0 : SERIES_MS;
-    if (this.#lease?.epoch !== epoch)
+    if (this.#lease?.epoch !== epoch) {
       this.#lease = { epoch, clock: new CommitClock(attempts > 0 ? suspectMs : REPORT_INTERVAL_MS) };
+      // Its points may be those that another task has found slow.
+      this.seriesCalls = 1;
+    }
     await new TaskCalls(this, task, this.#lease.clock).run();
     // Calls that returned after the signal are settled as well.
     task.acknowledge();
@@ -71,6 +76,8 @@ class TaskCalls {
   #hasTimedOut = false;
   /** Of the last series. */
   #begunAt = Number.POSITIVE_INFINITY;
+  /** The points that a series did not reach, and when it ended. */
+  #backlog: (Range & { readonly at: number }) | null = null;
 
   constructor(loop: FunctionLoop, task: FunctionTask, clock: CommitClock) {
     const window = task.openWindow();
@@ -108,6 +115,8 @@ class TaskCalls {
       openMax: OPEN_ROUNDS_MAX * window.width,
       bytesOf: ({ rows }) => rows.bytes,
       prepare: (start) => this.#prepare(start),
+      // With a width, they are shared within the task.
+      givesBack: (unreached) => window.width === 1 && this.#isSlow(unreached),
       begin: async (range) => ({ ended: this.#call(range) }),
       emit: async (results) => {
         for (const result of results) await window.emit(result.rows, result);
@@ -137,6 +146,13 @@ class TaskCalls {
     const read = (await this.#input?.read(start + (metadata.chunk === undefined ? 1 : size))) ?? end;
     const mayBegin = !this.#task.stopped && !this.#hasTimedOut && this.#interruption === null;
     return mayBegin ? Math.min(size, read - start) : null;
+  }
+
+  #isSlow({ start, end }: Range): boolean {
+    const now = performance.now();
+    if (this.#backlog?.end !== end) this.#backlog = { start, end, at: now };
+    const [tookMs, worked] = [now - this.#backlog.at, start - this.#backlog.start];
+    return tookMs > BACKLOG_MS && (end - start) * tookMs > BACKLOG_MS * worked;
   }
 
   #sizeAt(start: Point): number {

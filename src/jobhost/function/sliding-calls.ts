@@ -58,6 +58,8 @@ export interface SlidingCallsOptions<Result> {
   readonly bytesOf: (result: Result) => number;
   /** Prepares the call that begins at a point, and gives its points; null if it must not be made. */
   readonly prepare: (start: Point) => Promise<number | null>;
+  /** Whether points that were begun and not reached go back to the job, where other slots can share them. */
+  readonly givesBack?: (unreached: Range) => boolean;
   /** Resolves when the call is under way. `ended` never rejects, and has its points from the first on, as far as it reached them. */
   readonly begin: (range: Range) => Promise<{ readonly ended: Promise<readonly Ended<Result>[]> }>;
   readonly emit: (results: readonly Result[], work: Range) => Promise<void>;
@@ -70,6 +72,7 @@ interface OpenCall<Result> {
 
 const RUNNING = { kind: 'running' } as const;
 const UNREACHED = { kind: 'unreached' } as const;
+const UNSENT = { kind: 'failed', how: 'unsent', error: '' } as const;
 
 export class SlidingCalls<Result> {
   readonly #options: SlidingCallsOptions<Result>;
@@ -140,6 +143,11 @@ export class SlidingCalls<Result> {
   async #beginUnreached(): Promise<void> {
     const unreached = this.#open.find(({ outcome }) => outcome === UNREACHED)!;
     const { start, end } = unreached.range;
+    if (this.#options.givesBack?.(unreached.range) === true) {
+      this.#unreachedCount--;
+      this.#replace(unreached, [{ range: unreached.range, outcome: UNSENT }]);
+      return this.#wake();
+    }
     const size = await this.#prepare(start);
     if (size === null) this.#mayBegin = false;
     else {

@@ -111,7 +111,7 @@ function listShape<T extends Range>(
         return ranges.length === 0 ? empty : RangeList.of(packing, ranges);
       }
       // Copies, or each block would keep the whole snapshot in memory.
-      const packed = blocks.decode(raw, name, version).map((bytes) => bytes.slice());
+      const packed = blocks.decode(raw, name, version).map((bytes) => new Uint8Array(bytes));
       const ranges = RangeList.ofPacked(packing, packed);
       if (ranges === null || ranges.count > countMax) throw new ShapeError(`${name} is not a list of ranges`);
       return ranges;

@@ -41,7 +41,7 @@ export const PARTITION_COMMANDS = {
     scope: { job: 'job' },
     audit: null,
   }),
-  /** The job pauses, because its late outputs cannot be merged. */
+  /** The job pauses, because a merge that it waits for cannot be made. */
   'merge-failed': clientCommand({
     number: 86,
     since: SINCE.manyFailures,

@@ -576,8 +576,9 @@ export class Job implements JobView, JobImage {
   }
 
   mergeFailed(error: string, emit: Emit): Outcome {
-    if (this.state !== 'running' || firstWithLate(this.outputs) < 0) return this.#wrongState('merge');
-    this.#lifecycle.transition('paused', clipApplied(`${MERGE_FAILED}: ${error}`, ERROR_TEXT_MAX), emit);
+    const awaitsMerge = this.state === 'running' ? firstWithLate(this.outputs) >= 0 : isForOutputs(this.reason);
+    if (!awaitsMerge || this.#isCancelling) return this.#wrongState('merge');
+    this.#lifecycle.pauseFor(clipApplied(`${MERGE_FAILED}: ${error}`, ERROR_TEXT_MAX), emit);
     return OK;
   }
 

@@ -22,7 +22,7 @@ export const MERGE_OUTPUTS_MIN = OUTPUTS_PER_JOB_MAX / 4;
 /** The same for a job with an end, which may never reach the limit. The last quarter is room for the time that merges take. */
 export const MERGE_RANGE_OUTPUTS_MIN = 3 * MERGE_OUTPUTS_MIN;
 /** Begins the reason of a pause, in which the merge is not repeated. */
-export const MERGE_FAILED = 'the rows of its retry cannot be merged with the others';
+export const MERGE_FAILED = 'its outputs cannot be merged';
 
 /** A hole counts as so many bytes of its output. A merged one then has at most 65,536, and its origins have room for each. */
 const HOLE_BYTES = KIB;

@@ -384,3 +384,16 @@ describe('commits', () => {
     expect(task.rows.map(([, { result }]) => result)).toEqual(Array(10).fill(1));
   });
 });
+
+test('points that were begun with fast ones go back to the job once their calls are slow', async () => {
+  const block = blockingClock();
+  const calls: number[] = [];
+  const slowFrom100 = (point: number) => {
+    calls.push(point);
+    if (point >= 100) block(400);
+    return { point };
+  };
+  const task = await called(slowFrom100, { end: 200 });
+  expect(task.setAside).toEqual([{ start: 103, end: 200, how: 'unsent', error: '' }]);
+  expect([calls.length, task.points.length]).toEqual([103, 103]);
+});

@@ -17,6 +17,7 @@ import { firstWithLate } from '../../../src/state/job/outputs.ts';
 import type { LogName, PartitionLogView } from '../../../src/state/model/partition-types.ts';
 import { OPEN_END } from '../../../src/state/model/stream-types.ts';
 import type { JobView } from '../../../src/state/model/views.ts';
+import { offersFor } from '../../../src/state/namespaces/namespace.ts';
 import { nextLogMerge } from '../../../src/state/partitions/log-merge-plan.ts';
 import { joinedRuns, slicesOfPartition } from '../../../src/state/partitions/partition-log.ts';
 import { type Client, codeOf } from '../clients.ts';
@@ -251,9 +252,14 @@ export class KeyedClient {
 /** Whether these workers own all partitions, and each differs by at most one from its share. */
 export function isBalanced(
   world: World,
-  { partitions }: JobView,
-  workers = world.workersSince(SINCE.partitions),
+  { spec, partitions }: JobView,
+  among = world.workersSince(SINCE.partitions),
 ): boolean {
+  // Not all of them take sent code.
+  const workers = among.filter((id) => {
+    const worker = world.auditor.table.worker(id);
+    return worker === undefined || offersFor(worker, spec);
+  });
   const owners = partitions?.list.map(({ owner }) => owner) ?? [];
   const slotsOf = (id: string): number => world.node(id).plan.config.slots;
   const slots = workers.reduce((sum, id) => sum + slotsOf(id), 0);

@@ -5,6 +5,7 @@ import { OUTPUTS_PER_JOB_MAX, OUTPUTS_PER_REPORT_MAX } from '../../../src/base/l
 import { SINCE } from '../../../src/base/protocol.ts';
 import type { NodeApi } from '../../../src/daemon/interfaces/node-api.ts';
 import { jobReasons } from '../../../src/http/jobs/job-reasons.ts';
+import { encodeCommand } from '../../../src/state/commands/table.ts';
 import {
   MERGE_RANGE_OUTPUTS_MIN,
   mayMergeOutputs,
@@ -111,6 +112,12 @@ test('a job over a range is merged only near the limit, and resumes if it has re
   expect(pen.job().state).toBe('paused');
   const api = { time: () => 0 } as NodeApi;
   expect(jobReasons(api, pen.table, [])(pen.job())).toBe(AWAITS_MERGE);
+  const failing = pen.restored();
+  failing.apply(
+    failing.appliedIndex + 1,
+    encodeCommand({ kind: 'merge-failed', at: pen.at, job: JOB, error: 'too many columns' }),
+  );
+  expect(jobReasons(api, failing, [])(failing.job(JOB)!)).toBe('its outputs cannot be merged: too many columns');
   for (let next = nextOutputMerge(pen.job()); next !== null; next = nextOutputMerge(pen.job())) {
     const rows = next.reduce((sum, { handle }) => sum + handle.rows, 0);
     expect(merge(pen, next[0]!.start, next.at(-1)!.end, { ...pen.blob(rows), bytes: 1_000 * next.length })).toBe('ok');
