@@ -58,6 +58,8 @@ const DIES_MS_MAX = 500;
 const REUSED_DIES_EVERY = 7;
 /** One of so many wide tasks stalls, if its job has slow calls. Also chosen by the epoch. */
 const STALLS_EVERY = 3;
+/** A task that stalls may take as many entries as lie between two such epochs, and then all later ones would stall. */
+const STALLS_IN_ROW_MAX = 8;
 /** A stalled task repeats its width, since the message to the leader may be lost. */
 const NARROW_AGAIN_MS = 250;
 /** Retry interval when too few nodes could store a copy. */
@@ -176,6 +178,7 @@ export class SimExecutor implements Executor {
   readonly #options: SimExecutorOptions;
   readonly #masters: SimMasters;
   readonly #running = new Map<Epoch, Running>();
+  #stallsInRow = 0;
   /** Tasks that it took ahead, in the order in which they begin. */
   readonly #waiting = new Map<Epoch, TaskOrder>();
   /** Those of them whose sent code is being set up. */
@@ -294,7 +297,10 @@ export class SimExecutor implements Executor {
     const { attempt } = running;
     const { epoch, width = 1 } = attempt.order;
     const { stallMs, pointMs } = attempt.model;
-    if (stallMs === undefined || width === 1 || epoch % STALLS_EVERY !== 0) return;
+    if (stallMs === undefined || width === 1) return;
+    const stalls = epoch % STALLS_EVERY === 0 && this.#stallsInRow < STALLS_IN_ROW_MAX;
+    this.#stallsInRow = stalls ? this.#stallsInRow + 1 : 0;
+    if (!stalls) return;
     scheduler.after(pointMs * (epoch % width), () => {
       const { now } = scheduler;
       if (this.#callsOf(running) === 0 || attempt.begun(now) === attempt.done(now)) return;
