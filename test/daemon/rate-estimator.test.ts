@@ -99,6 +99,16 @@ test("the last tasks of sent code have half of a slot's share of the job, or a s
   expect([8_000, 1e9].map((total) => rates.size(FUNCTION, 'w', 1_000, 10, total))).toEqual([400, 1_000]);
 });
 
+test.each([4_500, 5_000, 5_500])('tasks grow although their start alone takes %i ms', (startMs) => {
+  const rates = new RateEstimator();
+  const sizes = Array.from({ length: 12 }, (_, epoch) => {
+    const size = rates.size(JOB, 'w', HUGE, 1);
+    run(rates, epoch, size, 0, startMs + size);
+    return size;
+  });
+  expect(sizes.at(-1)).toBeGreaterThan(200);
+});
+
 test('the last tasks take longer with thousands of slots', () => {
   const rates = new RateEstimator();
   run(rates, 1, 10_000, 0, 10_000);

@@ -65,6 +65,8 @@ const FLOOR_MS_PER_SLOT = 2;
 const START_NEWEST = 0.1;
 /** Standard deviation of the sizes, relative to their mean, below which they show nothing about the start. */
 const SIZE_DEVIATION_MIN = 0.2;
+/** After so many tasks whose sizes show nothing, one is twice as large. */
+const SIMILAR_TASKS_MAX = 3;
 /** No task counts as start alone, because its speed would be infinite. */
 const START_SHARE_MAX = 0.75;
 
@@ -304,7 +306,8 @@ export class RateEstimator {
     if (measured === undefined) return this.#firstSize(this.#similar(job, worker), remaining, slots);
     const { msPerPoint, start, lastSize, sizeMax } = measured;
     const grown = lastSize * (isFunction(job.code) ? FUNCTION_GROWTH_MAX : TASK_GROWTH_MAX);
-    const wanted = Math.min(Math.max(TASK_TARGET_MS, start.ms) / msPerPoint, grown, sizeMax);
+    const timely = Math.max(TASK_TARGET_MS, start.ms) / msPerPoint;
+    const wanted = Math.min(start.needsOtherSize ? Math.max(timely, 2 * lastSize) : timely, grown, sizeMax);
     const share = Math.ceil(remaining / (2 * Math.max(1, slots)));
     const floor = sizeFloor(job, measured, total, Math.max(1, slots));
     return Math.max(1, Math.floor(Math.min(wanted, Math.max(share, floor))));
@@ -339,10 +342,16 @@ class StartEstimate {
   #variance = 0;
   #covariance = 0;
   #ms = 0;
+  #isKnown = false;
   #shortestMs = Number.POSITIVE_INFINITY;
 
   get ms(): number {
     return this.#ms;
+  }
+
+  /** A start of about TASK_TARGET_MS keeps all tasks at their first size, from which it cannot be told. */
+  get needsOtherSize(): boolean {
+    return !this.#isKnown && this.#count >= SIMILAR_TASKS_MAX;
   }
 
   /** Small tasks with slow points look like a slow start, too. One short task shows that they are not. */
@@ -361,6 +370,7 @@ class StartEstimate {
     this.#variance = (1 - weight) * (this.#variance + weight * sizeDelta * sizeDelta);
     this.#covariance = (1 - weight) * (this.#covariance + weight * sizeDelta * msDelta);
     if (this.#variance < (SIZE_DEVIATION_MIN * this.#meanSize) ** 2) return;
+    this.#isKnown = true;
     const pointMs = this.#covariance / this.#variance;
     const atSizeZero = this.#meanMs - pointMs * this.#meanSize;
     const isStart = atSizeZero <= START_MEANS_MAX * this.#meanMs;
