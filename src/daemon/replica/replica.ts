@@ -526,10 +526,10 @@ export class Replica {
     this.#write({ snapshot, resetLog: false, keepFrom }, () => this.raft.compacted(snapshot, keepFrom));
   }
 
-  #write(batch: Parameters<Env['store']['write']>[0], synced: () => void): void {
+  #write(given: Parameters<Env['store']['write']>[0], synced: () => void): void {
+    const batch = given.snapshot ? { ...given, inParts: this.table.protocol >= SINCE.snapshotParts } : given;
     this.#writing = true;
-    const inParts = this.table.protocol >= SINCE.snapshotParts;
-    this.#env.store.write(batch.snapshot ? { ...batch, inParts } : batch, (error) => {
+    this.#env.store.write(batch, (error) => {
       if (error !== null) return this.#env.fatal(error);
       this.#writing = false;
       synced();
