@@ -44,7 +44,8 @@ export function* dueMerges(table: StateView): Generator<Merge> {
   if (table.protocol < SINCE.partitions) return;
   for (const job of table.jobs()) {
     if (job.spec.partitions !== undefined) yield* mergesOfPartitions(job);
-    else if (mergesOutputs(job, table.protocol)) yield* mergeOfOutputs(job);
+    // Most of 100,000 open jobs have none, and all are looked at in one turn.
+    else if (job.outputs.length > 1 && mergesOutputs(job, table.protocol)) yield* mergeOfOutputs(job);
   }
 }
 

@@ -19,9 +19,7 @@ export const TOPICS: readonly Topic[] = [
   {
     title: 'Runners',
     rows: ['runners-idle', 'runners-busy', 'runners-cpu'],
-    notes: [
-      'All runners are in one process on the machine of the nodes, have one slot, and know all three nodes.',
-    ],
+    notes: ['All runners are in one process on the machine of the nodes, have one slot, and know all three nodes.'],
   },
   {
     title: 'Requests',
@@ -60,7 +58,7 @@ export const TOPICS: readonly Topic[] = [
     title: 'Rows',
     rows: ['function-js', 'function-python', 'function-ray', 'function-dask', 'emitted-rows'],
     notes: [
-      'The time of a function runs from the submit until the job is done, with the start of its job hosts. Its input is stored before, and its answers are on two disks. Polaris, Ray and Dask have three workers with one slot each, and have run the function before. The peers keep rows and answers in memory.',
+      'The time of a function runs from the submit until the job is done, with the start of its job hosts. Its input is stored before, and its answers are on two disks. Polaris, Ray and Dask have three workers with one slot each, and have run the function before. The peers have their rows in memory; the pool returns its answers, Ray keeps them, and Dask counts them.',
       'A job type that emits stores an output on a majority before each commit, which no-op points do not.',
     ],
   },
