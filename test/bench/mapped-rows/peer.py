@@ -49,7 +49,7 @@ def dask_bag(rows: Rows) -> Iterator[Run]:
     with nodes, Client(nodes):
         bag = dask.bag.from_sequence(rows, npartitions=WORKERS).persist()
         wait(bag)
-        yield lambda: bag.map(score).count().compute()
+        yield lambda: bag.map(score).persist().count().compute()
 
 
 if __name__ == "__main__":

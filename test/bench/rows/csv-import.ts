@@ -65,7 +65,7 @@ async function rateOf(bytes: number, read: () => Promise<unknown>): Promise<numb
 export const benchmark: Benchmark = {
   title: 'CSV of 130 MB into a dataset',
   unit: 'MB/s',
-  goal: ['at-least', 0.5],
+  goal: null,
   polaris: { name: 'Polaris', missing: always, open: startPolaris },
   peer: { name: 'Polars, into a synced file', missing: always, open: startPolars },
 };

@@ -59,7 +59,7 @@ async function startPeer(dir: string): Promise<Session> {
 export const benchmark: Benchmark = {
   title: 'Put of a dataset of 270 MB, two synced copies',
   unit: 'MB/s',
-  goal: ['at-least', 0.8],
+  goal: null,
   polaris: { name: 'Polaris', missing: always, open: startPolaris },
   peer: { name: 'two files over TCP', missing: always, open: startPeer },
 };
