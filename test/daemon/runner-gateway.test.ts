@@ -1,10 +1,12 @@
 /**
  * Tasks of runners, with a leader whose log commits when the test says so.
  */
+
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { RunnerAnswer } from '../../src/api/runner-api.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { runnerId } from '../../src/base/runner-id.ts';
+import { PACED_WORKERS_MIN } from '../../src/daemon/leader/runner-session.ts';
 import { jobId } from '../state/fixtures.ts';
 import { LeaderBench, TTL } from './leader-bench.ts';
 import { answerOf, codeOf, requestsFor, WORKER } from './runner-requests.ts';
@@ -56,7 +58,8 @@ describe('a claim', () => {
   test('is answered with a pace once there are many runners, which also holds for the reports of its task', () => {
     bench.submit({ options: { commitIntervalMs: 10 } });
     const session = join();
-    const count = TTL / 10;
+    expect(answerOf(claim(session, { tasksMax: 0, waitMs: 0 })).paceMs).toBeUndefined();
+    const count = PACED_WORKERS_MIN;
     for (let at = 1; at < count; at++) join({ worker: runnerId(`other-${at}`) });
     expect(work(session).options.commitIntervalMs).toBe(count);
     expect(answerOf(claim(session, { tasksMax: 0, waitMs: 0 })).paceMs).toBe(count);

@@ -36,8 +36,8 @@ export const CLAIM_WAIT_KEEP_ALIVES = 3;
 const PACE_MS_PER_WORKER = 1;
 /** Of the TTL. A runner then has the time to ask one node that hangs before its tasks stop. */
 const PACE_TTL_MAX = 1 / 5;
-/** Of the TTL. A shorter pace would change nothing. */
-const PACE_TTL_MIN = 1 / 20;
+/** With fewer workers the pace would be about the default `commitIntervalMs`. */
+export const PACED_WORKERS_MIN = 250;
 
 export interface RunnerSessionOptions {
   readonly table: StateView;
@@ -201,8 +201,8 @@ export class RunnerSession {
   /** 0 while there are few runners. */
   get #paceMs(): number {
     const { workerCount, sessionTtlMs } = this.#options;
-    const ms = Math.min(workerCount() * PACE_MS_PER_WORKER, PACE_TTL_MAX * sessionTtlMs);
-    return ms < PACE_TTL_MIN * sessionTtlMs ? 0 : Math.floor(ms);
+    if (workerCount() < PACED_WORKERS_MIN) return 0;
+    return Math.floor(Math.min(workerCount() * PACE_MS_PER_WORKER, PACE_TTL_MAX * sessionTtlMs));
   }
 
   /** Whether the only request is a claim that names no lease and has to wait longer. Makes it dormant, or due, at its time. */
