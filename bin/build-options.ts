@@ -8,7 +8,17 @@ import { PACKAGE_DIR } from '../src/base/package.ts';
  * Native addons, packages that read their own files at run time, and CommonJS packages that are imported on demand: bundled,
  * those would lose the names of their exports.
  */
-export const UNBUNDLED = ['esbuild', 'nodejs-polars', 'level', 'msgpackr', 'ioredis', 'pg', 'mysql2'];
+export const UNBUNDLED = [
+  '@duckdb/node-api',
+  '@duckdb/node-bindings',
+  'esbuild',
+  'nodejs-polars',
+  'level',
+  'msgpackr',
+  'ioredis',
+  'pg',
+  'mysql2',
+];
 
 export const COMMON = {
   absWorkingDir: PACKAGE_DIR,
