@@ -27,6 +27,7 @@ export type { NamespaceJson } from './api/namespaces.ts';
 export type { OutputLineJson } from './api/output-lines.ts';
 export type { PartitionJson } from './api/partitions.ts';
 export type { AppendJson, ColumnChangeJson, StreamJson } from './api/streams.ts';
+export type { TableReading } from './api/table-reading.ts';
 export type { TokenJson } from './api/tokens.ts';
 export { type ErrorCode, PolarisError } from './base/errors.ts';
 export type { Json } from './base/types.ts';

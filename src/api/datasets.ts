@@ -20,8 +20,16 @@ export interface DatasetJson {
   readonly pinned: boolean;
   /** ISO 8601; null if the dataset stays until it is removed. */
   readonly expiresAt: string | null;
-  /** Only in the answer to a put: CSV cells whose spelling is lost, such as `1.10` as a number. */
+  /** Only in the answer to the put of a table. */
+  readonly columns?: readonly ColumnJson[];
+  /** Only in the answer to a put: CSV cells whose spelling is lost, and columns that `detect` would change. */
   readonly warnings?: readonly string[];
+}
+
+export interface ColumnJson {
+  readonly name: string;
+  /** Such as `int64` or `list<utf8>`. */
+  readonly type: string;
 }
 
 /** The current version of a dataset. */

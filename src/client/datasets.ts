@@ -7,6 +7,7 @@
 import type { DatasetJson } from '../api/datasets.ts';
 import type { ResultInfoJson } from '../api/jobs.ts';
 import { MEDIA_TYPES, SQL_TYPE } from '../api/media-types.ts';
+import { readingOf, type TableReading } from '../api/table-reading.ts';
 import type { ErrorCode } from '../base/errors.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { Handle } from '../base/handle.ts';
@@ -28,11 +29,9 @@ export interface KeepOptions {
   readonly ifVersion?: IfVersion;
 }
 
-export interface PutOptions extends KeepOptions {
+export interface PutOptions extends KeepOptions, TableReading {
   /** Media type of the source, such as `text/csv`; an Arrow IPC stream by default. */
   readonly contentType?: string;
-  /** Column types for formats that carry none, such as `zip:utf8,amount:float64`. */
-  readonly types?: string;
   /** Keep the spelling of every value of CSV and JSON: a column with `1.50` or `TRUE` is text. False by default. */
   readonly asWritten?: boolean;
   /** Aborts the call, which rejects with the reason of the signal. */
@@ -81,8 +80,8 @@ export class Datasets {
    * any error of the source
    */
   put(name: string, source: DataSource, options: PutOptions = {}): Promise<DatasetJson> {
-    const { contentType = MEDIA_TYPES.arrow, ttlMs, pinned, types, asWritten, ifVersion, signal, onProgress } = options;
-    const query = queryText({ ttlMs, pinned, types, asWritten });
+    const { contentType = MEDIA_TYPES.arrow, ttlMs, pinned, asWritten, ifVersion, signal, onProgress } = options;
+    const query = queryText({ ttlMs, pinned, ...readingOf(options), asWritten });
     const headers = { 'content-type': contentType, ...expectation(ifVersion) };
     const isQuery = contentType === SQL_TYPE;
     const answerMs = isQuery ? QUERY_ANSWER_MS : 0;

@@ -5,17 +5,17 @@
  * next one. When it remains unknown whether an append was stored, the next one begins under another name.
  */
 import type { AppendJson } from '../api/streams.ts';
+import { readingOf, type TableReading } from '../api/table-reading.ts';
 import { PolarisError } from '../base/errors.ts';
 import { CLIENT_SEND_TRIES_MIN } from '../base/limits.ts';
 import { queryText } from './transport/answers.ts';
 import type { Retries } from './transport/retries.ts';
 import { type DataSource, Upload } from './transport/upload.ts';
 
-export interface SendOptions {
+/** `types` and `detect` apply to the first append; later ones are read with the types of the stream. */
+export interface SendOptions extends TableReading {
   /** Media type of the source. */
   readonly contentType: string;
-  /** Column types of the first append, for formats that carry none, such as `zip:utf8,amount:float64`. */
-  readonly types?: string | undefined;
   /** Aborts the call, which rejects with the reason of the signal. */
   readonly signal?: AbortSignal | undefined;
   /** Called with the number of bytes sent; starts at 0 again with each retry. */
@@ -69,13 +69,13 @@ export class StreamProducer {
 
   async #sendNext(
     source: DataSource,
-    { contentType, types, signal, onProgress }: SendOptions,
+    { contentType, signal, onProgress, ...reading }: SendOptions,
     unsure: { outcome: boolean },
   ): Promise<AppendJson> {
     const sequence = this.#sequence + 1;
     const upload = new Upload(source, {
       method: 'POST',
-      path: `/v1/streams/${encodeURIComponent(this.#stream)}${queryText({ types })}`,
+      path: `/v1/streams/${encodeURIComponent(this.#stream)}${queryText({ ...readingOf(reading) })}`,
       headers: {
         'content-type': contentType,
         'polaris-producer': this.#id,

@@ -11,13 +11,20 @@ import { existsSync, statSync } from 'node:fs';
 import type { Options } from 'yargs';
 import { formatOfFile, INPUT_TTL_MS, inputName } from '../../api/input-files.ts';
 import { type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
+import type { TableReading } from '../../api/table-reading.ts';
 import { type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
 import { BLOB_BYTES_MAX, NAMING_TRIES_MAX } from '../../base/limits.ts';
 import type { PutOptions } from '../../client/datasets.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from '../terminal/command.ts';
-import { contentTypeOf, FORMAT_OPTIONS, sourceFormat } from '../terminal/dataset-formats.ts';
+import {
+  contentTypeOf,
+  FORMAT_OPTIONS,
+  READING_OPTIONS,
+  readingFrom,
+  sourceFormat,
+} from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { createTransferView } from '../terminal/transfer-progress.ts';
@@ -60,7 +67,7 @@ interface Content {
   readonly source: ByteSource;
   /** Set if the source can be read again. */
   readonly again?: () => ByteSource;
-  readonly options: Pick<PutOptions, 'contentType' | 'types' | 'asWritten'>;
+  readonly options: Pick<PutOptions, 'contentType' | 'asWritten' | keyof TableReading>;
   readonly rows?: () => number;
   readonly leftOut?: () => number;
   /** Whether the first value of a list might be the header of CSV. */
@@ -92,7 +99,7 @@ export function missingInput(given: string, cause: unknown): unknown {
 
 /** The first option of this call that needs a file as input; null if there is none. */
 export function fileOptionOf(args: CliArguments): string | null {
-  return FILE_OPTIONS.find((name) => args[name] !== undefined && args[name] !== false) ?? null;
+  return FILE_OPTIONS.find((name) => args[name] !== undefined && (args[name] !== false || name === 'header')) ?? null;
 }
 
 /** @param given a path, or `-`. @throws PolarisError USAGE, FILE_FAILED, BAD_DATA */
@@ -170,8 +177,8 @@ async function whileStored<T>(
 
 async function contentOf(io: CliIo, args: CliArguments, file: string, leavesOut: LeavesOut): Promise<Content> {
   const format = formatOf(args, file);
-  const types = textOf(args, 'types');
-  if (format === 'text' && types !== null) throw new PolarisError('USAGE', '--types needs --type csv or --type jsonl');
+  const reading = readingFrom(args);
+  if (format === 'text') requireNoTableOption(args);
   const charset = textOf(args, 'charset');
   const { decodeText, isKnownCharset } = await import('../../data/decode-text.ts');
   if (charset !== null && !isKnownCharset(charset)) throw new PolarisError('USAGE', `--charset ${charset} is unknown`);
@@ -186,8 +193,16 @@ async function contentOf(io: CliIo, args: CliArguments, file: string, leavesOut:
   const spelling = format === 'csv' || format === 'jsonl' ? { asWritten: true } : {};
   return {
     ...opened,
-    options: { contentType: contentTypeOf(args, format), ...spelling, ...(types !== null && { types }) },
+    options: { contentType: contentTypeOf(args, format), ...spelling, ...reading },
   };
+}
+
+/** A list has no header, so `--no-header` is true of it. */
+function requireNoTableOption(args: CliArguments): void {
+  const option = Object.keys(READING_OPTIONS).find((name) => args[name] !== undefined && args[name] !== false);
+  if (option === undefined) return;
+  const formats = { types: '--type csv or --type jsonl', sheet: 'a workbook' }[option] ?? '--type csv';
+  throw new PolarisError('USAGE', `--${option} needs ${formats}`);
 }
 
 /** Nothing is guessed from the content: file names have commas and braces. */

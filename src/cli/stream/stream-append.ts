@@ -5,6 +5,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import type { SendOptions } from '../../client/stream-producer.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -16,7 +17,7 @@ import {
   textOf,
 } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
-import { sourceFormat } from '../terminal/dataset-formats.ts';
+import { READING_OPTIONS, readingFrom, sourceFormat } from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
@@ -39,9 +40,9 @@ export const streamAppend: CliCommand = {
           describe: 'Format of the rows',
           defaultDescription: 'by file extension, otherwise text: one row per line',
         },
+        ...READING_OPTIONS,
         types: {
-          type: 'string',
-          requiresArg: true,
+          ...READING_OPTIONS.types,
           describe: 'Column types of the first rows, if CSV or JSON lines, such as zip:utf8,amount:float64',
         },
         ...settingOptions(CLIENT_KEYS),
@@ -52,9 +53,8 @@ export const streamAppend: CliCommand = {
     const name = positionalOf(args, 'name');
     const file = positionalOf(args, 'file');
     const format = formatOf(args, file);
-    const types = textOf(args, 'types') ?? undefined;
     const client = await clientOf(io, args);
-    const how = { contentType: MEDIA_TYPES[format], types };
+    const how = { contentType: MEDIA_TYPES[format], ...readingFrom(args) };
     if (file === STDOUT_FILE && IN_GROUPS.includes(format)) return appendPipe(io, client, name, how);
     const { source, bytes } = openSource(io, file);
     const view = createTransferView(io, name, bytes);
@@ -75,12 +75,7 @@ export const streamAppend: CliCommand = {
   },
 };
 
-async function appendPipe(
-  io: CliIo,
-  { streams }: CliClient,
-  name: string,
-  how: { readonly contentType: string; readonly types: string | undefined },
-): Promise<number> {
+async function appendPipe(io: CliIo, { streams }: CliClient, name: string, how: SendOptions): Promise<number> {
   const { signal, release } = io.interruptible();
   let rows = 0;
   let hasWarned = false;

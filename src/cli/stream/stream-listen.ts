@@ -8,6 +8,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { MEDIA_TYPES } from '../../api/media-types.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { KIB } from '../../base/units.ts';
+import type { SendOptions } from '../../client/stream-producer.ts';
 import {
   type CliCommand,
   clientOf,
@@ -17,6 +18,7 @@ import {
   textOf,
 } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
+import { READING_OPTIONS, readingFrom } from '../terminal/dataset-formats.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { plainText } from '../terminal/render.ts';
 import { INSECURE_OPTION, type TcpAddress, tcpAddressOf } from '../terminal/tcp.ts';
@@ -28,6 +30,8 @@ const CONNECTIONS_MAX = 1_024;
 const UNREAD_BYTES_MAX = 64 * KIB;
 /** After these errors no connection can add rows. */
 const FINAL = ['STREAM_SEALED', 'NAME_TAKEN', 'UNAUTHORIZED', 'FORBIDDEN'];
+
+const { sheet: _, ...ROW_OPTIONS } = READING_OPTIONS;
 
 export const streamListen: CliCommand = {
   command: 'listen <name>',
@@ -43,6 +47,7 @@ export const streamListen: CliCommand = {
           describe: 'Answer with the number of rows of the connection that are stored',
         },
         type: { choices: IN_GROUPS, default: 'text', describe: 'Format of the rows' },
+        ...ROW_OPTIONS,
         ...INSECURE_OPTION,
         ...settingOptions(CLIENT_KEYS),
       })
@@ -56,7 +61,7 @@ export const streamListen: CliCommand = {
     const { signal, release } = io.interruptible();
     const listener = new RowListener(io, client, {
       name,
-      contentType: MEDIA_TYPES[format],
+      how: { contentType: MEDIA_TYPES[format], ...readingFrom(args) },
       acks: args['ack'] === true,
     });
     try {
@@ -71,7 +76,7 @@ export const streamListen: CliCommand = {
 
 interface ListenOptions {
   readonly name: string;
-  readonly contentType: string;
+  readonly how: SendOptions;
   readonly acks: boolean;
 }
 
@@ -115,7 +120,7 @@ class RowListener {
 
   /** Never rejects: a wrong row ends its connection only. */
   async #take(socket: Socket): Promise<void> {
-    const { name, contentType, acks } = this.#options;
+    const { name, how, acks } = this.#options;
     const sender = `${socket.remoteAddress}:${socket.remotePort}`;
     socket.on('error', () => {});
     let stored = 0;
@@ -123,7 +128,7 @@ class RowListener {
       // The socket stays open at the end of the rows, for the last acknowledgement.
       const pieces = socket.iterator({ destroyOnReturn: false });
       const source = untilAborted(pieces, this.#ending.signal);
-      for await (const { start, end } of this.#streams.appendPipe(name, source, { contentType })) {
+      for await (const { start, end } of this.#streams.appendPipe(name, source, how)) {
         const rows = Number(end) - Number(start);
         stored += rows;
         this.rows += rows;

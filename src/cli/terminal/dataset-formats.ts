@@ -4,8 +4,23 @@
 import type { Options } from 'yargs';
 import { formatOfFile, formatOfTarget } from '../../api/input-files.ts';
 import { FORMAT_NAMES, type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
+import { DATE_ORDERS, DECIMAL_MARKS, readingOf, type TableReading } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from './command.ts';
+
+/** How the cells of a table are read. */
+export const READING_OPTIONS = {
+  types: {
+    type: 'string',
+    requiresArg: true,
+    describe: 'Column types that CSV and JSON lines do not carry, such as zip:utf8,amount:decimal,day:date',
+  },
+  header: { type: 'boolean', describe: 'The first row of CSV has the column names; --no-header: it is data' },
+  detect: { choices: ['all'], describe: 'Also find dates, formatted numbers and missing values in CSV' },
+  'date-order': { choices: DATE_ORDERS, describe: 'Order of day, month and year in dates such as 01/02/2026' },
+  'decimal-mark': { choices: DECIMAL_MARKS, describe: 'Decimal mark of numbers such as 1,200' },
+  sheet: { type: 'string', requiresArg: true, describe: 'Sheet of a workbook' },
+} as const satisfies { readonly [name: string]: Options };
 
 /** How a file is read. */
 export const FORMAT_OPTIONS = {
@@ -14,17 +29,27 @@ export const FORMAT_OPTIONS = {
     describe: 'Format of the file; required for stdin',
     defaultDescription: 'by file extension',
   },
-  types: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'Column types that CSV and JSON lines do not carry, such as zip:utf8,amount:float64',
-  },
+  ...READING_OPTIONS,
   charset: {
     type: 'string',
     requiresArg: true,
     describe: 'Encoding of a text file that is not Unicode, such as windows-1252',
   },
 } as const satisfies { readonly [name: string]: Options };
+
+/** The READING_OPTIONS of this call. */
+export function readingFrom(args: CliArguments): TableReading {
+  const choice = <T extends string>(option: string, choices: readonly T[]): T | undefined =>
+    choices.find((known) => known === textOf(args, option));
+  return readingOf({
+    types: textOf(args, 'types') ?? undefined,
+    header: typeof args['header'] === 'boolean' ? args['header'] : undefined,
+    detect: choice('detect', ['all']),
+    dateOrder: choice('date-order', DATE_ORDERS),
+    decimalMark: choice('decimal-mark', DECIMAL_MARKS),
+    sheet: textOf(args, 'sheet') ?? undefined,
+  });
+}
 
 const BINARY: readonly FormatName[] = ['arrow', 'arrow-file', 'parquet'];
 

@@ -7,6 +7,7 @@
  * a text column of CSV mean; only functions, which get values, look at it. A fourth says that a function has returned these values.
  */
 import { type DataType, Field, Utf8 } from 'apache-arrow';
+import type { TableReading } from '../../api/table-reading.ts';
 
 const MARK = 'polaris:numbers-as-written';
 const JSON_MARK = 'polaris:json-as-written';
@@ -17,11 +18,11 @@ const MEANINGS = ['float', 'comma-float', 'bool'] as const;
 export type Meaning = (typeof MEANINGS)[number];
 
 /** How a table of text is read. */
-export interface Reading {
+export interface Reading extends Omit<TableReading, 'types'> {
   /** Whether the given types are those of a table that gets these rows. They may then lack columns, and no integer is rounded. */
   readonly isAppend?: boolean;
   /** A column is text unless its type keeps the spelling of every value, and blank rows of CSV are skipped. */
-  readonly asWritten?: boolean;
+  readonly asWritten?: boolean | undefined;
   /** Is told after the last row of CSV which lines were taken for titles or comments, and which cells made text of numbers. */
   readonly onWarnings?: (warnings: readonly string[]) => void;
 }

@@ -60,10 +60,14 @@ async function takeTable(
   source: ByteSource,
 ): Promise<TableResult> {
   try {
-    const { name, contentType, types, ...retention } = parseTableHead(head);
+    const { name, contentType, reading, ...retention } = parseTableHead(head);
     const { takeIn } = await import('./table-bytes.ts');
-    const { warnings, ...taken } = await takeIn(context.data, { 'content-type': contentType }, source, {
-      types,
+    const {
+      warnings,
+      columns: _,
+      ...taken
+    } = await takeIn(context.data, { 'content-type': contentType }, source, {
+      ...reading,
       limits: context.data.tableLimits,
     });
     const dataset = await commitDataset(context, request, name, { ...taken, ...retention });

@@ -3,6 +3,7 @@
  */
 import { z } from 'zod';
 import { MEDIA_TYPES } from '../../api/media-types.ts';
+import { DATE_ORDERS, DECIMAL_MARKS, type TableReading } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { type Handle, isBlobHash, isSchemaHash } from '../../base/handle.ts';
 import { BLOB_BYTES_MAX, DATASET_NAME_LENGTH_MAX, DATASET_TTL_MS_MAX } from '../../base/limits.ts';
@@ -30,6 +31,15 @@ export interface Retention {
 }
 
 const switchText = z.enum(['true', 'false'], 'must be true or false').transform((text) => text === 'true');
+/** The fields of `TableReading` in a query. */
+export const READING_FIELDS = {
+  types: z.string('may be given only once').optional(),
+  header: switchText.optional(),
+  detect: z.enum(['all'], 'must be all').optional(),
+  dateOrder: z.enum(DATE_ORDERS, `must be one of ${DATE_ORDERS.join(', ')}`).optional(),
+  decimalMark: z.enum(DECIMAL_MARKS, `must be ${DECIMAL_MARKS.join(' or ')}`).optional(),
+  sheet: z.string('may be given only once').optional(),
+};
 export const putQuerySchema = z.strictObject({
   ttlMs: z
     .string('may be given only once')
@@ -38,19 +48,18 @@ export const putQuerySchema = z.strictObject({
     .refine((ttlMs) => ttlMs <= DATASET_TTL_MS_MAX, `must be an integer from 1 to ${DATASET_TTL_MS_MAX}`)
     .optional(),
   pinned: switchText.optional(),
-  types: z.string('may be given only once').optional(),
+  ...READING_FIELDS,
   asWritten: switchText.optional(),
 });
 
 export interface PutQuery extends Retention {
-  /** Column types for formats that carry none, such as `zip:utf8,amount:float64`. */
-  readonly types: string | null;
+  readonly reading: TableReading & { readonly asWritten?: boolean | undefined };
 }
 
 /** @throws PolarisError BAD_REQUEST */
-export function parsePutQuery(query: unknown): PutQuery & { readonly asWritten: boolean } {
-  const { ttlMs = null, pinned = false, types = null, asWritten = false } = parse(putQuerySchema, query, 'the query');
-  return { ttlMs, pinned, types, asWritten };
+export function parsePutQuery(query: unknown): PutQuery {
+  const { ttlMs = null, pinned = false, ...reading } = parse(putQuerySchema, query, 'the query');
+  return { ttlMs, pinned, reading };
 }
 
 /** A version as an entity tag. */
@@ -99,7 +108,9 @@ const tableSchema = z.strictObject({
   name: nameSchema,
   bytes: NATURAL,
   contentType: z.string('must be a media type').default(MEDIA_TYPES.arrow),
+  ...READING_FIELDS,
   types: z.string('must be a string').nullable().default(null),
+  header: z.boolean('must be true or false').optional(),
   ...retentionFields,
 });
 
@@ -130,6 +141,7 @@ export interface TableToPut extends PutQuery {
 
 /** @throws PolarisError BAD_REQUEST */
 export function parseTableHead(head: unknown): TableToPut {
-  const { bytes: _, ...table } = parse(tableSchema, head, 'the table head');
-  return table;
+  const table = parse(tableSchema, head, 'the table head');
+  const { bytes: _, name, contentType, expected, ttlMs, pinned, types, ...reading } = table;
+  return { name, contentType, expected, ttlMs, pinned, reading: { ...reading, types: types ?? undefined } };
 }

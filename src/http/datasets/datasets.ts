@@ -109,7 +109,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
     errors: ['BAD_DATA', 'BAD_SCHEMA', 'DATASET_CONFLICT', 'UNSUPPORTED_MEDIA_TYPE', 'QUOTA_EXCEEDED'],
     async handle(context, request, reply) {
       const name = nameOf(request);
-      const { ttlMs, pinned, types, asWritten } = parsePutQuery(request.query);
+      const { ttlMs, pinned, reading } = parsePutQuery(request.query);
       const expected = parseExpected(request.headers);
       const body = request.body as ByteSource;
       if (mediaType(request) === JSON_TYPE) {
@@ -123,13 +123,12 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
       }
       context.streams.enter(context, reply);
       const { takeIn } = await import('./table-bytes.ts');
-      const { warnings, ...taken } = await takeIn(context.data, request.headers, body, {
-        types,
-        asWritten,
+      const { warnings, columns, ...taken } = await takeIn(context.data, request.headers, body, {
+        ...reading,
         limits: context.data.tableLimits,
       });
       const dataset = await commitDataset(context, request, name, { ...taken, expected, ttlMs, pinned });
-      return sendPut(reply, { ...dataset, ...(warnings && { warnings }) });
+      return sendPut(reply, { ...dataset, columns, ...(warnings && { warnings }) });
     },
   }),
   rawRoute('DELETE /v1/datasets/:name', {

@@ -7,6 +7,8 @@ import { randomUUID } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
 import type { Schema } from 'apache-arrow';
+import type { ColumnJson } from '../../api/datasets.ts';
+import type { TableReading } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash, Handle } from '../../base/handle.ts';
 import type { LogIndex } from '../../base/types.ts';
@@ -15,6 +17,7 @@ import { commonColumns } from '../../blobs/common-columns.ts';
 import { type ArrowFile, readArrowFile, writeArrowFile } from '../../data/arrow/arrow-file.ts';
 import { writeArrowStream } from '../../data/arrow/arrow-stream.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
+import { typeText } from '../../data/arrow/column-type.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { schemaHash } from '../../data/arrow/table-schema.ts';
 import { schemaWithRules, withColumnRules } from '../../data/changed-columns.ts';
@@ -67,8 +70,7 @@ export interface GivenOut {
   open(lends?: boolean): Promise<ByteSource>;
 }
 
-interface TakeOptions extends Pick<Reading, 'asWritten'> {
-  readonly types: string | null;
+interface TakeOptions extends TableReading, Pick<Reading, 'asWritten'> {
   readonly limits?: TableLimits | undefined;
   /** A table with whose columns JSON is read, if it fits them. */
   readonly continues?: Part | undefined;
@@ -81,15 +83,16 @@ export async function takeIn(
   { blobStore, spoolDir }: Pick<DataPlane, 'blobStore' | 'spoolDir'>,
   headers: IncomingHttpHeaders,
   body: ByteSource,
-  { types, asWritten = false, limits = ANY_TABLE, continues, origins }: TakeOptions,
-): Promise<Warned<TakenIn>> {
+  { types, limits = ANY_TABLE, continues, origins, ...reading }: TakeOptions,
+): Promise<Warned<TakenIn & { readonly columns: readonly ColumnJson[] }>> {
   const format = formatOf(headers['content-type']);
   const earlier = format.name === 'jsonl' && continues !== undefined ? await openFile(blobStore, continues) : null;
   const expected = earlier === null ? undefined : shapesOfFields(earlier.schema.fields);
-  const options = { format, types: parseTypes(types), asWritten, expected, spoolDir, limits };
-  return readBody(headers, body, options, (batches) =>
-    storeBatches({ blobStore, tableLimits: limits }, batches, origins),
-  );
+  const options = { ...reading, format, types: parseTypes(types ?? null), expected, spoolDir, limits };
+  return readBody(headers, body, options, async (batches) => {
+    const { schema, ...taken } = await storeFile(blobStore, batches, limits, origins ?? null);
+    return { ...taken, columns: schema.fields.map(({ name, type }) => ({ name, type: typeText(type) })) };
+  });
 }
 
 interface BodyOptions extends Pick<DataPlane, 'spoolDir'>, Reading {
@@ -137,10 +140,20 @@ export async function storeBatches(
   batches: BatchSource,
   origins: string | null = null,
 ): Promise<TakenIn> {
+  const { handle, stamp } = await storeFile(blobStore, batches, limits, origins);
+  return { handle, stamp };
+}
+
+async function storeFile(
+  blobStore: DataPlane['blobStore'],
+  batches: BatchSource,
+  limits: TableLimits,
+  origins: string | null,
+): Promise<TakenIn & { readonly schema: Schema }> {
   const file = writeArrowFile(withinLimits(batches, limits), () => origins);
   const { hash, stamp } = await blobStore.store(file, limits.bytes);
   const { schema, rows, bytes } = file.result();
-  return { handle: { hash, bytes, rows, schema: schemaHash(schema) }, stamp };
+  return { handle: { hash, bytes, rows, schema: schemaHash(schema) }, stamp, schema };
 }
 
 /** @throws PolarisError NOT_ACCEPTABLE */

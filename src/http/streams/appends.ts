@@ -63,7 +63,7 @@ export const APPEND_ROUTES: readonly Route<DatasetContext>[] = [
 async function append(context: DatasetContext, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
   const { appends, columns } = await appendingOf(context);
   const name = parseStreamName(pathText(request, 'name'));
-  const { types = null } = parse(appendQuerySchema, request.query, 'the query');
+  const { types = null, ...reading } = parse(appendQuerySchema, request.query, 'the query');
   const { headers } = request;
   const producer = parseProducer(headers);
   // A small one takes no more memory than a job that is submitted.
@@ -81,7 +81,7 @@ async function append(context: DatasetContext, request: FastifyRequest, reply: F
     const given = known === null ? asked : cellTypesOf(known.schema);
     try {
       const store = (batches: BatchSource) => appends.append(name, producer, withinLimits(batches, limits), known);
-      const options = { format, types: given, asked, isAppend: known !== null, spoolDir, limits };
+      const options = { ...reading, format, types: given, asked, isAppend: known !== null, spoolDir, limits };
       return reply.send(await readBody(headers, body, options, store));
     } catch (thrown) {
       throw known === null ? thrown : explained(thrown, known.schema);

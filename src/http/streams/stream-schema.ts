@@ -17,7 +17,7 @@ import {
   type ColumnChange,
   type Retention,
 } from '../../state/model/stream-types.ts';
-import { handleSchema, nameSchema } from '../datasets/dataset-schema.ts';
+import { handleSchema, nameSchema, READING_FIELDS } from '../datasets/dataset-schema.ts';
 import { consistencySchema, flagSchema } from '../request/query-parameters.ts';
 import { parse } from '../request/request-schema.ts';
 
@@ -40,7 +40,7 @@ export function parseReaderName(text: unknown): string {
   return parse(idSchema, text, 'the name of the reader');
 }
 
-export const appendQuerySchema = z.strictObject({ types: z.string('may be given only once').optional() });
+export const appendQuerySchema = z.strictObject(READING_FIELDS);
 
 /** Who appends, and the number of the append. @throws PolarisError BAD_REQUEST */
 export function parseProducer(headers: IncomingHttpHeaders): Omit<Append, 'rows'> {

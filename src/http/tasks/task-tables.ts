@@ -110,12 +110,15 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
         const body = request.body as ByteSource;
         const origins = request.headers[ORIGINS_HEADER]?.toString();
         const options = {
-          types,
+          types: types ?? undefined,
+          // A program has written it, and its author is not there to be asked.
+          header: true,
           origins,
           continues: lease.output,
           limits: { ...ANY_TABLE, bytes: RUNNER_OUTPUT_BYTES_MAX },
         };
-        const ticket: OutputTicket = { ...range, ...(await takeIn(context.data, request.headers, body, options)) };
+        const { columns: _, ...taken } = await takeIn(context.data, request.headers, body, options);
+        const ticket: OutputTicket = { ...range, ...taken };
         return reply.code(201).send(ticket);
       } finally {
         leave();

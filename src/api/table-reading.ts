@@ -1,0 +1,30 @@
+/**
+ * How a file is read as a table. The options have these names in the query of a request and in the SDK.
+ */
+
+export const DATE_ORDERS = ['dmy', 'mdy', 'ymd'] as const;
+export type DateOrder = (typeof DATE_ORDERS)[number];
+
+export const DECIMAL_MARKS = ['point', 'comma'] as const;
+export type DecimalMark = (typeof DECIMAL_MARKS)[number];
+
+export interface TableReading {
+  /** Column types for formats that carry none, such as `zip:utf8,amount:decimal(12,2),day:date`. */
+  readonly types?: string | undefined;
+  /** Whether the first row of CSV has the column names. By default it has, and is refused if it looks like data. */
+  readonly header?: boolean | undefined;
+  /** `all` also finds dates, timestamps, formatted numbers and missing values in CSV. */
+  readonly detect?: 'all' | undefined;
+  /** Order of day, month and year in dates such as `01/02/2026`; by default the other dates of the column tell. */
+  readonly dateOrder?: DateOrder | undefined;
+  /** Decimal mark of numbers such as `1,200`; by default the other numbers of the column tell. */
+  readonly decimalMark?: DecimalMark | undefined;
+  /** The sheet of a workbook. */
+  readonly sheet?: string | undefined;
+}
+
+/** Only the options that are set, in a fixed order: older nodes refuse names that they do not know. */
+export function readingOf({ types, header, detect, dateOrder, decimalMark, sheet }: TableReading): TableReading {
+  const options = Object.entries({ types, header, detect, dateOrder, decimalMark, sheet });
+  return Object.fromEntries(options.filter(([, value]) => value !== undefined));
+}
