@@ -23,6 +23,8 @@ export interface Reading extends Omit<TableReading, 'types'> {
   readonly isAppend?: boolean;
   /** A column is text unless its type keeps the spelling of every value, and blank rows of CSV are skipped. */
   readonly asWritten?: boolean | undefined;
+  /** Whether a warning names the columns of CSV that `detect` would change. */
+  readonly suggestsDetect?: boolean;
   /** Is told after the last row of CSV which lines were taken for titles or comments, and which cells made text of numbers. */
   readonly onWarnings?: (warnings: readonly string[]) => void;
 }

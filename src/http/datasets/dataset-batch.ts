@@ -68,6 +68,7 @@ async function takeTable(
       ...taken
     } = await takeIn(context.data, { 'content-type': contentType }, source, {
       ...reading,
+      suggestsDetect: true,
       limits: context.data.tableLimits,
     });
     const dataset = await commitDataset(context, request, name, { ...taken, ...retention });

@@ -125,6 +125,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
       const { takeIn } = await import('./table-bytes.ts');
       const { warnings, columns, ...taken } = await takeIn(context.data, request.headers, body, {
         ...reading,
+        suggestsDetect: true,
         limits: context.data.tableLimits,
       });
       const dataset = await commitDataset(context, request, name, { ...taken, expected, ttlMs, pinned });

@@ -30,7 +30,8 @@ import type { Reading } from '../../data/text/as-written.ts';
 import { type ChangedCell, changeWarning } from '../../data/text/changed-cells.ts';
 import type { JsonShapes } from '../../data/text/json-reader.ts';
 import { shapesOfFields } from '../../data/text/json-shapes.ts';
-import { CELL_TYPES, type CellType, type GivenTypes, givenType } from '../../data/text/text-cells.ts';
+import { parseTypes } from '../../data/text/parse-types.ts';
+import { type GivenTypes, givenType } from '../../data/text/text-cells.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { DataPlane } from '../request/context.ts';
 import { type OpenTable, storedStream } from './stored-stream.ts';
@@ -70,7 +71,7 @@ export interface GivenOut {
   open(lends?: boolean): Promise<ByteSource>;
 }
 
-interface TakeOptions extends TableReading, Pick<Reading, 'asWritten'> {
+interface TakeOptions extends TableReading, Pick<Reading, 'asWritten' | 'suggestsDetect'> {
   readonly limits?: TableLimits | undefined;
   /** A table with whose columns JSON is read, if it fits them. */
   readonly continues?: Part | undefined;
@@ -285,30 +286,5 @@ async function openTable(blobStore: Pick<DataPlane['blobStore'], 'open'>, { hash
   } catch (thrown) {
     await reads.close();
     throw thrown;
-  }
-}
-
-/** `column:type,…`, or a JSON object if names contain commas; null for none. @throws PolarisError BAD_REQUEST */
-export function parseTypes(text: string | null): GivenTypes {
-  if (text === null) return {};
-  const pairs = text.startsWith('{') ? jsonPairs(text) : text.split(',').map(splitPair);
-  for (const [column, type] of pairs) {
-    if (CELL_TYPES.some((known) => known === type)) continue;
-    throw new PolarisError('BAD_REQUEST', `types: "${column}" has type ${type}; use one of ${CELL_TYPES.join(', ')}`);
-  }
-  return Object.fromEntries(pairs) as Record<string, CellType>;
-}
-
-function splitPair(text: string): [string, string] {
-  const colon = text.lastIndexOf(':');
-  if (colon < 1) throw new PolarisError('BAD_REQUEST', `types: "${text}" is not column:type`);
-  return [text.slice(0, colon), text.slice(colon + 1)];
-}
-
-function jsonPairs(text: string): [string, string][] {
-  try {
-    return Object.entries(JSON.parse(text) as object).map(([column, type]) => [column, String(type)]);
-  } catch (cause) {
-    throw new PolarisError('BAD_REQUEST', 'types must be column:type,… or a JSON object', { cause });
   }
 }

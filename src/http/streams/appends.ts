@@ -69,7 +69,8 @@ async function append(context: DatasetContext, request: FastifyRequest, reply: F
   // A small one takes no more memory than a job that is submitted.
   const isSmall = Number(headers['content-length']) <= APPEND_BYTES_SMALL;
   if (!isSmall) context.streams.enter(context, reply);
-  const [{ parseTypes, readBody }, { ANY_TABLE, withinLimits }, { cellTypesOf, explained }] = await Promise.all([
+  const [{ parseTypes }, { readBody }, { ANY_TABLE, withinLimits }, { cellTypesOf, explained }] = await Promise.all([
+    import('../../data/text/parse-types.ts'),
     import('../datasets/table-bytes.ts'),
     import('../../data/table-limits.ts'),
     import('./stream-columns.ts'),
