@@ -4,8 +4,10 @@
  * A line end within quotes belongs to a cell. As in csv-records.ts, a quote opens a cell only at its start.
  */
 
-const [TAB, LINE_FEED, RETURN, SPACE, QUOTE] = [0x09, 0x0a, 0x0d, 0x20, 0x22];
+const [LINE_FEED, SPACE, QUOTE] = [0x0a, 0x20, 0x22];
 const SEPARATORS: ReadonlySet<number> = new Set(Buffer.from(',;\t|'));
+/** A record of these alone is not a row. */
+const BLANKS: ReadonlySet<number> = new Set(Buffer.from(',;\t| \r\n'));
 const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
 
 export class CsvCutter {
@@ -21,6 +23,13 @@ export class CsvCutter {
   #isSpaced = false;
   #isBlank = true;
   #hasRow = false;
+  #isFirst = true;
+  readonly #hasHeader: boolean;
+
+  /** Without a header, the first row shows the separator, and `headerBytes` stays 0. */
+  constructor(hasHeader: boolean) {
+    this.#hasHeader = hasHeader;
+  }
 
   /** The end of the last complete record in this piece, or 0. A header counts only with a row, from which the types are inferred. */
   add(piece: Uint8Array): number {
@@ -29,8 +38,9 @@ export class CsvCutter {
       const position = this.#bytes + at;
       if (position < BYTE_ORDER_MARK.length && piece[at] === BYTE_ORDER_MARK[position]) continue;
       if (!this.#endsRecord(piece[at]!)) continue;
-      if (!this.#isBlank && this.headerBytes === 0) this.headerBytes = position + 1;
+      if (!this.#isBlank && this.#isFirst && this.#hasHeader) this.headerBytes = position + 1;
       else if (!this.#isBlank) this.#hasRow = true;
+      this.#isFirst &&= this.#isBlank;
       this.#isBlank = true;
       if (this.#hasRow) end = at + 1;
     }
@@ -39,8 +49,8 @@ export class CsvCutter {
   }
 
   #endsRecord(byte: number): boolean {
-    const [place, isHeader] = [this.#place, this.headerBytes === 0];
-    if (byte !== LINE_FEED && byte !== RETURN && byte !== SPACE && byte !== TAB) this.#isBlank = false;
+    const [place, isHeader] = [this.#place, this.#isFirst];
+    if (!BLANKS.has(byte)) this.#isBlank = false;
     if (place === 'quoted') {
       if (byte === QUOTE) this.#place = 'closed';
       return false;

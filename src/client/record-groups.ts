@@ -2,7 +2,7 @@
  * RecordGroups: cuts lines, JSON lines and CSV from a pipe into groups of whole records. A group has what has arrived since the last
  * one was taken, so a slow pipe is passed on at once, and a fast one in large groups.
  *
- * Invariants: every record is in one group; each group of CSV begins with the header; the pipe is read no further ahead than
+ * Invariants: every record is in one group; each group of CSV begins with the header, if it has one; the pipe is read no further ahead than
  * HELD_BYTES_MAX.
  */
 import { PolarisError } from '../base/errors.ts';
@@ -25,8 +25,8 @@ export class RecordCutter {
   #complete = 0;
   #bytes = 0;
 
-  constructor(isCsv: boolean) {
-    this.#csv = isCsv ? new CsvCutter() : null;
+  constructor(isCsv: boolean, hasHeader = true) {
+    this.#csv = isCsv ? new CsvCutter(hasHeader) : null;
   }
 
   /** Of all records that are held, also of an incomplete one. */
@@ -59,8 +59,8 @@ export class RecordCutter {
 }
 
 /** Reads the source while the consumer is busy with the last group. @throws errors of the source, after the records before it */
-export async function* recordGroups(source: ByteSource, isCsv: boolean): AsyncGenerator<Uint8Array> {
-  const cutter = new RecordCutter(isCsv);
+export async function* recordGroups(source: ByteSource, isCsv: boolean, hasHeader = true): AsyncGenerator<Uint8Array> {
+  const cutter = new RecordCutter(isCsv, hasHeader);
   let wake = (): void => {};
   const nextWake = (): Promise<void> => new Promise((resolve) => (wake = resolve));
   let arrived = nextWake();

@@ -129,7 +129,7 @@ export class Streams {
   ): AsyncGenerator<AppendJson, void, void> {
     const { recordGroups } = await import('./record-groups.ts');
     const producer = new StreamProducer(this.#context.retries, name);
-    for await (const group of recordGroups(source, contentType.startsWith(MEDIA_TYPES.csv))) {
+    for await (const group of recordGroups(source, contentType.startsWith(MEDIA_TYPES.csv), options.header)) {
       yield await producer.send(group, { ...options, contentType });
     }
   }

@@ -74,7 +74,7 @@ describe('reading CSV', () => {
   });
 
   test('column types are inferred from the cells', async () => {
-    expect(await read('i,f,b,t,zip,e\n1,1,true,x,007,\n-2,2.5,FALSE,y,1,\n,,,,,\n')).toEqual({
+    expect(await read('i,f,b,t,zip,e\n1,1,true,x,007,\n-2,2.5,FALSE,y,1,\n"",,,,,\n')).toEqual({
       schema: 'i: int64, f: float64, b: bool, t: utf8, zip: utf8, e: utf8',
       values: [
         [1n, -2n, null],
@@ -279,7 +279,7 @@ describe('reading CSV', () => {
     await expect(stored('csv', text)).rejects.toMatchObject({
       code: 'BAD_DATA',
       detail:
-        `Line ${line}, column "x": "2.500" may be 2.5 or 2500; save the file without points between thousands, ` +
+        `Line ${line}, column "x": "2.500" may be 2.5 or 2500; for points between thousands add --decimal-mark comma (decimalMark in HTTP and the SDK), ` +
         'or for a decimal point set the type of the column with types, for example "x:float64".',
     });
     expect((await stored('csv', text, { x: 'float64' })).values[0]).toContain(2.5);
@@ -303,7 +303,7 @@ describe('reading CSV', () => {
     await expect(stored('csv', 'x;y\n7;1\n1,234;1\n', types)).rejects.toMatchObject({
       detail:
         'Line 3, column "x": "1,234" may be 1.234 or 1234, and no other cell of the column tells which; ' +
-        'write it with a point; set the type of the column with types, for example "x:utf8".',
+        'add --decimal-mark point or --decimal-mark comma (decimalMark in HTTP and the SDK); set the type of the column with types, for example "x:utf8".',
     });
     await expect(stored('csv', 'x;y\n1.5;1\n1,5;1\n', types)).rejects.toMatchObject({
       detail: expect.stringMatching(/^Line 3, column "x": "1,5" has a decimal comma, and other cells /),

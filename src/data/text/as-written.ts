@@ -8,6 +8,7 @@
  */
 import { type DataType, Field, Utf8 } from 'apache-arrow';
 import type { TableReading } from '../../api/table-reading.ts';
+import type { CellType } from './text-cells.ts';
 
 const MARK = 'polaris:numbers-as-written';
 const JSON_MARK = 'polaris:json-as-written';
@@ -21,8 +22,15 @@ export type Meaning = (typeof MEANINGS)[number];
 export interface Reading extends Omit<TableReading, 'types'> {
   /** Whether the given types are those of a table that gets these rows. They may then lack columns, and no integer is rounded. */
   readonly isAppend?: boolean;
-  /** A column is text unless its type keeps the spelling of every value, and blank rows of CSV are skipped. */
+  /** A column is text unless its type keeps the spelling of every value, and empty lines of CSV are skipped. */
   readonly asWritten?: boolean | undefined;
+  /** For an append: the columns of the table, which are those of CSV without a header. */
+  readonly names?: readonly string[] | undefined;
+  /**
+   * For a sheet that is read as CSV, with commas and CR: by position, the type that the cells of a column have there. An empty
+   * cell is then null in any column.
+   */
+  readonly sheetTypes?: readonly (CellType | undefined)[];
   /** Whether a warning names the columns of CSV that `detect` would change. */
   readonly suggestsDetect?: boolean;
   /** Is told after the last row of CSV which lines were taken for titles or comments, and which cells made text of numbers. */

@@ -2,6 +2,7 @@
  * Cells whose text is lost with their type. `1.10` and `12E3` may be numbers, or a version and an article; in a URL or on the
  * stdin of a program they are `1.1` and `12000`. Only the user knows, so the first one of each column is reported.
  */
+import type { CsvRows } from './csv-records.ts';
 import { type CellType, excerpt } from './text-cells.ts';
 
 export interface ChangedCell {
@@ -11,6 +12,20 @@ export interface ChangedCell {
   readonly cell: string;
   /** The text of its value. */
   readonly read: string;
+}
+
+/** Null if the cell is the text of its value. */
+export function changedCell(
+  { bytes, bounds, width, lines }: CsvRows,
+  row: number,
+  at: number,
+  { name: column, type }: { readonly name: string; readonly type: CellType },
+  value: unknown,
+): ChangedCell | null {
+  const bound = 2 * (row * width + at);
+  const [cell, read] = [bytes.toString('utf8', bounds[bound], bounds[bound + 1]), String(value)];
+  const isSame = cell === read || (cell === '-0' && Object.is(value, -0));
+  return isSame ? null : { column, type, line: lines[row]!, cell, read };
 }
 
 /** Keeps a warning to a few lines, whatever the number of columns. */

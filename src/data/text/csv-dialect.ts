@@ -26,7 +26,13 @@ export const LAYOUT_SAMPLE_BYTES = 64 * KIB;
 /** If the rows are long and the first piece of a file has more bytes, the sample grows to this many rows. */
 const SAMPLE_ROWS_MIN = 100;
 
-export function detectLayout(sample: Buffer, isWhole: boolean): CsvLayout {
+/** What is known of a file without a header, whose first row may have any text. */
+export interface Headless {
+  /** Number of columns of the table that it continues. Nothing is then taken for a title or a comment. */
+  readonly width: number | undefined;
+}
+
+export function detectLayout(sample: Buffer, isWhole: boolean, headless: Headless | null = null): CsvLayout {
   const lineEnd = !sample.includes('\n') && sample.includes('\r') ? '\r' : '\n';
   const text = sample.toString('utf8');
   if (CODE_FENCE.test(text)) {
@@ -41,7 +47,9 @@ export function detectLayout(sample: Buffer, isWhole: boolean): CsvLayout {
   const candidates = (named === undefined ? SEPARATORS : [named]).map((separator) => {
     const measured = (isSpaced: boolean): Measures => {
       const { rows, isBroken } = firstRows(sample, { separator, lineEnd, isSpaced }, isWhole);
-      const measures = measure(named === undefined ? rows : rows.filter((row) => row.line > 1), hasComments);
+      const table = named === undefined ? rows : rows.filter((row) => row.line > 1);
+      const measures =
+        headless?.width === undefined ? measure(table, hasComments) : measureFrom(table, nextFilled(table, 0));
       return isBroken && measures.fit > 0 ? { ...measures, fit: 1 } : measures;
     };
     const plain = measured(false);
@@ -50,7 +58,13 @@ export function detectLayout(sample: Buffer, isWhole: boolean): CsvLayout {
     // Spaces that are still there are quoted.
     return { separator, lineEnd, ...(spaced.isSpaced ? plain : spaced), isSpaced: !spaced.isSpaced } as const;
   });
-  return candidates.reduce((one, other) => (isBetter(other, one) ? other : one));
+  const best = (some: typeof candidates) => some.reduce((one, other) => (isBetter(other, one) ? other : one));
+  if (headless === null) return best(candidates);
+  const wide = candidates.filter(({ cells }) => cells === headless.width);
+  const possible = wide.length > 0 ? wide : candidates;
+  // Without names, the commas of `1,5;2,5` divide each row as evenly as the semicolons.
+  const others = possible.filter(({ separator, fit }) => (separator === ';' || separator === '\t') && fit === 3);
+  return best(others.length > 0 && !/\D,|,\D/.test(text) ? others : possible);
 }
 
 function isBetter(one: Measures, other: Measures): boolean {

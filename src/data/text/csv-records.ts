@@ -27,6 +27,21 @@ export interface CsvRows {
   readonly count: number;
   /** Line on which each row begins. */
   readonly lines: Int32Array;
+  /** Whether each name of the header is quoted, also where that is not needed. */
+  readonly hasQuotedNames: boolean;
+}
+
+/** Whether an empty cell is `""`, in a file that does not quote all cells. @param cell counted over all rows. */
+export function isEmptyText(
+  { bytes, bounds, width, hasQuotedNames }: Omit<CsvRows, 'count' | 'lines'>,
+  cell: number,
+): boolean {
+  const isQuoted = (one: number): boolean => bytes[bounds[2 * one]! - 1] === QUOTE;
+  if (!isQuoted(cell)) return false;
+  if (!hasQuotedNames || width === 1) return true;
+  const first = cell - (cell % width);
+  for (let other = first; other < first + width; other++) if (!isQuoted(other)) return true;
+  return false;
 }
 
 /** How the rows of a file are written. */

@@ -1,8 +1,8 @@
 /**
  * Writes CSV (RFC 4180) with a header line and LF.
  *
- * Null is an empty cell and empty text is `""`, which many readers distinguish. In a table with one column null is `""`
- * too, because an empty line would be skipped. Floats always have a point or an exponent, so that readers infer a float
+ * Null is an empty cell and empty text is `""`, which many readers distinguish. One cell of a row of nulls is `""`
+ * too, because the row would be skipped. Floats always have a point or an exponent, so that readers infer a float
  * again. Lists, structs and maps are JSON in a cell.
  */
 import type { Field } from 'apache-arrow';
@@ -22,15 +22,28 @@ export function writeCsv(batches: BatchSource): ByteSource {
         read: reader(batch.data.children[at]!),
         write: cellWriter(field),
       }));
-      const nullText = columns.length === 1 ? '""' : '';
-      return (row) => `${columns.map(({ read, write }) => writeOr(nullText, read(row), write)).join(',')}\n`;
+      const blank = ','.repeat(Math.max(0, columns.length - 1));
+      const nulls = nullRow(batch.schema.fields);
+      return (row) => {
+        const line = columns.map(({ read, write }) => cellOf(read(row), write)).join(',');
+        return `${line === blank ? nulls : line}\n`;
+      };
     },
     (schema) => `${schema.fields.map((field) => quotedName(field.name)).join(',')}\n`,
   );
 }
 
-function writeOr(nullText: string, value: Value, write: (value: Value) => string): string {
-  return value === null ? nullText : write(value);
+/** Readers skip a line of separators alone, so one cell has quotes: if possible, one that cannot be taken for empty text. */
+function nullRow(fields: readonly Field[]): string {
+  const quotedAt = Math.max(
+    0,
+    fields.findIndex(({ type }) => kindOf(type) !== 'utf8'),
+  );
+  return fields.map((_, at) => (at === quotedAt ? '""' : '')).join(',');
+}
+
+function cellOf(value: Value, write: (value: Value) => string): string {
+  return value === null ? '' : write(value);
 }
 
 function cellWriter(field: Field): (value: Value) => string {
@@ -66,8 +79,7 @@ function quotedName(name: string): string {
   return /[;\t|]|^#|^\s|\s$/.test(name) && !/[",\r\n]/.test(name) ? `"${name}"` : quoted(name);
 }
 
-/** Quotes text with special characters, and empty text, which would otherwise read as null. */
+/** Quotes text with special characters, and empty or blank text, which would otherwise read as null. */
 function quoted(text: string): string {
-  if (text === '') return '""';
-  return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+  return /[",\r\n]|^[ \t]*$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }

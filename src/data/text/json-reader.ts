@@ -31,6 +31,7 @@ import { GROWING_KEYS, KeyGrowth } from './key-growth.ts';
 import { LateTypeError } from './late-type.ts';
 import { readLines, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { chunksOf, type Row } from './row-chunks.ts';
+import { jsonDecimal, spelledJson } from './spelled-json.ts';
 import {
   type CellType,
   cellDataType,
@@ -70,13 +71,14 @@ export async function* readJsonLines(
   source: ByteSource,
   types: GivenTypes = {},
   inferred?: JsonShapes,
-  { isAppend = false, asWritten = false }: Reading = {},
+  reading: Reading = {},
 ): BatchSource {
+  const { asWritten = false } = reading;
   let columns: Columns | null = null;
   for await (const chunk of chunksOf(readRows(source, asWritten))) {
     columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
-    for (let at = 0; at < chunk.length; at += rowsMax) yield batch(columns, chunk.slice(at, at + rowsMax), isAppend);
+    for (let at = 0; at < chunk.length; at += rowsMax) yield batch(columns, chunk.slice(at, at + rowsMax), reading);
   }
   if (columns === null) yield emptyBatch(columnsOf(types, new Map(), asWritten).schema);
 }
@@ -230,7 +232,7 @@ function columnError(line: number, name: string, why: string): PolarisError {
   return new PolarisError('BAD_DATA', `${location}: ${why}; ${typesHint(name, 'utf8')}.`);
 }
 
-function batch({ schema, given, names, shapes }: Columns, rows: readonly JsonRow[], isExact: boolean): RecordBatch {
+function batch({ schema, given, names, shapes }: Columns, rows: readonly JsonRow[], reading: Reading): RecordBatch {
   for (const { row, line } of rows) {
     for (const name of keysOf(row)) {
       if (!names.has(name)) throw new LateTypeError(columnError(line, name, 'the first rows do not have this column'));
@@ -238,18 +240,25 @@ function batch({ schema, given, names, shapes }: Columns, rows: readonly JsonRow
   }
   const columns = schema.fields.map((field, at) => {
     const type = given[at];
+    const isDecimal = type?.startsWith('decimal') === true;
     const shape = shapes.get(field.name) ?? UNKNOWN;
     const convert = (json: Json, spellings: Spellings | undefined): Value => {
       const spelling = spellings?.get(field.name);
-      if (type !== undefined) return toGivenType(type === 'utf8' ? (spelling ?? json) : json, type, isExact);
+      if (type !== undefined) return toGivenType(type === 'utf8' ? (spelling ?? json) : json, type, reading);
       if (spellings !== undefined && !fitsWritten(shape, json, spelling !== undefined))
         throw new ShapeError('is not written like those of the first rows');
       if (shape.kind === 'json') return json === null ? null : (spelling ?? writtenText(json));
-      return isShape(shape) ? toValue(json, field.type) : toGivenType(spelling ?? json, 'utf8', isExact);
+      return isShape(shape) ? toValue(json, field.type) : toGivenType(spelling ?? json, 'utf8', reading);
     };
-    const values = rows.map(({ row, line, spellings }) => {
+    const values = rows.map(({ row, line, text, spellings }) => {
+      const json = propertyOf(row, field.name) ?? null;
+      // A float may not have all digits of a decimal.
+      const digits =
+        isDecimal && typeof json === 'number' ? (spellingsOf(row, text).get(field.name) ?? String(json)) : null;
       try {
-        return withLocation(line, field.name, () => convert(propertyOf(row, field.name) ?? null, spellings));
+        return withLocation(line, field.name, () =>
+          digits === null ? convert(json, spellings) : jsonDecimal(digits, type!),
+        );
       } catch (error) {
         throw type === undefined && error instanceof PolarisError ? new LateTypeError(error) : error;
       }
@@ -260,11 +269,11 @@ function batch({ schema, given, names, shapes }: Columns, rows: readonly JsonRow
 }
 
 /** Converts a value to a type given by the user. `utf8` accepts any value, as JSON text, and `float64` any number. */
-function toGivenType(json: Json, type: CellType, isExact: boolean): Value {
+function toGivenType(json: Json, type: CellType, reading: Reading): Value {
   if (json === null) return null;
   if (type === 'utf8') return typeof json === 'string' ? json : jsonText(json);
   if (
-    isExact &&
+    reading.isAppend === true &&
     type === 'float64' &&
     (typeof json === 'bigint' || typeof json === 'string') &&
     isRounded(String(json))
@@ -272,6 +281,7 @@ function toGivenType(json: Json, type: CellType, isExact: boolean): Value {
     throw new ShapeError(`${excerpt(String(json))} ${floatProblem(String(json))}`);
   }
   if (type === 'float64' && typeof json === 'bigint') return Number(json);
+  if (type !== 'int64' && type !== 'float64' && type !== 'bool') return spelledJson(json, type, reading);
   if (typeof json !== 'string') return toValue(json, cellDataType(type));
   const value = parseCell(type, json);
   if (value === undefined) throw new ShapeError(`${excerpt(json)} is not ${type}`);

@@ -4,17 +4,23 @@
  * A type is inferred only if the text could be written back unchanged: `007`, `+1` and integers beyond 64 bits stay
  * text. The user can give other types.
  */
-import { Bool, type DataType, Float64, Int64, Utf8 } from 'apache-arrow';
+import { Bool, type DataType, DateDay, Decimal, Float64, Int64, Timestamp, TimeUnit, Utf8 } from 'apache-arrow';
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 
 /** Characters of a value that an error message shows. */
 export const EXCERPT_LENGTH_MAX = 60;
 
-export const CELL_TYPES = ['int64', 'float64', 'bool', 'utf8'] as const;
-export type CellType = (typeof CELL_TYPES)[number];
+/** Those that are inferred without being asked for. */
+export type PlainType = 'int64' | 'float64' | 'bool' | 'utf8';
+export const CELL_TYPES = ['int64', 'float64', 'bool', 'utf8', 'date', 'timestamp', 'timestamptz', 'decimal'] as const;
+/** `decimal` has the scale that its cells need, and `timestamp` a time zone if they have one. */
+export type CellType = (typeof CELL_TYPES)[number] | `decimal(${number},${number})`;
 /** Column types given by the user, by column name. The other columns are inferred. */
 export type GivenTypes = Readonly<Record<string, CellType>>;
+
+/** What 128 bits hold. */
+export const DECIMAL_DIGITS_MAX = 38;
 
 export function cellDataType(type: CellType): DataType {
   switch (type) {
@@ -26,7 +32,23 @@ export function cellDataType(type: CellType): DataType {
       return new Bool();
     case 'utf8':
       return new Utf8();
+    case 'date':
+      return new DateDay();
+    case 'timestamp':
+      return new Timestamp(TimeUnit.MICROSECOND);
+    case 'timestamptz':
+      return new Timestamp(TimeUnit.MICROSECOND, 'UTC');
+    default: {
+      const [precision, scale] = digitsOf(type);
+      return new Decimal(scale, precision, 128);
+    }
   }
+}
+
+/** Of a decimal type. */
+export function digitsOf(type: CellType): readonly [precision: number, scale: number] {
+  const [precision = DECIMAL_DIGITS_MAX, scale = 0] = type.match(/\d+/g)?.map(Number) ?? [];
+  return [precision, scale];
 }
 
 export function givenType(types: GivenTypes, column: string): CellType | undefined {
@@ -45,7 +67,7 @@ export function isInt64(value: bigint): boolean {
 }
 
 /** NaN and infinities in their common spellings. */
-function floatByName(text: string): number | undefined {
+export function floatByName(text: string): number | undefined {
   switch (text.toLowerCase()) {
     case 'nan':
       return Number.NaN;
@@ -61,7 +83,7 @@ function floatByName(text: string): number | undefined {
 }
 
 /** Null for an empty cell of a type other than text; undefined when the text does not fit the type. */
-export function parseCell(type: CellType, text: string): string | bigint | number | boolean | null | undefined {
+export function parseCell(type: PlainType, text: string): string | bigint | number | boolean | null | undefined {
   if (type === 'utf8') return text;
   if (text === '') return null;
   switch (type) {
@@ -150,7 +172,7 @@ export function mergeKinds(one: CellKind, other: CellKind): CellKind {
 }
 
 /** A column without values is text, and so is one that has left the meaning of its commas open so far. */
-export function typeOfKind(kind: CellKind): CellType {
+export function typeOfKind(kind: CellKind): PlainType {
   switch (kind) {
     case 'int':
     case 'wide-int':
@@ -174,10 +196,19 @@ interface InvalidCell {
 
 export function cellError({ line, column, cell, type }: InvalidCell): PolarisError {
   const kind = cellKind(cell, true);
-  const fitting = type === 'int64' && (kind === 'float' || kind === 'comma-float') ? 'float64' : 'utf8';
-  const why = type === 'float64' ? floatProblem(cell) : `is not ${type}`;
+  const isFloat = type === 'int64' && (kind === 'float' || kind === 'comma-float');
+  const hasTime = (type === 'date' || type === 'timestamptz') && /\d:\d\d/.test(cell);
+  const fitting = isFloat ? 'float64' : hasTime ? 'timestamp' : 'utf8';
+  const why = type === 'float64' ? floatProblem(cell) : `is not ${type}${otherMeaning(cell, type)}`;
   const location = `Line ${line}, column ${excerpt(column)}`;
   return new PolarisError('BAD_DATA', `${location}: ${excerpt(cell)} ${why}; ${typesHint(column, fitting)}.`);
+}
+
+function otherMeaning(cell: string, type: string): string {
+  if (/^(date|timestamp)/.test(type) && /^\d{5}([.,]\d+)?$/.test(cell))
+    return '; if it is the day number of a spreadsheet, format the column there as a date';
+  const mayBeGrouped = /^(int64|decimal)/.test(type) && /^-?[1-9]\d{0,2}\.\d{3}$/.test(cell);
+  return mayBeGrouped ? '; if the point separates thousands, add --decimal-mark comma' : '';
 }
 
 export function floatProblem(cell: string): string {
@@ -185,7 +216,7 @@ export function floatProblem(cell: string): string {
   if (!isCommaFloat(cell)) return 'is not float64';
   if (!isDoubtful(cell)) return 'has a decimal comma, and other cells of the column have a point; write all alike';
   const [decimal, whole] = [cell.replace(',', '.'), cell.replace(',', '')];
-  return `may be ${decimal} or ${whole}, and no other cell of the column tells which; write it with a point`;
+  return `may be ${decimal} or ${whole}, and no other cell of the column tells which; add --decimal-mark point or --decimal-mark comma (decimalMark in HTTP and the SDK)`;
 }
 
 /** How to give a column another type. `types` has this form in the CLI and over HTTP. */

@@ -38,7 +38,7 @@ export class ThousandsPoints {
     throw new PolarisError(
       'BAD_DATA',
       `Line ${line}, column ${excerpt(column)}: ${excerpt(cell)} may be ${Number(cell)} or ${cell.replace('.', '')}; ` +
-        `save the file without points between thousands, or for a decimal point ${typesHint(column, 'float64')}.`,
+        `for points between thousands add --decimal-mark comma (decimalMark in HTTP and the SDK), or for a decimal point ${typesHint(column, 'float64')}.`,
     );
   }
 }

@@ -101,7 +101,7 @@ const EPOCH_DAYS = 719_468;
  * The Gregorian calendar repeats every 400 years (an era). Years begin in March here, so that a leap day is the last
  * day.
  */
-function dateText(epochDays: number): string {
+export function dateText(epochDays: number): string {
   const days = epochDays + EPOCH_DAYS;
   const era = Math.floor(days / ERA_DAYS);
   const dayOfEra = days - era * ERA_DAYS;

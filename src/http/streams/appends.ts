@@ -82,7 +82,8 @@ async function append(context: DatasetContext, request: FastifyRequest, reply: F
     const given = known === null ? asked : cellTypesOf(known.schema);
     try {
       const store = (batches: BatchSource) => appends.append(name, producer, withinLimits(batches, limits), known);
-      const options = { ...reading, format, types: given, asked, isAppend: known !== null, spoolDir, limits };
+      const names = known?.schema.fields.map((field) => field.name);
+      const options = { ...reading, format, types: given, asked, names, isAppend: known !== null, spoolDir, limits };
       return reply.send(await readBody(headers, body, options, store));
     } catch (thrown) {
       throw known === null ? thrown : explained(thrown, known.schema);

@@ -3,7 +3,7 @@
  *
  * Loaded on demand, because it needs Arrow.
  */
-import { type Data, type DataType, type RecordBatch, Schema } from 'apache-arrow';
+import { type Data, DataType, type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { batchOf, dataOf, emptyBatch } from '../../data/arrow/column-builder.ts';
 import { kindOf, typeText } from '../../data/arrow/column-type.ts';
@@ -49,7 +49,8 @@ export function changeTo(schema: Schema, columns: StreamChanges['columns']): Sch
 /** The types with which CSV and JSON lines are read, so that `1` is text in a column of texts. */
 export function cellTypesOf({ fields }: Schema): GivenTypes {
   const pairs = fields.flatMap(({ name, type }) => {
-    const known = CELL_TYPES.find((cell) => isOfType(type, cell));
+    const decimal: CellType = DataType.isDecimal(type) ? `decimal(${type.precision},${type.scale})` : 'decimal';
+    const known = [decimal, ...CELL_TYPES].find((cell) => isOfType(type, cell));
     return known === undefined ? [] : [[name, known] as const];
   });
   return Object.fromEntries(pairs);

@@ -67,7 +67,7 @@ def encode(table: Any, types: Mapping[str, str] | None = None) -> tuple[str, byt
     for column in table.columns:
         list(leaves(column))
     for name, kind in (types or {}).items():
-        table = _with_type(table, name, pyarrow.type_for_alias(kind))
+        table = _with_type(table, name, _arrow_type(kind))
     sink = io.BytesIO()
     with pyarrow.ipc.new_stream(sink, table.schema) as writer:
         writer.write_table(table)
@@ -93,6 +93,18 @@ def _with_finite_texts(row: dict[str, Any], texts: list[str]) -> dict[str, Any]:
         elif isinstance(value, (list, dict)) and re.search("NaN|Infinity", json.dumps(value)):
             row[name] = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
     return row
+
+
+def _arrow_type(kind: str) -> Any:
+    import pyarrow
+
+    decimal = re.fullmatch(r"decimal\( ?(\d+) ?, ?(\d+) ?\)", kind)
+    if decimal is not None:
+        return pyarrow.decimal128(int(decimal[1]), int(decimal[2]))
+    if kind == "decimal":
+        raise Unstorable("a decimal needs its digits, such as decimal(18,2)")
+    named = {"date": pyarrow.date32(), "timestamp": pyarrow.timestamp("us"), "timestamptz": pyarrow.timestamp("us", "UTC")}
+    return named[kind] if kind in named else pyarrow.type_for_alias(kind)
 
 
 def _with_type(table: Any, name: str, kind: Any) -> Any:

@@ -1,0 +1,89 @@
+/**
+ * Tells a header from a first row of data. Taken for a header, that row would be lost, and no job would work on it.
+ *
+ * Each cell of the first row is compared with those below it. A word above words tells nothing, so `name` above names is a header.
+ */
+import { PolarisError } from '../../base/errors.ts';
+import type { Cells } from './csv-records.ts';
+import { spelledDate } from './spelled/dates.ts';
+import { spelledNumber } from './spelled/numbers.ts';
+import { isMissing, spelledBool } from './spelled/words.ts';
+import { excerpt } from './text-cells.ts';
+
+/** Rows with which the first one is compared. */
+export const HEADER_SAMPLE_ROWS = 20;
+/** The form of a cell shows in so many characters, which bounds the work of the patterns. */
+const FORM_LENGTH = 256;
+
+/** Forms that are hardly ever the name of a column. */
+const VALUE_FORMS: Readonly<Record<string, RegExp>> = {
+  address: /^[^\s@]+@[^\s@.]+(\.[^\s@.]+)+$|<[^\s@]+@[^\s@]+>$/,
+  url: /^([a-z][a-z\d+.-]*:\/\/|www\.|arn:|urn:)\S/i,
+  uuid: /^\{?[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}\}?$/i,
+  hash: /^(0x)?[\da-f]{16,}$/i,
+  host: /^\d{1,3}(\.\d{1,3}){3}([:/]\d+)?$|^[\da-f]{0,4}(:[\da-f]{0,4}){3,7}$/i,
+  path: /^(\.{0,2}|~)\/\S|^[a-z]:[\\/]|^\\\\\w|^\S+[\\/][^\\/]+\.[a-z][a-z\d]{1,6}$/i,
+};
+const FILE_OR_DOMAIN =
+  /\.(jpe?g|png|gif|webp|tiff?|heic|svg|pdf|docx?|xlsx?|txt|csv|jsonl?|xml|html?|parquet|gz|zip|mp[34]|mov|wav|com|org|net|io|edu|gov)$/i;
+
+/** @throws PolarisError BAD_DATA if the first row looks like the rows below it */
+export function requireHeader(first: Cells, line: number, rows: readonly Cells[]): void {
+  // A file that was joined from several repeats its header.
+  const others = rows.filter((row) => row.some((cell, at) => cell !== first[at]));
+  const votes = first.map((cell, at) =>
+    voteOf(
+      cell,
+      others.map((row) => row[at]!).filter((one) => !isMissing(one)),
+    ),
+  );
+  const at = votes.includes('value') ? votes.indexOf('value') : votes.includes('name') ? -1 : votes.indexOf('alike');
+  if (at < 0) return;
+  throw new PolarisError(
+    'BAD_DATA',
+    `Line ${line} looks like data, not like column names: it has ${excerpt(first[at]!)}. ` +
+      'Add --no-header if it is a row, or --header if it names the columns (header=false or header=true in HTTP and the SDK).',
+  );
+}
+
+/** `alike` may also be a name such as `2025`, so a clear name in another column outweighs it. */
+function voteOf(cell: string, below: readonly string[]): 'value' | 'alike' | 'name' | null {
+  if (isMissing(cell)) return null;
+  const forms = formsOf(cell);
+  const formsBelow = below.map(formsOf);
+  const shared = forms.filter((form) => formsBelow.some((others) => others.includes(form)));
+  if (shared.some((form) => Object.hasOwn(VALUE_FORMS, form))) return 'value';
+  // Such as a country that other rows have too.
+  if (shared.length > 0 || (/\p{L}{2}/u.test(cell) && below.includes(cell))) return 'alike';
+  if (below.length === 0) return forms.some(isValueForm) ? 'alike' : null;
+  const hasValues = formsBelow.every((others) => others.some(isValueForm));
+  return hasValues && !forms.some(isValueForm) ? 'name' : null;
+}
+
+/** Forms with a colon are patterns that names have too, such as that of `col1`. */
+function isValueForm(form: string): boolean {
+  return !form.includes(':');
+}
+
+function formsOf(whole: string): readonly string[] {
+  const cell = whole.slice(0, FORM_LENGTH);
+  const digits = cell.replace(/\D/g, '').length;
+  const isWord = !/\s/.test(cell);
+  const forms = {
+    ...Object.fromEntries(Object.entries(VALUE_FORMS).map(([form, pattern]) => [form, pattern.test(cell)])),
+    number: spelledNumber(cell) !== null,
+    date: spelledDate(cell) !== null,
+    bool: spelledBool(cell) !== undefined,
+    // Times, versions, months, telephone numbers and ISBNs.
+    digits: digits > 0 && /^[\d\s+\-−–./:,()]+X?$/.test(cell),
+    json: /^(\{.*[:}]|\[.*[,\]])/s.test(cell) && /["\d]/.test(cell),
+    file: FILE_OR_DOMAIN.test(cell),
+    folder: isWord && /^[^/]+(\/[^/]+){2,}/.test(cell),
+    // `SKU-17` above `SKU-204`.
+    [`numbered:${cell.replace(/\d+/g, '0')}`]: digits > 0,
+    // `B07XJ8C8F5` or `cus_9sK2x4` above other random ids, but not `address10`.
+    [`id:${cell.length}`]: isWord && digits > 0 && cell.length >= 6 && /\d[a-z]/i.test(cell),
+    [`code:${cell.length}`]: digits > 1 && /^[A-Z\d -]+$/.test(cell),
+  };
+  return Object.keys(forms).filter((form) => forms[form]);
+}

@@ -1,0 +1,247 @@
+/**
+ * CsvTable: the names and rows of a file, without what stands above the header, and without rows that have no value.
+ */
+import { must } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { BATCH_BYTES_TARGET, BATCH_ROWS, COLUMNS_MAX } from '../../base/limits.ts';
+import type { ByteSource } from '../arrow/sources.ts';
+import type { Reading } from './as-written.ts';
+import { type CsvLayout, detectLayout, LAYOUT_SAMPLE_BYTES, SEPARATOR_LINE } from './csv-dialect.ts';
+import { HEADER_SAMPLE_ROWS, requireHeader } from './csv-header.ts';
+import { type Cells, CsvRecords, type CsvRows, isEmptyText } from './csv-records.ts';
+import { lineFeedsIn, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
+import { INFER_ROWS_MAX } from './row-chunks.ts';
+import { excerpt, type GivenTypes, missingColumn } from './text-cells.ts';
+
+const SHEET_LAYOUT: CsvLayout = { separator: ',', lineEnd: '\r', isSpaced: false, headerLine: 1 };
+/** Needs no quotes. */
+const PLAIN_NAME = /^[\p{L}\d_]+( [\p{L}\d_]+)*$/u;
+const [TAB, SPACE] = [0x09, 0x20];
+
+export class CsvTable {
+  readonly #types: GivenTypes;
+  readonly #reading: Reading;
+  #layout: CsvLayout | null = null;
+  /** The first row, if the file has no header. */
+  #header: { readonly line: number; readonly cells: Cells } | null = null;
+  #names: Cells = [];
+  #hasQuotedNames = false;
+  #isChecked = false;
+  /** Lines with text above the header: the first with its text, and the last. */
+  #skipped: { readonly first: number; readonly text: string; readonly last: number } | null = null;
+  readonly #lines = new Int32Array(BATCH_ROWS);
+  /** Rows that are held for the next group. */
+  #count = 0;
+  #countMax = INFER_ROWS_MAX;
+
+  constructor(types: GivenTypes, reading: Reading) {
+    this.#types = types;
+    this.#reading = reading;
+  }
+
+  get names(): Cells {
+    return this.#names;
+  }
+
+  get separator(): string {
+    return this.#layout?.separator ?? ',';
+  }
+
+  /** A warning, since only the user knows whether these lines were rows; null if there are none. */
+  get skipped(): string | null {
+    if (this.#skipped === null || this.#header === null) return null;
+    const { first, text, last } = this.#skipped;
+    const lines =
+      first === last ? `Line ${first} (${excerpt(text)}) is` : `Lines ${first} (${excerpt(text)}) to ${last} are`;
+    const header = `line ${this.#header.line} (${excerpt(this.#header.cells.join(','))})`;
+    return `${lines} skipped as a title or comment, and ${header} is ${this.#firstRow}. If the table begins earlier, remove the empty row or the # there.`;
+  }
+
+  get #firstRow(): string {
+    return this.#reading.header === false ? 'the first row' : 'the header';
+  }
+
+  /** Yields rows in groups of batch size. No group is empty. */
+  async *rows(source: ByteSource): AsyncGenerator<CsvRows> {
+    let records: CsvRecords | null = null;
+    let sample = Buffer.alloc(0);
+    const begin = (isWhole: boolean): CsvRecords => {
+      const { header, names, sheetTypes } = this.#reading;
+      const headless = header === false ? { width: names?.length } : null;
+      this.#layout = sheetTypes === undefined ? detectLayout(sample, isWhole, headless) : SHEET_LAYOUT;
+      const begun = new CsvRecords(this.#layout);
+      begun.add(sample);
+      return begun;
+    };
+    const lineFeeds = (): number => records?.lineFeeds ?? lineFeedsIn(sample);
+    for await (const piece of requireUtf8(withoutByteOrderMark(source), lineFeeds)) {
+      if (records === null) {
+        sample = Buffer.concat([sample, piece]);
+        if (sample.byteLength < LAYOUT_SAMPLE_BYTES) continue;
+        records = begin(false);
+      } else records.add(piece);
+      yield* this.#groups(records);
+    }
+    records ??= begin(true);
+    records.end();
+    yield* this.#groups(records, true);
+    if (this.#header !== null) return this.#checkNames(records);
+    // A pipe without a header may send a group of empty rows.
+    if (this.#reading.header === false && this.#reading.names !== undefined) this.#names = this.#reading.names;
+    else if (this.#reading.header === false) throw new PolarisError('BAD_DATA', 'The file is empty.');
+    else throw new PolarisError('BAD_DATA', 'The file is empty; CSV must begin with a line of column names.');
+  }
+
+  *#groups(records: CsvRecords, isLast = false): Generator<CsvRows> {
+    while (this.#isFull(records) || (isLast && this.#count > 0)) {
+      this.#checkNames(records);
+      const { bytes, bounds } = records;
+      yield {
+        bytes,
+        bounds,
+        width: this.#names.length,
+        count: this.#count,
+        lines: this.#lines,
+        hasQuotedNames: this.#hasQuotedNames,
+      };
+      records.release();
+      [this.#count, this.#countMax] = [0, BATCH_ROWS];
+    }
+  }
+
+  /** Once, with the first rows. A name that the user or the stream knows shows that the file has a header. */
+  #checkNames(records: CsvRecords): void {
+    if (this.#isChecked) return;
+    this.#isChecked = true;
+    const { line, cells } = must(this.#header, 'the header is read before the rows');
+    const { header, isAppend = false, names = Object.keys(this.#types) } = this.#reading;
+    if (header === undefined && !cells.some((cell) => names.includes(cell))) {
+      const rows = Array.from({ length: Math.min(this.#count, HEADER_SAMPLE_ROWS) }, (_, row) =>
+        cells.map((_cell, at) => records.text(row * cells.length + at).trim()),
+      );
+      requireHeader(cells, line, rows);
+    }
+    if (!isAppend) requireKnownColumns(this.#types, this.#names);
+  }
+
+  /** Holds the next complete rows. @returns whether they are enough for a group. */
+  #isFull(records: CsvRecords): boolean {
+    const width = this.#header?.cells.length ?? this.#readHeader(records);
+    if (width === null) return false;
+    const bytesMax = BATCH_BYTES_TARGET;
+    while (this.#count < this.#countMax && records.heldBytes < bytesMax) {
+      if (!records.next()) return false;
+      if (this.#isRow(records, width)) this.#lines[this.#count++] = records.line;
+      else records.cells = this.#count * width;
+    }
+    return true;
+  }
+
+  /** Skips what stands above the header. @returns the number of columns, or null if the header is not complete. */
+  #readHeader(records: CsvRecords): number | null {
+    const { headerLine, separator } = must(this.#layout, 'the layout is detected before the first row');
+    while (records.next()) {
+      const { cells: count, line } = records;
+      const cells = Array.from({ length: count }, (_, cell) => {
+        return records.isQuoted(cell) ? records.text(cell) : records.text(cell).trim();
+      });
+      const text = cells.join(separator);
+      const isFilled = cells.some((cell) => cell !== '');
+      if (line < headerLine && isFilled && !SEPARATOR_LINE.test(text)) {
+        this.#skipped = { first: line, text, ...this.#skipped, last: line };
+      }
+      const isHeadless = this.#reading.header === false;
+      if (line < headerLine || count === 0 || (isHeadless && !isFilled)) {
+        records.release();
+        continue;
+      }
+      this.#header = { line, cells };
+      this.#names = isHeadless ? this.#namesByPosition(count, line) : namesOf(cells);
+      this.#hasQuotedNames =
+        !isHeadless && cells.every((_, cell) => records.isQuoted(cell)) && cells.some((name) => PLAIN_NAME.test(name));
+      if (isHeadless) this.#lines[this.#count++] = line;
+      else records.release();
+      return count;
+    }
+    return null;
+  }
+
+  #namesByPosition(count: number, line: number): Cells {
+    const { names = namesOf(new Array<string>(count).fill('')) } = this.#reading;
+    if (names.length === count) return names;
+    throw new PolarisError(
+      'BAD_DATA',
+      `Line ${line} has ${cellsText(count)}, but a row without a header needs one for each column: ${excerpt(names.join(','))}.`,
+    );
+  }
+
+  /**
+   * Decides about the last record. Spreadsheets write an empty row as separators alone, and no job should run for it. In a table
+   * of one column, an empty line is how databases write a null.
+   *
+   * @throws PolarisError BAD_DATA for another number of cells than the header has
+   */
+  #isRow(records: CsvRecords, width: number): boolean {
+    const first = this.#count * width;
+    const found = records.cells - first;
+    if (width === 1 && found <= 1) {
+      const { asWritten = false, detect, sheetTypes } = this.#reading;
+      if (!asWritten && detect === undefined && sheetTypes === undefined) {
+        if (found === 0) records.hold(0, 0);
+        return true;
+      }
+    }
+    if (this.#isBlank(records, first, found === width)) return false;
+    if (found === width) return true;
+    const header = must(this.#header, 'the header is read before the rows');
+    const headerText = `${this.#firstRow} in line ${header.line} (${excerpt(header.cells.join(','))}) has ${width}`;
+    throw new PolarisError(
+      'BAD_DATA',
+      `Line ${records.line} has ${cellsText(found)}, but ${headerText}; check for missing separators or quotes, and remove text above the header.`,
+    );
+  }
+
+  /** Whether the cells from `first` on have only spaces. In a complete row, `""` is a value. */
+  #isBlank({ bytes, bounds, cells }: CsvRecords, first: number, isComplete: boolean): boolean {
+    for (let cell = first; cell < cells; cell++) {
+      for (let at = bounds[2 * cell]!; at < bounds[2 * cell + 1]!; at++) {
+        if (bytes[at] !== SPACE && bytes[at] !== TAB) return false;
+      }
+    }
+    const row = { bytes, bounds, width: cells - first, hasQuotedNames: this.#hasQuotedNames };
+    for (let cell = first; cell < cells && isComplete; cell++) if (isEmptyText(row, cell)) return false;
+    return true;
+  }
+}
+
+function cellsText(count: number): string {
+  return `${count} ${count === 1 ? 'cell' : 'cells'}`;
+}
+
+/** Columns without a name, such as the index that pandas writes, and repeated names get a name of their own. */
+function namesOf(header: Cells): Cells {
+  if (header.length > COLUMNS_MAX) {
+    throw new PolarisError(
+      'BAD_SCHEMA',
+      `The header has ${header.length} columns; at most ${COLUMNS_MAX} are allowed.`,
+    );
+  }
+  const taken = new Set(header);
+  const seen = new Set<string>();
+  return header.map((name, at) => {
+    if (name !== '' && !seen.has(name)) {
+      seen.add(name);
+      return name;
+    }
+    const base = name === '' ? 'column' : name;
+    let number = name === '' ? at + 1 : 2;
+    while (taken.has(`${base}_${number}`)) number++;
+    taken.add(`${base}_${number}`);
+    return `${base}_${number}`;
+  });
+}
+
+function requireKnownColumns(types: GivenTypes, names: Cells): void {
+  const unknown = Object.keys(types).find((name) => !names.includes(name));
+  if (unknown !== undefined) throw missingColumn(unknown);
+}

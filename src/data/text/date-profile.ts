@@ -1,0 +1,62 @@
+/**
+ * DateProfile: the type and the order of day, month and year that fit all dates of a column so far.
+ */
+import { DATE_ORDERS, type DateOrder } from '../../api/table-reading.ts';
+import { Conventions, type PlacedCell } from './spelled/conventions.ts';
+import { ISO_DATE_LENGTH, isoSeconds, type SpelledDate, spelledDate } from './spelled/dates.ts';
+import type { CellType } from './text-cells.ts';
+import { dateText } from './value-text.ts';
+
+export class DateProfile {
+  readonly #orders: Conventions<DateOrder, number>;
+  #hasTime = false;
+  /** Null before the first date. */
+  #hasZone: boolean | null = null;
+
+  constructor(order: DateOrder | undefined) {
+    this.#orders = new Conventions(order === undefined ? DATE_ORDERS : [order]);
+  }
+
+  get order(): DateOrder {
+    return this.#orders.possible[0]!;
+  }
+
+  /** The order, if a value so far depends on it. */
+  get assumption(): string | null {
+    return this.#orders.hasMattered ? this.order : null;
+  }
+
+  get type(): CellType {
+    return this.#hasZone === true ? 'timestamptz' : this.#hasTime ? 'timestamp' : 'date';
+  }
+
+  /** The first cell that may be several days. */
+  get doubt(): (PlacedCell & { readonly why: string }) | null {
+    const doubt = this.#orders.doubts.find(({ cell }) => spelledDate(cell)?.isDayFirst !== true);
+    if (doubt === undefined) return null;
+    const { possible } = this.#orders;
+    const days = new Set(possible.map((order) => dateText(doubt.readings[order]!)));
+    const fix = `add ${possible.map((order) => `--date-order ${order}`).join(' or ')} (dateOrder in HTTP and the SDK)`;
+    return { ...doubt, why: `may be ${[...days].join(' or ')}, and no other cell of the column tells which; ${fix}` };
+  }
+
+  /** Takes an ISO date that is like the earlier ones, without making a string. */
+  skips(bytes: Uint8Array, from: number, to: number): boolean {
+    const isKnown = this.#hasZone === false && (this.#hasTime || to - from === ISO_DATE_LENGTH);
+    return isKnown && !Number.isNaN(isoSeconds(bytes, from, to));
+  }
+
+  /** @returns why the cell contradicts earlier ones, or null. */
+  add({ readings, isDayFirst, micros, hasZone }: SpelledDate, place: PlacedCell): string | null {
+    if ((this.#hasZone ?? hasZone) !== hasZone)
+      return `has ${hasZone ? 'a' : 'no'} time zone, unlike earlier cells of the column; write all alike`;
+    if (!this.#orders.accepts(readings, place, String(isDayFirst))) {
+      const { possible, witness } = this.#orders;
+      const source = witness === null ? 'is given' : `line ${witness.line} has; write all alike`;
+      return `is not a date in the order ${possible.join(' or ')}, which ${source}`;
+    }
+    this.#hasZone = hasZone;
+    this.#hasTime ||= micros !== null;
+    return null;
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * Warnings about detection: what it would change, and what it has left as it is because only the user knows the meaning.
+ */
+
+import type { ColumnProfile } from './column-profile.ts';
+import type { CsvRows } from './csv-records.ts';
+import { excerpt } from './text-cells.ts';
+
+/** Keeps a warning to a few lines. */
+const COLUMNS_NAMED = 8;
+
+function listOf(items: readonly string[], separator: string): string {
+  const more = items.length > COLUMNS_NAMED ? [`and ${items.length - COLUMNS_NAMED} more`] : [];
+  return [...items.slice(0, COLUMNS_NAMED), ...more].join(separator);
+}
+
+/** @param withEmpty positions of the columns that have an empty cell. @returns null if nothing would change. */
+export function suggestion(texts: readonly ColumnProfile[], withEmpty: ReadonlySet<number>): string | null {
+  const typed = texts.filter(({ type }) => type !== 'utf8').map(({ name, type }) => `${excerpt(name)} as ${type}`);
+  const nulls = texts.filter(({ type, at }) => type === 'utf8' && withEmpty.has(at)).map(({ name }) => excerpt(name));
+  const changes = [
+    ...(typed.length === 0 ? [] : [listOf(typed, ', ')]),
+    ...(nulls.length === 0 ? [] : [`the empty cells of ${listOf(nulls, ', ')} as null`]),
+  ];
+  if (changes.length === 0) return null;
+  return `Some columns are stored as text. --detect all (detect=all in HTTP and the SDK) would read ${changes.join(', and ')}.`;
+}
+
+/** Names the cells that have made text of a column of values; null if there are none. */
+export function detectionWarning(profiles: readonly ColumnProfile[]): string | null {
+  const strays = profiles.flatMap(({ name, stray }) =>
+    stray === null
+      ? []
+      : [`Column ${excerpt(name)} is read as text, since ${excerpt(stray.cell)} in line ${stray.line} ${stray.why}`],
+  );
+  return strays.length === 0
+    ? null
+    : `${listOf(strays, '. ')}. Correct such cells, or confirm the text with --types COLUMN:utf8.`;
+}
+
+const TOTAL = /^((grand )?totals?|sum|summe|gesamt(summe|ergebnis)?|totaal|totale|合计|合計|итого):?$/i;
+
+/** Finds a last row that looks like the sums of the others, which would be counted twice. */
+export class TotalRow {
+  warning: string | null = null;
+
+  add({ bytes, bounds, width, count, lines }: CsvRows): void {
+    const first = 2 * (count - 1) * width;
+    const cells = Array.from({ length: width }, (_, at) =>
+      bytes.toString('utf8', bounds[first + 2 * at], bounds[first + 2 * at + 1]).trim(),
+    );
+    const [label = '', ...values] = cells.filter((cell) => cell !== '');
+    const isTotal = TOTAL.test(label) && values.some((cell) => /\d/.test(cell));
+    this.warning = isTotal
+      ? `Line ${lines[count - 1]} (${excerpt(label)}) is stored as a row; if it has the totals of the others, remove it.`
+      : null;
+  }
+}

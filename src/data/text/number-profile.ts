@@ -1,0 +1,109 @@
+/**
+ * NumberProfile: the type and the decimal mark that fit all numbers of a column so far.
+ */
+import { DECIMAL_MARKS, type DecimalMark } from '../../api/table-reading.ts';
+import { POINT, shortDecimal, shortInteger } from './cell-numbers.ts';
+import { Conventions, type PlacedCell } from './spelled/conventions.ts';
+import { type SpelledNumber, scaleOf } from './spelled/numbers.ts';
+import { type CellKind, type CellType, cellKind, DECIMAL_DIGITS_MAX, mergeKinds } from './text-cells.ts';
+
+/** What the rest of a file tells about `1,200` and `1.200`. */
+export interface FileMarks {
+  readonly separator: string;
+  /** Decimal marks that columns are known to have. */
+  readonly marks: ReadonlySet<DecimalMark>;
+  /** Whether the types are those of a stream, so that the user has not said that this `1,200` is an integer. */
+  readonly isAppend: boolean;
+}
+
+export class NumberProfile {
+  readonly #marks: Conventions<DecimalMark, string>;
+  readonly #kinds: Record<DecimalMark, CellKind> = { point: 'empty', comma: 'empty' };
+  readonly #scales: Record<DecimalMark, number> = { point: 0, comma: 0 };
+  #currency = '';
+  #isPercent: boolean | null = null;
+
+  constructor(mark: DecimalMark | undefined) {
+    this.#marks = new Conventions(mark === undefined ? DECIMAL_MARKS : [mark]);
+  }
+
+  /** Null until a cell or the user has told it. */
+  get knownMark(): DecimalMark | null {
+    return this.#marks.possible.length === 1 ? this.#marks.possible[0]! : null;
+  }
+
+  get mark(): DecimalMark {
+    return this.#marks.possible[0]!;
+  }
+
+  /** The mark, if a value so far depends on it. */
+  get assumption(): string | null {
+    return this.#marks.hasMattered ? this.mark : null;
+  }
+
+  /** Null if neither `int64` nor `float64` has all digits of the integers. */
+  get type(): CellType | null {
+    const kind = this.#kinds[this.mark];
+    return kind === 'text' ? null : kind === 'float' ? 'float64' : 'int64';
+  }
+
+  get decimalType(): CellType {
+    return `decimal(${DECIMAL_DIGITS_MAX},${Math.min(DECIMAL_DIGITS_MAX, this.#scales[this.mark])})`;
+  }
+
+  /** Takes a short number that is like the earlier ones, without making a string. */
+  skips(bytes: Uint8Array, from: number, to: number): boolean {
+    if (this.#isPercent !== false) return false;
+    const kind = this.#kinds.point;
+    if (!Number.isNaN(shortInteger(bytes, from, to))) return true;
+    if (kind !== 'float' || this.knownMark !== 'point' || Number.isNaN(shortDecimal(bytes, from, to, POINT)))
+      return false;
+    let pointAt = to - 1;
+    while (pointAt > from && bytes[pointAt] !== POINT) pointAt--;
+    return pointAt > from && to - pointAt - 1 <= this.#scales.point;
+  }
+
+  /** NaN or an infinity. */
+  addNamed(): void {
+    for (const mark of DECIMAL_MARKS) this.#kinds[mark] = mergeKinds(this.#kinds[mark], 'float');
+  }
+
+  /** @returns why the cell contradicts earlier ones, or null. */
+  add({ readings, unit }: SpelledNumber, place: PlacedCell): string | null {
+    const currency = unit === '%' ? '' : unit;
+    if (
+      (this.#isPercent ?? unit === '%') !== (unit === '%') ||
+      (currency !== '' && (this.#currency || currency) !== currency)
+    )
+      return 'has another unit than earlier cells of the column; write all alike';
+    if (!this.#marks.accepts(readings, place, place.cell.includes(',') ? 'comma' : 'point')) {
+      const { mark } = this;
+      const has = `has a decimal ${mark === 'point' ? 'comma' : 'point'}`;
+      if (this.#marks.witness === null) return `${has}, but the decimal mark is given as ${mark}`;
+      return `${has}, and other cells of the column have a ${mark}; write all alike`;
+    }
+    [this.#isPercent, this.#currency] = [unit === '%', this.#currency || currency];
+    for (const mark of this.#marks.possible) {
+      const reading = readings[mark]!;
+      this.#kinds[mark] = mergeKinds(this.#kinds[mark], cellKind(reading));
+      this.#scales[mark] = Math.max(this.#scales[mark], scaleOf(reading));
+    }
+    return null;
+  }
+
+  /** The first cell that may be two numbers, where the point is no safe assumption. */
+  doubt(given: CellType | undefined, { separator, marks, isAppend }: FileMarks): (PlacedCell & { why: string }) | null {
+    const hasPoints = marks.has('point') && !marks.has('comma');
+    const isSafe = ({ cell }: PlacedCell): boolean => {
+      const isEnglish = separator === ',' && !marks.has('comma');
+      if (cell.includes(',')) return isEnglish && (hasPoints || (given === 'int64' && !isAppend));
+      if (given === 'int64') return false;
+      return given === 'float64' || hasPoints || (separator !== ';' && !marks.has('comma'));
+    };
+    const doubt = this.#marks.doubts.find((one) => !isSafe(one));
+    if (doubt === undefined) return null;
+    const [fraction, whole] = Object.values(doubt.readings).sort((one, other) => other!.length - one!.length);
+    const fix = 'add --decimal-mark point or --decimal-mark comma (decimalMark in HTTP and the SDK)';
+    return { ...doubt, why: `may be ${fraction} or ${whole}, and no other cell of the column tells which; ${fix}` };
+  }
+}

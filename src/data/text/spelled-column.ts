@@ -1,0 +1,92 @@
+/**
+ * SpelledColumn: converts the cells of a column as its profile says.
+ */
+import type { Data } from 'apache-arrow';
+import { PolarisError } from '../../base/errors.ts';
+import { dataOf } from '../arrow/column-builder.ts';
+import { COMMA, POINT } from './cell-numbers.ts';
+import { type ChangedCell, changedCell } from './changed-cells.ts';
+import type { ColumnProfile } from './column-profile.ts';
+import { booleanData, type CellReader, floatData, integerData, textData } from './csv-data.ts';
+import type { CsvRows } from './csv-records.ts';
+import { LateTypeError } from './late-type.ts';
+import { DAY_SECONDS, isoSeconds } from './spelled/dates.ts';
+import { type CellValue, spelledValue } from './spelled-values.ts';
+import { type CellType, cellDataType, cellError, cellKind, excerpt, isRounded } from './text-cells.ts';
+
+export class SpelledColumn implements CellReader {
+  readonly name: string;
+  readonly type: CellType;
+  /** The first cell so far whose value is written in another way. */
+  changed: ChangedCell | null = null;
+  readonly #profile: ColumnProfile;
+  readonly #isExact: boolean;
+  readonly #hasNullTexts: boolean;
+  #assumption: string | null = null;
+
+  /** @param isExact whether `float64` refuses an integer that it would round. */
+  constructor(profile: ColumnProfile, isExact: boolean, hasNullTexts: boolean) {
+    this.name = profile.name;
+    this.type = profile.type;
+    this.#profile = profile;
+    this.#isExact = isExact;
+    this.#hasNullTexts = hasNullTexts;
+  }
+
+  /**
+   * @param rows that the profile has seen.
+   * @throws LateTypeError if they show that earlier ones were read in the wrong way, PolarisError for a cell that does not fit
+   */
+  dataOf(rows: CsvRows): Data {
+    const { at, type, assumption, numbers } = this.#profile;
+    const isMisread = type !== 'utf8' && this.#assumption !== null && assumption !== this.#assumption;
+    if (type !== this.type || isMisread) {
+      const detail = `Column ${excerpt(this.name)} has a cell from line ${rows.lines[0]} on that is not written like the earlier ones`;
+      const fix = 'set its type with --types, and --date-order or --decimal-mark if it needs one';
+      throw new LateTypeError(new PolarisError('BAD_DATA', `${detail}; ${fix}.`));
+    }
+    this.#assumption = assumption;
+    switch (type) {
+      case 'int64':
+        return integerData(rows, at, this);
+      case 'float64':
+        return floatData(rows, at, numbers.mark === 'comma' ? COMMA : POINT, this);
+      case 'bool':
+        return booleanData(rows, at, this);
+      case 'utf8':
+        return textData(rows, at, this.#hasNullTexts);
+      default:
+        return dataOf(
+          cellDataType(type),
+          Array.from({ length: rows.count }, (_, row) => this.#isoValue(rows, row) ?? this.value(rows, row)),
+        );
+    }
+  }
+
+  value(rows: CsvRows, row: number): CellValue {
+    const { name: column, type } = this;
+    const { at, numbers, dates } = this.#profile;
+    const bound = 2 * (row * rows.width + at);
+    const cell = rows.bytes.toString('utf8', rows.bounds[bound], rows.bounds[bound + 1]).trim();
+    const isLossy = this.#isExact && type === 'float64' && isRounded(cell);
+    const value = isLossy ? undefined : spelledValue(cell, type, numbers.mark, dates.order);
+    if (value === undefined) throw cellError({ line: rows.lines[row]!, column, cell, type });
+    // A user who asks for detection expects `1,200.50` to be a number. `1.10` may still be a version.
+    const isPlain = type === 'int64' || type === 'float64' || type === 'bool';
+    if (this.changed === null && isPlain && cell !== '' && (this.#isExact || cellKind(cell, true) !== 'text'))
+      this.compare(rows, row, value);
+    return value;
+  }
+
+  compare(rows: CsvRows, row: number, value: CellValue): void {
+    this.changed = changedCell(rows, row, this.#profile.at, this, value);
+  }
+
+  #isoValue({ bytes, bounds, width }: CsvRows, row: number): CellValue | undefined {
+    const bound = 2 * (row * width + this.#profile.at);
+    const seconds = isoSeconds(bytes, bounds[bound]!, bounds[bound + 1]!);
+    if (Number.isNaN(seconds)) return undefined;
+    if (this.type === 'timestamp') return BigInt(seconds) * 1_000_000n;
+    return this.type === 'date' && seconds % DAY_SECONDS === 0 ? seconds / DAY_SECONDS : undefined;
+  }
+}
