@@ -1,7 +1,7 @@
 /**
  * Files that the command line and the page upload: their format, and the dataset that brings the input of a job to the cluster.
  */
-import type { FormatName } from './media-types.ts';
+import type { FormatName, SourceFormat } from './media-types.ts';
 
 /** The dataset is needed only until the submit, since a job keeps its rows. A submit takes at most a few minutes. */
 export const INPUT_TTL_MS = 3_600_000;
@@ -18,10 +18,12 @@ const FORMAT_OF_EXTENSION: ReadonlyMap<string, FormatName> = new Map([
   ['log', 'text'],
 ]);
 /** Variants that are read but not written. */
-const SOURCE_EXTENSIONS: ReadonlyMap<string, FormatName> = new Map([
+const SOURCE_EXTENSIONS: ReadonlyMap<string, SourceFormat> = new Map([
   ['tsv', 'csv'],
   ['tab', 'csv'],
   ['json', 'jsonl'],
+  ['xlsx', 'xlsx'],
+  ['xlsm', 'xlsx'],
 ]);
 
 /** The format in which a file of this name is written; null if its extension does not tell. */
@@ -30,9 +32,14 @@ export function formatOfTarget(path: string): FormatName | null {
 }
 
 /** The format of a file to read; null if its extension does not tell. Compression is detected by the content. */
-export function formatOfFile(path: string): FormatName | null {
+export function formatOfFile(path: string): SourceFormat | null {
   const plain = path.replace(/\.(gz|zst)$/i, '');
   return formatOfTarget(plain) ?? SOURCE_EXTENSIONS.get(extensionOf(plain)) ?? null;
+}
+
+/** Whether this is a workbook in a format that is not read. */
+export function isOtherWorkbook(path: string): boolean {
+  return ['xls', 'xlsb', 'ods', 'numbers'].includes(extensionOf(path));
 }
 
 function extensionOf(path: string): string {

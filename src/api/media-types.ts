@@ -10,6 +10,12 @@ export const MEDIA_TYPES = {
   text: 'text/plain',
 } as const;
 
+/** With the formats that are only read. */
+export const SOURCE_TYPES = {
+  ...MEDIA_TYPES,
+  xlsx: 'application/vnd.openxmlformats-officedocument.spreadsheetml.sheet',
+} as const;
+
 /** Many tables in one request body. */
 export const TABLES_TYPE = 'application/vnd.polaris.tables';
 
@@ -19,3 +25,7 @@ export const SQL_TYPE = 'application/sql';
 export type FormatName = keyof typeof MEDIA_TYPES;
 
 export const FORMAT_NAMES = Object.keys(MEDIA_TYPES) as readonly FormatName[];
+
+export type SourceFormat = keyof typeof SOURCE_TYPES;
+
+export const SOURCE_FORMATS = Object.keys(SOURCE_TYPES) as readonly SourceFormat[];

@@ -23,8 +23,8 @@ const START_BYTES = 8;
 
 /** Each has more than a word that a column may be called, such as PAR1. */
 const OTHER_FILES: readonly (readonly [start: string, advice: string])[] = [
-  ['504b0304', 'The file is an Excel workbook or a ZIP archive; save it as CSV, or unpack it.'],
-  ['d0cf11e0', 'The file is an old Excel workbook; save it as CSV.'],
+  ['504b0304', 'The file is a workbook or a ZIP archive; send it as xlsx, save it as xlsx or CSV, or unpack it.'],
+  ['d0cf11e0', 'The file is an xls workbook, or has a password; save it as xlsx without a password, or as CSV.'],
   ['255044462d', 'The file is a PDF, not a table.'],
   ['5041523115', 'The file is Parquet; send it as parquet.'],
   ['4152524f57310000', 'The file is an Arrow file; send it as arrow-file.'],

@@ -2,8 +2,9 @@
  * Formats: the table formats by media type, file extension and name.
  *
  * HTTP selects a format by `Content-Type` and `Accept`, the CLI by name. All formats convert between byte streams and
- * batches; Arrow files and Parquet are first written to a spool file, because their index is at the end.
+ * batches; Arrow files, Parquet and workbooks are first written to a spool file, because their index is at the end.
  */
+import { SOURCE_TYPES } from '../api/media-types.ts';
 import { PolarisError } from '../base/errors.ts';
 import { KIB } from '../base/units.ts';
 import { readArrowFile, writeArrowFile } from './arrow/arrow-file.ts';
@@ -25,7 +26,7 @@ import { readText } from './text/text-reader.ts';
 /** Longest `Accept` header that is parsed. */
 export const ACCEPT_LENGTH_MAX = 1 * KIB;
 
-export type FormatName = 'arrow' | 'arrow-file' | 'csv' | 'jsonl' | 'parquet' | 'text';
+export type FormatName = 'arrow' | 'arrow-file' | 'csv' | 'jsonl' | 'parquet' | 'text' | 'xlsx';
 
 export interface FormatOptions extends Reading {
   /** Column types for CSV and JSON lines, which would otherwise be inferred. */
@@ -108,6 +109,7 @@ export const FORMATS: readonly Format[] = [
     write: writeParquet,
   },
   { name: 'text', mediaTypes: ['text/plain'], extension: '.txt', isText: true, read: readText, write: null },
+  { name: 'xlsx', mediaTypes: [SOURCE_TYPES.xlsx], extension: '.xlsx', read: readWorkbook, write: null },
 ];
 
 async function* readSpooledArrow(source: ByteSource, { spoolPath, spoolBytesMax }: FormatOptions): BatchSource {
@@ -118,6 +120,18 @@ async function* readSpooledArrow(source: ByteSource, { spoolPath, spoolBytesMax 
 async function* readSpooledParquet(source: ByteSource, { spoolPath, spoolBytesMax }: FormatOptions): BatchSource {
   await using file = await spool(source, spoolPath, spoolBytesMax);
   yield* readParquet(file.read, file.bytes);
+}
+
+/** Loaded on demand, since few tables need ZIP and XML. */
+async function* readWorkbook(source: ByteSource, options: FormatOptions): BatchSource {
+  const { readXlsx } = await import('./xlsx-reader.ts');
+  yield* readXlsx(source, options);
+}
+
+/** @throws PolarisError BAD_REQUEST, since the rows would not be those that were asked for */
+export function requireSheets({ name }: Format, { sheet }: Pick<Reading, 'sheet'>): void {
+  if (sheet !== undefined && name !== 'xlsx')
+    throw new PolarisError('BAD_REQUEST', `sheet is only for xlsx, and this table is ${name}`);
 }
 
 export function formatNamed(name: string): Format | undefined {

@@ -52,11 +52,15 @@ interface Decompressed {
   readonly bytesMax: number;
 }
 
+export function isWithinRatio(outputBytes: number, compressedBytes: number): boolean {
+  return outputBytes <= GUNZIP_RATIO_FREE_BYTES || outputBytes <= compressedBytes * GUNZIP_RATIO_MAX;
+}
+
 /** @throws PolarisError BODY_TOO_LARGE, BAD_DATA */
 export function requireRatio({ outputBytes, compressedBytes, bytesMax }: Decompressed): void {
   if (outputBytes > bytesMax)
     throw new PolarisError('BODY_TOO_LARGE', `The decompressed body has more than ${bytesMax} bytes.`);
-  if (outputBytes <= GUNZIP_RATIO_FREE_BYTES || outputBytes <= compressedBytes * GUNZIP_RATIO_MAX) return;
+  if (isWithinRatio(outputBytes, compressedBytes)) return;
   throw new PolarisError(
     'BAD_DATA',
     `The decompressed body is more than ${GUNZIP_RATIO_MAX} times as large as the compressed one; send it uncompressed.`,

@@ -87,20 +87,18 @@ describe('dataset put', () => {
 
   test('shows bytes and rows on a terminal', async () => {
     const { stdout, stderr } = await dataset(`put a ${file('a.arrows')}`, { tty: true });
-    expect(stdout).toBe('1\n');
+    expect(stdout).toMatch(/^a: 100 rows, \d+ B, version 1\n/);
     expect(stderr).toMatch(/a {2}\d+ B of \d+ B/);
-    expect(stderr).toMatch(/a {2}\d+ B {2}100 rows\n$/);
   });
 
   test.each([
     ['an unknown file extension', 'put a {file}.dat', 2, 'USAGE: '],
-    ['an Excel workbook', 'put a {file}.xlsx', 2, 'USAGE: '],
+    ['an old workbook', 'put a {file}.xls', 2, 'USAGE: '],
     ['stdin without a format', 'put a -', 2, 'USAGE: stdin has no file extension'],
     ['a format that is none', 'put a {file}.arrows --type xls', 2, 'USAGE: '],
     ['a duration without a unit', 'put a {file}.arrows --ttl 5', 2, 'USAGE: --ttl'],
     ['a version that is none', 'put a {file}.arrows --if-version x', 2, 'USAGE: --if-version'],
     ['a file that is not there', 'put a /nonexistent.arrows', 1, 'FILE_FAILED: /nonexistent.arrows'],
-    ['a directory', 'put a /tmp --type arrow', 1, 'FILE_FAILED: /tmp cannot be read: it is a directory'],
     ['a name that is none', 'put ../a {file}.arrows', 2, 'BAD_REQUEST: '],
     ['bytes that are none of the format', 'put a {file}.bad --type arrow', 1, 'BAD_ARROW: '],
     ['no file', 'put a', 2, 'USAGE: '],

@@ -63,7 +63,8 @@ describe('media types', () => {
   test('an unsupported type is refused with the supported ones', () => {
     expect(() => formatOf('image/png')).toThrow(
       'The Content-Type "image/png" is not supported; send one of application/vnd.apache.arrow.stream, ' +
-        'application/vnd.apache.arrow.file, text/csv, application/x-ndjson, application/vnd.apache.parquet, text/plain.',
+        'application/vnd.apache.arrow.file, text/csv, application/x-ndjson, application/vnd.apache.parquet, text/plain, ' +
+        'application/vnd.openxmlformats-officedocument.spreadsheetml.sheet.',
     );
     expect(() => formatFor('image/png')).toThrow('accept one of application/vnd.apache.arrow.stream, ');
   });
@@ -137,7 +138,10 @@ describe('text files', () => {
   });
 
   test.each([
-    ['PK\u0003\u0004', 'The file is an Excel workbook or a ZIP archive; save it as CSV, or unpack it.'],
+    [
+      'PK\u0003\u0004',
+      'The file is a workbook or a ZIP archive; send it as xlsx, save it as xlsx or CSV, or unpack it.',
+    ],
     ['PAR1\u0015', 'The file is Parquet; send it as parquet.'],
   ])('other files are refused with the way out', async (start, detail) => {
     await expect(stored('csv', `${start}\n1\n`)).rejects.toMatchObject({ code: 'BAD_DATA', detail });

@@ -2,7 +2,7 @@
  * polaris dataset list|show|rm|pin|unpin
  */
 import type { DatasetJson } from '../../api/datasets.ts';
-import { PolarisError } from '../../base/errors.ts';
+import { errorText, PolarisError } from '../../base/errors.ts';
 import {
   type CliCommand,
   clientOf,
@@ -14,9 +14,12 @@ import {
 } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
-import type { CliClient } from '../terminal/io.ts';
-import { renderFields, renderJson, renderSeconds, renderUntil } from '../terminal/render.ts';
+import type { CliClient, Output } from '../terminal/io.ts';
+import { plainText, renderFields, renderJson, renderSeconds, renderUntil } from '../terminal/render.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';
+import { printWarnings } from '../terminal/warnings.ts';
+import { renderColumns } from './column-table.ts';
+import type { DatasetStart } from './dataset-columns.ts';
 import { ifVersionOf } from './dataset-put.ts';
 
 const NAME = requiredArgument('Name of the dataset');
@@ -35,14 +38,34 @@ export const datasetList: CliCommand = {
 
 export const datasetShow: CliCommand = {
   command: 'show <name>',
-  describe: 'Show size, version and expiry of a dataset',
+  describe: 'Show columns, rows, version and expiry of a dataset',
   build: (parser) => parser.positional('name', NAME).options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) }),
   async run(io, args) {
-    const dataset = await (await clientOf(io, args)).datasets.info(positionalOf(args, 'name'));
-    io.stdout.write(wantsJson(args) ? renderJson(dataset) : renderFields(fields(dataset)));
+    const client = await clientOf(io, args);
+    const dataset = await client.datasets.info(positionalOf(args, 'name'));
+    const { startOf } = await import('./dataset-columns.ts');
+    // What the log says of a dataset is needed most when its bytes cannot be read.
+    const start = await startOf(client, dataset).catch((thrown: unknown) => {
+      printWarnings(io, { warnings: [`The columns cannot be read: ${errorText(thrown)}`] });
+      return null;
+    });
+    if (wantsJson(args)) io.stdout.write(renderJson({ ...dataset, columns: start?.columns }));
+    else io.stdout.write(renderDataset(io.stdout, dataset, start));
     return 0;
   },
 };
+
+/** Scripts get one field per line, with the hash of the schema. */
+function renderDataset(output: Output, dataset: DatasetJson, start: DatasetStart | null): string {
+  if (start === null) return renderFields(fields(dataset));
+  const { columns, firstRows } = start;
+  if (output.isTTY !== true) {
+    const list = columns.map(({ name, type }) => `${name}: ${type}`).join(', ');
+    return renderFields([...fields(dataset), ['columns', plainText(list)]]);
+  }
+  const shown = fields(dataset).filter(([name]) => name !== 'schema');
+  return `${renderFields(shown)}\n${renderColumns(output, columns, firstRows)}`;
+}
 
 export const datasetRemove: CliCommand = {
   command: 'rm <name>',

@@ -1,8 +1,11 @@
 /**
- * polaris dataset put NAME FILE|-: prints only the new version, for the next --if-version.
+ * polaris dataset put NAME FILE…|FOLDER|-: a terminal gets the rows and columns, and a script only the new version, for the next
+ * --if-version.
  */
+import type { DatasetJson } from '../../api/datasets.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
-import type { IfVersion } from '../../client/datasets.ts';
+import type { IfVersion, PutOptions } from '../../client/datasets.ts';
+import type { DataSource } from '../../client/transport/upload.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -16,19 +19,23 @@ import {
   wantsJson,
 } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
-import { contentTypeOf, FORMAT_OPTIONS, sourceFormat } from '../terminal/dataset-formats.ts';
+import { contentTypeOf, FORMAT_OPTIONS, readingFrom, sourceFormat } from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
-import { renderJson } from '../terminal/render.ts';
-import { createTransferView } from '../terminal/transfer-progress.ts';
+import type { CliIo } from '../terminal/io.ts';
+import { countOf, renderJson } from '../terminal/render.ts';
+import { createTransferView, renderBytes } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
+import { renderColumns } from './column-table.ts';
+import { isOneFile, tableFiles } from './table-files.ts';
 
 export const datasetPut: CliCommand = {
-  command: 'put <name> <file>',
-  describe: 'Store a file as a dataset, or replace the dataset',
+  command: 'put <name> <file> [more..]',
+  describe: 'Store files as a dataset, or replace the dataset',
   build: (parser) =>
     parser
       .positional('name', requiredArgument('Name of the dataset'))
-      .positional('file', requiredArgument('File to store; - is stdin'))
+      .positional('file', requiredArgument('File or folder to store; - is stdin'))
+      .positional('more', { type: 'string', array: true, describe: 'Further files or folders of the same table' })
       .options({
         ...FORMAT_OPTIONS,
         ttl: { type: 'string', requiresArg: true, describe: 'Remove the dataset after 30m, 2h or 7d' },
@@ -42,37 +49,77 @@ export const datasetPut: CliCommand = {
         ...settingOptions(CLIENT_KEYS),
       })
       .example('$0 dataset put words words.csv --ttl 7d', 'store a CSV file for a week')
+      .example('$0 dataset put trades cold/*.parquet', 'many files as one table')
+      .example('$0 dataset put sales report.xlsx --sheet March', 'a sheet of a workbook')
       .example('psql -c "COPY users TO STDOUT CSV HEADER" | $0 dataset put users - --type csv', 'from a program'),
   async run(io, args) {
     const name = positionalOf(args, 'name');
     const file = positionalOf(args, 'file');
-    const contentType = contentTypeOf(args, sourceFormat(args, file));
+    const more = [args['more'] ?? []].flat().map(String);
     const ttlMs = durationOf(args, 'ttl');
-    const types = textOf(args, 'types');
     const ifVersion = ifVersionOf(args);
-    const { source, bytes } = openSource(io, file);
-    const { datasets } = await clientOf(io, args);
+    const isOne = more.length === 0 && isOneFile(file);
+    const { source, bytes, options, files, warnings } = isOne
+      ? oneFile(io, args, file)
+      : await manyFiles(args, [file, ...more]);
+    const client = await clientOf(io, args);
     const view = createTransferView(io, name, bytes);
+    let stored: DatasetJson;
     try {
-      const dataset = await datasets.put(name, source, {
-        contentType,
+      stored = await client.datasets.put(name, source, {
+        ...options,
         onProgress: view.show,
         pinned: args['pin'] === true,
         ...(ttlMs === null ? {} : { ttlMs }),
-        ...(types === null ? {} : { types }),
         ...(ifVersion === null ? {} : { ifVersion }),
       });
-      view.end(dataset.handle.rows);
-      printWarnings(io, dataset);
-      io.stdout.write(wantsJson(args) ? renderJson(dataset) : `${dataset.version}\n`);
-      return 0;
     } catch (thrown) {
       view.end(null);
       if (thrown instanceof PolarisError) throw thrown;
       throw new PolarisError('FILE_FAILED', `${file} cannot be read: ${errorText(thrown)}`, { cause: thrown });
     }
+    const all = [...warnings(), ...(stored.warnings ?? [])];
+    const dataset = all.length === 0 ? stored : { ...stored, warnings: all };
+    const isForPerson = io.stdout.isTTY === true && !wantsJson(args);
+    view.end(isForPerson ? null : dataset.handle.rows);
+    printWarnings(io, dataset);
+    if (isForPerson) io.stdout.write(summaryOf(io, dataset, files));
+    else io.stdout.write(wantsJson(args) ? renderJson(dataset) : `${dataset.version}\n`);
+    return 0;
   },
 };
+
+interface Upload {
+  readonly source: DataSource;
+  /** Null if unknown. */
+  readonly bytes: number | null;
+  readonly options: PutOptions;
+  readonly files: number;
+  /** Once it is sent. */
+  readonly warnings: () => readonly string[];
+}
+
+/** The node reads it. */
+function oneFile(io: CliIo, args: CliArguments, file: string): Upload {
+  const options = { contentType: contentTypeOf(args, sourceFormat(args, file)), ...readingFrom(args) };
+  return { ...openSource(io, file), options, files: 1, warnings: () => [] };
+}
+
+async function manyFiles(args: CliArguments, given: readonly string[]): Promise<Upload> {
+  const { files, warnings } = tableFiles(args, given);
+  const { joinFiles } = await import('./joined-files.ts');
+  const joined = await joinFiles(files, readingFrom(args), textOf(args, 'charset'));
+  const all = () => [...warnings, ...joined.warnings()];
+  return { source: joined.read, bytes: null, options: {}, files: files.length, warnings: all };
+}
+
+/** An older node does not name the columns. */
+function summaryOf({ stdout }: CliIo, { name, version, handle, columns = [] }: DatasetJson, files: number): string {
+  const rows = `${countOf(handle.rows)} ${handle.rows === 1 ? 'row' : 'rows'}`;
+  const from = files === 1 ? '' : ` from ${countOf(files)} files`;
+  const table = columns.length === 0 ? '' : `\n${renderColumns(stdout, columns)}`;
+  return `${name}: ${rows}${from}, ${renderBytes(handle.bytes)}, version ${version}\n${table}`;
+}
 
 /** Null if the option is absent. @throws PolarisError USAGE */
 export function ifVersionOf(args: CliArguments): IfVersion | null {

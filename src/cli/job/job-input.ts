@@ -10,7 +10,7 @@ import { createHash, type Hash } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
 import type { Options } from 'yargs';
 import { formatOfFile, INPUT_TTL_MS, inputName } from '../../api/input-files.ts';
-import { type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
+import { MEDIA_TYPES, type SourceFormat } from '../../api/media-types.ts';
 import type { TableReading } from '../../api/table-reading.ts';
 import { type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
 import { BLOB_BYTES_MAX, NAMING_TRIES_MAX } from '../../base/limits.ts';
@@ -206,7 +206,7 @@ function requireNoTableOption(args: CliArguments): void {
 }
 
 /** Nothing is guessed from the content: file names have commas and braces. */
-function formatOf(args: CliArguments, file: string): FormatName {
+function formatOf(args: CliArguments, file: string): SourceFormat {
   const type = textOf(args, 'type');
   if (args['null'] === true && (type ?? 'text') !== 'text')
     throw new PolarisError('USAGE', `-0 is not for --type ${type}`);

@@ -3,7 +3,7 @@
  * come, and their number is printed at the end, also after Ctrl-C.
  */
 import { setImmediate } from 'node:timers/promises';
-import { type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
+import { type FormatName, SOURCE_FORMATS, SOURCE_TYPES, type SourceFormat } from '../../api/media-types.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { SendOptions } from '../../client/stream-producer.ts';
 import {
@@ -36,7 +36,7 @@ export const streamAppend: CliCommand = {
       .positional('file', requiredArgument('File to append; - is stdin, whose rows are sent as they come'))
       .options({
         type: {
-          choices: Object.keys(MEDIA_TYPES),
+          choices: SOURCE_FORMATS,
           describe: 'Format of the rows',
           defaultDescription: 'by file extension, otherwise text: one row per line',
         },
@@ -54,8 +54,8 @@ export const streamAppend: CliCommand = {
     const file = positionalOf(args, 'file');
     const format = formatOf(args, file);
     const client = await clientOf(io, args);
-    const how = { contentType: MEDIA_TYPES[format], ...readingFrom(args) };
-    if (file === STDOUT_FILE && IN_GROUPS.includes(format)) return appendPipe(io, client, name, how);
+    const how = { contentType: SOURCE_TYPES[format], ...readingFrom(args) };
+    if (file === STDOUT_FILE && IN_GROUPS.some((one) => one === format)) return appendPipe(io, client, name, how);
     const { source, bytes } = openSource(io, file);
     const view = createTransferView(io, name, bytes);
     try {
@@ -122,7 +122,7 @@ export async function* untilAborted(
 }
 
 /** Lines of text, unless the option or the extension says otherwise. @throws PolarisError USAGE */
-function formatOf(args: CliArguments, file: string): FormatName {
+function formatOf(args: CliArguments, file: string): SourceFormat {
   const isNamed = textOf(args, 'type') !== null;
   const isKnown = file !== STDOUT_FILE && /\.(\w+)(\.gz|\.zst)?$/.test(file);
   return isNamed || isKnown ? sourceFormat(args, file) : 'text';

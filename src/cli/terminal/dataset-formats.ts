@@ -2,8 +2,14 @@
  * Dataset formats on the command line, selected by name or by file extension.
  */
 import type { Options } from 'yargs';
-import { formatOfFile, formatOfTarget } from '../../api/input-files.ts';
-import { FORMAT_NAMES, type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
+import { formatOfFile, formatOfTarget, isOtherWorkbook } from '../../api/input-files.ts';
+import {
+  FORMAT_NAMES,
+  type FormatName,
+  SOURCE_FORMATS,
+  SOURCE_TYPES,
+  type SourceFormat,
+} from '../../api/media-types.ts';
 import { DATE_ORDERS, DECIMAL_MARKS, readingOf, type TableReading } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from './command.ts';
@@ -19,13 +25,18 @@ export const READING_OPTIONS = {
   detect: { choices: ['all'], describe: 'Also find dates, formatted numbers and missing values in CSV' },
   'date-order': { choices: DATE_ORDERS, describe: 'Order of day, month and year in dates such as 01/02/2026' },
   'decimal-mark': { choices: DECIMAL_MARKS, describe: 'Decimal mark of numbers such as 1,200' },
-  sheet: { type: 'string', requiresArg: true, describe: 'Sheet of a workbook' },
+  sheet: {
+    type: 'string',
+    requiresArg: true,
+    describe: 'Sheet of a workbook, by its name or position',
+    defaultDescription: 'the first',
+  },
 } as const satisfies { readonly [name: string]: Options };
 
 /** How a file is read. */
 export const FORMAT_OPTIONS = {
   type: {
-    choices: FORMAT_NAMES,
+    choices: SOURCE_FORMATS,
     describe: 'Format of the file; required for stdin',
     defaultDescription: 'by file extension',
   },
@@ -54,32 +65,33 @@ export function readingFrom(args: CliArguments): TableReading {
 const BINARY: readonly FormatName[] = ['arrow', 'arrow-file', 'parquet'];
 
 /** Null if the option is absent. */
-function formatOf(args: CliArguments, option: string): FormatName | null {
+export function formatOf<T extends string>(args: CliArguments, option: string, names: readonly T[]): T | null {
   const name = textOf(args, option);
   if (name === null) return null;
-  const format = FORMAT_NAMES.find((known) => known === name);
+  const format = names.find((known) => known === name);
   if (format !== undefined) return format;
-  throw new PolarisError('USAGE', `--${option} must be one of ${FORMAT_NAMES.join(', ')}, not "${name}"`);
+  throw new PolarisError('USAGE', `--${option} must be one of ${names.join(', ')}, not "${name}"`);
 }
 
 /** The format of a file to store. @throws PolarisError USAGE if it is unknown */
-export function sourceFormat(args: CliArguments, file: string): FormatName {
-  const format = formatOf(args, 'type') ?? formatOfFile(file);
+export function sourceFormat(args: CliArguments, file: string): SourceFormat {
+  const format = formatOf(args, 'type', SOURCE_FORMATS) ?? formatOfFile(file);
   if (format !== null) return format;
-  if (/\.xls[xm]?$/i.test(file)) throw new PolarisError('USAGE', `${file} is an Excel workbook; save it as CSV`);
+  if (isOtherWorkbook(file))
+    throw new PolarisError('USAGE', `${file} is a workbook in a format that is not read; save it as xlsx or CSV`);
   const what = file === STDOUT_FILE ? 'stdin has no file extension' : `${file} has no known file extension`;
-  throw new PolarisError('USAGE', `${what}; add --type with one of ${FORMAT_NAMES.join(', ')}`);
+  throw new PolarisError('USAGE', `${what}; add --type with one of ${SOURCE_FORMATS.join(', ')}`);
 }
 
 /** With the encoding of `--charset`. */
-export function contentTypeOf(args: CliArguments, format: FormatName): string {
+export function contentTypeOf(args: CliArguments, format: SourceFormat): string {
   const charset = textOf(args, 'charset');
-  return `${MEDIA_TYPES[format]}${charset === null ? '' : `; charset=${charset}`}`;
+  return `${SOURCE_TYPES[format]}${charset === null ? '' : `; charset=${charset}`}`;
 }
 
 /** The format to write: CSV on a terminal, Arrow for programs. @throws PolarisError USAGE for binary data on a terminal */
 export function targetFormat(args: CliArguments, file: string, isTerminal: boolean): FormatName {
-  const format = formatOf(args, 'output') ?? formatOfTarget(file);
+  const format = formatOf(args, 'output', FORMAT_NAMES) ?? formatOfTarget(file);
   if (file !== STDOUT_FILE || !isTerminal) return format ?? 'arrow';
   if (format === null) return 'csv';
   if (!BINARY.includes(format)) return format;

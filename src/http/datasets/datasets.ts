@@ -21,7 +21,7 @@ import type { ByteSource } from '../../data/arrow/sources.ts';
 import type { Change } from '../../state/commands/table.ts';
 import { type Dataset, expiresAt } from '../../state/model/dataset-registry.ts';
 import type { StateView } from '../../state/model/views.ts';
-import { json, PLAIN_TEXT, TABLE, TEXT } from '../openapi/operation.ts';
+import { json, SENT_TABLE, TABLE, TEXT } from '../openapi/operation.ts';
 import { accepted } from '../openapi/schema.ts';
 import { atLeader, isForwarded, onLeader } from '../request/forward.ts';
 import { parseJsonBody } from '../request/json-body.ts';
@@ -99,8 +99,7 @@ export const DATASET_ROUTES: readonly Route<DatasetContext>[] = [
     headers: ['If-Match', 'If-None-Match'],
     body: {
       media: () => ({
-        ...TABLE,
-        ...PLAIN_TEXT,
+        ...SENT_TABLE,
         [SQL_TYPE]: TEXT,
         ...json(accepted(commitSchema.omit({ stamp: true }))),
       }),

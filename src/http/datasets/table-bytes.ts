@@ -21,17 +21,17 @@ import { typeText } from '../../data/arrow/column-type.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { schemaHash } from '../../data/arrow/table-schema.ts';
 import { schemaWithRules, withColumnRules } from '../../data/changed-columns.ts';
-import { charsetOf, type Format, formatFor, formatOf } from '../../data/formats.ts';
+import { charsetOf, type Format, formatFor, formatOf, requireSheets } from '../../data/formats.ts';
 import { decodeBody } from '../../data/gunzip.ts';
+import { readWarnings } from '../../data/read-warnings.ts';
 import { asOrdinary, fitted, isInferred, widenedFor } from '../../data/rows/row-batches.ts';
 import { storeTable } from '../../data/store-table.ts';
 import { ANY_TABLE, type TableLimits, withinLimits } from '../../data/table-limits.ts';
 import type { Reading } from '../../data/text/as-written.ts';
-import { type ChangedCell, changeWarning } from '../../data/text/changed-cells.ts';
 import type { JsonShapes } from '../../data/text/json-reader.ts';
 import { shapesOfFields } from '../../data/text/json-shapes.ts';
 import { parseTypes } from '../../data/text/parse-types.ts';
-import { type GivenTypes, givenType } from '../../data/text/text-cells.ts';
+import type { GivenTypes } from '../../data/text/text-cells.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { DataPlane } from '../request/context.ts';
 import { type OpenTable, storedStream } from './stored-stream.ts';
@@ -114,24 +114,14 @@ export async function readBody<T extends object>(
   { format, types, asked = types, spoolDir, limits: { bytes: bytesMax }, ...reading }: BodyOptions,
   store: (batches: BatchSource) => Promise<T>,
 ): Promise<Warned<T>> {
+  requireSheets(format, reading);
   const source = decodeBody(body, headers['content-encoding'], bytesMax);
   const spoolPath = join(spoolDir, randomUUID());
   const charset = charsetOf(headers['content-type']);
-  let changed: readonly ChangedCell[] = [];
-  const onChanged = (cells: readonly ChangedCell[]): void => {
-    changed = cells.filter(({ column, type }) => givenType(asked, column) !== type);
-  };
-  let noted: readonly string[] = [];
-  const onWarnings = (warnings: readonly string[]): void => {
-    noted = warnings;
-  };
-  const stored = await storeTable(
-    format,
-    source,
-    { ...reading, types, charset, spoolPath, spoolBytesMax: bytesMax, onChanged, onWarnings },
-    store,
-  );
-  const warnings = changed.length === 0 ? noted : [...noted, changeWarning(changed, asked !== types)];
+  const { listeners, all } = readWarnings(asked, asked !== types);
+  const options = { ...reading, ...listeners, types, charset, spoolPath, spoolBytesMax: bytesMax };
+  const stored = await storeTable(format, source, options, store);
+  const warnings = all();
   return warnings.length === 0 ? stored : { ...stored, warnings };
 }
 

@@ -4,7 +4,7 @@
  * A JSON answer is named by its type in `src/api/`; `npm run openapi` makes the schema of that type.
  */
 import type { z } from 'zod';
-import { MEDIA_TYPES } from '../../api/media-types.ts';
+import { MEDIA_TYPES, SOURCE_TYPES } from '../../api/media-types.ts';
 import type { ErrorCode } from '../../base/errors.ts';
 import type { Header } from './parameters.ts';
 import { listOf, objectOf, ref, type Schema, type SchemaName } from './schema.ts';
@@ -60,6 +60,8 @@ const { text, csv, jsonl, ...tables } = MEDIA_TYPES;
 const BINARY_TABLES = Object.fromEntries(Object.values(tables).map((type) => [type, BINARY]));
 export const TABLE: Media = { ...BINARY_TABLES, [csv]: TEXT, [jsonl]: TEXT };
 export const PLAIN_TEXT: Media = { [text]: TEXT };
+/** All formats that are read. */
+export const SENT_TABLE: Media = { ...TABLE, ...PLAIN_TEXT, [SOURCE_TYPES.xlsx]: BINARY };
 
 /** Fields of jobs that zod accepts with any value, because a later function validates them. */
 export const METADATA: Schema = { type: 'object', description: 'For the job type.' };

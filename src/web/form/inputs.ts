@@ -4,7 +4,7 @@
  */
 import type { DatasetJson } from '../../api/datasets.ts';
 import { formatOfFile, inputName } from '../../api/input-files.ts';
-import { MEDIA_TYPES } from '../../api/media-types.ts';
+import { SOURCE_TYPES } from '../../api/media-types.ts';
 import type { Handle } from '../../base/handle.ts';
 import { send } from '../data/request.ts';
 import { drawId } from './submission.ts';
@@ -12,13 +12,14 @@ import { drawId } from './submission.ts';
 /** A form may stay open for a working day. */
 const KEPT_MS = 12 * 3_600_000;
 
-/** @throws RequestError */
-export async function uploadInput(file: File, signal: AbortSignal): Promise<DatasetJson> {
+/** @param header whether the first row names the columns, if the user has said so. @throws RequestError */
+export async function uploadInput(file: File, signal: AbortSignal, header?: boolean): Promise<DatasetJson> {
   // Browsers hash only on pages with https, and only in memory.
   const name = inputName(drawId().replaceAll('-', ''));
   // The type that a browser guesses is that of a spreadsheet for CSV on Windows.
-  const body = file.slice(0, file.size, MEDIA_TYPES[formatOfFile(file.name) ?? 'text']);
-  const response = await send(`v1/datasets/${name}?asWritten=true&ttlMs=${KEPT_MS}`, { method: 'PUT', body, signal });
+  const body = file.slice(0, file.size, SOURCE_TYPES[formatOfFile(file.name) ?? 'text']);
+  const query = `asWritten=true&ttlMs=${KEPT_MS}${header === undefined ? '' : `&header=${header}`}`;
+  const response = await send(`v1/datasets/${name}?${query}`, { method: 'PUT', body, signal });
   return (await response.json()) as DatasetJson;
 }
 

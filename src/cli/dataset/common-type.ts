@@ -1,0 +1,67 @@
+/**
+ * The type of a column whose files differ, such as in the width of integers or the unit of timestamps.
+ *
+ * Invariant: a value is converted exactly, or not at all.
+ */
+import { type Data, DataType, Decimal, Field, Float64, Int64, List, Struct, Timestamp, Utf8 } from 'apache-arrow';
+import { dataOf } from '../../data/arrow/column-builder.ts';
+import { kindOf, typeText } from '../../data/arrow/column-type.ts';
+import { valuesOf } from '../../data/arrow/column-values.ts';
+import { canWiden } from '../../data/changed-columns.ts';
+import { exactlyAs } from '../../http/streams/exact-conversion.ts';
+
+const DECIMAL_DIGITS = 38;
+const DAY_SECONDS = 86_400n;
+
+/** Null if there is none. */
+export function commonType(one: DataType, other: DataType): DataType | null {
+  if (typeText(one) === typeText(other) || DataType.isNull(other)) return one;
+  if (DataType.isNull(one)) return other;
+  const both = [one, other];
+  if (both.every((type) => kindOf(type) === 'utf8')) return new Utf8();
+  if (both.every((type) => canWiden(type, 'int64'))) return new Int64();
+  if (both.every((type) => canWiden(type, 'float64'))) return new Float64();
+  if (both.every((type) => DataType.isInt(type) || DataType.isDecimal(type)))
+    return new Decimal(Math.max(...both.map(scaleOf)), DECIMAL_DIGITS, 128);
+  if (both.every(isMoment) && hasZone(one) === hasZone(other))
+    return new Timestamp(Math.max(...both.map(scaleOf)) / 3, hasZone(one) ? 'UTC' : null);
+  if (DataType.isList(one) && DataType.isList(other)) {
+    const item = commonType(one.valueType, other.valueType);
+    return item && new List(new Field('item', item, true));
+  }
+  return DataType.isStruct(one) && DataType.isStruct(other) ? commonStruct([...one.children, ...other.children]) : null;
+}
+
+function commonStruct(fields: readonly Field[]): DataType | null {
+  const types = new Map<string, DataType>();
+  for (const { name, type } of fields) {
+    const common = commonType(types.get(name) ?? type, type);
+    if (common === null) return null;
+    types.set(name, common);
+  }
+  return new Struct(Array.from(types, ([name, type]) => new Field(name, type, true)));
+}
+
+function isMoment(type: DataType): boolean {
+  return DataType.isTimestamp(type) || typeText(type) === 'date32';
+}
+
+function hasZone(type: DataType): boolean {
+  return DataType.isTimestamp(type) && Boolean(type.timezone);
+}
+
+/** Digits after the point, of a number or of seconds. */
+function scaleOf(type: DataType): number {
+  return DataType.isDecimal(type) ? type.scale : DataType.isTimestamp(type) ? 3 * type.unit : 0;
+}
+
+/** @param type common to that of the column and others. @returns null if it lacks one of the values */
+export function converted(column: Data, type: DataType): Data | null {
+  if (typeText(column.type) === typeText(type)) return column;
+  if (!DataType.isDecimal(type) && !DataType.isTimestamp(type)) return exactlyAs(column, type);
+  const factor =
+    10n ** BigInt(scaleOf(type) - scaleOf(column.type)) * (DataType.isDate(column.type) ? DAY_SECONDS : 1n);
+  const limit = DataType.isDecimal(type) ? 10n ** BigInt(DECIMAL_DIGITS) : 2n ** 63n;
+  const values = valuesOf(column).map((value) => (value === null ? null : BigInt(value as bigint) * factor));
+  return values.every((value) => value === null || (value < limit && value > -limit)) ? dataOf(type, values) : null;
+}

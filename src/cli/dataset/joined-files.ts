@@ -1,0 +1,246 @@
+/**
+ * Many files as one table, which is sent as one Arrow stream: a put of it is atomic, and any node can take it.
+ *
+ * Each file is read for its columns first, since one may have integers where the next has floats, and then for its rows.
+ *
+ * Invariant: memory holds one batch and the columns of each file.
+ */
+import { randomUUID } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join, sep } from 'node:path';
+import { type Data, DataType, Field, Int64, Null, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
+import type { TableReading } from '../../api/table-reading.ts';
+import { must } from '../../base/assert.ts';
+import { errorText, PolarisError } from '../../base/errors.ts';
+import { BLOB_BYTES_MAX } from '../../base/limits.ts';
+import { writeArrowStream } from '../../data/arrow/arrow-stream.ts';
+import { batchOf, dataOf } from '../../data/arrow/column-builder.ts';
+import { kindOf, typeText } from '../../data/arrow/column-type.ts';
+import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import { sameSchema } from '../../data/arrow/table-schema.ts';
+import { decodeText, isKnownCharset } from '../../data/decode-text.ts';
+import { type FormatOptions, formatNamed, requireSheets } from '../../data/formats.ts';
+import { readParquet } from '../../data/parquet/parquet-reader.ts';
+import { type ReadWarnings, readWarnings } from '../../data/read-warnings.ts';
+import { rangeReader } from '../../data/spool.ts';
+import { parseTypes } from '../../data/text/parse-types.ts';
+import { excerpt, type GivenTypes } from '../../data/text/text-cells.ts';
+import { commonType, converted } from './common-type.ts';
+import type { TableFile } from './table-files.ts';
+
+/** A thousand files of one export have the same warning each. */
+const FILE_WARNINGS_SHOWN = 10;
+
+export interface JoinedFiles {
+  /** Can be read again. @throws PolarisError with the name of the file */
+  read(): ByteSource;
+  /** Once all rows were read. */
+  warnings(): readonly string[];
+}
+
+type Options = Omit<FormatOptions, 'spoolPath' | 'spoolBytesMax'> & { readonly types: GivenTypes };
+
+/** A file whose columns are known. */
+interface Part extends TableFile {
+  readonly schema: Schema;
+  /** Columns without any value, whose type means nothing. */
+  readonly empty: ReadonlySet<string>;
+  /** What the folders of its path say of all its rows, as `year=2026` does. */
+  readonly keys: ReadonlyMap<string, string | null>;
+  readonly batches: () => BatchSource;
+  readonly warnings: ReadWarnings;
+}
+
+/** @throws PolarisError BAD_SCHEMA, and any error of a file with its name */
+export async function joinFiles(
+  files: readonly TableFile[],
+  { types, ...reading }: TableReading,
+  charset: string | null,
+): Promise<JoinedFiles> {
+  if (charset !== null && !isKnownCharset(charset)) throw new PolarisError('USAGE', `--charset ${charset} is unknown`);
+  const options = { ...reading, charset, types: parseTypes(types ?? null), suggestsDetect: true };
+  const parts: Part[] = [];
+  for (const file of files) parts.push(await partOf(file, options));
+  const lacking = lackingColumns(parts);
+  const fields = await commonFields(parts, options);
+  const schema = new Schema([...fields, ...keyFields(parts, fields)]);
+  async function* batches(): BatchSource {
+    for (const part of parts) {
+      try {
+        for await (const batch of part.batches()) yield fitted(batch, part, schema);
+      } catch (thrown) {
+        throw inFile(part, thrown);
+      }
+    }
+  }
+  return {
+    read: () => writeArrowStream(batches()),
+    warnings() {
+      const all = [
+        ...lacking,
+        ...parts.flatMap(({ path, warnings }) => warnings.all().map((one) => `${path}: ${one}`)),
+      ];
+      const more = all.length - FILE_WARNINGS_SHOWN;
+      return more > 1 ? [...all.slice(0, FILE_WARNINGS_SHOWN), `${more} more warnings are not shown.`] : all;
+    },
+  };
+}
+
+async function partOf(file: TableFile, options: Options): Promise<Part> {
+  try {
+    const warnings = readWarnings(options.types);
+    const batches = await readerOf(file, { ...options, ...warnings.listeners });
+    let schema: Schema | null = null;
+    let empty: readonly string[] = [];
+    for await (const batch of batches()) {
+      if (schema === null) empty = batch.schema.fields.map(({ name }) => name);
+      schema = batch.schema;
+      const columns = columnsOf(batch);
+      empty = empty.filter((name) => !hasValues(columns.get(name)!, file));
+      if (empty.length === 0) break;
+    }
+    const keys = keysOf(file.path);
+    return { ...file, schema: must(schema, 'a table has a batch'), empty: new Set(empty), keys, batches, warnings };
+  } catch (thrown) {
+    throw inFile(file, thrown);
+  }
+}
+
+async function readerOf({ path, format: name }: TableFile, given: Options): Promise<() => BatchSource> {
+  const format = must(formatNamed(name), 'all formats are read');
+  requireSheets(format, given);
+  if (name === 'parquet') return () => parquetBatches(path);
+  const options = { ...given, spoolPath: join(tmpdir(), `polaris-${randomUUID()}`), spoolBytesMax: BLOB_BYTES_MAX };
+  async function* bytes(): ByteSource {
+    const text = { charset: given.charset ?? null, bytesMax: BLOB_BYTES_MAX };
+    yield* format.isText === true ? decodeText(createReadStream(path), text) : createReadStream(path);
+  }
+  const read = (await format.infer?.(bytes(), options)) ?? ((source: ByteSource) => format.read(source, options));
+  return () => read(bytes());
+}
+
+/** Without the copy that a request needs. */
+async function* parquetBatches(path: string): BatchSource {
+  const file = await open(path);
+  try {
+    yield* readParquet(rangeReader(file), (await file.stat()).size);
+  } finally {
+    await file.close();
+  }
+}
+
+function columnsOf({ schema, data }: RecordBatch): Map<string, Data> {
+  return new Map(schema.fields.map(({ name }, at) => [name, data.children[at]!]));
+}
+
+/** An empty cell of CSV may be the empty text or null. */
+function hasValues({ type, length, nullCount, valueOffsets }: Data, { format }: TableFile): boolean {
+  if (nullCount === length || DataType.isNull(type)) return false;
+  return format !== 'csv' || kindOf(type) !== 'utf8' || valueOffsets[0] !== valueOffsets[length];
+}
+
+/**
+ * Columns are added over time, so older files may lack some. Unless one file has all of them, the files are different tables; only the
+ * keys of JSON come and go.
+ *
+ * @returns warnings. @throws PolarisError BAD_SCHEMA
+ */
+function lackingColumns(parts: readonly Part[]): string[] {
+  const widest = parts.reduce((one, other) => (other.schema.fields.length > one.schema.fields.length ? other : one));
+  const names = new Set(widest.schema.names);
+  return parts.flatMap(({ path, format, schema }) => {
+    if (format === 'jsonl') return [];
+    const own = new Set(schema.names);
+    const [extra, missing] = [[...own].find((name) => !names.has(name)), [...names].filter((name) => !own.has(name))];
+    const list = missing.map((name) => excerpt(String(name)));
+    if (extra === undefined)
+      return missing.length === 0 ? [] : `${path} has no column ${list.join(', ')}; its rows have null there.`;
+    const detail = `${path} has a column ${excerpt(String(extra))}, and ${widest.path} has ${list[0]} instead`;
+    throw new PolarisError('BAD_SCHEMA', `${detail}; rename one, or store the files as two datasets`);
+  });
+}
+
+/** By name, in the order of their first occurrence. Cells of different types are read again as text, as they would be in one file. */
+async function commonFields(parts: Part[], options: Options): Promise<Field[]> {
+  const columns = new Map<string, { type: DataType; shown: DataType; from: Part }>();
+  const texts = new Set<string>();
+  for (const part of parts) {
+    for (const { name, type: shown } of part.schema.fields) {
+      const own = part.empty.has(name) ? new Null() : shown;
+      const known = columns.get(name) ?? { type: own, shown, from: part };
+      const type = commonType(known.type, own);
+      if (type === null && !(hasCells(part) && hasCells(known.from))) {
+        const types = `${typeText(known.type)} in ${known.from.path} and ${typeText(own)} in ${part.path}`;
+        throw new PolarisError('BAD_SCHEMA', `column ${excerpt(name)} is ${types}; give it one type`);
+      }
+      if (type === null) texts.add(name);
+      columns.set(name, { ...known, type: type ?? new Utf8(), from: DataType.isNull(known.type) ? part : known.from });
+    }
+  }
+  for (const [at, part] of parts.entries()) {
+    const others = part.schema.fields.filter(({ name, type }) => texts.has(name) && kindOf(type) !== 'utf8');
+    if (others.length === 0 || !hasCells(part)) continue;
+    const types = { ...options.types, ...Object.fromEntries(others.map(({ name }) => [name, 'utf8' as const])) };
+    parts[at] = await partOf(part, { ...options, types });
+  }
+  return Array.from(columns, ([name, { type, shown }]) => new Field(name, DataType.isNull(type) ? shown : type, true));
+}
+
+function hasCells({ format }: TableFile): boolean {
+  return format === 'csv' || format === 'xlsx';
+}
+
+/** Hive, Spark, pandas and DuckDB leave the columns by which they partition a table out of its files. */
+function keysOf(path: string): Map<string, string | null> {
+  const decoded = (text: string): string =>
+    text.replace(/(%[\da-f]{2})+/gi, (escaped) => Buffer.from(escaped.replaceAll('%', ''), 'hex').toString());
+  const pairs = dirname(path)
+    .split(sep)
+    .flatMap((folder) => {
+      const [, name, value] = /^([^=]+)=(.*)$/.exec(folder) ?? [];
+      if (name === undefined || value === undefined) return [];
+      return [[decoded(name), /^(__HIVE_DEFAULT_PARTITION__|NULL)$/.test(value) ? null : decoded(value)] as const];
+    });
+  return new Map(pairs);
+}
+
+function keyFields(parts: readonly Part[], fields: readonly Field[]): Field[] {
+  const names = new Set(parts.flatMap(({ keys }) => [...keys.keys()]));
+  for (const { name } of fields) names.delete(name);
+  return Array.from(names, (name) => {
+    const areIntegers = parts.every(({ keys }) => /^(0|-?[1-9]\d{0,17})$/.test(keys.get(name) ?? '0'));
+    return new Field(name, areIntegers ? new Int64() : new Utf8(), true);
+  });
+}
+
+function fitted(batch: RecordBatch, part: Part, schema: Schema): RecordBatch {
+  const columns = columnsOf(batch);
+  const isSame =
+    sameSchema(batch.schema, part.schema) && ![...part.empty].some((name) => hasValues(columns.get(name)!, part));
+  if (!isSame) throw new PolarisError('FILE_FAILED', 'it has changed while it was read');
+  const data = schema.fields.map(({ name, type }) => {
+    const column = columns.get(name);
+    if (column === undefined || (part.empty.has(name) && typeText(column.type) !== typeText(type))) {
+      const key = column === undefined ? (part.keys.get(name) ?? null) : null;
+      return dataOf(type, new Array(batch.numRows).fill(keyValue(key, name, type)));
+    }
+    const fitting = converted(column, type);
+    if (fitting !== null) return fitting;
+    const detail = `column ${excerpt(name)} is ${typeText(type)} because of other files, which cannot hold one of its values`;
+    throw new PolarisError('BAD_SCHEMA', `${detail}; give it one type`);
+  });
+  return batchOf(schema, data, batch.numRows);
+}
+
+function keyValue(key: string | null, name: string, type: DataType): string | bigint | null {
+  if (key === null || kindOf(type) === 'utf8') return key;
+  if (typeText(type) === 'int64' && /^-?\d{1,18}$/.test(key)) return BigInt(key);
+  throw new PolarisError('BAD_SCHEMA', `column ${excerpt(name)} is in its path, and ${typeText(type)} in other files`);
+}
+
+function inFile({ path }: TableFile, cause: unknown): PolarisError {
+  if (cause instanceof PolarisError) return new PolarisError(cause.code, `${path}: ${cause.detail}`, { cause });
+  return new PolarisError('FILE_FAILED', `${path} cannot be read: ${errorText(cause)}`, { cause });
+}

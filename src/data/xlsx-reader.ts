@@ -1,0 +1,195 @@
+/**
+ * Reads one sheet of an xlsx workbook, as the CSV of its values with the types that its cells have. So the header, given types and
+ * detection mean the same for both, and line N of a message is row N of the sheet.
+ *
+ * The XML is parsed once. Its rows go to a spool file, because the width and the types of the table are known only at the end.
+ *
+ * Invariant: memory holds the shared strings and one batch, however many rows the sheet has.
+ */
+import { setImmediate } from 'node:timers/promises';
+import { PolarisError } from '../base/errors.ts';
+import { KIB } from '../base/units.ts';
+import { type BatchSource, ByteReader, type ByteSource } from './arrow/sources.ts';
+import { GUNZIP_RATIO_MAX, isWithinRatio } from './gunzip.ts';
+import { type Spool, spool } from './spool.ts';
+import type { Reading } from './text/as-written.ts';
+import type { ChangedCell } from './text/changed-cells.ts';
+import { inferCsv, readCsv } from './text/csv-reader.ts';
+import { excerpt, type GivenTypes } from './text/text-cells.ts';
+import { Archive } from './xlsx/archive.ts';
+import { type SheetCell, type SheetRow, SheetRows } from './xlsx/sheet-rows.ts';
+import { type SheetTable, TableFinder } from './xlsx/sheet-table.ts';
+import { namesOf, readWorkbook, type Sheet, sheetNamed, type Workbook } from './xlsx/workbook.ts';
+import { scanXml } from './xlsx/xml.ts';
+
+export interface XlsxOptions extends Reading {
+  readonly types?: GivenTypes;
+  readonly onChanged?: (cells: readonly ChangedCell[]) => void;
+  /** Path of a file that does not exist yet, and the start of another. */
+  readonly spoolPath: string;
+  /** Of the file, of each part, and of the sheet as CSV. */
+  readonly spoolBytesMax: number;
+}
+
+/** Characters of rows that are passed on together. */
+const GROUP_LENGTH = 64 * KIB;
+/** Empty sheets that are passed over. Each may take 16 MiB of XML, whatever the size of the file. */
+const EMPTY_SHEETS_MAX = 10;
+
+/** A row in the spool file: its number, its first and last column, and the CSV between them. */
+type SpooledRow = readonly [number: number, first: number, last: number, text: string];
+
+interface Opened {
+  readonly archive: Archive;
+  readonly workbook: Workbook;
+  /** Of the file. */
+  readonly bytes: number;
+}
+
+/** @throws PolarisError BAD_DATA, BAD_SCHEMA, BODY_TOO_LARGE */
+export async function* readXlsx(source: ByteSource, options: XlsxOptions): BatchSource {
+  const { spoolPath, spoolBytesMax, sheet: wanted } = options;
+  await using file = await spool(source, spoolPath, spoolBytesMax);
+  const archive = await Archive.open(file.read, file.bytes, requireSize);
+  const workbook = await readWorkbook(archive, spoolBytesMax);
+  const visible = workbook.sheets.filter(({ isHidden }) => !isHidden);
+  const candidates = wanted === undefined ? visible : [sheetNamed(workbook.sheets, wanted)];
+  for (const [at, sheet] of candidates.slice(0, EMPTY_SHEETS_MAX + 1).entries()) {
+    const scan = new SheetScan({ archive, workbook, bytes: file.bytes }, sheet, options);
+    await using rows = await spool(scan.groups(), `${spoolPath}.rows`, Number.POSITIVE_INFINITY);
+    const table = scan.table();
+    if (table === null) continue;
+    const others = candidates.slice(at + 1);
+    const choice = `The sheet ${excerpt(sheet.name)} is read, and not ${namesOf(others)}; choose one with --sheet (sheet in HTTP and the SDK).`;
+    const warnings = [...(others.length === 0 ? [] : [choice]), ...titleWarnings(table), ...scan.warnings];
+    return yield* readTable(() => csvOf(rows, table), table, warnings, options);
+  }
+  const empty = wanted === undefined ? 'No visible sheet has' : `The sheet ${excerpt(wanted)} has no`;
+  throw new PolarisError('BAD_DATA', `${empty} values; the workbook has ${namesOf(workbook.sheets)}.`);
+}
+
+async function* readTable(
+  csv: () => ByteSource,
+  table: SheetTable,
+  warnings: readonly string[],
+  options: XlsxOptions,
+): BatchSource {
+  // Detection is for what was typed as text.
+  const sheetTypes = table.types.map((type) => (type === 'utf8' && options.detect === 'all' ? undefined : type));
+  const onWarnings = (more: readonly string[]): void => options.onWarnings?.([...warnings, ...more]);
+  // A value of a sheet has a type, and no spelling to keep.
+  const reading = { ...options, asWritten: false, sheetTypes, onWarnings };
+  yield* readCsv(csv(), options.types, await inferCsv(csv(), options.types, reading), options.onChanged, reading);
+}
+
+/** The limits of all compressed input. @throws PolarisError BODY_TOO_LARGE, BAD_DATA */
+function requireSize(subject: string, outputBytes: number, compressedBytes: number, bytesMax: number): void {
+  if (outputBytes > bytesMax)
+    throw new PolarisError('BODY_TOO_LARGE', `${subject} has more than ${bytesMax} bytes; save the sheet as CSV.`);
+  if (isWithinRatio(outputBytes, compressedBytes)) return;
+  const detail = `${subject} is more than ${GUNZIP_RATIO_MAX} times as large as when compressed; save the sheet as CSV.`;
+  throw new PolarisError('BAD_DATA', detail);
+}
+
+function titleWarnings({ titles, firstRow }: SheetTable): string[] {
+  const [first, last] = [titles[0], titles.at(-1)];
+  if (first === undefined || last === undefined) return [];
+  const text = excerpt(first.cells[0]?.text ?? '');
+  const rows =
+    first === last ? `Row ${first.number} (${text}) is` : `Rows ${first.number} (${text}) to ${last.number} are`;
+  return [
+    `${rows} skipped as a title, and the table begins in row ${firstRow}. If it begins earlier, fill the empty cells of its first row.`,
+  ];
+}
+
+/** One pass over the XML of a sheet. */
+class SheetScan {
+  readonly #opened: Opened;
+  readonly #sheet: Sheet;
+  readonly #options: XlsxOptions;
+  readonly #finder = new TableFinder();
+  readonly #rows: SheetRows;
+  /** Complete groups, and the rows of the next. */
+  #groups: SpooledRow[][] = [];
+  #group: SpooledRow[] = [];
+  #groupLength = 0;
+  #rowCount = 0;
+  #valuesLength = 0;
+  #width = 0;
+
+  constructor(opened: Opened, sheet: Sheet, options: XlsxOptions) {
+    this.#opened = opened;
+    this.#sheet = sheet;
+    this.#options = options;
+    this.#rows = new SheetRows(opened.workbook, (row) => this.#add(row));
+  }
+
+  get warnings(): readonly string[] {
+    return this.#rows.warnings;
+  }
+
+  /** Each as JSON after its length in four bytes. */
+  async *groups(): ByteSource {
+    const { part } = this.#sheet;
+    for await (const _ of scanXml(part, this.#opened.archive.read(part, this.#options.spoolBytesMax), this.#rows))
+      yield* this.#groups.splice(0).map(framed);
+    yield framed(this.#group);
+  }
+
+  table(): SheetTable | null {
+    return this.#finder.table(this.#options.header !== false);
+  }
+
+  #add(row: SheetRow): void {
+    const { number, cells } = row;
+    const [first, last] = [cells[0]!.column, cells.at(-1)!.column];
+    let [text, column] = ['', first];
+    for (const cell of cells) {
+      text += ','.repeat(cell.column - column) + this.#cellText(cell);
+      column = cell.column;
+    }
+    // Many cells may refer to one long text, and one far cell makes all rows wide.
+    this.#valuesLength += text.length - (last - first);
+    this.#width = Math.max(this.#width, last + 1);
+    const length = this.#valuesLength + ++this.#rowCount * this.#width;
+    requireSize('The text of the sheet', length, this.#opened.bytes, this.#options.spoolBytesMax);
+    this.#finder.add(row);
+    this.#group.push([number, first, last, text]);
+    this.#groupLength += text.length + 1;
+    if (this.#groupLength < GROUP_LENGTH) return;
+    this.#groups.push(this.#group);
+    [this.#group, this.#groupLength] = [[], 0];
+  }
+
+  #cellText({ kind, text }: SheetCell): string {
+    // Beside numbers that were typed as text, 1.234 must not be taken for 1234.
+    const cell = kind === 'float' && this.#options.decimalMark === 'comma' ? text.replace('.', ',') : text;
+    return /[",\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell;
+  }
+}
+
+function framed(rows: readonly SpooledRow[]): Uint8Array {
+  const frame = Buffer.from(`size${JSON.stringify(rows)}`);
+  frame.writeUInt32LE(frame.length - 4);
+  return frame;
+}
+
+/** Lines end with CR, so that the line feeds in cells are not counted. Titles and empty rows are empty lines. */
+async function* csvOf({ read, bytes }: Spool, { firstRow, firstColumn, types }: SheetTable): ByteSource {
+  const reader = new ByteReader(read(0, bytes));
+  const lastColumn = firstColumn + types.length - 1;
+  let [csv, line] = ['', 1];
+  while (reader.position < bytes) {
+    const frame = await reader.take(Buffer.from(await reader.take(4)).readUInt32LE());
+    for (const [number, first, last, text] of JSON.parse(Buffer.from(frame).toString()) as SpooledRow[]) {
+      if (number < firstRow) continue;
+      csv += `${'\r'.repeat(number - line)}${','.repeat(first - firstColumn)}${text}${','.repeat(lastColumn - last)}`;
+      line = number;
+      if (csv.length < GROUP_LENGTH) continue;
+      yield Buffer.from(csv);
+      csv = '';
+      await setImmediate();
+    }
+  }
+  yield Buffer.from(`${csv}\r`);
+}

@@ -1,0 +1,94 @@
+/**
+ * Finds the table in a sheet: the row where it begins, its columns, and the type that the cells of each column have.
+ *
+ * Unlike a line of CSV, a row does not say how wide its table is, so this is known only after the last row.
+ */
+import type { CellType } from '../text/text-cells.ts';
+import type { ValueKind } from './cell-values.ts';
+import type { SheetRow } from './sheet-rows.ts';
+
+/** Rows with values that may stand above the header. */
+const TITLE_ROWS_MAX = 10;
+
+export interface SheetTable {
+  /** The number of its first row. */
+  readonly firstRow: number;
+  /** The rows above it. */
+  readonly titles: readonly SheetRow[];
+  readonly firstColumn: number;
+  /** Of each column; undefined if its cells differ. */
+  readonly types: readonly (CellType | undefined)[];
+}
+
+type Kinds = (Set<ValueKind> | undefined)[];
+
+export class TableFinder {
+  /** The first rows, of which it is not known yet whether they are titles, the header or data. */
+  readonly #head: SheetRow[] = [];
+  /** By column, of all other rows. */
+  readonly #kinds: Kinds = [];
+
+  add(row: SheetRow): void {
+    if (this.#head.length <= TITLE_ROWS_MAX + 1) this.#head.push(withShortTexts(row));
+    else addKinds(this.#kinds, row);
+  }
+
+  /** After the last row; null if there was none. */
+  table(hasHeader: boolean): SheetTable | null {
+    const start = startOf(this.#head, hasHeader);
+    const [first, ...others] = this.#head.slice(start);
+    if (first === undefined) return null;
+    const kinds = this.#kinds;
+    for (const row of hasHeader ? others : [first, ...others]) addKinds(kinds, row);
+    for (const { column } of first.cells) kinds[column] ??= new Set();
+    const firstColumn = kinds.findIndex((kind) => kind !== undefined);
+    const types = Array.from(kinds.slice(firstColumn), typeOf);
+    return { firstRow: first.number, titles: this.#head.slice(0, start), firstColumn, types };
+  }
+}
+
+/** Enough for a message. */
+const HELD_TEXT_LENGTH = 100;
+
+function withShortTexts({ number, cells }: SheetRow): SheetRow {
+  return { number, cells: cells.map((cell) => ({ ...cell, text: cell.text.slice(0, HELD_TEXT_LENGTH) })) };
+}
+
+function addKinds(kinds: Kinds, { cells }: SheetRow): void {
+  for (const { column, kind, text } of cells) {
+    kinds[column] ??= new Set();
+    if (text !== '') kinds[column].add(kind);
+  }
+}
+
+/**
+ * The table begins at the first row below titles that has more cells than each of them. In case of doubt nothing is a title, since a
+ * row that is skipped is lost.
+ */
+function startOf(rows: readonly SheetRow[], hasHeader: boolean): number {
+  const widest = Math.max(...rows.map(({ cells }) => cells.length));
+  let titleCells = 0;
+  for (let at = 1; at < rows.length - 1; at++) {
+    const [above, { number, cells }] = [rows[at - 1]!, rows[at]!];
+    titleCells = Math.max(titleCells, above.cells.length);
+    if (above.cells[0]!.kind !== 'text' && at === 1) break;
+    if (2 * titleCells > widest) break;
+    if (2 * titleCells > cells.length || 2 * cells.length <= widest) continue;
+    const isApart = number > above.number + 1;
+    const isNames = hasHeader && cells.every(({ kind }) => kind === 'text');
+    // The header of pandas has no name above the index, so one of a single name begins further right than its rows.
+    const isBelowLine = titleCells === 1 && above.cells[0]!.column <= cells[0]!.column;
+    return (isApart && (isNames || titleCells === 1)) || (isNames && isBelowLine) ? at : 0;
+  }
+  return 0;
+}
+
+function typeOf(kinds: ReadonlySet<ValueKind> = new Set()): CellType | undefined {
+  const areAll = (...allowed: ValueKind[]): boolean => [...kinds].every((kind) => allowed.includes(kind));
+  if (areAll('text')) return 'utf8';
+  if (areAll('integer')) return 'int64';
+  if (areAll('integer', 'float')) return 'float64';
+  if (areAll('bool')) return 'bool';
+  if (areAll('date')) return 'date';
+  return areAll('date', 'timestamp') ? 'timestamp' : undefined;
+}

@@ -1,0 +1,124 @@
+/**
+ * A workbook without its cells: the sheets, and what is needed to understand a cell.
+ *
+ * Parts are found by their relationships, since only their names in Excel's own files are fixed.
+ */
+import { posix } from 'node:path';
+import { PolarisError } from '../../base/errors.ts';
+import { MIB } from '../../base/units.ts';
+import { excerpt } from '../text/text-cells.ts';
+import { type Archive, damaged } from './archive.ts';
+import { builtInFormat, type NumberFormat, parseFormat } from './cell-values.ts';
+import { SHARED_STRINGS_BYTES_MAX, SharedStrings } from './shared-strings.ts';
+import { decodeXml, localName, readXml, unescapeText, type XmlHandler } from './xml.ts';
+
+/** Of the list of sheets, its relationships and the styles, which are held in the heap. Excel's 65,490 styles take 12 MiB. */
+const WORKBOOK_INDEX_BYTES_MAX = 32 * MIB;
+/** Names that a message lists. */
+const SHEETS_SHOWN = 10;
+
+export interface Sheet {
+  readonly name: string;
+  readonly part: string;
+  readonly isHidden: boolean;
+}
+
+export interface Workbook {
+  /** Without those that are one chart. */
+  readonly sheets: readonly Sheet[];
+  readonly is1904: boolean;
+  /** By the style of a cell. */
+  readonly formats: readonly NumberFormat[];
+  readonly strings: SharedStrings;
+}
+
+type Read = (part: string, open: XmlHandler['open']) => Promise<void>;
+
+/** @throws PolarisError BAD_DATA, BODY_TOO_LARGE */
+export async function readWorkbook(archive: Archive, bytesMax: number): Promise<Workbook> {
+  const read: Read = (part, open) =>
+    readXml(part, archive.read(part, Math.min(bytesMax, WORKBOOK_INDEX_BYTES_MAX)), { open });
+  const main = await mainPart(archive, read);
+  const related = await relationshipsOf(main, read);
+  const partOf = (type: string): string | undefined =>
+    [...related.values()].find((one) => one.type === type && archive.has(one.part))?.part;
+  const sheets = new Map<string, Sheet>();
+  let is1904 = false;
+  await read(main, (element, attributes, parent) => {
+    if (element === 'workbookPr' && parent === 'workbook') is1904 = /^(1|true)$/.test(attributes()['date1904'] ?? '');
+    if (element !== 'sheet' || parent !== 'sheets') return;
+    const { name = '', state = 'visible', ...others } = attributes();
+    const target = related.get(Object.entries(others).find(([key]) => localName(key) === 'id')?.[1] ?? '');
+    if (target?.type !== 'worksheet') return;
+    sheets.set(target.part, { name: unescapeText(decodeXml(name)), part: target.part, isHidden: state !== 'visible' });
+  });
+  if (sheets.size === 0) throw new PolarisError('BAD_DATA', 'The file has no sheet with cells; send an xlsx workbook.');
+  const [stylesPart, stringsPart] = [partOf('styles'), partOf('sharedStrings')];
+  const formats = stylesPart === undefined ? [] : await formatsOf(stylesPart, read);
+  const strings = new SharedStrings();
+  if (stringsPart !== undefined)
+    await readXml(stringsPart, archive.read(stringsPart, Math.min(bytesMax, SHARED_STRINGS_BYTES_MAX)), strings);
+  return { sheets: [...sheets.values()], is1904, formats, strings };
+}
+
+async function mainPart(archive: Archive, read: Read): Promise<string> {
+  const refuse = (what: string) => new PolarisError('BAD_DATA', `The file is ${what}.`);
+  if (!archive.has('_rels/.rels')) {
+    throw archive.has('content.xml')
+      ? refuse('an OpenDocument file, such as ods; save it as xlsx or CSV')
+      : refuse('a ZIP archive, but no xlsx workbook; unpack it');
+  }
+  const main = [...(await relationshipsOf('', read)).values()].find(({ type }) => type === 'officeDocument');
+  if (main === undefined) throw damaged('it has no list of sheets');
+  if (main.part.endsWith('.bin')) throw refuse('an xlsb workbook; save it as xlsx or CSV');
+  return main.part;
+}
+
+interface Relationship {
+  /** The last word of its URI, which strict workbooks have in common with others. */
+  readonly type: string;
+  readonly part: string;
+}
+
+/** By id. @param source a part, or '' for the archive */
+async function relationshipsOf(source: string, read: Read): Promise<Map<string, Relationship>> {
+  const folder = posix.dirname(`/${source}`);
+  const found = new Map<string, Relationship>();
+  await read(posix.join(folder, '_rels', `${posix.basename(source)}.rels`).slice(1), (element, attributes) => {
+    if (element !== 'Relationship') return;
+    const { Id: id = '', Type: type = '', Target: target = '' } = attributes();
+    found.set(id, { type: posix.basename(type), part: posix.resolve(folder, decodeXml(target)).slice(1) });
+  });
+  return found;
+}
+
+async function formatsOf(part: string, read: Read): Promise<NumberFormat[]> {
+  const defined = new Map<string | undefined, NumberFormat>();
+  const formats: NumberFormat[] = [];
+  await read(part, (element, attributes, parent) => {
+    if (element === 'numFmt' && parent === 'numFmts')
+      defined.set(attributes()['numFmtId'], parseFormat(decodeXml(attributes()['formatCode'] ?? '')));
+    if (element !== 'xf' || parent !== 'cellXfs') return;
+    const id = attributes()['numFmtId'];
+    formats.push(defined.get(id) ?? builtInFormat(Number(id)));
+  });
+  return formats;
+}
+
+/** By its name in any case, or else by its position among the visible ones, from 1. @throws PolarisError BAD_DATA */
+export function sheetNamed(sheets: readonly Sheet[], wanted: string): Sheet {
+  const folded = (name: string): string => name.normalize().trim().toLowerCase();
+  const sheet =
+    sheets.find(({ name }) => name === wanted) ??
+    sheets.find(({ name }) => folded(name) === folded(wanted)) ??
+    (/^\d+$/.test(wanted) ? sheets.filter(({ isHidden }) => !isHidden)[Number(wanted) - 1] : undefined);
+  if (sheet !== undefined) return sheet;
+  throw new PolarisError('BAD_DATA', `The workbook has no sheet ${excerpt(wanted)}; it has ${namesOf(sheets)}.`);
+}
+
+export function namesOf(sheets: readonly Sheet[]): string {
+  const shown = sheets
+    .slice(0, SHEETS_SHOWN)
+    .map(({ name, isHidden }) => excerpt(name) + (isHidden ? ' (hidden)' : ''));
+  return shown.join(', ') + (sheets.length > SHEETS_SHOWN ? ` and ${sheets.length - SHEETS_SHOWN} more` : '');
+}

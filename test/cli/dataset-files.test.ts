@@ -1,0 +1,234 @@
+/** polaris dataset put with many files and with workbooks, and what put and show print. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import {
+  type DataType,
+  DateDay,
+  Decimal,
+  Field,
+  Float64,
+  Int32,
+  Int64,
+  Schema,
+  TimestampMillisecond,
+  TimestampNanosecond,
+  Utf8,
+} from 'apache-arrow';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { PolarisClient } from '../../src/client/polaris-client.ts';
+import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
+import type { Value } from '../../src/data/arrow/column-values.ts';
+import { sourceOf } from '../../src/data/arrow/sources.ts';
+import { writeParquet } from '../../src/data/parquet/parquet-writer.ts';
+import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { rowsOf, workbookOf } from '../data/xlsx/workbooks.ts';
+import { type Ran, run } from './fake-io.ts';
+
+let cluster: DataCluster;
+let client: PolarisClient;
+const root = mkdtempSync(join(tmpdir(), 'polaris-files-'));
+beforeAll(async () => {
+  cluster = await DataCluster.open(1);
+  client = new PolarisClient({ urls: cluster.nodes.map(({ address }) => `http://${address}`) });
+});
+afterAll(async () => {
+  rmSync(root, { recursive: true });
+  await cluster.close();
+});
+
+type Files = Readonly<Record<string, string | Buffer>>;
+
+/** `@` stands for a new folder with these files. */
+async function polaris(words: string, files: Files = {}, tty = false): Promise<Ran> {
+  const folder = mkdtempSync(join(root, 'f'));
+  for (const [name, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, name)), { recursive: true });
+    writeFileSync(join(folder, name), content);
+  }
+  const ran = await run(words.replaceAll('@', folder).split(' '), { client, tty });
+  return { ...ran, stderr: ran.stderr.replaceAll(folder, '@') };
+}
+
+async function stored(given: string, files: Files): Promise<{ csv: string; types: string[]; stderr: string }> {
+  const { exit, stdout, stderr } = await polaris(`dataset put t ${given} -o json`, files);
+  expect(exit, stderr).toBe(0);
+  const types = (JSON.parse(stdout) as { columns: { type: string }[] }).columns.map(({ type }) => type);
+  return { csv: (await polaris('dataset get t -o csv')).stdout, types, stderr };
+}
+
+function parquet(...columns: [name: string, type: DataType, value: Value][]): Promise<Buffer> {
+  const schema = new Schema(columns.map(([name, type]) => new Field(name, type, true)));
+  const data = columns.map(([, type, value]) => dataOf(type, [value]));
+  return buffer(writeParquet(sourceOf(batchOf(schema, data, 1))));
+}
+
+describe('many files are one table', () => {
+  const parts = { 'p10.csv': 'id,name\n3,c\n', 'p2.csv': 'name;id\nb;2\n', 'p1.csv': 'id,name\n1,a\n' };
+
+  test.each([
+    ['@', '1,a\n2,b\n3,c\n'],
+    ['@/p*.csv', '1,a\n2,b\n3,c\n'],
+    ['@/p10.csv @/p?.csv', '3,c\n1,a\n2,b\n'],
+  ])('as %s, each with its own header', async (given, rows) => {
+    const others = { _SUCCESS: 'x', '.p1.csv.crc': 'x', '~$p.csv': 'x', '_temporary/p.csv': 'x', 'empty.csv2': '' };
+    expect(await stored(given, { ...parts, ...others })).toMatchObject({ csv: `id,name\n${rows}`, stderr: '' });
+  });
+
+  test('with the types that they would have in one file', async () => {
+    const files = { 'a.csv': 'zip,n,late\n10115,1,\n', 'b.csv': 'zip,n,late\n02134,1.5,7\n', 'c.csv': 'zip,n,late\n' };
+    expect(await stored('@', files)).toMatchObject({
+      types: ['utf8', 'float64', 'int64'],
+      csv: 'zip,n,late\n10115,1.0,\n02134,1.5,7\n',
+    });
+    expect((await stored('@ --types n:utf8', files)).csv).toContain('10115,1,');
+    expect((await stored('@ --no-header', { 'a.csv': '1\n2\n', 'b.csv': '3\n' })).csv).toBe('column_1\n1\n2\n3\n');
+  });
+
+  test('with the wider of two types of Parquet', async () => {
+    const files = {
+      'a.parquet': await parquet(['n', new Int32(), 1], ['sum', new Decimal(1, 5), 15n], ['at', new DateDay(), 1]),
+      'b.parquet': await parquet(
+        ['n', new Int64(), 2n],
+        ['sum', new Decimal(2, 9), 1n],
+        ['at', new TimestampMillisecond(), 1n],
+      ),
+      'c.parquet': await parquet(
+        ['n', new Utf8(), null],
+        ['sum', new Int32(), 7],
+        ['at', new TimestampNanosecond(), 1n],
+      ),
+    };
+    expect((await stored('@', files)).csv).toBe(
+      'n,sum,at\n1,1.50,1970-01-02T00:00:00.000000000\n2,0.01,1970-01-01T00:00:00.001000000\n,7.00,1970-01-01T00:00:00.000000001\n',
+    );
+  });
+
+  test('with all keys of JSON', async () => {
+    await stored('@', { 'a.jsonl': '{"a":1,"o":{"x":1}}\n', 'b.jsonl': '{"b":2,"o":{"y":[1]}}\n' });
+    expect((await polaris('dataset get t -o jsonl')).stdout).toBe(
+      '{"a":1,"o":{"x":1,"y":null},"b":null}\n{"a":null,"o":{"x":null,"y":[1]},"b":2}\n',
+    );
+  });
+
+  test('with the columns of their partitions', async () => {
+    const files = {
+      'year=2025/city=New%20York/0.csv': 'n\n1\n',
+      'year=2026/city=__HIVE_DEFAULT_PARTITION__/0.csv': 'n\n2\n',
+    };
+    expect(await stored('@', files)).toMatchObject({
+      types: ['int64', 'int64', 'utf8'],
+      csv: 'n,year,city\n1,2025,New York\n2,2026,\n',
+    });
+  });
+
+  test('and what is missing or left out is named', async () => {
+    const { csv, stderr } = await stored('@', { 'a.csv': 'n\n1\n', 'b.csv': 'n,x\n2,1.10\n', 'README.md': 'x' });
+    expect(csv).toBe('n,x\n1,\n2,1.1\n');
+    expect(stderr).toMatch(/@\/README.md is left out.*\n.*@\/a.csv has no column "x".*\n.*@\/b.csv: .*"1.10" as 1.1/);
+  });
+
+  test.each<[string, string, () => Promise<Files> | Files, string]>([
+    [
+      'other columns',
+      '@',
+      () => ({ 'a.csv': 'id\n1\n', 'b.csv': 'ID\n2\n' }),
+      '@/b.csv has a column "ID", and @/a.csv has "id"',
+    ],
+    ['a broken file', '@', () => ({ 'a.csv': 'a,b\n1,2\n', 'b.csv': 'a,b\n1,2\n1,2\n3\n' }), '@/b.csv: Line 4'],
+    ['two formats', '@', () => ({ 'a.csv': 'x', 'b.jsonl': 'x' }), 'files in csv and jsonl; add --type'],
+    ['a file twice', '@ @/a.csv', () => ({ 'a.csv': 'n\n1\n' }), '@/a.csv is given twice'],
+    ['a missing file', '@/a.csv @/b.csv', () => ({ 'a.csv': 'n\n1\n' }), '@/b.csv cannot be read'],
+    ['a pattern without files', '@/*.csv', () => ({}), 'no file matches @/*.csv'],
+    ['an empty folder', '@', () => ({}), '@ has no files'],
+    ['stdin beside a file', '@/a.csv -', () => ({}), 'stdin cannot be stored together'],
+    ['a Delta table', '@', () => ({ '_delta_log/0.json': '{}' }), 'include deleted rows'],
+    [
+      'text beside numbers',
+      '@',
+      async () => ({
+        'a.parquet': await parquet(['n', new Int32(), 1]),
+        'b.parquet': await parquet(['n', new Utf8(), 'x']),
+      }),
+      'column "n" is int32 in @/a.parquet and utf8 in @/b.parquet',
+    ],
+    [
+      'an integer that a float would round',
+      '@',
+      async () => ({
+        'a.parquet': await parquet(['n', new Float64(), 1.5]),
+        'b.parquet': await parquet(['n', new Int64(), 2n ** 60n + 1n]),
+      }),
+      '@/b.parquet: column "n" is float64 because of other files',
+    ],
+  ])('and nothing is stored for %s', async (_, given, files, why) => {
+    const ran = await polaris(`dataset put never ${given}`, await files());
+    expect(ran).toMatchObject({ stdout: '', stderr: expect.stringContaining(why) });
+    expect(ran.exit).not.toBe(0);
+    await expect(client.datasets.info('never')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  });
+});
+
+describe('a workbook', () => {
+  const book = workbookOf({ sheets: { Notes: rowsOf(['note'], ['x']), March: rowsOf(['id', 'zip'], [1, '02134']) } });
+
+  test('is stored alone or with others, and appended to a stream', async () => {
+    expect((await stored('@/a.XLSX --sheet March', { 'a.XLSX': book })).csv).toBe('id,zip\n1,02134\n');
+    expect((await stored('@ --sheet 2', { 'a.xlsx': book, 'b.xlsm': book })).csv).toBe('id,zip\n1,02134\n1,02134\n');
+    for (const _ of ['creates', 'continues'])
+      expect((await polaris('stream append s @/a.xlsx --sheet March', { 'a.xlsx': book })).stdout).toBe(
+        '1 row appended\n',
+      );
+  });
+
+  test.each([
+    ['a.ods', 'save it as xlsx or CSV'],
+    ['a.xls', 'save it as xlsx or CSV'],
+    ['a.csv --sheet March', 'sheet is only for xlsx'],
+  ])('is not %s', async (given, why) => {
+    expect((await polaris(`dataset put never @/${given}`, { 'a.csv': 'n\n1\n' })).stderr).toContain(why);
+  });
+});
+
+describe('columns', () => {
+  const files = { 'a.csv': 'id,city\n1,Ulm\n', 'b.csv': 'id,city\n2,"Rom, \u001b[2JItaly"\n' };
+
+  test('are shown on a terminal after a put, where a script gets only the version', async () => {
+    expect((await polaris('dataset put c @', files, true)).stdout).toMatch(
+      /^c: 2 rows from 2 files, \d+ B, version \d+\n\nCOLUMN +TYPE\nid +int64\ncity +utf8\n$/,
+    );
+    expect(await polaris('dataset put c @', files)).toMatchObject({
+      stdout: expect.stringMatching(/^\d+\n$/),
+      stderr: '',
+    });
+  });
+
+  test('are shown with the first rows on a terminal, and after the other fields for a script', async () => {
+    await polaris('dataset put c @', files);
+    expect((await polaris('dataset show c', {}, true)).stdout).toMatch(
+      /rows +2\n.*\n\nCOLUMN +TYPE +ROW 0 +ROW 1\nid +int64 +1 +2\ncity +utf8 +"Ulm" +"Rom, \\u001b\[2JItaly"\n$/s,
+    );
+    expect((await polaris('dataset show c')).stdout).toMatch(
+      /\nschema +\w{16}\n.*\npinned +no\ncolumns {2}id: int64, city: utf8\n$/s,
+    );
+    expect(JSON.parse((await polaris('dataset show c -o json')).stdout)).toEqual({
+      ...(await client.datasets.info('c')),
+      columns: [
+        { name: 'id', type: 'int64' },
+        { name: 'city', type: 'utf8' },
+      ],
+    });
+  });
+
+  test('that cannot be read leave the other fields', async () => {
+    await polaris('dataset put c @', files);
+    const get = vi.spyOn(client.datasets, 'get').mockRejectedValue(new Error('no copy'));
+    const ran = await polaris('dataset show c').finally(() => get.mockRestore());
+    expect(ran).toMatchObject({
+      exit: 0,
+      stdout: expect.stringMatching(/pinned +no\n$/),
+      stderr: expect.stringContaining('no copy'),
+    });
+  });
+});
