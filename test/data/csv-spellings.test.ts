@@ -92,6 +92,14 @@ describe('the first row', () => {
     expect((await read(text)).rows).toHaveLength(text.split('\n').length - 2);
   });
 
+  test.each([
+    ['Report\n\nemail\nann@example.com\nbob@example.org\n', 'Line 3 ("email")'],
+    ['Shop,,Sales\ncity,day,sum\nRome,2026-01-02,1\nOslo,2026-01-03,2\n', 'Line 2 ("city,day,sum")'],
+  ])('of %j is reported as a title', async (text, line) => {
+    expect((await read(text)).warnings).toEqual([expect.stringContaining(`${line} looks like the header`)]);
+    expect((await read(text, { header: true })).warnings).toEqual([]);
+  });
+
   test('is the header if types or the stream have one of its names', async () => {
     expect((await read('2024,2025\n1,2\n', { types: '2024:utf8' })).rows).toEqual(['1,2']);
     expect((await read('2024,2025\n1,2\n', { isAppend: true, names: ['2024', '2025'] })).rows).toEqual(['1,2']);
@@ -224,6 +232,11 @@ describe('detection', () => {
   test('an empty text is null unless only it has quotes', async () => {
     expect((await read('a,b\n1,\n2,""\n3,x\n', ALL)).rows).toEqual(['1,', '2,""', '3,x']);
     expect((await read('"a","b"\n"1",""\n"3","x"\n', ALL)).rows).toEqual(['1,', '3,x']);
+  });
+
+  test('day numbers of a spreadsheet are reported in a column that is named like a date', async () => {
+    const { warnings } = await read('orderDate,salary\n46023,46023\n', ALL);
+    expect(warnings).toEqual([expect.stringContaining('numbers: "orderDate" ("46023" in line 2).')]);
   });
 
   test('a last row of totals is reported', async () => {

@@ -171,6 +171,11 @@ describe('the web page', needs('chromium'), () => {
     await command.fill('[ {row.zip} != 007 ] && echo {row.name}');
     await page().getByLabel('stdout').selectOption('bytes');
     await page().getByLabel('Points', { exact: true }).selectOption('upload');
+    await page()
+      .getByLabel('File')
+      .setInputFiles({ name: 'ids.csv', mimeType: 'text/csv', buffer: Buffer.from('1001\n1002\n') });
+    await click('The first line is a row');
+    await page().getByRole('cell', { name: '1001' }).waitFor();
     const buffer = Buffer.from('\uFEFFname;zip\r\n<b>Ann</b>;007\r\nBo;1.10\r\n');
     await page().getByLabel('File').setInputFiles({ name: 'PEOPLE.CSV', mimeType: 'application/vnd.ms-excel', buffer });
     await page().getByRole('cell', { name: '1.10' }).waitFor();

@@ -74,6 +74,10 @@ export class ColumnProfile {
     return this.numbers.assumption ?? this.dates.assumption;
   }
 
+  get firstNumber(): PlacedCell | undefined {
+    return this.#firsts.get('number');
+  }
+
   /** The decimal mark that the column shows. */
   get mark(): DecimalMark | null {
     return familyOf(this.type) === 'number' ? this.numbers.knownMark : null;

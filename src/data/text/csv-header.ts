@@ -31,12 +31,7 @@ const FILE_OR_DOMAIN =
 export function requireHeader(first: Cells, line: number, rows: readonly Cells[]): void {
   // A file that was joined from several repeats its header.
   const others = rows.filter((row) => row.some((cell, at) => cell !== first[at]));
-  const votes = first.map((cell, at) =>
-    voteOf(
-      cell,
-      others.map((row) => row[at]!).filter((one) => !isMissing(one)),
-    ),
-  );
+  const votes = first.map((cell, at) => voteOf(cell, valuesAt(others, at)));
   const at = votes.includes('value') ? votes.indexOf('value') : votes.includes('name') ? -1 : votes.indexOf('alike');
   if (at < 0) return;
   throw new PolarisError(
@@ -44,6 +39,31 @@ export function requireHeader(first: Cells, line: number, rows: readonly Cells[]
     `Line ${line} looks like data, not like column names: it has ${excerpt(first[at]!)}. ` +
       'Add --no-header if it is a row, or --header if it names the columns (header=false or header=true in HTTP and the SDK).',
   );
+}
+
+/** Titles and groups of columns take no more rows above a header. */
+const TITLE_ROWS = 5;
+
+/** The row that looks more like the header than the first one does; -1 if there is none. */
+export function lowerHeaderIn(first: Cells, rows: readonly Cells[]): number {
+  // The index of a data frame has no name either.
+  if (first.length > 1 && !first.includes('', 1)) return -1;
+  return rows.slice(0, TITLE_ROWS).findIndex((row, index) => {
+    const below = rows.slice(index + 1);
+    const votes = row.map((cell, at) => voteOf(cell, valuesAt(below, at)));
+    const isAbove = rows.slice(0, index).every((one) => one.every((cell) => !formsOf(cell).some(isValueForm)));
+    return (
+      isAbove &&
+      below.length > 1 &&
+      !row.includes('') &&
+      votes.includes('name') &&
+      votes.every((vote) => vote === 'name' || vote === null)
+    );
+  });
+}
+
+function valuesAt(rows: readonly Cells[], at: number): readonly string[] {
+  return rows.map((row) => row[at]!).filter((cell) => !isMissing(cell));
 }
 
 /** `alike` may also be a name such as `2025`, so a clear name in another column outweighs it. */
@@ -75,7 +95,7 @@ function formsOf(whole: string): readonly string[] {
     date: spelledDate(cell) !== null,
     bool: spelledBool(cell) !== undefined,
     // Times, versions, months, telephone numbers and ISBNs.
-    digits: digits > 0 && /^[\d\s+\-−–./:,()]+X?$/.test(cell),
+    digits: digits > 0 && /^[\d\s+\-\u2212\u2013./:,()]+X?$/.test(cell),
     json: /^(\{.*[:}]|\[.*[,\]])/s.test(cell) && /["\d]/.test(cell),
     file: FILE_OR_DOMAIN.test(cell),
     folder: isWord && /^[^/]+(\/[^/]+){2,}/.test(cell),

@@ -14,7 +14,7 @@ import { ColumnProfile } from './column-profile.ts';
 import { CsvColumn, kindOfCells, losesSpelling, meantByCells } from './csv-columns.ts';
 import { type CsvRows, isEmptyText } from './csv-records.ts';
 import { CsvTable } from './csv-table.ts';
-import { detectionWarning, suggestion, TotalRow } from './detection-warnings.ts';
+import { detectionWarning, serialWarning, suggestion, TotalRow } from './detection-warnings.ts';
 import { SpelledColumn } from './spelled-column.ts';
 import { strayWarning } from './stray-cells.ts';
 import { type CellKind, cellDataType, type GivenTypes, givenType } from './text-cells.ts';
@@ -139,10 +139,13 @@ class BatchReader {
 
   get warnings(): readonly string[] {
     const strays = this.columns.flatMap((column) => (column instanceof CsvColumn ? (column.stray ?? []) : []));
+    const profiles = this.kinds.flatMap(({ profile }) => profile ?? []);
     return [
       this.#table.skipped,
+      this.#table.lowerHeader,
       strays.length === 0 ? null : strayWarning(strays),
-      detectionWarning(this.kinds.flatMap(({ profile }) => profile ?? [])),
+      detectionWarning(profiles),
+      serialWarning(profiles),
       this.#total.warning,
       suggestion(this.#undetected, this.#withEmpty),
     ].filter((warning) => warning !== null);

@@ -7,7 +7,7 @@ import { BATCH_BYTES_TARGET, BATCH_ROWS, COLUMNS_MAX } from '../../base/limits.t
 import type { ByteSource } from '../arrow/sources.ts';
 import type { Reading } from './as-written.ts';
 import { type CsvLayout, detectLayout, LAYOUT_SAMPLE_BYTES, SEPARATOR_LINE } from './csv-dialect.ts';
-import { HEADER_SAMPLE_ROWS, requireHeader } from './csv-header.ts';
+import { HEADER_SAMPLE_ROWS, lowerHeaderIn, requireHeader } from './csv-header.ts';
 import { type Cells, CsvRecords, type CsvRows, isEmptyText } from './csv-records.ts';
 import { lineFeedsIn, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { INFER_ROWS_MAX } from './row-chunks.ts';
@@ -19,6 +19,8 @@ const PLAIN_NAME = /^[\p{L}\d_]+( [\p{L}\d_]+)*$/u;
 const [TAB, SPACE] = [0x09, 0x20];
 
 export class CsvTable {
+  /** A warning about a title that is taken for the header. */
+  lowerHeader: string | null = null;
   readonly #types: GivenTypes;
   readonly #reading: Reading;
   #layout: CsvLayout | null = null;
@@ -120,6 +122,11 @@ export class CsvTable {
         cells.map((_cell, at) => records.text(row * cells.length + at).trim()),
       );
       requireHeader(cells, line, rows);
+      const lower = lowerHeaderIn(cells, rows);
+      if (lower >= 0) {
+        const found = `Line ${this.#lines[lower]} (${excerpt(rows[lower]!.join(','))}) looks like the header, but is read as a row`;
+        this.lowerHeader = `${found}; remove the lines above it, or confirm line ${line} as the header with --header.`;
+      }
     }
     if (!isAppend) requireKnownColumns(this.#types, this.#names);
   }

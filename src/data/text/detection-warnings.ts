@@ -33,12 +33,42 @@ export function detectionWarning(profiles: readonly ColumnProfile[]): string | n
       ? []
       : [`Column ${excerpt(name)} is read as text, since ${excerpt(stray.cell)} in line ${stray.line} ${stray.why}`],
   );
+  const types = profiles
+    .filter(({ stray }) => stray !== null)
+    .slice(0, COLUMNS_NAMED)
+    .map(({ name }) => excerpt(`${name}:utf8`).slice(1, -1));
   return strays.length === 0
     ? null
-    : `${listOf(strays, '. ')}. Correct such cells, or confirm the text with --types COLUMN:utf8.`;
+    : `${listOf(strays, '. ')}. Correct such cells, or confirm the text with --types "${types}".`;
 }
 
-const TOTAL = /^((grand )?totals?|sum|summe|gesamt(summe|ergebnis)?|totaal|totale|合计|合計|итого):?$/i;
+/** Names a column that is called like a date and has numbers such as 46023, as a spreadsheet saves a date without a format. */
+export function serialWarning(profiles: readonly ColumnProfile[]): string | null {
+  const serials = profiles.flatMap(({ name, given, type, firstNumber: first }) => {
+    const isDateName = /(^|[\W_])(date|day|datum|time|timestamp|at|on)($|[\W_])/i.test(
+      name.replace(/(?<=[a-z])(?=[A-Z])/g, ' '),
+    );
+    const isSerial =
+      given === undefined && type !== 'utf8' && first !== undefined && /^[34]\d{4}([.,]\d+)?$/.test(first.cell);
+    return isDateName && isSerial ? [`${excerpt(name)} (${excerpt(first.cell)} in line ${first.line})`] : [];
+  });
+  if (serials.length === 0) return null;
+  return `Read as numbers: ${listOf(serials, ', ')}. If these are the day numbers of a spreadsheet, format them there as dates.`;
+}
+
+const TOTALS = [
+  'total',
+  'totals',
+  'grand total',
+  'sum',
+  'summe',
+  'gesamt',
+  'totaal',
+  'totale',
+  '合计',
+  '合計',
+  'итого',
+];
 
 /** Finds a last row that looks like the sums of the others, which would be counted twice. */
 export class TotalRow {
@@ -50,7 +80,7 @@ export class TotalRow {
       bytes.toString('utf8', bounds[first + 2 * at], bounds[first + 2 * at + 1]).trim(),
     );
     const [label = '', ...values] = cells.filter((cell) => cell !== '');
-    const isTotal = TOTAL.test(label) && values.some((cell) => /\d/.test(cell));
+    const isTotal = TOTALS.includes(label.toLowerCase().replace(/:$/, '')) && values.some((cell) => /\d/.test(cell));
     this.warning = isTotal
       ? `Line ${lines[count - 1]} (${excerpt(label)}) is stored as a row; if it has the totals of the others, remove it.`
       : null;

@@ -12,7 +12,7 @@ import { type BatchSource, type ByteSource, bytesOf, sourceOf } from '../../data
 import type { Format } from '../../data/formats.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { mediaType } from '../datasets/datasets.ts';
-import { json, PLAIN_TEXT, TABLE } from '../openapi/operation.ts';
+import { json, SENT_TABLE } from '../openapi/operation.ts';
 import { appendRows } from '../request/node-calls.ts';
 import { parse } from '../request/request-schema.ts';
 import { pathText } from '../request/state-reads.ts';
@@ -49,7 +49,7 @@ export const APPEND_ROUTES: readonly Route<DatasetContext>[] = [
     streams: true,
     query: appendQuerySchema,
     headers: ['polaris-producer', 'polaris-sequence'],
-    body: { media: () => ({ ...TABLE, ...PLAIN_TEXT, ...json({}) }) },
+    body: { media: () => ({ ...SENT_TABLE, ...json({}) }) },
     answer: 'AppendJson',
     errors: ['BAD_DATA', 'BAD_SCHEMA', 'BAD_SEQUENCE', 'STREAM_SEALED', 'STREAM_FULL', 'NAME_TAKEN', 'QUOTA_EXCEEDED'],
     handle: append,

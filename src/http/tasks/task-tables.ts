@@ -23,7 +23,7 @@ import { refusalOfWork } from '../../state/model/worker-rights.ts';
 import { slicesOf } from '../../state/streams/slices.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import type { Part } from '../datasets/table-bytes.ts';
-import { json, PLAIN_TEXT, TABLE } from '../openapi/operation.ts';
+import { json, SENT_TABLE, TABLE } from '../openapi/operation.ts';
 import { ref } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
 import { atLeader, onLeader } from '../request/forward.ts';
@@ -96,7 +96,7 @@ export const TASK_DATA_ROUTES: readonly Route<DatasetContext>[] = [
     streams: true,
     query: outputQuery,
     headers: [ORIGINS_HEADER],
-    body: { media: () => ({ ...TABLE, ...PLAIN_TEXT }) },
+    body: { media: () => SENT_TABLE },
     answer: { 201: json(ref('OutputTicket')) },
     errors: ['STALE_EPOCH', 'BAD_RANGE', 'BAD_DATA'],
     async handle(context, request, reply) {

@@ -146,20 +146,25 @@ const NO_FILE: UploadState = {
   hint: 'CSV, JSON, Parquet, Arrow, or one value per line. Values stay as they are written.',
 };
 
+/** Of a node that refuses a first row which looks like data. The form has buttons instead of these options. */
+const HEADER_ADVICE = ' Add --no-header';
+
 function Upload({ onChange, problemIn }: PartProps): JSX.Element {
   const [state, setState] = useState(NO_FILE);
+  const [ambiguous, setAmbiguous] = useState<File | null>(null);
   const running = useRef<AbortController | null>(null);
   // An upload that ends after the user has chosen other points must not replace them.
   useEffect(() => () => running.current?.abort(), []);
-  const upload = async (file: File | undefined): Promise<void> => {
+  const upload = async (file: File | undefined, header?: boolean): Promise<void> => {
     running.current?.abort();
     running.current = new AbortController();
     const { signal } = running.current;
     onChange({ input: '' });
+    setAmbiguous(null);
     setState(file === undefined ? NO_FILE : { hint: 'Uploading.' });
     if (file === undefined) return;
     try {
-      const { name, handle, warnings = [] } = await uploadInput(file, signal);
+      const { name, handle, warnings = [] } = await uploadInput(file, signal, header);
       const first = await readRows({ path: `v1/datasets/${name}`, rowsMax: ROWS_SHOWN });
       if (signal.aborted) return;
       onChange({ input: name });
@@ -167,7 +172,9 @@ function Upload({ onChange, problemIn }: PartProps): JSX.Element {
     } catch (thrown) {
       if (signal.aborted) return;
       if (!(thrown instanceof RequestError)) throw thrown;
-      setState({ ...NO_FILE, problem: thrown.message });
+      const [problem = '', advice] = thrown.message.split(HEADER_ADVICE);
+      if (advice !== undefined) setAmbiguous(file);
+      setState({ ...NO_FILE, problem });
     }
   };
   return (
@@ -177,6 +184,16 @@ function Upload({ onChange, problemIn }: PartProps): JSX.Element {
           <input {...control} type="file" onChange={(event) => void upload(event.currentTarget.files?.[0])} />
         )}
       </Field>
+      {ambiguous === null ? null : (
+        <div>
+          <button type="button" onClick={() => void upload(ambiguous, false)}>
+            The first line is a row
+          </button>{' '}
+          <button type="button" onClick={() => void upload(ambiguous, true)}>
+            The first line names the columns
+          </button>
+        </div>
+      )}
       {state.first === undefined ? null : (
         <div>
           <Grid label="First rows of the file" table={state.first} />

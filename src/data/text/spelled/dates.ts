@@ -28,7 +28,8 @@ const WEEKDAY = /^(mon|tue|wed|thu|fri|sat|sun)[a-z]*,?\s+/i;
 const TIME =
   /(?:T|,?\s+)(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?\s*(?:([ap])\.?m\.?)?\s*(Z|UTC|GMT)?(?:([+-])(\d\d)(?::?(\d\d))?)?$/i;
 const NUMERIC = /^(\d{1,4})([-/.]) ?(\d\d?)\2 ?(\d{1,4})\.?$/;
-const YEAR_FIRST = /^(\d{4})(?:年(\d\d?)月(\d\d?)日|(\d\d)(\d\d))$/;
+/** `2026年1月31日` or `20260131`. */
+const YEAR_FIRST = /^(\d{4})(?:\u5e74(\d\d?)\u6708(\d\d?)\u65e5|(\d\d)(\d\d))$/;
 const DAY_AND_NAME = /^(?<day>\d\d?)(?:st|nd|rd|th|\.)?[-\s/]?(?<month>[a-z]{3,9})[.,]?[-\s/]?(?<year>\d{4}|\d\d)$/i;
 const NAME_AND_DAY = /^(?<month>[a-z]{3,9})\.?[-\s](?<day>\d\d?)(?:st|nd|rd|th)?,?[-\s](?<year>\d{4}|\d\d)$/i;
 

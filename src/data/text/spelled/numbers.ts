@@ -26,8 +26,8 @@ const AROUND = new RegExp(
 const BODIES: Readonly<Record<DecimalMark, RegExp>> = {
   // Indian numbers have groups of two.
   point:
-    /^(\d*|[1-9]\d{0,2}(?<gap>[,'’\s])\d{3}(?:\k<gap>\d{3})*|[1-9]\d?(?:,\d\d)+,\d{3})(?:\.(\d*))?(?:e([+-]?\d+))?$/i,
-  comma: /^(\d+|[1-9]\d{0,2}(?<gap>[.'’\s])\d{3}(?:\k<gap>\d{3})*)(?:,(\d+))?(?:e([+-]?\d+))?$/i,
+    /^(\d*|[1-9]\d{0,2}(?<gap>[,'\u2019\s])\d{3}(?:\k<gap>\d{3})*|[1-9]\d?(?:,\d\d)+,\d{3})(?:\.(\d*))?(?:e([+-]?\d+))?$/i,
+  comma: /^(\d+|[1-9]\d{0,2}(?<gap>[.'\u2019\s])\d{3}(?:\k<gap>\d{3})*)(?:,(\d+))?(?:e([+-]?\d+))?$/i,
 };
 const CODE = /^-?0\d|^\+[\d\s]+$|^\d{3}( \d{3}){2,}$|^[12]?\d?\d(\.[0-2]\d\d){3}$/;
 /** Full-width digits and punctuation are this far from those of ASCII. */
@@ -38,7 +38,8 @@ export function spelledNumber(cell: string): SpelledNumber | null {
   if (cell.length > LENGTH_MAX) return null;
   const text = cell
     .replace(/[\uff04-\uff19]/g, (wide) => String.fromCharCode(wide.charCodeAt(0) - FULL_WIDTH_OFFSET))
-    .replace(/[−–]/g, '-');
+    // The minus sign and the en dash.
+    .replace(/[\u2212\u2013]/g, '-');
   const isBracketed = text.startsWith('(') && text.endsWith(')');
   const parts = AROUND.exec(isBracketed ? text.slice(1, -1) : text);
   if (parts === null) return null;

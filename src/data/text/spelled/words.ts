@@ -3,7 +3,7 @@
  */
 
 /** Of R, pandas, databases and spreadsheets. Other errors of a spreadsheet, such as `#DIV/0!`, are not missing values. */
-const MISSING = /^(|na|n\/a|n\.a\.|#n\/a|#nv|<na>|nan|nat|null|none|nil|\\n|[-–—])$/i;
+const MISSING = /^(|na|n\/a|n\.a\.|#n\/a|#nv|<na>|nan|nat|null|none|nil|\\n|[-\u2013\u2014])$/i;
 
 /** @param cell without spaces around it, here and below. */
 export function isMissing(cell: string): boolean {
