@@ -1,16 +1,20 @@
 /**
  * Numbers as people read them. Percentages round down, so that only a finished job has 100 %.
  */
-const WHOLE = new Intl.NumberFormat('en');
-const SHORT = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
+// Created on first use: every command and node loads this module, and the locale data take 20 ms.
+let whole: Intl.NumberFormat | undefined;
+let short: Intl.NumberFormat | undefined;
 
 export function count(value: number): string {
-  return WHOLE.format(value);
+  whole ??= new Intl.NumberFormat('en');
+  return whole.format(value);
 }
 
 /** `1.25M`; exact below 10,000. */
 export function shortCount(value: number): string {
-  return Math.abs(value) < 10_000 ? WHOLE.format(value) : SHORT.format(value);
+  if (Math.abs(value) < 10_000) return count(value);
+  short ??= new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
+  return short.format(value);
 }
 
 export function percent(part: number, total: number): string {
