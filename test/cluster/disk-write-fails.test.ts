@@ -44,7 +44,9 @@ test(
       .trace()
       .split('\n')
       // A node whose program has no code cache yet writes and syncs one when it ends.
-      .filter((line) => /\bf(data)?sync\(/.test(line) && line.includes(cluster.dataDir(leader)));
+      .filter((line) => /\bf(data)?sync\(/.test(line) && line.includes(cluster.dataDir(leader)))
+      // A new blob store syncs the id of its cluster, which nothing here waits for.
+      .filter((line) => !line.includes(join(cluster.dataDir(leader), 'blobs')));
     expect(syncs[0]).toContain('EIO (Input/output error) (INJECTED)');
     expect(syncs.slice(1)).toEqual([]);
 
