@@ -6,15 +6,26 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { delimiter, dirname, join, resolve } from 'node:path';
 import { LocalCluster, PROGRAM } from '../../chaos/cluster.ts';
 
 const SOURCES = ['src', 'bin', 'jobs', 'chaos'];
 const SETTINGS = ['package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
 /** Not part of the package. */
 const BUILT_FROM = 'dist/test-programs/built-from';
+/** First on the PATH of the tests. */
+const PROGRAMS = 'dist/test-programs/path';
 /** What most tests do with a cluster. */
 const WARM_UP = [
   'job submit exec --start 0 --end 6 --wait -- echo',
@@ -32,6 +43,7 @@ export async function setup(): Promise<void> {
     mkdirSync(dirname(BUILT_FROM), { recursive: true });
     writeFileSync(BUILT_FROM, sources);
   }
+  preparePython();
   // Vitest calls this once per project.
   process.env['DIST_IS_BUILT'] = '1';
 }
@@ -40,11 +52,29 @@ function hashOfSources(): string {
   const hash = createHash('sha256');
   const files = SOURCES.flatMap((folder) =>
     readdirSync(folder, { recursive: true, withFileTypes: true })
-      .filter((entry) => entry.isFile())
+      .filter((entry) => entry.isFile() && !entry.name.endsWith('.pyc'))
       .map(({ parentPath, name }) => join(parentPath, name)),
   );
   for (const path of [...files.toSorted(), ...SETTINGS]) hash.update(path).update(readFileSync(path));
   return hash.digest('hex');
+}
+
+/**
+ * Halves the start of a Python process. Job hosts and most tests write no bytecode, so each would compile the package again, and
+ * `python3` may be a wrapper such as that of pyenv, which searches for the interpreter each time.
+ */
+function preparePython(): void {
+  const program = `import compileall, shlex, sys
+compileall.compile_dir("src/client/python/polarisd", quiet=2)
+print("#!/bin/sh\\nexec", shlex.quote(sys.executable), '"$@"')`;
+  const { status, stdout } = spawnSync('python3', ['-c', program], { timeout: COMMAND_MS });
+  if (status !== 0) return;
+  mkdirSync(PROGRAMS, { recursive: true });
+  // Renamed, since another run may be executing it.
+  const unfinished = join(PROGRAMS, String(process.pid));
+  writeFileSync(unfinished, stdout, { mode: 0o755 });
+  renameSync(unfinished, join(PROGRAMS, 'python3'));
+  process.env['PATH'] = `${resolve(PROGRAMS)}${delimiter}${process.env['PATH']}`;
 }
 
 async function build(): Promise<void> {
