@@ -55,7 +55,9 @@ test('hash-files, csv-clean and trades return the same as a simple loop', async 
     { name: 'Bob', email: 'bob@y.org' },
   ]);
 
-  const trades = await resultOf(fixture, { ...TRADES_JOB, options: { taskSize: 40 } }, 'text/csv');
+  // masters.test.ts has the complete range.
+  const end = 12;
+  const trades = await resultOf(fixture, { ...TRADES_JOB, end, options: { taskSize: 4 } }, 'text/csv');
   const [, ...lines] = trades.toString().trim().split(/\r?\n/);
-  expect(parseTurnover(lines)).toEqual(expectedTurnover());
+  expect(parseTurnover(lines)).toEqual(expectedTurnover(end));
 });

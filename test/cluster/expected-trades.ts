@@ -7,8 +7,8 @@ const SECONDS = 120;
 
 export const TRADES_JOB: Submission = { name: 'trades', start: 0, end: SECONDS, metadata: { seed: SEED } };
 
-export function expectedTurnover(): Turnover[] {
-  return naiveTurnover(SEED, 0, SECONDS);
+export function expectedTurnover(end = SECONDS): Turnover[] {
+  return naiveTurnover(SEED, 0, end);
 }
 
 /** Parses the lines of a result in CSV. */

@@ -15,7 +15,7 @@ import { fillOptions } from '../../src/state/model/options.ts';
 import { openBench } from './harness.ts';
 
 test('lines of task.log beyond the rate are dropped and counted', { tags: 'process' }, async () => {
-  const lines = 100_000;
+  const lines = 200 * JOB_LOG_LINES_PER_SECOND;
   const bench = await openBench({ commit: true });
   const epoch = bench.run('misbehave', { metadata: { at: 4, how: 'log', lines } });
   expect(await bench.ending(epoch)).toMatchObject({ ending: 'complete', cursor: 10 });

@@ -167,6 +167,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: 'a job ends although its sink lacks points',
     seedsMax: 20,
+    firstSeed: 3,
     sinkChance: 1,
     install: () =>
       replaceMethod(Job.prototype, 'sinkAnswered', (original) => {
@@ -178,12 +179,14 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: 'a sink confirms commits that are not on its disk',
     seedsMax: 20,
+    firstSeed: 3,
     sinkChance: 1,
     bugs: { confirmsUnsynced: true },
   },
   {
     name: 'points that a sink has lost add their outputs again',
     seedsMax: 40,
+    firstSeed: 3,
     sinkChance: 1,
     install: () => replaceMethod(SinkRecord.prototype, 'wasLost', () => () => false),
   },
@@ -395,7 +398,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: 'points that a lost worker had claimed are granted again',
     seedsMax: 60,
-    firstSeed: 27,
+    firstSeed: 28,
     install: () =>
       replaceMethod(Job.prototype, 'expire', (original) => {
         return function patched(this: Job, epoch, reason, at, emit) {
@@ -482,13 +485,13 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: 'collected outputs stay in the table',
     seedsMax: 20,
-    firstSeed: 3,
+    firstSeed: 6,
     install: () => replaceMethod(Outputs.prototype, 'fold', () => () => true),
   },
   {
     name: 'the state of a Master is not referenced',
     seedsMax: 60,
-    firstSeed: 3,
+    firstSeed: 6,
     install: () =>
       replaceMethod(CollectedState.prototype, 'fold', (original) => {
         return function patched(this: CollectedState, count, state) {
@@ -593,7 +596,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: 'a job starts though its predecessor failed',
     seedsMax: 60,
-    firstSeed: 36,
+    firstSeed: 37,
     install: () =>
       replaceMethod(Job.prototype, 'dependencyEnded', (original) => {
         return function patched(this: Job, _reason, at, emit) {

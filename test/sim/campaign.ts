@@ -30,7 +30,7 @@ export interface CampaignOptions {
   readonly count: number;
   /** The campaign ends after this many failures. */
   readonly failuresMax: number;
-  readonly progress?: (soFar: CampaignResult) => void;
+  readonly progress?: (soFar: CampaignResult, last: RunResult) => void;
 }
 
 export async function runCampaign(options: CampaignOptions): Promise<CampaignResult> {
@@ -89,7 +89,7 @@ class Tally {
     this.#seedCount += 1;
     this.#virtualMs += one.virtualMs;
     this.#eventCount += one.eventCount;
-    this.#options.progress?.(this.result);
+    this.#options.progress?.(this.result, one);
   }
 }
 

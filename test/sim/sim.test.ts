@@ -2,14 +2,21 @@ import { describe, expect, it } from 'vitest';
 import { IS_QUICK, runsOfTier } from '../support/tiers.ts';
 import { runCampaign } from './campaign.ts';
 import { SEEDS_FOR_COVERAGE, unfired } from './coverage.ts';
-import { runSeed } from './run.ts';
+import { type RunResult, runSeed } from './run.ts';
 
 const SEED_COUNT = runsOfTier(25);
 const CAMPAIGN_TIMEOUT_MS = 600_000;
 
 describe('the cluster in virtual time', () => {
+  const results = new Map<number, RunResult>();
+
   it(`passes all checks for ${SEED_COUNT} seeds`, { timeout: CAMPAIGN_TIMEOUT_MS }, async () => {
-    const result = await runCampaign({ from: 1, count: SEED_COUNT, failuresMax: 3 });
+    const result = await runCampaign({
+      from: 1,
+      count: SEED_COUNT,
+      failuresMax: 3,
+      progress: (_, last) => results.set(last.seed, last),
+    });
     expect(result.failures.map((one) => one.failure)).toEqual([]);
     const missing = unfired(result.counts);
     process.stdout.write(`  never fired in ${SEED_COUNT} seeds: ${missing.join(', ') || 'nothing'}\n`);
@@ -18,7 +25,7 @@ describe('the cluster in virtual time', () => {
 
   it('is a function of its seed', () => {
     const hashes = (IS_QUICK ? [11, 16] : [7, 11]).map((seed) => {
-      const first = runSeed(seed);
+      const first = results.get(seed) ?? runSeed(seed);
       const second = runSeed(seed, { trace: () => {} });
       expect(second.traceHash).toBe(first.traceHash);
       expect(second.virtualMs).toBe(first.virtualMs);

@@ -74,7 +74,12 @@ test('a rate is a positive integer, and needs its protocol version', async () =>
   expect(await create(5)).toMatchObject({ requestsPerSecond: 5 });
   for (const bad of [0, 0.5, 1e7]) await expect(create(bad)).rejects.toThrow(/requestsPerSecond.*must be an integer/);
   const old = vi.spyOn(cluster.data.node(1), 'refusalBefore').mockReturnValue(new PolarisError('NOT_UNDERSTOOD'));
-  await expect(create(5)).rejects.toMatchObject({ code: 'NOT_UNDERSTOOD' });
+  // The SDK would retry this for a quarter of a minute.
+  const body = JSON.stringify({ name: 'r', role: 'read', requestsPerSecond: 5, hash: 'a'.repeat(64) });
+  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
+  expect(JSON.parse((await ask('follower', 'admin', '/v1/tokens', post)).text)).toMatchObject({
+    code: 'NOT_UNDERSTOOD',
+  });
   expect(await create()).not.toHaveProperty('requestsPerSecond');
   old.mockRestore();
 });
