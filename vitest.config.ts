@@ -13,7 +13,7 @@ delete process.env['NODE_EXTRA_CA_CERTS'];
 
 /** What takes longest begins first, so that no core is left alone with it in the end. */
 const FIRST = [
-  ...['test/sim/sim.', 'test/sim/broken.', 'test/testing/', 'test/sim/', 'test/chaos/runs.', 'test/cluster/'],
+  ...['test/sim/sim.', 'test/sim/broken.', 'test/sim/', 'test/testing/', 'test/chaos/runs.', 'test/cluster/'],
   ...[
     'test/conformance/',
     'test/jobs/sql/',
@@ -26,6 +26,8 @@ const FIRST = [
     'test/query/',
     'test/data/',
     'test/golden/upgrade.',
+    ...['test/cli/job-init.', 'test/tls/', 'test/client/', 'test/jobs/', 'test/golden/', 'test/docs/code.'],
+    ...['test/sinks/', 'test/http/', 'test/cli/', 'test/daemon/', 'test/state/'],
   ],
 ];
 const PROJECTS = ['hot', 'alone', 'sharing'];
@@ -46,7 +48,10 @@ class LongestFirst extends BaseSequencer {
  * These replace modules. All others share processes and what those have loaded: to start a process and to load it takes as
  * long as half of the tests run. So a helper registers hooks in a function, not when it is loaded.
  */
-const ALONE = ['test/**/{byte-limits,nemeses,nfs,syncs}.test.ts'];
+const REPLACING = ['test/**/{byte-limits,nemeses,nfs,syncs}.test.ts'];
+/** It starts hundreds of threads, and any flag of V8 disables the code cache of Node.js in each. */
+const WITH_THREADS = 'test/testing/check-delivery.test.ts';
+const ALONE = [...REPLACING, WITH_THREADS];
 
 /**
  * With its defaults, V8 spends a third of the CPU time of a test process in the optimizing compiler and the garbage collector: most
@@ -58,8 +63,11 @@ const V8_FLAGS = [
   ...['--no-turbo-inlining', '--no-flush-bytecode', '--single-threaded-gc'],
   ...['--min-semi-space-size=32', '--max-semi-space-size=32', '--initial-old-space-size=1024'],
 ];
-/** The simulator stays hot. The other file starts hundreds of threads, and any flag disables the code cache of Node.js in each. */
-const WITHOUT_FLAGS = ['test/sim/**/*.test.ts', 'test/testing/check-delivery.test.ts'];
+/** The simulator stays hot, so it has no flags. It never waits, and each further process would load and optimize it again. */
+const HOT = ['test/sim/**/*.test.ts'];
+
+/** Most other tests wait for processes: five files at once keep two cores busy. */
+const AFTER_HOT = { maxWorkers: 5, sequence: { groupOrder: 1 } };
 
 /** Vitest would load these before it filters their tests, and some start a process when they are loaded. */
 function filesWithProcesses(): string[] {
@@ -85,8 +93,6 @@ export default defineConfig({
     pool: 'forks',
     // Otherwise each use of a package or of a module of Node.js goes through a Proxy.
     deps: { interopDefault: false },
-    // Most tests wait for processes: five files at once keep two cores busy.
-    maxWorkers: 5,
     sequence: { sequencer: LongestFirst },
     // Far above what anything takes: a test that hangs is ended, a slow machine fails nothing. Longer than two waits of a
     // LocalCluster, so that it ends with the name of the wait.
@@ -94,16 +100,17 @@ export default defineConfig({
     hookTimeout: 600_000,
     expect: { poll: { timeout: 120_000, interval: 20 } },
     projects: [
-      { extends: true, test: { name: 'hot', include: WITHOUT_FLAGS, isolate: false } },
-      { extends: true, test: { name: 'alone', include: ALONE } },
+      { extends: true, test: { name: 'hot', include: HOT, isolate: false, maxWorkers: 2 } },
+      { extends: true, test: { name: 'alone', include: ALONE, ...AFTER_HOT } },
       {
         extends: true,
         test: {
           name: 'sharing',
           include: ['test/**/*.test.ts'],
-          exclude: [...WITHOUT_FLAGS, ...ALONE],
+          exclude: [...HOT, ...ALONE],
           isolate: false,
           execArgv: V8_FLAGS,
+          ...AFTER_HOT,
         },
       },
     ],

@@ -8,15 +8,16 @@
 import type { Plugin } from 'vitest/config';
 
 const NAMED_IMPORT = /^import \{([^}]+)\} from "(?!node:|vitest)([^"]+)";$/gm;
+/** The comments and imports with which a module begins. Further down, tests have the text of other modules in strings. */
+const HEAD = /^(?:\/\*[\s\S]*?\*\/|\/\/.*|import .*;|\s)*/;
 
 export const constantImports: Plugin = {
   name: 'constant-imports',
   transform(code: string, id: string) {
     if (!id.endsWith('.ts')) return null;
-    // Only declarations: tests have the text of other modules in strings.
-    const starts = new Set(this.parse(code).body.map(({ start }) => start));
+    const headLength = HEAD.exec(code)?.[0].length ?? 0;
     const changed = code.replace(NAMED_IMPORT, (whole: string, names: string, source: string, at: number) => {
-      if (!starts.has(at)) return whole;
+      if (at >= headLength) return whole;
       return `import * as imported${at} from "${source}"; const {${names.replaceAll(' as ', ': ')}} = imported${at};`;
     });
     // All other lines keep their places, so the source map stays valid.
