@@ -13,7 +13,8 @@ delete process.env['NODE_EXTRA_CA_CERTS'];
 
 /** What takes longest begins first, so that no core is left alone with it in the end. */
 const FIRST = [
-  ...['test/sim/sim.', 'test/sim/broken.', 'test/sim/', 'test/testing/', 'test/chaos/runs.', 'test/cluster/'],
+  ...['test/sim/sim.', 'test/sim/broken.', 'test/sim/many-failures.', 'test/sim/ended-jobs.', 'test/sim/'],
+  ...['test/testing/', 'test/chaos/runs.', 'test/cluster/'],
   ...[
     'test/conformance/',
     'test/jobs/sql/',
