@@ -177,7 +177,9 @@ describe('the web page', needs('chromium'), () => {
     await click('The first line is a row');
     await page().getByRole('cell', { name: '1001' }).waitFor();
     const buffer = Buffer.from('\uFEFFname;zip\r\n<b>Ann</b>;007\r\nBo;1.10\r\n');
-    await page().getByLabel('File').setInputFiles({ name: 'PEOPLE.CSV', mimeType: 'application/vnd.ms-excel', buffer });
+    await page()
+      .getByLabel(/^File/)
+      .setInputFiles({ name: 'PEOPLE.CSV', mimeType: 'application/vnd.ms-excel', buffer });
     await page().getByRole('cell', { name: '1.10' }).waitFor();
     await page().getByText('Speed, attempts and delivery').click();
     await page().getByLabel('Attempts').fill('1');

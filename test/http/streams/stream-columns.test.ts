@@ -40,6 +40,12 @@ describe('the columns of a stream', () => {
     ]);
   });
 
+  test('of dates, timestamps and decimals are given to later appends', async () => {
+    const types = { day: 'date', at: 'timestamp', utc: 'timestamptz', price: 'decimal(9,2)' } as const;
+    const { schema } = await json('{"day":"2026-01-05","price":1.5}', types);
+    expect(cellTypesOf(schema)).toEqual(types);
+  });
+
   test('are floats where the first rows write a number as one', async () => {
     const { schema } = await json('{"a":10.0,"b":1e3,"c":10,"d":"10.0","e":[2.00]}');
     expect(schema.fields.map(({ type }) => String(type))).toEqual([
