@@ -12,7 +12,6 @@ export const UNBUNDLED = [
   '@duckdb/node-api',
   '@duckdb/node-bindings',
   'esbuild',
-  'nodejs-polars',
   'level',
   'msgpackr',
   'ioredis',

@@ -137,7 +137,7 @@ export async function buildProgram(): Promise<void> {
   mkdirSync(builtPath('program'), { recursive: true });
   const write = (path: string, parts: Iterable<string>): void => {
     const modules = Array.from(parts, (part) => `"./${basename(part)}":${bodies.get(part)}`);
-    writeFileSync(join(PACKAGE_DIR, path), `({${modules.join(',\n')}})`);
+    writeFileSync(join(PACKAGE_DIR, path), inAscii(`({${modules.join(',\n')}})`));
   };
   const builtFrom = new Map(Object.entries(metafile.outputs).map(([path, { entryPoint }]) => [entryPoint, path]));
   const partsOf = (module: string) => [
@@ -178,4 +178,9 @@ async function bodyOf(text: string): Promise<string> {
     lineLimit: LINE_LENGTH,
   });
   return `function(exports,require,module,moduleUrl,spread){${code.replace(SPREAD, 'spread(')}}`;
+}
+
+/** The launcher reads Latin-1. esbuild escapes other characters in strings, but not in regular expressions. */
+function inAscii(code: string): string {
+  return code.replace(/[\x80-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

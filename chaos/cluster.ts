@@ -56,6 +56,8 @@ export interface ClusterOptions {
   readonly nodes: readonly NodeSpec[];
   /** More flags for every node. */
   readonly flags?: readonly string[];
+  /** Another build than PROGRAM. */
+  readonly program?: string;
 }
 
 export interface Answer {
@@ -80,9 +82,11 @@ function advertisedAddress(member: Member): string {
 export class LocalCluster {
   readonly #members: readonly Member[];
   readonly #flags: readonly string[];
+  readonly #program: string;
 
-  private constructor(members: readonly Member[], flags: readonly string[]) {
+  private constructor(members: readonly Member[], { flags = [], program = PROGRAM }: ClusterOptions) {
     this.#members = members;
+    this.#program = program;
     this.#flags = flags;
   }
 
@@ -97,7 +101,7 @@ export class LocalCluster {
       process: null,
       logged: Promise.resolve(),
     }));
-    return new LocalCluster(members, options.flags ?? []);
+    return new LocalCluster(members, options);
   }
 
   get ids(): readonly string[] {
@@ -242,7 +246,7 @@ export class LocalCluster {
     if (member.advertise !== undefined) flags.push('--advertise', member.advertise);
     const own = ['--data-dir', member.dataDir, '--slots', String(member.slots)];
     const more = [...own, ...this.#flags, ...(member.flags ?? [])];
-    const [program, ...args] = [...wrap, process.execPath, PROGRAM, 'node', ...flags, ...more];
+    const [program, ...args] = [...wrap, process.execPath, this.#program, 'node', ...flags, ...more];
     const log = createWriteStream(member.logFile, { flags: 'a' });
     const child = spawn(program ?? process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] });
     child.stdout.pipe(log, { end: false });

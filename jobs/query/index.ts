@@ -15,26 +15,34 @@ import type { BatchSource } from '../../src/data/arrow/sources.ts';
 import { Client } from '../../src/jobtype/client.ts';
 import { type CollectingJob, Master, type Plan, type PlannedJob } from '../../src/jobtype/master.ts';
 import type { BatchTask } from '../../src/jobtype/pipeline.ts';
-import { TABLE_ANSWERS, TABLE_PART } from '../../src/query/query-plan.ts';
+import { noEngine } from '../../src/query/engine-messages.ts';
 
-/** A plan of src/query/query-plan.ts. */
+/** A plan of src/query/engine/query-plan.ts. */
 export interface QueryMetadata {
   readonly dataset: string;
-  /** SQL over the table `part`, the rows of a task. */
+  /** SQL over the table `task_rows`, the rows of a task. */
   readonly partial: string;
-  /** SQL over the table `answers`, all partial results. */
+  /** SQL over the table `task_answers`, all partial results. */
   readonly final: string;
 }
 
 const SQL = { type: 'string', minLength: 1, maxLength: 65_536 };
-const importQuery = () => import('../../src/query/memory-query.ts');
+
+/** @throws PolarisError NO_QUERY_ENGINE */
+function importQuery(): Promise<typeof import('../../src/query/memory-query.ts')> {
+  return import('../../src/query/memory-query.ts').catch(noEngine);
+}
 
 export class Query extends Client<QueryMetadata> {
   static override readonly metadata = {
     type: 'object',
     description: 'Runs the plan of a query on all workers; polaris query --job submits it.',
     examples: [
-      { dataset: 'trades', partial: 'SELECT count(*) AS n FROM part', final: 'SELECT sum(n) AS n FROM answers' },
+      {
+        dataset: 'trades',
+        partial: 'SELECT count(*) AS n FROM task_rows',
+        final: 'SELECT sum(n) AS n FROM task_answers',
+      },
     ],
     required: ['dataset', 'partial', 'final'],
     additionalProperties: false,
@@ -56,7 +64,7 @@ export class Query extends Client<QueryMetadata> {
     await range.next();
     for await (const batches of gatherBatches(task.input())) {
       signal.throwIfAborted();
-      for (const result of await queryBatches(metadata.partial, { name: TABLE_PART, batches })) await task.emit(result);
+      for (const result of (await queryBatches(metadata.partial, 'rows', batches)) ?? []) await task.emit(result);
     }
     signal.throwIfAborted();
     // Acknowledges the range.
@@ -94,13 +102,12 @@ export class QueryMaster extends Master<QueryMetadata> {
     for (const batch of batches) this.collect(batch);
   }
 
-  /** No result when no task emitted any, because the columns are unknown. */
+  /** No result when no task emitted any and the plan does not tell the columns. */
   override async finish({
     metadata,
   }: Pick<CollectingJob<QueryMetadata>, 'metadata'>): Promise<readonly RecordBatch[] | null> {
-    if (this.#results.length === 0) return null;
     const { queryBatches } = await importQuery();
-    return queryBatches(metadata.final, { name: TABLE_ANSWERS, batches: this.#results });
+    return queryBatches(metadata.final, 'answers', this.#results);
   }
 }
 

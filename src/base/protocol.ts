@@ -112,6 +112,8 @@ export const SINCE = {
   manyFailures: 7,
   /** A node stores a large snapshot in several values. */
   snapshotParts: 7,
+  /** Plans of the job type `query` for DuckDB. */
+  queryPlans: 7,
 } as const;
 
 /**

@@ -1,13 +1,6 @@
 /**
- * `FROM "trades_*"`: many datasets as one table.
- *
- * A star stands for any characters of a name. Columns are matched by name, in the order of their first occurrence, and a
- * dataset without a column has NULLs there. Columns of different types would be converted by the engine, which turns an
- * integer into the text `7.0`, so only conversions that keep the value are allowed.
+ * `FROM "trades_*"`: many datasets as one table. A star stands for any characters of a name.
  */
-import type { DataType, Schema } from 'apache-arrow';
-import { PolarisError } from '../base/errors.ts';
-import { bitsOf, kindOf, plainType, typeText } from '../data/arrow/column-type.ts';
 
 const ANY = '*';
 
@@ -31,42 +24,4 @@ export function isMatch(pattern: string, dataset: string): boolean {
     at = found + part.length;
   }
   return true;
-}
-
-/** A dataset with its columns. */
-export interface Described {
-  readonly name: string;
-  readonly schema: Schema;
-}
-
-/** Whether these datasets can be read as one table. @throws PolarisError BAD_QUERY */
-export function checkUnited(pattern: string, datasets: Iterable<Described>): void {
-  const first = new Map<string, { readonly dataset: string; readonly type: DataType }>();
-  for (const { name: dataset, schema } of datasets) {
-    for (const { name: column, type } of schema.fields) {
-      const known = first.get(column);
-      if (known === undefined || kindOf(known.type) === 'null') first.set(column, { dataset, type });
-      else if (!canUnite(plainType(known.type), plainType(type))) {
-        throw new PolarisError(
-          'BAD_QUERY',
-          `"${pattern}" cannot be one table: column ${column} has type ${typeText(known.type)} in "${known.dataset}" and ${typeText(type)} in "${dataset}"; store one of them again with types=${column}:TYPE`,
-        );
-      }
-    }
-  }
-}
-
-function canUnite(one: DataType, other: DataType): boolean {
-  const kinds = [kindOf(one), kindOf(other)];
-  if (kinds.includes('null') || typeText(one) === typeText(other)) return true;
-  if (kinds.every((kind) => kind === 'int')) {
-    // The engine has no integer for both, and would use floats.
-    const types = [one, other];
-    return !(types.some((type) => bitsOf(type) === 64 && !isSigned(type)) && types.some(isSigned));
-  }
-  return kinds.every((kind) => kind === 'int' || kind === 'float');
-}
-
-function isSigned(type: DataType): boolean {
-  return (type as unknown as { readonly isSigned: boolean }).isSigned;
 }

@@ -1,34 +1,32 @@
 /**
- * Main of the child process that runs one query.
+ * Main of the child process that runs the queries of a node, one at a time.
  *
  * The engine is native code that reads untrusted SQL and can allocate any amount of memory. In a process of its own, a
- * crash fails one query and not the node. The main thread only waits, so it notices at once when the channel to the
- * node closes, and ends the process.
+ * crash fails one query and not the node. Queries run on other threads, so the main thread notices when the channel to
+ * the node closes, and ends the process.
  *
- * Invariants: one query per process; the only files of the node that are open are those of the order; the result file
- * is complete before it is reported.
+ * Invariant: the only files of the node that are open are those of the current request.
  */
 
 import { errorText, PolarisError } from '../base/errors.ts';
 import { closeInheritedFiles } from '../jobhost/protocol/inherited-files.ts';
 import { lowerOwnPriority } from '../jobhost/protocol/priority.ts';
-import type { EngineOrder, EngineReport } from './engine-messages.ts';
-import { planExact } from './exact-integers.ts';
-import { loadPolars, queryErrorText, runInto, unite } from './polars.ts';
+import { type EngineCalls, type EngineReply, type EngineRequest, noEngine } from './engine-messages.ts';
 
-async function run({ sql, tables, resultPath }: EngineOrder): Promise<EngineReport> {
-  const columns: string[] = [];
+/** DuckDB refuses all further queries after these. */
+const FATAL = /(INTERNAL|FATAL) Error/;
+
+async function open(): Promise<EngineCalls> {
+  const { openCalls } = await import('./engine/engine-calls.ts').catch(noEngine);
+  return openCalls(JSON.parse(process.argv[2] ?? ''));
+}
+
+async function replyTo({ call, request }: EngineRequest, calls: Promise<EngineCalls>): Promise<EngineReply> {
   try {
-    const polars = await loadPolars();
-    const frames = Object.fromEntries(tables.map(({ name, paths }) => [name, unite(polars, paths)]));
-    for (const [name, frame] of Object.entries(frames)) {
-      columns.push(...frame.columns.map((column) => (tables.length === 1 ? column : `${name}.${column}`)));
-    }
-    await runInto(polars, await planExact(polars, sql, frames, { wideSums: true }), resultPath);
-    return { type: 'done' };
+    return { value: await (await calls)[call](request) };
   } catch (thrown) {
-    if (thrown instanceof PolarisError) return { type: 'no-engine', text: thrown.detail };
-    return { type: 'rejected', text: queryErrorText(errorText(thrown), columns) };
+    const { code, detail } = thrown instanceof PolarisError ? thrown : new PolarisError('BAD_QUERY', errorText(thrown));
+    return { code, detail, isFatal: code !== 'BAD_QUERY' || FATAL.test(detail) };
   }
 }
 
@@ -37,15 +35,16 @@ function main(): void {
   try {
     lowerOwnPriority();
   } catch {
-    // Not permitted on every system; the query then runs at the priority of the node.
+    // Not permitted on every system; queries then run at the priority of the node.
   }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {});
   // `process.exit` would wait for the threads of the engine, which run until the query ends.
   process.once('disconnect', () => process.kill(process.pid, 'SIGKILL'));
-  // Loaded while the node still writes the tables. `run` reports a failure.
-  loadPolars().catch(() => {});
-  process.once('message', (order: EngineOrder) => {
-    run(order).then((report) => process.send?.(report));
+  const calls = open();
+  // The first request reports a failure.
+  calls.catch(() => {});
+  process.on('message', (request: EngineRequest) => {
+    replyTo(request, calls).then((reply) => process.send?.(reply));
   });
 }
 

@@ -1,24 +1,52 @@
 /**
- * Messages between a node and the process of a query: one order and one report.
+ * Messages between a node and the process of its engine. Each request has one reply.
+ *
+ * A query is `parse`, and then `run` or `plan`, which are about the statement that was parsed last.
  */
+import type { PlanJson } from '../api/datasets.ts';
+import { type ErrorCode, PolarisError } from '../base/errors.ts';
 
-/** A dataset, or all that match a pattern, as Arrow files, which the engine maps into memory. */
+/** The argument of the process, as JSON. */
+export interface EngineSettings {
+  readonly threads: number;
+  readonly memoryMb: number;
+  readonly spillDir: string;
+  readonly spillBytes: number;
+}
+
+/** A dataset, or all that match a pattern. */
 export interface EngineTable {
   readonly name: string;
-  readonly paths: readonly string[];
+  /** The same exactly for the same rows; null for rows that are not worth keeping. */
+  readonly key: string | null;
+  /** Arrow files. Left out until the engine has asked for them. */
+  readonly files?: readonly { readonly dataset: string; readonly path: string }[];
 }
 
-export interface EngineOrder {
-  /** The SQL text that `parseStatement` returned. */
-  readonly sql: string;
-  readonly tables: readonly EngineTable[];
-  /** Path of the Arrow file to write. */
-  readonly resultPath: string;
+export interface EngineCalls {
+  parse(request: { readonly sql: string }): Promise<{ readonly datasets: readonly string[] }>;
+  /** Writes the result as an Arrow file, unless it needs the files of some tables. */
+  run(request: { readonly tables: readonly EngineTable[]; readonly resultPath: string }): Promise<RunReply>;
+  /** `path` is an Arrow file with the columns of the dataset. */
+  plan(request: { readonly path: string }): Promise<Omit<PlanJson, 'datasets'>>;
 }
 
-export type EngineReport =
-  | { readonly type: 'done' }
-  /** The engine rejected the query; `text` is its message. */
-  | { readonly type: 'rejected'; readonly text: string }
-  /** The engine cannot be loaded. */
-  | { readonly type: 'no-engine'; readonly text: string };
+export interface RunReply {
+  readonly lacking: readonly string[];
+}
+
+export interface EngineRequest {
+  readonly call: keyof EngineCalls;
+  readonly request: never;
+}
+
+export type EngineReply =
+  | { readonly value: unknown }
+  /** After an error that `isFatal`, the process is not used again. */
+  | { readonly code: ErrorCode; readonly detail: string; readonly isFatal: boolean };
+
+/** For a failed import of the engine's modules. */
+export function noEngine(cause: unknown): never {
+  const platform = `${process.platform} on ${process.arch}`;
+  throw new PolarisError('NO_QUERY_ENGINE', `the query engine cannot be loaded for ${platform}`, { cause });
+}

@@ -1,25 +1,28 @@
 /**
- * Runs a query over batches in memory. Only used in job hosts, since a node runs queries in a process of their own.
+ * Runs a query of a plan over batches in memory. Only used in job hosts, since a node runs queries in a process of their own.
  */
-import type { RecordBatch } from 'apache-arrow';
+
+import { Field, Null, type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
 import { QUERY_TASK_BYTES_MAX } from '../base/limits.ts';
-import { readArrowFile, writeArrowFile } from '../data/arrow/arrow-file.ts';
-import { bytesOf } from '../data/arrow/sources.ts';
-import { planExact } from './exact-integers.ts';
-import { loadPolars, type Polars, queryErrorText } from './polars.ts';
-import { parseStatement } from './statement.ts';
+import { plainBatch } from '../data/arrow/plain-columns.ts';
+import { sourceOf } from '../data/arrow/sources.ts';
+import { Engine, queryError } from './engine/engine.ts';
+import { LEGACY_PLAN_TABLES, PLAN_TABLES } from './plan-tables.ts';
+import { type Node, nodesOf } from './sql/tree.ts';
 
-/** A table to query: at least one batch, all with the same schema. */
-export interface MemoryTable {
-  readonly name: string;
-  readonly batches: readonly RecordBatch[];
-}
-
-/** @throws PolarisError BAD_QUERY, QUERY_TOO_LARGE, NO_QUERY_ENGINE */
-export async function queryBatches(sql: string, { name, batches }: MemoryTable): Promise<readonly RecordBatch[]> {
-  const { text, datasets } = parseStatement(sql);
-  if (datasets.some((read) => read !== name)) throw new PolarisError('BAD_QUERY', `this query may read "${name}" only`);
+/**
+ * Null if there is no batch and the plan does not tell the columns.
+ *
+ * @param given All with the same schema.
+ * @throws PolarisError BAD_QUERY, QUERY_TOO_LARGE
+ */
+export async function queryBatches(
+  sql: string,
+  table: keyof typeof PLAN_TABLES,
+  given: readonly RecordBatch[],
+): Promise<readonly RecordBatch[] | null> {
+  const batches = given.map((batch) => plainBatch(batch));
   const bytes = batches.reduce((sum, { data }) => sum + data.byteLength, 0);
   if (bytes > QUERY_TASK_BYTES_MAX) {
     throw new PolarisError(
@@ -27,28 +30,34 @@ export async function queryBatches(sql: string, { name, batches }: MemoryTable):
       `the rows have ${bytes} bytes; ${QUERY_TASK_BYTES_MAX} are allowed at once`,
     );
   }
-  const polars = await loadPolars();
-  const table = await bytesOf(writeArrowFile(eachOf(batches)));
-  const resultBytes = await run(polars, text, name, table);
-  const file = await readArrowFile((start, end) => eachOf([resultBytes.subarray(start, end)]), resultBytes.byteLength);
-  const result: RecordBatch[] = [];
-  for await (const batch of file.batches()) result.push(batch);
-  return result;
-}
-
-async function run(polars: Polars, text: string, name: string, table: Uint8Array): Promise<Uint8Array> {
-  const frame = polars.readIPC(Buffer.from(table.buffer, table.byteOffset, table.byteLength)).lazy();
+  // A task has one slot of its worker.
+  using engine = await Engine.open({ threads: 1 });
+  const statement = await engine.database.parse(sql);
+  const name = statement.datasets.includes(PLAN_TABLES[table]) ? PLAN_TABLES[table] : LEGACY_PLAN_TABLES[table];
+  if (statement.datasets.some((read) => read !== name))
+    throw new PolarisError('BAD_QUERY', `this query may read "${name}" only`);
+  const schema = batches[0]?.schema ?? schemaWithoutRows(statement.tree);
+  if (schema === null) return null;
   try {
-    // Workers of older builds run other parts of the same job, and all parts must have the same types.
-    const result = await (await planExact(polars, text, { [name]: frame }, { wideSums: false })).collect();
-    return new Uint8Array(result.writeIPC());
-  } catch (thrown) {
-    throw new PolarisError('BAD_QUERY', queryErrorText(String((thrown as Error).message), frame.columns), {
-      cause: thrown,
+    const loaded = await engine.load(statement, name, name, { schema, batches: () => sourceOf(...batches) });
+    const bound = await engine.bind(
+      statement,
+      new Map([[name, loaded]]),
+      name === PLAN_TABLES[table] ? 'plan' : 'legacy-plan',
+    );
+    using answer = bound.answer;
+    return await answer.writeTo(async (source) => {
+      const result: RecordBatch[] = [];
+      for await (const batch of source) result.push(batch);
+      return result;
     });
+  } catch (thrown) {
+    throw queryError(thrown, new Map([[name, schema]]));
   }
 }
 
-async function* eachOf<T>(items: readonly T[]): AsyncGenerator<T> {
-  yield* items;
+/** The final query of a plan reads its columns by position, and gives them their types. */
+function schemaWithoutRows(tree: Node): Schema | null {
+  const places = new Set(nodesOf(tree).flatMap(({ index }) => index ?? []));
+  return places.size === 0 ? null : new Schema([...places].map((place) => new Field(`c${place}`, new Null(), true)));
 }

@@ -15,10 +15,14 @@ const LOG_LEVEL = ['--log-level', 'warn'];
 export async function startNodes(
   dir: string,
   slots: number,
-  { count = 3, flags = [] }: { readonly count?: number; readonly flags?: readonly string[] } = {},
+  {
+    count = 3,
+    flags = [],
+    ...rest
+  }: { readonly count?: number; readonly flags?: readonly string[]; readonly program?: string } = {},
 ): Promise<Nodes> {
   const nodes = Array.from({ length: count }, (_, at) => ({ id: `n${at + 1}`, role: 'voter' as const, slots }));
-  const cluster = await LocalCluster.create({ dir, nodes, flags: [...LOG_LEVEL, ...flags] });
+  const cluster = await LocalCluster.create({ dir, nodes, flags: [...LOG_LEVEL, ...flags], ...rest });
   cluster.start();
   const leader = await cluster.leader();
   return { cluster, leader, url: cluster.url(leader) };

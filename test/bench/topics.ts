@@ -69,7 +69,7 @@ export const TOPICS: readonly Topic[] = [
   },
   {
     title: 'Datasets',
-    rows: ['dataset-put', 'dataset-get', 'csv-import', 'sql', 'small-blobs'],
+    rows: ['dataset-put', 'dataset-get', 'csv-import', 'sql', 'sql-first', 'small-blobs'],
     notes: [
       'In a put, a node also parses the batches, and each copy is hashed before it is acknowledged. A node parses CSV in one thread, hashes the result and stores it, while Polars parses on all cores.',
     ],

@@ -14,6 +14,7 @@ export function peerVersions(): string[] {
     BullMQ: packageVersion(process.env['BENCH_PEERS'], 'bullmq'),
     Chromium: programVersion(chromiumPath()),
     Dask: condaVersion('distributed'),
+    DuckDB: packageVersion(PACKAGE_DIR, '@duckdb/node-api'),
     etcd: programVersion('etcd'),
     'GNU parallel': programVersion('parallel'),
     'nodejs-polars': packageVersion(PACKAGE_DIR, 'nodejs-polars'),

@@ -37,10 +37,15 @@ describe('the command line', () => {
   test.each(Object.entries(THEN.commands))(
     '%s takes the arguments and flags that it took',
     (command, { usage, flags }) => {
-      // An argument that had to be given may have become a list, and optional fields may follow.
-      const taken = now[command]?.usage.replace(' [fields..]', '').replaceAll(/\[(\w+)s\.\.\]/g, '<$1>');
+      // An argument that had to be given may have become a list, and optional arguments may follow.
+      const taken = now[command]?.usage.replace(/ \[(fields|more)\.\.\]/, '').replaceAll(/\[(\w+)s\.\.\]/g, '<$1>');
       expect([now[command]?.usage, taken]).toContain(usage);
-      expect({ ...now[command]?.flags, ...connectionFlags(command) }).toMatchObject(flags);
+      // Further choices may follow.
+      const kinds = Object.entries(flags).map(([flag, kind]) => [
+        flag,
+        kind.startsWith('choices: ') ? expect.stringContaining(kind) : kind,
+      ]);
+      expect({ ...now[command]?.flags, ...connectionFlags(command) }).toMatchObject(Object.fromEntries(kinds));
     },
   );
 });

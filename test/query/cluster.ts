@@ -13,8 +13,7 @@ import { DataCluster, type DataNode } from '../blobs/cluster/cluster.ts';
 export const ENGINE_ENTRY = join(import.meta.dirname ?? '.', '../../dist/src/query/engine-main.js');
 
 export interface QueryClusterOptions {
-  readonly limits?: QueryLimits;
-  readonly inputBytesMax?: number;
+  readonly limits?: Partial<QueryLimits>;
   readonly started?: (pid: number) => void;
   readonly log?: Logger;
 }

@@ -1,6 +1,7 @@
 import { type DataType, Field, Float64, Int32, Int64, Null, Schema, Uint64, Utf8 } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
-import { checkUnited, isMatch } from '../../src/query/dataset-patterns.ts';
+import { isMatch } from '../../src/query/dataset-patterns.ts';
+import { unitedSchema } from '../../src/query/engine/united-schema.ts';
 
 describe('a pattern means', () => {
   test.each([
@@ -27,13 +28,14 @@ describe('datasets are one table', () => {
     ['the same type', [new Int64(), new Int64()]],
     ['integers of several sizes and floats', [new Int32(), new Int64(), new Float64()]],
     ['a missing and an empty column', [null, new Null(), new Utf8(), new Null()]],
-  ])('with %s', (_, types) => expect(() => checkUnited('d*', datasetsOf(types))).not.toThrow());
+  ])('with %s', (_, types) => expect(() => unitedSchema('d*', datasetsOf(types))).not.toThrow());
 
   test.each([
     ['text and integers', [new Utf8(), new Int64()], /column x has type utf8 in "d0" and int64 in "d1"/],
     ['text and integers after an empty column', [new Null(), new Utf8(), new Int64()], /in "d1" and int64 in "d2"/],
+    ['such integers after a smaller one', [new Int32(), new Int64(), new Uint64()], /and uint64 in "d2"/],
     ['integers that only floats could hold', [new Uint64(), new Int64()], /uint64 in "d0" and int64 in "d1"/],
   ])('but not with %s, which the engine would change', (_, types, message) => {
-    expect(() => checkUnited('d*', datasetsOf(types))).toThrow(message);
+    expect(() => unitedSchema('d*', datasetsOf(types))).toThrow(message);
   });
 });

@@ -1,24 +1,23 @@
 /**
  * Job type query: its tasks run in memory, with a Master that is replaced after every output.
  */
+
 import { type RecordBatch, Table, tableFromArrays } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
 import { gatherBatches, Query, QueryMaster, type QueryMetadata } from '../../jobs/query/index.ts';
 import { must } from '../../src/base/assert.ts';
 import type { PolarisError } from '../../src/base/errors.ts';
-import { planQuery } from '../../src/query/query-plan.ts';
+import { describeSchema } from '../../src/data/arrow/table-schema.ts';
+import { featuresOf, workerProtocolOf } from '../../src/http/jobs/bundled-versions.ts';
 import { emittedBy } from '../jobs/memory-task.ts';
+import { planOf } from './engine.ts';
 
 const ROWS = 1_000;
 const IDS = Int32Array.from({ length: ROWS }, (_, at) => at);
 const TABLE = tableFromArrays({ id: IDS, region: Array.from(IDS, (id) => ['north', 'south', 'east'][id % 3] ?? '') });
-const TYPES = new Map([
-  ['id', 'int32'],
-  ['region', 'utf8'],
-]);
 
-function metadataOf(sql: string): QueryMetadata {
-  const { plan } = planQuery(sql, TYPES);
+async function metadataOf(sql: string): Promise<QueryMetadata> {
+  const { plan } = await planOf(sql, TABLE.schema);
   const { dataset, partial, final } = must(plan, 'this query can be split');
   return { dataset, partial, final };
 }
@@ -41,8 +40,8 @@ async function* input(): AsyncGenerator<RecordBatch> {
 const rowsOf = (batches: readonly RecordBatch[]): unknown[] =>
   new Table(batches).toArray().map((row: { toJSON(): unknown }) => row.toJSON());
 
-async function runJob(sql: string, cuts: readonly number[]): Promise<unknown[]> {
-  const metadata = metadataOf(sql);
+async function runJob(query: string | QueryMetadata, cuts: readonly number[]): Promise<unknown[]> {
+  const metadata = typeof query === 'string' ? await metadataOf(query) : query;
   let master = new QueryMaster();
   expect(await master.plan({ metadata })).toEqual({ input: 'trades' });
   for (const [at, start] of cuts.entries()) {
@@ -76,7 +75,7 @@ describe('a job of the type query', () => {
   );
 
   test('runs no query when the task must stop', async () => {
-    const metadata = metadataOf('SELECT id FROM trades');
+    const metadata = await metadataOf('SELECT id FROM trades');
     const stopped = emittedBy(Query, { start: 0, end: ROWS, metadata, input: PIECES, stopped: true });
     await expect(stopped).rejects.toMatchObject({ name: 'AbortError' });
   });
@@ -88,9 +87,32 @@ describe('a job of the type query', () => {
     }
   });
 
-  test('has no result without rows', async () => {
-    const master = new QueryMaster();
-    expect(await master.finish({ metadata: metadataOf('SELECT id FROM trades') })).toBeNull();
+  test('answers without any partial result as a node does for no rows', async () => {
+    const finish = async (sql: string) =>
+      new Table((await new QueryMaster().finish({ metadata: await metadataOf(sql) })) ?? []);
+    const none = await finish('SELECT id, region FROM trades');
+    expect([none.numRows, describeSchema(none.schema)]).toEqual([0, 'id: int32, region: utf8']);
+    expect(rowsOf((await finish('SELECT count(*), sum(id) FROM trades')).batches)).toEqual([{ len: 0, id: null }]);
+  });
+
+  test('runs a plan of release e3ef97b, with the types that its workers give', async () => {
+    const partial = 'SELECT count ( * ) AS "f0" , sum ( CASE WHEN id < 5 THEN id ELSE 0 END ) AS "f1" FROM "part"';
+    const metadata = {
+      dataset: 'trades',
+      partial,
+      final: 'SELECT sum ( "f0" ) AS "n" , sum ( "f1" ) AS "s" FROM "answers"',
+    };
+    expect(describeSchema(new Table(await outputsOf(metadata, 0, 10)).schema)).toBe('f0: uint32, f1: int32');
+    expect(await runJob(metadata, [0, 3])).toEqual([{ n: ROWS, s: 10 }]);
+    expect(await new QueryMaster().finish({ metadata })).toBeNull();
+  });
+
+  test('has a new plan run by new workers only', async () => {
+    const type = { name: 'query', isBundled: true } as Parameters<typeof featuresOf>[0];
+    const metadata = { ...(await metadataOf('SELECT id FROM trades')) };
+    expect(featuresOf(type, metadata)).toEqual([{ what: 'this plan', since: 7 }]);
+    expect(workerProtocolOf(type, 7, metadata)).toBe(7);
+    expect(workerProtocolOf(type, 7, { ...metadata, partial: 'SELECT id FROM "part"' })).toBeNull();
   });
 
   test('queries as many batches at a time as fit, and a larger one alone', async () => {

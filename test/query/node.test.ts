@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { tableFromArrays } from 'apache-arrow';
 import { afterEach, expect, test } from 'vitest';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { QUERY_TABLES_DIR } from '../../src/query/query-service.ts';
+import { QUERY_ENGINES_DIR } from '../../src/query/query-service.ts';
 
 const PROGRAM = join(import.meta.dirname ?? '.', '../../dist/bin/polaris.js');
 const ENDLESS = 'SELECT sum(a.id * b.id + c.id) AS s FROM many a CROSS JOIN many b CROSS JOIN many c';
@@ -55,16 +55,16 @@ test('the queries of a killed node end, and the next start removes their files',
   const failed = client.query(ENDLESS).catch((thrown: unknown) => thrown);
   await expect.poll(recorded, { timeout: 60_000 }).toHaveLength(1);
   const [pid] = recorded();
+  await expect.poll(() => readdirSync(join(dataDir, 'spool'))).toHaveLength(2);
   expect(isRunning(pid)).toBe(true);
   const exited = once(node as ChildProcess, 'exit');
   node?.kill('SIGKILL');
   await exited;
   await expect.poll(() => isRunning(pid), { timeout: 60_000 }).toBe(false);
   expect(await failed).toMatchObject({ code: 'UNREACHABLE' });
-  // Its tables may have been kept for the next query already.
-  expect(readdirSync(join(dataDir, 'spool')).filter((name) => name !== QUERY_TABLES_DIR)).toHaveLength(1);
+  expect(readdirSync(join(dataDir, 'spool')).filter((name) => name !== QUERY_ENGINES_DIR)).toHaveLength(1);
   const again = await start();
   expect(readdirSync(join(dataDir, 'spool'))).toEqual([]);
   expect((await again.query('SELECT count(*) AS n FROM many')).get(0)?.['n']).toBe(20_000);
-  expect(recorded()).toEqual([]);
+  expect(recorded()).not.toContain(pid);
 });

@@ -1,6 +1,6 @@
 // @module-tag process
 /**
- * Results of the engine compared with results computed in JavaScript, and the column types that queries support.
+ * Results of the engine compared with results computed in JavaScript, and the types of its answers.
  */
 import {
   Binary,
@@ -18,7 +18,6 @@ import {
   Int32,
   Int64,
   List,
-  Map_,
   makeData,
   RecordBatch,
   Schema,
@@ -206,26 +205,17 @@ describe('integers of 32 bits', () => {
     expect(table.get(2)?.toJSON()).toEqual({ small: 102, n: 7, u: 14, s: 7n });
   });
 
-  test.each(['n * 2', 'n + n', 'small * 3', '0 - u'])(
-    '%s beyond the type of its columns is an error',
-    async (value) => {
-      await expect(client.query(`SELECT ${value} AS v FROM ints`)).rejects.toMatchObject({
-        code: 'BAD_QUERY',
-        detail: expect.stringMatching(/^-?\d+ in column "v" is beyond the type of its integers; compute with CAST/),
-      });
-      await expect(client.query(`SELECT CAST(n AS BIGINT) * 2 AS v FROM ints`)).resolves.toMatchObject({ numRows: 3 });
-    },
-  );
+  test.each<[string, bigint]>([
+    ['n * 2', 4_000_000_000n],
+    ['n + n', 4_000_000_000n],
+    ['small * 3', 300n],
+    ['0 - u', -4_000_000_000n],
+  ])('%s beyond the type of its columns has 64 bits', async (expression, value) => {
+    expect((await ask(`SELECT ${expression} AS v FROM ints`))[0]).toEqual({ v: value });
+  });
 });
 
 const item = (type: DataType) => new Field('item', type, true);
-const MAP = new Map_(
-  new Field(
-    'entries',
-    new Struct([new Field('key', new Utf8(), false), new Field('value', new Int8(), true)]),
-    false,
-  ) as never,
-);
 const words = (...numbers: number[]) =>
   Uint32Array.from([...numbers, ...Array.from({ length: 4 - numbers.length }, () => 0)]);
 
@@ -263,16 +253,12 @@ describe('a column of the type', () => {
     expect(plain(found)).toBe(plain(converted.get(name) ?? value));
   });
 
-  test.each<[string, DataType, unknown]>([
-    ['map', MAP, new Map([['a', 1]])],
-    ['decimal256', new Decimal(2, 50, 256), new Uint32Array(8)],
-    ['list of maps', new List(item(MAP)), null],
-  ])('%s is rejected with the name of the column', async (name, type, value) => {
-    const dataset = name.replaceAll(' ', '-');
-    await client.store(tableOf([{ c: value }], { c: type }), { name: dataset });
-    await expect(client.query(`SELECT 1 AS one FROM "${dataset}"`)).rejects.toMatchObject({
+  test('decimal256 with 50 digits is refused with its name, in the queries that use it', async () => {
+    await client.store(tableOf([{ c: new Uint32Array(8) }], { c: new Decimal(2, 50, 256) }), { name: 'wide' });
+    await expect(client.query('SELECT c FROM wide')).rejects.toMatchObject({
       code: 'BAD_QUERY',
-      detail: expect.stringMatching(/column c.* of type .*(map|decimal256)/),
+      detail: 'column c of "wide" is of type decimal256(50, 2), which queries cannot read',
     });
+    expect(await ask('SELECT count(*) AS n FROM wide')).toEqual([{ n: 1 }]);
   });
 });

@@ -1,6 +1,7 @@
 /**
  * Split queries return the same as the whole query, for random tables and any split of their rows.
  */
+
 import {
   Field,
   Float64,
@@ -19,15 +20,10 @@ import { describe, expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { describeSchema } from '../../src/data/arrow/table-schema.ts';
 import { queryBatches } from '../../src/query/memory-query.ts';
-import { planQuery, TABLE_ANSWERS, TABLE_PART } from '../../src/query/query-plan.ts';
+import { SEED } from '../data/arbitrary.ts';
 import { runsOfTier } from '../support/tiers.ts';
+import { answerOf, planOf } from './engine.ts';
 
-const TYPES = new Map([
-  ['k', 'utf8'],
-  ['g', 'int32'],
-  ['x', 'int64'],
-  ['f', 'float64'],
-]);
 const FIELDS = { k: new Utf8(), g: new Int32(), x: new Int64(), f: new Float64() };
 const SCHEMA = new Schema(Object.entries(FIELDS).map(([name, type]) => new Field(name, type, true)));
 
@@ -76,12 +72,13 @@ function partsOf(rows: readonly Row[], splits: readonly number[]): Row[][] {
 }
 
 async function runSplit(sql: string, parts: readonly (readonly Row[])[]) {
-  const { plan, reason } = planQuery(sql, TYPES);
+  const { plan, reason } = await planOf(sql, SCHEMA);
   if (plan === null) throw new Error(`${sql}: ${reason}`);
   const answers: RecordBatch[] = [];
-  for (const rows of parts)
-    answers.push(...(await queryBatches(plan.partial, { name: TABLE_PART, batches: [batchOf(rows)] })));
-  return contentOf(await queryBatches(plan.final, { name: TABLE_ANSWERS, batches: answers }));
+  for (const rows of parts) answers.push(...((await queryBatches(plan.partial, 'rows', [batchOf(rows)])) ?? []));
+  // As in a job, an output without rows does not reach the Master.
+  const given = answers.filter(({ numRows }) => numRows > 0);
+  return contentOf(must(await queryBatches(plan.final, 'answers', given), 'a plan tells its columns'));
 }
 
 const ORDERED = /ORDER BY/i;
@@ -106,18 +103,21 @@ const QUERIES = [
   'SELECT g % 2 AS odd, sum(f) AS s FROM t GROUP BY g % 2 ORDER BY odd LIMIT 2 OFFSET 1',
   'SELECT max(x) AS m FROM t WHERE x > 1000000000000000',
   'SELECT sum(x * 2) AS s, sum(CASE WHEN g > 0 THEN 1 ELSE 0 END) AS p FROM t',
+  'SELECT count(1), sum(1), sum(x) / count(*), avg(x + 1), sum(g) FILTER (WHERE f > 0) FROM t HAVING count(*) >= 0',
+  'SELECT upper(K) AS u, sum(x) AS s FROM t GROUP BY u HAVING s > 1 ORDER BY count(*) DESC, u DESC',
+  'SELECT g % 2 AS g, count(*) AS n FROM t GROUP BY t.g % 2 HAVING t.g % 2 <> 0 ORDER BY g',
+  'SELECT k, sum(CAST(f AS DECIMAL(9, 2)) * 0.07) AS tax, min(CAST(f AS REAL)) AS r FROM t GROUP BY k ORDER BY k DESC',
+  'SELECT 1 AS one, length(k) - 1 AS n, [g] AS l, CAST(g AS HUGEINT) / 2 AS h FROM t WHERE k IS NOT NULL',
 ];
 
 describe.each(QUERIES)('%s', (sql) => {
   test('returns the same when it is split', async () => {
     await fc.assert(
       fc.asyncProperty(
-        fc.array(rowArbitrary, { maxLength: 24 }),
-        fc.array(fc.nat(24), { maxLength: 4 }),
+        fc.array(rowArbitrary, { maxLength: 24, size: 'max' }),
+        fc.array(fc.nat(24), { maxLength: 2 }),
         async (rows, splits) => {
-          // As on a node, where sums of 32-bit columns have 64 bits.
-          const wide = sql.replaceAll('sum(g)', 'sum(CAST(g AS BIGINT))');
-          const whole = contentOf(await queryBatches(wide, { name: 't', batches: [batchOf(rows)] }));
+          const whole = contentOf(await answerOf(sql, { t: [batchOf(rows)] }));
           const found = await runSplit(sql, partsOf(rows, splits));
           const isOrdered = ORDERED.test(sql) || /LIMIT/.test(sql) || !/GROUP BY|DISTINCT/.test(sql);
           const arranged = (list: readonly string[]) => (isOrdered ? list : [...list].sort());
@@ -127,15 +127,13 @@ describe.each(QUERIES)('%s', (sql) => {
           });
         },
       ),
-      { numRuns: runsOfTier(8) },
+      { numRuns: runsOfTier(2), seed: SEED + QUERIES.indexOf(sql) },
     );
   });
 });
 
 describe('cannot be split', () => {
   test.each<[string, RegExp]>([
-    ['SELECT 1 AS one', /no dataset/],
-    ['SELECT * FROM t JOIN u ON t.k = u.k', /"t" and "u"/],
     ['SELECT a.k FROM t a JOIN t b ON a.k = b.k', /more than one dataset/],
     ['SELECT k FROM t UNION ALL SELECT k FROM t', /UNION/],
     ['WITH w AS (SELECT * FROM t) SELECT * FROM w', /WITH/],
@@ -143,27 +141,29 @@ describe('cannot be split', () => {
     ['SELECT k, row_number() OVER (ORDER BY x) AS n FROM t', /row_number|OVER/],
     ['SELECT sum(x) OVER (PARTITION BY k) AS n FROM t', /OVER/],
     ['SELECT k, count(DISTINCT x) AS n FROM t GROUP BY k', /DISTINCT/],
-    ['SELECT k, median(x) AS n FROM t GROUP BY k', /median/],
-    ['SELECT k, sum(x) / median(x) AS n FROM t GROUP BY k', /median/],
+    ['SELECT k, median(x) AS n FROM t GROUP BY k', /all rows of a group/],
+    ['SELECT k, sum(x) / median(x) AS n FROM t GROUP BY k', /all rows of a group/],
     ['SELECT median(x) AS n FROM t', /median/],
     ['SELECT first(x) AS n FROM t', /first/],
-    ['SELECT k, avg(x + 1) AS n FROM t GROUP BY k', /avg/],
-    ['SELECT avg(k) AS n FROM t', /avg/],
-    ['SELECT k, sum(x) + 1 FROM t GROUP BY k', /AS/],
-    ['SELECT k, x, sum(f) AS s FROM t GROUP BY k', /"x"/],
-    ['SELECT upper(k) AS k2, sum(x) AS s FROM t GROUP BY k2', /"k2"/],
-    ['SELECT k, sum(x) AS s FROM t GROUP BY k HAVING s > 1', /"s"/],
     ['SELECT k FROM t ORDER BY x', /ordered/],
     ['SELECT k, x FROM t ORDER BY x + 1', /ordered/],
-    ['SELECT sum(x), min(x) FROM t', /same name/],
-    ['SELECT 1 AS one FROM t', /no column/],
     ['SELECT DISTINCT ON (k) k, x FROM t', /DISTINCT ON/],
-    [`SELECT k FROM t LIMIT ${Number.MAX_SAFE_INTEGER} OFFSET 1`, /too large/],
+    [`SELECT k FROM t LIMIT ${Number.MAX_SAFE_INTEGER} OFFSET 1`, /not small/],
     ['SELECT k FROM t QUALIFY row_number() OVER (ORDER BY x) = 1', /QUALIFY/],
-    ['SELECT unnest(x) AS y FROM t', /unnest/],
+    ['SELECT unnest([x]) AS y FROM t', /unnest/],
     ['SELECT k, count(*) AS n FROM t GROUP BY ALL', /GROUP/],
-  ])('%s', (sql, reason) => {
-    const found = planQuery(sql, TYPES);
+    ['SELECT g, list(g) AS l FROM t GROUP BY g', /list/],
+    ['SELECT k FROM t GROUP BY k HAVING product(2) > 2', /not valid alone/],
+    ['SELECT k FROM t GROUP BY k ORDER BY product(2)', /product/],
+    ['SELECT * REPLACE (geomean(2) AS x) FROM (SELECT 1 AS x FROM t)', /another query/],
+    ['SELECT k FROM t WHERE random() < 0.5', /random/],
+    ['SELECT k, current_date AS d FROM t', /current_date/],
+    ['SELECT k FROM t USING SAMPLE 3', /samples/],
+    ['SELECT k FROM t LIMIT 10%', /percentage/],
+    ['SELECT k COLLATE nocase AS c, count(*) AS n FROM t GROUP BY 1', /COLLATE/],
+    ['SELECT k, count(*) AS n FROM t GROUP BY ROLLUP (k)', /sets/],
+  ])('%s', async (sql, reason) => {
+    const found = await planOf(sql, SCHEMA);
     expect(found.plan).toBeNull();
     expect(found.reason).toMatch(reason);
   });

@@ -1,3 +1,4 @@
+// @module-tag process
 /**
  * Queries over HTTP: nodes with real sockets, engine processes, and clients that disconnect.
  */
@@ -5,12 +6,12 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Table, tableFromArrays } from 'apache-arrow';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { bytesOf } from '../../src/data/arrow/sources.ts';
-import { QUERIES_OPEN_MAX, QUERY_TABLES_DIR } from '../../src/query/query-service.ts';
+import { QUERIES_OPEN_MAX, QUERY_ENGINES_DIR } from '../../src/query/query-service.ts';
 import { QueryCluster, type QueryClusterOptions } from './cluster.ts';
 
 let cluster: QueryCluster;
@@ -48,11 +49,11 @@ async function errorOf(promise: Promise<unknown>): Promise<PolarisError> {
 /** Runs for minutes unless it is ended: the product of three tables. */
 const ENDLESS = 'SELECT sum(a.id * b.id + c.id) AS s FROM many a CROSS JOIN many b CROSS JOIN many c';
 const putMany = () => put('many', { id: BigInt64Array.from({ length: 20_000 }, (_, at) => BigInt(at)) });
-/** Files of queries in the spool directories of all nodes, without the tables that are kept for the next ones. */
+/** Files of queries in the spool directories of all nodes, without those of their engines. */
 const leftovers = () =>
-  cluster.data.nodes.flatMap(({ spoolDir }) => readdirSync(spoolDir).filter((name) => name !== QUERY_TABLES_DIR));
+  cluster.data.nodes.flatMap(({ spoolDir }) => readdirSync(spoolDir).filter((name) => name !== QUERY_ENGINES_DIR));
 
-describe('many datasets', { tags: 'process' }, () => {
+describe('many datasets', () => {
   test('are one table, whatever the order of their columns, with NULLs for missing ones', async () => {
     await open();
     await put('trades_1', { id: Int32Array.from([1]), region: ['north'] });
@@ -80,7 +81,7 @@ describe('many datasets', { tags: 'process' }, () => {
   });
 });
 
-test('an answer becomes a dataset, with the version that the client expects', { tags: 'process' }, async () => {
+test('an answer becomes a dataset, with the version that the client expects', async () => {
   await open(3);
   await put('trades');
   const sql = 'SELECT region, sum(amount) AS total FROM trades GROUP BY region ORDER BY total';
@@ -94,7 +95,7 @@ test('an answer becomes a dataset, with the version that the client expects', { 
   expect(leftovers()).toEqual([]);
 });
 
-describe('a result', { tags: 'process' }, () => {
+describe('a result', () => {
   test('is the same on every node, with the versions that were read', async () => {
     await open(3);
     await put('trades');
@@ -192,18 +193,20 @@ describe('an error', () => {
     expect((await errorOf(client.query('SELECT * FROM "../../etc"'))).code).toBe('NOT_FOUND');
   });
 
-  test('about a missing column lists the available ones', { tags: 'process' }, async () => {
+  test('about a missing column lists the available ones', async () => {
     await open();
     await put('trades');
     const error = await errorOf(client.query('SELECT amont FROM trades'));
     expect(error).toMatchObject({ code: 'BAD_QUERY' });
-    expect(error.detail).toMatch(/unable to find column "amont".*id.*region.*amount/);
+    expect(error.detail).toMatch(/column "amont" not found.*id.*region.*amount/);
     const where = await errorOf(client.query('SELECT id FROM trades WHERE amont > 1'));
     expect(where.detail).toMatch(/"amont".*id.*region.*amount/);
-    expect(where.detail).not.toContain('Resolved plan');
-    expect((await errorOf(client.query('SELECT id id id FROM trades'))).detail).toMatch(/parser error/);
+    expect(where.detail).not.toContain('LINE 1');
+    expect((await errorOf(client.query('SELECT id id id FROM trades'))).detail).toMatch(
+      /^line 1, column 14: syntax error/,
+    );
     expect((await errorOf(client.query('SELECT cast(region AS bigint) AS x FROM trades'))).detail).toMatch(
-      /conversion/,
+      /Conversion Error/,
     );
   });
 
@@ -239,14 +242,14 @@ describe('a plan', () => {
     const found = await client.queries.explain('SELECT region, avg(amount) AS m FROM trades GROUP BY region');
     expect(found).toMatchObject({ datasets: [{ name: 'trades', version: 1, rows: 4 }], reason: null });
     expect(found.plan).toMatchObject({ kind: 'groups', dataset: 'trades' });
-    const whole = await client.queries.explain('SELECT avg(region) AS m FROM trades');
-    expect(whole).toMatchObject({ plan: null, reason: expect.stringContaining('avg') });
+    const whole = await client.queries.explain('SELECT median(amount) AS m FROM trades');
+    expect(whole).toMatchObject({ plan: null, reason: expect.stringContaining('median') });
     expect((await errorOf(client.queries.explain('SELECT * FROM nothing'))).code).toBe('NOT_FOUND');
     expect((await errorOf(client.queries.explain('DROP TABLE trades'))).code).toBe('BAD_QUERY');
   });
 });
 
-describe('the process of a query', { tags: 'process' }, () => {
+describe('the process of a query', () => {
   test('can be killed: the query fails with 503, and the next one works', async () => {
     const pids: number[] = [];
     await open(1, { started: (pid) => pids.push(pid) });
@@ -279,35 +282,73 @@ describe('the process of a query', { tags: 'process' }, () => {
   });
 
   test('is killed when it exceeds a limit of time, memory or result size', async () => {
-    const limits = { memoryMb: 2_048, resultBytes: 1_000_000, ms: 120_000 };
+    const limits = { resultBytes: 1_000_000 };
     await open(1, { limits });
     await putMany();
     const large = await errorOf(client.query('SELECT a.id FROM many a CROSS JOIN many b'));
     expect(large).toMatchObject({ code: 'QUERY_TOO_LARGE', row: { status: 413 } });
     expect(large.detail).toContain('1000000 bytes');
     await cluster.close();
-    await open(1, { limits: { ...limits, memoryMb: 300 } });
+    await open(1, { limits: { ...limits, memoryMb: 300, spillBytes: 10_000_000 } });
     await putMany();
     const greedy = await errorOf(
       client.query('SELECT count(DISTINCT a.id * 20000 + b.id) AS n FROM many a CROSS JOIN many b'),
     );
     expect(greedy).toMatchObject({ code: 'QUERY_TOO_LARGE' });
-    expect(greedy.detail).toContain('300 MB');
+    expect(greedy.detail).toContain('memory');
+    // DuckDB does not count this memory.
+    const long = await errorOf(client.query("SELECT length(reverse(repeat('x', 2000000000 + id))) FROM many"));
+    expect(long).toMatchObject({ code: 'QUERY_TOO_LARGE' });
+    expect(await ask('SELECT count(*) AS n FROM many')).toEqual([{ n: 20_000 }]);
     await cluster.close();
-    await open(1, { limits: { ...limits, ms: 1_000 }, inputBytesMax: 200_000 });
+    await open(1, { limits: { ms: 1_000 } });
     await putMany();
     expect(await errorOf(client.query(ENDLESS))).toMatchObject({ code: 'TIMED_OUT', row: { status: 504 } });
+    await cluster.close();
+    await open(1, { limits: { inputBytes: 200_000 } });
     await put('large', { id: BigInt64Array.from({ length: 30_000 }, (_, at) => BigInt(at)) });
     expect((await errorOf(client.query('SELECT * FROM large'))).detail).toContain('may read 200000');
     expect(leftovers()).toEqual([]);
   });
 
-  test('is ended in time when its data does not arrive', async () => {
-    await open(1, { limits: { memoryMb: 2_048, resultBytes: 1_000_000, ms: 100 } });
+  test('is not waited for when its data does not arrive', async () => {
+    await open();
     await put('trades');
-    cluster.node(0).blobStore.open = () => new Promise(() => {});
-    expect(await errorOf(client.query('SELECT * FROM trades'))).toMatchObject({ code: 'TIMED_OUT' });
+    const asked = new Promise<void>((resolve) => {
+      cluster.node(0).blobStore.open = () => new Promise(() => resolve());
+    });
+    const answer = post('{"sql": "SELECT * FROM trades"}');
+    await asked;
+    await must(cluster.services[0], 'a query service').stop();
+    expect(await (await answer).json()).toMatchObject({ code: 'STOPPING' });
     expect(leftovers()).toEqual([]);
+  });
+
+  test('serves the next queries, and reads a dataset again only for new columns or rows', async () => {
+    const pids = new Set<number>();
+    await open(1, { started: (pid) => pids.add(pid) });
+    await put('trades');
+    const { blobStore } = cluster.node(0);
+    const reads = vi.spyOn(blobStore, 'open');
+    const readsFor = async (sql: string, rows: unknown[]) => {
+      reads.mockClear();
+      expect(await ask(sql)).toEqual(rows);
+      return reads.mock.calls.length;
+    };
+    expect(await readsFor('SELECT sum(amount) AS s FROM trades', [{ s: 100 }])).toBe(1);
+    await errorOf(client.query('SELECT nope FROM trades'));
+    expect(await readsFor('SELECT max(amount) AS m, count(*) AS n FROM trades', [{ m: 40, n: 4 }])).toBe(0);
+    expect(await readsFor('SELECT min(region) AS r FROM trades', [{ r: 'north' }])).toBe(1);
+    expect(await readsFor("SELECT amount FROM trades WHERE region = 'south'", [{ amount: 20 }])).toBe(0);
+    await put('trades', { amount: Float64Array.of(7) });
+    expect(await readsFor('SELECT sum(amount) AS s FROM trades', [{ s: 7 }])).toBe(1);
+    expect(pids.size).toBe(1);
+  });
+
+  test('keeps on disk what does not fit its memory', async () => {
+    await open(1, { limits: { memoryMb: 300 } });
+    const sql = "SELECT count(*) AS n FROM (SELECT DISTINCT repeat('x', 500) || i AS t FROM range(600000) r(i))";
+    expect(await ask(sql)).toEqual([{ n: 600_000n }]);
   });
 
   test('waits when too many run, and is rejected when too many are open', async () => {

@@ -1,162 +1,144 @@
 /**
- * Checks of SQL before the engine gets it: which datasets a query reads, and what is rejected.
+ * Checks of SQL before the engine runs it: which datasets a query reads, and what is refused.
  */
-import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import type { PolarisError } from '../../src/base/errors.ts';
 import { QUERY_DATASETS_MAX } from '../../src/base/limits.ts';
-import { parseStatement, QUERY_DEPTH_MAX } from '../../src/query/statement.ts';
-import { QUERY_SQL_CHARACTERS_MAX, type TokenKind, textOf, tokensOf } from '../../src/query/tokens.ts';
+import { QUERY_KEYWORD_NAMES_MAX, QUERY_SQL_CHARACTERS_MAX } from '../../src/query/engine/database.ts';
+import { REFUSED_FUNCTIONS } from '../../src/query/sql/statement.ts';
+import { answerOf, engine, rowsOf } from './engine.ts';
 
-function errorOf(sql: string): string {
-  try {
-    parseStatement(sql);
-  } catch (thrown) {
-    expect(thrown).toMatchObject({ code: 'BAD_QUERY' });
-    return (thrown as PolarisError).detail;
-  }
-  throw new Error(`no error for: ${sql}`);
+const { database } = engine;
+
+async function errorOf(sql: string): Promise<string> {
+  const thrown = await database.parse(sql).then(
+    () => null,
+    (error: PolarisError) => error,
+  );
+  expect(thrown).toMatchObject({ code: 'BAD_QUERY' });
+  return thrown?.detail ?? '';
 }
 
 describe('the datasets of a query', () => {
   test.each<[string, string[]]>([
-    ['SELECT 1', []],
-    ['SELECT * FROM trades', ['trades']],
+    ['SELECT 1;', []],
     ['select * from trades t join "order.items-2" as o on t.id = o.id', ['trades', 'order.items-2']],
     ['SELECT * FROM a, b CROSS JOIN c LEFT JOIN d USING (id)', ['a', 'b', 'c', 'd']],
-    ['SELECT * FROM my.data.set AS m', ['my.data.set']],
-    ['SELECT * FROM a UNION ALL SELECT * FROM b EXCEPT SELECT * FROM a', ['a', 'b']],
-    ['(SELECT * FROM a) UNION (SELECT * FROM b)', ['a', 'b']],
-    ['SELECT * FROM (SELECT x FROM a WHERE y IN (SELECT y FROM b)) s', ['a', 'b']],
-    ['WITH a AS (SELECT * FROM b), c AS (SELECT * FROM a) SELECT * FROM c JOIN a ON true', ['b']],
+    ['SELECT * FROM my.data.set.one AS m, Trades, trades', ['my.data.set.one', 'Trades', 'trades']],
+    ['(SELECT * FROM a) UNION ALL SELECT * FROM b EXCEPT SELECT * FROM a', ['a', 'b']],
+    ['SELECT * FROM (SELECT x FROM a WHERE y IN (SELECT y FROM b)) s ORDER BY (SELECT 1 FROM c)', ['c', 'a', 'b']],
+    ['WITH a AS (SELECT * FROM b), c AS (SELECT * FROM A) SELECT * FROM c JOIN a ON true', ['b']],
     ['WITH a AS (SELECT * FROM a) SELECT * FROM a', ['a']],
+    ['WITH RECURSIVE x (n) AS (SELECT 1 FROM a UNION ALL SELECT n + 1 FROM x) SELECT * FROM x', ['a']],
     ['SELECT * FROM (WITH x AS (SELECT 1 AS one) SELECT * FROM x) AS s JOIN x ON true', ['x']],
-    ['SELECT * FROM (a JOIN b ON a.id = b.id) JOIN c ON true', ['a', 'b', 'c']],
-    ['SELECT EXTRACT(year FROM day), TRIM(both FROM word) FROM a', ['a']],
-    ['SELECT * FROM a WHERE x IS NOT DISTINCT FROM y AND z IS DISTINCT FROM w', ['a']],
+    ['SELECT EXTRACT(year FROM day), TRIM(both FROM word) FROM a WHERE x IS DISTINCT FROM y', ['a']],
     ['SELECT \'FROM b\' AS "FROM c" -- FROM d\n FROM a /* JOIN e */', ['a']],
-    ['SELECT x, y FROM a GROUP BY x, y ORDER BY x, y', ['a']],
-  ])('%s', (sql, datasets) => {
-    expect(parseStatement(sql).datasets).toEqual(datasets);
+    ['SELECT * FROM range((SELECT count(*) FROM a))', ['a']],
+    ['SELECT end FROM order', ['order']],
+    // Files, views of the catalog and the engine's own tables are only names of datasets.
+    [
+      "SELECT * FROM 'a.csv', duckdb_tables, pg_catalog.pg_settings, t1",
+      ['a.csv', 'duckdb_tables', 'pg_catalog.pg_settings', 't1'],
+    ],
+  ])('%s', async (sql, datasets) => {
+    expect((await database.parse(sql)).datasets).toEqual(datasets);
   });
 });
 
-describe('is rejected', () => {
+describe('is refused', () => {
   test.each([
-    "SELECT * FROM read_csv('/etc/passwd')",
-    "SELECT * FROM READ_CSV ('/etc/passwd')",
-    "SELECT * FROM scan_parquet('/etc/passwd') AS t",
-    'SELECT * FROM "read_csv"(\'/etc/passwd\')',
-    "SELECT * FROM main.read_csv('/etc/passwd')",
-    "SELECT * FROM a JOIN read_ipc('/x') ON true",
-    "SELECT * FROM a, read_json('/x')",
-    "SELECT * FROM (read_csv('/x'))",
-    "SELECT * FROM (SELECT * FROM read_csv('/x'))",
-    "WITH x AS (SELECT * FROM read_csv('/x')) SELECT * FROM x",
-    "SELECT (SELECT max(a) FROM read_csv('/x')) FROM a",
-    "SELECT read_csv('/x') FROM a",
-    'SELECT "read_csv"(\'/x\') FROM a',
-    "SELECT * FROM a WHERE x IN (SELECT y FROM read_csv/**/('/x'))",
-    "SELECT * FROM a AS read_csv('/x')",
-    "SELECT * FROM 'a.csv'",
-    "SELECT * FROM '/etc/passwd'",
-    'SELECT * FROM unnest([1, 2])',
-    'CREATE TABLE x AS SELECT * FROM a',
-    'DROP TABLE a',
-    'TRUNCATE TABLE a',
-    'DELETE FROM a',
-    'INSERT INTO a VALUES (1)',
-    'UPDATE a SET x = 1',
-    'SHOW TABLES',
-    'EXPLAIN SELECT * FROM a',
-    'TABLE a',
-    'FROM a',
-    "COPY a TO '/tmp/x'",
-    'WITH x AS (DELETE FROM a) SELECT * FROM x',
-    'WITH x AS (DROP TABLE a) SELECT * FROM x',
-    'WITH RECURSIVE x AS (SELECT 1) SELECT * FROM x',
-    'WITH x (a) AS (SELECT 1) SELECT * FROM x',
-    'WITH x AS (SELECT 1) DROP TABLE a',
-    'SELECT * FROM (DELETE FROM a)',
-    'SELECT * INTO x FROM a',
-    'SELECT 1; SELECT 2',
-    'SELECT 1;;',
-    '',
-    ';',
-    '-- nothing',
-    'SELECT (1',
-    'SELECT 1)',
-    'SELECT [1)',
-    'SELECT * FROM',
-    'SELECT * FROM a.',
-    "SELECT 'open",
-    'SELECT "open',
-    'SELECT ""',
-    'SELECT /* open',
-    'SELECT /* a /* b */ c */ 1',
-    "SELECT E'\\'' FROM a",
-    "SELECT N'x'",
-    "SELECT X'41'",
-    'SELECT $$x$$',
-    'SELECT $a$x$a$',
-    'SELECT `a` FROM a',
-    'SELECT 1 # comment',
-    'SELECT @a',
-    'SELECT $1',
-    "SELECT 'a\0b'",
-    'SELECT 1a',
-    'SELECT ünter FROM a',
-    'SELECT \u0000',
-  ])('%s', (sql) => {
-    expect(errorOf(sql)).not.toBe('');
+    ...[
+      "read_csv('x')",
+      "READ_TEXT ('x')",
+      '"read_csv"(\'x\')',
+      "main.read_csv('x')",
+      "glob('*')",
+      'duckdb_settings()',
+    ].flatMap((source) => [
+      `SELECT * FROM a JOIN ${source} ON true`,
+      `WITH x AS (SELECT * FROM ${source}) SELECT (SELECT 1 FROM x)`,
+      `SELECT sum(x ORDER BY (SELECT 1 FROM ${source})) FROM a`,
+    ]),
+    "SELECT * FROM query('SELECT 1')",
+    "SELECT * FROM query_table('t1')",
+    "SELECT current_setting('temp_directory')",
+    "SELECT ('threads').current_setting()",
+    "SELECT json_serialize_plan('SELECT * FROM t1')",
+    ...[
+      'CREATE TABLE x AS SELECT 1',
+      'DROP TABLE a',
+      'DELETE FROM a',
+      'INSERT INTO a VALUES (1)',
+      'UPDATE a SET x = 1',
+    ],
+    ...[
+      'SHOW TABLES',
+      'DESCRIBE a',
+      'SELECT * FROM (SHOW ALL TABLES)',
+      'EXPLAIN SELECT 1',
+      'PRAGMA version',
+      'CALL range(1)',
+    ],
+    ...["COPY a TO 'x'", "ATTACH 'x'", 'LOAD httpfs', 'INSTALL httpfs', 'SET threads = 1'],
+    ...['WITH x AS (DELETE FROM a RETURNING *) SELECT * FROM x', 'SELECT * INTO x FROM a', 'SELECT 1; SELECT 2'],
+    ...['', ';', '-- nothing', 'SELECT (1', "SELECT 'open", 'SELECT $1', 'SELECT 1\0; DROP TABLE a'],
+    ...['SELECT * FROM a WHERE', 'SELECT x AND FROM a', 'SELECT * FROM a LIMIT'],
+  ])('%s', async (sql) => {
+    expect(await errorOf(sql)).not.toBe('');
   });
 
-  test('with line and column', () => {
-    expect(errorOf("SELECT *\n  FROM read_csv('/x')")).toMatch(/^line 2, column 8: read_csv/);
-    expect(errorOf('SELECT `a`')).toMatch(/^line 1, column 8: /);
+  test('with line and column', async () => {
+    expect(await errorOf("SELECT 'é',\n  'é' 1 2")).toMatch(/^line 2, column 7: syntax error/);
   });
 
-  test('beyond the limits of length, nesting and datasets, but not at them', () => {
+  test('with the two commands that query files', async () => {
+    const advice =
+      'run `polaris dataset put trades cold/trades_*.parquet`, then `polaris query "SELECT … FROM trades"`';
+    expect(await errorOf("SELECT * FROM parquet_scan('cold/trades_*.parquet')")).toContain(advice);
+    expect(await errorOf("SELECT * FROM read_csv('$(reboot).csv')")).toContain('put data FILE…`');
+  });
+
+  test('beyond the limits of length, nesting, keywords and datasets, but not at them', async () => {
     const padded = `SELECT 1${' '.repeat(QUERY_SQL_CHARACTERS_MAX - 8)}`;
-    expect(parseStatement(padded).text).toBe('SELECT 1');
-    expect(errorOf(`${padded} `)).toContain('longer');
-    const deep = (depth: number) => `SELECT ${'('.repeat(depth)}1${')'.repeat(depth)}`;
-    expect(parseStatement(deep(QUERY_DEPTH_MAX)).datasets).toEqual([]);
-    expect(errorOf(deep(QUERY_DEPTH_MAX + 1))).toContain('deep');
+    await database.parse(padded);
+    expect(await errorOf(`${padded} `)).toContain('longer');
+    expect(rowsOf(await answerOf(`SELECT ${'abs('.repeat(100)}1${')'.repeat(100)}`))).toEqual([[1]]);
+    expect(await errorOf(`SELECT 1${'+1'.repeat(1_001)}`)).toMatch(/depth limit of 1000 exceeded$/);
+    const keywords = (count: number) => `SELECT 1${', end'.repeat(count)}`;
+    await database.parse(keywords(QUERY_KEYWORD_NAMES_MAX));
+    expect(await errorOf(keywords(QUERY_KEYWORD_NAMES_MAX + 1))).toContain('near "end"');
     const many = (count: number) => `SELECT * FROM ${Array.from({ length: count }, (_, at) => `t${at}`).join(', ')}`;
-    expect(parseStatement(many(QUERY_DATASETS_MAX)).datasets).toHaveLength(QUERY_DATASETS_MAX);
-    expect(errorOf(many(QUERY_DATASETS_MAX + 1))).toContain(String(QUERY_DATASETS_MAX));
+    expect((await database.parse(many(QUERY_DATASETS_MAX))).datasets).toHaveLength(QUERY_DATASETS_MAX);
+    expect(await errorOf(many(QUERY_DATASETS_MAX + 1))).toContain(String(QUERY_DATASETS_MAX));
   });
 });
 
-describe('the text for the engine', () => {
-  test.each([
-    ['select  a.b ,"x""y"  from  my.data  -- end', 'select a.b , "x""y" from "my.data"'],
-    ["SELECT 'it''s' || '--' /* x */ FROM a;", "SELECT 'it''s' || '--' FROM \"a\""],
-    ["SELECT U&'x'", "SELECT U & 'x'"],
-    ['SELECT 1--1\n-1', 'SELECT 1 - 1'],
-    ['SELECT - -1, 1.5e-3, .5, t.*', 'SELECT - - 1 , 1.5e-3 , .5 , t.*'],
-    ['SELECT x::decimal(10,2)', 'SELECT x :: decimal ( 10 , 2 )'],
-  ])('%s', (sql, text) => {
-    expect(parseStatement(sql).text).toBe(text);
+describe('the database, even for SQL that was not checked,', () => {
+  test('opens no file or URL, loads no extension and changes no limit', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'polaris-query-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const [secret, target] = [join(folder, 'secret.csv'), join(folder, 'out.csv')];
+    writeFileSync(secret, 'secret\n1\n');
+    for (const sql of [
+      ...[`FROM read_csv('${secret}')`, `FROM glob('${folder}/*')`, "FROM read_csv('http://127.0.0.1:1/a.csv')"],
+      ...[`COPY (SELECT 1) TO '${target}'`, `ATTACH '${target}'`, 'LOAD httpfs', 'INSTALL httpfs'],
+      ...['SET enable_external_access = true', "SET memory_limit = '1TB'", 'SET lock_configuration = false'],
+    ]) {
+      await expect(database.connection.run(sql), sql).rejects.toThrow(/Permission Error|locked/);
+    }
+    expect(existsSync(target)).toBe(false);
   });
 
-  test('has the same tokens again', () => {
-    const word = fc.stringMatching(/^[A-Za-z_][A-Za-z0-9_]{0,5}$/);
-    const quoted = fc.string({ minLength: 1, maxLength: 6 }).filter((text) => !text.includes('\0'));
-    const token = fc.oneof(
-      word.map((text) => ({ kind: 'word' as TokenKind, text })),
-      quoted.map((text) => ({ kind: 'name' as TokenKind, text })),
-      quoted.map((text) => ({ kind: 'text' as TokenKind, text })),
-      fc.constantFrom('1', '2.5', '1e3').map((text) => ({ kind: 'number' as TokenKind, text })),
-      fc
-        .constantFrom('+', '-', '*', '/', ',', '(', ')', '<=', '::', '||')
-        .map((text) => ({ kind: 'sign' as TokenKind, text })),
-    );
-    fc.assert(
-      fc.property(fc.array(token, { maxLength: 12 }), (tokens) => {
-        expect(tokensOf(textOf(tokens)).map(({ kind, text }) => ({ kind, text }))).toEqual(tokens);
-      }),
+  test('has no function with state that was not reviewed', async () => {
+    const sql = `SELECT DISTINCT function_name FROM duckdb_functions() WHERE function_type IN ('scalar', 'macro')
+      AND (has_side_effects OR stability <> 'CONSISTENT' OR regexp_matches(macro_definition, 'duckdb_|pragma_|current_setting'))`;
+    const names = (await database.connection.runAndReadAll(sql)).getRows().map(([name]) => String(name));
+    expect(names.filter((name) => !REFUSED_FUNCTIONS.test(name)).sort()).toEqual(
+      `current_date error gen_random_uuid get_current_time get_current_timestamp now random today transaction_timestamp
+        uuid uuidv4 uuidv7 vector_type`.split(/\s+/),
     );
   });
 });

@@ -178,7 +178,7 @@ async function storeAnswer(
   sql: string,
 ): Promise<TakenIn> {
   if (queries === undefined) throw new PolarisError('NO_QUERY_ENGINE', 'this node runs no queries; use another one');
-  const { result } = await runQuery({ ...context, queries }, request, reply, sql);
+  const result = await runQuery({ ...context, queries }, request, reply, sql);
   try {
     const { storeBatches } = await import('./table-bytes.ts');
     return await storeBatches(context.data, result.batches());

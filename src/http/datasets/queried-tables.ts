@@ -11,7 +11,7 @@ import type { KeysTableJson } from '../../api/partitions.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { QUERY_MATCHES_MAX } from '../../base/limits.ts';
 import { isMatch, isPattern } from '../../query/dataset-patterns.ts';
-import type { QueriedKeys, QueriedResult, QueryTable } from '../../query/query-service.ts';
+import type { QueriedKeys, QueriedResult, QueryTable } from '../../query/query-tables.ts';
 import type { Dataset } from '../../state/model/dataset-registry.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { bytesOfLog } from '../../state/partitions/partition-log.ts';

@@ -10,9 +10,7 @@ import { z } from 'zod';
 import type { PlanJson } from '../../api/datasets.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { QUERY_DATASETS_MAX } from '../../base/limits.ts';
-import { isPattern } from '../../query/dataset-patterns.ts';
-import { arrowFileOf, type QueryResult, type QueryService } from '../../query/query-service.ts';
-import { parseStatement } from '../../query/statement.ts';
+import type { QueryRequest, QueryResult, QueryService } from '../../query/query-service.ts';
 import { TABLE } from '../openapi/operation.ts';
 import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
@@ -45,12 +43,12 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
       const { formatFor } = await import('../../data/formats.ts');
       const { write, mediaTypes } = formatFor(request.headers.accept);
       if (write === null) throw new PolarisError('NOT_ACCEPTABLE', 'this format can be read but not written');
-      const { result, tables } = await runQuery(context, request, reply, sql);
+      const result = await runQuery(context, request, reply, sql);
       reply
         .type(mediaTypes[0] ?? '')
         .header('vary', 'accept')
         .header('polaris-rows', String(result.rows))
-        .header('polaris-versions', tables.map(versionText).join(', '));
+        .header('polaris-versions', result.tables.map(versionText).join(', '));
       return reply.send(Readable.from(write(result.batches()), { objectMode: false }));
     },
   }),
@@ -60,26 +58,15 @@ export const QUERY_ROUTES: readonly Route<QueryContext>[] = [
     access: { role: 'read', namespace: 'request', showsMetadata: false },
     body: jsonBody(querySchema),
     answer: 'PlanJson',
-    errors: ['BAD_QUERY', 'NOT_FOUND'],
+    errors: ['BAD_QUERY', 'NOT_FOUND', 'NO_QUERY_ENGINE'],
     /** `POST /v1/query/plan` runs nothing. */
     async handle(context, request, reply) {
       const { sql } = parse(querySchema, request.body, 'the body');
-      const tables = await resolveTables(context, request, parseStatement(sql).datasets);
-      const [table] = tables;
-      const columns = new Map<string, string>();
-      if (table?.datasets[0] !== undefined && tables.length === 1 && !isPattern(table.name)) {
-        const { typeText } = await import('../../data/arrow/column-type.ts');
-        const { schema } = await arrowFileOf(await context.data.blobStore.open(table.datasets[0].handle.hash));
-        for (const { name, type } of schema.fields) columns.set(name, typeText(type));
-      }
-      const { planQuery } = await import('../../query/query-plan.ts');
+      const { tables, planned } = await context.queries.plan(queryOf(context, request, reply, sql));
       const datasets = tables
         .flatMap(({ datasets: read }) => read)
         .map(({ name, version, handle: { rows, bytes } }) => ({ name, version, rows, bytes }));
-      const ofJob = tables.find(({ keys, result }) => (keys ?? result) !== undefined);
-      const reason = `it reads the ${ofJob?.keys === undefined ? 'result' : 'keys'} of a job`;
-      const plan = ofJob !== undefined ? { plan: null, reason } : planQuery(sql, columns);
-      return reply.send({ datasets, ...plan } satisfies PlanJson);
+      return reply.send({ datasets, ...planned } satisfies PlanJson);
     },
   }),
   rawRoute(`POST ${LOOK}`, {
@@ -104,14 +91,22 @@ export async function runQuery(
   request: FastifyRequest,
   reply: FastifyReply,
   sql: string,
-): Promise<{ readonly result: QueryResult; readonly tables: readonly ReadTable[] }> {
-  const { text, datasets } = parseStatement(sql);
-  const { signal } = goneWith(reply);
-  const tables = await resolveTables(context, request, datasets);
-  const result = await context.queries.run({ text, tables, signal, namespace: context.namespace });
-  if (signal.aborted) await result.close();
-  else signal.addEventListener('abort', () => void result.close().catch(() => {}), { once: true });
-  return { result, tables };
+): Promise<QueryResult<ReadTable>> {
+  const query = queryOf(context, request, reply, sql);
+  const result = await context.queries.run(query);
+  if (query.signal.aborted) await result.close();
+  else query.signal.addEventListener('abort', () => void result.close().catch(() => {}), { once: true });
+  return result;
+}
+
+function queryOf(
+  context: QueryContext,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  sql: string,
+): QueryRequest<ReadTable> {
+  const resolve = (names: readonly string[]) => resolveTables(context, request, names);
+  return { sql, resolve, signal: goneWith(reply).signal, namespace: context.namespace };
 }
 
 /** All datasets of a pattern are as new as the newest, since they are read at one point of the log. Keys have their row instead, results 0. */

@@ -5,6 +5,7 @@
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import { PLAN_TABLES } from '../../query/plan-tables.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JsonObject } from '../request/request-schema.ts';
 
@@ -51,6 +52,7 @@ export function featuresOf({ name, isBundled }: JobTypeInfo, metadata: JsonObjec
   if (name === 'sql') return newInSql(metadata).map((what) => ({ what, since: SINCE.sqlFields }));
   if (name === 'window-sums') return newInWindows(metadata).map((what) => ({ what, since: SINCE.windowFields }));
   if (name === 'http') return newInHttp(metadata).map((what) => ({ what, since: SINCE.httpFields }));
+  if (name === 'query') return isNewPlan(metadata) ? [{ what: 'this plan', since: SINCE.queryPlans }] : [];
   if (name !== 'exec') return [];
   const fields = Object.entries(EXEC_FIELDS_SINCE).filter(([field]) => Object.hasOwn(metadata, field));
   return [
@@ -63,12 +65,18 @@ export function featuresOf({ name, isBundled }: JobTypeInfo, metadata: JsonObjec
 export function workerProtocolOf(type: JobTypeInfo | undefined, protocol: number, metadata: JsonObject): number | null {
   if (type?.isBundled === true && type.name === 'window-sums' && newInWindows(metadata).length > 0)
     return SINCE.windowFields;
+  if (type?.isBundled === true && type.name === 'query' && isNewPlan(metadata)) return SINCE.queryPlans;
   if (type?.isBundled === true && type.name === 'exec') {
     if (metadata['perPoint'] !== undefined || metadata['stdout'] !== undefined) return SINCE.programResults;
     if (hasSecret(metadata['env'])) return SINCE.secrets;
   }
   if (type?.isBundled === true && type.name === 'http' && newInHttp(metadata).length > 0) return SINCE.httpFields;
   return type?.isBundled === true && type.name === 'sql' && protocol >= SINCE.sqlFields ? SINCE.sqlFields : null;
+}
+
+/** An older worker has another engine, and refuses such a plan by the name of its table. */
+function isNewPlan({ partial }: JsonObject): boolean {
+  return typeof partial === 'string' && partial.includes(PLAN_TABLES.rows);
 }
 
 /** An older worker would pass the placeholder on as it is. A URL may have it escaped. */

@@ -1,9 +1,10 @@
 /**
  * The placeholders of a job of `exec`, checked at its submit: a mistake in one would fail each of its programs.
  */
+
 import { columnOf, placeholdersIn } from '../../api/program-placeholders.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { arrowFileOf } from '../../query/query-service.ts';
+import { arrowFileOf } from '../../query/query-tables.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import type { HttpContext } from '../request/context.ts';

@@ -2,6 +2,7 @@
  * A leader, a follower and a node of the role `worker` in this process, each with all its routes. The query engine is a stand-in
  * that answers with the rows of the first dataset that it is given.
  */
+
 import { join } from 'node:path';
 import type { FastifyInstance } from 'fastify';
 import type { ClusterStatus } from '../../../src/api/cluster.ts';
@@ -16,7 +17,8 @@ import { createHttpServer, type ServerContext } from '../../../src/http/server.t
 import { loggedEvent } from '../../../src/live/events/logged-events.ts';
 import { NodeMetrics } from '../../../src/metrics/node-metrics.ts';
 import { OutputStore } from '../../../src/output/output-store.ts';
-import { arrowFileOf, type QueryService } from '../../../src/query/query-service.ts';
+import type { QueryService } from '../../../src/query/query-service.ts';
+import { arrowFileOf } from '../../../src/query/query-tables.ts';
 import type { StateView } from '../../../src/state/model/views.ts';
 import { DataCluster, type DataNode } from '../../blobs/cluster/cluster.ts';
 import { FakeNode, listen } from '../fake-node.ts';
@@ -106,16 +108,20 @@ export class FullCluster {
 let seeds = 0;
 
 function partsOf(node: DataNode, role: string): Pick<ServerContext, 'output' | 'metrics' | 'queries' | 'prng'> {
-  const run: QueryService['run'] = async ({ tables }) => {
+  const run: QueryService['run'] = async ({ sql, resolve }) => {
+    const tables = await resolve(/FROM "?([\w.-]+)/i.exec(sql)?.slice(1) ?? []);
     const { handle } = must(tables[0]?.datasets[0], 'the query reads a dataset');
     const file = await arrowFileOf(await node.blobStore.open(handle.hash));
-    return { rows: handle.rows, batches: () => file.batches(), close: async () => {} };
+    return { tables, rows: handle.rows, batches: () => file.batches(), close: async () => {} };
+  };
+  const plan: QueryService['plan'] = async (request) => {
+    return { tables: (await run(request)).tables, planned: { plan: null, reason: 'there is no engine' } };
   };
   return {
     output: new OutputStore({ directory: join(node.spoolDir, role), log: SILENT }),
     // Nodes choose the ids of jobs.
     prng: createPrng(++seeds),
     metrics: new NodeMetrics(),
-    queries: { run } as QueryService,
+    queries: { run, plan } as QueryService,
   };
 }

@@ -148,9 +148,11 @@ export class FolderClients {
 
   /** The results of several runs meet in a temporary one, which also has workers for `--job`. */
   async #forQuery(args: CliArguments): Promise<CliClient | null> {
-    const { parseStatement } = await import('../../../query/statement.ts');
+    const { Database } = await import('../../../query/engine/database.ts');
+    const parser = await Database.open({ threads: 1 });
+    const { datasets } = await parser.parse(textOf(args, 'sql') ?? '').finally(() => parser.close());
     const tables = new Map<string, LocalJob>();
-    for (const name of parseStatement(textOf(args, 'sql') ?? '').datasets) {
+    for (const name of datasets) {
       const found = await this.#jobs.find(jobOfResultName(name) ?? '');
       if (found !== null) tables.set(name, found);
     }

@@ -5,12 +5,12 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type RecordBatch, Utf8 } from 'apache-arrow';
-import { KIB } from '../base/units.ts';
-import { batchBytes } from '../data/arrow/batch-cutter.ts';
-import type { BatchSource } from '../data/arrow/sources.ts';
-import { batchFrom, valuesNamed } from '../data/keyed/named-columns.ts';
-import type { Json } from '../data/text/json-parser.ts';
-import { mergeShapes, type Shape, ShapeError, shapeOf, shapeType, toValue } from '../data/text/json-shapes.ts';
+import { KIB } from '../../base/units.ts';
+import { batchBytes } from '../arrow/batch-cutter.ts';
+import type { BatchSource } from '../arrow/sources.ts';
+import type { Json } from '../text/json-parser.ts';
+import { mergeShapes, type Shape, ShapeError, shapeOf, shapeType, toValue } from '../text/json-shapes.ts';
+import { batchFrom, valuesNamed } from './named-columns.ts';
 
 /** Nested ones included. Objects with more names are maps, and each row would take space for the names of all. */
 export const VALUE_FIELDS_MAX = 128;

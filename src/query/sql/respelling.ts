@@ -1,0 +1,41 @@
+/**
+ * Respells SQL that DuckDB's parser refuses and release e3ef97b accepts: some words of other dialects, and keywords as
+ * names, such as the column `end`. The result is parsed and checked like any other text.
+ */
+
+/** Strings, quoted names and comments. */
+const OPAQUE = /('(?:[^']|'')*'|"(?:[^"]|"")*"|--.*|\/\*[\s\S]*?\*\/)/;
+const SPELLINGS: readonly (readonly [RegExp, string])[] = [
+  [/\bNOT\s+(RLIKE|REGEXP)\b/gi, '!~'],
+  [/\b(RLIKE|REGEXP)\b/gi, '~'],
+  [/\bLEFT\s+(?=(SEMI|ANTI)\b)/gi, ''],
+  [/\bLIMIT\s+(\d+)\s*,\s*(\d+)/gi, 'LIMIT $2 OFFSET $1'],
+  [/\bDATE(?=\s*\()/gi, 'parse_date'],
+  [/\bSAFE_CAST(?=\s*\()/gi, 'TRY_CAST'],
+  [/\b(TIME|TIMESTAMP)(?=\s*\((?!\s*\d+\s*\)))/gi, '"$1"'],
+  [/\bINT(EGER)?\s+UNSIGNED\b/gi, 'UINTEGER'],
+  [/\b(TINY|SMALL|BIG)INT\s+UNSIGNED\b/gi, 'U$1INT'],
+];
+/** As a name, each would make an incomplete query look complete. */
+const STRUCTURE =
+  /^(select|from|where|having|limit|union|except|intersect|join|on|using|as|by|with|distinct|all|and|or|not|in|is|like|between|case|when|then|else|null)$/i;
+
+export function respelled(sql: string): string {
+  const respell = (text: string): string => SPELLINGS.reduce((done, [from, to]) => done.replace(from, to), text);
+  return sql
+    .split(OPAQUE)
+    .map((part, at) => (at % 2 === 0 ? respell(part) : part))
+    .join('');
+}
+
+/** The text with the word at a syntax error in quotes, and with the word before it in quotes. */
+export function withQuotedWord(sql: string, at: number): readonly string[] {
+  const before = sql.slice(0, at).trimEnd();
+  let start = before.length;
+  while (/\w/.test(before.charAt(start - 1))) start--;
+  return [at, start].flatMap((from) => {
+    const [word] = /^[a-z]\w*/i.exec(sql.slice(from)) ?? [];
+    if (word === undefined || STRUCTURE.test(word)) return [];
+    return [`${sql.slice(0, from)}"${word}"${sql.slice(from + word.length)}`];
+  });
+}
