@@ -11,7 +11,6 @@ export interface EngineSettings {
   readonly threads: number;
   readonly memoryMb: number;
   readonly spillDir: string;
-  readonly spillBytes: number;
 }
 
 /** A dataset, or all that match a pattern. */
@@ -33,6 +32,8 @@ export interface EngineCalls {
 
 export interface RunReply {
   readonly lacking: readonly string[];
+  /** In place of the file, if it is small. */
+  readonly result?: Uint8Array | undefined;
 }
 
 export interface EngineRequest {

@@ -1,28 +1,24 @@
 /**
  * EngineProcess: the process of an engine, and the limits of its queries.
  *
- * Memory and files are checked here and not in the process. It is killed when a limit is exceeded or a query is aborted.
+ * Memory and files are checked here, since DuckDB's own limits are not strict. The process is killed when a limit is exceeded or a query is aborted.
  * Like a job host, it has a process record for the next start of the node.
  *
  * Invariant: when a call is rejected, the process is idle or has ended.
  */
 import { type ChildProcess, fork } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { availableCores } from '../base/available-cores.ts';
 import { headOf } from '../base/cut-text.ts';
 import { PolarisError } from '../base/errors.ts';
 import { HOST_MEMORY_CHECK_MS, JOB_LOG_LINES_PER_SECOND, QUERY_ERROR_CHARACTERS_MAX } from '../base/limits.ts';
-import { KIB } from '../base/units.ts';
 import { captureLines } from '../jobhost/protocol/log-lines.ts';
 import { removeRecord, writeRecord } from '../jobhost/protocol/process-records.ts';
 import { residentMb, signalGroup } from '../jobhost/protocol/processes.ts';
 import { refusalOfData } from '../store/disk-room.ts';
 import type { EngineCalls, EngineReply, EngineSettings } from './engine-messages.ts';
-
-/** A result up to this size is given on any disk: all open queries together take little of the reserve. */
-const SMALL_RESULT_BYTES = 64 * KIB;
 
 /** Limits of one query. */
 export interface EngineLimits {
@@ -105,7 +101,7 @@ export class EngineProcess {
     const reply = await this.#send(message);
     clearInterval(timer);
     signal.removeEventListener('abort', cancel);
-    if (resultPath !== null) check();
+    if (resultPath !== null && existsSync(resultPath)) check();
     if (reply === null || this.#reason !== null) throw await this.#ended;
     if ('value' in reply) return reply.value;
     const error = new PolarisError(reply.code, headOf(String(reply.detail), 2 * QUERY_ERROR_CHARACTERS_MAX));
@@ -129,28 +125,35 @@ export class EngineProcess {
 
   #excess(resultPath: string | null): PolarisError | null {
     const { dir, limits } = this.#options;
-    const bytes = resultPath === null ? 0 : (statSync(resultPath, { throwIfNoEntry: false })?.size ?? 0);
+    const [bytes, spilled] = [resultPath === null ? 0 : sizeOf(resultPath), bytesIn(join(dir, 'spill'))];
     if (bytes > limits.resultBytes) {
       return new PolarisError(
         'QUERY_TOO_LARGE',
         `the result is larger than ${limits.resultBytes} bytes; select less, or use a job`,
       );
     }
-    if (this.pid !== undefined && (anonymousMb(this.pid) ?? 0) > limits.memoryMb) {
-      const advice = 'read fewer columns or rows, or group by less';
-      return new PolarisError('QUERY_TOO_LARGE', `the query took more than ${limits.memoryMb} MB of memory; ${advice}`);
+    const isOverMemory = this.pid !== undefined && (anonymousMb(this.pid) ?? 0) > limits.memoryMb;
+    if (isOverMemory || spilled > limits.spillBytes) {
+      const limit = isOverMemory
+        ? `${limits.memoryMb} MB of memory`
+        : `its memory and ${limits.spillBytes} bytes of disk`;
+      return new PolarisError(
+        'QUERY_TOO_LARGE',
+        `the query took more than ${limit}; read fewer columns or rows, or group by less`,
+      );
     }
-    return bytes > SMALL_RESULT_BYTES || hasFiles(join(dir, 'spill')) ? refusalOfData(dir) : null;
+    return bytes + spilled > 0 ? refusalOfData(dir) : null;
   }
 }
 
-function start({ entry, recordsDir, dir, limits: { memoryMb, spillBytes }, line }: EngineOptions): ChildProcess {
+function start({ entry, recordsDir, dir, limits: { memoryMb }, line }: EngineOptions): ChildProcess {
   mkdirSync(dir, { recursive: true, mode: 0o700 });
-  const settings: EngineSettings = { threads: availableCores(), memoryMb, spillBytes, spillDir: join(dir, 'spill') };
+  const settings: EngineSettings = { threads: availableCores(), memoryMb, spillDir: join(dir, 'spill') };
   const inherited = Object.entries(process.env).filter(([name]) => /^(PATH|LD_LIBRARY_PATH|SystemRoot)$/.test(name));
   // In its own process group, like a job host, and without the environment of the node, which may contain secrets.
   const child = fork(entry, [JSON.stringify(settings)], {
     detached: true,
+    serialization: 'advanced',
     execArgv: [],
     cwd: dir,
     env: { ...Object.fromEntries(inherited), TMPDIR: dir, TZ: 'UTC' },
@@ -173,6 +176,15 @@ function anonymousMb(pid: number): number | null {
   }
 }
 
-function hasFiles(dir: string): boolean {
-  return statSync(dir, { throwIfNoEntry: false }) !== undefined && readdirSync(dir).length > 0;
+function sizeOf(path: string): number {
+  return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+}
+
+function bytesIn(dir: string): number {
+  try {
+    return readdirSync(dir).reduce((sum, name) => sum + sizeOf(join(dir, name)), 0);
+  } catch {
+    // DuckDB creates it when it needs it.
+    return 0;
+  }
 }

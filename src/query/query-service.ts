@@ -2,7 +2,7 @@
  * QueryService: runs the queries of a node.
  *
  * A query has an engine to itself, from its parsing to its last row. The engine then waits for the next query, with the
- * columns that it has loaded. The result is a file that is removed when it was read; it is parsed as untrusted input.
+ * columns that it has loaded. A large result is a file that is removed when it was read; it is parsed as untrusted input.
  *
  * Invariants:
  * - A query reads the versions that it was given, whatever is stored under their names meanwhile.
@@ -135,7 +135,7 @@ export class QueryService {
       tables,
       rows: result.rows,
       batches: () => result.batches(),
-      close: () => (closing ??= file.close().finally(close)),
+      close: () => (closing ??= Promise.resolve(file?.close()).finally(close)),
     };
   }
 
@@ -145,6 +145,7 @@ export class QueryService {
       const [handle, reason] = [tables[0]?.datasets[0]?.handle, reasonAgainstJob(tables)];
       if (handle === undefined || reason !== null) return { tables, planned: { plan: null, reason } };
       const path = join(dir, 'columns');
+      await mkdir(dir, { recursive: true, mode: 0o700 });
       await unlessAborted(signal, writeColumns(this.#options.blobStore, handle, path, signal));
       return { tables, planned: (await engine.call('plan', { path }, signal)) as Omit<PlanJson, 'datasets'> };
     });
@@ -196,7 +197,6 @@ export class QueryService {
       ms,
     );
     try {
-      await mkdir(dir, { recursive: true, mode: 0o700 });
       const { datasets } = await engine.call('parse', { sql }, signal);
       return await use({ engine, tables: await unlessAborted(signal, resolve(datasets)), dir, signal });
     } finally {
@@ -238,20 +238,28 @@ export class QueryService {
     }
     const resultPath = join(dir, 'result.arrow');
     const given = tables.map(withoutFiles);
-    const { lacking } = await engine.call('run', { tables: given, resultPath }, signal);
-    if (lacking.length > 0) {
+    let reply = await engine.call('run', { tables: given, resultPath }, signal);
+    if (reply.lacking.length > 0) {
+      await mkdir(dir, { recursive: true, mode: 0o700 });
       for (const [at, table] of tables.entries()) {
-        if (!lacking.includes(table.name)) continue;
+        if (!reply.lacking.includes(table.name)) continue;
         given[at] = await unlessAborted(
           signal,
           writeTable(this.#options.blobStore, table, join(dir, String(at)), signal),
         );
       }
-      await engine.call('run', { tables: given, resultPath }, signal);
+      reply = await engine.call('run', { tables: given, resultPath }, signal);
       // Removed before the result is read, because they can be large.
       for (const { path } of given.flatMap(({ files = [] }) => files)) await rm(path);
     }
     const { readArrowFile } = await import('../data/arrow/arrow-file.ts');
+    const { result: small } = reply;
+    if (small !== undefined) {
+      const read = async function* (start: number, end: number) {
+        yield small.subarray(start, end);
+      };
+      return { tables, file: null, result: await readArrowFile(read, small.length) };
+    }
     const file = await open(resultPath);
     try {
       return { tables, file, result: await readArrowFile(rangeReader(file), (await file.stat()).size) };

@@ -18,7 +18,7 @@ export const QUERY_KEYWORD_NAMES_MAX = 64;
 export interface DatabaseOptions {
   readonly threads: number;
   /** Beyond `memoryMb`, tables and intermediate results go into the directory. By default all stays in memory. */
-  readonly spill?: { readonly memoryMb: number; readonly dir: string; readonly bytesMax: number };
+  readonly spill?: { readonly memoryMb: number; readonly dir: string };
 }
 
 const SETTINGS = {
@@ -51,7 +51,7 @@ export class Database {
   }
 
   static async open({ threads, spill }: DatabaseOptions): Promise<Database> {
-    const limits = spill && { memory_limit: `${spill.memoryMb}MiB`, max_temp_directory_size: `${spill.bytesMax}B` };
+    const limits = spill && { memory_limit: `${spill.memoryMb}MiB` };
     const settings = { ...SETTINGS, ...limits, threads: String(threads), temp_directory: spill?.dir ?? '' };
     const instance = await duckdb.DuckDBInstance.create(':memory:', settings);
     const connection = await instance.connect();

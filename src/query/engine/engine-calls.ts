@@ -1,12 +1,15 @@
 /**
  * What the process of an engine does for its node: see engine-messages.ts.
  */
-import { open, writeFile } from 'node:fs/promises';
+
+import { type FileHandle, mkdir, open } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import type { Schema } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { GIB } from '../../base/units.ts';
+import { GIB, KIB } from '../../base/units.ts';
 import { type ArrowFile, readArrowFile, writeArrowFile } from '../../data/arrow/arrow-file.ts';
+import type { ByteSource } from '../../data/arrow/sources.ts';
 import { rangeReader } from '../../data/spool.ts';
 import type { EngineCalls, EngineSettings, EngineTable } from '../engine-messages.ts';
 import type { Statement } from '../sql/statement.ts';
@@ -18,11 +21,13 @@ import { unitedSchema } from './united-schema.ts';
 /** Columns that an engine keeps for the next queries: people ask several questions about the same data. */
 export const QUERY_TABLES_BYTES_MAX = GIB;
 export const QUERY_TABLES_MAX = 64;
+/** A result up to this size is sent as a message: that is faster than a file, and works on a full disk. */
+const SMALL_RESULT_BYTES = 64 * KIB;
 /** DuckDB's own limit, as a share of that of the process: it does not count all its memory, nor that of Node.js. */
 const MEMORY_SHARE = 0.6;
 
-export async function openCalls({ threads, memoryMb, spillDir, spillBytes }: EngineSettings): Promise<EngineCalls> {
-  const spill = { memoryMb: Math.floor(MEMORY_SHARE * memoryMb), dir: spillDir, bytesMax: spillBytes };
+export async function openCalls({ threads, memoryMb, spillDir }: EngineSettings): Promise<EngineCalls> {
+  const spill = { memoryMb: Math.floor(MEMORY_SHARE * memoryMb), dir: spillDir };
   const engine = await Engine.open({ threads, spill });
   let parsed: Statement | null = null;
   const statement = (): Statement => must(parsed, 'a query is parsed first');
@@ -34,8 +39,7 @@ export async function openCalls({ threads, memoryMb, spillDir, spillBytes }: Eng
     async run({ tables, resultPath }) {
       const isLoaded = ({ key }: EngineTable): boolean => key !== null && !!engine.loaded(statement(), key);
       const lacking = tables.filter((table) => table.files === undefined && !isLoaded(table)).map(({ name }) => name);
-      if (lacking.length === 0) await run(engine, statement(), tables, resultPath);
-      return { lacking };
+      return lacking.length > 0 ? { lacking } : { lacking, result: await run(engine, statement(), tables, resultPath) };
     },
     async plan({ path }) {
       const schema = await withFile(path, async (file) => file.schema);
@@ -46,7 +50,7 @@ export async function openCalls({ threads, memoryMb, spillDir, spillBytes }: Eng
   };
 }
 
-async function run(engine: Engine, statement: Statement, tables: readonly EngineTable[], path: string): Promise<void> {
+async function run(engine: Engine, statement: Statement, tables: readonly EngineTable[], path: string) {
   const loaded = new Map<string, LoadedTable>();
   try {
     for (const table of tables) {
@@ -57,7 +61,7 @@ async function run(engine: Engine, statement: Statement, tables: readonly Engine
       );
     }
     using answer = (await engine.bind(statement, loaded, 'query')).answer;
-    await answer.writeTo((batches) => writeFile(path, writeArrowFile(batches), { mode: 0o600 }));
+    return await answer.writeTo((batches) => deliver(writeArrowFile(batches), path));
   } catch (thrown) {
     if (/^(ENOSPC|EDQUOT|IO Error.*(No space left|quota exceeded))/.test(String((thrown as Error).message))) {
       throw new PolarisError('BLOB_STORE_FULL', 'the disk has no room for the query');
@@ -66,6 +70,24 @@ async function run(engine: Engine, statement: Statement, tables: readonly Engine
   } finally {
     for (const { name, key } of tables) if (key === null) await engine.tables.drop(name);
     await engine.tables.trim({ bytes: QUERY_TABLES_BYTES_MAX, count: QUERY_TABLES_MAX });
+  }
+}
+
+/** Returns a small result, and writes any other to the path. */
+async function deliver(source: ByteSource, path: string): Promise<Uint8Array | undefined> {
+  const held: Uint8Array[] = [];
+  let file: FileHandle | undefined;
+  try {
+    for await (const chunk of source) {
+      held.push(chunk);
+      if (file === undefined && held.reduce((sum, { length }) => sum + length, 0) <= SMALL_RESULT_BYTES) continue;
+      if (file === undefined) await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+      file ??= await open(path, 'w', 0o600);
+      for (const piece of held.splice(0)) await file.writeFile(piece);
+    }
+    return file === undefined ? Buffer.concat(held) : undefined;
+  } finally {
+    await file?.close();
   }
 }
 
