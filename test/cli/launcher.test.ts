@@ -2,6 +2,7 @@
 /**
  * The built program and V8's code cache.
  */
+import { isAscii } from 'node:buffer';
 import { spawnSync } from 'node:child_process';
 import {
   cpSync,
@@ -83,4 +84,10 @@ test('the copy of an object has all its keys, also `__proto__`', () => {
   const body = `function (exports, require, module, moduleUrl, spread) { console.log(JSON.stringify(${copy})); }`;
   writeFileSync(join(installation, 'dist/program/polaris.js'), `({ './polaris.js': ${body} })`);
   expect(help()).toBe('{"__proto__":{"a":1},"b":3,"c":4}\n');
+});
+
+test('the program has only ASCII, since the launcher would change other characters', () => {
+  const folder = join(installation, 'dist/program');
+  const others = readdirSync(folder).filter((name) => !isAscii(readFileSync(join(folder, name))));
+  expect(others).toEqual([]);
 });

@@ -87,7 +87,7 @@ test('--plan shows how a query would run', async () => {
   const planned = await query('SELECT region, avg(id) AS m FROM trades GROUP BY region', '--plan');
   expect(planned.exit).toBe(0);
   expect(planned.stdout).toMatch(/trades +1 +3 /);
-  expect(planned.stdout).toMatch(/each range +SELECT region AS "k0"/);
+  expect(planned.stdout).toMatch(/each range +SELECT region AS k0/);
   expect((await query('SELECT median(id) AS m FROM trades', '--plan')).stdout).toMatch(/as a whole.*median/);
   const json = JSON.parse((await query(GROUPS, '--plan', '-o', 'json')).stdout);
   expect(json).toMatchObject({

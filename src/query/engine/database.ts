@@ -2,8 +2,9 @@
  * Database: DuckDB in memory, without access to files, URLs or extensions, and its parser.
  */
 import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
+import { LRUCache } from 'lru-cache';
 import { PolarisError } from '../../base/errors.ts';
-import { KIB } from '../../base/units.ts';
+import { KIB, MIB } from '../../base/units.ts';
 import { duckdb } from '../../data/duckdb/binding.ts';
 import { adapt, CREATE_MACROS } from '../sql/dialect.ts';
 import { respelled, withQuotedWord } from '../sql/respelling.ts';
@@ -14,6 +15,9 @@ import { fromJson, type Node, quotedText, toJson } from '../sql/tree.ts';
 export const QUERY_SQL_CHARACTERS_MAX = 64 * KIB;
 /** Keywords that one query uses as names without quotes. Each costs two more runs of the parser. */
 export const QUERY_KEYWORD_NAMES_MAX = 64;
+
+/** Trees and texts of recent queries, which a dashboard repeats. Each call of the parser costs a millisecond. */
+const CACHED_CHARACTERS = MIB;
 
 export interface DatabaseOptions {
   readonly threads: number;
@@ -42,6 +46,10 @@ export class Database {
   readonly connection: DuckDBConnection;
   readonly #instance: DuckDBInstance;
   readonly #threads: number;
+  readonly #calls = new LRUCache<string, string>({
+    maxSize: CACHED_CHARACTERS,
+    sizeCalculation: (value, key) => value.length + key.length,
+  });
   #session = '';
 
   private constructor(instance: DuckDBInstance, connection: DuckDBConnection, threads: number) {
@@ -118,8 +126,11 @@ export class Database {
   }
 
   async #call(name: string, text: string): Promise<string> {
-    const result = await this.connection.run(`SELECT ${name}(${quotedText(text)})`);
-    return String(result.getChunk(0).getColumnVector(0).getItem(0));
+    const sql = `SELECT ${name}(${quotedText(text)})`;
+    const value =
+      this.#calls.get(sql) ?? String((await this.connection.run(sql)).getChunk(0).getColumnVector(0).getItem(0));
+    this.#calls.set(sql, value);
+    return value;
   }
 }
 
