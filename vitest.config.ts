@@ -25,6 +25,7 @@ const FIRST = [
     'test/store/',
     'test/blobs/',
     'test/query/',
+    'test/duckdb/',
     'test/data/',
     'test/golden/upgrade.',
     ...['test/cli/job-init.', 'test/tls/', 'test/client/', 'test/jobs/', 'test/golden/', 'test/docs/code.'],

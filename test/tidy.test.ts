@@ -26,6 +26,7 @@ const LAYERS = [
   'jobtype',
   'code',
   'jobhost',
+  'duckdb',
   'query',
   'metrics',
   'live',

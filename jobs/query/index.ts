@@ -17,7 +17,7 @@ import { type CollectingJob, Master, type Plan, type PlannedJob } from '../../sr
 import type { BatchTask } from '../../src/jobtype/pipeline.ts';
 import { noEngine } from '../../src/query/engine-messages.ts';
 
-/** A plan of src/query/engine/query-plan.ts. */
+/** A plan of src/duckdb/query-plan.ts. */
 export interface QueryMetadata {
   readonly dataset: string;
   /** SQL over the table `task_rows`, the rows of a task. */
@@ -29,8 +29,8 @@ export interface QueryMetadata {
 const SQL = { type: 'string', minLength: 1, maxLength: 65_536 };
 
 /** @throws PolarisError NO_QUERY_ENGINE */
-function importQuery(): Promise<typeof import('../../src/query/memory-query.ts')> {
-  return import('../../src/query/memory-query.ts').catch(noEngine);
+function importQuery(): Promise<typeof import('../../src/duckdb/memory-query.ts')> {
+  return import('../../src/duckdb/memory-query.ts').catch(noEngine);
 }
 
 export class Query extends Client<QueryMetadata> {

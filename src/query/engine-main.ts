@@ -17,7 +17,7 @@ import { type EngineCalls, type EngineReply, type EngineRequest, noEngine } from
 const FATAL = /(INTERNAL|FATAL) Error/;
 
 async function open(): Promise<EngineCalls> {
-  const { openCalls } = await import('./engine/engine-calls.ts').catch(noEngine);
+  const { openCalls } = await import('./engine-calls.ts').catch(noEngine);
   return openCalls(JSON.parse(process.argv[2] ?? ''));
 }
 

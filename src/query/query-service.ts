@@ -91,7 +91,7 @@ interface Turn<Table> {
   readonly signal: AbortSignal;
 }
 
-const LIMITS: QueryLimits = {
+const DEFAULTS: QueryLimits = {
   memoryMb: QUERY_MEMORY_MB,
   spillBytes: QUERY_SPILL_BYTES_MAX,
   resultBytes: QUERY_RESULT_BYTES_MAX,
@@ -112,7 +112,7 @@ export class QueryService {
     this.#options = options;
     // Each open query listens.
     setMaxListeners(0, this.#stopping.signal);
-    this.#limits = { ...LIMITS, ...options.limits };
+    this.#limits = { ...DEFAULTS, ...options.limits };
     this.#limiter = new QueryLimiter({ open: QUERIES_OPEN_MAX, running: QUERY_ENGINES_MAX, waitMs: this.#limits.ms });
   }
 

@@ -1,7 +1,7 @@
 import { type DataType, Field, Float64, Int32, Int64, Null, Schema, Uint64, Utf8 } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
 import { isMatch } from '../../src/query/dataset-patterns.ts';
-import { unitedSchema } from '../../src/query/engine/united-schema.ts';
+import { unitedSchema } from '../../src/query/united-schema.ts';
 
 describe('a pattern means', () => {
   test.each([

@@ -9,8 +9,8 @@ import { must } from '../../src/base/assert.ts';
 import type { PolarisError } from '../../src/base/errors.ts';
 import { describeSchema } from '../../src/data/arrow/table-schema.ts';
 import { featuresOf, workerProtocolOf } from '../../src/http/jobs/bundled-versions.ts';
+import { planOf } from '../duckdb/engine.ts';
 import { emittedBy } from '../jobs/memory-task.ts';
-import { planOf } from './engine.ts';
 
 const ROWS = 1_000;
 const IDS = Int32Array.from({ length: ROWS }, (_, at) => at);

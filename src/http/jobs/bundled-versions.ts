@@ -5,7 +5,7 @@
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
-import { PLAN_TABLES } from '../../query/plan-tables.ts';
+import { PLAN_TABLES } from '../../duckdb/plan-tables.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JsonObject } from '../request/request-schema.ts';
 

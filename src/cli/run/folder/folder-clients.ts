@@ -148,7 +148,7 @@ export class FolderClients {
 
   /** The results of several runs meet in a temporary one, which also has workers for `--job`. */
   async #forQuery(args: CliArguments): Promise<CliClient | null> {
-    const { Database } = await import('../../../query/engine/database.ts');
+    const { Database } = await import('../../../duckdb/database.ts');
     const parser = await Database.open({ threads: 1 });
     const { datasets } = await parser.parse(textOf(args, 'sql') ?? '').finally(() => parser.close());
     const tables = new Map<string, LocalJob>();

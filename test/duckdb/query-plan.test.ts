@@ -19,7 +19,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { describeSchema } from '../../src/data/arrow/table-schema.ts';
-import { queryBatches } from '../../src/query/memory-query.ts';
+import { queryBatches } from '../../src/duckdb/memory-query.ts';
 import { SEED } from '../data/arbitrary.ts';
 import { runsOfTier } from '../support/tiers.ts';
 import { answerOf, planOf } from './engine.ts';

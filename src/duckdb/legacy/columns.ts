@@ -5,7 +5,7 @@
  * The names are never given as aliases in their own query, where they would hide the columns of its tables.
  */
 import type { Schema } from 'apache-arrow';
-import { column, constant, type Node, nameOf, nodesOf, replace } from '../sql/tree.ts';
+import { column, constant, type Node, nameOf, nodesOf, replace } from '../syntax/tree.ts';
 import { AGGREGATES, type Scope, typed } from './expressions.ts';
 import { is, NotLegacy, readType, type Typed } from './types.ts';
 

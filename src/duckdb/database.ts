@@ -3,16 +3,18 @@
  */
 import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
 import { LRUCache } from 'lru-cache';
-import { PolarisError } from '../../base/errors.ts';
-import { KIB, MIB } from '../../base/units.ts';
-import { duckdb } from '../../data/duckdb/binding.ts';
-import { adapt, CREATE_MACROS } from '../sql/dialect.ts';
-import { respelled, withQuotedWord } from '../sql/respelling.ts';
-import { checkStatement, NOT_A_QUERY, type Statement } from '../sql/statement.ts';
-import { fromJson, type Node, quotedText, toJson } from '../sql/tree.ts';
+import { PolarisError } from '../base/errors.ts';
+import { KIB, MIB } from '../base/units.ts';
+import { adapt, CREATE_MACROS } from './syntax/dialect.ts';
+import { respelled, withQuotedWord } from './syntax/respelling.ts';
+import { checkStatement, NOT_A_QUERY, type Statement } from './syntax/statement.ts';
+import { fromJson, type Node, quotedText, toJson } from './syntax/tree.ts';
+import { duckdb } from './vectors/binding.ts';
 
 /** Length of a query in characters; long reports have a few thousand. */
 export const QUERY_SQL_CHARACTERS_MAX = 64 * KIB;
+/** Nested expressions, of which a chain of additions has one per term. Trees are walked recursively. */
+export const QUERY_DEPTH_MAX = 1_000;
 /** Keywords that one query uses as names without quotes. Each costs two more runs of the parser. */
 export const QUERY_KEYWORD_NAMES_MAX = 64;
 
@@ -26,6 +28,7 @@ export interface DatabaseOptions {
 }
 
 const SETTINGS = {
+  max_expression_depth: String(QUERY_DEPTH_MAX),
   integer_division: 'true',
   error_on_division_by_zero: 'false',
   autoinstall_known_extensions: 'false',

@@ -7,9 +7,9 @@ import { PolarisError } from '../base/errors.ts';
 import { QUERY_TASK_BYTES_MAX } from '../base/limits.ts';
 import { plainBatch } from '../data/arrow/plain-columns.ts';
 import { sourceOf } from '../data/arrow/sources.ts';
-import { Engine, queryError } from './engine/engine.ts';
+import { Engine, queryError } from './engine.ts';
 import { LEGACY_PLAN_TABLES, PLAN_TABLES } from './plan-tables.ts';
-import { type Node, nodesOf } from './sql/tree.ts';
+import { type Node, nodesOf } from './syntax/tree.ts';
 
 /**
  * Null if there is no batch and the plan does not tell the columns.

@@ -29,10 +29,10 @@ import {
   Utf8,
 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import { isBitSet, setBit } from '../arrow/bits.ts';
-import { dataOf, makeColumn } from '../arrow/column-builder.ts';
-import { bitsOf, elementOf, kindOf, unitOf } from '../arrow/column-type.ts';
-import { reader, type StructValue } from '../arrow/column-values.ts';
+import { isBitSet, setBit } from '../../data/arrow/bits.ts';
+import { dataOf, makeColumn } from '../../data/arrow/column-builder.ts';
+import { bitsOf, elementOf, kindOf, unitOf } from '../../data/arrow/column-type.ts';
+import { reader, type StructValue } from '../../data/arrow/column-values.ts';
 import { decimalBytes, duckdb, maskBytes, native, STRING } from './binding.ts';
 
 const ID = duckdb.DuckDBTypeId;

@@ -4,8 +4,18 @@
  */
 import { type DataType, Decimal, Duration, Field, LargeList, Null, type Timestamp } from 'apache-arrow';
 import { bitsOf, elementOf, unitOf } from '../../data/arrow/column-type.ts';
-import { zoneName } from '../sql/dialect.ts';
-import { argumentsOf, call, cast, childrenOf, constant, type Node, nameOf, receiverOf, replace } from '../sql/tree.ts';
+import { zoneName } from '../syntax/dialect.ts';
+import {
+  argumentsOf,
+  call,
+  cast,
+  childrenOf,
+  constant,
+  type Node,
+  nameOf,
+  receiverOf,
+  replace,
+} from '../syntax/tree.ts';
 import {
   BOOL,
   CAST_TYPES,

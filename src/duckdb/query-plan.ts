@@ -11,12 +11,15 @@
  * query, except for an unspecified order of rows and the rounding of float sums.
  */
 import { Field, Schema } from 'apache-arrow';
-import type { PlanJson } from '../../api/datasets.ts';
-import { flatTypeOf } from '../../data/arrow/column-casts.ts';
-import { typeText } from '../../data/arrow/column-type.ts';
-import { sourceOf } from '../../data/arrow/sources.ts';
-import { PLAN_TABLES } from '../plan-tables.ts';
-import type { Statement } from '../sql/statement.ts';
+import type { PlanJson } from '../api/datasets.ts';
+import { flatTypeOf } from '../data/arrow/column-casts.ts';
+import { typeText } from '../data/arrow/column-type.ts';
+import { sourceOf } from '../data/arrow/sources.ts';
+import type { AnswerColumn } from './answer.ts';
+import { type Engine, queryError, type Typing } from './engine.ts';
+import type { LoadedTable } from './loaded-tables.ts';
+import { PLAN_TABLES } from './plan-tables.ts';
+import type { Statement } from './syntax/statement.ts';
 import {
   argumentsOf,
   call,
@@ -29,10 +32,7 @@ import {
   receiverOf,
   replace,
   select,
-} from '../sql/tree.ts';
-import type { AnswerColumn } from './answer.ts';
-import { type Engine, queryError, type Typing } from './engine.ts';
-import type { LoadedTable } from './loaded-tables.ts';
+} from './syntax/tree.ts';
 
 class NotSplittable extends Error {}
 

@@ -5,20 +5,20 @@
  * that tree. DuckDB never runs the text that a client has sent.
  */
 import { type DataType, Int64, type Schema, TimeNanosecond, Timestamp, TimeUnit } from 'apache-arrow';
-import { headOf } from '../../base/cut-text.ts';
-import { errorText, PolarisError } from '../../base/errors.ts';
-import { QUERY_ERROR_CHARACTERS_MAX } from '../../base/limits.ts';
-import { flatTypeOf } from '../../data/arrow/column-casts.ts';
-import { typeText } from '../../data/arrow/column-type.ts';
-import { duckdb } from '../../data/duckdb/binding.ts';
-import { legacyQuery } from '../legacy/columns.ts';
-import { markNames, marksFor, unmarked, usedColumns } from '../sql/column-names.ts';
-import { zoneName } from '../sql/dialect.ts';
-import type { Statement } from '../sql/statement.ts';
-import { argumentsOf, type Node, nameOf, nodesOf, select } from '../sql/tree.ts';
+import { headOf } from '../base/cut-text.ts';
+import { errorText, PolarisError } from '../base/errors.ts';
+import { QUERY_ERROR_CHARACTERS_MAX } from '../base/limits.ts';
+import { flatTypeOf } from '../data/arrow/column-casts.ts';
+import { typeText } from '../data/arrow/column-type.ts';
 import { Answer, type Wish } from './answer.ts';
 import { Database, type DatabaseOptions } from './database.ts';
+import { legacyQuery } from './legacy/columns.ts';
 import { type LoadedTable, LoadedTables, selectFrom, type TableRows } from './loaded-tables.ts';
+import { markNames, marksFor, unmarked, usedColumns } from './syntax/column-names.ts';
+import { zoneName } from './syntax/dialect.ts';
+import type { Statement } from './syntax/statement.ts';
+import { argumentsOf, type Node, nameOf, nodesOf, select } from './syntax/tree.ts';
+import { duckdb } from './vectors/binding.ts';
 
 /** Columns listed in an error about a wrong column name. */
 export const QUERY_COLUMNS_SHOWN_MAX = 30;

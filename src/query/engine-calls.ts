@@ -5,17 +5,17 @@
 import { type FileHandle, mkdir, open } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Schema } from 'apache-arrow';
-import { must } from '../../base/assert.ts';
-import { PolarisError } from '../../base/errors.ts';
-import { GIB, KIB } from '../../base/units.ts';
-import { type ArrowFile, readArrowFile, writeArrowFile } from '../../data/arrow/arrow-file.ts';
-import type { ByteSource } from '../../data/arrow/sources.ts';
-import { rangeReader } from '../../data/spool.ts';
-import type { EngineCalls, EngineSettings, EngineTable } from '../engine-messages.ts';
-import type { Statement } from '../sql/statement.ts';
-import { Engine, queryError } from './engine.ts';
-import type { LoadedTable, TableRows } from './loaded-tables.ts';
-import { planQuery } from './query-plan.ts';
+import { must } from '../base/assert.ts';
+import { PolarisError } from '../base/errors.ts';
+import { GIB, KIB } from '../base/units.ts';
+import { type ArrowFile, readArrowFile, writeArrowFile } from '../data/arrow/arrow-file.ts';
+import type { ByteSource } from '../data/arrow/sources.ts';
+import { rangeReader } from '../data/spool.ts';
+import { Engine, queryError } from '../duckdb/engine.ts';
+import type { LoadedTable, TableRows } from '../duckdb/loaded-tables.ts';
+import { planQuery } from '../duckdb/query-plan.ts';
+import type { Statement } from '../duckdb/syntax/statement.ts';
+import type { EngineCalls, EngineSettings, EngineTable } from './engine-messages.ts';
 import { unitedSchema } from './united-schema.ts';
 
 /** Columns that an engine keeps for the next queries: people ask several questions about the same data. */

@@ -10,9 +10,9 @@ import type { DuckDBType } from '@duckdb/node-api';
 import type { Vector } from '@duckdb/node-bindings';
 import type { Data, DataType, Decimal, Field, FixedSizeList, Int, Timestamp } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
-import { isBitSet, setBit } from '../arrow/bits.ts';
-import { bitsOf, elementOf, kindOf, typeText, unitOf } from '../arrow/column-type.ts';
-import { halfToNumber } from '../arrow/column-values.ts';
+import { isBitSet, setBit } from '../../data/arrow/bits.ts';
+import { bitsOf, elementOf, kindOf, typeText, unitOf } from '../../data/arrow/column-type.ts';
+import { halfToNumber } from '../../data/arrow/column-values.ts';
 import { decimalBytes, duckdb, maskBytes, native, STRING } from './binding.ts';
 
 const DECIMAL_DIGITS_MAX = 38;

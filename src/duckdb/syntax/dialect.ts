@@ -25,7 +25,7 @@ const MACROS: Readonly<Record<string, string>> = {
   'time(s)': 'CAST(s AS TIME)',
   'time(s, f)': 'CAST(strptime(s, f) AS TIME)',
   'timestamp(s)': 'CAST(s AS TIMESTAMP)',
-  // Marks a column of a plan: see engine/query-plan.ts.
+  // Marks a column of a plan: see ../query-plan.ts.
   'as_type(x, t)': 'x',
 };
 

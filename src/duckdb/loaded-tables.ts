@@ -8,13 +8,13 @@
  */
 import type { DuckDBAppender, DuckDBConnection } from '@duckdb/node-api';
 import { type Data, type Field, Null, type Schema } from 'apache-arrow';
-import { PolarisError } from '../../base/errors.ts';
-import { makeColumn } from '../../data/arrow/column-builder.ts';
-import { kindOf, nameText } from '../../data/arrow/column-type.ts';
-import type { BatchSource } from '../../data/arrow/sources.ts';
-import { duckdb, native } from '../../data/duckdb/binding.ts';
-import { duckdbType, TooFine, writeVector } from '../../data/duckdb/write-vectors.ts';
-import { column, constant, type Node, select, table } from '../sql/tree.ts';
+import { PolarisError } from '../base/errors.ts';
+import { makeColumn } from '../data/arrow/column-builder.ts';
+import { kindOf, nameText } from '../data/arrow/column-type.ts';
+import type { BatchSource } from '../data/arrow/sources.ts';
+import { column, constant, type Node, select, table } from './syntax/tree.ts';
+import { duckdb, native } from './vectors/binding.ts';
+import { duckdbType, TooFine, writeVector } from './vectors/write-vectors.ts';
 
 /** The rows of a table. Its batches have some of the columns, with types that DuckDB can cast to those of the schema. */
 export interface TableRows {

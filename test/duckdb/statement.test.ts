@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { PolarisError } from '../../src/base/errors.ts';
 import { QUERY_DATASETS_MAX } from '../../src/base/limits.ts';
-import { QUERY_KEYWORD_NAMES_MAX, QUERY_SQL_CHARACTERS_MAX } from '../../src/query/engine/database.ts';
-import { REFUSED_FUNCTIONS } from '../../src/query/sql/statement.ts';
+import { QUERY_KEYWORD_NAMES_MAX, QUERY_SQL_CHARACTERS_MAX } from '../../src/duckdb/database.ts';
+import { REFUSED_FUNCTIONS } from '../../src/duckdb/syntax/statement.ts';
 import { answerOf, engine, rowsOf } from './engine.ts';
 
 const { database } = engine;

@@ -6,15 +6,15 @@
  */
 import type { DuckDBConnection, DuckDBDataChunk, DuckDBPreparedStatement, DuckDBType } from '@duckdb/node-api';
 import { type Data, type DataType, Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
-import { PolarisError } from '../../base/errors.ts';
-import { joinBatches } from '../../data/arrow/batch-joiner.ts';
-import { batchOf, emptyBatch } from '../../data/arrow/column-builder.ts';
-import { castColumn } from '../../data/arrow/column-casts.ts';
-import { nameText } from '../../data/arrow/column-type.ts';
-import type { BatchSource } from '../../data/arrow/sources.ts';
-import { duckdb, native } from '../../data/duckdb/binding.ts';
-import { arrowType, readVector } from '../../data/duckdb/read-vectors.ts';
-import { unmarked } from '../sql/column-names.ts';
+import { PolarisError } from '../base/errors.ts';
+import { joinBatches } from '../data/arrow/batch-joiner.ts';
+import { batchOf, emptyBatch } from '../data/arrow/column-builder.ts';
+import { castColumn } from '../data/arrow/column-casts.ts';
+import { nameText } from '../data/arrow/column-type.ts';
+import type { BatchSource } from '../data/arrow/sources.ts';
+import { unmarked } from './syntax/column-names.ts';
+import { duckdb, native } from './vectors/binding.ts';
+import { arrowType, readVector } from './vectors/read-vectors.ts';
 
 export interface AnswerColumn {
   /** Unique in its answer. */

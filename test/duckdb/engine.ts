@@ -8,9 +8,9 @@ import { must } from '../../src/base/assert.ts';
 import { batchValues, type Value } from '../../src/data/arrow/column-values.ts';
 import { sourceOf } from '../../src/data/arrow/sources.ts';
 import { plainSchema } from '../../src/data/arrow/table-schema.ts';
-import { Engine, queryError } from '../../src/query/engine/engine.ts';
-import type { LoadedTable } from '../../src/query/engine/loaded-tables.ts';
-import { planQuery } from '../../src/query/engine/query-plan.ts';
+import { Engine, queryError } from '../../src/duckdb/engine.ts';
+import type { LoadedTable } from '../../src/duckdb/loaded-tables.ts';
+import { planQuery } from '../../src/duckdb/query-plan.ts';
 import { collect } from '../data/arbitrary.ts';
 
 export const engine = await Engine.open({ threads: 2 });

@@ -5,9 +5,9 @@
  * Of different types only numbers are united, since other conversions change values.
  */
 import { type DataType, Field, Schema } from 'apache-arrow';
-import { PolarisError } from '../../base/errors.ts';
-import { commonNumber } from '../../data/arrow/column-casts.ts';
-import { kindOf, plainType, typeText } from '../../data/arrow/column-type.ts';
+import { PolarisError } from '../base/errors.ts';
+import { commonNumber } from '../data/arrow/column-casts.ts';
+import { kindOf, plainType, typeText } from '../data/arrow/column-type.ts';
 
 /** A dataset with its columns. */
 export interface Described {
