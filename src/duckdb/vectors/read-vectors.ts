@@ -37,7 +37,7 @@ import { decimalBytes, duckdb, maskBytes, native, STRING } from './binding.ts';
 
 const ID = duckdb.DuckDBTypeId;
 const DAY_MICROS = 86_400_000_000n;
-const HUGEINT_LIMIT = 10n ** 38n;
+const DECIMAL_END = 10n ** 38n;
 
 const FLAT_TYPES: ReadonlyMap<number, DataType> = new Map<number, DataType>([
   [ID.SQLNULL, new Null()],
@@ -215,10 +215,10 @@ function checkRange(data: Data, { typeId }: DuckDBType): void {
     if (!ends.some((end) => values.includes(end))) return;
     if (values.some((value, row) => ends.includes(value as never) && data.getValid(row))) throw unfit('infinity');
   } else if (kind === 'decimal') {
-    const [read, least] = [reader(data), typeId === ID.HUGEINT ? -HUGEINT_LIMIT : -1n];
+    const [read, least] = [reader(data), typeId === ID.HUGEINT ? -DECIMAL_END : -1n];
     for (let row = 0; row < data.length; row++) {
       const value = (read(row) ?? 0n) as bigint;
-      if (value <= least || value >= HUGEINT_LIMIT) throw unfit('an integer of more than 38 digits');
+      if (value <= least || value >= DECIMAL_END) throw unfit('an integer of more than 38 digits');
     }
   }
 }
