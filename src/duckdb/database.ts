@@ -6,15 +6,13 @@ import { LRUCache } from 'lru-cache';
 import { PolarisError } from '../base/errors.ts';
 import { KIB, MIB } from '../base/units.ts';
 import { adapt, CREATE_MACROS } from './syntax/dialect.ts';
-import { respelled, withQuotedWord } from './syntax/respelling.ts';
-import { checkStatement, NOT_A_QUERY, type Statement } from './syntax/statement.ts';
+import { hasKeywordAlias, respelled, withQuotedWord } from './syntax/respelling.ts';
+import { checkStatement, NOT_A_QUERY, QUERY_DEPTH_MAX, type Statement, TOO_DEEP } from './syntax/statement.ts';
 import { fromJson, type Node, quotedText, toJson } from './syntax/tree.ts';
 import { duckdb } from './vectors/binding.ts';
 
 /** Length of a query in characters; long reports have a few thousand. */
 export const QUERY_SQL_CHARACTERS_MAX = 64 * KIB;
-/** Nested expressions, of which a chain of additions has one per term. Trees are walked recursively. */
-export const QUERY_DEPTH_MAX = 1_000;
 /** Keywords that one query uses as names without quotes. Each costs two more runs of the parser. */
 export const QUERY_KEYWORD_NAMES_MAX = 64;
 
@@ -28,7 +26,8 @@ export interface DatabaseOptions {
 }
 
 const SETTINGS = {
-  max_expression_depth: String(QUERY_DEPTH_MAX),
+  // The text of a tree has brackets around each operation, which count too.
+  max_expression_depth: String(3 * QUERY_DEPTH_MAX),
   integer_division: 'true',
   error_on_division_by_zero: 'false',
   autoinstall_known_extensions: 'false',
@@ -97,8 +96,10 @@ export class Database {
     if (parsed.statements === undefined) throw parseError(sql, first);
     const [only, second] = parsed.statements;
     if (only === undefined || second !== undefined) throw new PolarisError('BAD_QUERY', NOT_A_QUERY);
+    if (text !== sql && hasKeywordAlias(only.node, sql, text)) throw parseError(sql, first);
+    const statement = checkStatement(only.node);
     adapt(only.node, text);
-    return checkStatement(only.node);
+    return statement;
   }
 
   /** The text of a query. */
@@ -143,7 +144,7 @@ function indexOf(sql: string, { position }: Parsed): number {
 
 function parseError(sql: string, parsed: Parsed): PolarisError {
   if (parsed.error_message?.startsWith('Only SELECT')) return new PolarisError('BAD_QUERY', NOT_A_QUERY);
-  const what = parsed.error_message?.replace(/\. Use "SET .*/s, '');
+  const what = parsed.error_message?.startsWith('Max expression depth') ? TOO_DEEP : parsed.error_message;
   if (parsed.position === undefined) return new PolarisError('BAD_QUERY', what);
   const at = indexOf(sql, parsed);
   const lines = sql.slice(0, at).split('\n');

@@ -37,6 +37,7 @@ export type Typing = 'query' | 'legacy-plan' | 'plan';
 export interface Bound {
   /** What DuckDB runs, with the names of datasets. */
   readonly tree: Node;
+  readonly zone: string;
   readonly answer: Answer;
 }
 
@@ -78,7 +79,12 @@ export class Engine {
       .flatMap((schema) => usedColumns(tree, schema))
       .flatMap(({ type }) => leavesOf(type));
     const [only, other] = new Set(types.flatMap((type) => (type as Timestamp).timezone || []));
-    const zone = only !== undefined && other === undefined ? only : 'UTC';
+    const given = typing === 'plan' ? nodesOf(tree).find((node) => nameOf(node) === 'in_zone/1') : undefined;
+    const zone = given
+      ? (argumentsOf(given)[0]?.literal?.text ?? '')
+      : only !== undefined && other === undefined
+        ? only
+        : 'UTC';
     const isOrdered = nodesOf(tree).some((node) => node.order_bys?.orders?.length === 0 && ORDERED.test(nameOf(node)));
     await this.database.configure(zoneName(zone), isOrdered);
     const prepare = (query: Node, wish: Wish) => this.#prepare(query, tables, zone, wish);
@@ -105,7 +111,7 @@ export class Engine {
       if (loaded !== undefined) Object.assign(node, { type: 'SUBQUERY', subquery: { node: selectFrom(loaded, mark) } });
     }
     const sql = await this.database.sqlOf(runnable);
-    return { tree, answer: await Answer.prepare(this.database.connection, sql, zone, wish) };
+    return { tree, zone, answer: await Answer.prepare(this.database.connection, sql, zone, wish) };
   }
 
   /** DuckDB names a column by its text, which must not show the loaded tables. */

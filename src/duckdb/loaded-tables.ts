@@ -27,7 +27,9 @@ export interface LoadedTable {
   readonly schema: Schema;
   /** The names of the columns that were loaded. */
   readonly columns: ReadonlySet<string>;
-  /** Of those columns as Arrow. */
+  /** Those with nanoseconds that are not whole microseconds. */
+  readonly fine: ReadonlySet<string>;
+  /** Of the loaded columns as Arrow. */
   readonly bytes: number;
 }
 
@@ -60,7 +62,7 @@ export class LoadedTables {
     for (;;) {
       try {
         const bytes = await this.#fill(name, rows, columns, new ColumnLoader(dataset, fine));
-        const loaded = { name, schema: rows.schema, columns, bytes };
+        const loaded = { name, schema: rows.schema, columns, fine, bytes };
         this.#tables.set(key, loaded);
         return loaded;
       } catch (thrown) {

@@ -5,6 +5,7 @@
 import { Field, Null, type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
 import { QUERY_TASK_BYTES_MAX } from '../base/limits.ts';
+import { nameText, typeText } from '../data/arrow/column-type.ts';
 import { plainBatch } from '../data/arrow/plain-columns.ts';
 import { sourceOf } from '../data/arrow/sources.ts';
 import { Engine, queryError } from './engine.ts';
@@ -40,6 +41,14 @@ export async function queryBatches(
   if (schema === null) return null;
   try {
     const loaded = await engine.load(statement, name, name, { schema, batches: () => sourceOf(...batches) });
+    // Such a duration is an integer here, and an interval in a task without one.
+    const odd = schema.fields.find(
+      (field) => loaded.fine.has(field.name) && typeText(field.type).includes('duration(ns)'),
+    );
+    if (odd !== undefined) {
+      const why = `column ${nameText(odd.name)} has durations with fractions of a microsecond, which a job cannot query`;
+      throw new PolarisError('BAD_QUERY', why);
+    }
     const bound = await engine.bind(
       statement,
       new Map([[name, loaded]]),

@@ -10,6 +10,7 @@
  * Invariant: for every split of the rows into ranges, `final` over the results of `partial` equals the result of the
  * query, except for an unspecified order of rows and the rounding of float sums.
  */
+
 import { Field, Schema } from 'apache-arrow';
 import type { PlanJson } from '../api/datasets.ts';
 import { flatTypeOf } from '../data/arrow/column-casts.ts';
@@ -19,6 +20,7 @@ import type { AnswerColumn } from './answer.ts';
 import { type Engine, queryError, type Typing } from './engine.ts';
 import type { LoadedTable } from './loaded-tables.ts';
 import { PLAN_TABLES } from './plan-tables.ts';
+import { unmarked } from './syntax/column-names.ts';
 import type { Statement } from './syntax/statement.ts';
 import {
   argumentsOf,
@@ -88,10 +90,10 @@ class Planner {
       batches: sourceOf,
     });
     this.#tables.set(this.#dataset, rows).set(PLAN_TABLES.rows, rows);
-    const { tree, columns } = await this.#describe(statement.tree, 'query');
+    const { tree, columns, zone } = await this.#describe(statement.tree, 'query');
     this.#checkShape(tree);
     tree.from_table!.qualified_name = { path: [PLAN_TABLES.rows] };
-    const isGrouped = tree.group_expressions?.length || tree.having || nodesOf(tree).some(isAggregate);
+    const isGrouped = tree.group_sets?.length || tree.having || nodesOf(tree).some(isAggregate);
     try {
       const split = isGrouped ? this.#splitGroups(tree) : await this.#splitRows(tree, columns);
       const partial = await database.sqlOf(split.partial);
@@ -106,6 +108,8 @@ class Planner {
       this.#tables.set(PLAN_TABLES.answers, answers);
       const query = await split.final(between.map(inputOf));
       query.select_list = query.select_list!.map((item, at) => marked(item, columns[at]!));
+      if (zone !== 'UTC' || schema.fields.some(({ type }) => /timestamp\(\w+,/.test(typeText(type))))
+        inZone(query, zone);
       const final = await database.sqlOf(query);
       const found = (await this.#describe((await database.parse(final)).tree)).columns;
       const other = columns.find(({ source }, at) => String(source) !== String(found[at]?.source));
@@ -117,10 +121,10 @@ class Planner {
     }
   }
 
-  async #describe(query: Node, typing: Typing = 'plan'): Promise<{ tree: Node; columns: readonly AnswerColumn[] }> {
-    const { tree, answer } = await this.#engine.bind({ tree: query }, this.#tables, typing);
+  async #describe(query: Node, typing: Typing = 'plan') {
+    const { tree, zone, answer } = await this.#engine.bind({ tree: query }, this.#tables, typing);
     using prepared = answer;
-    return { tree, columns: prepared.columns };
+    return { tree, zone, columns: prepared.columns };
   }
 
   #checkShape(tree: Node): void {
@@ -154,7 +158,7 @@ class Planner {
     const hasStar = items.some((item) => nodesOf(item).some((node) => node.class === 'STAR'));
     const placeOf = (key: Node): Node => {
       if (key.class === 'CONSTANT' || key.class === 'STAR') return key;
-      const byAlias = items.findIndex((item) => isNamed(key, item.alias));
+      const byAlias = items.findLastIndex((item) => isNamed(key, item.alias));
       const byText = items.findIndex((item) => this.#identity(item, tree) === this.#identity(key, tree));
       const isAll =
         items.length === 1 &&
@@ -189,7 +193,7 @@ class Planner {
     const items = tree.select_list!;
     const itemOf = (key: Node): Node | undefined => {
       if (key.class === 'CONSTANT') return items[countOf(key) - 1];
-      return this.#isColumn(key) ? undefined : items.find((item) => isNamed(key, item.alias));
+      return this.#isColumn(key) ? undefined : items.findLast((item) => isNamed(key, item.alias));
     };
     const keys = tree.group_expressions!.map((key): Node => ({ ...(itemOf(key) ?? key), alias: '' }));
     /** The columns of the partial results, and how the answer's keys and aggregates follow from them. */
@@ -230,6 +234,7 @@ class Planner {
       const node = await this.#overAnswers(columns, keys.length > 0 ? `GROUP BY ${places.join(', ')}` : '');
       const query = { ...select([], { type: 'SUBQUERY', subquery: { node } }), ...outer, modifiers };
       await this.#requireRowWise(query);
+      await this.#requirePlainIntervals(query, node);
       return query;
     };
     const select_list = parts.map((part, at) => ({
@@ -259,8 +264,21 @@ class Planner {
     }
   }
 
+  /** An interval comes back from a range without its days, which only a comparison ignores. @throws NotSplittable */
+  async #requirePlainIntervals(query: Node, inner: Node): Promise<void> {
+    const { columns } = await this.#describe(inner);
+    const intervals = columns.filter(({ source }) => String(source).includes('INTERVAL')).map(({ name }) => name);
+    const computed = nodesOf({ ...query, from_table: { type: 'EMPTY' } }).filter((node) =>
+      /^(FUNCTION|CAST)$/.test(node.class ?? ''),
+    );
+    const operands = computed.flatMap((node) => nodesOf(node));
+    if (operands.some(({ column_names: [name = ''] = [] }) => intervals.includes(name))) {
+      throw new NotSplittable('it computes with an interval of a group');
+    }
+  }
+
   #isColumn({ column_names: path = [] }: Node): boolean {
-    return path.length > 1 || this.#names.has(path[0]?.toLowerCase().replaceAll('\u2063', '') ?? '\0');
+    return path.length > 1 || path.some((name) => this.#names.has(unmarked(name).toLowerCase()));
   }
 
   /** The same for expressions that differ only in their place, their alias, or the spelling of their columns. */
@@ -272,6 +290,13 @@ class Planner {
       return path.length > 1 && path[0] === from_table?.alias?.toLowerCase() ? path.slice(1) : path;
     });
   }
+}
+
+/** The final query has the zone of the whole one, whatever columns the partial results have. */
+function inZone(query: Node, zone: string): void {
+  const children = [call('in_zone', constant(zone)), ...(query.where_clause ? [query.where_clause] : [])];
+  query.where_clause =
+    children.length === 1 ? children[0]! : { class: 'CONJUNCTION', type: 'CONJUNCTION_AND', children };
 }
 
 function isAggregate(node: Node): boolean {

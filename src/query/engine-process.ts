@@ -154,7 +154,8 @@ function start({ entry, recordsDir, dir, limits: { memoryMb }, line }: EngineOpt
   const child = fork(entry, [JSON.stringify(settings)], {
     detached: true,
     serialization: 'advanced',
-    execArgv: [],
+    // In KiB, for the deepest syntax trees; the main thread has 8 MiB.
+    execArgv: ['--stack-size=6000'],
     cwd: dir,
     env: { ...Object.fromEntries(inherited), TMPDIR: dir, TZ: 'UTC' },
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],

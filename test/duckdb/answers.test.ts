@@ -89,8 +89,8 @@ describe('stays as in release e3ef97b', () => {
       'f: float64, r: float32, d: decimal128(38, 9) = 0.1 1 1000000000',
     ],
     [
-      'SELECT array_unique(end) AS u, array_upper(end) AS n, bit_and(i, 3), cosd(0) FROM t LIMIT 1',
-      'u: large_list<int64>, n: int64, i: int32, literal: float64 = 3,1 3 3 1',
+      'SELECT array_unique(end) AS u, array_lower(end) AS n, bit_and(i, 3), cosd(0) FROM t LIMIT 1',
+      'u: large_list<int64>, n: int64, i: int32, literal: float64 = 3,1 1 3 1',
     ],
     [
       "SELECT date('04.03.2026', '%d.%m.%Y') year, SAFE_CAST(s AS INT) FROM t WHERE s RLIKE 'b' LIMIT 0, 1",
@@ -115,6 +115,13 @@ describe('is standard, where that release was wrong', () => {
     ['SELECT avg(amount) OVER (ORDER BY amount) AS a FROM t ORDER BY 1 LIMIT 2', 'a: float64 = 0.5; 0.75'],
     ['SELECT sum(amount) / sum(sum(amount)) OVER () AS a FROM t GROUP BY s ORDER BY 1', 'a: float64 = 0.125; 0.875'],
     ['SELECT amount * -1 FROM t ORDER BY amount', 'amount: float64 = -0.5; -1; -2.5'],
+    ['SELECT * FROM (SELECT 1 AS k) a FULL JOIN (SELECT 9 AS k) o USING (k) ORDER BY k', 'k: int32 = 1; 9'],
+    [
+      'SELECT * FROM (SELECT 1 AS k, 2 AS x) a NATURAL JOIN (SELECT 3 AS y, 1 AS k) o',
+      'k: int32, x: int32, y: int32 = 1 2 3',
+    ],
+    ["SELECT max(coalesce(i * 15, '9')) AS m, min(coalesce(i, 'none')) AS t FROM t", 'm: int32, t: utf8 = 105 -3'],
+    ["SELECT '\\xFF'::BLOB AS b, $$a regexp b$$ AS s LIMIT 0, 1", 'b: binary, s: utf8 = 255 a regexp b'],
     ['SELECT s FROM t WHERE i NOT IN (1, NULL)', 's: utf8 = '],
   ])('%s', async (sql, answer) => expect(await shown(sql)).toBe(answer));
 

@@ -3,6 +3,7 @@
  */
 
 import {
+  Duration,
   Field,
   Float64,
   Int32,
@@ -12,6 +13,8 @@ import {
   Schema,
   Struct,
   Table,
+  Timestamp,
+  TimeUnit,
   Utf8,
   vectorFromArray,
 } from 'apache-arrow';
@@ -20,9 +23,9 @@ import { describe, expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { describeSchema } from '../../src/data/arrow/table-schema.ts';
 import { queryBatches } from '../../src/duckdb/memory-query.ts';
-import { SEED } from '../data/arbitrary.ts';
+import { SEED, tableOf } from '../data/arbitrary.ts';
 import { runsOfTier } from '../support/tiers.ts';
-import { answerOf, planOf } from './engine.ts';
+import { answerOf, planOf, rowsOf } from './engine.ts';
 
 const FIELDS = { k: new Utf8(), g: new Int32(), x: new Int64(), f: new Float64() };
 const SCHEMA = new Schema(Object.entries(FIELDS).map(([name, type]) => new Field(name, type, true)));
@@ -132,6 +135,26 @@ describe.each(QUERIES)('%s', (sql) => {
   });
 });
 
+describe('a job', () => {
+  const { schema, batch } = tableOf({
+    at: { type: new Timestamp(TimeUnit.MICROSECOND, 'Asia/Tokyo'), values: [0n] },
+    took: { type: new Duration(TimeUnit.NANOSECOND), values: [1_001n] },
+  });
+  const jobOf = async (sql: string) => {
+    const { partial, final } = must((await planOf(sql, schema)).plan, 'it can be split');
+    return (await queryBatches(final, 'answers', (await queryBatches(partial, 'rows', [batch])) ?? [])) ?? [];
+  };
+
+  test('combines its results in the zone of its dataset, also if they have no such column', async () => {
+    const sql = `SELECT count("at") AS n, CAST(max(TIMESTAMP '2026-01-01') AS TIMESTAMPTZ) AS t FROM t HAVING count(*) > 0`;
+    expect(rowsOf(await jobOf(sql))).toEqual([[1, BigInt(Date.parse('2026-01-01T00:00+09:00')) * 1_000n]]);
+  });
+
+  test('refuses durations that its tasks would read with different types', async () => {
+    await expect(jobOf('SELECT CAST(took AS VARCHAR) FROM t')).rejects.toThrow('fractions of a microsecond');
+  });
+});
+
 describe('cannot be split', () => {
   test.each<[string, RegExp]>([
     ['SELECT a.k FROM t a JOIN t b ON a.k = b.k', /more than one dataset/],
@@ -159,6 +182,8 @@ describe('cannot be split', () => {
     ['SELECT k FROM t WHERE random() < 0.5', /random/],
     ['SELECT k, current_date AS d FROM t', /current_date/],
     ['SELECT k FROM t USING SAMPLE 3', /samples/],
+    ['SELECT extract(day FROM max(INTERVAL (g) DAY)) AS d FROM t', /interval/],
+    ['SELECT 1 AS one FROM t GROUP BY ()', /not valid alone/],
     ['SELECT k FROM t LIMIT 10%', /percentage/],
     ['SELECT k COLLATE nocase AS c, count(*) AS n FROM t GROUP BY 1', /COLLATE/],
     ['SELECT k, count(*) AS n FROM t GROUP BY ROLLUP (k)', /sets/],

@@ -38,6 +38,7 @@ describe('the datasets of a query', () => {
     ['SELECT \'FROM b\' AS "FROM c" -- FROM d\n FROM a /* JOIN e */', ['a']],
     ['SELECT * FROM range((SELECT count(*) FROM a))', ['a']],
     ['SELECT end FROM order', ['order']],
+    ['SELECT 1 FROM a AS order', ['a']],
     // Files, views of the catalog and the engine's own tables are only names of datasets.
     [
       "SELECT * FROM 'a.csv', duckdb_tables, pg_catalog.pg_settings, t1",
@@ -85,7 +86,13 @@ describe('is refused', () => {
     ...["COPY a TO 'x'", "ATTACH 'x'", 'LOAD httpfs', 'INSTALL httpfs', 'SET threads = 1'],
     ...['WITH x AS (DELETE FROM a RETURNING *) SELECT * FROM x', 'SELECT * INTO x FROM a', 'SELECT 1; SELECT 2'],
     ...['', ';', '-- nothing', 'SELECT (1', "SELECT 'open", 'SELECT $1', 'SELECT 1\0; DROP TABLE a'],
-    ...['SELECT * FROM a WHERE', 'SELECT x AND FROM a', 'SELECT * FROM a LIMIT'],
+    ...[
+      'SELECT * FROM a WHERE',
+      'SELECT x AND FROM a',
+      'SELECT * FROM a LIMIT',
+      'SELECT * FROM a OUTER JOIN b USING (x)',
+      'SELECT * FROM a ORDER',
+    ],
   ])('%s', async (sql) => {
     expect(await errorOf(sql)).not.toBe('');
   });
@@ -106,7 +113,7 @@ describe('is refused', () => {
     await database.parse(padded);
     expect(await errorOf(`${padded} `)).toContain('longer');
     expect(rowsOf(await answerOf(`SELECT ${'abs('.repeat(100)}1${')'.repeat(100)}`))).toEqual([[1]]);
-    expect(await errorOf(`SELECT 1${'+1'.repeat(1_001)}`)).toMatch(/depth limit of 1000 exceeded$/);
+    expect(await errorOf(`SELECT 1${'+1'.repeat(1_001)}`)).toMatch(/nested deeper than 1000 levels$/);
     const keywords = (count: number) => `SELECT 1${', end'.repeat(count)}`;
     await database.parse(keywords(QUERY_KEYWORD_NAMES_MAX));
     expect(await errorOf(keywords(QUERY_KEYWORD_NAMES_MAX + 1))).toContain('near "end"');

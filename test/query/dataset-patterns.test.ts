@@ -1,4 +1,4 @@
-import { type DataType, Field, Float64, Int32, Int64, Null, Schema, Uint64, Utf8 } from 'apache-arrow';
+import { type DataType, Field, Float32, Float64, Int32, Int64, Null, Schema, Uint64, Utf8 } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
 import { isMatch } from '../../src/query/dataset-patterns.ts';
 import { unitedSchema } from '../../src/query/united-schema.ts';
@@ -29,6 +29,11 @@ describe('datasets are one table', () => {
     ['integers of several sizes and floats', [new Int32(), new Int64(), new Float64()]],
     ['a missing and an empty column', [null, new Null(), new Utf8(), new Null()]],
   ])('with %s', (_, types) => expect(() => unitedSchema('d*', datasetsOf(types))).not.toThrow());
+
+  test('with a float that holds the integers, in any order', () => {
+    const united = (...types: DataType[]) => String(unitedSchema('d*', datasetsOf(types)).fields[0]?.type);
+    expect([united(new Int32(), new Float32()), united(new Float32(), new Int32())]).toEqual(['Float64', 'Float64']);
+  });
 
   test.each([
     ['text and integers', [new Utf8(), new Int64()], /column x has type utf8 in "d0" and int64 in "d1"/],

@@ -2,6 +2,7 @@
 /**
  * Queries over HTTP: nodes with real sockets, engine processes, and clients that disconnect.
  */
+
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,6 +12,7 @@ import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { bytesOf } from '../../src/data/arrow/sources.ts';
+import { QUERY_DEPTH_MAX } from '../../src/duckdb/syntax/statement.ts';
 import { QUERIES_OPEN_MAX, QUERY_ENGINES_DIR } from '../../src/query/query-service.ts';
 import { QueryCluster, type QueryClusterOptions } from './cluster.ts';
 
@@ -125,6 +127,17 @@ describe('a result', () => {
     );
     expect(await ask('SELECT id FROM trades WHERE amount > 1000')).toEqual([]);
     expect(await ask('SELECT 1 + 1 AS two')).toEqual([{ two: 2 }]);
+  });
+
+  test('is given for the deepest expression, and for lists of NULLs', async () => {
+    await open();
+    await put('trades');
+    const sum = Array(QUERY_DEPTH_MAX - 1)
+      .fill('amount')
+      .join(' + ');
+    expect(await ask(`SELECT ${sum} AS v FROM trades LIMIT 1`)).toEqual([{ v: 10 * (QUERY_DEPTH_MAX - 1) }]);
+    const { body } = await client.queries.get('SELECT [NULL] AS l', { accept: 'application/x-ndjson' });
+    expect(Buffer.from(await bytesOf(body)).toString()).toBe('{"l":[null]}\n');
   });
 
   test('is streamed batch by batch, in every format of datasets', async () => {

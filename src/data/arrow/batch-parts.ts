@@ -3,10 +3,12 @@
  *
  * Those of a message are read from its untrusted metadata and body. A slice of a large batch has parts of its own.
  */
+
 import { decompress as unzstd } from 'fzstd';
 import { errorText, type PolarisError } from '../../base/errors.ts';
 import { BATCH_ROWS_MAX } from '../../base/limits.ts';
 import type { WireColumn } from './arrow-schema.ts';
+import { kindOf } from './column-type.ts';
 import type { FlatTable, FlatVector } from './flatbuffer.ts';
 import { decompressLz4Frame } from './lz4.ts';
 import { type Budget, spend } from './plain-columns.ts';
@@ -72,7 +74,9 @@ export class PartList {
     const position = this.#nodes.position + NODE_BYTES * this.#node++;
     const { buffer } = this.#table;
     const length = buffer.size(position);
-    const nullCount = buffer.size(position + 8);
+    // apache-arrow writes -1 for the elements of a list of the type null.
+    const isNull = column.layout === 'plain' && kindOf(column.type) === 'null';
+    const nullCount = isNull ? length : buffer.size(position + 8);
     if (length > rowsMax(this.#bodyBytes) || nullCount > length) {
       throw this.error(`column ${column.path} has an invalid size: ${length} rows, ${nullCount} nulls`);
     }

@@ -46,8 +46,9 @@ export function castColumn(data: Data, to: DataType): Data | null {
 /** The narrowest type for the numbers of two types of integers or floats. */
 export function commonNumber(one: DataType, other: DataType): DataType {
   const [narrow, wide] = bitsOf(one) <= bitsOf(other) ? [one, other] : [other, one];
-  if (kindOf(wide) === 'float') return wide;
-  if (kindOf(narrow) === 'float') return new Float64();
+  // A float has about half its bits for an integer.
+  if (kindOf(wide) === 'float' && (kindOf(narrow) === 'float' || bitsOf(narrow) < bitsOf(wide))) return wide;
+  if (kindOf(wide) === 'float' || kindOf(narrow) === 'float') return new Float64();
   const [isSigned, isWideSigned] = [(narrow as Int).isSigned, (wide as Int).isSigned];
   if (isSigned === isWideSigned || (isWideSigned && bitsOf(narrow) < bitsOf(wide))) return wide;
   return bitsOf(wide) === 64 ? new Float64() : new Int(true, (2 * bitsOf(wide)) as Int['bitWidth']);

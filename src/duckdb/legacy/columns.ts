@@ -15,6 +15,8 @@ type Options = Pick<Scope, 'zone' | 'hasWideSums'>;
 /** A column of the tables after FROM. */
 interface Source extends Typed {
   readonly table: string;
+  /** Its side of a key that a star has once, with the value of either table. */
+  readonly merged?: 'left' | 'right';
 }
 
 /** The columns, and the tree that DuckDB must run for them; null for a query that the release refuses. */
@@ -120,7 +122,9 @@ function resolve(path: readonly string[], byName: ReadonlyMap<string, readonly S
 
 /** In a join, a name that is taken gets its table appended: `id:orders`. */
 function expand(star: Node, sources: readonly Source[], scope: Scope): (readonly [Node, Typed])[] {
-  const own = sources.filter(({ table }) => !star.relation_name || table === star.relation_name);
+  const own = sources.filter(({ table, merged }) =>
+    star.relation_name ? table === star.relation_name : merged !== 'right',
+  );
   if (star.columns || own.length === 0 || star.qualified_exclude_list?.length) throw new NotLegacy();
   const names = new Set(own.map(({ name }) => name));
   const listed = [
@@ -135,9 +139,11 @@ function expand(star: Node, sources: readonly Source[], scope: Scope): (readonly
     const name = star.rename_list?.find(({ key }) => key.column === plain)?.value ?? plain;
     const value = star.replace_list?.find(({ key }) => key === plain)?.value;
     const { type, isStored = false } = value ? typed(value, scope) : source;
+    const isMerged = source.merged !== undefined && !star.relation_name;
+    const node = value ?? (isMerged ? column(source.name) : column(source.table, source.name));
     return [
       [
-        { ...(value ?? column(source.table, source.name)), alias: name },
+        { ...node, alias: name },
         { name, type, isStored },
       ] as const,
     ];
@@ -151,7 +157,13 @@ function sourcesOf(from: Node, tables: Tables, options: Options): readonly Sourc
     const isUnequal = ({ type }: Node): boolean => /^(COMPARE_(?!EQUAL$)|CONJUNCTION_OR)/.test(type);
     if (from.is_implicit || parts.some(isUnequal)) throw new NotLegacy();
     const [left, right] = [sourcesOf(from.left!, tables, options), sourcesOf(from.right!, tables, options)];
-    return /SEMI|ANTI/.test(from.join_type ?? '') ? left : [...left, ...right];
+    if (/SEMI|ANTI/.test(from.join_type ?? '')) return left;
+    const shared = left.map(({ name }) => name).filter((name) => right.some((one) => one.name === name));
+    const keys =
+      from.ref_type === 'NATURAL' ? shared : /INNER|LEFT/.test(from.join_type ?? '') ? [] : from.using_columns;
+    const side = (sources: readonly Source[], merged: 'left' | 'right'): Source[] =>
+      sources.map((one) => (keys?.includes(one.name) ? { merged, ...one } : one));
+    return [...side(left, 'left'), ...side(right, 'right')];
   }
   if (!from.alias || from.column_name_alias?.length || from.sample) throw new NotLegacy();
   const columns = from.subquery

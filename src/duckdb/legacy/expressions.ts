@@ -63,7 +63,7 @@ const TEXTS = words(`
   array_to_string
 `);
 const TESTS = words('!?~~\\*? \\^@ <=> (starts|ends)_with regexp_(matches|full_match) array_contains');
-const OTHERS = words('string_to_array array_(lower|upper|reverse|unique) parse_date timestamp strptime div');
+const OTHERS = words('string_to_array array_(reverse|unique) parse_date timestamp strptime div');
 const EPOCHS = { s: 'epoch_ms', ms: 'epoch_ms', us: 'epoch_us', ns: 'epoch_ns' } as const;
 const FRACTIONS = { s: '%g', ms: '%g', us: '%f', ns: '%n' } as const;
 
@@ -112,12 +112,11 @@ function elementType(list: Typed): DataType | null {
   return is(list, 'list', 'fixed-list') ? elementOf(list.type!).type : null;
 }
 
-/** Alternatives for one value. Numbers beside text become text. */
+/** Alternatives for one value. Numbers beside text become text, unless the text is only a number in quotes. */
 function mixed(nodes: readonly Node[], scope: Scope): Typed {
   const values = nodes.map((node) => typed(node, scope));
-  if (!values.some((value) => is(value, 'utf8')) || !values.some((value) => is(value, 'int', 'float'))) {
-    return values.reduce(common);
-  }
+  const isText = (value: Typed, at: number) => is(value, 'utf8') && !/^-?[\d.]+$/.test(nodes[at]?.literal?.text ?? '');
+  if (!values.some(isText) || !values.some((value) => is(value, 'int', 'float'))) return values.reduce(common);
   for (const node of nodes) replace(node, (old) => cast(old, 'VARCHAR'));
   return { name: values[0]!.name, type: TEXT };
 }
@@ -135,7 +134,9 @@ function typedCast(node: Node, value: Typed): Typed {
     const format = constant(`%Y-%m-%d %H:%M:%S.${FRACTIONS[unit]}`);
     if (is(result, 'utf8') && isPlain) wrap((old) => call('strftime', old, format));
   }
-  if (is(value, 'utf8') && /^(blob|bytea|(var)?binary)$/.test(target)) wrap((old) => call('encode', old));
+  const hasEscapes = node.child!.literal?.text?.includes('\\x');
+  if (is(value, 'utf8') && !hasEscapes && /^(blob|bytea|(var)?binary)$/.test(target))
+    wrap((old) => call('encode', old));
   if (is(value, 'int') && target === 'date') wrap((old) => call('+', epoch(), cast(old, 'INTEGER')));
   if (is(value, 'int') && target === 'timestamp') wrap((old) => call('make_timestamp', cast(old, 'BIGINT')));
   if (target !== 'decimal') return result;
@@ -171,7 +172,7 @@ function typedCall(node: Node, values: readonly Typed[], scope: Scope): Typed {
   if (name === 'nullif') return { ...first, name: LITERAL };
   if (name === 'if') return values.slice(1).reduce(common);
   if (name === 'array_agg') return as(first.type && new LargeList(new Field('item', first.type, true)));
-  if (/^(list_extract|list_sum|unnest)$/.test(name)) return as(elementType(first));
+  if (/^(list_(extract|sum|min|max)|unnest)$/.test(name)) return as(elementType(first));
   if (/^time\/\d$/.test(name)) return as(CAST_TYPES['time']!);
   if (UNCHANGED.test(name)) return first;
   if (MIXED.test(name)) return values.reduce(common);

@@ -123,8 +123,5 @@ function commonType(one: Typed, other: Typed): DataType | null {
     return is(first, 'float') || is(second, 'float') ? FLOAT64 : new Decimal(scale, 38, 128);
   }
   const adopts = second.isLiteral && !first.isLiteral && (is(first, 'float') || isSmallInt(second));
-  if (adopts) return first.type;
-  const [float, int] = is(first, 'float') ? [first, second] : [second, first];
-  if (is(float, 'float') && is(int, 'int')) return bitsOf(int.type!) <= 16 ? float.type : FLOAT64;
-  return commonNumber(first.type, second.type);
+  return adopts ? first.type : commonNumber(first.type, second.type);
 }

@@ -1,13 +1,13 @@
 /**
  * Which columns a query uses, and how it tells apart names that DuckDB does not.
  *
- * DuckDB ignores the case of names, and has no empty one. So in a table with `id` and `ID`, the second gets an invisible
- * mark, in the table and in the query; the answer has it removed.
+ * DuckDB ignores the case of names, and has no empty one. So in a table with `id` and `ID`, the second is `ID (case 1)`
+ * in the table and in the query. The columns of the answer have that mark removed.
  */
 import type { Field, Schema } from 'apache-arrow';
 import { type Node, nodesOf, receiverOf } from './tree.ts';
 
-const MARK = '\u2063';
+const MARKS = / \(case \d+\)/g;
 
 /** May include columns that only have the name of something else. */
 export function usedColumns(tree: Node, { fields }: Schema): readonly Field[] {
@@ -24,16 +24,16 @@ export function usedColumns(tree: Node, { fields }: Schema): readonly Field[] {
 }
 
 export function unmarked(name: string): string {
-  return name.replaceAll(MARK, '');
+  return name.replace(MARKS, '');
 }
 
 /** Returns the function from the name of a column to the name that DuckDB gets. */
 export function marksFor(schemas: Iterable<Schema>): (name: string) => string {
-  const marked = new Map([['', MARK]]);
+  const marked = new Map([['', ' (case 0)']]);
   for (const { fields } of schemas) {
     const seen = new Set<string>();
     for (const { name } of fields) {
-      if (seen.has(fold(name)) && !marked.has(name)) marked.set(name, name + MARK.repeat(marked.size));
+      if (seen.has(fold(name)) && !marked.has(name)) marked.set(name, `${name} (case ${marked.size})`);
       seen.add(fold(name));
     }
   }

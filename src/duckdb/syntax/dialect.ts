@@ -16,8 +16,6 @@ const MACROS: Readonly<Record<string, string>> = {
   'bitand(a, b)': 'a & b',
   'bitor(a, b)': 'a | b',
   'bit_not(a)': '~a',
-  'array_lower(a)': 'CASE WHEN len(a) > 0 THEN CAST(1 AS BIGINT) END',
-  'array_upper(a)': 'nullif(len(a), 0)',
   'array_unique(a)': 'list_filter(a, lambda x, i: list_position(a, x) = i)',
   'array_to_string(a, s, n)': 'array_to_string(list_transform(a, lambda x: coalesce(CAST(x AS VARCHAR), n)), s)',
   'parse_date(s)': 'CAST(s AS DATE)',
@@ -25,8 +23,9 @@ const MACROS: Readonly<Record<string, string>> = {
   'time(s)': 'CAST(s AS TIME)',
   'time(s, f)': 'CAST(strptime(s, f) AS TIME)',
   'timestamp(s)': 'CAST(s AS TIMESTAMP)',
-  // Marks a column of a plan: see ../query-plan.ts.
+  // For plans: the type of a column in the answer, and the time zone of the session.
   'as_type(x, t)': 'x',
+  'in_zone(z)': 'true',
 };
 
 /** By name, or by name and number of arguments. */
@@ -43,6 +42,8 @@ const SYNONYMS: ReadonlyMap<string, string> = new Map([
     bitxor: 'xor',
     regexp_like: 'regexp_matches',
     array_get: 'list_extract',
+    array_lower: 'list_min',
+    array_upper: 'list_max',
     array_mean: 'list_avg',
     array_sum: 'list_sum',
     stdev: 'stddev_samp',
@@ -53,7 +54,7 @@ const SYNONYMS: ReadonlyMap<string, string> = new Map([
 ]);
 
 const FORMATS: Readonly<Record<string, string>> = {
-  ...{ '%F': '%Y-%m-%d', '%T': '%H:%M:%S', '%R': '%H:%M', '%D': '%m/%d/%y', '%h': '%b', '%:z': '%z' },
+  ...{ '%F': '%Y-%m-%d', '%T': '%H:%M:%S', '%R': '%H:%M', '%D': '%m/%d/%y', '%h': '%b' },
   ...{ '%3f': '%g', '%6f': '%f', '%9f': '%n', '%.3f': '.%g', '%.6f': '.%f', '%.9f': '.%n', '%.f': '.%f' },
 };
 

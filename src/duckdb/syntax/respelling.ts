@@ -2,9 +2,10 @@
  * Respells SQL that DuckDB's parser refuses and release e3ef97b accepts: some words of other dialects, and keywords as
  * names, such as the column `end`. The result is parsed and checked like any other text.
  */
+import { type Node, nodesOf } from './tree.ts';
 
 /** Strings, quoted names and comments. */
-const OPAQUE = /('(?:[^']|'')*'|"(?:[^"]|"")*"|--.*|\/\*[\s\S]*?\*\/)/;
+const OPAQUE = /(\bE'(?:[^'\\]|\\.|'')*'|\$\w*\$[\s\S]*?\$\w*\$|'(?:[^']|'')*'|"(?:[^"]|"")*"|--.*|\/\*[\s\S]*?\*\/)/i;
 const SPELLINGS: readonly (readonly [RegExp, string])[] = [
   [/\bNOT\s+(RLIKE|REGEXP)\b/gi, '!~'],
   [/\b(RLIKE|REGEXP)\b/gi, '~'],
@@ -37,5 +38,14 @@ export function withQuotedWord(sql: string, at: number): readonly string[] {
     const [word] = /^[a-z]\w*/i.exec(sql.slice(from)) ?? [];
     if (word === undefined || STRUCTURE.test(word)) return [];
     return [`${sql.slice(0, from)}"${word}"${sql.slice(from + word.length)}`];
+  });
+}
+
+/** Whether a keyword has become the alias of a table, as `OUTER` would in `a OUTER JOIN b`. */
+export function hasKeywordAlias(tree: Node, written: string, respelt: string): boolean {
+  const count = (text: string, part: string): number => text.split(part).length;
+  return nodesOf(tree).some(({ class: kind, alias }) => {
+    if (kind !== undefined || !alias || count(respelt, `"${alias}"`) === count(written, `"${alias}"`)) return false;
+    return !new RegExp(`\\bAS\\s+"${alias}"`, 'i').test(respelt);
   });
 }

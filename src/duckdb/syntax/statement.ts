@@ -10,6 +10,9 @@ import { PolarisError } from '../../base/errors.ts';
 import { QUERY_DATASETS_MAX } from '../../base/limits.ts';
 import { argumentsOf, childrenOf, type Node, nameOf } from './tree.ts';
 
+/** Nested expressions, of which a chain of additions has one per term. Trees are walked recursively. */
+export const QUERY_DEPTH_MAX = 1_000;
+export const TOO_DEEP = `expressions are nested deeper than ${QUERY_DEPTH_MAX} levels`;
 export const NOT_A_QUERY = 'a query must be one SELECT, or WITH … SELECT';
 
 const QUERIES = /^(SELECT|SET_OPERATION|RECURSIVE_CTE)_NODE$/;
@@ -29,7 +32,8 @@ export interface Statement {
 /** Renames tables in the tree: a dataset has one name, with its dots. @throws PolarisError BAD_QUERY */
 export function checkStatement(tree: Node): Statement {
   const datasets = new Set<string>();
-  const visit = (node: Node, outer: ReadonlySet<string>): void => {
+  const visit = (node: Node, outer: ReadonlySet<string>, depth: number): void => {
+    if (depth > QUERY_DEPTH_MAX) throw refusal(TOO_DEEP);
     check(node);
     const { cte_map: { map: definitions } = { map: [] }, ...rest } = node;
     const scope = definitions.length === 0 ? outer : new Set(outer);
@@ -37,7 +41,7 @@ export function checkStatement(tree: Node): Statement {
       const [name, query] = [definition.key.toLowerCase(), definition.value.query_node];
       definition.key = cteName(name);
       if (query.cte_name !== undefined) query.cte_name = definition.key;
-      visit(query, query.cte_name === undefined ? scope : new Set([...scope, name]));
+      visit(query, query.cte_name === undefined ? scope : new Set([...scope, name]), depth + 1);
       (scope as Set<string>).add(name);
     }
     if (node.type === 'BASE_TABLE') {
@@ -47,9 +51,9 @@ export function checkStatement(tree: Node): Statement {
       node.alias ||= name;
       node.qualified_name = { path: [isDefined ? cteName(name) : name] };
     }
-    for (const child of childrenOf(rest)) visit(child, scope);
+    for (const child of childrenOf(rest)) visit(child, scope, depth + 1);
   };
-  visit(tree, new Set());
+  visit(tree, new Set(), 0);
   if (datasets.size > QUERY_DATASETS_MAX) throw refusal(`a query may read at most ${QUERY_DATASETS_MAX} datasets`);
   return { tree, datasets: [...datasets] };
 }
