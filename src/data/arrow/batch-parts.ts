@@ -75,7 +75,7 @@ export class PartList {
     const { buffer } = this.#table;
     const length = buffer.size(position);
     // apache-arrow writes -1 for the elements of a list of the type null.
-    const isNull = column.layout === 'plain' && kindOf(column.type) === 'null';
+    const isNull = column.layout === 'plain' && kindOf(column.field.type) === 'null';
     const nullCount = isNull ? length : buffer.size(position + 8);
     if (length > rowsMax(this.#bodyBytes) || nullCount > length) {
       throw this.error(`column ${column.path} has an invalid size: ${length} rows, ${nullCount} nulls`);
