@@ -98,7 +98,7 @@ function titleWarnings({ titles, firstRow }: SheetTable): string[] {
   const rows =
     first === last ? `Row ${first.number} (${text}) is` : `Rows ${first.number} (${text}) to ${last.number} are`;
   return [
-    `${rows} skipped as a title, and the table begins in row ${firstRow}. If it begins earlier, fill the empty cells of its first row.`,
+    `${rows} skipped as a title, and the table begins in row ${firstRow}. If it begins earlier, add --no-header, or fill the empty cells of its header.`,
   ];
 }
 
@@ -137,7 +137,7 @@ class SheetScan {
   }
 
   table(): SheetTable | null {
-    return this.#finder.table(this.#options.header !== false);
+    return this.#finder.table(this.#options.header);
   }
 
   #add(row: SheetRow): void {
@@ -145,7 +145,7 @@ class SheetScan {
     const [first, last] = [cells[0]!.column, cells.at(-1)!.column];
     let [text, column] = ['', first];
     for (const cell of cells) {
-      text += ','.repeat(cell.column - column) + this.#cellText(cell);
+      text += ','.repeat(cell.column - column) + csvCell(cell);
       column = cell.column;
     }
     // Many cells may refer to one long text, and one far cell makes all rows wide.
@@ -160,12 +160,11 @@ class SheetScan {
     this.#groups.push(this.#group);
     [this.#group, this.#groupLength] = [[], 0];
   }
+}
 
-  #cellText({ kind, text }: SheetCell): string {
-    // Beside numbers that were typed as text, 1.234 must not be taken for 1234.
-    const cell = kind === 'float' && this.#options.decimalMark === 'comma' ? text.replace('.', ',') : text;
-    return /[",\r\n]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell;
-  }
+/** Quotes also tell a float from a text with the same digits (`sheetFloat`), and a row with one error from an empty line. */
+function csvCell({ kind, text }: SheetCell): string {
+  return kind === 'float' || /^$|[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 
 function framed(rows: readonly SpooledRow[]): Uint8Array {

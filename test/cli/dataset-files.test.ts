@@ -86,6 +86,52 @@ describe('many files are one table', () => {
     expect((await stored('@ --no-header', { 'a.csv': '1\n2\n', 'b.csv': '3\n' })).csv).toBe('column_1\n1\n2\n3\n');
   });
 
+  test('in which a file with only missing values has no type, and one with a text is named', async () => {
+    const files = { 'a.csv': 'n,day,x\n1.5,2026-01-01,1\n', 'b.csv': 'n,day,x\nNA,n/a,tbd\n' };
+    expect(await stored('@ --detect all', files)).toEqual({
+      types: ['float64', 'date32', 'utf8'],
+      csv: 'n,day,x\n1.5,2026-01-01,1\n,,tbd\n',
+      stderr: expect.stringContaining('"x" is stored as text, since it is int64 in @/a.csv and utf8 in @/b.csv'),
+    });
+  });
+
+  test.each([
+    ['1.200,50', '2.500', '', '--decimal-mark comma', '2500.0'],
+    ['1.200,50', '2.500', ' --types x:float64', '--decimal-mark comma', '2500.0'],
+    ['01.13.2026', '01.02.2026', ' --detect all', '--date-order mdy', '2026-01-02'],
+  ])('in which %s makes %s ambiguous%s', async (clear, doubtful, options, fix, value) => {
+    const files = { 'a.csv': `id;x\n1;${clear}\n`, 'b.csv': `id;x\n2;${doubtful}\n` };
+    for (const given of ['@', '@/b.csv @/a.csv']) {
+      const { stderr } = await polaris(`dataset put never ${given}${options}`, files);
+      expect(stderr).toContain(
+        `@/b.csv: Line 2, column "x": "${doubtful}" has another value if it is written as in @/a.csv; add ${fix}`,
+      );
+    }
+    await expect(client.datasets.info('never')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    expect((await stored(`@${options} ${fix}`, files)).csv).toContain(`2,${value}\n`);
+  });
+
+  test('whose decimal marks may differ where each is clear', async () => {
+    const files = { 'a.csv': 'id;x\n1;1,5\n', 'b.csv': 'id,x\n2,2.5\n' };
+    expect((await stored('@', files)).csv).toBe('id,x\n1,1.5\n2,2.5\n');
+  });
+
+  test('with given types for partitions, and for columns that a file lacks', async () => {
+    const files = { 'm=01/day=2026-01-05/a.csv': 'id\n1\n', 'm=02/b.csv': 'id,zip\n2,123\n' };
+    expect(await stored('@ --types zip:utf8,m:int64,day:date', files)).toMatchObject({
+      types: ['int64', 'utf8', 'int64', 'date32'],
+      csv: 'id,zip,m,day\n1,,1,2026-01-05\n2,123,2,\n',
+    });
+  });
+
+  test('but a single file keeps its columns, and a warning names its partitions', async () => {
+    const files = { 'year=2026/a.csv': 'n\n1\n' };
+    expect(await stored('@/year=2026/a.csv', files)).toMatchObject({
+      csv: 'n\n1\n',
+      stderr: expect.stringContaining('"year" is not stored'),
+    });
+  });
+
   test('with the wider of two types of Parquet', async () => {
     const files = {
       'a.parquet': await parquet(['n', new Int32(), 1], ['sum', new Decimal(1, 5), 15n], ['at', new DateDay(), 1]),
@@ -135,6 +181,19 @@ describe('many files are one table', () => {
       '@',
       () => ({ 'a.csv': 'id\n1\n', 'b.csv': 'ID\n2\n' }),
       '@/b.csv has a column "ID", and @/a.csv has "id"',
+    ],
+    [
+      'two currencies',
+      '@ --detect all',
+      () => ({ 'a.csv': 'x\n$12\n', 'b.csv': 'x\n¥1200\n' }),
+      '$ in @/a.csv and ¥ in @/b.csv',
+    ],
+    ['a type of no column', '@ --types y:utf8', () => ({ 'a.csv': 'x\n1\n' }), 'no column "y"'],
+    [
+      'a partition of another type',
+      '@ --types m:int64',
+      () => ({ 'm=May/a.csv': 'x\n1\n' }),
+      'in its path: "May" is not int64',
     ],
     ['a broken file', '@', () => ({ 'a.csv': 'a,b\n1,2\n', 'b.csv': 'a,b\n1,2\n1,2\n3\n' }), '@/b.csv: Line 4'],
     ['two formats', '@', () => ({ 'a.csv': 'x', 'b.jsonl': 'x' }), 'files in csv and jsonl; add --type'],

@@ -66,6 +66,8 @@ describe('the first row', () => {
     'cus_9sK2x4\ncus_Lm3pQz\n',
     '1001,Ann Lee,12.50\n1002,Bob Miller,80.00\n',
     '1001;NA\n1002;7\n',
+    'Ann,NA\nBob,41\n',
+    'Ann,\nBob,41\n',
     'Ann,DE\nBob,DE\n',
     'ann@example.com,unknown\nbob@example.org,7\n',
     '2024,2025\n1,2\n',
@@ -81,6 +83,8 @@ describe('the first row', () => {
   test.each([
     'name\nAnn\nBob\n',
     'name,city\n',
+    ',city\n0,Rome\n1,Oslo\n',
+    'year,NA\n2025,7\n',
     'email\nann@example.com\n',
     'id,2024,2025\n1,5,6\n',
     'address1,address2\nHighway1,Flat 2\n',
@@ -97,6 +101,14 @@ describe('the first row', () => {
     ['Shop,,Sales\ncity,day,sum\nRome,2026-01-02,1\nOslo,2026-01-03,2\n', 'Line 2 ("city,day,sum")'],
   ])('of %j is reported as a title', async (text, line) => {
     expect((await read(text)).warnings).toEqual([expect.stringContaining(`${line} looks like the header`)]);
+    expect((await read(text, { header: true })).warnings).toEqual([]);
+  });
+
+  test.each([
+    ['X1,5\n12,41\n13,3\n', 'although it has the number "5"; add --no-header'],
+    ['Export\nid;x\n1;a\n', 'the lines from 2 on have ";" between cells'],
+  ])('of %j is the header with a warning, which --header ends', async (text, why) => {
+    expect((await read(text)).warnings).toEqual([expect.stringContaining(why)]);
     expect((await read(text, { header: true })).warnings).toEqual([]);
   });
 
@@ -146,6 +158,8 @@ describe('detection', () => {
     ['1\u00a0200,5| 3,5 ', 'float64', '1200.5|3.5'],
     ["1'200.5|1,20,000.5", 'float64', '1200.5|120000.5'],
     ['$1,200.50|($80)|-$3|$-4|5-|−6|１２', 'float64', '1200.5|-80.0|-3.0|-4.0|-5.0|-6.0|12.0'],
+    [' $ -   |$ 1,200.50|$-', 'float64', '0.0|1200.5|0.0'],
+    ['-   €|1,5 €', 'float64', '0.0|1.5'],
     ['12,5 %|7%', 'float64', '0.125|0.07'],
     ['WAHR|falsch|NA', 'bool', 'true|false|'],
     ['2026-01-05|2026/2/3|NA|0099-12-31', 'date32', '2026-01-05|2026-02-03||0099-12-31'],
@@ -223,6 +237,16 @@ describe('detection', () => {
   ])('reads many %s as a late %s shows', async (early, late, first) => {
     const { values } = await column(`${early}|`.repeat(INFER_ROWS_MAX + 1) + late);
     expect(values.split('|')[0]).toBe(first);
+  });
+
+  test('a point before three digits of money is refused with any separator', async () => {
+    await expect(column('1.200 €|750 €')).rejects.toThrow(/"1.200 €" may be.*--decimal-mark comma/);
+    expect((await column('1.200 €|750 €', { ...ALL, decimalMark: 'comma' })).values).toBe('1200|750');
+  });
+
+  test('a date with the name of its month begins with the year only in the order ymd', async () => {
+    expect((await column('26-Jan-31')).values).toBe('2031-01-26');
+    expect((await column('26-Jan-31|99-Feb-1', { ...ALL, dateOrder: 'ymd' })).values).toBe('2026-01-31|1999-02-01');
   });
 
   test('the decimal points of another column explain a comma', async () => {
@@ -309,6 +333,14 @@ describe('a given type', () => {
 
   test('the integers of a stream do not explain a comma', async () => {
     await expect(column('1,200', { types: 'x:int64', isAppend: true })).rejects.toThrow('--decimal-mark');
+  });
+
+  test('the floats of a stream explain a point no more than inferred ones', async () => {
+    const append = { types: 'x:float64', isAppend: true };
+    await expect(column('2.500|NA|750', append, ';')).rejects.toThrow('"2.500" may be 2.5 or 2500');
+    expect((await column('2.125|750', append, ';')).values).toBe('2.125|750.0');
+    expect((await column('2.500|750', { ...append, asked: { x: 'float64' } }, ';')).values).toBe('2.5|750.0');
+    expect((await column('2.500|750', { ...append, decimalMark: 'comma' }, ';')).values).toBe('2500.0|750.0');
   });
 
   test.each(['x:decimal(39,2)', 'x:decimal(2,3)', 'x:decimal(0,0)', 'x:time'])('%s is unknown', (types) => {

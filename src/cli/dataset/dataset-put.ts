@@ -26,7 +26,7 @@ import { countOf, renderJson } from '../terminal/render.ts';
 import { createTransferView, renderBytes } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { renderColumns } from './column-table.ts';
-import { isOneFile, tableFiles } from './table-files.ts';
+import { isOneFile, partitionKeys, tableFiles } from './table-files.ts';
 
 export const datasetPut: CliCommand = {
   command: 'put <name> <file> [more..]',
@@ -78,7 +78,7 @@ export const datasetPut: CliCommand = {
       if (thrown instanceof PolarisError) throw thrown;
       throw new PolarisError('FILE_FAILED', `${file} cannot be read: ${errorText(thrown)}`, { cause: thrown });
     }
-    const all = [...warnings(), ...(stored.warnings ?? [])];
+    const all = [...warnings(stored), ...(stored.warnings ?? [])];
     const dataset = all.length === 0 ? stored : { ...stored, warnings: all };
     const isForPerson = io.stdout.isTTY === true && !wantsJson(args);
     view.end(isForPerson ? null : dataset.handle.rows);
@@ -96,13 +96,21 @@ interface Upload {
   readonly options: PutOptions;
   readonly files: number;
   /** Once it is sent. */
-  readonly warnings: () => readonly string[];
+  readonly warnings: (stored: DatasetJson) => readonly string[];
 }
 
 /** The node reads it. */
 function oneFile(io: CliIo, args: CliArguments, file: string): Upload {
   const options = { contentType: contentTypeOf(args, sourceFormat(args, file)), ...readingFrom(args) };
-  return { ...openSource(io, file), options, files: 1, warnings: () => [] };
+  const warnings = ({ columns = [] }: DatasetJson): string[] => {
+    const lost = [...partitionKeys(file).keys()].filter((key) => !columns.some(({ name }) => name === key));
+    const names = lost.map((key) => JSON.stringify(key)).join(', ');
+    const advice = 'to add it, give the folder of the file, or a pattern in quotes';
+    return lost.length === 0
+      ? []
+      : [`A single file gets no column from its path, so ${names} is not stored; ${advice}.`];
+  };
+  return { ...openSource(io, file), options, files: 1, warnings };
 }
 
 async function manyFiles(args: CliArguments, given: readonly string[]): Promise<Upload> {

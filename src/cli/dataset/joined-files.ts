@@ -9,7 +9,7 @@ import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join, sep } from 'node:path';
+import { join } from 'node:path';
 import { type Data, DataType, Field, Int64, Null, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import type { TableReading } from '../../api/table-reading.ts';
 import { must } from '../../base/assert.ts';
@@ -18,6 +18,7 @@ import { BLOB_BYTES_MAX } from '../../base/limits.ts';
 import { writeArrowStream } from '../../data/arrow/arrow-stream.ts';
 import { batchOf, dataOf } from '../../data/arrow/column-builder.ts';
 import { kindOf, typeText } from '../../data/arrow/column-type.ts';
+import { valuesOf } from '../../data/arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { sameSchema } from '../../data/arrow/table-schema.ts';
 import { decodeText, isKnownCharset } from '../../data/decode-text.ts';
@@ -25,10 +26,14 @@ import { type FormatOptions, formatNamed, requireSheets } from '../../data/forma
 import { readParquet } from '../../data/parquet/parquet-reader.ts';
 import { type ReadWarnings, readWarnings } from '../../data/read-warnings.ts';
 import { rangeReader } from '../../data/spool.ts';
+import { type ColumnSpelling, TableSpellings } from '../../data/text/column-spelling.ts';
 import { parseTypes } from '../../data/text/parse-types.ts';
-import { excerpt, type GivenTypes } from '../../data/text/text-cells.ts';
+import { isMissing } from '../../data/text/spelled/words.ts';
+import { spelledJson } from '../../data/text/spelled-json.ts';
+import type { CellValue } from '../../data/text/spelled-values.ts';
+import { cellDataType, excerpt, type GivenTypes, givenType, missingColumn } from '../../data/text/text-cells.ts';
 import { commonType, converted } from './common-type.ts';
-import type { TableFile } from './table-files.ts';
+import { partitionKeys, type TableFile } from './table-files.ts';
 
 /** A thousand files of one export have the same warning each. */
 const FILE_WARNINGS_SHOWN = 10;
@@ -51,6 +56,8 @@ interface Part extends TableFile {
   readonly keys: ReadonlyMap<string, string | null>;
   readonly batches: () => BatchSource;
   readonly warnings: ReadWarnings;
+  /** Once all rows were read. */
+  readonly spellings: () => readonly ColumnSpelling[];
 }
 
 /** @throws PolarisError BAD_SCHEMA, and any error of a file with its name */
@@ -60,28 +67,29 @@ export async function joinFiles(
   charset: string | null,
 ): Promise<JoinedFiles> {
   if (charset !== null && !isKnownCharset(charset)) throw new PolarisError('USAGE', `--charset ${charset} is unknown`);
-  const options = { ...reading, charset, types: parseTypes(types ?? null), suggestsDetect: true };
+  const options = { ...reading, charset, types: parseTypes(types ?? null), suggestsDetect: true, isPart: true };
   const parts: Part[] = [];
   for (const file of files) parts.push(await partOf(file, options));
-  const lacking = lackingColumns(parts);
-  const fields = await commonFields(parts, options);
-  const schema = new Schema([...fields, ...keyFields(parts, fields)]);
+  const noted = lackingColumns(parts);
+  const fields = await commonFields(parts, options, noted);
+  const schema = new Schema([...fields, ...keyFields(parts, fields, options.types)]);
+  const unknown = Object.keys(options.types).find((name) => !schema.names.includes(name));
+  if (unknown !== undefined && parts.some(hasCells)) throw missingColumn(unknown);
   async function* batches(): BatchSource {
+    const spellings = new TableSpellings();
     for (const part of parts) {
       try {
-        for await (const batch of part.batches()) yield fitted(batch, part, schema);
+        for await (const batch of part.batches()) yield fitted(batch, part, schema, options);
       } catch (thrown) {
         throw inFile(part, thrown);
       }
+      spellings.add(part.path, part.spellings());
     }
   }
   return {
     read: () => writeArrowStream(batches()),
     warnings() {
-      const all = [
-        ...lacking,
-        ...parts.flatMap(({ path, warnings }) => warnings.all().map((one) => `${path}: ${one}`)),
-      ];
+      const all = [...noted, ...parts.flatMap(({ path, warnings }) => warnings.all().map((one) => `${path}: ${one}`))];
       const more = all.length - FILE_WARNINGS_SHOWN;
       return more > 1 ? [...all.slice(0, FILE_WARNINGS_SHOWN), `${more} more warnings are not shown.`] : all;
     },
@@ -91,18 +99,30 @@ export async function joinFiles(
 async function partOf(file: TableFile, options: Options): Promise<Part> {
   try {
     const warnings = readWarnings(options.types);
-    const batches = await readerOf(file, { ...options, ...warnings.listeners });
+    let spellings: readonly ColumnSpelling[] = [];
+    const onSpellings = (found: readonly ColumnSpelling[]): void => {
+      spellings = found;
+    };
+    const batches = await readerOf(file, { ...options, ...warnings.listeners, onSpellings });
     let schema: Schema | null = null;
     let empty: readonly string[] = [];
     for await (const batch of batches()) {
       if (schema === null) empty = batch.schema.fields.map(({ name }) => name);
       schema = batch.schema;
       const columns = columnsOf(batch);
-      empty = empty.filter((name) => !hasValues(columns.get(name)!, file));
+      empty = empty.filter((name) => !hasValues(columns.get(name)!, file, options));
       if (empty.length === 0) break;
     }
-    const keys = keysOf(file.path);
-    return { ...file, schema: must(schema, 'a table has a batch'), empty: new Set(empty), keys, batches, warnings };
+    const keys = partitionKeys(file.path);
+    return {
+      ...file,
+      schema: must(schema, 'a table has a batch'),
+      empty: new Set(empty),
+      keys,
+      batches,
+      warnings,
+      spellings: () => spellings,
+    };
   } catch (thrown) {
     throw inFile(file, thrown);
   }
@@ -135,10 +155,13 @@ function columnsOf({ schema, data }: RecordBatch): Map<string, Data> {
   return new Map(schema.fields.map(({ name }, at) => [name, data.children[at]!]));
 }
 
-/** An empty cell of CSV may be the empty text or null. */
-function hasValues({ type, length, nullCount, valueOffsets }: Data, { format }: TableFile): boolean {
+/** An empty cell of CSV may be the empty text or null, and so may `NA` where missing values are detected. */
+function hasValues(column: Data, file: TableFile, { detect, decimalMark }: Options): boolean {
+  const { type, length, nullCount, valueOffsets } = column;
   if (nullCount === length || DataType.isNull(type)) return false;
-  return format !== 'csv' || kindOf(type) !== 'utf8' || valueOffsets[0] !== valueOffsets[length];
+  if (!hasCells(file) || kindOf(type) !== 'utf8') return true;
+  if (detect === undefined && decimalMark === undefined) return valueOffsets[0] !== valueOffsets[length];
+  return valuesOf(column).some((value) => value !== null && !isMissing(String(value).trim()));
 }
 
 /**
@@ -163,7 +186,7 @@ function lackingColumns(parts: readonly Part[]): string[] {
 }
 
 /** By name, in the order of their first occurrence. Cells of different types are read again as text, as they would be in one file. */
-async function commonFields(parts: Part[], options: Options): Promise<Field[]> {
+async function commonFields(parts: Part[], options: Options, warnings: string[]): Promise<Field[]> {
   const columns = new Map<string, { type: DataType; shown: DataType; from: Part }>();
   const texts = new Set<string>();
   for (const part of parts) {
@@ -171,11 +194,15 @@ async function commonFields(parts: Part[], options: Options): Promise<Field[]> {
       const own = part.empty.has(name) ? new Null() : shown;
       const known = columns.get(name) ?? { type: own, shown, from: part };
       const type = commonType(known.type, own);
-      if (type === null && !(hasCells(part) && hasCells(known.from))) {
+      if (type === null) {
         const types = `${typeText(known.type)} in ${known.from.path} and ${typeText(own)} in ${part.path}`;
-        throw new PolarisError('BAD_SCHEMA', `column ${excerpt(name)} is ${types}; give it one type`);
+        if (!(hasCells(part) && hasCells(known.from)))
+          throw new PolarisError('BAD_SCHEMA', `column ${excerpt(name)} is ${types}; give it one type`);
+        const advice = `Give it a type with --types, or confirm the text with --types ${excerpt(`${name}:utf8`)}.`;
+        if (!texts.has(name))
+          warnings.push(`Column ${excerpt(name)} is stored as text, since it is ${types}. ${advice}`);
+        texts.add(name);
       }
-      if (type === null) texts.add(name);
       columns.set(name, { ...known, type: type ?? new Utf8(), from: DataType.isNull(known.type) ? part : known.from });
     }
   }
@@ -192,39 +219,28 @@ function hasCells({ format }: TableFile): boolean {
   return format === 'csv' || format === 'xlsx';
 }
 
-/** Hive, Spark, pandas and DuckDB leave the columns by which they partition a table out of its files. */
-function keysOf(path: string): Map<string, string | null> {
-  const decoded = (text: string): string =>
-    text.replace(/(%[\da-f]{2})+/gi, (escaped) => Buffer.from(escaped.replaceAll('%', ''), 'hex').toString());
-  const pairs = dirname(path)
-    .split(sep)
-    .flatMap((folder) => {
-      const [, name, value] = /^([^=]+)=(.*)$/.exec(folder) ?? [];
-      if (name === undefined || value === undefined) return [];
-      return [[decoded(name), /^(__HIVE_DEFAULT_PARTITION__|NULL)$/.test(value) ? null : decoded(value)] as const];
-    });
-  return new Map(pairs);
-}
-
-function keyFields(parts: readonly Part[], fields: readonly Field[]): Field[] {
+function keyFields(parts: readonly Part[], fields: readonly Field[], types: GivenTypes): Field[] {
   const names = new Set(parts.flatMap(({ keys }) => [...keys.keys()]));
   for (const { name } of fields) names.delete(name);
   return Array.from(names, (name) => {
+    const given = givenType(types, name);
+    if (given !== undefined) return new Field(name, cellDataType(given), true);
     const areIntegers = parts.every(({ keys }) => /^(0|-?[1-9]\d{0,17})$/.test(keys.get(name) ?? '0'));
     return new Field(name, areIntegers ? new Int64() : new Utf8(), true);
   });
 }
 
-function fitted(batch: RecordBatch, part: Part, schema: Schema): RecordBatch {
+function fitted(batch: RecordBatch, part: Part, schema: Schema, options: Options): RecordBatch {
   const columns = columnsOf(batch);
   const isSame =
-    sameSchema(batch.schema, part.schema) && ![...part.empty].some((name) => hasValues(columns.get(name)!, part));
+    sameSchema(batch.schema, part.schema) &&
+    ![...part.empty].some((name) => hasValues(columns.get(name)!, part, options));
   if (!isSame) throw new PolarisError('FILE_FAILED', 'it has changed while it was read');
   const data = schema.fields.map(({ name, type }) => {
     const column = columns.get(name);
     if (column === undefined || (part.empty.has(name) && typeText(column.type) !== typeText(type))) {
       const key = column === undefined ? (part.keys.get(name) ?? null) : null;
-      return dataOf(type, new Array(batch.numRows).fill(keyValue(key, name, type)));
+      return dataOf(type, new Array(batch.numRows).fill(keyValue(key, name, type, options)));
     }
     const fitting = converted(column, type);
     if (fitting !== null) return fitting;
@@ -234,8 +250,16 @@ function fitted(batch: RecordBatch, part: Part, schema: Schema): RecordBatch {
   return batchOf(schema, data, batch.numRows);
 }
 
-function keyValue(key: string | null, name: string, type: DataType): string | bigint | null {
+function keyValue(key: string | null, name: string, type: DataType, { types, ...reading }: Options): CellValue {
   if (key === null || kindOf(type) === 'utf8') return key;
+  const given = givenType(types, name);
+  if (given !== undefined && typeText(cellDataType(given)) === typeText(type)) {
+    try {
+      return spelledJson(key, given, reading);
+    } catch (cause) {
+      throw new PolarisError('BAD_DATA', `column ${excerpt(name)} in its path: ${errorText(cause)}`, { cause });
+    }
+  }
   if (typeText(type) === 'int64' && /^-?\d{1,18}$/.test(key)) return BigInt(key);
   throw new PolarisError('BAD_SCHEMA', `column ${excerpt(name)} is in its path, and ${typeText(type)} in other files`);
 }

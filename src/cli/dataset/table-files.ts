@@ -4,7 +4,7 @@
  * Invariant: no file is listed twice, and none that may have rows is left out without a warning.
  */
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, sep } from 'node:path';
 import { formatOfFile } from '../../api/input-files.ts';
 import { SOURCE_FORMATS, type SourceFormat } from '../../api/media-types.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
@@ -132,4 +132,18 @@ function walk(folder: string, paths: string[]): string[] {
 
 function requireCount(files: number): void {
   if (files > PUT_FILES_MAX) throw new PolarisError('USAGE', `a put takes at most ${PUT_FILES_MAX} files`);
+}
+
+/** Hive, Spark, pandas and DuckDB leave the columns by which they partition a table out of its files. */
+export function partitionKeys(path: string): Map<string, string | null> {
+  const decoded = (text: string): string =>
+    text.replace(/(%[\da-f]{2})+/gi, (escaped) => Buffer.from(escaped.replaceAll('%', ''), 'hex').toString());
+  const pairs = dirname(path)
+    .split(sep)
+    .flatMap((folder) => {
+      const [, name, value] = /^([^=]+)=(.*)$/.exec(folder) ?? [];
+      if (name === undefined || value === undefined) return [];
+      return [[decoded(name), /^(__HIVE_DEFAULT_PARTITION__|NULL)$/.test(value) ? null : decoded(value)] as const];
+    });
+  return new Map(pairs);
 }

@@ -8,7 +8,8 @@
  */
 import { type DataType, Field, Utf8 } from 'apache-arrow';
 import type { TableReading } from '../../api/table-reading.ts';
-import type { CellType } from './text-cells.ts';
+import type { ColumnSpelling } from './column-spelling.ts';
+import type { CellType, GivenTypes } from './text-cells.ts';
 
 const MARK = 'polaris:numbers-as-written';
 const JSON_MARK = 'polaris:json-as-written';
@@ -22,6 +23,12 @@ export type Meaning = (typeof MEANINGS)[number];
 export interface Reading extends Omit<TableReading, 'types'> {
   /** Whether the given types are those of a table that gets these rows. They may then lack columns, and no integer is rounded. */
   readonly isAppend?: boolean;
+  /** For an append: the types that the user gave. Only they settle a cell such as `2.500`. */
+  readonly asked?: GivenTypes;
+  /** Whether this is one of the files of a table, which may lack a column whose type is given. */
+  readonly isPart?: boolean;
+  /** Is told after the last row of CSV how its numbers and dates are written. */
+  readonly onSpellings?: (spellings: readonly ColumnSpelling[]) => void;
   /** A column is text unless its type keeps the spelling of every value, and empty lines of CSV are skipped. */
   readonly asWritten?: boolean | undefined;
   /** For an append: the columns of the table, which are those of CSV without a header. */

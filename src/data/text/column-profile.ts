@@ -7,12 +7,13 @@
  */
 import type { DateOrder, DecimalMark } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { CsvRows } from './csv-records.ts';
+import type { ColumnSpelling } from './column-spelling.ts';
+import { type CsvRows, sheetFloat } from './csv-records.ts';
 import { DateProfile } from './date-profile.ts';
 import { type FileMarks, NumberProfile } from './number-profile.ts';
 import type { PlacedCell } from './spelled/conventions.ts';
 import { spelledDate } from './spelled/dates.ts';
-import { spelledNumber } from './spelled/numbers.ts';
+import { exactNumber, spelledNumber } from './spelled/numbers.ts';
 import { givenBool, isMissing, spelledBool } from './spelled/words.ts';
 import { type CellType, cellError, excerpt, floatByName, typesHint } from './text-cells.ts';
 
@@ -28,6 +29,8 @@ export interface ProfileOptions {
   readonly at: number;
   /** Not `utf8`. */
   readonly given: CellType | undefined;
+  /** Whether the user gave it, and not a stream or a sheet. */
+  readonly isAsked?: boolean;
   /** Whether dates stay text. */
   readonly isNumbersOnly: boolean;
   readonly dateOrder: DateOrder | undefined;
@@ -38,9 +41,11 @@ export class ColumnProfile {
   readonly name: string;
   readonly at: number;
   readonly given: CellType | undefined;
+  readonly isAsked: boolean;
   readonly numbers: NumberProfile;
   readonly dates: DateProfile;
   readonly #isNumbersOnly: boolean;
+  readonly #dateOrder: DateOrder | undefined;
   readonly #counts: Record<Family | 'text', number> = { number: 0, date: 0, bool: 0, text: 0 };
   readonly #firsts = new Map<Family | 'text', PlacedCell>();
   /** The first cell that contradicts the earlier ones of its family. */
@@ -48,10 +53,12 @@ export class ColumnProfile {
   #hasCodes = false;
   #hasNaN = false;
 
-  constructor({ name, at, given, isNumbersOnly, dateOrder, decimalMark }: ProfileOptions) {
+  constructor({ name, at, given, isAsked = false, isNumbersOnly, dateOrder, decimalMark }: ProfileOptions) {
     this.name = name;
     this.at = at;
     this.given = given;
+    this.isAsked = isAsked;
+    this.#dateOrder = dateOrder;
     this.numbers = new NumberProfile(decimalMark);
     this.dates = new DateProfile(dateOrder);
     this.#isNumbersOnly = isNumbersOnly;
@@ -83,6 +90,13 @@ export class ColumnProfile {
     return familyOf(this.type) === 'number' ? this.numbers.knownMark : null;
   }
 
+  /** Null unless it has numbers or dates. */
+  get spelling(): ColumnSpelling | null {
+    const family = familyOf(this.type);
+    const profile = family === 'number' ? this.numbers : family === 'date' ? this.dates : null;
+    return profile && { column: this.name, ...profile.spelling };
+  }
+
   /** If at least half of the cells of a text column are values of one type: the first that is none, and why. */
   get stray(): (PlacedCell & { readonly why: string }) | null {
     if (this.type !== 'utf8' || this.#hasCodes) return null;
@@ -95,7 +109,8 @@ export class ColumnProfile {
   }
 
   /** @throws PolarisError BAD_DATA for a cell that is not of the given type */
-  add({ bytes, bounds, width, count, lines }: CsvRows): void {
+  add(rows: CsvRows): void {
+    const { bytes, bounds, width, count, lines } = rows;
     const counts = this.#counts;
     for (let row = 0, bound = 2 * this.at; row < count; row++, bound += 2 * width) {
       const [from, to] = [bounds[bound]!, bounds[bound + 1]!];
@@ -103,7 +118,11 @@ export class ColumnProfile {
       if (this.numbers.skips(bytes, from, to)) counts.number++;
       else if (this.dates.skips(bytes, from, to)) counts.date++;
       else if (this.#hasCodes || counts.text > counts.number + counts.date + counts.bool + TEXT_LEAD) return;
-      else this.#addCell({ line: lines[row]!, cell: bytes.toString('utf8', from, to).trim() });
+      else
+        this.#addCell(
+          { line: lines[row]!, cell: bytes.toString('utf8', from, to).trim() },
+          sheetFloat(rows, bound / 2),
+        );
     }
   }
 
@@ -111,18 +130,22 @@ export class ColumnProfile {
   requireMeaning(file: FileMarks): void {
     const family = familyOf(this.type);
     const doubt =
-      family === 'number' ? this.numbers.doubt(this.given, file) : family === 'date' ? this.dates.doubt : null;
+      family === 'number'
+        ? this.numbers.doubt(this.given, this.isAsked, file)
+        : family === 'date'
+          ? this.dates.doubt
+          : null;
     if (doubt !== null) throw this.#error(doubt);
   }
 
-  #addCell(place: PlacedCell): void {
+  #addCell(place: PlacedCell, float: string | null): void {
     if (isMissing(place.cell)) {
       if (floatByName(place.cell) === undefined) return;
       this.#hasNaN = true;
       this.numbers.addNamed();
       return;
     }
-    const [kind, why] = this.#classify(place);
+    const [kind, why] = this.#classify(place, float);
     if (this.given !== undefined && kind === 'text') throw cellError({ ...place, column: this.name, type: this.given });
     if (this.given !== undefined && why !== null) throw this.#error({ ...place, why });
     if (why !== null) this.#conflict ??= { ...place, why };
@@ -130,11 +153,11 @@ export class ColumnProfile {
   }
 
   /** @returns the family of the cell, and why it contradicts earlier ones. */
-  #classify(place: PlacedCell): readonly [Family | 'text', string | null] {
+  #classify(place: PlacedCell, float: string | null): readonly [Family | 'text', string | null] {
     const { cell } = place;
     const wanted = this.given === undefined ? undefined : familyOf(this.given);
     if (wanted === 'bool') return [givenBool(cell) === undefined ? 'text' : 'bool', null];
-    const number = wanted === 'date' ? null : spelledNumber(cell);
+    const number = wanted === 'date' ? null : float === null ? spelledNumber(cell) : exactNumber(float);
     if (number !== null) {
       this.#hasCodes ||= number.isCode && wanted === undefined;
       return ['number', this.numbers.add(number, place)];
@@ -144,7 +167,7 @@ export class ColumnProfile {
       return ['number', null];
     }
     if (wanted === 'number') return ['text', null];
-    const date = this.#isNumbersOnly ? null : spelledDate(cell);
+    const date = this.#isNumbersOnly ? null : spelledDate(cell, this.#dateOrder);
     if (date !== null && (!date.isCode || wanted === 'date')) return ['date', this.dates.add(date, place)];
     return [wanted === undefined && spelledBool(cell) !== undefined ? 'bool' : 'text', null];
   }

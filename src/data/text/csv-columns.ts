@@ -24,7 +24,6 @@ import {
   typeOfKind,
   typesHint,
 } from './text-cells.ts';
-import { ThousandsPoints } from './thousands-points.ts';
 
 /** The kind of a column with these cells, too. */
 export function kindOfCells(
@@ -109,7 +108,6 @@ export class CsvColumn implements CellReader {
   readonly #separator: string;
   readonly #hasCommas: boolean;
   readonly #hasNullTexts: boolean;
-  readonly #thousands: ThousandsPoints | null;
   readonly #strays: StrayCells | null;
   #kind: CellKind;
   #meant: CellKind;
@@ -131,7 +129,6 @@ export class CsvColumn implements CellReader {
     this.#kind = kind;
     this.#hasCommas = hasCommas;
     this.#hasNullTexts = hasNullTexts;
-    this.#thousands = hasSemicolons && !asWritten && kind === 'float' ? new ThousandsPoints() : null;
   }
 
   /** The first cell that makes text of a column of numbers that is kept as written. */
@@ -155,7 +152,6 @@ export class CsvColumn implements CellReader {
       case 'int64':
         return integerData(rows, this.#at, this);
       case 'float64':
-        this.#lookForThousands(rows);
         return floatData(rows, this.#at, this.#kind === 'comma-float' ? COMMA : POINT, this);
       case 'bool':
         return booleanData(rows, this.#at, this);
@@ -166,17 +162,10 @@ export class CsvColumn implements CellReader {
     }
   }
 
-  /** After the last row. @throws PolarisError if no cell tells whether commas or points separate thousands */
-  requireMeaning(fileHasDecimalCommas: boolean): void {
-    this.#thousands?.check(this.name, fileHasDecimalCommas);
+  /** After the last row. @throws PolarisError if no cell tells whether commas separate thousands */
+  requireMeaning(): void {
     if (this.#kind !== 'comma-doubt' || this.#doubtful === null) return;
     throw cellError({ column: this.name, type: 'float64', ...this.#doubtful });
-  }
-
-  #lookForThousands({ bytes, bounds, width, count, lines }: CsvRows): void {
-    for (let row = 0, bound = 2 * this.#at; row < count && this.#thousands?.isPossible; row++, bound += 2 * width) {
-      this.#thousands.add(bytes.toString('utf8', bounds[bound], bounds[bound + 1]), lines[row]!);
-    }
   }
 
   /** Without any value so far, or with commas in doubt, a column is text unless later cells tell more. */

@@ -29,23 +29,59 @@ const FILE_OR_DOMAIN =
 
 /** @throws PolarisError BAD_DATA if the first row looks like the rows below it */
 export function requireHeader(first: Cells, line: number, rows: readonly Cells[]): void {
-  // A file that was joined from several repeats its header.
-  const others = rows.filter((row) => row.some((cell, at) => cell !== first[at]));
-  const votes = first.map((cell, at) => voteOf(cell, valuesAt(others, at)));
+  const votes = votesOf(first, rows);
   const at = votes.includes('value') ? votes.indexOf('value') : votes.includes('name') ? -1 : votes.indexOf('alike');
   if (at < 0) return;
   throw new PolarisError(
     'BAD_DATA',
-    `Line ${line} looks like data, not like column names: it has ${excerpt(first[at]!)}. ` +
+    `Line ${line} looks like data, not like column names: it has ${first[at] === '' ? `an empty cell in column ${at + 1}` : excerpt(first[at]!)}. ` +
       'Add --no-header if it is a row, or --header if it names the columns (header=false or header=true in HTTP and the SDK).',
   );
+}
+
+function votesOf(first: Cells, rows: readonly Cells[]): readonly Vote[] {
+  // A file that was joined from several repeats its header.
+  const others = rows.filter((row) => row.some((cell, at) => cell !== first[at]));
+  // The index of a data frame has no name.
+  const start = first.findIndex((cell) => cell !== '');
+  return first.map((cell, at) => (start < 0 || at < start ? null : voteOf(cell, valuesAt(others, at))));
+}
+
+/** For a first row that is taken for the header; null if nothing speaks against that. @param lines of the rows. */
+export function headerWarning(first: Cells, line: number, rows: readonly Cells[], lines: Int32Array): string | null {
+  const confirm = `confirm line ${line} as the header with --header.`;
+  const lower = lowerHeaderIn(first, rows);
+  if (lower >= 0) {
+    const found = `Line ${lines[lower]} (${excerpt(rows[lower]!.join(','))}) looks like the header, but is read as a row`;
+    return `${found}; remove the lines above it, or ${confirm}`;
+  }
+  const separator = first.length === 1 ? separatorIn(rows) : undefined;
+  if (separator !== undefined) {
+    const found = `The table is read as one column, although the lines from ${lines[0]} on have ${excerpt(separator)} between cells`;
+    return `${found}; if line ${line} is a title, remove it, or ${confirm}`;
+  }
+  // Years are common names.
+  const number = votesOf(first, rows).findIndex(
+    (vote, at) => vote === 'alike' && spelledNumber(first[at]!) !== null && !/^(19|20)\d\d$/.test(first[at]!),
+  );
+  if (number < 0) return null;
+  return `Line ${line} is read as the header, although it has the number ${excerpt(first[number]!)}; add --no-header if it is a row, or ${confirm}`;
+}
+
+/** One that divides all rows of a single column alike. */
+function separatorIn(rows: readonly Cells[]): string | undefined {
+  const cells = valuesAt(rows, 0);
+  return [';', '\t', '|'].find((separator) => {
+    const widths = new Set(cells.map((cell) => cell.split(separator).length));
+    return cells.length > 1 && widths.size === 1 && !widths.has(1);
+  });
 }
 
 /** Titles and groups of columns take no more rows above a header. */
 const TITLE_ROWS = 5;
 
 /** The row that looks more like the header than the first one does; -1 if there is none. */
-export function lowerHeaderIn(first: Cells, rows: readonly Cells[]): number {
+function lowerHeaderIn(first: Cells, rows: readonly Cells[]): number {
   // The index of a data frame has no name either.
   if (first.length > 1 && !first.includes('', 1)) return -1;
   return rows.slice(0, TITLE_ROWS).findIndex((row, index) => {
@@ -67,16 +103,18 @@ function valuesAt(rows: readonly Cells[], at: number): readonly string[] {
 }
 
 /** `alike` may also be a name such as `2025`, so a clear name in another column outweighs it. */
-function voteOf(cell: string, below: readonly string[]): 'value' | 'alike' | 'name' | null {
-  if (isMissing(cell)) return null;
-  const forms = formsOf(cell);
+type Vote = 'value' | 'alike' | 'name' | null;
+
+function voteOf(cell: string, below: readonly string[]): Vote {
   const formsBelow = below.map(formsOf);
+  const hasValues = below.length > 0 && formsBelow.every((others) => others.some(isValueForm));
+  if (isMissing(cell)) return hasValues ? 'alike' : null;
+  const forms = formsOf(cell);
   const shared = forms.filter((form) => formsBelow.some((others) => others.includes(form)));
   if (shared.some((form) => Object.hasOwn(VALUE_FORMS, form))) return 'value';
   // Such as a country that other rows have too.
   if (shared.length > 0 || (/\p{L}{2}/u.test(cell) && below.includes(cell))) return 'alike';
   if (below.length === 0) return forms.some(isValueForm) ? 'alike' : null;
-  const hasValues = formsBelow.every((others) => others.some(isValueForm));
   return hasValues && !forms.some(isValueForm) ? 'name' : null;
 }
 

@@ -11,6 +11,7 @@ import { checkSchema } from '../arrow/table-schema.ts';
 import { fieldOf, meaningField, type Reading } from './as-written.ts';
 import type { ChangedCell } from './changed-cells.ts';
 import { ColumnProfile } from './column-profile.ts';
+import type { ColumnSpelling } from './column-spelling.ts';
 import { CsvColumn, kindOfCells, losesSpelling, meantByCells } from './csv-columns.ts';
 import { type CsvRows, isEmptyText } from './csv-records.ts';
 import { CsvTable } from './csv-table.ts';
@@ -18,6 +19,7 @@ import { detectionWarning, serialWarning, suggestion, TotalRow } from './detecti
 import { SpelledColumn } from './spelled-column.ts';
 import { strayWarning } from './stray-cells.ts';
 import { type CellKind, cellDataType, type GivenTypes, givenType } from './text-cells.ts';
+import { ThousandsPoints } from './thousands-points.ts';
 
 /** What is known of a column from its cells so far. */
 interface ColumnKind {
@@ -60,6 +62,7 @@ export async function* readCsv(
     yield emptyBatch(reader.schema);
   }
   reader.requireMeaning();
+  reading.onSpellings?.(reader.spellings);
   reading.onWarnings?.(reader.warnings);
   onChanged?.(reader.columns.flatMap(({ changed }) => changed ?? []));
 }
@@ -73,13 +76,17 @@ export async function inferCsv(source: ByteSource, types: GivenTypes = {}, readi
 
 /** Before the first row. A decimal mark applies to all numbers, also without `detect`. */
 function kindsOf({ names }: CsvTable, types: GivenTypes, reading: Reading): CsvKinds {
-  const { detect, dateOrder, decimalMark, sheetTypes, asWritten = false } = reading;
+  const { detect, dateOrder, decimalMark, sheetTypes, asWritten = false, isAppend = false } = reading;
+  const asked = isAppend ? (reading.asked ?? {}) : types;
   return names.map((name, at) => {
     const given = givenType(types, name) ?? sheetTypes?.[at];
     const isGiven = given !== undefined;
     const isSpelled = isGiven ? given !== 'utf8' : detect !== undefined || decimalMark !== undefined;
     const isNumbersOnly = !isGiven && detect === undefined;
-    const profile = isSpelled ? new ColumnProfile({ name, at, given, isNumbersOnly, dateOrder, decimalMark }) : null;
+    const isAsked = isGiven && givenType(asked, name) === given;
+    const profile = isSpelled
+      ? new ColumnProfile({ name, at, given, isAsked, isNumbersOnly, dateOrder, decimalMark })
+      : null;
     const kind = isGiven ? 'text' : 'empty';
     return { name, isGiven, profile, asWritten: asWritten && !isGiven, kind, meant: kind };
   });
@@ -114,6 +121,8 @@ class BatchReader {
   readonly #undetected: readonly ColumnProfile[];
   /** Positions of those of them that it would give a null. */
   readonly #withEmpty = new Set<number>();
+  /** By position, for the floats whose points neither the user nor detection has explained. */
+  readonly #thousands = new Map<number, ThousandsPoints>();
   readonly #total = new TotalRow();
 
   constructor(table: CsvTable, kinds: CsvKinds, reading: Reading) {
@@ -130,6 +139,12 @@ class BatchReader {
     checkSchema(this.schema);
     this.#table = table;
     this.#reading = reading;
+    for (const [at, { kind, profile }] of kinds.entries()) {
+      const isUnexplained =
+        profile === null ? kind === 'float' && !asWritten : profile.given === 'float64' && !profile.isAsked;
+      const mayMatter = separator === ';' || (reading.isPart === true && reading.sheetTypes === undefined);
+      if (isUnexplained && mayMatter && decimalMark === undefined) this.#thousands.set(at, new ThousandsPoints());
+    }
     this.#undetected = kinds.flatMap(({ name, isGiven }, at) =>
       suggestsDetect && !asWritten && !hasNullTexts && !isGiven && this.columns[at]!.type === 'utf8'
         ? [new ColumnProfile({ name, at, given: undefined, isNumbersOnly: false, dateOrder, decimalMark })]
@@ -142,7 +157,7 @@ class BatchReader {
     const profiles = this.kinds.flatMap(({ profile }) => profile ?? []);
     return [
       this.#table.skipped,
-      this.#table.lowerHeader,
+      this.#table.doubtfulHeader,
       strays.length === 0 ? null : strayWarning(strays),
       detectionWarning(profiles),
       serialWarning(profiles),
@@ -151,8 +166,19 @@ class BatchReader {
     ].filter((warning) => warning !== null);
   }
 
+  get spellings(): readonly ColumnSpelling[] {
+    return this.columns.flatMap((column, at) => {
+      if (column instanceof SpelledColumn) return this.kinds[at]!.profile?.spelling ?? [];
+      if (column.type !== 'float64') return [];
+      const doubt = this.#thousands.get(at)?.doubt ?? undefined;
+      const possible = column.hasDecimalCommas ? ['comma'] : doubt === undefined ? ['point'] : ['point', 'comma'];
+      return { column: column.name, option: '--decimal-mark', possible, doubt, unit: '' };
+    });
+  }
+
   batchOf(rows: CsvRows): RecordBatch {
     const data = this.columns.map((column) => column.dataOf(rows));
+    for (const [at, points] of this.#thousands) points.add(rows, at);
     for (const profile of this.#undetected) {
       profile.add(rows);
       if (!this.#withEmpty.has(profile.at) && hasEmptyCell(rows, profile.at)) this.#withEmpty.add(profile.at);
@@ -166,9 +192,12 @@ class BatchReader {
     const inferred = this.columns.filter((column) => column instanceof CsvColumn);
     const marks = new Set(this.kinds.flatMap(({ profile }) => profile?.mark ?? []));
     if (inferred.some(({ hasDecimalCommas }) => hasDecimalCommas)) marks.add('comma');
-    for (const column of inferred) column.requireMeaning(marks.has('comma'));
-    const file = { separator: this.#table.separator, marks, isAppend: this.#reading.isAppend === true };
-    for (const { profile } of this.kinds) profile?.requireMeaning(file);
+    const { separator } = this.#table;
+    for (const [at, column] of this.columns.entries()) {
+      if (separator === ';') this.#thousands.get(at)?.check(column.name, marks.has('comma'));
+      if (column instanceof CsvColumn) column.requireMeaning();
+    }
+    for (const { profile } of this.kinds) profile?.requireMeaning({ separator, marks });
   }
 }
 

@@ -29,15 +29,26 @@ export interface CsvRows {
   readonly lines: Int32Array;
   /** Whether each name of the header is quoted, also where that is not needed. */
   readonly hasQuotedNames: boolean;
+  /** Whether these are the rows of a sheet, which has no empty text and marks its floats with quotes. */
+  readonly isSheet: boolean;
+}
+
+/** The digits of a sheet's float, whose point is a decimal one whatever the texts beside it have; null for any other cell. */
+export function sheetFloat({ bytes, bounds, isSheet }: CsvRows, cell: number): string | null {
+  const from = bounds[2 * cell]!;
+  if (!isSheet || bytes[from - 1] !== QUOTE) return null;
+  // A text has quotes only for a comma, a quote or a line end.
+  const text = bytes.toString('utf8', from, bounds[2 * cell + 1]);
+  return /^[-+.\de]+$/.test(text) ? text : null;
 }
 
 /** Whether an empty cell is `""`, in a file that does not quote all cells. @param cell counted over all rows. */
 export function isEmptyText(
-  { bytes, bounds, width, hasQuotedNames }: Omit<CsvRows, 'count' | 'lines'>,
+  { bytes, bounds, width, hasQuotedNames, isSheet }: Omit<CsvRows, 'count' | 'lines'>,
   cell: number,
 ): boolean {
   const isQuoted = (one: number): boolean => bytes[bounds[2 * one]! - 1] === QUOTE;
-  if (!isQuoted(cell)) return false;
+  if (isSheet || !isQuoted(cell)) return false;
   if (!hasQuotedNames || width === 1) return true;
   const first = cell - (cell % width);
   for (let other = first; other < first + width; other++) if (!isQuoted(other)) return true;

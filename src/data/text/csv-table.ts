@@ -7,7 +7,7 @@ import { BATCH_BYTES_TARGET, BATCH_ROWS, COLUMNS_MAX } from '../../base/limits.t
 import type { ByteSource } from '../arrow/sources.ts';
 import type { Reading } from './as-written.ts';
 import { type CsvLayout, detectLayout, LAYOUT_SAMPLE_BYTES, SEPARATOR_LINE } from './csv-dialect.ts';
-import { HEADER_SAMPLE_ROWS, lowerHeaderIn, requireHeader } from './csv-header.ts';
+import { HEADER_SAMPLE_ROWS, headerWarning, requireHeader } from './csv-header.ts';
 import { type Cells, CsvRecords, type CsvRows, isEmptyText } from './csv-records.ts';
 import { lineFeedsIn, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { INFER_ROWS_MAX } from './row-chunks.ts';
@@ -19,8 +19,8 @@ const PLAIN_NAME = /^[\p{L}\d_]+( [\p{L}\d_]+)*$/u;
 const [TAB, SPACE] = [0x09, 0x20];
 
 export class CsvTable {
-  /** A warning about a title that is taken for the header. */
-  lowerHeader: string | null = null;
+  /** A warning about a title or a row that may have been taken for the header. */
+  doubtfulHeader: string | null = null;
   readonly #types: GivenTypes;
   readonly #reading: Reading;
   #layout: CsvLayout | null = null;
@@ -57,6 +57,10 @@ export class CsvTable {
       first === last ? `Line ${first} (${excerpt(text)}) is` : `Lines ${first} (${excerpt(text)}) to ${last} are`;
     const header = `line ${this.#header.line} (${excerpt(this.#header.cells.join(','))})`;
     return `${lines} skipped as a title or comment, and ${header} is ${this.#firstRow}. If the table begins earlier, remove the empty row or the # there.`;
+  }
+
+  get #isSheet(): boolean {
+    return this.#reading.sheetTypes !== undefined;
   }
 
   get #firstRow(): string {
@@ -105,6 +109,7 @@ export class CsvTable {
         count: this.#count,
         lines: this.#lines,
         hasQuotedNames: this.#hasQuotedNames,
+        isSheet: this.#isSheet,
       };
       records.release();
       [this.#count, this.#countMax] = [0, BATCH_ROWS];
@@ -116,19 +121,15 @@ export class CsvTable {
     if (this.#isChecked) return;
     this.#isChecked = true;
     const { line, cells } = must(this.#header, 'the header is read before the rows');
-    const { header, isAppend = false, names = Object.keys(this.#types) } = this.#reading;
+    const { header, isAppend = false, isPart = false, names = Object.keys(this.#types) } = this.#reading;
     if (header === undefined && !cells.some((cell) => names.includes(cell))) {
       const rows = Array.from({ length: Math.min(this.#count, HEADER_SAMPLE_ROWS) }, (_, row) =>
         cells.map((_cell, at) => records.text(row * cells.length + at).trim()),
       );
       requireHeader(cells, line, rows);
-      const lower = lowerHeaderIn(cells, rows);
-      if (lower >= 0) {
-        const found = `Line ${this.#lines[lower]} (${excerpt(rows[lower]!.join(','))}) looks like the header, but is read as a row`;
-        this.lowerHeader = `${found}; remove the lines above it, or confirm line ${line} as the header with --header.`;
-      }
+      this.doubtfulHeader = headerWarning(cells, line, rows, this.#lines);
     }
-    if (!isAppend) requireKnownColumns(this.#types, this.#names);
+    if (!isAppend && !isPart) requireKnownColumns(this.#types, this.#names);
   }
 
   /** Holds the next complete rows. @returns whether they are enough for a group. */
@@ -153,7 +154,7 @@ export class CsvTable {
         return records.isQuoted(cell) ? records.text(cell) : records.text(cell).trim();
       });
       const text = cells.join(separator);
-      const isFilled = cells.some((cell) => cell !== '');
+      const isFilled = this.#isSheet || cells.some((cell) => cell !== '');
       if (line < headerLine && isFilled && !SEPARATOR_LINE.test(text)) {
         this.#skipped = { first: line, text, ...this.#skipped, last: line };
       }
@@ -191,9 +192,11 @@ export class CsvTable {
   #isRow(records: CsvRecords, width: number): boolean {
     const first = this.#count * width;
     const found = records.cells - first;
+    // A sheet has an empty line for an empty row. One with empty cells has errors.
+    if (this.#isSheet) return found > 0;
     if (width === 1 && found <= 1) {
-      const { asWritten = false, detect, sheetTypes } = this.#reading;
-      if (!asWritten && detect === undefined && sheetTypes === undefined) {
+      const { asWritten = false, detect } = this.#reading;
+      if (!asWritten && detect === undefined) {
         if (found === 0) records.hold(0, 0);
         return true;
       }
@@ -215,7 +218,7 @@ export class CsvTable {
         if (bytes[at] !== SPACE && bytes[at] !== TAB) return false;
       }
     }
-    const row = { bytes, bounds, width: cells - first, hasQuotedNames: this.#hasQuotedNames };
+    const row = { bytes, bounds, width: cells - first, hasQuotedNames: this.#hasQuotedNames, isSheet: false };
     for (let cell = first; cell < cells && isComplete; cell++) if (isEmptyText(row, cell)) return false;
     return true;
   }

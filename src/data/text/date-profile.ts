@@ -2,6 +2,7 @@
  * DateProfile: the type and the order of day, month and year that fit all dates of a column so far.
  */
 import { DATE_ORDERS, type DateOrder } from '../../api/table-reading.ts';
+import type { ColumnSpelling } from './column-spelling.ts';
 import { Conventions, type PlacedCell } from './spelled/conventions.ts';
 import { ISO_DATE_LENGTH, isoSeconds, type SpelledDate, spelledDate } from './spelled/dates.ts';
 import type { CellType } from './text-cells.ts';
@@ -38,6 +39,11 @@ export class DateProfile {
     const days = new Set(possible.map((order) => dateText(doubt.readings[order]!)));
     const fix = `add ${possible.map((order) => `--date-order ${order}`).join(' or ')} (dateOrder in HTTP and the SDK)`;
     return { ...doubt, why: `may be ${[...days].join(' or ')}, and no other cell of the column tells which; ${fix}` };
+  }
+
+  get spelling(): Omit<ColumnSpelling, 'column'> {
+    const { possible, doubts } = this.#orders;
+    return { option: '--date-order', possible, doubt: doubts[0], unit: null };
   }
 
   /** Takes an ISO date that is like the earlier ones, without making a string. */

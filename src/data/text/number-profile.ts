@@ -3,6 +3,7 @@
  */
 import { DECIMAL_MARKS, type DecimalMark } from '../../api/table-reading.ts';
 import { POINT, shortDecimal, shortInteger } from './cell-numbers.ts';
+import type { ColumnSpelling } from './column-spelling.ts';
 import { Conventions, type PlacedCell } from './spelled/conventions.ts';
 import { type SpelledNumber, scaleOf } from './spelled/numbers.ts';
 import { type CellKind, type CellType, cellKind, DECIMAL_DIGITS_MAX, mergeKinds } from './text-cells.ts';
@@ -12,8 +13,6 @@ export interface FileMarks {
   readonly separator: string;
   /** Decimal marks that columns are known to have. */
   readonly marks: ReadonlySet<DecimalMark>;
-  /** Whether the types are those of a stream, so that the user has not said that this `1,200` is an integer. */
-  readonly isAppend: boolean;
 }
 
 export class NumberProfile {
@@ -49,6 +48,12 @@ export class NumberProfile {
 
   get decimalType(): CellType {
     return `decimal(${DECIMAL_DIGITS_MAX},${Math.min(DECIMAL_DIGITS_MAX, this.#scales[this.mark])})`;
+  }
+
+  get spelling(): Omit<ColumnSpelling, 'column'> {
+    const { possible, doubts } = this.#marks;
+    const unit = this.#isPercent === null ? null : this.#isPercent ? '%' : this.#currency;
+    return { option: '--decimal-mark', possible, doubt: doubts[0], unit };
   }
 
   /** Takes a short number that is like the earlier ones, without making a string. */
@@ -91,14 +96,22 @@ export class NumberProfile {
     return null;
   }
 
-  /** The first cell that may be two numbers, where the point is no safe assumption. */
-  doubt(given: CellType | undefined, { separator, marks, isAppend }: FileMarks): (PlacedCell & { why: string }) | null {
+  /** The first cell that may be two numbers, where the point is no safe assumption. @param isAsked whether the user gave the type. */
+  doubt(
+    given: CellType | undefined,
+    isAsked: boolean,
+    { separator, marks }: FileMarks,
+  ): (PlacedCell & { why: string }) | null {
     const hasPoints = marks.has('point') && !marks.has('comma');
     const isSafe = ({ cell }: PlacedCell): boolean => {
       const isEnglish = separator === ',' && !marks.has('comma');
-      if (cell.includes(',')) return isEnglish && (hasPoints || (given === 'int64' && !isAppend));
+      if (cell.includes(',')) return isEnglish && (hasPoints || (given === 'int64' && isAsked));
       if (given === 'int64') return false;
-      return given === 'float64' || hasPoints || (separator !== ';' && !marks.has('comma'));
+      if (hasPoints || (given === 'float64' && isAsked)) return true;
+      // Few amounts of money have three decimals.
+      if (this.#currency !== '') return false;
+      // The floats of a stream are checked as inferred ones are, by `ThousandsPoints`.
+      return given === 'float64' || (separator !== ';' && !marks.has('comma'));
     };
     const doubt = this.#marks.doubts.find((one) => !isSafe(one));
     if (doubt === undefined) return null;

@@ -8,7 +8,7 @@ import { COMMA, POINT } from './cell-numbers.ts';
 import { type ChangedCell, changedCell } from './changed-cells.ts';
 import type { ColumnProfile } from './column-profile.ts';
 import { booleanData, type CellReader, floatData, integerData, textData } from './csv-data.ts';
-import type { CsvRows } from './csv-records.ts';
+import { type CsvRows, sheetFloat } from './csv-records.ts';
 import { LateTypeError } from './late-type.ts';
 import { DAY_SECONDS, isoSeconds } from './spelled/dates.ts';
 import { type CellValue, spelledValue } from './spelled-values.ts';
@@ -69,10 +69,11 @@ export class SpelledColumn implements CellReader {
     const bound = 2 * (row * rows.width + at);
     const cell = rows.bytes.toString('utf8', rows.bounds[bound], rows.bounds[bound + 1]).trim();
     const isLossy = this.#isExact && type === 'float64' && isRounded(cell);
-    const value = isLossy ? undefined : spelledValue(cell, type, numbers.mark, dates.order);
+    const isSheetFloat = sheetFloat(rows, bound / 2) !== null;
+    const value = isLossy ? undefined : spelledValue(cell, type, isSheetFloat ? 'point' : numbers.mark, dates.order);
     if (value === undefined) throw cellError({ line: rows.lines[row]!, column, cell, type });
     // A user who asks for detection expects `1,200.50` to be a number. `1.10` may still be a version.
-    const isPlain = type === 'int64' || type === 'float64' || type === 'bool';
+    const isPlain = !isSheetFloat && (type === 'int64' || type === 'float64' || type === 'bool');
     if (this.changed === null && isPlain && cell !== '' && (this.#isExact || cellKind(cell, true) !== 'text'))
       this.compare(rows, row, value);
     return value;

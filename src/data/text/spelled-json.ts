@@ -19,7 +19,7 @@ export function spelledJson(json: Json, type: CellType, { dateOrder, decimalMark
     throw new ShapeError(
       `${excerpt(cell)} may be ${comma} or ${point}; add --decimal-mark point or --decimal-mark comma`,
     );
-  const date = isDecimal ? null : spelledDate(cell);
+  const date = isDecimal ? null : spelledDate(cell, dateOrder);
   const orders = DATE_ORDERS.filter((order) => date?.readings[order] !== undefined);
   if (dateOrder === undefined && new Set(orders.map((order) => date?.readings[order])).size > 1)
     throw new ShapeError(`${excerpt(cell)} may be several days; add --date-order with one of ${orders.join(', ')}`);

@@ -19,7 +19,7 @@ export function spelledValue(cell: string, type: CellType, mark: DecimalMark, or
   if (isMissing(cell)) return null;
   if (type === 'bool') return givenBool(cell);
   if (type === 'date' || type === 'timestamp' || type === 'timestamptz') {
-    const date = spelledDate(cell);
+    const date = spelledDate(cell, order);
     const days = date?.readings[order];
     if (date === null || days === undefined || date.hasZone !== (type === 'timestamptz')) return undefined;
     if (type === 'date') return (date.micros ?? 0) === 0 ? days : undefined;

@@ -6,8 +6,14 @@
 
 export type NumberFormat =
   | { readonly kind: 'number' | 'date' | 'timestamp' | 'time' | 'elapsed' }
-  /** Such as `00000` or `000-00-0000`. */
-  | { readonly kind: 'padded'; readonly pattern: string };
+  /** Such as `00000` or `000-00-0000`. The first section that applies to a number shows it. */
+  | { readonly kind: 'padded'; readonly sections: readonly Section[] };
+
+interface Section {
+  readonly applies: (value: number) => boolean;
+  /** Null unless it is one of zeros. */
+  readonly pattern: string | null;
+}
 
 /** A float cannot hold all digits of a `long` integer. */
 export type ValueKind = 'integer' | 'long' | 'float' | 'bool' | 'date' | 'timestamp' | 'text';
@@ -54,8 +60,8 @@ const LITERALS = /"[^"]*"|[\\_*].|\[(?!(?:h+|m+|s+)\])[^\]]*\]/gi;
 /** The meaning of a format code such as `dd.mm.yyyy` (§18.8.31). Its first section, that of positive numbers, decides. */
 export function parseFormat(code: string): NumberFormat {
   if (code.length > FORMAT_CODE_LENGTH) return NUMBER;
-  const pattern = code.replace(/;@$/, '').replace(/["\\]/g, '');
-  if (/^0[0 -]*0$/.test(pattern)) return { kind: 'padded', pattern };
+  const sections = code.split(';').map(sectionOf);
+  if (sections.some(({ pattern }) => pattern !== null)) return { kind: 'padded', sections };
   const [tokens = ''] = code.replace(LITERALS, '').toLowerCase().split(';');
   if (tokens.includes('[')) return { kind: 'elapsed' };
   // Units are not always quoted, as in `0.0 m`. A date has digits only as fractions of a second.
@@ -63,6 +69,20 @@ export function parseFormat(code: string): NumberFormat {
   const hasTime = /[hs]/.test(tokens);
   if (/[dy]/.test(tokens)) return { kind: hasTime ? 'timestamp' : 'date' };
   return hasTime ? { kind: 'time' } : tokens.includes('m') ? { kind: 'date' } : NUMBER;
+}
+
+/** Padding, and brackets without a currency: colors, conditions and locales. */
+const UNSHOWN = /[_*].|\[(?!\$[^-])[^\]]*\]/g;
+
+/** Such as `[<=99999]00000`. */
+function sectionOf(code: string): Section {
+  const [, signs, bound] = /\[([<>=]{1,2})(-?[\d.]+)\]/.exec(code) ?? [];
+  const signOf = (value: number): string => (value < Number(bound) ? '<' : value > Number(bound) ? '>' : '=');
+  const shown = code.replace(UNSHOWN, '').replace(/["\\]/g, '');
+  return {
+    applies: (value) => signs?.includes(signOf(value)) ?? true,
+    pattern: /^0[0 -]*0$/.test(shown) ? shown : null,
+  };
 }
 
 const NUMERAL = /^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d+)?$/;
@@ -75,8 +95,12 @@ export function numberValue(stored: string, format: NumberFormat, is1904: boolea
   switch (format.kind) {
     case 'number':
       return plainNumber(stored, value);
-    case 'padded':
-      return Number.isSafeInteger(value) && value >= 0 ? padded(value, format.pattern) : plainNumber(stored, value);
+    case 'padded': {
+      const pattern = format.sections.find(({ applies }) => applies(value))?.pattern ?? null;
+      return pattern !== null && Number.isSafeInteger(value) && value >= 0
+        ? padded(value, pattern)
+        : plainNumber(stored, value);
+    }
     case 'elapsed':
       return elapsed(Math.round(value * DAY_MS)) ?? plainNumber(stored, value);
     case 'date':
@@ -114,11 +138,13 @@ const EPOCH_1904 = Date.UTC(1904, 0, 1);
 const [YEAR_1, YEAR_10000] = [Date.parse('0001-01-01'), Date.UTC(10_000, 0, 1)];
 /** Excel counts a 29 February 1900, so the days before it are one later than the epoch says. */
 const FALSE_LEAP_DAY = 60;
+/** A number that shows only its time is a sum of hours up to this day, in 1927, and a timestamp after it. */
+const DURATION_DAYS = 10_000;
 
 /** Null beyond the calendar. */
 function moment(ms: number, shown: 'date' | 'timestamp' | 'time', is1904: boolean): CellValue | null {
   const day = Math.floor(ms / DAY_MS);
-  if (shown === 'time' && (day <= 0 || ms === DAY_MS)) return elapsed(ms);
+  if (shown === 'time' && day < DURATION_DAYS) return elapsed(ms);
   if (!is1904 && day === 0) return elapsed(ms);
   if (!is1904 && day === FALSE_LEAP_DAY) return { kind: 'text', text: '1900-02-29' };
   const epoch = is1904 ? EPOCH_1904 : EPOCH_1900 + (day > 0 && day < FALSE_LEAP_DAY ? DAY_MS : 0);

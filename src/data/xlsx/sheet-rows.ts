@@ -25,7 +25,7 @@ export interface SheetCell extends CellValue {
 export interface SheetRow {
   /** From 1, as the sheet shows it. */
   readonly number: number;
-  /** Those with an error have no text, but at least one has more than spaces. */
+  /** Those with an error or without a result have no text. Not all are spaces. */
   readonly cells: readonly SheetCell[];
 }
 
@@ -82,7 +82,7 @@ export class SheetRows implements XmlHandler {
     if (this.isDone) return;
     if (name === 'c') this.#closeCell();
     else if (name === 'sheetData') this.isDone = true;
-    else if (name === 'row' && this.#cells.some(({ text }) => text.trim() !== '')) {
+    else if (name === 'row' && this.#cells.some(({ text }) => text === '' || text.trim() !== '')) {
       this.#onRow({ number: this.#number, cells: this.#cells });
       this.#cells = [];
     }
@@ -124,9 +124,10 @@ export class SheetRows implements XmlHandler {
   /** Null for an empty cell. */
   #value(): CellValue | null {
     const { t: type = 'n', s: style = '0' } = this.#attributes;
-    const { formats, strings, is1904 } = this.#workbook;
+    const { formats, strings, is1904, isUncalculated } = this.#workbook;
     const stored = this.#stored;
-    if (stored === null) {
+    // XlsxWriter stores 0 in place of each result.
+    if (stored === null || (isUncalculated && this.#hasFormula && type === 'n' && stored === '0')) {
       // The result of a formula may be the empty text.
       if (!this.#hasFormula || type === 'str') return null;
       this.#uncalculated ??= { first: this.#reference, count: 0 };

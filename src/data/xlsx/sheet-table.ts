@@ -3,7 +3,8 @@
  *
  * Unlike a line of CSV, a row does not say how wide its table is, so this is known only after the last row.
  */
-import type { CellType } from '../text/text-cells.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { type CellType, excerpt } from '../text/text-cells.ts';
 import type { ValueKind } from './cell-values.ts';
 import type { SheetRow } from './sheet-rows.ts';
 
@@ -33,9 +34,10 @@ export class TableFinder {
     else addKinds(this.#kinds, row);
   }
 
-  /** After the last row; null if there was none. */
-  table(hasHeader: boolean): SheetTable | null {
-    const start = startOf(this.#head, hasHeader);
+  /** After the last row; null if there was none. @param header as the user says. @throws PolarisError BAD_DATA */
+  table(header: boolean | undefined): SheetTable | null {
+    const hasHeader = header !== false;
+    const start = hasHeader ? startOf(this.#head, header === true) : 0;
     const [first, ...others] = this.#head.slice(start);
     if (first === undefined) return null;
     const kinds = this.#kinds;
@@ -62,10 +64,12 @@ function addKinds(kinds: Kinds, { cells }: SheetRow): void {
 }
 
 /**
- * The table begins at the first row below titles that has more cells than each of them. In case of doubt nothing is a title, since a
- * row that is skipped is lost.
+ * The table begins at the first row below titles that has more cells than each of them, if the rows below it have too. In case of
+ * doubt nothing is a title, since a row that is skipped is lost.
+ *
+ * @param isConfirmed whether the user has said that the first row is the header.
  */
-function startOf(rows: readonly SheetRow[], hasHeader: boolean): number {
+function startOf(rows: readonly SheetRow[], isConfirmed: boolean): number {
   const widest = Math.max(...rows.map(({ cells }) => cells.length));
   let titleCells = 0;
   for (let at = 1; at < rows.length - 1; at++) {
@@ -74,11 +78,21 @@ function startOf(rows: readonly SheetRow[], hasHeader: boolean): number {
     if (above.cells[0]!.kind !== 'text' && at === 1) break;
     if (2 * titleCells > widest) break;
     if (2 * titleCells > cells.length || 2 * cells.length <= widest) continue;
-    const isApart = number > above.number + 1;
-    const isNames = hasHeader && cells.every(({ kind }) => kind === 'text');
+    const below = rows.slice(at + 1);
+    if (2 * below.filter((row) => row.cells.length > titleCells).length < below.length) break;
+    const isNames = cells.every(({ kind }) => kind === 'text');
+    if (number > above.number + 1) return isNames || titleCells === 1 ? at : 0;
     // The header of pandas has no name above the index, so one of a single name begins further right than its rows.
-    const isBelowLine = titleCells === 1 && above.cells[0]!.column <= cells[0]!.column;
-    return (isApart && (isNames || titleCells === 1)) || (isNames && isBelowLine) ? at : 0;
+    if (!isNames || titleCells > 1 || above.cells[0]!.column > cells[0]!.column) break;
+    // Only names above numbers or dates are surely a header.
+    if (below.some((row) => row.cells.some(({ kind }) => kind !== 'text'))) return at;
+    if (isConfirmed) break;
+    const first = `Row ${rows[0]!.number} (${excerpt(rows[0]!.cells[0]!.text)})`;
+    throw new PolarisError(
+      'BAD_DATA',
+      `${first} may be the header, or a title above the header in row ${number}. ` +
+        'Add --header if it is the header (header=true in HTTP and the SDK), or insert an empty row below the title.',
+    );
   }
   return 0;
 }

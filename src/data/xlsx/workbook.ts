@@ -27,6 +27,8 @@ export interface Workbook {
   /** Without those that are one chart. */
   readonly sheets: readonly Sheet[];
   readonly is1904: boolean;
+  /** Whether its writer has left the formulas to the program that opens it. */
+  readonly isUncalculated: boolean;
   /** By the style of a cell. */
   readonly formats: readonly NumberFormat[];
   readonly strings: SharedStrings;
@@ -43,9 +45,11 @@ export async function readWorkbook(archive: Archive, bytesMax: number): Promise<
   const partOf = (type: string): string | undefined =>
     [...related.values()].find((one) => one.type === type && archive.has(one.part))?.part;
   const sheets = new Map<string, Sheet>();
-  let is1904 = false;
+  let [is1904, isUncalculated] = [false, false];
+  const isSet = (flag = ''): boolean => flag === '1' || flag === 'true';
   await read(main, (element, attributes, parent) => {
-    if (element === 'workbookPr' && parent === 'workbook') is1904 = /^(1|true)$/.test(attributes()['date1904'] ?? '');
+    if (element === 'workbookPr' && parent === 'workbook') is1904 = isSet(attributes()['date1904']);
+    if (element === 'calcPr' && parent === 'workbook') isUncalculated = isSet(attributes()['fullCalcOnLoad']);
     if (element !== 'sheet' || parent !== 'sheets') return;
     const { name = '', state = 'visible', ...others } = attributes();
     const target = related.get(Object.entries(others).find(([key]) => localName(key) === 'id')?.[1] ?? '');
@@ -58,7 +62,7 @@ export async function readWorkbook(archive: Archive, bytesMax: number): Promise<
   const strings = new SharedStrings();
   if (stringsPart !== undefined)
     await readXml(stringsPart, archive.read(stringsPart, Math.min(bytesMax, SHARED_STRINGS_BYTES_MAX)), strings);
-  return { sheets: [...sheets.values()], is1904, formats, strings };
+  return { sheets: [...sheets.values()], is1904, isUncalculated, formats, strings };
 }
 
 async function mainPart(archive: Archive, read: Read): Promise<string> {

@@ -119,7 +119,7 @@ export async function readBody<T extends object>(
   const spoolPath = join(spoolDir, randomUUID());
   const charset = charsetOf(headers['content-type']);
   const { listeners, all } = readWarnings(asked, asked !== types);
-  const options = { ...reading, ...listeners, types, charset, spoolPath, spoolBytesMax: bytesMax };
+  const options = { ...reading, ...listeners, types, asked, charset, spoolPath, spoolBytesMax: bytesMax };
   const stored = await storeTable(format, source, options, store);
   const warnings = all();
   return warnings.length === 0 ? stored : { ...stored, warnings };

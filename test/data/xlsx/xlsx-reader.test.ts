@@ -61,6 +61,13 @@ describe('a number with a format', () => {
     [46, -0.25, 'text', '-06:00:00'],
     ['00000', 2_134, 'text', '02134'],
     ['000\\-00\\-0000', 12_345_678, 'text', '012-34-5678'],
+    ['h:mm', 1.5, 'text', '36:00:00'],
+    ['h:mm', 46_027.5, 'timestamp', '2026-01-05T12:00:00'],
+    ['[<=99999]00000;00000\\-0000', 2_134, 'text', '02134'],
+    ['[<=99999]00000;00000\\-0000', 21_341_234, 'text', '02134-1234'],
+    ['[$-407]00000_)', 1_067, 'text', '01067'],
+    ['[$€-407]00', 7, 'integer', '7'],
+    ['0.0;00', 7, 'integer', '7'],
     ['000', 12_345, 'text', '12345'],
     ['000', 1.5, 'float', '1.5'],
     ['0.0%', 0.125, 'float', '0.125'],
@@ -144,6 +151,52 @@ describe('cells', () => {
     ]);
   });
 
+  test('with an error or without a result are a row, even alone', async () => {
+    const error = '<c t="e"><v>#N/A</v></c>';
+    expect((await read(sheet([['a'], ['x'], [error], ['y']]))).rows).toEqual([{ a: 'x' }, { a: null }, { a: 'y' }]);
+    const { rows } = await read(
+      sheet([
+        [error, '<c><f>A1</f></c>'],
+        [1, 2],
+      ]),
+      { header: false },
+    );
+    expect(rows.map(Object.values)).toEqual([
+      [null, null],
+      [1, 2],
+    ]);
+  });
+
+  test('have no result in the 0 of a workbook that was never calculated', async () => {
+    const parts = partsOf({
+      sheets: { a: rowsOf(['a', 'b', 'c'], [0, '<c><f>1+1</f><v>0</v></c>', '<c><f>2</f><v>2</v></c>']) },
+    });
+    expect(await read(zipOf(parts))).toMatchObject({ rows: [{ a: 0, b: 0, c: 2 }], warnings: [] });
+    const main = parts['xl/workbook.xml']!.replace('</workbook>', '<calcPr fullCalcOnLoad="1"/>$&');
+    expect(await read(zipOf({ ...parts, 'xl/workbook.xml': main }))).toMatchObject({
+      rows: [{ a: 0, b: null, c: 2 }],
+      warnings: [expect.stringContaining('no stored result: B2')],
+    });
+  });
+
+  test.each<Partial<XlsxOptions>>([{ detect: 'all' }, { types: { kg: 'float64' } }, { decimalMark: 'comma' }])(
+    'with a number keep it beside texts with a decimal comma, with %j',
+    async (options) => {
+      const { rows, warnings } = await read(sheet([['kg'], [1.125], ['1,5'], ['2.500'], [0.5]]), options);
+      expect(rows.map(({ kg }) => kg)).toEqual([1.125, 1.5, 2_500, 0.5]);
+      expect(warnings).toEqual([]);
+    },
+  );
+
+  test('with a number are never ambiguous, and keep their point as text', async () => {
+    const file = sheet([
+      ['a', 'b'],
+      [1.234, '1,5'],
+    ]);
+    expect((await read(file, { detect: 'all', types: { a: 'decimal' } })).rows).toEqual([{ a: '1.234', b: 1.5 }]);
+    expect((await read(file, { decimalMark: 'comma', types: { a: 'utf8' } })).rows[0]).toMatchObject({ a: '1.234' });
+  });
+
   test('of a late row decide the type, and other tasks run meanwhile', async () => {
     const rows = Array.from({ length: 12_000 }, (_, at) => [at]);
     let turns = 0;
@@ -183,6 +236,19 @@ describe('the table of a sheet', () => {
     expect(found.warnings).toEqual(
       new Array(titles).fill(expect.stringMatching(/^Rows? 1 \("Customers.*skipped as a title/)),
     );
+  });
+
+  test('keeps the rows above a note beside a list', async () => {
+    const list = sheet([['name'], ['alice'], ['bob'], ['carol', 'left'], ['dave'], ['eve']]);
+    expect((await read(list)).rows.map(({ name }) => name)).toEqual(['alice', 'bob', 'carol', 'dave', 'eve']);
+    const headless = sheet([['alice'], [], ['bob', 'vip'], ['carol', 'new']]);
+    expect((await read(headless, { header: false })).rows).toHaveLength(3);
+  });
+
+  test('is refused if its first row may be a title or the header', async () => {
+    const file = sheet([['name'], ['alice', 'vip'], ['bob', 'new']]);
+    await expect(read(file)).rejects.toThrow(/Row 1 \("name"\) may be the header, or a title.*--header/);
+    expect((await read(file, { header: true })).rows.map(({ name }) => name)).toEqual(['alice', 'bob']);
   });
 
   test('keeps a header that lacks names', async () => {

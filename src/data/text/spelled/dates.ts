@@ -18,7 +18,7 @@ export interface SpelledDate {
 }
 
 /** With the longest names of a day and a month, and nanoseconds. */
-const LENGTH_MAX = 80;
+const DATE_CELL_LENGTH_MAX = 80;
 /** A year of two digits is in 1950 to 2049, as in RFC 5280. */
 const CENTURY_PIVOT = 50;
 const DAY_MS = 86_400_000;
@@ -31,14 +31,19 @@ const NUMERIC = /^(\d{1,4})([-/.]) ?(\d\d?)\2 ?(\d{1,4})\.?$/;
 /** `2026年1月31日` or `20260131`. */
 const YEAR_FIRST = /^(\d{4})(?:\u5e74(\d\d?)\u6708(\d\d?)\u65e5|(\d\d)(\d\d))$/;
 const DAY_AND_NAME = /^(?<day>\d\d?)(?:st|nd|rd|th|\.)?[-\s/]?(?<month>[a-z]{3,9})[.,]?[-\s/]?(?<year>\d{4}|\d\d)$/i;
+const YEAR_AND_NAME = /^(?<year>\d{4}|\d\d)[-\s/]?(?<month>[a-z]{3,9})[-\s/]?(?<day>\d\d?)$/i;
 const NAME_AND_DAY = /^(?<month>[a-z]{3,9})\.?[-\s](?<day>\d\d?)(?:st|nd|rd|th)?,?[-\s](?<year>\d{4}|\d\d)$/i;
 
-/** @param cell without spaces around it. @returns null if it is not a date, or has digits below a microsecond. */
-export function spelledDate(cell: string): SpelledDate | null {
-  if (cell.length > LENGTH_MAX) return null;
+/**
+ * @param cell without spaces around it.
+ * @param order if it is known. `26-Jan-31` begins with its day unless this is `ymd`.
+ * @returns null if it is not a date, or has digits below a microsecond.
+ */
+export function spelledDate(cell: string, order?: DateOrder): SpelledDate | null {
+  if (cell.length > DATE_CELL_LENGTH_MAX) return null;
   const time = TIME.exec(cell);
   const micros = time === null ? null : microsOf(time);
-  const day = dayOf(cell.slice(0, time?.index).replace(WEEKDAY, ''));
+  const day = dayOf(cell.slice(0, time?.index).replace(WEEKDAY, ''), order);
   if (day === null || micros === undefined) return null;
   const { readings, isDayFirst = false, isCode = false } = day;
   if ((readings.dmy ?? readings.mdy ?? readings.ymd) === undefined) return null;
@@ -52,7 +57,7 @@ export function timestampOf(days: number, micros: number): bigint {
 
 type Day = Pick<SpelledDate, 'readings'> & Partial<Pick<SpelledDate, 'isDayFirst' | 'isCode'>>;
 
-function dayOf(text: string): Day | null {
+function dayOf(text: string, order: DateOrder | undefined): Day | null {
   const [, first, gap, second = '', third = ''] = NUMERIC.exec(text) ?? [];
   if (first?.length === 4) return third.length > 2 ? null : { readings: inAnyOrder(daysOf(first, +second, +third)) };
   if (first !== undefined) {
@@ -71,7 +76,8 @@ function dayOf(text: string): Day | null {
     const [month, day] = rest.filter((part) => part !== undefined).map(Number);
     return { readings: inAnyOrder(daysOf(year, month!, day!)), isCode: /^\d+$/.test(text) };
   }
-  const named = (DAY_AND_NAME.exec(text) ?? NAME_AND_DAY.exec(text))?.groups;
+  const yearFirst = order === 'ymd' ? YEAR_AND_NAME.exec(text) : null;
+  const named = (yearFirst ?? DAY_AND_NAME.exec(text) ?? NAME_AND_DAY.exec(text))?.groups;
   if (named === undefined) return null;
   const month = 1 + MONTHS.findIndex((name) => name.startsWith(named['month']!.toLowerCase()));
   return { readings: inAnyOrder(daysOf(named['year']!, month, Number(named['day']))) };

@@ -15,7 +15,7 @@ export interface SpelledNumber {
 }
 
 /** Every float fits when it is written without an exponent. */
-const LENGTH_MAX = 400;
+const NUMBER_CELL_LENGTH_MAX = 400;
 
 const CURRENCY = '(?:[A-Z]{1,2}\\$|\\p{Sc}|USD|EUR|GBP|CHF|JPY|kr\\.?|zł|Kč)';
 /** `EUR5` may be a code, so letters need a space. */
@@ -23,6 +23,8 @@ const AROUND = new RegExp(
   `^([-+]?)(?:(${CURRENCY})(?:\\s+|(?<![A-Za-z])))?([-+(]?)([\\d.](?:.*[\\d.])?|\\d)([-)]?)\\s*(${CURRENCY}|%)?$`,
   'u',
 );
+/** The accounting format of spreadsheets shows zero as `$ -`. */
+const ZERO_AMOUNT = new RegExp(`^${CURRENCY}\\s*-$|^-\\s*${CURRENCY}$`, 'u');
 const BODIES: Readonly<Record<DecimalMark, RegExp>> = {
   // Indian numbers have groups of two.
   point:
@@ -35,13 +37,15 @@ const FULL_WIDTH_OFFSET = 0xfee0;
 
 /** @param cell without spaces around it. @returns null if it is not a number. */
 export function spelledNumber(cell: string): SpelledNumber | null {
-  if (cell.length > LENGTH_MAX) return null;
+  if (cell.length > NUMBER_CELL_LENGTH_MAX) return null;
   const text = cell
     .replace(/[\uff04-\uff19]/g, (wide) => String.fromCharCode(wide.charCodeAt(0) - FULL_WIDTH_OFFSET))
     // The minus sign and the en dash.
     .replace(/[\u2212\u2013]/g, '-');
   const isBracketed = text.startsWith('(') && text.endsWith(')');
-  const parts = AROUND.exec(isBracketed ? text.slice(1, -1) : text);
+  const parts = AROUND.exec(
+    isBracketed ? text.slice(1, -1) : ZERO_AMOUNT.test(text) ? text.replace('-', ' 0 ').trim() : text,
+  );
   if (parts === null) return null;
   const [, outer = '', before = '', inner = '', body = '', last = '', after = ''] = parts;
   const sign = signOf(`${isBracketed ? '()' : ''}${outer}${inner}${last}`);
@@ -56,6 +60,12 @@ export function spelledNumber(cell: string): SpelledNumber | null {
   const readings = { point: reading('point'), comma: reading('comma') };
   if (readings.point === undefined && readings.comma === undefined) return null;
   return { readings, unit: before + after, isCode: CODE.test(text) };
+}
+
+/** A number that has no spelling, and so the same value with each mark. @param digits as JavaScript writes it. */
+export function exactNumber(digits: string): SpelledNumber {
+  const reading = digits.replace('e+', 'e');
+  return { readings: { point: reading, comma: reading }, unit: '', isCode: false };
 }
 
 function signOf(signs: string): string | null {
