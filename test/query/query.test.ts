@@ -132,10 +132,8 @@ describe('a result', () => {
   test('is given for the deepest expression, and for lists of NULLs', async () => {
     await open();
     await put('trades');
-    const sum = Array(QUERY_DEPTH_MAX - 1)
-      .fill('amount')
-      .join(' + ');
-    expect(await ask(`SELECT ${sum} AS v FROM trades LIMIT 1`)).toEqual([{ v: 10 * (QUERY_DEPTH_MAX - 1) }]);
+    const levels = QUERY_DEPTH_MAX - 1;
+    expect(await ask(`SELECT ${'abs('.repeat(levels)}1${')'.repeat(levels)} AS v`)).toEqual([{ v: 1 }]);
     const { body } = await client.queries.get('SELECT [NULL] AS l', { accept: 'application/x-ndjson' });
     expect(Buffer.from(await bytesOf(body)).toString()).toBe('{"l":[null]}\n');
   });
