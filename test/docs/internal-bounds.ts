@@ -11,7 +11,7 @@ export function isInternalByRule({ name, file }: Constant): boolean {
 /** A name stands once for each internal constant that has it, so that a new constant with a known name is noticed. */
 export const INTERNAL_NAMES: readonly string[] = [
   // The page has their values through the options, a schema, or another constant.
-  `BACKOFF_MS_MAX COMMIT_EVERY_MAX COMMIT_INTERVAL_MS_MAX CONCURRENCY_MAX CONCURRENCY_MAX FILES_MAX LIMITS LIMITS_MAX
+  `BACKOFF_MS_MAX COMMIT_EVERY_MAX COMMIT_INTERVAL_MS_MAX CONCURRENCY_MAX CONCURRENCY_MAX FILES_MAX LIMITS_MAX
   MAX_ATTEMPTS_MAX POINTS_PER_SECOND_MAX PRIORITY_MAX RETRY_AFTER_MAX ROWS_MAX ROW_BYTES_MAX TASK_MEMORY_MB_MAX
   PARALLEL_MAX TASK_SIZE_MAX TASK_TIMEOUT_MS_MAX WEIGHT_MAX`,
   // They follow from limits on the page, or guard a decoder against what no valid input has.
