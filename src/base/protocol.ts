@@ -114,6 +114,8 @@ export const SINCE = {
   snapshotParts: 7,
   /** Plans of the job type `query` for DuckDB. */
   queryPlans: 7,
+  /** Named limits, the controls `limits`, `budget` and `rate`, and what jobs spend. */
+  namedLimits: 7,
 } as const;
 
 /**
@@ -157,5 +159,7 @@ export const AUDIT_ACTIONS = [
   'job acknowledge',
   'job retry --code',
   'job resume --code',
+  'limit set',
+  'limit rm',
 ] as const;
 export type AuditAction = (typeof AUDIT_ACTIONS)[number];

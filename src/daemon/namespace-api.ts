@@ -25,13 +25,16 @@ import type { JobView, StateView } from '../state/model/views.ts';
 import { DEFAULT_NAMESPACE, namespaceOfWorker, qualified, servesNamespace } from '../state/namespaces/namespace.ts';
 import { NamespaceView } from '../state/namespaces/namespace-view.ts';
 import { evictedText } from '../state/registries/ended-jobs.ts';
+import type { Admission } from '../wire/messages.ts';
 import type {
   Consistency,
   Done,
   JobPace,
+  LimitUse,
   MemberRequest,
   NodeApi,
   NoticeFailure,
+  RunnerDemand,
   ScheduleError,
   WorkerStatus,
 } from './interfaces/node-api.ts';
@@ -87,11 +90,23 @@ export class NamespaceApi implements NodeApi {
   }
 
   runner(request: RunnerRequest, done: Done<RunnerAnswer>): () => void {
-    const worker = runnerId(qualified(this.#namespace, request.worker.slice(runnerId('').length)));
+    const worker = this.#runnerId(request.worker);
     if (worker.length <= ID_LENGTH_MAX) return this.#all.runner({ ...request, worker }, done);
     const detail = `the runner's name is too long for its namespace: ${worker} may have ${ID_LENGTH_MAX} characters`;
     done({ ok: false, error: new PolarisError('BAD_REQUEST', detail) });
     return () => {};
+  }
+
+  demand(request: RunnerDemand, done: Done<Admission>): () => void {
+    return this.#all.demand({ ...request, worker: this.#runnerId(request.worker) }, done);
+  }
+
+  #runnerId(plain: NodeId): NodeId {
+    return runnerId(qualified(this.#namespace, plain.slice(runnerId('').length)));
+  }
+
+  limitUse(name: string): LimitUse | null {
+    return this.#all.limitUse(qualified(this.#namespace, name));
   }
 
   status(): ClusterStatus {

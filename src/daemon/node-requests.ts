@@ -25,15 +25,18 @@ import type { Requester } from '../state/model/requester.ts';
 import { needsApproval } from '../state/model/requirements.ts';
 import type { AppendGroup } from '../state/model/stream-types.ts';
 import type { JobView, StateView } from '../state/model/views.ts';
+import type { Admission } from '../wire/messages.ts';
 import { encodeBackup } from './backup.ts';
 import type { Env, NodeConfig } from './interfaces/env.ts';
 import type {
   Consistency,
   Done,
   JobPace,
+  LimitUse,
   MemberRequest,
   NodeApi,
   NoticeFailure,
+  RunnerDemand,
   ScheduleError,
   WorkerStatus,
 } from './interfaces/node-api.ts';
@@ -343,6 +346,15 @@ export class NodeRequests implements NodeApi {
         else done(result);
       });
     });
+  }
+
+  demand(request: RunnerDemand, done: Done<Admission>): () => void {
+    done({ ok: false, error: new PolarisError('STALE_EPOCH', `epoch ${request.demand.epoch} is not metered`) });
+    return () => {};
+  }
+
+  limitUse(_name: string): LimitUse | null {
+    return null;
   }
 
   runner(request: RunnerRequest, done: Done<RunnerAnswer>): () => void {

@@ -597,6 +597,7 @@ export class Node {
       case 'keep-alive':
       case 'report':
       case 'keep':
+      case 'demand':
       case 'partitions-held':
       case 'partitions-done':
         if (this.#leadership !== null) this.#leadership.leader.message(from, message);
@@ -616,6 +617,8 @@ export class Node {
       case 'step-partitions':
       case 'keep-partitions':
         this.#worker?.message(message);
+        return;
+      case 'admitted':
         return;
       case 'clock':
       case 'clock-reply':

@@ -21,6 +21,7 @@ import { DATASET_HANDLERS } from './apply/datasets.ts';
 import type { Handlers } from './apply/handlers.ts';
 import { JOB_HANDLERS } from './apply/jobs.ts';
 import { LEASE_HANDLERS } from './apply/leases.ts';
+import { LIMIT_HANDLERS } from './apply/limits.ts';
 import { MASTER_HANDLERS } from './apply/masters.ts';
 import { PARTITION_HANDLERS } from './apply/partitions.ts';
 import { SCHEDULE_HANDLERS } from './apply/schedules.ts';
@@ -33,6 +34,7 @@ import type { ClusterLimits } from './model/cluster-limits.ts';
 import type { Dataset } from './model/dataset-registry.ts';
 import type { StateEvent } from './model/events.ts';
 import type { JobCode } from './model/job-code.ts';
+import type { NamedLimit } from './model/named-limits.ts';
 import { NOTHING, type Outcome } from './model/outcomes.ts';
 import type { Namespace } from './model/quotas.ts';
 import type { AuditRecord } from './model/requester.ts';
@@ -49,6 +51,7 @@ const HANDLERS: Handlers<typeof COMMANDS> = {
   ...DATASET_HANDLERS,
   ...JOB_HANDLERS,
   ...LEASE_HANDLERS,
+  ...LIMIT_HANDLERS,
   ...MASTER_HANDLERS,
   ...PARTITION_HANDLERS,
   ...SCHEDULE_HANDLERS,
@@ -162,6 +165,14 @@ export class StateMachine implements ReplicatedState {
 
   schedule(key: string): Schedule | undefined {
     return this.#state.schedules.get(key);
+  }
+
+  namedLimit(name: string): NamedLimit | undefined {
+    return this.#state.namedLimits.get(name);
+  }
+
+  namedLimits(): Iterable<NamedLimit> {
+    return this.#state.namedLimits.inOrder();
   }
 
   dataset(name: string): Dataset | undefined {

@@ -50,6 +50,7 @@ import {
   width,
   workerLabels,
 } from '../state/codec/log-shapes.ts';
+import { spent, units } from '../state/codec/spending-shapes.ts';
 import { columnRules, slice } from '../state/codec/stream-shapes.ts';
 import type { BrokenType } from '../state/model/job-type.ts';
 import type { Offer, StageCheckpoint, StampedCheckpoint, Tolerance } from '../state/model/job-types.ts';
@@ -69,6 +70,7 @@ import type {
   WireMessage,
   WorkerTypes,
 } from './messages.ts';
+import { type Admission, CALLS_WAITING_MAX, type Demand } from './messages.ts';
 import { partitionMessages } from './partition-messages.ts';
 
 /** The first frames of a connection have numbers of their own. */
@@ -196,6 +198,7 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   services: since(SINCE.deferrals, optional(serviceOrder), undefined),
   width,
   sharesSlot,
+  metered: since(SINCE.namedLimits, optional(flag), undefined),
 };
 
 /** Before version 2, each order had all its fields. */
@@ -225,6 +228,7 @@ const singleOrders = list(
     width,
     sharesSlot,
     code,
+    metered: ofTask.metered,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );
@@ -287,7 +291,19 @@ const report = struct<TaskReport>({
   services: since(SINCE.deferrals, optional(serviceReport), undefined),
   setAside,
   setUp: since(SINCE.code, optional(oneOf('lasting', 'transient')), undefined),
+  spent,
 });
+
+const demand = struct<Demand>({
+  epoch: natural,
+  sequence: natural,
+  calls: natural,
+  spent: units,
+  waiting: list(units, CALLS_WAITING_MAX),
+  refusals: natural,
+  retryAfterMs: natural,
+});
+const admission = struct<Admission>({ epoch: natural, calls: natural });
 
 const result = struct<ReportResult>({
   epoch: natural,
@@ -421,4 +437,14 @@ export const messages: Union<MessageBody, 'type'> = union('type', {
   clock: { number: 32, since: SINCE.clusterTime, fields: { round: natural, elapsedMs: nullable(natural) } },
   'clock-reply': { number: 33, since: SINCE.clusterTime, fields: { round: natural, wallMs: natural } },
   ...partitionMessages,
+  demand: {
+    number: 39,
+    since: SINCE.namedLimits,
+    fields: { incarnation: natural, demands: list(demand, limits.SLOTS_MAX) },
+  },
+  admitted: {
+    number: 40,
+    since: SINCE.namedLimits,
+    fields: { incarnation: natural, admissions: list(admission, limits.SLOTS_MAX) },
+  },
 });

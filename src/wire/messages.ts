@@ -5,6 +5,7 @@
 
 import type { Handle } from '../base/handle.ts';
 import type { ServiceOrder, ServiceReport } from '../base/services.ts';
+import type { Units } from '../base/spending.ts';
 import type {
   Address,
   ClusterId,
@@ -67,6 +68,8 @@ export interface TaskOrder {
   readonly sharesSlot?: boolean;
   /** The task runs this code and no other. Absent: the installed type. */
   readonly code?: JobCode;
+  /** Each of its calls waits until the leader admits it (see `Demand`). Absent: false. */
+  readonly metered?: boolean;
 }
 
 /**
@@ -102,6 +105,40 @@ export interface TaskReport {
   readonly setAside?: readonly SetAside[];
   /** The task is released untouched, and `error` is the cause. Absent: its code was set up, or the task has not ended. */
   readonly setUp?: SetUpFailure;
+  /**
+   * As in `Demand`. Absent: nothing, or unknown because its code has not ended in order. A task that ends without it is charged
+   * what was reserved for it.
+   */
+  readonly spent?: Units;
+}
+
+/** Of the calls of a task that wait, so many are named in a demand. */
+export const CALLS_WAITING_MAX = 64;
+
+/**
+ * The calls of a metered task. The leader admits them by number, so a worker knows nothing of limits and budgets. All counts
+ * are of the whole task, so a demand or an admission may be lost or repeated.
+ */
+export interface Demand {
+  readonly epoch: Epoch;
+  /** Of two demands of a task, the one with the higher number counts. */
+  readonly sequence: number;
+  /** Calls that have begun. */
+  readonly calls: number;
+  /** By those calls: their real cost if it is settled, otherwise their estimate. */
+  readonly spent: Units;
+  /** Estimates of the next calls, in order. */
+  readonly waiting: readonly Units[];
+  /** Calls that a service has refused for its rate limit. */
+  readonly refusals: number;
+  /** How long the last of those refusals asked to wait; 0 if it did not. */
+  readonly retryAfterMs: number;
+}
+
+/** A task may have begun so many calls in all. */
+export interface Admission {
+  readonly epoch: Epoch;
+  readonly calls: number;
 }
 
 /**
@@ -161,6 +198,7 @@ export type WorkerMessage =
       /** Null from runners and from nodes of protocol version 1. */
       readonly types: WorkerTypes | null;
     }
+  | { readonly type: 'demand'; readonly incarnation: Incarnation; readonly demands: readonly Demand[] }
   /** Response to `shrink`: the worker starts no point at or beyond these ends. */
   | { readonly type: 'keep'; readonly incarnation: Incarnation; readonly offers: readonly LeaseOffer[] }
   | {
@@ -225,6 +263,13 @@ export type LeaderMessage =
       /** That of the sender. An older message of the same leader may arrive later, over a previous connection. */
       readonly appliedIndex: LogIndex;
     };
+
+/** From leader to worker: calls of its tasks may begin. */
+export interface AdmittedMessage {
+  readonly type: 'admitted';
+  readonly incarnation: Incarnation;
+  readonly admissions: readonly Admission[];
+}
 
 /** Between a joining node and the members. */
 export type EnlistMessage =
@@ -296,6 +341,7 @@ export type WireMessage =
   | ClockMessage
   | WorkerMessage
   | LeaderMessage
+  | AdmittedMessage
   | FormationMessage
   | EnlistMessage;
 

@@ -94,6 +94,7 @@ const OPTIONS_7 = {
   ...{ backoffMs: 60_000, backoffMaxMs: 7_200_000, notifyPauses: true, parallel: 50 },
   throttle: { ...OPTIONS.throttle, url: '{secret.metrics}', headers: { authorization: 'Bearer {secret.key}' } },
 } as const;
+const SPENT = { requests: 300, usd: 0.125 } as const;
 const SERVICE = 2 ** 47 + 5;
 const SERVICES = {
   reached: [7],
@@ -155,6 +156,21 @@ export const MESSAGES: { readonly [T in WireMessage['type']]: MessageOf<T> } = {
   'clock-reply': { type: 'clock-reply', round: 77, wallMs: AT + 1 },
   join: { type: 'join', nonce: 123_456, instanceId: 'i-w1', address: 'w1.example:7080', slots: 8, offers: OFFERS },
   keep: { type: 'keep', incarnation: 65_536, offers: [{ epoch: 70_000, end: 8_192 }] },
+  demand: {
+    ...{ type: 'demand', incarnation: 65_536 },
+    demands: [
+      {
+        epoch: 70_000,
+        sequence: 14,
+        calls: 300,
+        spent: SPENT,
+        waiting: [{ tokens: 512 }, {}],
+        refusals: 2,
+        retryAfterMs: 1_500,
+      },
+    ],
+  },
+  admitted: { type: 'admitted', incarnation: 65_536, admissions: [{ epoch: 70_000, calls: 302 }] },
   'keep-alive': {
     type: 'keep-alive',
     incarnation: 65_536,
@@ -291,6 +307,11 @@ export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
     ...{ kind: 'put-schedule', at: AT + 12, nextAt: AT + 60_000 },
     schedule: { key: 'nightly', cron: '0 3 * * *', timeZone: 'Europe/Berlin', spec: work() },
   },
+  'put-limit': {
+    ...{ kind: 'put-limit', at: AT + 70, name: 'team/models', by: BY },
+    limit: { rates: { requests: { amount: 5_000, per: 'min' }, usd: { amount: 2.5, per: 'day' } }, tasks: 400 },
+  },
+  'drop-limit': { kind: 'drop-limit', at: AT + 71, name: 'shop-db', by: BY },
   'drop-schedule': { kind: 'drop-schedule', at: AT + 14, key: 'hourly' },
   'fire-schedule': {
     ...{ kind: 'fire-schedule', at: AT + 13, key: 'nightly', due: AT + 60_000, next: null, missed: 2 },
@@ -678,7 +699,9 @@ export function messagesOf(version: number): readonly WireMessage[] {
             ...message,
             reports: message.reports
               .map(withNonRetryable)
-              .map((one) => (version >= 7 ? { ...one, services: SERVICES, setUp: 'lasting' as const } : one)),
+              .map((one) =>
+                version >= 7 ? { ...one, services: SERVICES, setUp: 'lasting' as const, spent: SPENT } : one,
+              ),
           }
         : message;
     })
@@ -692,6 +715,7 @@ export function messagesOf(version: number): readonly WireMessage[] {
           options: { ...OPTIONS, ...OPTIONS_6, ...OPTIONS_7 },
           services: { held: [SERVICE], isDeferred: true, hasSucceeded: false },
           code: SENT.code,
+          metered: true,
         }),
       };
       return { ...message, orders: message.orders.map((order) => ({ ...order, traceparent: TRACE, ...newer })) };
@@ -737,6 +761,8 @@ const SINCE: { readonly [kind: string]: number } = {
   'set-metadata': 7,
   'task-paused': 7,
   'forget-type': 7,
+  'put-limit': 7,
+  'drop-limit': 7,
 };
 
 /** The commands that a version knows. */

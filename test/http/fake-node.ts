@@ -15,9 +15,11 @@ import type {
   Consistency,
   Done,
   JobPace,
+  LimitUse,
   MemberRequest,
   NodeApi,
   NoticeFailure,
+  RunnerDemand,
   ScheduleError,
   WorkerStatus,
 } from '../../src/daemon/interfaces/node-api.ts';
@@ -31,7 +33,7 @@ import type { AppendOutcome, Outcome } from '../../src/state/model/outcomes.ts';
 import type { Requester } from '../../src/state/model/requester.ts';
 import type { AppendGroup } from '../../src/state/model/stream-types.ts';
 import type { StateView } from '../../src/state/model/views.ts';
-import type { WorkerTypes } from '../../src/wire/messages.ts';
+import type { Admission, WorkerTypes } from '../../src/wire/messages.ts';
 import { MAIL, Pen } from '../state/fixtures.ts';
 
 export const ID_1 = '11111111-1111-4111-8111-111111111111';
@@ -78,6 +80,8 @@ export class FakeNode implements NodeApi {
   /** By key, with that of the namespace. */
   readonly noticeFailures = new Map<JobId, NoticeFailure>();
   readonly scheduleErrors = new Map<string, ScheduleError>();
+  readonly limitUses = new Map<string, LimitUse>();
+  readonly demands: RunnerDemand[] = [];
   waits = 0;
 
   /** Nodes that share a pen are replicas with the same applied index. */
@@ -207,6 +211,18 @@ export class FakeNode implements NodeApi {
 
   scheduleError(key: string): ScheduleError | null {
     return this.scheduleErrors.get(key) ?? null;
+  }
+
+  limitUse(name: string): LimitUse | null {
+    return this.limitUses.get(name) ?? null;
+  }
+
+  /** Admits all calls that wait. */
+  demand(request: RunnerDemand, done: Done<Admission>): () => void {
+    const { epoch, calls, waiting } = request.demand;
+    this.demands.push(request);
+    if (!this.refused(done)) done({ ok: true, value: { epoch, calls: calls + waiting.length } });
+    return () => {};
   }
 
   changeMembers(request: MemberRequest, done: Done<void>): void {

@@ -19,6 +19,7 @@ import { fillOptions, NUMBER_OPTIONS } from '../../src/state/model/options.ts';
 import { codePoint } from '../support/code-point.ts';
 import { roundTrip, sentCode, specOf } from './fixtures.ts';
 import { partitionNumbers, runs, step } from './partitions/arbitraries.ts';
+import { limit } from './spending-arbitraries.ts';
 
 const plain = new Packr({ useRecords: false });
 const id = fc.string({ minLength: 1, maxLength: 36 });
@@ -160,6 +161,8 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
   'job-notified': fc.record({ at: natural, id, run: natural }),
   'pause-notified': fc.record({ at: natural, id, pause: natural }),
   'put-schedule': fc.record({ at: natural, schedule, nextAt: fc.option(natural) }),
+  'put-limit': fc.record({ at: natural, name, limit, by }),
+  'drop-limit': fc.record({ at: natural, name, by }),
   'drop-schedule': fc.record({ at: natural, key }),
   'fire-schedule': fc.record({ at: natural, key, due: natural, next: fc.option(natural), missed: natural, id }),
   'worker-join': fc.record({

@@ -7,6 +7,7 @@ import { DELIVERIES } from '../../src/state/model/job-types.ts';
 import { NUMBER_OPTIONS } from '../../src/state/model/options.ts';
 import type { Hello, WireMessage } from '../../src/wire/messages.ts';
 import { partition, partitionNumbers, step } from '../state/partitions/arbitraries.ts';
+import { units } from '../state/spending-arbitraries.ts';
 
 export const ENDS = { from: 'n2', to: 'n1' } as const;
 
@@ -208,6 +209,27 @@ export const MESSAGES: { readonly [K in WireMessage['type']]: fc.Arbitrary<WireM
     address,
     slots: count,
     offers: fc.array(fc.record({ name: id, hash: id }, { noNullPrototype: true }), { maxLength: 5 }),
+  }),
+  demand: of('demand', {
+    incarnation: count,
+    demands: fc.array(
+      fc.record(
+        {
+          epoch: count,
+          sequence: count,
+          calls: count,
+          spent: units,
+          waiting: fc.array(units),
+          refusals: count,
+          retryAfterMs: count,
+        },
+        { noNullPrototype: true },
+      ),
+    ),
+  }),
+  admitted: of('admitted', {
+    incarnation: count,
+    admissions: fc.array(fc.record({ epoch: count, calls: count }, { noNullPrototype: true })),
   }),
   keep: of('keep', {
     incarnation: count,

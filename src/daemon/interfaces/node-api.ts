@@ -6,8 +6,9 @@
  */
 
 import type { ClusterStatus, RosterMember } from '../../api/cluster.ts';
-import type { RunnerAnswer, RunnerRequest } from '../../api/runner-api.ts';
+import type { RunnerAnswer, RunnerReport, RunnerRequest } from '../../api/runner-api.ts';
 import type { PolarisError } from '../../base/errors.ts';
+import type { Units } from '../../base/spending.ts';
 import type { Address, InstanceId, JobId, LogIndex, NodeId, Range } from '../../base/types.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { Annotations } from '../../state/model/annotations.ts';
@@ -18,7 +19,7 @@ import type { AppendOutcome, Outcome } from '../../state/model/outcomes.ts';
 import type { Requester } from '../../state/model/requester.ts';
 import type { AppendGroup } from '../../state/model/stream-types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
-import type { WorkerTypes } from '../../wire/messages.ts';
+import type { Admission, Demand, WorkerTypes } from '../../wire/messages.ts';
 
 export type Result<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: PolarisError };
 export type Done<T> = (result: Result<T>) => void;
@@ -30,6 +31,30 @@ export interface JobPace {
   readonly pointsPerSecond: number;
   /** Null when the job makes no progress, or is complete. */
   readonly etaSeconds: number | null;
+}
+
+/** How a named limit is used, as the leader sees it. */
+export interface LimitUse {
+  /** Live tasks of its jobs. */
+  readonly tasks: number;
+  /** The unfinished jobs that name it. */
+  readonly jobs: readonly JobId[];
+  /** Those of them whose calls or tasks wait for it. */
+  readonly waiting: readonly JobId[];
+  /** What its jobs have spent lately, of each unit with a rate. */
+  readonly perSecond: Units;
+  /** The part of its rates that is in effect: 1, or less after a refusal by the service. */
+  readonly share: number;
+  /** What is left of the time for which the service asked to wait. */
+  readonly heldMs: number;
+  /** Refusals by the service in the term of this leader. */
+  readonly refusals: number;
+}
+
+/** A demand of a runner's task, which waits for its answer. */
+export interface RunnerDemand extends Pick<RunnerReport, 'worker' | 'instanceId' | 'session' | 'token'> {
+  readonly demand: Demand;
+  readonly waitMs: number;
 }
 
 /** Why a schedule submitted no job at its last due time. */
@@ -113,6 +138,13 @@ export interface NodeApi {
   drainWorker(id: NodeId, draining: boolean, done: Done<void>, by?: Requester): void;
   /** Leader only: a request of a runner. Returns a function that cancels it, after which there is no callback. */
   runner(request: RunnerRequest, done: Done<RunnerAnswer>): () => void;
+  /**
+   * Leader only; STALE_EPOCH. Answered when another call is admitted, at once if none waits, and otherwise after `waitMs` or
+   * with the next demand of the task. Returns a function as `runner` does.
+   */
+  demand(request: RunnerDemand, done: Done<Admission>): () => void;
+  /** Null without such a limit, and where this node does not lead. */
+  limitUse(name: string): LimitUse | null;
   /** In id order; null where this node does not lead. */
   workers(): readonly WorkerStatus[] | null;
   /**

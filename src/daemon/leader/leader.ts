@@ -383,6 +383,8 @@ export class Leader {
       case 'keep':
         if (this.#recordContact(from, message.incarnation) !== null) this.#dispatcher.endsOffered(from, message.offers);
         return;
+      case 'demand':
+        return;
       case 'partitions-held':
       case 'partitions-done':
         if (this.#recordContact(from, message.incarnation) !== null) this.#partitions.message(from, message);

@@ -100,7 +100,7 @@ function codeIn(command: Command): JobCode | undefined {
 /** Changes of the cluster belong to `default`. */
 function namespaceOf(action: string, object: string, { jobs }: Known): string {
   if (action.startsWith('job ')) return jobs.get(object)?.spec.namespace ?? DEFAULT_NAMESPACE;
-  const named = /^(dataset|stream|schedule) /.test(action) ? partsOf(object).namespace : null;
+  const named = /^(dataset|stream|schedule|limit) /.test(action) ? partsOf(object).namespace : null;
   const namespace = action.startsWith('worker ') ? namespaceOfWorker(object) : named;
   // The object of `record-change` is any text.
   return namespace !== null && isNamespace(namespace) ? namespace : DEFAULT_NAMESPACE;

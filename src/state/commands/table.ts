@@ -15,6 +15,7 @@ import { CLUSTER_COMMANDS } from './cluster.ts';
 import { DATASET_COMMANDS } from './datasets.ts';
 import { JOB_COMMANDS, SPEC_COMMANDS } from './jobs.ts';
 import { LEASE_COMMANDS } from './leases.ts';
+import { LIMIT_COMMANDS } from './limits.ts';
 import { MASTER_COMMANDS } from './masters.ts';
 import { PARTITION_COMMANDS } from './partitions.ts';
 import type { CommandsOf, Scope } from './row.ts';
@@ -26,6 +27,7 @@ export const COMMANDS = {
   ...JOB_COMMANDS,
   ...SPEC_COMMANDS,
   ...SCHEDULE_COMMANDS,
+  ...LIMIT_COMMANDS,
   ...WORKER_COMMANDS,
   ...LEASE_COMMANDS,
   ...MASTER_COMMANDS,

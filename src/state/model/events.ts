@@ -29,6 +29,8 @@ export type StateEvent =
   | { readonly kind: 'token-revoked'; readonly id: string }
   /** Its quotas have changed. */
   | { readonly kind: 'namespace-set'; readonly name: string }
+  /** It was created, replaced or removed. */
+  | { readonly kind: 'limit-changed'; readonly name: string }
   | { readonly kind: 'schedule-put'; readonly key: string }
   | { readonly kind: 'schedule-dropped'; readonly key: string }
   /** An operator drains a worker, or lets it take tasks again. */

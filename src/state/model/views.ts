@@ -40,6 +40,7 @@ import type {
   ScheduleSpec,
   StageCheckpoint,
 } from './job-types.ts';
+import type { NamedLimit } from './named-limits.ts';
 import type { Outcome } from './outcomes.ts';
 import type { PartitionsView } from './partition-types.ts';
 import type { PauseNotices } from './pause-notices.ts';
@@ -291,6 +292,9 @@ export interface StateView {
   /** In key order. */
   schedules(): Iterable<Schedule>;
   schedule(key: string): Schedule | undefined;
+  namedLimit(name: string): NamedLimit | undefined;
+  /** In name order. */
+  namedLimits(): Iterable<NamedLimit>;
   dataset(name: string): Dataset | undefined;
   /** In name order. */
   datasets(): Iterable<Dataset>;

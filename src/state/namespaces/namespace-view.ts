@@ -12,6 +12,7 @@ import type { ClusterLimits } from '../model/cluster-limits.ts';
 import type { Dataset } from '../model/dataset-registry.ts';
 import type { JobCode } from '../model/job-code.ts';
 import type { RunEnd } from '../model/job-types.ts';
+import type { NamedLimit } from '../model/named-limits.ts';
 import type { Namespace } from '../model/quotas.ts';
 import type { AuditRecord } from '../model/requester.ts';
 import type { StreamView } from '../model/stream-types.ts';
@@ -88,6 +89,18 @@ export class NamespaceView implements StateView {
   schedule(key: string): Schedule | undefined {
     const schedule = this.#all.schedule(qualified(this.#namespace, key));
     return schedule === undefined ? undefined : { ...schedule, key };
+  }
+
+  namedLimit(name: string): NamedLimit | undefined {
+    const limit = this.#all.namedLimit(qualified(this.#namespace, name));
+    return limit === undefined ? undefined : { ...limit, name };
+  }
+
+  *namedLimits(): Generator<NamedLimit> {
+    for (const limit of this.#all.namedLimits()) {
+      const { namespace, name } = partsOf(limit.name);
+      if (namespace === this.#namespace) yield { ...limit, name };
+    }
   }
 
   dataset(name: string): Dataset | undefined {

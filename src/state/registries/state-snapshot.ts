@@ -86,6 +86,7 @@ import {
 } from '../codec/log-shapes.ts';
 import { partition, partitionFailure, rowRange, runs } from '../codec/partition-shapes.ts';
 import { coveredRanges, failedRanges, NO_FAILURES } from '../codec/range-shapes.ts';
+import { limitSpec } from '../codec/spending-shapes.ts';
 import { columnChange, readerName, retention, slice } from '../codec/stream-shapes.ts';
 import { versions } from '../codec/version-shapes.ts';
 import { MANY_FAILED_RANGES_MAX } from '../job/failed-ranges.ts';
@@ -98,6 +99,7 @@ import type { Condemned } from '../model/blob-references.ts';
 import { type ClusterLimits, DEFAULT_LIMITS } from '../model/cluster-limits.ts';
 import type { Dataset } from '../model/dataset-registry.ts';
 import type { Controls, Output, OutputSchema, RunEnd, ScheduleSpec, StageCheckpoint } from '../model/job-types.ts';
+import { NAMED_LIMITS_MAX, type NamedLimit } from '../model/named-limits.ts';
 import {
   type Compaction,
   type LogChunk,
@@ -152,6 +154,8 @@ export interface StateImage extends TypesImage {
   readonly streams: StreamsImage;
   /** The namespace that had a job evicted longest ago first. */
   readonly endedJobsApart: readonly EndedJobsOf[];
+  /** In name order. */
+  readonly namedLimits: readonly NamedLimit[];
 }
 
 interface NamedQuotas extends Quotas {
@@ -341,6 +345,7 @@ const endedJobs = checked(binary, (bytes) => {
   return null;
 });
 
+const namedLimit = struct<NamedLimit>({ name: datasetName, ...limitSpec });
 const declaredType = struct<DeclaredType>({ name: typeName, approval: bit });
 const runnerType = struct<RunnerType>({ namespace: namespaceName, name: typeName });
 
@@ -395,6 +400,7 @@ const table: Shape<StateImage> = struct<StateImage>({
   ),
   declaredTypes: since(SINCE.declaredTypes, list(declaredType, OFFERED_NAMES_MAX), []),
   runnerTypes: since(SINCE.declaredTypes, list(runnerType, OFFERED_NAMES_MAX), []),
+  namedLimits: since(SINCE.namedLimits, list(namedLimit, totalOf(NAMED_LIMITS_MAX)), []),
 });
 
 export function encodeState(image: StateImage): Uint8Array {

@@ -32,6 +32,7 @@ import { StreamRegistry } from '../streams/stream-registry.ts';
 import { CodeRegistry } from './code-registry.ts';
 import { EndedJobs, evictedText } from './ended-jobs.ts';
 import { JobRegistry } from './job-registry.ts';
+import { LimitRegistry } from './limit-registry.ts';
 import { ScheduleRegistry } from './schedule-registry.ts';
 import { joinState, type StateImage } from './state-snapshot.ts';
 import { TypeRegistry } from './type-registry.ts';
@@ -54,6 +55,7 @@ export class State {
   readonly datasetNames = new Pool(DATASETS_MAX);
   readonly tokens = new TokenRegistry();
   readonly namespaces = new NamespaceRegistry();
+  readonly namedLimits = new LimitRegistry();
   readonly code = new CodeRegistry(this.blobs, this.namespaces);
   readonly schedules = new ScheduleRegistry(this.blobs, this.code);
   readonly streams = new StreamRegistry(this.blobs, this.datasets, this.namespaces);
@@ -164,6 +166,7 @@ export class State {
       limits: this.jobs.limits,
       streams: this.streams.image,
       endedJobsApart: this.endedJobs.apart,
+      namedLimits: this.namedLimits.inOrder(),
     };
     return yield* joinState(state, { count: this.jobs.count, pieces }, head);
   }
@@ -202,6 +205,7 @@ export class State {
       this.countDataset(dataset, 1);
     }
     for (const { name, ...quotas } of image.quotas) this.namespaces.put(name, quotas);
+    for (const limit of image.namedLimits) this.namedLimits.put(limit);
     for (const schedule of image.schedules) this.schedules.restore(schedule);
     for (const token of image.tokens) this.tokens.restore(token);
     this.audit = AuditLog.from(image.audit, image.protocol);

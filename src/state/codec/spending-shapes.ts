@@ -1,0 +1,65 @@
+/**
+ * Shapes of amounts by unit and of rates, in log entries, snapshots and messages between nodes.
+ */
+import { SINCE } from '../../base/protocol.ts';
+import {
+  checked,
+  type Fields,
+  integer,
+  list,
+  mapped,
+  nullable,
+  oneOf,
+  optional,
+  type Shape,
+  ShapeError,
+  since,
+  struct,
+  text,
+} from '../../base/shapes.ts';
+import {
+  byUnit,
+  isAmount,
+  isUnit,
+  PERIODS,
+  RATE_AMOUNT_MIN,
+  type Rate,
+  UNIT_LENGTH_MAX,
+  UNITS_MAX,
+} from '../../base/spending.ts';
+import { LIMIT_TASKS_MAX, type LimitSpec } from '../model/named-limits.ts';
+
+const unit = checked(text(1, UNIT_LENGTH_MAX), (value, name) => (isUnit(value) ? null : `${name} is not a unit`));
+
+const amount: Shape<number> = {
+  encode: (value) => value,
+  decode(raw, name) {
+    if (!isAmount(raw)) throw new ShapeError(`${name} is not an amount`);
+    return raw + 0; // -0 becomes 0
+  },
+};
+
+/** As a list of pairs in name order. */
+function perUnit<T>(value: Shape<T>, countMax: number): Shape<Readonly<Record<string, T>>> {
+  return mapped(list(struct<{ readonly unit: string; readonly value: T }>({ unit, value }), countMax), {
+    store: (values) => Object.entries(byUnit(Object.entries(values))).map(([unit, value]) => ({ unit, value })),
+    load: (stored) => byUnit(stored.map(({ unit, value }) => [unit, value])),
+  });
+}
+
+export function unitsUpTo(countMax: number): Shape<Readonly<Record<string, number>>> {
+  return perUnit(amount, countMax);
+}
+
+export const units = unitsUpTo(UNITS_MAX);
+/** Of a report, a cursor, an ending or a lease. */
+export const spent = since(SINCE.namedLimits, optional(units), undefined);
+
+export const rate = checked(struct<Rate>({ amount, per: oneOf(...PERIODS) }), (value, name) => {
+  return value.amount >= RATE_AMOUNT_MIN ? null : `${name} is not a positive rate`;
+});
+
+export const limitSpec: Fields<LimitSpec> = {
+  rates: perUnit(rate, UNITS_MAX),
+  tasks: nullable(integer(1, LIMIT_TASKS_MAX)),
+};
