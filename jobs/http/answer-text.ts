@@ -11,8 +11,8 @@ export const ENCODINGS = 'gzip, deflate, br';
 const TEXT_BYTES_MAX = 16 * ANSWER_BYTES_MAX;
 
 /** @throws Error when the body is not what its headers say, or too large */
-export function answerText({ headers, body }: Pick<Answer, 'headers' | 'body'>): string {
-  const limit = { maxOutputLength: TEXT_BYTES_MAX };
+export function answerText({ headers, body }: Pick<Answer, 'headers' | 'body'>, bytesMax = TEXT_BYTES_MAX): string {
+  const limit = { maxOutputLength: bytesMax };
   const unpacked = unpack(body, headers['content-encoding']?.trim().toLowerCase() ?? '', limit);
   const charset = charsetOf(unpacked, headers['content-type'] ?? '');
   if (charset.toLowerCase() === 'utf-8') return UTF_8.decode(unpacked);

@@ -24,8 +24,7 @@ import type { Delivery } from '../../src/state/model/job-types.ts';
 import { answerText, excerptOf } from './answer-text.ts';
 import type { Call } from './calls.ts';
 import { unmet } from './expectation.ts';
-import type { HttpMetadata } from './metadata.ts';
-import { TIMEOUT_MS_DEFAULT } from './metadata.ts';
+import { answerBytesMax, type HttpMetadata, needsBody, TIMEOUT_MS_DEFAULT } from './metadata.ts';
 import type { Pace } from './pace.ts';
 import { BadRequest } from './template.ts';
 import { actionFor, chosenAction, waitMsOf } from './verdict.ts';
@@ -50,9 +49,12 @@ export class CallFailed extends Error {
   /** Another attempt would get the same answer. */
   readonly isFinal: boolean;
   readonly effect: Effect;
+  /** Of the answer that failed it; null without one. */
+  readonly status: number | null;
 
-  constructor(message: string, isFinal: boolean, effect: Effect) {
+  constructor(message: string, isFinal: boolean, effect: Effect, status: number | null = null) {
     super(message);
+    this.status = status;
     this.effect = effect;
     this.isFinal = isFinal;
   }
@@ -73,7 +75,7 @@ export class ServiceBusy extends Error {
 }
 
 export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'timeoutMs' | 'keepAlive' | 'signal'> {
-  readonly metadata: Pick<HttpMetadata, 'status' | 'timeoutMs' | 'result' | 'expect'>;
+  readonly metadata: Pick<HttpMetadata, 'status' | 'timeoutMs' | 'result' | 'expect' | 'each'>;
   readonly delivery: Delivery;
   /** Sends a request of a call with its secrets. Absent: requests are sent as they are. */
   readonly credentials?: {
@@ -86,6 +88,8 @@ export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'tim
   readonly pace: Pick<Pace, 'allows' | 'turn'> | null;
   /** Whether a point that had no effect can be given back without becoming uncertain. Absent: no. */
   readonly canDefer?: boolean;
+  /** How long a call waits by itself for a service that is busy or away. Absent: only where it must. */
+  readonly patienceMs?: number;
   /** What a 401 means: `expired` if the secret has worked, `unsure` if another task may just have found that. Absent: `wrong`. */
   readonly unauthorized?: () => 'expired' | 'unsure' | 'wrong';
   /** Aborts when the task must stop. A request that is under way may end, but it is not sent again. */
@@ -96,7 +100,7 @@ export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'tim
 /** What one request led to. */
 type Outcome =
   | { readonly kind: 'done'; readonly answer: Answer }
-  | { readonly kind: 'fail' | 'fail-attempt'; readonly why: string; readonly effect: Effect }
+  | { readonly kind: 'fail' | 'fail-attempt'; readonly why: string; readonly effect: Effect; readonly status?: number }
   | { readonly kind: 'retry'; readonly why: string; readonly effect: Effect; readonly sends?: number }
   | { readonly kind: 'redirect'; readonly why: string; readonly waitMs: number }
   | { readonly kind: 'wait'; readonly why: string; readonly waitMs: number | null; readonly mayHaveEffect: boolean };
@@ -119,12 +123,13 @@ export class Caller {
   readonly #options: CallerOptions;
   readonly #isRepeatable: boolean;
   readonly #wantsBody: boolean;
+  readonly #answerBytesMax: number;
 
   constructor(options: CallerOptions) {
-    const { result, expect } = options.metadata;
     this.#options = options;
     this.#isRepeatable = options.delivery !== 'at-most-once';
-    this.#wantsBody = (result !== undefined && result !== 'status') || expect !== undefined;
+    this.#answerBytesMax = answerBytesMax(options.metadata) ?? ANSWER_BYTES_MAX;
+    this.#wantsBody = needsBody(options.metadata) || options.metadata.expect !== undefined;
   }
 
   /**
@@ -148,12 +153,12 @@ export class Caller {
       const why =
         hop.processed === null || hop.processed === outcome.why ? outcome.why : `${hop.processed}, then ${outcome.why}`;
       const mayRepeat = this.#isRepeatable || hop.isSafe;
-      const failure = (isFinal: boolean, effect: Effect) =>
-        new CallFailed(why, isFinal, hop.processed === null ? effect : 'accepted');
+      const failure = (isFinal: boolean, effect: Effect, status?: number) =>
+        new CallFailed(why, isFinal, hop.processed === null ? effect : 'accepted', status);
       switch (outcome.kind) {
         case 'fail':
         case 'fail-attempt':
-          throw failure(outcome.kind === 'fail' || hop.processed !== null, outcome.effect);
+          throw failure(outcome.kind === 'fail' || hop.processed !== null, outcome.effect, outcome.status);
         case 'retry': {
           sends += outcome.sends ?? 1;
           const ms = pauseMs(sends);
@@ -194,7 +199,7 @@ export class Caller {
   /** A call waits by itself only where giving its point back would repeat a request, or leave the point uncertain. */
   #waitingMsMax({ processed }: Hop, { kind }: Outcome): number {
     if (!this.#isRepeatable && this.#options.canDefer !== true) return WAITING_MS_MAX;
-    return processed !== null || kind === 'redirect' ? TARGET_WAITING_MS_MAX : 0;
+    return processed !== null || kind === 'redirect' ? TARGET_WAITING_MS_MAX : (this.#options.patienceMs ?? 0);
   }
 
   async #send(call: Call, hop: Hop, sending: Sending): Promise<Outcome> {
@@ -218,7 +223,7 @@ export class Caller {
   async #follow(call: Call, hop: Hop, sending: Sending): Promise<Outcome> {
     const { environment, addresses, metadata, credentials } = this.#options;
     const { timeoutMs = TIMEOUT_MS_DEFAULT } = metadata;
-    const options = { environment, addresses, timeoutMs, ...sending };
+    const options = { environment, addresses, timeoutMs, bytesMax: this.#answerBytesMax, ...sending };
     for (;;) {
       const { outgoing } = hop;
       const answer = await (credentials?.exchange(call, outgoing, options, hop.isOwn) ?? exchange(outgoing, options));
@@ -247,7 +252,7 @@ export class Caller {
     const action = actionFor(status, metadata.status);
     if (action === 'done' && broken !== null && this.#wantsBody) {
       // The next answer would be too large as well.
-      const kind = body.length === ANSWER_BYTES_MAX ? 'fail' : 'retry';
+      const kind = body.length === this.#answerBytesMax ? 'fail' : 'retry';
       return { kind, why: `${host} answered ${status}, and the answer is incomplete: ${broken}`, effect: 'accepted' };
     }
     const complaint = action === 'done' ? this.#complaintAbout(answer) : null;
@@ -257,7 +262,7 @@ export class Caller {
     const why = mask([head, excerptOf(answer, mask)].filter((part) => part !== '').join(': '));
     const isRefused = action === 'fail' && status >= 400 && status < 500;
     const effect = isRefused ? 'none' : complaint?.startsWith(UNREADABLE) ? 'accepted' : 'unknown';
-    if (chosenAction(status, metadata.status) === 'fail') return { kind: 'fail', why, effect };
+    if (chosenAction(status, metadata.status) === 'fail') return { kind: 'fail', why, effect, status };
     const waitMs = waitMsOf(status, headers, action);
     const secret = status === 401 && action === 'fail' && hasSecrets ? unauthorized?.() : undefined;
     if (action === 'wait' || waitMs !== null || secret === 'expired') {
@@ -271,7 +276,7 @@ export class Caller {
     if (secret === 'unsure') return { kind: 'fail-attempt', why, effect };
     // A time that is over does not hold the job, since some CDNs send `Retry-After: 0` with each 403.
     const isTimeOver = status === 403 && headers['retry-after'] !== undefined;
-    return action === 'retry' || isTimeOver ? { kind: 'retry', why, effect } : { kind: 'fail', why, effect };
+    return action === 'retry' || isTimeOver ? { kind: 'retry', why, effect } : { kind: 'fail', why, effect, status };
   }
 
   /** Another status that the metadata counts as done, such as 409, has another body. */
@@ -279,7 +284,7 @@ export class Caller {
     const { expect } = this.#options.metadata;
     if (expect === undefined || answer.status >= 300) return null;
     try {
-      return unmet(expect, answerText(answer));
+      return unmet(expect, answerText(answer, answerBytesMax(this.#options.metadata)));
     } catch (thrown) {
       return `${UNREADABLE} (${errorText(thrown)})`;
     }

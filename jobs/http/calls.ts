@@ -12,6 +12,7 @@ import { defaultType, encodeBody, fillBody } from './bodies.ts';
 import { checkBraces } from './braces.ts';
 import { type Expectation, foreignPath } from './expectation.ts';
 import type { HttpMetadata } from './metadata.ts';
+import { ITSELF } from './paths.ts';
 import {
   BadRequest,
   fillText,
@@ -44,6 +45,8 @@ export interface CallContext {
   readonly job: string;
   /** Headers of every request, such as the epoch. */
   readonly headers: Readonly<Record<string, string>>;
+  /** For rows that are no points: what tells their request from the others of the job. */
+  readonly keyOf?: (rows: readonly InputRow[]) => string;
 }
 
 /** They would end the header, or begin another one. */
@@ -72,7 +75,7 @@ export class CallPlan {
     const headers = Object.entries(metadata.headers ?? {});
     this.#headers = headers.map(([name, value]) => [name.toLowerCase(), parseTemplate(value)]);
     const placeholders = placeholdersIn([metadata.url, metadata.body ?? null, headers.map(([, value]) => value)]);
-    for (const placeholder of placeholders) this.#check(placeholder);
+    for (const placeholder of placeholders) this.#check(placeholder, metadata.chunk !== undefined);
     this.secrets = [...new Set(placeholders.flatMap((one) => (one.kind === 'secret' ? [one.name] : [])))];
     const [brace] = /\{[^{}]*\}/.exec(this.#url.filter((part) => typeof part === 'string').join('')) ?? [];
     if (brace !== undefined) throw refused(`the URL has ${brace}, which is no placeholder`);
@@ -81,8 +84,9 @@ export class CallPlan {
     for (const placeholder of this.#ofResult) {
       if (placeholder.kind === 'secret')
         throw refused(`${nameOf(placeholder)} cannot stand in "result", which is public`);
-      this.#check(placeholder);
+      this.#check(placeholder, metadata.chunk !== undefined && metadata.each === undefined);
     }
+    checkChunk(metadata);
     checkExpectation(metadata.expect ?? {});
     const templates = { headers: metadata.headers ?? null, body: metadata.body ?? null, result };
     const sharedKeys = this.#headers.filter(([name, template]) => KEY_HEADER.test(name) && !template.some(isOfPoints));
@@ -111,7 +115,7 @@ export class CallPlan {
     );
     const valuesIn = (place: Place) => withSecrets(values, (name) => secret(name, masked.origin, place));
     const url = hasSecret(this.#url) ? fillUrl(this.#url, valuesIn('url')) : masked;
-    const headers = new Map<string, string>(Object.entries(this.#standardHeaders({ start, end })));
+    const headers = new Map<string, string>(Object.entries(this.#standardHeaders({ start, end }, rows)));
     for (const [name, template] of this.#headers) {
       if (KEY_HEADER.test(name)) checkKey(name, template, values);
       headers.set(name, headerText(name, fillText(template, valuesIn('headers'))));
@@ -123,14 +127,14 @@ export class CallPlan {
   }
 
   /** Those of the metadata replace them. */
-  #standardHeaders({ start, end }: Range): Record<string, string> {
-    const { job, headers } = this.#context;
+  #standardHeaders({ start, end }: Range, rows: readonly InputRow[]): Record<string, string> {
+    const { job, headers, keyOf } = this.#context;
     const points = this.#metadata.chunk === undefined ? `point/${start}` : `points/${start}-${end}`;
     return {
       'user-agent': 'polaris',
       accept: '*/*',
       'accept-encoding': ENCODINGS,
-      'idempotency-key': `${job}/${points}`,
+      'idempotency-key': `${job}/${keyOf?.(rows) ?? points}`,
       ...headers,
     };
   }
@@ -167,19 +171,31 @@ export class CallPlan {
     };
   }
 
-  #check(placeholder: Placeholder): void {
+  #check(placeholder: Placeholder, isChunk: boolean): void {
     const { kind } = placeholder;
     const name = nameOf(placeholder);
-    const isChunk = this.#metadata.chunk !== undefined;
+    if (this.#context.keyOf !== undefined && (kind === 'point' || kind === 'start' || kind === 'end')) {
+      throw refused(`${name} has no value for selected rows: select their key, and use it as a column`);
+    }
     if (isChunk && (kind === 'point' || kind === 'row')) {
       throw refused(`${name} has no value in a chunk of points: use {start} and {end}, or {rows}`);
     }
-    if (!isChunk && kind === 'rows') throw refused(`${name} needs "chunk", the number of rows of a request`);
+    if (isChunk || kind !== 'rows') return;
+    if (this.#metadata.chunk === undefined) throw refused(`${name} needs "chunk", the number of rows of a request`);
+    throw refused(`${name} has no value in the result of one row: use {row.COLUMN}`);
   }
 }
 
 function refused(why: string): PolarisError {
   return new PolarisError('BAD_METADATA', why);
+}
+
+function checkChunk({ chunk, chunkBytes, each, body }: HttpMetadata): void {
+  if (chunk === undefined && (each ?? chunkBytes) !== undefined)
+    throw refused(`"${each === undefined ? 'chunkBytes' : 'each'}" needs "chunk", the number of rows of a request`);
+  if (chunkBytes !== undefined && body === undefined) throw refused('"chunkBytes" bounds the body, and there is none');
+  if (each !== undefined && each !== ITSELF && foreignPath({ [each]: null }) !== undefined)
+    throw refused(`"${each}" in "each" is not a path: join names and indexes with dots, as in data.items`);
 }
 
 function checkExpectation(expectation: Expectation): void {

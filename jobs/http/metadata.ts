@@ -3,6 +3,7 @@
  */
 
 import type { Json } from '../../src/base/types.ts';
+import { MIB } from '../../src/base/units.ts';
 import type { Expectation } from './expectation.ts';
 import { ACTIONS, type StatusActions } from './verdict.ts';
 
@@ -16,6 +17,10 @@ export interface HttpMetadata {
   readonly allowBraces?: readonly string[];
   /** One request for so many points. Absent: one per point. */
   readonly chunk?: number;
+  /** A chunk whose body would be larger is sent in several requests. */
+  readonly chunkBytes?: number;
+  /** The path of the list in an answer that has one item per point of the chunk. */
+  readonly each?: string;
   /** Requests at a time of each task. */
   readonly concurrency?: number;
   readonly timeoutMs?: number;
@@ -31,6 +36,18 @@ export type ResultColumns = 'status' | 'body' | Readonly<Record<string, string>>
 /** More would not fit into the default `commitEvery`, the most points that a task may have begun. */
 export const CONCURRENCY_MAX = 100;
 export const TIMEOUT_MS_DEFAULT = 30_000;
+/** 256 vectors of 3,072 numbers, each number on a line of its own, take 19 MiB. */
+const ITEMS_ANSWER_BYTES_MAX = 32 * MIB;
+
+/** Undefined: as for any answer. */
+export function answerBytesMax({ each }: Pick<HttpMetadata, 'each'>): number | undefined {
+  return each === undefined ? undefined : ITEMS_ANSWER_BYTES_MAX;
+}
+
+/** Whether the results come from the body of an answer. */
+export function needsBody({ result, each }: Pick<HttpMetadata, 'result' | 'each'>): boolean {
+  return (result !== undefined && result !== 'status') || each !== undefined;
+}
 
 const PLACEHOLDER = '\\{(point|start|end|job|row\\.[^{}]+)\\}';
 const AFTER_HOST = `([^{}]|${PLACEHOLDER}|\\{secret\\.[^{}]+\\})*`;
@@ -76,6 +93,17 @@ export const METADATA_SCHEMA = {
       minimum: 1,
       maximum: 1_000_000,
       description: 'One request for so many points, with {start} and {end}, or {rows}. Default: one per point.',
+    },
+    chunkBytes: {
+      type: 'integer',
+      minimum: 1,
+      description: 'A chunk whose body would have more bytes is sent in several requests.',
+    },
+    each: {
+      type: 'string',
+      minLength: 1,
+      description:
+        'The list in an answer that has one item per point of the chunk, such as data, or . for the whole answer. Paths of "result" then begin at the item.',
     },
     concurrency: {
       type: 'integer',

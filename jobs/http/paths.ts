@@ -3,6 +3,9 @@
  */
 import { isObject, type Json, propertyOf } from '../../src/data/text/json-parser.ts';
 
+/** In `each` and `result`: the whole answer or item. */
+export const ITSELF = '.';
+
 export interface Reached {
   readonly value: Json;
   /** Those that lead to the value. */

@@ -1,37 +1,40 @@
 /**
  * Works a task: takes points, makes their calls, and collects the answers.
  *
- * A task with a width above 1 keeps so many calls in progress (`SlidingCalls`). Otherwise, points are taken in pieces of as many as are called at a time, and a piece is acknowledged as a whole. So when a call of it
- * fails, the others are made again, with the same keys. To find the one that fails, a range that has failed before is worked
- * call by call; then nothing else is repeated.
+ * A task with a width above 1 keeps so many calls in progress (`SlidingCalls`), and so does one with `each` or `chunkBytes`.
+ * Otherwise, points are taken in pieces of as many as are called at a time, and a piece is acknowledged as a whole. So when a
+ * call of it fails, the others are made again, with the same keys. To find the one that fails, a range that has failed before is
+ * worked call by call; then nothing else is repeated.
  *
  * The task ends at the first point whose host refuses it or is held. The leader defers that point, and grants the others again.
  */
 
-import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, PolarisError, waitReason } from '../../src/base/errors.ts';
-import { LAST_CALL_MS } from '../../src/base/limits.ts';
 import { NonRetryableError } from '../../src/base/non-retryable.ts';
 import { rangeText } from '../../src/base/range-text.ts';
 import type { ServiceRefusal } from '../../src/base/services.ts';
 import type { Point, Range } from '../../src/base/types.ts';
-import { type Outcome, SlidingCalls, type SlidingWindow } from '../../src/jobhost/function/sliding-calls.ts';
+import { MIB } from '../../src/base/units.ts';
+import {
+  type Ended,
+  type Outcome,
+  SlidingCalls,
+  type SlidingWindow,
+} from '../../src/jobhost/function/sliding-calls.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
-import { localRules } from '../../src/outbound/addresses.ts';
 import type { Answer } from '../../src/outbound/exchange.ts';
 import type { Environment } from '../../src/outbound/proxy.ts';
-import { ownSecrets } from '../../src/secrets/job-secrets.ts';
 import { RulesError } from '../../src/secrets/rules.ts';
-import { answerText } from './answer-text.ts';
-import { Caller, CallFailed, isFinalFailure, ServiceBusy } from './caller.ts';
-import { type Call, CallPlan, type InputRow } from './calls.ts';
-import { Credentials } from './credentials.ts';
-import { countRequests, describeCall, REQUESTS_SHOWN } from './describe.ts';
+import { CallFailed, isFinalFailure, ServiceBusy } from './caller.ts';
+import type { Call, CallPlan, InputRow } from './calls.ts';
+import { countRequests, describeCalls, REQUESTS_SHOWN } from './describe.ts';
+import { Ending } from './ending.ts';
 import { Hosts } from './hosts.ts';
 import type { HttpMetadata } from './metadata.ts';
 import { Pace } from './pace.ts';
-import type { PathMisses, resultBatch } from './results.ts';
+import type { resultBatch } from './results.ts';
+import { type Called, type Chunk, cut, type ResultRow, rowsIn, Service } from './service.ts';
 import { BadRequest } from './template.ts';
 import { waitMsOf } from './verdict.ts';
 
@@ -41,6 +44,8 @@ const BESIDE_BUSY_MS = 700;
 const GATHER_MS = 20;
 /** Calls that one task defers without sending them. A deferred range is later worked call by call, in one slot. */
 const DEFERRED_CALLS_MAX = 100;
+/** Of the results in one batch: at three bytes each, they stay below the limit of `emit`. */
+const BATCH_CHARACTERS = 16 * MIB;
 
 export async function work(task: TaskContext<HttpMetadata>, environment: Environment): Promise<void> {
   try {
@@ -59,22 +64,16 @@ export async function work(task: TaskContext<HttpMetadata>, environment: Environ
 
 const EXPECTED = [BadRequest, CallFailed, NonRetryableError, PolarisError, RulesError];
 
-/** What this thread has warned about in its present job, so that not each task repeats it. */
-let warned = { job: '', topics: new Set<string>() };
-
-function warnOnce(task: TaskContext<HttpMetadata>, warning: string, topic = warning): void {
-  if (warned.job !== task.job) warned = { job: task.job, topics: new Set() };
-  if (!warned.topics.has(topic)) task.log(`warning: ${warning}`);
-  warned.topics.add(topic);
-}
-
 interface Rows {
   prepare(count: number): Promise<void>;
   take(count: number): Promise<readonly InputRow[]>;
   close(): Promise<void>;
 }
 
-type ResultRow = Parameters<typeof resultBatch>[0][number];
+type HttpTask = TaskContext<HttpMetadata> & {
+  readonly window?: SlidingWindow | null;
+  openWindow?(): SlidingWindow;
+};
 
 /** Why a task with a width begins no further call. */
 interface Interruptions {
@@ -87,17 +86,15 @@ interface Interruptions {
 }
 
 class TaskRun {
-  readonly #task: TaskContext<HttpMetadata> & { readonly window?: SlidingWindow | null };
+  readonly #task: HttpTask;
+  readonly #service: Service;
   readonly #plan: CallPlan;
-  readonly #caller: Caller;
-  readonly #credentials: Credentials;
   readonly #pace: Pace;
   readonly #hosts: Hosts;
   /** Null without an input. */
   readonly #rows: Rows | null;
   /** Rows of the next points, which were read to see their hosts. */
   #rowsAhead: readonly InputRow[] = [];
-  readonly #misses: PathMisses = new Map();
   /** Of the calls of the present piece, as far as they have ended. */
   #hadNoEffect = true;
 
@@ -108,13 +105,8 @@ class TaskRun {
   }
 
   private constructor(task: TaskContext<HttpMetadata>, environment: Environment, rows: Rows | null) {
-    const { job, metadata, delivery } = task;
     this.#task = task;
     this.#rows = rows;
-    const rules = ownSecrets().rules(environment);
-    this.#credentials = new Credentials(rules, environment);
-    this.#plan = new CallPlan(metadata, { job, headers: headersOf(task) });
-    for (const warning of this.#plan.warnings) warnOnce(task, warning);
     this.#pace = new Pace({
       pointsPerSecond: task.pointsPerSecond,
       points: task.end - task.start,
@@ -122,52 +114,49 @@ class TaskRun {
       sleep: (delayMs, signal) => sleep(delayMs, undefined, { signal }),
     });
     this.#hosts = new Hosts(task);
-    this.#caller = new Caller({
-      // A copy, since each request reads the proxy variables, and `process.env` is slow.
-      ...{ environment: { ...environment }, metadata, delivery },
-      addresses: localRules(rules.allowed, environment),
-      credentials: this.#credentials,
-      mask: (text) => this.#credentials.mask(text),
-      log: (line) => task.log(line),
+    this.#service = new Service({
+      ...{ task, metadata: task.metadata, environment },
       pace: this.#pace,
-      stop: task.signal,
       canDefer: this.#hosts.canDefer,
       unauthorized: () => this.#unauthorized(),
     });
+    this.#plan = this.#service.plan;
   }
 
   async work(): Promise<void> {
     const { window = null, start, metadata } = this.#task;
     // Arrow is loaded while the first calls wait. If that fails, the first result reports it.
     if (metadata.result !== undefined) import('./results.ts').catch(() => {});
-    if (window === null) return this.#workInPieces(start, metadata.concurrency ?? 1);
-    return window.width === 1 ? this.#workInPieces(start, 1) : this.#slide(window);
+    const width = window?.width ?? metadata.concurrency ?? 1;
+    // Such chunks end in parts, and a piece would repeat those that have succeeded.
+    const hasParts = (metadata.each ?? metadata.chunkBytes) !== undefined && this.#hosts.canDefer;
+    const sliding = hasParts ? this.#task.openWindow?.() : width > 1 ? window : null;
+    return sliding ? this.#slide({ ...sliding, width }) : this.#workInPieces(start, width);
   }
 
   async #slide(window: SlidingWindow): Promise<void> {
-    const { start, end, signal } = this.#task;
+    const { start, end, signal, commitEvery } = this.#task;
     const { chunk } = this.#plan;
     const ending = new Ending(signal);
     const interruptions: Interruptions = { busy: null, thrown: null, mayHaveEffect: false };
     let isHeld = false;
-    const calls = new SlidingCalls<ResultRow>({
+    const calls = new SlidingCalls<readonly ResultRow[]>({
       ...{ window, start, gatherMs: GATHER_MS },
       // The window of `commitEvery` points bounds them.
       openMax: Number.POSITIVE_INFINITY,
-      bytesOf: ({ text }) => text.length,
+      bytesOf: (rows) => rows.reduce((sum, row) => sum + lengthOf(row), 0),
       prepare: async (next) => {
-        const size = chunk - (((next % chunk) + chunk) % chunk);
+        const size = Math.min(chunk - (((next % chunk) + chunk) % chunk), commitEvery);
         if (next === end || (next > start && !this.#pace.allows(Math.min(size, end - next)))) return null;
-        await this.#credentials.prepare(this.#plan.secrets, signal);
+        await this.#service.prepare();
         isHeld = (await this.#nextPiece(next, size)).held !== null;
         return isHeld ? null : size;
       },
       begin: async (range) => {
         const rows = await this.#takeRows(range.end - range.start);
-        const called = this.#outcomeOf(range, rows, ending.signal, interruptions);
-        return { ended: called.then((outcome) => [{ range, outcome }]) };
+        return { ended: this.#callBeside({ ...range, rows }, ending.signal, interruptions) };
       },
-      emit: (rows, work) => this.#emit(rows, (batch) => window.emit(batch, work)),
+      emit: (results, work) => this.#emit(results.flat(), (batch) => window.emit(batch, work)),
     });
     const next = await calls.run().finally(() => ending.close());
     const { busy, thrown, mayHaveEffect } = interruptions;
@@ -177,41 +166,56 @@ class TaskRun {
     if (isHeld) await this.#workInPieces(next, 1);
   }
 
-  /** Makes one call of a task with a width. */
-  async #outcomeOf(
-    range: Range,
-    rows: readonly InputRow[],
+  /** Calls one chunk while others are in progress. */
+  async #callBeside(
+    chunk: Chunk,
     signal: AbortSignal,
     interruptions: Interruptions,
-  ): Promise<Outcome<ResultRow>> {
+  ): Promise<readonly Ended<readonly ResultRow[]>[]> {
+    const parts: Ended<readonly ResultRow[]>[] = [];
+    const goesOn = (called: Called) => {
+      const outcome = this.#outcomeOf(called, interruptions);
+      parts.push({ range: called.range, outcome });
+      const isLast = outcome.kind === 'interrupted' || (outcome.kind === 'done' && outcome.isLast);
+      return !isLast && !this.#task.signal.aborted;
+    };
+    await this.#service.call(chunk, { signal, mayHalve: (points) => this.#pace.allows(points), goesOn });
+    const rest = { start: parts.at(-1)?.range.end ?? chunk.start, end: chunk.end };
+    if (rest.start === rest.end) return parts;
+    if (this.#task.signal.aborted) interruptions.thrown ??= { value: this.#task.signal.reason };
+    // With at-most-once, points that go back with the end of the task would be uncertain.
+    const mayStay = this.#task.delivery !== 'at-most-once';
+    return [...parts, { range: rest, outcome: { kind: 'interrupted', hadNoEffect: true, mayStay } }];
+  }
+
+  #outcomeOf(called: Called, interruptions: Interruptions): Outcome<readonly ResultRow[]> {
     const waitFor = (origin: string, reason: string, waitMs: number | null) => {
       const { busy } = interruptions;
       if (busy === null || (waitMs ?? 0) > (busy.waitMs ?? 0)) interruptions.busy = { origin, reason, waitMs };
     };
-    let call: Call | null = null;
-    try {
-      call = this.#credentials.call((secret) => this.#plan.call(range, rows, secret));
-      const answer = await this.#caller.call(call, signal);
+    if (called.kind === 'done') {
+      const { call, answer, results } = called;
       const { origin, host } = call.url;
       this.#hosts.reached(origin);
       const waitMs = waitMsOf(answer.status, answer.headers, 'done');
       if (waitMs !== null) waitFor(origin, `${host} answered ${answer.status} and asks to wait`, waitMs);
-      return { kind: 'done', result: this.#resultOf(call, answer, rows), isLast: waitMs !== null };
-    } catch (thrown) {
-      const isBusy = thrown instanceof ServiceBusy;
-      const hadNoEffect =
-        call === null || (isBusy ? !thrown.mayHaveEffect : thrown instanceof CallFailed && thrown.effect === 'none');
-      const mayStay = hadNoEffect || this.#task.delivery !== 'at-most-once';
-      if (!mayStay) this.#logUncertain(range, thrown);
-      const isFailure = thrown instanceof CallFailed || thrown instanceof BadRequest;
-      if (isFailure || !(isBusy || this.#task.signal.aborted || waitReason(thrown) !== null)) {
-        return { kind: 'failed', how: this.#howFailed(thrown, hadNoEffect), error: errorText(thrown) };
-      }
-      if (isBusy) waitFor(call?.url.origin ?? '', thrown.message, thrown.waitMs);
-      else interruptions.thrown ??= { value: thrown };
-      interruptions.mayHaveEffect ||= mayStay && !hadNoEffect;
-      return { kind: 'interrupted', hadNoEffect, mayStay };
+      const result = this.#task.metadata.result === undefined ? null : results;
+      return { kind: 'done', result, isLast: waitMs !== null };
     }
+    const { range, call, thrown } = called;
+    const isBusy = thrown instanceof ServiceBusy;
+    const hadNoEffect =
+      call === null || (isBusy ? !thrown.mayHaveEffect : thrown instanceof CallFailed && thrown.effect === 'none');
+    const mayStay = hadNoEffect || this.#task.delivery !== 'at-most-once';
+    if (!mayStay) this.#logUncertain(range, thrown);
+    const isFailure = thrown instanceof CallFailed || thrown instanceof BadRequest;
+    if (isFailure || !(isBusy || this.#task.signal.aborted || waitReason(thrown) !== null)) {
+      return { kind: 'failed', how: this.#howFailed(thrown, hadNoEffect), error: errorText(thrown) };
+    }
+    if (isBusy) waitFor(call?.url.origin ?? '', thrown.message, thrown.waitMs);
+    else interruptions.thrown ??= { value: thrown };
+    interruptions.mayHaveEffect ||= mayStay && !hadNoEffect;
+    return { kind: 'interrupted', hadNoEffect, mayStay };
   }
 
   /** As `#atLeastOnce` and `#atMostOnce` decide for a task that ends with the failure. */
@@ -276,7 +280,7 @@ class TaskRun {
   /** Before points are taken: without a token none is begun, so none can fail or become uncertain. */
   async #getTokens(): Promise<void> {
     try {
-      await this.#credentials.prepare(this.#plan.secrets, this.#task.signal);
+      await this.#service.prepare();
     } catch (thrown) {
       this.#task.acknowledge();
       throw thrown;
@@ -339,64 +343,57 @@ class TaskRun {
     const { start, end, metadata } = this.#task;
     const { chunk } = this.#plan;
     const count = countRequests({ start, end }, chunk);
-    this.#task.log(`${count} requests${metadata.chunk === undefined ? '' : `, for up to ${chunk} points each`}:`);
-    for (const range of cut({ start, end: Math.min(end, start + REQUESTS_SHOWN * chunk) }, chunk).slice(
-      0,
-      REQUESTS_SHOWN,
-    )) {
-      const rows = (await this.#rows?.take(range.end - range.start)) ?? [];
-      const call = this.#credentials.call((secret) => this.#plan.call(range, rows, secret));
-      for (const line of describeCall(call)) this.#task.log(line);
-    }
+    const atLeast = metadata.chunkBytes === undefined ? '' : 'at least ';
+    const size = metadata.chunk === undefined ? '' : `, for up to ${chunk} points each`;
+    this.#task.log(`${atLeast}${count} requests${size}:`);
+    const last = Math.min(end, (Math.floor(start / chunk) + REQUESTS_SHOWN) * chunk);
+    const rows = (await this.#rows?.take(last - start)) ?? [];
+    for (const line of describeCalls(this.#service, { start, end: last, rows })) this.#task.log(line);
     if (count > REQUESTS_SHOWN) this.#task.log('…');
   }
 
   close(): Promise<void> {
-    for (const [column, why] of this.#misses) {
-      if (why !== null)
-        warnOnce(this.#task, `no answer of this task has the path of "result.${column}": ${why}`, column);
-    }
+    this.#service.close();
     return this.#rows?.close() ?? Promise.resolve();
   }
 
   /** @throws when one of the calls fails, after all have ended */
   async #callAll(piece: Range): Promise<void> {
     this.#hadNoEffect = true;
-    const rows = await this.#takeRows(piece.end - piece.start);
+    const all = { ...piece, rows: await this.#takeRows(piece.end - piece.start) };
     const busy: { readonly origin: string; readonly error: ServiceBusy }[] = [];
-    const ranges = cut(piece, this.#plan.chunk);
     const ending = new Ending(this.#task.signal);
-    const calls = ranges.map(async (range): Promise<{ call: Call; answer: Answer }> => {
-      const ownRows = rows.slice(range.start - piece.start, range.end - piece.start);
-      const call = this.#credentials.call((secret) => this.#plan.call(range, ownRows, secret));
-      try {
-        const answer = await this.#caller.call(call, ending.signal);
+    const goesOn = (called: Called) => {
+      if (called.kind === 'done') {
         this.#hadNoEffect = false;
-        this.#hosts.reached(call.url.origin);
-        return { call, answer };
-      } catch (thrown) {
-        if (!(thrown instanceof CallFailed) || thrown.effect !== 'none') this.#hadNoEffect = false;
-        if (thrown instanceof ServiceBusy) busy.push({ origin: call.url.origin, error: thrown });
-        // The others would only add to what the service cannot take.
-        if (thrown instanceof ServiceBusy && this.#hosts.isOnly) ending.begin(BESIDE_BUSY_MS);
-        throw thrown;
+        this.#hosts.reached(called.call.url.origin);
+        return true;
       }
-    });
-    const settled = await Promise.allSettled(calls);
+      const { call, thrown } = called;
+      if (call !== null && !(thrown instanceof CallFailed && thrown.effect === 'none')) this.#hadNoEffect = false;
+      if (thrown instanceof ServiceBusy) busy.push({ origin: call?.url.origin ?? '', error: thrown });
+      // The others would only add to what the service cannot take.
+      if (thrown instanceof ServiceBusy && this.#hosts.isOnly) ending.begin(BESIDE_BUSY_MS);
+      return false;
+    };
+    // A piece fails as a whole, so it is the leader that halves it.
+    const options = { signal: ending.signal, mayHalve: () => false, goesOn };
+    const chunks = cut(piece, this.#plan.chunk).map((range) => ({ ...range, rows: rowsIn(all, range) }));
+    const calls = (await Promise.all(chunks.map((chunk) => this.#service.call(chunk, options)))).flat();
     ending.close();
-    const failures = settled.flatMap((one) => (one.status === 'rejected' ? [one.reason] : []));
+    const failures = calls.flatMap((one) => (one.kind === 'thrown' ? [one.thrown] : []));
     const [longest] = busy.sort((one, other) => (other.error.waitMs ?? 0) - (one.error.waitMs ?? 0));
     if (longest !== undefined) {
       const { message, waitMs, mayHaveEffect } = longest.error;
-      throw this.#refusal(longest.origin, message, waitMs, mayHaveEffect || ranges.length > 1 ? 'unknown' : 'refused');
+      throw this.#refusal(longest.origin, message, waitMs, mayHaveEffect || calls.length > 1 ? 'unknown' : 'refused');
     }
     // The one that another attempt may change comes first: with it, the piece is not lost.
     if (failures.length > 0) throw failures.find((thrown) => !isFinalFailure(thrown)) ?? failures[0];
-    const done = settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
-    const results = done.flatMap(({ call, answer }) => {
-      return this.#resultOf(call, answer, rows.slice(call.start - piece.start, call.end - piece.start)) ?? [];
-    });
-    await this.#emit(results, (batch) => this.#task.emit(batch));
+    const done = calls.filter((one) => one.kind === 'done');
+    await this.#emit(
+      done.flatMap(({ results }) => results),
+      (batch) => this.#task.emit(batch),
+    );
     for (const one of done) this.#heedWait(one);
   }
 
@@ -409,79 +406,23 @@ class TaskRun {
     throw this.#refusal(url.origin, `${url.host} answered ${status} and asks to wait`, waitMs, 'refused');
   }
 
-  /** Null if the job collects nothing. */
-  #resultOf({ start, end, url }: Call, answer: Answer, rows: readonly InputRow[]): ResultRow | null {
-    const { result: columns } = this.#task.metadata;
-    if (columns === undefined) return null;
-    const text = columns === 'status' ? '' : this.#textOf(answer, url.host);
-    return { start, end, status: answer.status, text, values: this.#plan.valuesOf({ start, end }, rows) };
-  }
-
   async #emit(
     rows: readonly ResultRow[],
     emit: (batch: ReturnType<typeof resultBatch>) => Promise<void>,
   ): Promise<void> {
-    const { result: columns, chunk } = this.#task.metadata;
-    if (columns === undefined) return;
+    const { metadata } = this.#task;
+    if (metadata.result === undefined) return;
     const { resultBatch } = await import('./results.ts');
-    const mask = (text: string) => this.#credentials.mask(text);
-    await emit(resultBatch(rows, { columns, isChunked: chunk !== undefined, misses: this.#misses, mask }));
-  }
-
-  #textOf(answer: Answer, host: string): string {
-    try {
-      const text = answerText(answer);
-      if (text.includes('\uFFFD')) warnOnce(this.#task, UNDECODED);
-      return text;
-    } catch (thrown) {
-      const why = `${host} answered ${answer.status}, but its body cannot be read (${errorText(thrown)})`;
-      throw new CallFailed(why, true, 'accepted');
+    let [first, characters] = [0, 0];
+    for (const [at, row] of rows.entries()) {
+      characters += lengthOf(row);
+      if (characters < BATCH_CHARACTERS && at + 1 < rows.length) continue;
+      await emit(resultBatch(rows.slice(first, at + 1), metadata));
+      [first, characters] = [at + 1, 0];
     }
   }
 }
 
-const UNDECODED = 'an answer has U+FFFD in "result", which stands for bytes that are not text in its character set';
-
-/** Ends the calls of a piece some time after the task has to stop, or after one of them met a busy service. */
-class Ending {
-  readonly #controller = new AbortController();
-  readonly #stop: AbortSignal;
-  readonly #begin = () => this.begin(LAST_CALL_MS);
-  #timer: NodeJS.Timeout | null = null;
-
-  constructor(stop: AbortSignal) {
-    this.#stop = stop;
-    // Each call in progress listens.
-    setMaxListeners(0, this.#controller.signal);
-    stop.addEventListener('abort', this.#begin);
-    if (stop.aborted) this.#begin();
-  }
-
-  get signal(): AbortSignal {
-    return this.#controller.signal;
-  }
-
-  begin(delayMs: number): void {
-    this.#timer ??= setTimeout(() => this.#controller.abort(), delayMs);
-  }
-
-  close(): void {
-    this.#stop.removeEventListener('abort', this.#begin);
-    if (this.#timer !== null) clearTimeout(this.#timer);
-  }
-}
-
-/** Pieces of `size` points that end at its multiples. */
-export function cut({ start, end }: Range, size: number): readonly Range[] {
-  const pieces: Range[] = [];
-  for (let from = start; from < end; ) {
-    const to = Math.min(end, (Math.floor(from / size) + 1) * size);
-    pieces.push({ start: from, end: to });
-    from = to;
-  }
-  return pieces;
-}
-
-function headersOf(task: TaskContext<HttpMetadata>): Readonly<Record<string, string>> {
-  return { ...task.headers(), ...(task.traceparent === null ? {} : { traceparent: task.traceparent }) };
+function lengthOf({ fields }: ResultRow): number {
+  return fields.reduce((sum, field) => sum + (field?.length ?? 0), 0);
 }

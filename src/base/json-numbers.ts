@@ -30,7 +30,7 @@ export function* numbersIn(json: string): Iterable<WrittenNumber> {
 }
 
 /** Not a pattern, which would overflow the stack on a string of millions of characters. */
-function stringEnd(json: string, start: number): number {
+export function stringEnd(json: string, start: number): number {
   let at = start + 1;
   while (at < json.length && json[at] !== '"') at += json[at] === '\\' ? 2 : 1;
   return at + 1;

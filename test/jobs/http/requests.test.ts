@@ -2,11 +2,12 @@ import { tableFromArrays } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
 import { redirected } from '../../../jobs/http/caller.ts';
 import { type Call, CallPlan } from '../../../jobs/http/calls.ts';
+import { contentOf, Fields } from '../../../jobs/http/fields.ts';
 import { type HttpMetadata, METADATA_SCHEMA } from '../../../jobs/http/metadata.ts';
 import { resultBatch } from '../../../jobs/http/results.ts';
 import { rowsOf } from '../../../jobs/http/rows.ts';
+import { cut } from '../../../jobs/http/service.ts';
 import { actionFor } from '../../../jobs/http/verdict.ts';
-import { cut } from '../../../jobs/http/work.ts';
 import { must } from '../../../src/base/assert.ts';
 import { schemaViolation } from '../../../src/http/jobs/metadata-check.ts';
 import { plainBatches } from '../../../src/jobhost/thread/plain-batches.ts';
@@ -208,12 +209,13 @@ describe('an answer', () => {
 
   test('gives the chosen fields of its body', () => {
     const text = '{"data":{"id":9007199254740993,"tags":["a","b"]},"ok":true}';
+    const result = { id: 'data.id', tag: 'data.tags.1', tags: 'data.tags', ok: 'ok', none: 'data.none.x' };
+    const fields = new Fields(result, String);
     const rows = [
-      { start: 1, end: 2, status: 200, text, values: String },
-      { start: 2, end: 3, status: 409, text: 'not JSON', values: String },
+      { start: 1, end: 2, status: 200, ...fields.of(contentOf(text), String) },
+      { start: 2, end: 3, status: 409, ...fields.of(contentOf('not JSON'), String) },
     ];
-    const columns = { id: 'data.id', tag: 'data.tags.1', tags: 'data.tags', ok: 'ok', none: 'data.none.x' };
-    expect(rowsIn([resultBatch(rows, { columns, isChunked: false, misses: new Map(), mask: String })])).toEqual([
+    expect(rowsIn([resultBatch(rows, { result })])).toEqual([
       { point: 1n, status: 200, id: '9007199254740993', tag: 'b', tags: '["a","b"]', ok: 'true', none: null },
       { point: 2n, status: 409, id: null, tag: null, tags: null, ok: null, none: null },
     ]);

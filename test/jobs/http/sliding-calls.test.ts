@@ -13,7 +13,12 @@ import { MemoryData } from '../../../src/testing/memory-data.ts';
 
 const END = 8;
 
-async function started({ width = 3, limit = END, delivery = 'at-least-once' as Delivery, metadata = {} }) {
+async function started({
+  width = 3 as number | null,
+  limit = END,
+  delivery = 'at-least-once' as Delivery,
+  metadata = {},
+}) {
   const open = new Map<number, ServerResponse>();
   const seen: number[] = [];
   const server = createServer(({ url = '' }, response) => {
@@ -29,7 +34,7 @@ async function started({ width = 3, limit = END, delivery = 'at-least-once' as D
   const services = new TaskServices({ held: [], isDeferred: false, hasSucceeded: false });
   const task = new RunningTask({
     order: {
-      ...{ epoch: 1, job: 'job', start: 0, end: END, cursor: 0, attempts: 0, width },
+      ...{ epoch: 1, job: 'job', start: 0, end: END, cursor: 0, attempts: 0, ...(width !== null && { width }) },
       metadata: JSON.stringify({ url, result: 'status', concurrency: 100, ...metadata }),
       options: { delivery, commitEvery: limit },
     },
@@ -40,15 +45,16 @@ async function started({ width = 3, limit = END, delivery = 'at-least-once' as D
   const untilOpen = (...points: number[]) =>
     expect.poll(() => [...open.keys()].sort(), { interval: 2 }).toEqual(points);
   /** Answers each call once it has arrived. */
+  const answerWith = async (point: number, body: string, status = 200) => {
+    while (!open.has(point)) await once(server, 'request');
+    open.get(point)?.writeHead(status).end(body);
+    open.delete(point);
+  };
   const answer = async (status: number, ...points: number[]) => {
-    for (const point of points) {
-      while (!open.has(point)) await once(server, 'request');
-      open.get(point)?.writeHead(status).end();
-      open.delete(point);
-    }
+    for (const point of points) await answerWith(point, '', status);
   };
   const emitted = () => data.emitted.flatMap(({ batch }) => batch.toArray().map((row) => Number(row.point)));
-  return { task, progress, services, setAside, seen, ended, untilOpen, answer, emitted };
+  return { task, progress, services, data, setAside, seen, ended, untilOpen, answer, answerWith, emitted };
 }
 
 test('a call begins when any other ends, within the window, and results are in the order of the points', async () => {
@@ -86,6 +92,41 @@ test.each([
   expect(await ended).toBeUndefined();
   expect(setAside).toEqual([{ start: 1, end: 2, how, error: expect.stringContaining(`answered ${status}`) }]);
   expect([progress.cursor, seen.length, emitted()]).toEqual([END, END, [0, 2, 3, 4, 5, 6, 7]]);
+});
+
+test.each([400, 413])('a chunk that gets a %i is halved until the bad point is alone', async (status) => {
+  const { setAside, seen, ended, answer } = await started({ metadata: { chunk: END } });
+  await answer(status, 0, 0);
+  await answer(200, 0);
+  await answer(status, 2, 2);
+  await answer(200, 3, 4);
+  expect(await ended).toBeUndefined();
+  expect([seen, setAside]).toMatchObject([[0, 0, 0, 2, 2, 3, 4], [{ start: 2, end: 3, how: 'fail' }]]);
+});
+
+test('the halves that have succeeded are kept when the service gets busy', async () => {
+  const { progress, ended, answer } = await started({ metadata: { chunk: END } });
+  await answer(413, 0, 0);
+  await answer(200, 0);
+  await answer(429, 2);
+  expect(await ended).toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
+  expect(progress.cursor).toBe(2);
+});
+
+test('with each, a point has a result row of its own, also without a width', async () => {
+  const metadata = { chunk: 4, each: '.', concurrency: 1, result: { value: '.', of: 'p{point}' } };
+  const { data, setAside, ended, answerWith } = await started({ width: null, metadata });
+  await answerWith(0, '[1.50, "b", null, [1, 2]]');
+  await answerWith(4, '[1, 2, 3]');
+  expect(await ended).toBeUndefined();
+  expect(data.emitted.flatMap(({ batch }) => batch.toArray().map((row) => row.toArray()))).toEqual([
+    [0n, 200, '1.50', 'p0'],
+    [1n, 200, 'b', 'p1'],
+    [2n, 200, null, 'p2'],
+    [3n, 200, '[1,2]', 'p3'],
+  ]);
+  const error = expect.stringContaining('the number of items at "." is 3, and of rows 4');
+  expect(setAside).toEqual([{ start: 4, end: 8, how: 'reject', error }]);
 });
 
 test('a busy service ends the task, which keeps the calls that have succeeded', async () => {

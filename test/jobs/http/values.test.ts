@@ -7,8 +7,8 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { answerText } from '../../../jobs/http/answer-text.ts';
 import { encodeBody, fillBody } from '../../../jobs/http/bodies.ts';
 import { checkBraces } from '../../../jobs/http/braces.ts';
+import { contentOf, Fields } from '../../../jobs/http/fields.ts';
 import { Http } from '../../../jobs/http/index.ts';
-import { resultBatch } from '../../../jobs/http/results.ts';
 import { fillUrl, parseTemplate, type Values } from '../../../jobs/http/template.ts';
 import type { Json } from '../../../src/base/types.ts';
 import { Mask } from '../../../src/secrets/mask.ts';
@@ -137,11 +137,8 @@ test('a result keeps nested numbers, and hides secrets that are numbers or escap
   for (const secret of ['481516', 'a/"b']) mask.add(secret);
   const quoted = (value: Json) => JSON.stringify(value).replaceAll('/', '\\/');
   const text = `{"id":481516,"o":{"a":[1.000000000000000001,1e400]},"inner":${quoted(quoted('a/"b'))}}`;
-  const batch = resultBatch([{ start: 0, end: 1, status: 200, text, values: () => '' }], {
-    columns: { id: 'id', o: 'o', inner: 'inner' },
-    ...{ isChunked: false, misses: new Map(), mask: (shown) => mask.hide(shown) },
-  });
-  expect(rowsIn([batch])).toMatchObject([{ id: '***', o: '{"a":[1.000000000000000001,1e400]}', inner: '"***"' }]);
+  const fields = new Fields({ id: 'id', o: 'o', inner: 'inner' }, (shown) => mask.hide(shown));
+  expect(fields.of(contentOf(text), String).fields).toEqual(['***', '{"a":[1.000000000000000001,1e400]}', '"***"']);
   expect(mask.hide(text)).toContain('"inner":"\\"***\\""');
 });
 

@@ -1,0 +1,136 @@
+/**
+ * What the metadata chooses of an answer: the item of each row (`each`), and the fields of the result (`result`).
+ */
+import { abridged } from '../../src/base/cut-text.ts';
+import { numbersIn } from '../../src/base/json-numbers.ts';
+import { entriesOf, isObject, type Json, keysOf, parseJson, propertyOf } from '../../src/data/text/json-parser.ts';
+import { jsonText } from '../../src/data/text/json-shapes.ts';
+import { membersOf, sliceAt } from './json-slices.ts';
+import type { ResultColumns } from './metadata.ts';
+import { follow, ITSELF, type Reached } from './paths.ts';
+import { fillText, parseTemplate, type Template, type Values } from './template.ts';
+
+/** The body of an answer, or one item of it. */
+export interface Content {
+  readonly text: string;
+  /** Undefined if the text is not JSON. */
+  readonly json: Json | undefined;
+}
+
+/** What `result` chooses of a content. */
+export interface Chosen {
+  /** Null also for a path that is missing. */
+  readonly fields: readonly (string | null)[];
+  /** Describes the first path that is missing. */
+  readonly missing: string | null;
+}
+
+type Mask = (text: string) => string;
+
+export const NO_CONTENT: Content = { text: '', json: undefined };
+const KEYS_SHOWN_LENGTH_MAX = 200;
+
+export function contentOf(text: string): Content {
+  try {
+    return { text, json: parseJson(text) };
+  } catch {
+    return { text, json: undefined };
+  }
+}
+
+/** The names of the columns that `result` adds. */
+export function fieldNames(columns: ResultColumns | undefined): readonly string[] {
+  if (columns === undefined || columns === 'status') return [];
+  return columns === 'body' ? ['body'] : Object.keys(columns);
+}
+
+/** The value at a path, or why there is none. */
+export function find({ json }: Content, path: string, mask: Mask): Reached | string {
+  if (json === undefined) return 'the answer is not JSON';
+  const reached = path === ITSELF ? { value: json, keys: [], isWhole: true } : follow(json, path);
+  if (reached.isWhole || reached.value === null) return reached;
+  const { value, keys } = reached;
+  const place = keys.length === 0 ? 'the answer' : keys.join('.');
+  if (Array.isArray(value)) return `${place} is a list of ${value.length}`;
+  if (!isObject(value)) return `${place} has no fields`;
+  return `${place} has the fields ${abridged(mask([...keysOf(value)].join(', ')), KEYS_SHOWN_LENGTH_MAX)}`;
+}
+
+/** The items of the list at `each` in the order of the rows, or why they do not fit the rows. */
+export function itemsOf(content: Content, each: string, rowCount: number, mask: Mask): readonly Content[] | string {
+  const found = find(content, each, mask);
+  if (typeof found === 'string') return `"each" finds no list at "${each}": ${found}`;
+  if (!Array.isArray(found.value)) return `"each" finds no list at "${each}"`;
+  const list: readonly Json[] = found.value;
+  if (list.length !== rowCount) return `the number of items at "${each}" is ${list.length}, and of rows ${rowCount}`;
+  const items = membersOf(sliceAt(content.text, found.keys)).map(({ text }, at) => ({ text, json: list[at] }));
+  if (!items.every((item) => Number.isInteger(indexOf(item)))) return items;
+  // Services that may reorder their items number them.
+  const ordered = items.toSorted((one, other) => Number(indexOf(one)) - Number(indexOf(other)));
+  const [first = 0, ...others] = ordered.map((item) => Number(indexOf(item)));
+  const isConsecutive = others.every((index, at) => index === first + 1 + at);
+  return isConsecutive ? ordered : `the field "index" of the items at "${each}" does not number them`;
+}
+
+function indexOf({ json }: Content): Json | undefined {
+  return json !== undefined && isObject(json) ? propertyOf(json, 'index') : undefined;
+}
+
+export class Fields {
+  /** By column: why the first answer did not have its path; null once any answer had it. */
+  readonly misses = new Map<string, string | null>();
+  readonly #isBody: boolean;
+  readonly #columns: readonly { readonly name: string; readonly path: string; readonly template: Template }[];
+  /** It gets the chosen values, since a masked answer may no longer be JSON. */
+  readonly #mask: Mask;
+
+  constructor(columns: ResultColumns | undefined, mask: Mask) {
+    const paths = typeof columns === 'object' ? Object.entries(columns) : [];
+    this.#isBody = columns === 'body';
+    this.#columns = paths.map(([name, path]) => ({ name, path, template: parseTemplate(path) }));
+    this.#mask = mask;
+  }
+
+  /** All texts, since the columns of a result are the same in each of its batches and answers differ. */
+  of(content: Content, values: Values): Chosen {
+    if (this.#isBody) return { fields: [this.#mask(content.text)], missing: null };
+    let missing: string | null = null;
+    const fields = this.#columns.map(({ name, path, template }) => {
+      const [first] = template;
+      if (template.length === 1 && typeof first === 'object' && values(first) === 'null') return null;
+      if (template.some((part) => typeof part === 'object')) return fillText(template, values);
+      const field = find(content, path, this.#mask);
+      if (typeof field === 'string') {
+        if (!this.misses.has(name)) this.misses.set(name, field);
+        missing ??= `the answer lacks "${path}" for "result.${name}": ${field}`;
+        return null;
+      }
+      this.misses.set(name, null);
+      if (field.value === null) return null;
+      const { value, keys } = field;
+      return this.#mask(typeof value === 'string' ? value : fieldText(value, sliceAt(content.text, keys)));
+    });
+    return { fields, missing };
+  }
+}
+
+/** Anything but a number or a flat list of numbers has one of these. */
+const NOT_NUMBERS = /["{NI]|.\[/s;
+
+/** On one line, with the digits that the numbers have in `written`. */
+function fieldText(value: Json, written: string): string {
+  if (!NOT_NUMBERS.test(written)) return written.replace(/\s+/g, '');
+  // It also refuses a value that is nested too deeply.
+  const rounded = jsonText(value);
+  const numbers = new Map<string, string>();
+  // Of equal keys the last one counts.
+  for (const { path, text } of numbersIn(written)) numbers.set(JSON.stringify(path), text);
+  const write = (inner: Json, path: readonly (string | number)[]): string => {
+    if (typeof inner === 'number') return numbers.get(JSON.stringify(path)) ?? jsonText(inner);
+    if (Array.isArray(inner)) return `[${inner.map((item, at) => write(item, [...path, at])).join(',')}]`;
+    if (!isObject(inner)) return jsonText(inner);
+    const fields = [...entriesOf(inner)].map(([key, item]) => `${JSON.stringify(key)}:${write(item, [...path, key])}`);
+    return `{${fields.join(',')}}`;
+  };
+  return numbers.size === 0 ? rounded : write(value, []);
+}

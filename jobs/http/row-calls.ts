@@ -1,0 +1,133 @@
+/**
+ * RowCalls: calls a service for rows that are not the points of the task, such as those that a backfill has read.
+ *
+ * Such rows cannot be deferred, and their answers are paid for. So a call waits by itself for a busy service, and whatever
+ * interrupts a batch, the answers that have arrived are returned.
+ */
+import { createHash } from 'node:crypto';
+import { errorText, PolarisError } from '../../src/base/errors.ts';
+import { retryAfterText } from '../../src/base/retry-after.ts';
+import type { TaskContext } from '../../src/jobtype/client.ts';
+import type { Environment } from '../../src/outbound/proxy.ts';
+import { CallFailed, isFinalFailure, ServiceBusy } from './caller.ts';
+import { CallPlan, type InputRow } from './calls.ts';
+import { describeCalls } from './describe.ts';
+import { Ending } from './ending.ts';
+import { fieldNames } from './fields.ts';
+import type { HttpMetadata } from './metadata.ts';
+import { type Called, cut, rowsIn, Service } from './service.ts';
+import { BadRequest } from './template.ts';
+
+/** How long a call waits by itself. After that the job waits, without a slot. */
+const PATIENCE_MS = 60_000;
+
+export type RowOutcome =
+  /** In the order of `columns`. */
+  | { readonly kind: 'done'; readonly values: readonly (string | null)[] }
+  /** `isFinal`: another attempt would get the same answer. */
+  | { readonly kind: 'failed'; readonly error: string; readonly isFinal: boolean };
+
+export interface RowAnswers {
+  /** One per row. Null if the row has no answer because of the interruption. */
+  readonly outcomes: readonly (RowOutcome | null)[];
+  /** What the task throws once it has used the outcomes: a service that is away, a stop, or a mistake of the job. */
+  readonly interruption: { readonly thrown: unknown } | null;
+}
+
+export class RowCalls {
+  /** Names of the values of an outcome. */
+  readonly columns: readonly string[];
+  readonly #task: TaskContext<unknown>;
+  readonly #metadata: HttpMetadata;
+  readonly #service: Service;
+
+  /** @throws PolarisError BAD_METADATA */
+  static check(metadata: HttpMetadata): { readonly columns: readonly string[]; readonly warnings: readonly string[] } {
+    const { chunk, each, result } = metadata;
+    const { warnings } = new CallPlan(metadata, { job: '', headers: {}, keyOf });
+    if (chunk !== undefined && each === undefined && fieldNames(result).length > 0) {
+      const why = '"result" with "chunk" needs "each", the path of the list that has one item per row';
+      throw new PolarisError('BAD_METADATA', why);
+    }
+    return { columns: result === 'status' ? ['status'] : fieldNames(result), warnings };
+  }
+
+  /** @throws PolarisError BAD_METADATA */
+  constructor(task: TaskContext<unknown>, metadata: HttpMetadata, environment: Environment = process.env) {
+    this.columns = RowCalls.check(metadata).columns;
+    this.#task = task;
+    this.#metadata = metadata;
+    this.#service = new Service({ task, metadata, environment, keyOf, pace: null, patienceMs: PATIENCE_MS });
+  }
+
+  /** Never rejects. When it resolves, none of its requests is under way. */
+  async call(rows: readonly InputRow[]): Promise<RowAnswers> {
+    const { signal } = this.#task;
+    const batch = { start: 0, end: rows.length, rows };
+    const outcomes = Array<RowOutcome | null>(rows.length).fill(null);
+    let interruption: RowAnswers['interruption'] = null;
+    const isOver = () => interruption !== null || signal.aborted;
+    const goesOn = (called: Called) => {
+      if (called.kind === 'done' || isFailure(called.thrown)) this.#record(called, outcomes);
+      else interruption ??= { thrown: signal.aborted ? signal.reason : holding(called.thrown) };
+      return !isOver();
+    };
+    await this.#service.prepare().catch((thrown) => {
+      interruption = { thrown };
+    });
+    const ending = new Ending(signal);
+    const ranges = cut(batch, this.#service.plan.chunk).values();
+    const callInTurn = async () => {
+      for (const range of ranges) {
+        if (isOver()) return;
+        const chunk = { ...range, rows: rowsIn(batch, range) };
+        await this.#service.call(chunk, { signal: ending.signal, mayHalve: () => true, goesOn });
+      }
+    };
+    await Promise.all(Array.from({ length: this.#metadata.concurrency ?? 1 }, callInTurn));
+    ending.close();
+    return { outcomes, interruption: interruption ?? (outcomes.includes(null) ? { thrown: signal.reason } : null) };
+  }
+
+  /** The lines of the first requests, with secrets masked. */
+  describe(rows: readonly InputRow[]): readonly string[] {
+    return describeCalls(this.#service, { start: 0, end: rows.length, rows });
+  }
+
+  #record(called: Called, outcomes: (RowOutcome | null)[]): void {
+    if (called.kind === 'thrown') {
+      const { range, thrown } = called;
+      const isFinal = isFinalFailure(thrown);
+      outcomes.fill({ kind: 'failed', error: errorText(thrown), isFinal }, range.start, range.end);
+      return;
+    }
+    for (const { start, end, status, fields, missing } of called.results) {
+      const values = this.#metadata.result === 'status' ? [String(status)] : fields;
+      // A misspelt path would overwrite a column with nulls. Another status that counts as done has another body.
+      const isFailed = missing !== null && status < 300;
+      outcomes.fill(
+        isFailed ? { kind: 'failed', error: missing, isFinal: true } : { kind: 'done', values },
+        start,
+        end,
+      );
+    }
+  }
+}
+
+/** The same whenever the same rows are sent. */
+function keyOf(rows: readonly InputRow[]): string {
+  const hash = createHash('sha256');
+  for (const row of rows) hash.update(row.object());
+  return `rows/${hash.digest('hex').slice(0, 32)}`;
+}
+
+function isFailure(thrown: unknown): boolean {
+  return thrown instanceof CallFailed || thrown instanceof BadRequest;
+}
+
+/** A busy service holds the job, and costs it no attempt. */
+function holding(thrown: unknown): unknown {
+  if (!(thrown instanceof ServiceBusy)) return thrown;
+  const { waitMs, message } = thrown;
+  return new PolarisError('SERVICE_UNAVAILABLE', waitMs === null ? message : retryAfterText(waitMs, message));
+}

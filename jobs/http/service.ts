@@ -1,0 +1,215 @@
+/**
+ * Service: the calls of one task, from rows to the fields of their answers. The job types `http` and `sql` share it.
+ *
+ * A chunk may take several requests: as many as `chunkBytes` needs, and two more whenever the service rejects the rows of one.
+ */
+import { errorText } from '../../src/base/errors.ts';
+import type { Point, Range } from '../../src/base/types.ts';
+import type { TaskContext } from '../../src/jobtype/client.ts';
+import { localRules } from '../../src/outbound/addresses.ts';
+import type { Answer } from '../../src/outbound/exchange.ts';
+import type { Environment } from '../../src/outbound/proxy.ts';
+import { ownSecrets } from '../../src/secrets/job-secrets.ts';
+import { answerText } from './answer-text.ts';
+import { Caller, type CallerOptions, CallFailed } from './caller.ts';
+import { type Call, type CallContext, CallPlan, type InputRow } from './calls.ts';
+import { Credentials } from './credentials.ts';
+import { type Chosen, type Content, contentOf, Fields, itemsOf, NO_CONTENT } from './fields.ts';
+import { answerBytesMax, type HttpMetadata, needsBody } from './metadata.ts';
+import { BadRequest } from './template.ts';
+
+export interface ServiceOptions
+  extends Pick<CallerOptions, 'pace' | 'canDefer' | 'unauthorized' | 'patienceMs'>,
+    Pick<CallContext, 'keyOf'> {
+  readonly task: TaskContext<unknown>;
+  readonly metadata: HttpMetadata;
+  readonly environment: Environment;
+}
+
+/** Consecutive points, with their rows if the requests need any. */
+export interface Chunk extends Range {
+  readonly rows: readonly InputRow[];
+}
+
+/** What `result` chooses for a request, or with `each` for a point. */
+export interface ResultRow extends Range, Chosen {
+  readonly status: number;
+}
+
+/** The end of one call. */
+export type Called = { readonly range: Range } & (
+  | { readonly kind: 'done'; readonly call: Call; readonly answer: Answer; readonly results: readonly ResultRow[] }
+  /** `call` is null if no request could be made. */
+  | { readonly kind: 'thrown'; readonly call: Call | null; readonly thrown: unknown }
+);
+
+export interface ChunkOptions {
+  /** Ends the calls at once. */
+  readonly signal: AbortSignal;
+  /** Whether the two halves of so many points may be sent. */
+  readonly mayHalve: (points: number) => boolean;
+  /** Whether the rest of the chunk is called after this call. */
+  readonly goesOn: (called: Called) => boolean;
+}
+
+/** With these a service rejects what a request contains, or its size. */
+const STATUSES_OF_ROWS = [400, 413, 422];
+const UNDECODED = 'an answer has U+FFFD in "result", which stands for bytes that are not text in its character set';
+
+/** What this thread has warned about in its present job, so that not each task repeats it. */
+let warned = { job: '', topics: new Set<string>() };
+
+export class Service {
+  readonly plan: CallPlan;
+  readonly #task: TaskContext<unknown>;
+  readonly #metadata: HttpMetadata;
+  readonly #credentials: Credentials;
+  readonly #caller: Caller;
+  readonly #fields: Fields;
+  readonly #mask = (text: string) => this.#credentials.mask(text);
+
+  /** @throws PolarisError BAD_METADATA */
+  constructor({ task, metadata, environment, keyOf, ...calling }: ServiceOptions) {
+    const rules = ownSecrets().rules(environment);
+    const headers = { ...task.headers(), ...(task.traceparent === null ? {} : { traceparent: task.traceparent }) };
+    this.#task = task;
+    this.#metadata = metadata;
+    this.#credentials = new Credentials(rules, environment);
+    this.#fields = new Fields(metadata.result, this.#mask);
+    this.plan = new CallPlan(metadata, { job: task.job, headers, ...(keyOf && { keyOf }) });
+    for (const warning of this.plan.warnings) this.#warnOnce(warning);
+    this.#caller = new Caller({
+      // A copy, since each request reads the proxy variables, and `process.env` is slow.
+      ...{ environment: { ...environment }, metadata, delivery: task.delivery, ...calling },
+      addresses: localRules(rules.allowed, environment),
+      credentials: this.#credentials,
+      mask: this.#mask,
+      log: (line) => task.log(line),
+      stop: task.signal,
+    });
+  }
+
+  /** Gets the access tokens that the calls need. @throws PolarisError SERVICE_UNAVAILABLE */
+  prepare(): Promise<void> {
+    return this.#credentials.prepare(this.plan.secrets, this.#task.signal);
+  }
+
+  /** The first request of a chunk, with its secrets masked. @throws BadRequest, RulesError */
+  firstCall(chunk: Chunk): Call {
+    const { chunkBytes = Number.POSITIVE_INFINITY } = this.#metadata;
+    const upTo = (end: Point) => {
+      const range = { start: chunk.start, end };
+      return this.#credentials.call((secret) => this.plan.call(range, rowsIn(chunk, range), secret));
+    };
+    const fits = ({ body }: Call) => (body?.length ?? 0) <= chunkBytes;
+    const whole = upTo(chunk.end);
+    if (fits(whole)) return whole;
+    // The longest one that fits, so that an attempt that begins behind it cuts the rest in the same places.
+    let longest = upTo(chunk.start + 1);
+    for (let tooLong = chunk.end; tooLong - longest.end > 1; ) {
+      const call = upTo(longest.end + Math.floor((tooLong - longest.end) / 2));
+      if (fits(call)) longest = call;
+      else tooLong = call.end;
+    }
+    return longest;
+  }
+
+  /** Makes the calls of a chunk one after another. Never rejects. @returns them in the order of their points, from the first on */
+  async call(chunk: Chunk, { signal, mayHalve, goesOn }: ChunkOptions): Promise<readonly Called[]> {
+    const ended: Called[] = [];
+    // Of the parts that are open, the next one last.
+    const ends = [chunk.end];
+    for (let start = chunk.start, end = ends.at(-1); end !== undefined; end = ends.at(-1)) {
+      const called = await this.#callFirst({ start, end, rows: rowsIn(chunk, { start, end }) }, signal);
+      const points = called.range.end - start;
+      if (called.range.end < end) ends.push(called.range.end);
+      if (called.kind === 'thrown' && isOfRows(called.thrown) && points > 1 && mayHalve(points)) {
+        ends.push(start + Math.floor(points / 2));
+        continue;
+      }
+      ended.push(called);
+      start = ends.pop() ?? end;
+      if (!goesOn(called)) break;
+    }
+    return ended;
+  }
+
+  /** Warns about paths of `result` that no answer had. */
+  close(): void {
+    for (const [column, why] of this.#fields.misses) {
+      if (why !== null) this.#warnOnce(`no answer of this task has the path of "result.${column}": ${why}`, column);
+    }
+  }
+
+  async #callFirst(chunk: Chunk, signal: AbortSignal): Promise<Called> {
+    let call: Call | null = null;
+    try {
+      call = this.firstCall(chunk);
+      const answer = await this.#caller.call(call, signal);
+      return { kind: 'done', range: rangeOf(call), call, answer, results: this.#resultsOf(call, answer, chunk) };
+    } catch (thrown) {
+      return { kind: 'thrown', range: rangeOf(call ?? chunk), call, thrown };
+    }
+  }
+
+  /** @throws CallFailed */
+  #resultsOf(call: Call, answer: Answer, chunk: Chunk): readonly ResultRow[] {
+    const { each } = this.#metadata;
+    const { status } = answer;
+    const rowOf = (range: Range, content: Content): ResultRow => {
+      return { ...range, status, ...this.#fields.of(content, this.plan.valuesOf(range, rowsIn(chunk, range))) };
+    };
+    const content = needsBody(this.#metadata) ? this.#contentOf(call, answer) : NO_CONTENT;
+    if (each === undefined) return [rowOf(rangeOf(call), content)];
+    const count = call.end - call.start;
+    // Another status that the metadata counts as done, such as 409, has another body.
+    const items = status < 300 ? itemsOf(content, each, count, this.#mask) : Array<Content>(count).fill(NO_CONTENT);
+    if (typeof items === 'string')
+      throw new CallFailed(`${call.url.host} answered ${status}, but ${items}`, true, 'accepted');
+    return items.map((item, at) => rowOf({ start: call.start + at, end: call.start + at + 1 }, item));
+  }
+
+  #contentOf({ url }: Call, answer: Answer): Content {
+    const { result, each } = this.#metadata;
+    try {
+      const text = answerText(answer, answerBytesMax(this.#metadata));
+      if (result !== undefined && text.includes('\uFFFD')) this.#warnOnce(UNDECODED);
+      return typeof result === 'object' || each !== undefined ? contentOf(text) : { text, json: undefined };
+    } catch (thrown) {
+      const why = `${url.host} answered ${answer.status}, but its body cannot be read (${errorText(thrown)})`;
+      throw new CallFailed(why, true, 'accepted');
+    }
+  }
+
+  #warnOnce(warning: string, topic = warning): void {
+    const { job } = this.#task;
+    if (warned.job !== job) warned = { job, topics: new Set() };
+    if (!warned.topics.has(topic)) this.#task.log(`warning: ${warning}`);
+    warned.topics.add(topic);
+  }
+}
+
+/** Whether one row may be the cause, and the request had no effect. */
+function isOfRows(thrown: unknown): boolean {
+  if (!(thrown instanceof CallFailed)) return thrown instanceof BadRequest;
+  return thrown.isFinal && thrown.effect === 'none' && STATUSES_OF_ROWS.includes(thrown.status ?? 0);
+}
+
+function rangeOf({ start, end }: Range): Range {
+  return { start, end };
+}
+
+export function rowsIn(chunk: Chunk, { start, end }: Range): readonly InputRow[] {
+  return chunk.rows.slice(start - chunk.start, end - chunk.start);
+}
+
+/** Pieces of `size` points that end at its multiples. */
+export function cut({ start, end }: Range, size: number): readonly Range[] {
+  const pieces: Range[] = [];
+  for (let from = start; from < end; ) {
+    const to = Math.min(end, (Math.floor(from / size) + 1) * size);
+    pieces.push({ start: from, end: to });
+    from = to;
+  }
+  return pieces;
+}

@@ -1,0 +1,145 @@
+/** Calls for rows that are no points, as a backfill makes them. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { json } from 'node:stream/consumers';
+import fc from 'fast-check';
+import { expect, onTestFinished, test } from 'vitest';
+import type { InputRow } from '../../../jobs/http/calls.ts';
+import { membersOf } from '../../../jobs/http/json-slices.ts';
+import type { HttpMetadata } from '../../../jobs/http/metadata.ts';
+import { RowCalls } from '../../../jobs/http/row-calls.ts';
+import { SharedProgress } from '../../../src/jobhost/protocol/shared-progress.ts';
+import { RunningTask } from '../../../src/jobhost/thread/running-task.ts';
+
+type Reply = { readonly status?: number; readonly headers?: Record<string, string>; readonly body?: string };
+
+const upper = (texts: readonly string[]): Reply => ({
+  body: JSON.stringify({ data: texts.map((text, index) => ({ index, text: text.toUpperCase() })) }),
+});
+const rowsOf = (...texts: string[]): InputRow[] =>
+  texts.map((text) => ({ value: () => JSON.stringify(text), object: () => JSON.stringify({ text }) }));
+const done = (...texts: string[]) => texts.map((text) => ({ kind: 'done', values: [text] }));
+
+async function started(reply: (texts: string[]) => Reply, metadata: Partial<HttpMetadata> = {}) {
+  const seen: string[] = [];
+  const keys: unknown[] = [];
+  const server = createServer(async (request, response) => {
+    const texts = (await json(request)) as string[];
+    seen.push(texts.join(''));
+    keys.push(request.headers['idempotency-key']);
+    const { status = 200, headers, body } = reply(texts);
+    response.writeHead(status, headers).end(body);
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+  const task = new RunningTask({
+    order: {
+      ...{ epoch: 1, job: 'job', start: 0, end: 1, cursor: 0, attempts: 0, metadata: '{}' },
+      options: { delivery: 'exactly-once', commitEvery: 1 },
+    },
+    ...{ progress: SharedProgress.create(0, 1, 1, Number.POSITIVE_INFINITY), worker: 'w1', codeHash: 'code' },
+    ...{ isWhole: false, nudge: () => {}, log: () => {}, data: null },
+  });
+  const whole = { url, chunk: 4, body: '{rows.text}', each: 'data', result: { text: 'text' }, ...metadata };
+  return { task, seen, keys, calls: new RowCalls(task, whole, {}) };
+}
+
+test('each row gets its item, and the same rows get the same key', async () => {
+  const { calls, seen, keys } = await started(upper, { concurrency: 2 });
+  expect(await calls.call(rowsOf(...'abcdef'))).toEqual({ outcomes: done(...'ABCDEF'), interruption: null });
+  await calls.call(rowsOf(...'ef'));
+  expect(keys[2]).toBe(keys[seen.indexOf('ef')]);
+  expect([seen.toSorted(), new Set(keys).size]).toEqual([['abcd', 'ef', 'ef'], 2]);
+});
+
+test('items that are numbered are matched by their index', async () => {
+  const body = '{"data": [{"index": 1, "text": "B"}, {"index": 0, "text": "A"}]}';
+  const { calls } = await started(() => ({ body }));
+  expect((await calls.call(rowsOf('a', 'b'))).outcomes).toEqual(done('A', 'B'));
+});
+
+test('a bad row fails alone, and no answer is asked for twice', async () => {
+  const { calls, seen } = await started((texts) => (texts.includes('c') ? { status: 400, body: 'no' } : upper(texts)));
+  const failed = { kind: 'failed', isFinal: true, error: expect.stringMatching(/400 Bad Request: no$/) };
+  expect((await calls.call(rowsOf(...'abcde'))).outcomes).toEqual([...done('A', 'B'), failed, ...done('D', 'E')]);
+  expect(seen).toEqual(['abcd', 'ab', 'cd', 'c', 'd', 'e']);
+});
+
+test.each([
+  [{ status: 404 }, '404'],
+  [upper(['a']), 'the number of items at "data" is 1, and of rows 2'],
+  [{ body: '{"items": []}' }, '"each" finds no list at "data": the answer has the fields items'],
+  [{ body: '{"data": [{"index": 0}, {"index": 0}]}' }, 'does not number them'],
+  [{ body: '{"data": [{"txt": 1}, {"txt": 2}]}' }, 'lacks "text" for "result.text": the answer has the fields txt'],
+  [{ body: '<p>' }, 'the answer is not JSON'],
+])('the answer %j fails all rows of its request', async (reply, error) => {
+  const { calls, seen } = await started(() => reply);
+  const failed = { kind: 'failed', isFinal: true, error: expect.stringContaining(error) };
+  expect([(await calls.call(rowsOf('a', 'b'))).outcomes, seen]).toEqual([[failed, failed], ['ab']]);
+});
+
+test('chunkBytes bounds a request, and a larger row is sent alone', async () => {
+  const { calls, seen } = await started(upper, { chunk: 100, chunkBytes: '["a","b","c"]'.length });
+  const texts = [...'abcd', 'a row that is too long', ...'ef'];
+  expect((await calls.call(rowsOf(...texts))).outcomes).toEqual(done(...texts.map((text) => text.toUpperCase())));
+  expect(seen).toEqual(['abc', 'd', 'a row that is too long', 'ef']);
+});
+
+test('an answer with items may have more than 1 MiB', async () => {
+  const text = 'a'.repeat(2 ** 21);
+  const { calls } = await started(() => upper([text]));
+  expect((await calls.call(rowsOf('a'))).outcomes).toMatchObject([{ kind: 'done' }]);
+});
+
+test('a short wait is made in place, and a long one keeps the answers and holds the job', async () => {
+  const waits = [null, '1', null, '3600000'];
+  const { calls } = await started(
+    (texts) => {
+      const wait = waits.shift();
+      return wait ? { status: 429, headers: { 'retry-after-ms': wait } } : upper(texts);
+    },
+    { chunk: 1 },
+  );
+  expect(await calls.call(rowsOf(...'abcd'))).toMatchObject({
+    outcomes: [...done('A', 'B'), null, null],
+    interruption: { thrown: { code: 'SERVICE_UNAVAILABLE', message: expect.stringContaining('retry after 3600 s') } },
+  });
+});
+
+test('after a stop, the call under way ends and no other begins', async () => {
+  const { calls, task } = await started(
+    (texts) => {
+      task.stop();
+      return upper(texts);
+    },
+    { chunk: 1 },
+  );
+  expect(await calls.call(rowsOf('a', 'b'))).toEqual({
+    outcomes: [...done('A'), null],
+    interruption: { thrown: task.signal.reason },
+  });
+});
+
+test.each([
+  [{ url: 'http://crm/{point}' }, '{point} has no value for selected rows'],
+  [{ chunk: 2, result: 'body' }, '"result" with "chunk" needs "each"'],
+  [{ each: 'data' }, '"each" needs "chunk"'],
+  [{ chunk: 2, each: 'data[*]' }, 'is not a path'],
+  [{ chunk: 2, chunkBytes: 10 }, 'bounds the body'],
+  [{ chunk: 2, each: 'data', result: { ids: '{rows.id}' } }, 'use {row.COLUMN}'],
+] as const)('the metadata %j is refused', (metadata, error) => {
+  expect(() => RowCalls.check({ url: 'http://crm/', ...metadata })).toThrow(error);
+});
+
+test('the members of any JSON are cut as they are written', () => {
+  const container = fc.oneof(fc.array(fc.jsonValue()), fc.dictionary(fc.string(), fc.jsonValue()));
+  const property = fc.property(container, fc.constantFrom(0, 2), (value, indent) => {
+    const members = membersOf(JSON.stringify(value, null, indent));
+    expect(members.map(({ key, text }) => [key, JSON.stringify(JSON.parse(text))])).toEqual(
+      Object.entries(value).map(([key, member]) => [key, JSON.stringify(member)]),
+    );
+  });
+  fc.assert(property, { seed: 1 });
+});
