@@ -30,6 +30,7 @@ export type { AppendJson, ColumnChangeJson, StreamJson } from './api/streams.ts'
 export type { TableReading } from './api/table-reading.ts';
 export type { TokenJson } from './api/tokens.ts';
 export { type ErrorCode, PolarisError } from './base/errors.ts';
+export type { Units } from './base/spending.ts';
 export type { Json } from './base/types.ts';
 export type { AccessTokens, CreatedToken, TokenRequest } from './client/access-tokens.ts';
 export type { CodeOptions, CodePaths, CodeReport, CodeSource } from './client/code/code-source.ts';
@@ -115,6 +116,7 @@ export {
   type SinkContents,
   type StartingJob,
 } from './jobtype/master.ts';
+export type { Taken } from './jobtype/meter.ts';
 export { type KeyedState, Partition, type PartitionContext, type ResultRows } from './jobtype/partition.ts';
 export {
   type BatchTask,

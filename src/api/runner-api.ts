@@ -2,6 +2,7 @@
  * Requests of runners to the leader, and the responses: the messages between nodes (wire/messages.ts) as requests of their
  * own. A client may close its connection before the response.
  */
+import type { Units } from '../base/spending.ts';
 import type { Epoch, Incarnation, InstanceId, NodeId, Point } from '../base/types.ts';
 import type { Offer, StampedCheckpoint, StampedOutput } from '../state/model/job-types.ts';
 import type { WorkerRights } from '../state/model/worker-rights.ts';
@@ -45,8 +46,6 @@ export interface RunnerClaim extends SessionRequest {
   readonly waitMs: number;
 }
 
-/** Progress or end of one task. */
-
 /** How far one task is, or how it ended. */
 export interface RunnerReport extends SessionRequest {
   readonly kind: 'report';
@@ -60,6 +59,8 @@ export interface RunnerReport extends SessionRequest {
   readonly error: string;
   /** With `fail`: no further attempt at these points can succeed. Absent: false. */
   readonly nonRetryable?: boolean | undefined;
+  /** As in `TaskReport`. */
+  readonly spent?: Units | undefined;
   /** Outputs of points below the cursor. */
   readonly outputs: readonly StampedOutput[];
   /** Of a pipeline that has finished a stage for all points of the task. */

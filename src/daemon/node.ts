@@ -612,13 +612,12 @@ export class Node {
       case 'join-refused':
       case 'leases':
       case 'reported':
+      case 'admitted':
       case 'ended':
       case 'load-partitions':
       case 'step-partitions':
       case 'keep-partitions':
         this.#worker?.message(message);
-        return;
-      case 'admitted':
         return;
       case 'clock':
       case 'clock-reply':

@@ -13,9 +13,11 @@
  */
 
 import type { RecordBatch, StructRowProxy, Table } from 'apache-arrow';
+import type { Units } from '../base/spending.ts';
 import type { Epoch, JobId, Json, NodeId, Point, Range } from '../base/types.ts';
 import type { Rows } from '../data/rows/plain-rows.ts';
 import type { Delivery } from '../state/model/job-types.ts';
+import type { Taken } from './meter.ts';
 
 /** Rows of the job's input for the points `[start, end)`: row 0 of `batch` belongs to point `start`. */
 export interface BatchPiece extends Range {
@@ -102,6 +104,22 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    */
   headers(point?: Point): Record<string, string>;
   /**
+   * Waits until the limits and the budget of the job allow a call with this estimated cost. Without any, it only counts.
+   *
+   * ```ts
+   * const taken = await task.take({ requests: 1, tokens: text.length / 4 });
+   * const answer = await classify(text);
+   * taken.settle({ tokens: answer.usage.total_tokens });
+   * ```
+   *
+   * Calls get their turns in order, and the wait does not count for `taskTimeoutMs`. If the task must stop first, as at its budget,
+   * it rejects with `signal.reason`, and the point is not acknowledged.
+   *
+   * @param estimate by unit. Default: one of `requests`.
+   * @throws PolarisError BAD_OPTION for an amount that is not a number from 0 on, and beyond 8 units in a task.
+   */
+  take(estimate?: Units): Promise<Taken>;
+  /**
    * An error to throw when a service asks to wait, as HTTP does with status 429 and `Retry-After`:
    *
    * ```ts
@@ -109,7 +127,8 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    * ```
    *
    * The job gets no task on any worker for so long, then continues at its former rate, and loses no attempt. The point that threw
-   * runs again; with `at-most-once` it becomes uncertain. The longest time is a day.
+   * runs again; with `at-most-once` it becomes uncertain. The longest time is a day. After a `take`, it also counts as
+   * `refused(seconds)`.
    *
    * @param reason is shown with the job.
    */

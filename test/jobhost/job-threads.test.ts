@@ -62,6 +62,7 @@ test('a task that was split while it waited in a thread keeps its new end when i
       nudge: ended,
       line: ended,
       data: ended,
+      demand: () => {},
       narrowed: ended,
       ended,
       stuck: ended,

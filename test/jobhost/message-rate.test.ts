@@ -38,7 +38,15 @@ test('progress lines of a program are reported immediately only every half commi
   const ending = await new Promise<AttemptEnding>((ended, stuck) => {
     const order = { epoch: 1, job: 'job', name: 'exec', start: 0, end, cursor: 0, claimed: 0, attempts: 0 };
     const metadata = JSON.stringify({ command: ['sh', '-c', script] });
-    const events = { nudge: () => void nudges++, line: () => {}, data: () => {}, narrowed: () => {}, ended, stuck };
+    const events = {
+      nudge: () => void nudges++,
+      line: () => {},
+      data: () => {},
+      narrowed: () => {},
+      demand: () => {},
+      ended,
+      stuck,
+    };
     new Program({
       order: { ...order, metadata, options: fillOptions({ commitEvery }), input: null, checkpoint: null },
       records: new ProgramRecords(dir),

@@ -200,7 +200,7 @@ test('the job host has no time limit for the programs of a released task either'
       slots: [0],
       mark: 'test/',
       spool: cwd,
-      events: { nudge: () => {}, line, data: () => {}, narrowed: () => {}, ended, stuck },
+      events: { nudge: () => {}, line, data: () => {}, narrowed: () => {}, demand: () => {}, ended, stuck },
     });
   });
   expect(ending).toMatchObject({ ending: 'release', cursor: 1, begun: 1 });

@@ -112,7 +112,15 @@ it('may read more lines than a pipe takes at once before it answers', async () =
   const ending = await new Promise<AttemptEnding>((ended, stuck) => {
     const line = () => {};
     const programs = new StandingPrograms({ records: new ProgramRecords(dir), nextMark: randomUUID, line, stuck });
-    programs.run(command, order, { nudge: () => {}, line, data: () => {}, narrowed: () => {}, ended, stuck });
+    programs.run(command, order, {
+      nudge: () => {},
+      line,
+      data: () => {},
+      narrowed: () => {},
+      demand: () => {},
+      ended,
+      stuck,
+    });
     onTestFinished(() => programs.retire());
   });
   expect(ending).toMatchObject({ cursor: end, ending: 'complete' });

@@ -71,6 +71,7 @@ export class MemoryRange {
       signal: this.abort.signal,
       checkpoint: store,
       headers: () => ({}),
+      take: async () => ({ settle: () => {}, refused: () => {} }),
       retryAfter: () => unused(),
       pauseJob: () => unused(),
       nonRetryable: () => unused(),

@@ -12,6 +12,7 @@ import type { Handle } from '../../base/handle.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { ServiceReport } from '../../base/services.ts';
+import type { Units } from '../../base/spending.ts';
 import type { Address, Epoch, JobId, LogIndex, NodeId, Point, Range, Term } from '../../base/types.ts';
 import type { TraceEvent } from '../../raft/types.ts';
 import type { StateEvent } from '../../state/model/events.ts';
@@ -29,7 +30,7 @@ import type { SetAside } from '../../state/model/set-aside.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { Store } from '../../store/types.ts';
-import type { SetUpFailure, TaskOrder } from '../../wire/messages.ts';
+import type { Demand, SetUpFailure, TaskOrder } from '../../wire/messages.ts';
 import type { Network } from '../../wire/network.ts';
 import type { HookClient } from './hook-client.ts';
 import type { PartitionExecutor } from './partition-executor.ts';
@@ -74,6 +75,8 @@ export interface ExecutorEnding {
   readonly services?: ServiceReport;
   /** Its code could not be set up: it is released with the cause as `error`, and no point was begun. Absent: it could. */
   readonly setUp?: SetUpFailure;
+  /** By all its calls. Absent: it made none, or its code has not ended in order. */
+  readonly spent?: Units;
 }
 
 export interface ExecutorHandler {
@@ -94,6 +97,8 @@ export interface ExecutorHandler {
   checkpoint(epoch: Epoch, checkpoint: StampedCheckpoint): void;
   /** The task only waits for slow calls: it begins no point from `end` on, and has at most `width` in progress. May be repeated. */
   narrowed?(epoch: Epoch, end: Point, width: number): void;
+  /** The calls of the task have changed. Of a task that is not metered, none waits. */
+  demanded?(demand: Demand): void;
   /** The attempt is over, and none of its code runs. Called exactly once per `run`, unless the node stops first. */
   ended(ending: ExecutorEnding): void;
 }
@@ -118,6 +123,8 @@ export interface Executor {
   run(order: TaskOrder): void;
   /** The cursor is committed, and points below `limit` may be started. Initially the limit is `windowEnd` of the order. */
   committed(epoch: Epoch, cursor: Point, limit: Point): void;
+  /** So many calls of a metered task may have begun in all. */
+  admitted?(epoch: Epoch, calls: number): void;
   /** The checkpoint after this stage, or a later one, is committed. */
   checkpointed(epoch: Epoch, stage: number): void;
   /**

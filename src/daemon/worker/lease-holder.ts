@@ -20,11 +20,12 @@ import type { RunnerAnswer } from '../../api/runner-api.ts';
 import { unreachable } from '../../base/assert.ts';
 import { OUTPUTS_PER_REPORT_MAX, SLOTS_MAX } from '../../base/limits.ts';
 import type { ServiceReport } from '../../base/services.ts';
+import type { Units } from '../../base/spending.ts';
 import type { Epoch, Point } from '../../base/types.ts';
 import { forward, windowEnd } from '../../state/job/lease.ts';
 import type { JobOptions, StampedCheckpoint, StampedOutput } from '../../state/model/job-types.ts';
 import type { SetAside } from '../../state/model/set-aside.ts';
-import type { ReportResult, SetUpFailure, TaskOrder, TaskReport } from '../../wire/messages.ts';
+import type { Admission, Demand, ReportResult, SetUpFailure, TaskOrder, TaskReport } from '../../wire/messages.ts';
 import type { Executor, ExecutorEnding } from '../interfaces/env.ts';
 import { PendingOutputs } from './pending-outputs.ts';
 
@@ -57,6 +58,7 @@ export type LeaseAction<Order> =
   | { readonly type: 'run'; readonly order: Order }
   | { readonly type: 'committed'; readonly epoch: Epoch; readonly cursor: Point; readonly limit: Point }
   | { readonly type: 'checkpointed'; readonly epoch: Epoch; readonly stage: number }
+  | { readonly type: 'admitted'; readonly epoch: Epoch; readonly calls: number }
   | { readonly type: 'split'; readonly epoch: Epoch }
   | { readonly type: 'release'; readonly epoch: Epoch }
   | { readonly type: 'abort'; readonly epoch: Epoch }
@@ -91,6 +93,12 @@ interface Lease<Order extends LeaseOrder> {
   isSettingUp: boolean;
   skipped: number;
   workedUs: number | null;
+  /** The newest one of its code. */
+  demand: Demand | null;
+  /** Calls that may have begun. */
+  admitted: number;
+  /** Null after an end at which that is not known. */
+  spent: Units | null;
   readonly pending: PendingOutputs;
   isReleasing: boolean;
   /** It has a checkpoint, which covers the whole range: the task cannot be split. */
@@ -107,6 +115,8 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   readonly #endedEpochs = new Set<Epoch>();
   /** Leases with something new to report, or to repeat. */
   readonly #due = new Set<Epoch>();
+  /** Metered leases whose demand is to be sent. */
+  readonly #demanding = new Set<Epoch>();
   #actions: LeaseAction<Order>[] = [];
   #tasksLeft: number;
   /** Null without a session. */
@@ -287,6 +297,13 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     this.#fill(now);
   }
 
+  admitted({ epoch, calls }: Admission): void {
+    const lease = this.#leases.get(epoch);
+    if (lease?.phase !== 'running' || calls <= lease.admitted) return;
+    lease.admitted = calls;
+    this.#actions.push({ type: 'admitted', epoch, calls });
+  }
+
   // ---- from the executor ------------------------------------------------------------------------------------------
 
   ready(epoch: Epoch): void {
@@ -304,6 +321,14 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   setAside(epoch: Epoch, range: SetAside): void {
     const lease = this.#leases.get(epoch);
     if (lease?.phase === 'running') lease.pending.setAside(range);
+  }
+
+  demanded(demand: Demand): void {
+    const lease = this.#leases.get(demand.epoch);
+    if (lease?.phase !== 'running') return;
+    lease.demand = demand;
+    lease.spent = demand.spent;
+    if (lease.order.metered === true) this.#demanding.add(demand.epoch);
   }
 
   /** False when the task was split: the checkpoint is of points that others have by now. */
@@ -339,6 +364,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       this.#advance(lease, cursor, begun, outputs);
       lease.skipped = skipped;
       lease.workedUs = workedUs;
+      lease.spent = ended.spent ?? null;
       lease.nonRetryable = nonRetryable;
       // A host that died may count points that it gave up in a split.
       if (this.#options.exposure(lease.order) === 'reported') lease.begun = Math.min(lease.begun, lease.end);
@@ -356,7 +382,21 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
 
   /** What was reported and is not committed is reported again. */
   repeat(): void {
-    for (const epoch of this.#leases.keys()) this.#due.add(epoch);
+    for (const [epoch, { order, phase }] of this.#leases) {
+      this.#due.add(epoch);
+      if (order.metered === true && phase === 'running') this.#demanding.add(epoch);
+    }
+  }
+
+  /** Those that are new, or to be repeated. They are sent before the reports, which may end their tasks. */
+  takeDemands(): readonly Demand[] {
+    const demands = [...this.#demanding].flatMap((epoch) => {
+      const { demand = null, phase } = this.#leases.get(epoch) ?? {};
+      if (demand === null || phase === 'lost') return [];
+      return phase === 'running' ? demand : { ...demand, waiting: [] };
+    });
+    this.#demanding.clear();
+    return demands;
   }
 
   /**
@@ -387,7 +427,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
     this.#due.delete(epoch);
     const lease = this.#leases.get(epoch);
     if (lease === undefined || lease.phase === 'lost' || (lease.isRefused && lease.ending === null)) return null;
-    const { begun, pending, skipped, workedUs } = lease;
+    const { begun, pending, skipped, workedUs, spent } = lease;
     const { checkpoint } = pending;
     const { cursor, outputs, setAside, isCut } = pending.portion(lease.cursor, outputsMax);
     if (isCut) this.#due.add(epoch);
@@ -405,6 +445,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       ...(setAside.length > 0 && { setAside }),
       ...(skipped > 0 && { skipped }),
       ...(workedUs !== null && { workedUs }),
+      ...(spent !== null && { spent }),
       ...(ending === 'fail' && lease.nonRetryable && { nonRetryable: true }),
       ...(ending !== null && !lease.isRefused && lease.services !== null && { services: lease.services }),
       ...(ending !== null && !lease.isRefused && lease.setUp !== null && { setUp: lease.setUp }),
@@ -437,6 +478,9 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
       isSettingUp: order.code !== undefined,
       skipped: 0,
       workedUs: null,
+      demand: null,
+      admitted: 0,
+      spent: null,
       pending: new PendingOutputs(),
       isReleasing: false,
       isWhole: order.checkpoint !== null,
@@ -556,7 +600,7 @@ function windowEndOf({ order, committed, claimed, end }: Lease<LeaseOrder>): Poi
 
 /** The part of an executor that leases need. */
 export interface LeaseExecutor<Order>
-  extends Pick<Executor, 'committed' | 'checkpointed' | 'keep' | 'release' | 'abort' | 'deadline'> {
+  extends Pick<Executor, 'committed' | 'admitted' | 'checkpointed' | 'keep' | 'release' | 'abort' | 'deadline'> {
   run(order: Order): void;
 }
 
@@ -573,6 +617,8 @@ export function perform<Order>(
       return executor.committed(action.epoch, action.cursor, action.limit);
     case 'checkpointed':
       return executor.checkpointed(action.epoch, action.stage);
+    case 'admitted':
+      return executor.admitted?.(action.epoch, action.calls);
     case 'split':
       return executor.keep(action.epoch, (end) => kept(action.epoch, end));
     case 'release':

@@ -12,7 +12,7 @@
 
 import { unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { BROKEN_TYPES_MAX, KEEP_ALIVES_PER_TTL, SESSION_TTL_MS } from '../../base/limits.ts';
+import { BROKEN_TYPES_MAX, KEEP_ALIVES_PER_TTL, SESSION_TTL_MS, SLOTS_MAX } from '../../base/limits.ts';
 import type { Address, Epoch, Incarnation, InstanceId } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
 import { CODE_OFFER } from '../../state/model/job-code.ts';
@@ -20,7 +20,14 @@ import { exposureOf, typeOf } from '../../state/model/job-type.ts';
 import { isGuarded } from '../../state/model/named-types.ts';
 import { offerOf } from '../../state/model/requirements.ts';
 import { loadOf } from '../../state/model/set-aside.ts';
-import type { LeaderMessage, TaskOrder, TaskReport, WorkerMessage, WorkerTypes } from '../../wire/messages.ts';
+import type {
+  AdmittedMessage,
+  LeaderMessage,
+  TaskOrder,
+  TaskReport,
+  WorkerMessage,
+  WorkerTypes,
+} from '../../wire/messages.ts';
 import type { Env, ExecutorEnding, Timer } from '../interfaces/env.ts';
 import { PartitionHolder } from '../partitions/partition-holder.ts';
 import { KnownHolds } from './known-holds.ts';
@@ -130,6 +137,7 @@ export class Worker {
       ready: (epoch) => turn(() => this.#leases.ready(epoch)),
       progress: (...progress) => turn(() => this.#leases.progress(...progress)),
       setAside: (epoch, range) => turn(() => this.#leases.setAside(epoch, range)),
+      demanded: (demand) => turn(() => this.#leases.demanded(demand)),
       checkpoint: (epoch, checkpoint) => {
         turn(() => {
           if (this.#leases.checkpoint(epoch, checkpoint)) return;
@@ -191,8 +199,10 @@ export class Worker {
   /** End of a turn: reports what is new. */
   flush(): void {
     const now = this.#options.env.clock.now();
+    if (this.#incarnation === null) return;
+    this.#sendDemands(this.#incarnation);
     const { due } = this.#leases;
-    if (this.#incarnation === null || due.length === 0 || this.#reports.length >= REPORTS_IN_FLIGHT_MAX) return;
+    if (due.length === 0 || this.#reports.length >= REPORTS_IN_FLIGHT_MAX) return;
     if (!this.#isGathered && this.#leases.canGather) return this.#gather();
     this.#gathering?.cancel();
     this.#gathering = null;
@@ -212,6 +222,12 @@ export class Worker {
     this.#options.send({ type: 'report', incarnation: this.#incarnation, sequence, reports });
   }
 
+  #sendDemands(incarnation: Incarnation): void {
+    const demands = this.#leases.takeDemands();
+    for (let at = 0; at < demands.length; at += SLOTS_MAX)
+      this.#options.send({ type: 'demand', incarnation, demands: demands.slice(at, at + SLOTS_MAX) });
+  }
+
   #gather(): void {
     const { env, turn } = this.#options;
     this.#gathering ??= env.timers.after(GATHER_MS, () => {
@@ -222,7 +238,7 @@ export class Worker {
     });
   }
 
-  message(message: LeaderMessage): void {
+  message(message: LeaderMessage | AdmittedMessage): void {
     const isOutdated = 'incarnation' in message && message.incarnation !== this.#incarnation;
     if (isOutdated && message.type !== 'joined') return;
     switch (message.type) {
@@ -237,6 +253,9 @@ export class Worker {
         break;
       case 'reported':
         this.#reported(message);
+        break;
+      case 'admitted':
+        for (const admission of message.admissions) this.#leases.admitted(admission);
         break;
       case 'ended':
         this.#end('the leader ended this session');

@@ -212,6 +212,10 @@ class HostExecutor implements NodeExecutor {
     this.#hostOf.get(epoch)?.committed(epoch, cursor, limit);
   }
 
+  admitted(epoch: Epoch, calls: number): void {
+    this.#hostOf.get(epoch)?.admitted(epoch, calls);
+  }
+
   checkpointed(epoch: Epoch, stage: number): void {
     this.#hostOf.get(epoch)?.checkpointed(epoch, stage);
   }
@@ -429,6 +433,7 @@ class HostExecutor implements NodeExecutor {
         setAside: (epoch, range) => this.#setAside(epoch, range),
         checkpoint: (epoch, checkpoint) => this.#checkpoint(epoch, checkpoint),
         ready: (epoch) => this.#stopped === null && this.#handler?.ready?.(epoch),
+        demanded: (demand) => this.#stopped === null && this.#handler?.demanded?.(demand),
         ended: (ending) => this.#ended(ending),
       },
       narrowed: ({ epoch, end, slots: kept }) => {

@@ -19,15 +19,17 @@ import { assert, must, unreachable } from '../../base/assert.ts';
 import { headOf } from '../../base/cut-text.ts';
 import { errorText } from '../../base/errors.ts';
 import { ABORT_GRACE_MS, ERROR_TEXT_MAX, PIPES_CLOSE_MS, TERMINATE_GRACE_MS } from '../../base/limits.ts';
+import { NO_UNITS, readUnits } from '../../base/spending.ts';
 import type { Epoch, JobId, NodeId, Point } from '../../base/types.ts';
 import { uptimeMs } from '../../base/uptime.ts';
 import type { ExecutorHandler, TaskBlobs } from '../../daemon/interfaces/env.ts';
+import { readDemand } from '../../jobtype/meter.ts';
 import { Mask } from '../../secrets/mask.ts';
 import { withoutSecrets } from '../../secrets/variables.ts';
 import { windowEnd } from '../../state/job/lease.ts';
 import type { Coded } from '../../state/model/job-code.ts';
 import { runsPerPoint } from '../../state/model/job-type.ts';
-import type { TaskOrder } from '../../wire/messages.ts';
+import type { Demand, TaskOrder } from '../../wire/messages.ts';
 import { HostedMaster, lostWith, type MasterEvents } from '../masters/hosted-master.ts';
 import { releaseGraceMs, timeoutOfTask, timeoutReason } from '../process/attempt.ts';
 import type {
@@ -47,6 +49,7 @@ import type { FailedSetUp } from '../protocol/set-up.ts';
 import { relativeTo } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { endStarted, killTree, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
+import { TaskTimer } from '../protocol/work-timer.ts';
 import { type HostVariables, hostVariables } from './host-environment.ts';
 import { HostedData } from './hosted-data.ts';
 import { type HostedType, isSameType } from './hosted-type.ts';
@@ -115,7 +118,7 @@ interface HostedTask {
   /** It was released or aborted. */
   mustStop: boolean;
   /** Kills the host when `taskTimeoutMs` has passed and the host did not end the task. */
-  timeout: NodeJS.Timeout | null;
+  timeout: TaskTimer | null;
   /** Set when none of its code runs any more; the task ends when its outputs are stored. */
   ending: AttemptEnding | null;
   /** Why its outputs cannot be stored. */
@@ -292,6 +295,11 @@ export class HostProcess {
     this.#sendFor(task, { type: 'committed', epoch, cursor, limit });
   }
 
+  admitted(epoch: Epoch, calls: number): void {
+    this.#tasks.get(epoch)?.timeout?.admitted(calls);
+    this.#send({ type: 'admitted', epoch, calls });
+  }
+
   checkpointed(epoch: Epoch, stage: number): void {
     this.#tasks.get(epoch)?.data?.checkpointed(stage);
   }
@@ -379,11 +387,11 @@ export class HostProcess {
   }
 
   /** The host enforces `taskTimeoutMs` itself; as with `release`, this longer limit is for a host that cannot. */
-  #taskTimer(order: TaskOrder): NodeJS.Timeout | null {
+  #taskTimer(order: TaskOrder): TaskTimer | null {
     const taskTimeoutMs = timeoutOfTask(order, this.type.kind);
     if (taskTimeoutMs === null) return null;
     const limitMs = Math.min(taskTimeoutMs + ABORT_GRACE_MS + this.#options.setUpMs, 2 ** 31 - 1);
-    return setTimeout(() => this.kill(timeoutReason(taskTimeoutMs)), limitMs);
+    return new TaskTimer(limitMs, () => this.kill(timeoutReason(taskTimeoutMs)));
   }
 
   #sendSetup(module: ModuleSetup): void {
@@ -566,6 +574,9 @@ export class HostProcess {
       case 'data':
         this.#data(report.epoch, report.request);
         break;
+      case 'demand':
+        this.#demanded(readDemand(report.demand));
+        break;
       case 'master-returned':
       case 'master-progressed':
       case 'ask':
@@ -610,6 +621,14 @@ export class HostProcess {
     this.#reportProgress(epoch);
   }
 
+  #demanded(demand: Demand | null): void {
+    if (demand === null) return this.kill('job host was killed: it sent an invalid message about its calls');
+    const task = this.#tasks.get(demand.epoch);
+    if (task === undefined) return;
+    task.timeout?.demanded(demand);
+    this.#options.handler.demanded?.(demand);
+  }
+
   #data(epoch: Epoch, request: unknown): void {
     const task = this.#tasks.get(epoch);
     if (task === undefined || task.ending !== null) return;
@@ -652,16 +671,16 @@ export class HostProcess {
   #ended(ending: AttemptEnding): void {
     const task = this.#tasks.get(ending.epoch);
     if (task === undefined || task.ending !== null) return;
-    const { skipped = 0, workedUs = 0 } = ending;
+    const { skipped = 0, workedUs = 0, spent = NO_UNITS } = ending;
     const areCounts = [skipped, workedUs].every((count) => Number.isSafeInteger(count) && count >= 0);
-    if (!isValidPosition(task, ending.cursor, ending.begun) || !areCounts) {
+    if (!isValidPosition(task, ending.cursor, ending.begun) || !areCounts || 'complaint' in readUnits(spent)) {
       this.kill('job host was killed: it reported a position outside of its task');
       return;
     }
     // The task may have completed before the order to fail arrived.
     const error = ending.ending === 'complete' ? task.storeFailure : null;
     task.ending = error === null ? ending : { ...ending, ending: 'fail', error };
-    if (task.timeout !== null) clearTimeout(task.timeout);
+    task.timeout?.cancel();
     if (task.data?.isStoring !== true) this.#close(task, task.ending);
   }
 
@@ -672,7 +691,7 @@ export class HostProcess {
   /** Ends the task. Outputs that are not stored by now are dropped, and their points stay unacknowledged. */
   #close(task: HostedTask, ending: AttemptEnding): void {
     if (task.stopping !== null) clearTimeout(task.stopping);
-    if (task.timeout !== null) clearTimeout(task.timeout);
+    task.timeout?.cancel();
     this.#tasks.delete(ending.epoch);
     const { data, reported } = task;
     const cursor = Math.max(reported.cursor, data?.reportableCursor(ending.cursor) ?? ending.cursor);

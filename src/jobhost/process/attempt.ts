@@ -6,7 +6,7 @@ import type { Epoch, Point } from '../../base/types.ts';
 import type { JobTypeKind } from '../../jobtype/exported-type.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { runsPerPoint } from '../../state/model/job-type.ts';
-import type { TaskOrder } from '../../wire/messages.ts';
+import type { Demand, TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer, DataRequest } from '../protocol/data-messages.ts';
 import type { AttemptEnding, JobLine, Position } from '../protocol/host-messages.ts';
 
@@ -19,6 +19,8 @@ export interface Attempt {
   split(): Point;
   /** A message about its batches, from the node. */
   data(answer: DataAnswer): void;
+  /** So many of its calls may have begun in all. Absent: it takes none. */
+  admitted?(calls: number): void;
   moveDeadline(at: number): void;
   /** Stops at the next point. Terminates the code after `releaseGraceMs`, except programs per point. */
   release(): void;
@@ -35,6 +37,7 @@ export interface AttemptEvents {
   line(line: JobLine): void;
   /** A message about its batches, for the node. */
   data(epoch: Epoch, request: DataRequest): void;
+  demand(demand: Demand): void;
   /** It begins no point from `end` on, and needs only these of its slots. */
   narrowed(epoch: Epoch, end: Point, slots: readonly number[]): void;
   /** A thread has the attempt now, and needs no set-up for it. May be repeated. */

@@ -44,6 +44,7 @@ import { type FailedSetUp, failedSetUp } from '../protocol/set-up.ts';
 import { relativeTo } from '../protocol/source-lines.ts';
 import { spoolOf } from '../protocol/spool-files.ts';
 import { killMarked, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
+import { TaskTimer } from '../protocol/work-timer.ts';
 import { type Attempt, type AttemptEvents, timeoutOfTask, timeoutReason } from './attempt.ts';
 import { JobThreads } from './job-threads.ts';
 import { preparePipes } from './output-pipes.ts';
@@ -64,11 +65,15 @@ class Host {
   readonly #folder: CodeFolder | undefined;
   readonly #attempts = new Map<Epoch, Attempt>();
   /** Timers for `taskTimeoutMs`. */
-  readonly #timers = new Map<Epoch, NodeJS.Timeout>();
+  readonly #timers = new Map<Epoch, TaskTimer>();
   readonly #events: AttemptEvents = {
     nudge: () => this.#sampler.nudge(),
     line: report,
     data: (epoch, request) => report({ type: 'data', epoch, request }),
+    demand: (demand) => {
+      this.#timers.get(demand.epoch)?.demanded(demand);
+      report({ type: 'demand', demand });
+    },
     narrowed: (epoch, end, slots) => report({ type: 'narrowed', epoch, end, slots }),
     given: (order) => this.#limitTime(order),
     ended: (ending) => this.#ended(ending),
@@ -129,6 +134,10 @@ class Host {
         break;
       case 'committed':
         this.#attempts.get(order.epoch)?.committed(order.cursor, order.limit);
+        break;
+      case 'admitted':
+        this.#timers.get(order.epoch)?.admitted(order.calls);
+        this.#attempts.get(order.epoch)?.admitted?.(order.calls);
         break;
       case 'split': {
         const { epoch } = order;
@@ -210,7 +219,7 @@ class Host {
     const { epoch } = order;
     const taskTimeoutMs = timeoutOfTask(order, this.#setup.kind);
     if (taskTimeoutMs === null || this.#timers.has(epoch)) return;
-    const timer = setTimeout(() => this.#attempts.get(epoch)?.fail(timeoutReason(taskTimeoutMs)), taskTimeoutMs);
+    const timer = new TaskTimer(taskTimeoutMs, () => this.#attempts.get(epoch)?.fail(timeoutReason(taskTimeoutMs)));
     this.#timers.set(epoch, timer);
   }
 
@@ -237,7 +246,7 @@ class Host {
 
   #ended(ending: AttemptEnding): void {
     this.#attempts.delete(ending.epoch);
-    clearTimeout(this.#timers.get(ending.epoch));
+    this.#timers.get(ending.epoch)?.cancel();
     this.#timers.delete(ending.epoch);
     this.#sampler.ended(ending.epoch);
     this.#warnOfWrites();

@@ -17,6 +17,7 @@ import { assert, must, unreachable } from '../../base/assert.ts';
 import { errorText, waitReason } from '../../base/errors.ts';
 import { JOB_LOG_LINES_PER_SECOND, TERMINATE_GRACE_MS } from '../../base/limits.ts';
 import type { ServiceReport } from '../../base/services.ts';
+import type { Units } from '../../base/spending.ts';
 import type { Epoch, JobId, Point } from '../../base/types.ts';
 import { uptimeMs } from '../../base/uptime.ts';
 import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
@@ -65,6 +66,7 @@ interface Outcome {
   readonly nonRetryable?: boolean;
   readonly services?: ServiceReport;
   readonly setUp?: FailedSetUp['setUp'];
+  readonly spent?: Units;
 }
 
 const RELEASED: Outcome = { ending: 'release', error: '' };
@@ -126,6 +128,10 @@ export class ThreadAttempt implements Attempt {
 
   data(answer: DataAnswer): void {
     this.#thread.post({ type: 'data', epoch: this.order.epoch, answer });
+  }
+
+  admitted(calls: number): void {
+    this.#thread.post({ type: 'admitted', epoch: this.order.epoch, calls });
   }
 
   moveDeadline(at: number): void {
@@ -359,6 +365,9 @@ export class JobThread {
       case 'data':
         this.#relay(this.#attemptOf(report.epoch), report.request);
         break;
+      case 'demand':
+        this.#attemptOf(report.demand.epoch).events.demand(report.demand);
+        break;
       case 'line':
         this.#line(report);
         break;
@@ -391,10 +400,11 @@ export class JobThread {
   }
 
   #reportedEnd(attempt: ThreadAttempt, report: Extract<ThreadReport, { type: 'ended' }>): void {
-    const { ending, error, nonRetryable, services, setUp, threw, tookMs } = report;
+    const { ending, error, nonRetryable, services, setUp, spent, threw, tookMs } = report;
     attempt.outcome = nonRetryable ? { ending, error, nonRetryable } : { ending, error };
     if (services !== undefined) attempt.outcome = { ...attempt.outcome, services };
     if (setUp !== undefined) attempt.outcome = { ...attempt.outcome, setUp };
+    if (spent !== undefined) attempt.outcome = { ...attempt.outcome, spent };
     if (threw) this.terminate(attempt, FAILED_THREAD_EXIT_MS);
     else if (this.#terminating === null) this.#end(attempt, attempt.outcome, tookMs);
   }

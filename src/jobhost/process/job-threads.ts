@@ -79,6 +79,10 @@ class PooledAttempt implements Attempt {
     this.given?.data(answer);
   }
 
+  admitted(calls: number): void {
+    this.given?.admitted(calls);
+  }
+
   moveDeadline(at: number): void {
     this.given?.moveDeadline(at);
   }

@@ -7,17 +7,20 @@
  * Invariants: the cursor passes a point only after its program succeeded and its output is announced, or after it was set aside ·
  * no point at or beyond the limit is begun · no two running programs have the same slot · when the attempt has ended, none runs.
  */
+
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { must } from '../../base/assert.ts';
 import { errorText } from '../../base/errors.ts';
 import { OUTPUT_SEAL_BYTES } from '../../base/limits.ts';
 import type { Point } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
+import { ONE_REQUEST, type Taken } from '../../jobtype/meter.ts';
 import { forward, windowEnd } from '../../state/job/lease.ts';
 import { selectionOf } from '../../state/model/selection.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer } from '../protocol/data-messages.ts';
 import type { Position } from '../protocol/host-messages.ts';
+import type { SendingMeter } from '../protocol/sending-meter.ts';
 import { InputReader } from '../thread/input-reader.ts';
 import { type Attempt, timeoutReason } from './attempt.ts';
 import { metadataOf, pointCommandOf } from './program-command.ts';
@@ -27,7 +30,10 @@ import { planOfPoints } from './program-plan.ts';
 import type { PointsOutput, ProgramResults } from './program-results.ts';
 import type { ProgramRow, ProgramRows } from './program-rows.ts';
 import {
+  closeMeter,
   failureBeforeStart,
+  isRefusal,
+  meterOf,
   openResults,
   type ProgramOptions,
   ProgramRun,
@@ -59,6 +65,8 @@ export class PointPrograms implements Attempt {
   readonly #ended = new Map<Point, Ended>();
   readonly #aborting = new AbortController();
   readonly #reader: InputReader;
+  /** Null unless the task is metered. */
+  readonly #meter: SendingMeter | null;
   #results: ProgramResults | null = null;
   #rows: ProgramRows | null = null;
   #cursor: Point;
@@ -82,6 +90,7 @@ export class PointPrograms implements Attempt {
     this.#limit = windowEnd(order, order.options);
     const send = events.data.bind(events, order.epoch);
     this.#reader = new InputReader({ spool, send, signal: this.#aborting.signal });
+    this.#meter = meterOf(options);
     // In a later turn, so that the host knows the attempt before it can end.
     setImmediate(() => void this.#work());
   }
@@ -107,6 +116,10 @@ export class PointPrograms implements Attempt {
     if (answer.kind === 'stored') this.#results?.stored(answer.segment);
     else if (answer.kind !== 'checkpointed') this.#reader.arrived(answer);
     this.#wake();
+  }
+
+  admitted(calls: number): void {
+    this.#meter?.admitted(calls);
   }
 
   /** Only threads read the deadline; programs are killed by the timer of the host. */
@@ -151,7 +164,7 @@ export class PointPrograms implements Attempt {
     while (this.#running.size > 0) await this.#change();
     for (const { output } of this.#ended.values()) output?.discard();
     for (const timer of [this.#gatherTimer, stallTimer]) if (timer !== null) clearTimeout(timer);
-    this.#options.events.ended({ ...this.position(), ...ending });
+    this.#options.events.ended({ ...this.position(), ...ending, ...closeMeter(this.#meter) });
   }
 
   /** While it only waits for slow programs, another task can do more with its other slots and points. */
@@ -197,11 +210,25 @@ export class PointPrograms implements Attempt {
       const row = await this.#rowAt(point);
       const input = stdin === null ? null : await must(row, 'stdin has rows').bytes(stdin).catch(errorOf);
       while (this.#hasMore && !this.#mayBegin) await this.#change();
+      if (this.#meter !== null && this.#hasMore) await this.#awaitTurn(this.#meter);
       if (!this.#hasMore) return;
       this.#begin(point, row, input);
       // A start blocks for milliseconds, and the host has deadlines to look after.
       await nextTurn();
     }
+  }
+
+  /** Ends early if no further point is to begin. */
+  async #awaitTurn(meter: SendingMeter): Promise<void> {
+    const turn: { taken: Taken | null } = { taken: null };
+    meter.request(ONE_REQUEST, (taken) => {
+      turn.taken = taken;
+      this.#wake();
+    });
+    while (turn.taken === null && this.#hasMore) await this.#change();
+    if (this.#hasMore) return;
+    turn.taken?.settle({ requests: 0 });
+    meter.stop();
   }
 
   get #mayBegin(): boolean {
@@ -255,7 +282,10 @@ export class PointPrograms implements Attempt {
     this.#ended.set(place, ended);
     this.#waitingBytes += output?.memoryBytes ?? 0;
     // The next programs would be told to wait, too.
-    if (setback?.services?.refusal?.outcome === 'refused') this.#stop ??= setback;
+    if (isRefusal(setback)) {
+      this.#stop ??= setback;
+      this.#meter?.refused();
+    }
     if (setback?.ending === 'fail' && this.order.options.delivery === 'at-most-once') {
       // The state keeps no error of an uncertain point.
       const { job, epoch } = this.order;

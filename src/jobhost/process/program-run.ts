@@ -3,6 +3,7 @@
  *
  * Invariant: the output of a run is kept only if it succeeded.
  */
+
 import type { Writable } from 'node:stream';
 import { errorText } from '../../base/errors.ts';
 import { ABORT_GRACE_MS } from '../../base/limits.ts';
@@ -13,6 +14,7 @@ import type { TaskOrder } from '../../wire/messages.ts';
 import type { CodeFolder } from '../protocol/code-folder.ts';
 import type { AttemptEnding } from '../protocol/host-messages.ts';
 import type { ProgramRecords } from '../protocol/process-records.ts';
+import { SendingMeter } from '../protocol/sending-meter.ts';
 import { stdoutFile } from '../protocol/spool-files.ts';
 import type { AttemptEvents } from './attempt.ts';
 import { metadataOf, type ProgramCommand } from './program-command.ts';
@@ -130,6 +132,21 @@ export class ProgramRun {
 export async function openResults({ order, spool, events }: ProgramOptions): Promise<ProgramResults> {
   const { ProgramResults } = await import('./program-results.ts');
   return new ProgramResults(spool, (segment) => events.data(order.epoch, { kind: 'sealed', ...segment }));
+}
+
+/** A program cannot take, so each run of a metered task counts as a request. Null for other tasks. */
+export function meterOf({ order, events }: ProgramOptions): SendingMeter | null {
+  return order.metered === true && !order.options.dryRun ? new SendingMeter(order, events.demand) : null;
+}
+
+export function closeMeter(meter: SendingMeter | null): Pick<AttemptEnding, 'spent'> {
+  meter?.close();
+  return meter === null ? {} : { spent: meter.spent };
+}
+
+/** Whether the program has asked to be run again later. */
+export function isRefusal(setback: Setback | null): boolean {
+  return setback?.services?.refusal?.outcome === 'refused';
 }
 
 export const RELEASED: Setback = { ending: 'release', error: '' };

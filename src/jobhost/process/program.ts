@@ -7,16 +7,28 @@
  * Invariants: when the attempt has ended, no process of its group runs · unless it completed its task, nothing that it
  * started runs · if its stdout is the result, no point is acknowledged before the program has succeeded.
  */
+
 import { errorText } from '../../base/errors.ts';
 import type { Point } from '../../base/types.ts';
+import { ONE_REQUEST } from '../../jobtype/meter.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer } from '../protocol/data-messages.ts';
 import type { Position } from '../protocol/host-messages.ts';
+import type { SendingMeter } from '../protocol/sending-meter.ts';
 import type { Attempt } from './attempt.ts';
 import { commandOf, metadataOf } from './program-command.ts';
 import { NEEDS_INPUT, ProgramInput } from './program-input.ts';
 import { planOf } from './program-plan.ts';
-import { openResults, type ProgramOptions, ProgramRun, RELEASED, type Setback } from './program-run.ts';
+import {
+  closeMeter,
+  isRefusal,
+  meterOf,
+  openResults,
+  type ProgramOptions,
+  ProgramRun,
+  RELEASED,
+  type Setback,
+} from './program-run.ts';
 
 const PROGRESS_LINE = /^-?\d{1,16}$/;
 
@@ -41,6 +53,8 @@ export class Program implements Attempt {
   /** Ends the writing of its result. */
   readonly #aborting = new AbortController();
   #isOver = false;
+  /** Null unless the task is metered. */
+  readonly #meter: SendingMeter | null;
 
   constructor(options: ProgramOptions) {
     const { order } = options;
@@ -50,6 +64,7 @@ export class Program implements Attempt {
     this.#nudged = order.cursor;
     this.#begun = order.cursor;
     this.#limit = order.claimed;
+    this.#meter = meterOf(options);
     // In a later turn, so that the host knows the attempt before it can end.
     setImmediate(() => this.#start());
   }
@@ -71,6 +86,10 @@ export class Program implements Attempt {
 
   data(answer: DataAnswer): void {
     this.#input?.answer(answer);
+  }
+
+  admitted(calls: number): void {
+    this.#meter?.admitted(calls);
   }
 
   /** Only threads read the deadline; a program is killed by the timer of the host. */
@@ -98,8 +117,14 @@ export class Program implements Attempt {
     const { dryRun, delivery } = order.options;
     this.#waitsForClaim = !dryRun && delivery === 'at-most-once' && this.#limit < order.end;
     if (this.#waitsForClaim) return;
+    if (this.#meter === null) this.#begin();
+    else if (!this.#meter.isUsed) this.#meter.request(ONE_REQUEST, (taken) => taken !== null && this.#begin());
+  }
+
+  #begin(): void {
+    const { order } = this;
     try {
-      if (dryRun) return this.#describe();
+      if (order.options.dryRun) return this.#describe();
       this.#run = new ProgramRun(this.#options, {
         command: commandOf(order, this.#options.slots[0] ?? 0),
         points: { start: order.cursor, end: order.end },
@@ -176,6 +201,8 @@ export class Program implements Attempt {
     if (this.#isOver) return;
     this.#isOver = true;
     if (setback === null) this.#cursor = this.order.end;
-    this.#options.events.ended({ ...this.position(), ...(setback ?? { ending: 'complete', error: '' }) });
+    if (isRefusal(setback)) this.#meter?.refused();
+    const spent = closeMeter(this.#meter);
+    this.#options.events.ended({ ...this.position(), ...(setback ?? { ending: 'complete', error: '' }), ...spent });
   }
 }

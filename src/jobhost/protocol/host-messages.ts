@@ -15,7 +15,7 @@ import type { Epoch, JobId, NodeId, Point, Range } from '../../base/types.ts';
 import type { ExecutorEnding, MasterCall, PreflightOrder, SinkQuestion } from '../../daemon/interfaces/env.ts';
 import type { JobTypeKind } from '../../jobtype/exported-type.ts';
 import type { SecretsSetup } from '../../secrets/job-secrets.ts';
-import type { TaskOrder } from '../../wire/messages.ts';
+import type { Admission, Demand, TaskOrder } from '../../wire/messages.ts';
 import type { CodeSetup } from './code-folder.ts';
 import type { DataAnswer, DataRequest } from './data-messages.ts';
 import type { RevealedSecret } from './revealed-secrets.ts';
@@ -88,6 +88,7 @@ export type HostOrder =
   /** `slots` are the values of `{slot}` for its programs; absent for job code. */
   | { readonly type: 'run'; readonly order: TaskOrder; readonly slots?: readonly number[] }
   | { readonly type: 'committed'; readonly epoch: Epoch; readonly cursor: Point; readonly limit: Point }
+  | ({ readonly type: 'admitted' } & Admission)
   /** Give up the second half of the points that are not begun. Answered by `split`. */
   | { readonly type: 'split'; readonly epoch: Epoch }
   | { readonly type: 'release'; readonly epoch: Epoch }
@@ -135,6 +136,7 @@ export type HostReport =
   /** The same without a question, and its programs use only these of their slots from now on. */
   | { readonly type: 'narrowed'; readonly epoch: Epoch; readonly end: Point; readonly slots: readonly number[] }
   | { readonly type: 'data'; readonly epoch: Epoch; readonly request: DataRequest }
+  | { readonly type: 'demand'; readonly demand: Demand }
   | { readonly type: 'master-returned'; readonly id: number; readonly returned: MasterReturn }
   /** The Master finished one batch of its order, so its time limit starts again. */
   | { readonly type: 'master-progressed'; readonly id: number }
@@ -179,6 +181,7 @@ export interface JobThreadData extends JobThreadSetup {
 export type ThreadOrder =
   | { readonly type: 'run'; readonly order: TaskOrder; readonly cell: number; readonly ticket: number }
   | { readonly type: 'data'; readonly epoch: Epoch; readonly answer: DataAnswer }
+  | ({ readonly type: 'admitted' } & Admission)
   /** The committed cursor moved while the thread was waiting for it. */
   | { readonly type: 'wake' }
   | { readonly type: 'warm'; readonly job: JobId }
@@ -194,6 +197,7 @@ export type ThreadReport =
   | { readonly type: 'warm' }
   | SetUpReport
   | { readonly type: 'data'; readonly epoch: Epoch; readonly request: DataRequest }
+  | { readonly type: 'demand'; readonly demand: Demand }
   | ({ readonly type: 'line' } & Pick<JobLine, 'source' | 'line' | 'dropped' | 'points'>)
   | {
       readonly type: 'ended';
@@ -203,6 +207,7 @@ export type ThreadReport =
       readonly nonRetryable: boolean;
       readonly services?: ServiceReport | undefined;
       readonly setUp?: ExecutorEnding['setUp'] | undefined;
+      readonly spent?: ExecutorEnding['spent'] | undefined;
       /** `work` threw, so parts of a `Promise.all` may still be running. */
       readonly threw: boolean;
       readonly tookMs: number;

@@ -18,10 +18,12 @@ export function* gaplessParts(options: RunningTaskOptions): Generator<RunningTas
   const { order, progress } = options;
   const selection = selectionOf(order);
   if (selection === null) return yield options;
-  const { epoch, job, attempts, metadata, traceparent, width, pointsMax = Number.POSITIVE_INFINITY } = order;
-  const { worker, codeHash, isWhole, skipsBeyondWindow = false, services = null, log, secret } = options;
+  const { epoch, job, attempts, metadata, traceparent, width, metered, pointsMax = Number.POSITIVE_INFINITY } = order;
+  const { worker, codeHash, isWhole, skipsBeyondWindow = false, services = null, log, secret, meter } = options;
   const rare =
-    (traceparent ?? width) === undefined ? null : { ...(traceparent && { traceparent }), ...(width && { width }) };
+    (traceparent ?? width ?? metered) === undefined
+      ? null
+      : { ...(traceparent && { traceparent }), ...(width && { width }), ...(metered && { metered }) };
   const lease = new Lease(options);
   const nudge = () => lease.nudge();
   try {
@@ -54,6 +56,7 @@ export function* gaplessParts(options: RunningTaskOptions): Generator<RunningTas
           services,
           log,
           secret,
+          meter,
           nudge,
           data: options.data === null ? null : () => new PartData(lease, shift),
         };

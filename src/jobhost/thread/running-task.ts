@@ -22,11 +22,13 @@ import { PolarisError } from '../../base/errors.ts';
 import { NonRetryableError } from '../../base/non-retryable.ts';
 import { retryAfterText } from '../../base/retry-after.ts';
 import type { TaskServices } from '../../base/services.ts';
+import type { Units } from '../../base/spending.ts';
 import { pauseText } from '../../base/task-pause.ts';
 import type { Epoch, JobId, Json, NodeId, Point, Range } from '../../base/types.ts';
 import { isPlainRows, PlainRows, type Rows } from '../../data/rows/plain-rows.ts';
 import type { CheckpointPolicy } from '../../jobtype/checkpoint-plan.ts';
 import type { BatchPiece, PointRow } from '../../jobtype/client.ts';
+import { Meter, ONE_REQUEST, type Taken } from '../../jobtype/meter.ts';
 import type { BatchTask, CheckpointStore } from '../../jobtype/pipeline.ts';
 import type { Delivery, JobOptions } from '../../state/model/job-types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
@@ -59,6 +61,8 @@ export interface RunningTaskOptions {
   readonly secret?: ((name: string) => string) | undefined;
   /** Creates the access to input and outputs, when the code first needs it; null when the worker supports none. */
   readonly data: ((signal: AbortSignal) => TaskData) | null;
+  /** Gives the meter of the lease, when the code first takes. Absent: calls neither wait nor are reported. */
+  readonly meter?: (() => Meter) | undefined;
   /** Content hash of the job type. */
   readonly codeHash: string;
   /** The whole range is worked as a unit: a pipeline. */
@@ -94,6 +98,7 @@ export class RunningTask implements BatchTask {
   /** The code has asked for a point after the last one. */
   #isExhausted = false;
   #data: TaskData | null = null;
+  #meter: Meter | null = null;
   readonly #first: Point;
   #cursor: Point;
   #begun: Point;
@@ -153,10 +158,24 @@ export class RunningTask implements BatchTask {
     return point === undefined ? headers : { ...headers, 'idempotency-key': `${job}/${point}` };
   }
 
+  take(estimate: Units = ONE_REQUEST): Promise<Taken> {
+    return new Promise((resolve, reject) => {
+      this.#meter ??= this.#options.meter?.() ?? new Meter({ epoch: this.epoch }, () => {});
+      if (this.#mustStop()) this.#meter.stop();
+      this.#meter.request(estimate, (taken) => {
+        if (taken !== null) return resolve(taken);
+        // Code that catches the error has not done its point.
+        this.#isWatching = true;
+        reject(this.#isStopped ? this.#signal.reason : stopReason());
+      });
+    });
+  }
+
   retryAfter(seconds: number, reason = ''): PolarisError {
     if (typeof seconds !== 'number' || !(seconds >= 0)) {
       return new PolarisError('BAD_OPTION', `retryAfter(${seconds}): the time must be a number of seconds`);
     }
+    this.#meter?.refused(seconds);
     return new PolarisError('SERVICE_UNAVAILABLE', retryAfterText(1_000 * seconds, String(reason)));
   }
 
@@ -216,6 +235,11 @@ export class RunningTask implements BatchTask {
   /** For the job type `http`; not part of the public `TaskContext`. */
   get services(): TaskServices | null {
     return this.#options.services ?? null;
+  }
+
+  /** For the job type `http` and for functions: whether `take` may wait. */
+  get isMetered(): boolean {
+    return this.#options.order.metered === true;
   }
 
   /** For the job type `http`; null if the order has no width. */
@@ -328,6 +352,7 @@ export class RunningTask implements BatchTask {
   stop(): void {
     this.#isStopped = true;
     this.#abort?.abort(stopReason());
+    this.#meter?.stop();
     this.#data?.wake();
     this.wake();
   }

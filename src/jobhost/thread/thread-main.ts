@@ -11,12 +11,14 @@ import { assert, must, unreachable } from '../../base/assert.ts';
 import { errorText, PolarisError, waitReason } from '../../base/errors.ts';
 import { isNonRetryable } from '../../base/non-retryable.ts';
 import { TaskServices } from '../../base/services.ts';
+import type { Units } from '../../base/spending.ts';
 import type { JobId } from '../../base/types.ts';
 import { type ClientClass, exportedType } from '../../jobtype/exported-type.ts';
 import { type PartitionType, requirePartitions, routingOf } from '../../jobtype/partition-type.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import type { JobThreadData, SetUpOrder, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
 import { openThreadSecrets } from '../protocol/revealed-secrets.ts';
+import { SendingMeter } from '../protocol/sending-meter.ts';
 import { failedSetUp, SetUpError } from '../protocol/set-up.ts';
 import { SharedProgress } from '../protocol/shared-progress.ts';
 import { placeIn, showSourceLines } from '../protocol/source-lines.ts';
@@ -50,6 +52,8 @@ let endings: Ended[] = [];
 let reporting: NodeJS.Immediate | undefined;
 let running: RunningTask | null = null;
 let data: ThreadData | null = null;
+/** Of the running lease. Null until its code takes: most never does. */
+let meter: SendingMeter | null = null;
 let loaded: Loaded | null = null;
 const module = new FreshModule(setup);
 /** Always there, or left by the import of a module. */
@@ -119,6 +123,7 @@ async function runAll(): Promise<void> {
     const { epoch, services: known } = order.order;
     const called = known === undefined ? null : new TaskServices(known);
     const { ending, error, nonRetryable, setUp, threw } = await attempt(order, progress, called);
+    const spent = closeMeter();
     output.end();
     progress.detach();
     running = null;
@@ -136,6 +141,7 @@ async function runAll(): Promise<void> {
       nonRetryable,
       services: called?.report,
       setUp,
+      spent,
       threw,
       tookMs,
       isBusy,
@@ -146,6 +152,13 @@ async function runAll(): Promise<void> {
     if (waiting.length > 0) reporting = setImmediate(reportEndings);
   }
   reportEndings();
+}
+
+function closeMeter(): Units | undefined {
+  const closed = meter;
+  meter = null;
+  closed?.close();
+  return closed?.spent;
 }
 
 type Outcome = Pick<Ended, 'ending' | 'error' | 'nonRetryable' | 'setUp' | 'threw'>;
@@ -171,6 +184,7 @@ async function work(task: RunningTask, { order }: RunOrder): Promise<Outcome> {
     return { ending, error, nonRetryable: false, threw: false };
   } catch (thrown) {
     task.close();
+    meter?.close();
     if (thrown instanceof SetUpError)
       return { ending: 'release', ...failedSetUp(thrown), nonRetryable: false, threw: true };
     const outage = waitReason(thrown);
@@ -203,6 +217,11 @@ function optionsOf({ order }: RunOrder, progress: SharedProgress, services: Task
     },
     log: (line) => output.log(line),
     secret: secrets.forCode,
+    meter: () => {
+      if (running?.epoch !== order.epoch) throw new PolarisError('STALE_EPOCH', 'this task is over');
+      meter ??= new SendingMeter(order, (demand) => report({ type: 'demand', demand }));
+      return meter;
+    },
     data: (signal) => {
       // Code that an earlier attempt left running would take the answers of this one.
       if (running?.epoch !== order.epoch) throw new PolarisError('STALE_EPOCH', 'this task is over');
@@ -231,6 +250,9 @@ function receive(order: ThreadOrder): void {
       break;
     case 'data':
       if (running?.epoch === order.epoch) data?.answer(order.answer);
+      break;
+    case 'admitted':
+      if (running?.epoch === order.epoch) meter?.admitted(order.calls);
       break;
     case 'warm':
       void warmUp(order.job);

@@ -1,0 +1,170 @@
+/**
+ * Meter: the calls of one task, and what they cost. It has no clock and no I/O: its driver sends `demand()` after a change, and
+ * passes on what the leader admits.
+ *
+ * The leader admits calls by their number, so the calls that wait keep their order, and are dropped only all together.
+ *
+ * Invariants: no call of a metered task begins before it is admitted · `spent` has the estimate or the cost of each call that has
+ * begun · nothing begins after `stop`.
+ */
+import { PolarisError } from '../base/errors.ts';
+import { RETRY_AFTER_MS_MAX } from '../base/retry-after.ts';
+import { addUnits, amountOf, NO_UNITS, readUnits, UNITS_MAX, type Units } from '../base/spending.ts';
+import type { Epoch } from '../base/types.ts';
+import { CALLS_WAITING_MAX, type Demand, type TaskOrder } from '../wire/messages.ts';
+
+/** A call whose turn has come. Until it is settled, it counts with its estimate. */
+export interface Taken {
+  /**
+   * Replaces the estimate by the real cost. A unit that is not named keeps its amount.
+   *
+   * @throws PolarisError BAD_OPTION for an amount that is not a number from 0 on.
+   */
+  settle(cost: Units): void;
+  /**
+   * The service has refused the call for its rate limit, as HTTP does with status 429. The rates of the job's limits fall, and all
+   * their jobs wait for so many seconds. Take again before the call is repeated.
+   */
+  refused(seconds?: number): void;
+}
+
+export const ONE_REQUEST: Units = Object.freeze({ requests: 1 });
+
+interface Waiting {
+  readonly estimate: Units;
+  readonly begin: (taken: Taken | null) => void;
+}
+
+export class Meter {
+  readonly isMetered: boolean;
+  readonly #epoch: Epoch;
+  readonly #changed: () => void;
+  readonly #waiting: Waiting[] = [];
+  readonly #unitNames = new Set<string>();
+  #sequence = 0;
+  #calls = 0;
+  #spent = NO_UNITS;
+  #refusals = 0;
+  #retryAfterMs = 0;
+  #isStopped = false;
+
+  /** @param changed a new demand is due */
+  constructor({ epoch, metered = false }: Pick<TaskOrder, 'epoch' | 'metered'>, changed: () => void) {
+    this.isMetered = metered;
+    this.#epoch = epoch;
+    this.#changed = changed;
+  }
+
+  get spent(): Units {
+    return this.#spent;
+  }
+
+  /** Whether any call was requested. */
+  get isUsed(): boolean {
+    return this.#sequence > 0;
+  }
+
+  demand(): Demand {
+    return {
+      epoch: this.#epoch,
+      sequence: this.#sequence,
+      calls: this.#calls,
+      spent: this.#spent,
+      waiting: this.#waiting.slice(0, CALLS_WAITING_MAX).map(({ estimate }) => estimate),
+      refusals: this.#refusals,
+      retryAfterMs: this.#retryAfterMs,
+    };
+  }
+
+  /**
+   * @param begin is called once, perhaps before this returns; with null if the task stops first.
+   * @throws PolarisError BAD_OPTION
+   */
+  request(given: Units, begin: Waiting['begin']): void {
+    const estimate = this.#read(given, 'the estimate of take()');
+    if (this.#isStopped) return begin(null);
+    this.#waiting.push({ estimate, begin });
+    if (!this.isMetered) this.#beginNext();
+    this.#change();
+  }
+
+  /** So many calls may have begun in all. */
+  admitted(calls: number): void {
+    const [before, hasUnnamed] = [this.#calls, this.#waiting.length > CALLS_WAITING_MAX];
+    // Not those that the calls request as they begin.
+    const last = Math.min(calls, before + this.#waiting.length);
+    while (this.#calls < last && !this.#isStopped) this.#beginNext();
+    if (this.#calls === before) return;
+    // The leader knows what it has admitted.
+    if (hasUnnamed) this.#change();
+    else this.#sequence++;
+  }
+
+  /** Has no effect before the first call: the limits are about the services that calls go to. */
+  refused(seconds = 0): void {
+    if (this.#calls === 0) return;
+    this.#refusals++;
+    this.#retryAfterMs = seconds > 0 ? Math.min(Math.ceil(1_000 * seconds), RETRY_AFTER_MS_MAX) : 0;
+    this.#change();
+  }
+
+  /** Ends all waits. Calls that have begun can still be settled. */
+  stop(): void {
+    this.#isStopped = true;
+    const dropped = this.#waiting.splice(0);
+    if (dropped.length > 0) this.#change();
+    for (const { begin } of dropped) begin(null);
+  }
+
+  #beginNext(): void {
+    const { estimate, begin } = this.#waiting.shift()!;
+    let counted = estimate;
+    this.#calls++;
+    this.#spent = addUnits(this.#spent, estimate);
+    begin({
+      settle: (given) => {
+        const cost = { ...counted, ...this.#read(given, 'the cost of settle()') };
+        this.#spent = addUnits(this.#spent, differenceOf(cost, counted));
+        counted = cost;
+        this.#change();
+      },
+      refused: (seconds) => this.refused(seconds),
+    });
+  }
+
+  #read(given: unknown, name: string): Units {
+    const read = readUnits(given);
+    if ('complaint' in read) throw new PolarisError('BAD_OPTION', `${name} ${read.complaint}`);
+    const added = Object.keys(read.units).filter((unit) => !this.#unitNames.has(unit));
+    if (this.#unitNames.size + added.length > UNITS_MAX)
+      throw new PolarisError('BAD_OPTION', `with ${name}, the task would have more than ${UNITS_MAX} units`);
+    for (const unit of added) this.#unitNames.add(unit);
+    return read.units;
+  }
+
+  #change(): void {
+    this.#sequence++;
+    this.#changed();
+  }
+}
+
+/** May be negative. A sum that gets it is not rounded by amounts that have stayed the same. */
+function differenceOf(cost: Units, counted: Units): Units {
+  return Object.fromEntries(Object.entries(cost).map(([unit, amount]) => [unit, amount - amountOf(counted, unit)]));
+}
+
+/** Whether a call of the demand still waits, when so many are admitted. */
+export function isWaiting({ calls, waiting }: Demand, admitted: number): boolean {
+  return waiting.length > 0 && calls + waiting.length > admitted;
+}
+
+/** Parses untrusted input. Null if it is no demand. */
+export function readDemand(value: unknown): Demand | null {
+  const { epoch, sequence, calls, spent, waiting, refusals, retryAfterMs } = Object(value) as Demand;
+  const counts = [epoch, sequence, calls, refusals, retryAfterMs];
+  if (!counts.every((count) => Number.isSafeInteger(count) && count >= 0)) return null;
+  if (!Array.isArray(waiting) || waiting.length > CALLS_WAITING_MAX || retryAfterMs > RETRY_AFTER_MS_MAX) return null;
+  const read = [spent, ...waiting].map(readUnits).flatMap((one) => ('units' in one ? [one.units] : []));
+  if (read.length <= waiting.length) return null;
+  return { epoch, sequence, calls, spent: read[0]!, waiting: read.slice(1), refusals, retryAfterMs };
+}
