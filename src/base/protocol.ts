@@ -114,6 +114,8 @@ export const SINCE = {
   snapshotParts: 7,
   /** Plans of the job type `query` for DuckDB. */
   queryPlans: 7,
+  /** The control `pauseAfter`. */
+  trials: 7,
   /** Named limits, the controls `limits`, `budget` and `rate`, and what jobs spend. */
   namedLimits: 7,
 } as const;

@@ -32,6 +32,7 @@ import { IntervalSet } from './model/interval-set.ts';
 import { wantsPauseNotices } from './model/pause-notices.ts';
 import { contains, firstAfter, joined } from './model/range-list.ts';
 import { countIn, type JobPoints, pointsOf } from './model/selection.ts';
+import { hasReachedPause } from './model/trial.ts';
 import type { JobView, StateView } from './model/views.ts';
 import { maySetAside } from './model/width.ts';
 import { partsOf } from './namespaces/namespace.ts';
@@ -389,6 +390,8 @@ function checkState(job: JobView): void {
   assert(over === isSettled || (over && isAwaited), 'a job without open points is finished');
   assert(state !== 'pending' || job.startedAt === null, 'a pending job was never granted');
   assert(state !== 'running' || job.startedAt !== null, 'a running job was granted');
+  const isIdle = state === 'running' && job.tasks.length === 0 && !over;
+  assert(!isIdle || !hasReachedPause(job), 'a job pauses at the end of its trial');
   const isGranted = job.frontier > job.spec.start;
   assert(total === 0 || (job.startedAt !== null) === isGranted, 'the first grant moves the frontier');
   assert((state === 'paused' || state === 'failed') === (job.reason !== null), 'paused and failed jobs have a reason');

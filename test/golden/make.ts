@@ -166,18 +166,19 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
     const { namespace, ...named } = stored.spec;
     const { onDoneFormat, dryRun, requires, skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints, ...before7 } =
       named.options;
-    const { backoffMs, backoffMaxMs, notifyPauses, parallel, ...older } = before7;
+    const { backoffMs, backoffMaxMs, notifyPauses, parallel, pauseAfter, ...older } = before7;
     const options = {
       ...older,
       ...(onDoneFormat !== 'json' && { onDoneFormat }),
       ...(dryRun && { dryRun }),
       ...(requires.length > 0 && { requires }),
       ...(table.protocol >= 6 && { skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints }),
-      ...(table.protocol >= 7 && { backoffMs, backoffMaxMs, notifyPauses, parallel }),
+      ...(table.protocol >= 7 && { backoffMs, backoffMaxMs, notifyPauses, parallel, pauseAfter }),
     };
     const spec = { ...named, options };
-    const { annotations, submitter, partitions, sink, pauseNotices, acknowledgement, versions, ...others } = stored;
-    const { parallel: _present, ...firstControls } = others.controls;
+    const { annotations, submitter, partitions, sink, pauseNotices, acknowledgement, versions, trial, ...others } =
+      stored;
+    const { parallel: _present, pauseAfter: _pause, ...firstControls } = others.controls;
     const known = {
       ...others,
       ...(table.protocol < 7 && { controls: firstControls }),
@@ -188,6 +189,7 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
       ...(pauseNotices.count > 0 && { pauseNotices }),
       ...(acknowledgement !== null && { acknowledgement }),
       ...(versions !== null && { versions }),
+      ...(trial !== null && { trial }),
       ...(queued.count > 0 && { queued: [...queued] }),
     };
     return { ...known, spec: namespace === 'default' ? spec : { ...spec, namespace } };

@@ -84,6 +84,7 @@ const OPTIONS = {
   onDoneFormat: 'json',
   notifyPauses: null,
   parallel: null,
+  pauseAfter: null,
   dryRun: false,
   requires: [],
   ...{ skipFailed: false, resultMaxAgeMs: null, resultMaxBytes: null, checkpoints: null },
@@ -91,7 +92,7 @@ const OPTIONS = {
 } as const;
 const OPTIONS_6 = { skipFailed: true, resultMaxAgeMs: 3_600_000, resultMaxBytes: 5_000_000, checkpoints: 3 } as const;
 const OPTIONS_7 = {
-  ...{ backoffMs: 60_000, backoffMaxMs: 7_200_000, notifyPauses: true, parallel: 50 },
+  ...{ backoffMs: 60_000, backoffMaxMs: 7_200_000, notifyPauses: true, parallel: 50, pauseAfter: '100%' as const },
   throttle: { ...OPTIONS.throttle, url: '{secret.metrics}', headers: { authorization: 'Bearer {secret.key}' } },
 } as const;
 const SPENT = { requests: 300, usd: 0.125 } as const;
@@ -835,7 +836,11 @@ function withNewFields(version: number, command: Command): Command {
     case 'put-schedule':
       return { ...command, schedule: { ...command.schedule, ...annotations }, by: BY };
     case 'set-job':
-      return { ...command, changes: { ...command.changes, ...(version >= 7 && { parallel: 8 }) }, by: BY };
+      return {
+        ...command,
+        changes: { ...command.changes, ...(version >= 7 && { parallel: 8, pauseAfter: 1_000_000 }) },
+        by: BY,
+      };
     case 'control-job':
     case 'retry-job':
     case 'drop-schedule':

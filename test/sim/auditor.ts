@@ -24,6 +24,7 @@ import { AWAITS_APPROVAL, PAUSED_BY_REQUEST } from '../../src/state/model/job-ty
 import type { Outcome } from '../../src/state/model/outcomes.ts';
 import { pointsOf, selectionOf } from '../../src/state/model/selection.ts';
 import { isSuspect, SUSPECT_AFTER_SESSIONS } from '../../src/state/model/suspects.ts';
+import { TRIAL_ENDED } from '../../src/state/model/trial.ts';
 import type { JobView, ReplicatedState, Task } from '../../src/state/model/views.ts';
 import { checkJob } from '../../src/state/state-invariants.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
@@ -33,6 +34,7 @@ import type { MembershipModel } from './membership-model.ts';
 import { SERVICE_AWAY } from './outages.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Trace } from './trace.ts';
+import { checkTrialEnd, checkTrialGrant } from './trials.ts';
 import { expectThat } from './violation.ts';
 import { CallCounter, checkWidths } from './widths.ts';
 
@@ -190,6 +192,10 @@ export class Auditor {
         if (event.state === 'paused' && event.reason !== PAUSED_BY_REQUEST && event.reason !== AWAITS_APPROVAL) {
           this.#trace.count('job paused itself');
           this.pausedThemselves.add(event.job);
+          if (event.reason === TRIAL_ENDED) {
+            this.#trace.count('trial ended');
+            checkTrialEnd(must(this.table.job(event.job), 'a paused job'));
+          }
         }
         if (event.state === 'done') this.#done(must(this.table.job(event.job), 'a job that is done'));
         return;
@@ -289,6 +295,7 @@ export class Auditor {
     this.#suspectsRunAlone(task);
     const view = must(this.table.job(job), 'a job with a lease');
     checkWidths(view);
+    checkTrialGrant(view, lease);
     this.calls.granted(epoch, view);
     if (lease.width > 1) this.#trace.count('task granted with a width');
     const list = this.#leasesOfJob.get(job) ?? [];

@@ -414,8 +414,8 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     firstSeed: 94,
     install: () =>
       replaceMethod(Job.prototype, 'retry', (original) => {
-        return function patched(this: Job, range, _withUncertain, emit) {
-          return original.call(this, range, true, emit);
+        return function patched(this: Job, range, _withUncertain, at, emit) {
+          return original.call(this, range, true, at, emit);
         };
       }),
   },

@@ -112,6 +112,7 @@ const CONTROL = [
   'task shrunk',
   'task granted with a width',
   'task narrowed',
+  'trial ended',
   'points set aside',
 ] as const;
 

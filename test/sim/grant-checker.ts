@@ -23,6 +23,7 @@ import { neededOffers } from '../../src/state/model/job-code.ts';
 import type { Grant as GrantRequest } from '../../src/state/model/lease-types.ts';
 import type { Outcome } from '../../src/state/model/outcomes.ts';
 import { countPoints, pointsOf } from '../../src/state/model/selection.ts';
+import { freshBeforePause } from '../../src/state/model/trial.ts';
 import type { JobView } from '../../src/state/model/views.ts';
 import { servesNamespace } from '../../src/state/namespaces/namespace.ts';
 import { fits, isExcluded } from './admission.ts';
@@ -355,7 +356,7 @@ export class GrantChecker {
     );
     let wanted = 0;
     for (const one of watched.underWay) if (one.job === spec.id && one.retry === null) wanted += one.size;
-    return countPoints(job).ahead + back - wanted > 0;
+    return Math.min(countPoints(job).ahead + back, freshBeforePause(job)) - wanted > 0;
   }
 
   // ---- committed grants ----------------------------------------------------------------------------------------------

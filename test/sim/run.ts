@@ -30,6 +30,7 @@ import { drawSinks } from './sinks.ts';
 import { START_CHANCE, StartClient } from './start-client.ts';
 import { StreamClient } from './stream-client.ts';
 import { TokenClient } from './token-client.ts';
+import { drawTrials } from './trials.ts';
 import { drawWidths } from './widths.ts';
 import { World, type WorldOptions } from './world.ts';
 
@@ -81,7 +82,7 @@ export function replayLine(seed: number): string {
 }
 
 export function runSeed(seed: number, options: RunOptions = {}): RunResult {
-  const drawn = drawWidths(drawSinks(drawPlan(seed, options.keyedChance), options.sinkChance));
+  const drawn = drawTrials(drawWidths(drawSinks(drawPlan(seed, options.keyedChance), options.sinkChance)));
   const plan = drawCode(options.adapt?.(drawn) ?? drawn, options.codeChance);
   const world = new World({
     seed,

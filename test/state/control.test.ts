@@ -22,6 +22,7 @@ describe('controls', () => {
       weight: 1,
       maxConcurrency: 2,
       parallel: null,
+      pauseAfter: null,
       pointsPerSecond: null,
       tolerate: 1_000,
     });
@@ -32,6 +33,7 @@ describe('controls', () => {
       weight: 5,
       maxConcurrency: null,
       parallel: null,
+      pauseAfter: null,
       pointsPerSecond: null,
       tolerate: '5%',
     });

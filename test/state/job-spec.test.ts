@@ -58,6 +58,7 @@ describe('options', () => {
       weight: 1,
       maxConcurrency: null,
       parallel: null,
+      pauseAfter: null,
       pointsPerSecond: null,
       tolerate: 1_000,
       throttle: null,

@@ -58,6 +58,7 @@ const order: TaskOrder = {
     priority: NUMBER_OPTIONS.priority.max,
     weight: NUMBER_OPTIONS.weight.max,
     parallel: NUMBER_OPTIONS.parallel.max,
+    pauseAfter: Number.MAX_SAFE_INTEGER,
     maxConcurrency: NUMBER_OPTIONS.maxConcurrency.max,
     pointsPerSecond: NUMBER_OPTIONS.pointsPerSecond.max,
     tolerate: FAR,

@@ -25,6 +25,7 @@ import type { JobId, NodeId } from '../../base/types.ts';
 import type { Command } from '../../state/commands/table.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { countPoints, inPlaces } from '../../state/model/selection.ts';
+import { freshBeforePause } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
 import { callsOf, countCalls, mayShareSlots } from '../../state/model/width.ts';
 import type { FreeSlots } from './free-slots.ts';
@@ -430,7 +431,8 @@ export class GrantPlanner {
     if (this.#mustWait(candidate, moment)) return false;
     const retry = this.#backoff.next(job, moment.now);
     const ahead = this.#mayGrantNew(job) ? countPoints(job).ahead + this.#options.expectedRows(job) : 0;
-    candidate.fresh = ahead + job.freshPoints - (this.#inFlightOfJob.get(job.spec.id)?.points ?? 0);
+    const fresh = Math.min(ahead + job.freshPoints, freshBeforePause(job));
+    candidate.fresh = fresh - (this.#inFlightOfJob.get(job.spec.id)?.points ?? 0);
     const isLater = retry !== null && retry.eligibleAt > moment.now;
     if (isLater) lookAgainAt(candidate, retry.eligibleAt);
     return this.#canGive(candidate, isLater ? null : retry, limiter, moment.now);

@@ -24,6 +24,7 @@ import {
 } from '../../base/services.ts';
 import type { Epoch, JobId, NodeId, Point } from '../../base/types.ts';
 import { countPoints } from '../../state/model/selection.ts';
+import { pointsToGrant } from '../../state/model/trial.ts';
 import type { Deferral, JobView, Task } from '../../state/model/views.ts';
 import { OUTAGE_PAUSE_MS_MAX } from './outage-tracker.ts';
 import { retryDelayMs } from './retry-backoff.ts';
@@ -237,7 +238,7 @@ function countsAgainstPoints({ succeeded, reached }: JobServices, refused: Refus
   if ((succeeded.get(task.worker) ?? 0) > before.mark) return true;
   const { ahead, open } = countPoints(job);
   const mayGrantNew = ahead > 0 && !isBehind && job.tried.length < RETURNED_RANGES_MAX;
-  if (mayGrantNew || job.freshPoints > 0) return false;
+  if ((mayGrantNew || job.freshPoints > 0) && !isAtLastPoints(job)) return false;
   // No other point is left that could succeed. Each of these signs alone also occurs in an outage.
   const signs = [
     before.refusals > 1 || [...succeeded.values()].some((epoch) => epoch > before.mark),
@@ -256,7 +257,7 @@ export function adviceFor(job: JobView): string {
 }
 
 function isAtLastPoints(job: JobView): boolean {
-  return job.freshPoints === 0 && countPoints(job).ahead === 0;
+  return pointsToGrant(job) === 0;
 }
 
 /** Each of its ranges gets one more request, without a pause between them. */

@@ -23,6 +23,7 @@ import { WAITS_FOR_ROWS } from '../../state/model/ordinary-waits.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
 import { countPoints, inPlaces, placeOf, pointsOf } from '../../state/model/selection.ts';
 import { isOutdated } from '../../state/model/spec-changes.ts';
+import { pointsToGrant } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
 import { callsOf, freeWidth, widthOf } from '../../state/model/width.ts';
 import type { LeaseOffer, SetUpFailure, TaskReport } from '../../wire/messages.ts';
@@ -127,7 +128,7 @@ export class TaskDispatcher {
   isHeld(job: JobView): boolean {
     const { id } = job.spec;
     if ((this.#throttleMonitor.hold(id) ?? this.#serviceReason(id)) !== null) return true;
-    return this.#retryReason(id) !== null && countPoints(job).ahead + job.freshPoints === 0;
+    return this.#retryReason(id) !== null && pointsToGrant(job) === 0;
   }
 
   /** Why an open job gets no tasks at the moment, if its state does not show it. */

@@ -12,6 +12,7 @@
  */
 import type { Epoch, JobId, NodeId } from '../../base/types.ts';
 import { inPlaces } from '../../state/model/selection.ts';
+import { pointsToGrant } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task } from '../../state/model/views.ts';
 import type { LeaseOffer } from '../../wire/messages.ts';
 import type { RateEstimator } from './rate-estimator.ts';
@@ -116,8 +117,9 @@ export class TaskSplitter {
 }
 
 /** Whether all points are granted, except for failed ranges that wait for a retry. */
-function isFullyGranted({ spec, end, state, controls, frontier, freshPoints, taskCount }: JobView): boolean {
-  if (state !== 'running' || taskCount === 0 || frontier < end) return false;
+function isFullyGranted(job: JobView): boolean {
+  const { spec, state, controls, taskCount } = job;
+  if (state !== 'running' || taskCount === 0) return false;
   if (spec.exposure === 'task' || controls.pointsPerSecond !== null) return false;
-  return freshPoints === 0;
+  return pointsToGrant(job) === 0;
 }

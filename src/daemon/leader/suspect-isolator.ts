@@ -10,6 +10,7 @@
 import type { Epoch, JobId, NodeId } from '../../base/types.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import { isSuspect, runsSuspects } from '../../state/model/suspects.ts';
+import { pointsToGrant } from '../../state/model/trial.ts';
 import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
 import { freeWidth } from '../../state/model/width.ts';
 
@@ -51,6 +52,7 @@ export class SuspectIsolator {
     const { maxConcurrency, parallel, pointsPerSecond } = job.controls;
     // Busy workers would use up these limits before the reserved one gets its turn.
     if (reservedFor !== undefined || (maxConcurrency ?? parallel ?? pointsPerSecond) !== null) return false;
+    if (pointsToGrant(job) <= job.suspectPoints) return false;
     return job.freshPoints > job.suspectPoints || (countPoints(job).ahead > 0 && !isBehind(job));
   }
 

@@ -18,7 +18,7 @@ import {
 } from '../request/request-schema.ts';
 
 /** Null means unlimited for these. */
-const UNBOUNDED: readonly string[] = ['maxConcurrency', 'parallel', 'pointsPerSecond'];
+const UNBOUNDED: readonly string[] = ['maxConcurrency', 'parallel', 'pointsPerSecond', 'pauseAfter'];
 export const changesSchema = z.strictObject({
   options: jsonObject.optional(),
   metadata: jsonObject.optional(),

@@ -52,6 +52,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
       const version = Math.max(
         metadata === null ? 0 : SINCE.specChanges,
         controls?.parallel === undefined ? 0 : SINCE.widths,
+        controls?.pauseAfter === undefined ? 0 : SINCE.trials,
       );
       const refusal = version === 0 ? null : context.api.refusalBefore(version);
       if (refusal !== null) throw refusal;

@@ -124,6 +124,7 @@ export function checkProtocol(api: NodeApi, { spec: { name, options }, metadata,
     options.checkpoints === null ? 0 : SINCE.checkpoints,
     (options.backoffMs ?? options.backoffMaxMs) === null ? 0 : SINCE.deferrals,
     options.parallel === null ? 0 : SINCE.widths,
+    options.pauseAfter === null ? 0 : SINCE.trials,
     needsHookSecrets(options) ? SINCE.hookSecrets : 0,
   );
   const refusal = version === 0 ? null : api.refusalBefore(version);

@@ -59,7 +59,7 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
     return refused('WRONG_STATE', `job ${id} is ${job.view.state}: there is nothing to ${action}`);
   },
 
-  'retry-job'(state, { id, range, uncertain, code }) {
+  'retry-job'(state, { id, range, uncertain, code, at }) {
     const job = state.jobs.change(id);
     if (job === undefined) return state.noJob(id);
     const { finished } = job;
@@ -74,7 +74,7 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
     if (dropped !== null) return dropped;
     const misfit = code === undefined ? null : refusalOfCode(state, job, code);
     if (misfit !== null) return misfit;
-    const refusal = job.retry(range, uncertain, state.emit);
+    const refusal = job.retry(range, uncertain, at, state.emit);
     if (refusal !== null) return refused('WRONG_STATE', `job ${id} has nothing to retry: ${refusal}`);
     if (finished) reopen(state, job);
     if (code !== undefined) changeCode(state, job, code);
@@ -91,11 +91,16 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
     return refusal === null ? OK : refused('WRONG_STATE', `job ${id} has nothing to skip: ${refusal}`);
   },
 
-  'set-job'(state, { id, changes }) {
+  'set-job'(state, { id, changes, pausePoint }) {
     const job = state.jobs.change(id);
     if (job === undefined) return state.noJob(id);
-    if (job.set(changes, state.emit)) return OK;
-    return refused('WRONG_STATE', `job ${id} is ${job.view.state}: there is nothing to set`);
+    if (job.finished) return refused('WRONG_STATE', `job ${id} is ${job.view.state}: there is nothing to set`);
+    if (changes.pauseAfter !== undefined && changes.pauseAfter !== job.controls.pauseAfter) {
+      const complaint = job.placePause(changes.pauseAfter, pausePoint);
+      if (complaint !== null) return refused('WRONG_STATE', `job ${id} ${complaint}`);
+    }
+    job.set(changes, state.emit);
+    return OK;
   },
 
   'annotate-job'(state, { id, changes, at }) {

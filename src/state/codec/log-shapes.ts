@@ -310,8 +310,9 @@ export const controls: Fields<Controls> = {
   pointsPerSecond: nullable(numberOption('pointsPerSecond')),
   tolerate: toleranceText,
   parallel: since(SINCE.widths, nullable(numberOption('parallel')), null),
+  pauseAfter: since(SINCE.trials, nullable(toleranceText), null),
 };
-const { parallel, ...firstControls } = controls;
+const { parallel, pauseAfter, ...firstControls } = controls;
 
 /** Of a grant, a lease or an order. */
 export const width = since(SINCE.widths, optional(numberOption('parallel')), undefined);
@@ -344,8 +345,11 @@ export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<J
     backoffMaxMs: since(SINCE.deferrals, nullable(numberOption('backoffMaxMs')), null),
     notifyPauses: since(SINCE.pauseNotices, nullable(bit), null),
     parallel,
+    pauseAfter,
   });
 }
+
+export const pausePoint = since(SINCE.trials, optional(point), undefined);
 
 export const deferral = since(
   SINCE.deferrals,
@@ -452,6 +456,7 @@ export const jobSpec = checked(
     isUndeclared: since(SINCE.declaredTypes, optional(bit), undefined),
     code,
     submittedVersion: codeVersion,
+    pausePoint,
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );

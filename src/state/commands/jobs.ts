@@ -25,6 +25,7 @@ import {
   jobSpec,
   labelChanges,
   metadata,
+  pausePoint,
   range,
   stampedCode,
   startPlan,
@@ -32,6 +33,7 @@ import {
 } from '../codec/log-shapes.ts';
 import { TROUBLES_MAX } from '../model/acknowledgement.ts';
 import type { AnnotationChanges } from '../model/annotations.ts';
+import { CONTROLS } from '../model/job-types.ts';
 import { at, by, changed, clientCommand, command, type Values, withChanges } from './row.ts';
 
 const storedRetry = { at, id, start: nullable(point), end: nullable(point), uncertain: bit, by, code: stampedCode };
@@ -108,7 +110,7 @@ export const JOB_COMMANDS = {
   /** Changes the controls of an open job. */
   'set-job': clientCommand({
     number: 12,
-    fields: withChanges(['priority', 'weight', 'maxConcurrency', 'parallel', 'pointsPerSecond', 'tolerate'], {
+    fields: withChanges([...CONTROLS], {
       at,
       id,
       priority: changed(controls.priority),
@@ -118,6 +120,9 @@ export const JOB_COMMANDS = {
       tolerate: changed(controls.tolerate),
       by,
       parallel: since(SINCE.widths, changed(controls.parallel), undefined),
+      pauseAfter: since(SINCE.trials, changed(controls.pauseAfter), undefined),
+      /** Where the Master has placed the new `pauseAfter`. */
+      pausePoint,
     }),
     scope: { job: 'id' },
     audit: ({ id }) => ['job set', id],
@@ -147,7 +152,18 @@ export const JOB_COMMANDS = {
 /** Commands that replace the specification of a job. */
 export const SPEC_COMMANDS = {
   /** The Master has done what the job awaits. `plan` is null if that was only its preflight. */
-  'start-job': command({ number: 63, since: SINCE.specChanges, fields: { at, id, plan: nullable(startPlan) } }),
+  'start-job': command({
+    number: 63,
+    since: SINCE.specChanges,
+    fields: {
+      at,
+      id,
+      plan: nullable(startPlan),
+      /** The amount that the Master was asked to place, and where it did. */
+      pauseAfter: since(SINCE.trials, changed(controls.pauseAfter), undefined),
+      pausePoint,
+    },
+  }),
   /** The job pauses, with the error of its preflight or plan as the reason, and still awaits both. */
   'start-failed': command({ number: 64, since: SINCE.specChanges, fields: { at, id, error: clippedErrorText } }),
   /** Merges `fields`, JSON text of an object, into the metadata of an open job. They may need newer workers. */

@@ -47,6 +47,7 @@ const FIELDS: { readonly [K in keyof JobView]: true } = {
   partitions: true,
   sink: true,
   versions: true,
+  trial: true,
 };
 const NAMES = Object.keys(FIELDS) as (keyof JobView)[];
 

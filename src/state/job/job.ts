@@ -45,8 +45,10 @@ import { contains, joined, type RangeList } from '../model/range-list.ts';
 import { countIn, type JobPoints, pointsOf } from '../model/selection.ts';
 import { freshSetAside, type SetAside } from '../model/set-aside.ts';
 import { LOST_BY_SINK, LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
+import { withPausePoint } from '../model/spec-changes.ts';
 import { clipApplied } from '../model/text.ts';
-import type { Deferral, JobView, MasterView, Returned } from '../model/views.ts';
+import { countBetween, hasEndedTrial, hasReachedPause, pausePointOf, TRIAL_ENDED } from '../model/trial.ts';
+import type { Deferral, JobView, MasterView, Returned, TrialClock } from '../model/views.ts';
 import { countCalls, freeWidth, maySetAside, widthOf } from '../model/width.ts';
 import { newPartitions, PartitionTable } from '../partitions/partition-table.ts';
 import { failureText, isStuck, smallestPosition } from '../partitions/positions.ts';
@@ -91,6 +93,7 @@ export interface JobImage extends JobFailuresImage, JobLifecycleImage {
   readonly partitions: PartitionsView | null;
   readonly sink: SinkView | null;
   readonly versions: VersionsView | null;
+  readonly trial: TrialClock | null;
 }
 
 export interface GrantRequest {
@@ -138,6 +141,7 @@ export class Job implements JobView, JobImage {
   /** Null unless its sink confirms it. */
   readonly #sink: SinkRecord | null;
   #versions: JobVersions | null = null;
+  #trial: TrialClock | null = null;
   #controls: Controls;
   #annotations: Annotations;
   /** True while a cancel ends the leases, so that none of them finishes the job. */
@@ -189,6 +193,7 @@ export class Job implements JobView, JobImage {
     job.#partitions = image.partitions && new PartitionTable(image.partitions, blobs);
     if (image.sink !== null) job.#sink?.restore(image.sink);
     job.#versions = image.versions && new JobVersions(image.versions);
+    job.#trial = image.trial;
     job.#controls = Object.freeze(image.controls);
     for (const { hash } of handlesOfWork(image)) blobs.hold(hash);
     job.#checkPointCount();
@@ -397,6 +402,10 @@ export class Job implements JobView, JobImage {
     return this.#versions?.view ?? null;
   }
 
+  get trial(): JobView['trial'] {
+    return this.#trial;
+  }
+
   get forgiven(): number {
     return this.#failures.forgiven;
   }
@@ -457,6 +466,9 @@ export class Job implements JobView, JobImage {
     this.#checkPointCount();
     emit({ kind: 'task-granted', job: this.spec.id, epoch, worker });
     this.#lifecycle.started(request.at, emit);
+    if (this.#controls.pauseAfter !== null) {
+      this.#trial ??= { ms: 0, at: request.at, pointsBefore: this.#coveredPoints + this.failedPoints };
+    }
     return lease;
   }
 
@@ -749,7 +761,7 @@ export class Job implements JobView, JobImage {
     if (hasPoints) for (const failed of cut.failed) this.#skipPoints(table, failed, null);
     this.#checkPointCount();
     emit({ kind: 'partitions-changed', job: this.spec.id });
-    this.resume(at, emit);
+    this.#proceed(at, emit);
     return null;
   }
 
@@ -763,7 +775,7 @@ export class Job implements JobView, JobImage {
     }
     this.#forgive();
     // Its state may stay the same, and its followers and its Master must look again.
-    if (this.state === 'paused') this.resume(at, emit);
+    if (this.state === 'paused') this.#proceed(at, emit);
     else this.#lifecycle.announce(emit);
     return null;
   }
@@ -773,7 +785,24 @@ export class Job implements JobView, JobImage {
     if (this.finished) return false;
     this.#controls = Object.freeze({ ...this.#controls, ...changes });
     emit({ kind: 'job-set', job: this.spec.id, controls: this.#controls });
+    if (this.#controls.pauseAfter === null) this.#trial = null;
     return true;
+  }
+
+  /** Comes before `set` of another `pauseAfter`. Returns why the job cannot pause there, else null. */
+  placePause(pauseAfter: Controls['pauseAfter'], pausePoint: Point | undefined): string | null {
+    if (typeof pauseAfter === 'string' && this.spec.stream !== undefined) {
+      return 'works a stream, whose rows are not known: give pauseAfter as a number';
+    }
+    const spec = withPausePoint(this.spec, pauseAfter === null ? undefined : pausePoint);
+    const { frontier, returned, freshPoints, tried, tasks } = this;
+    const controls = { ...this.#controls, pauseAfter };
+    // A user who means "so many more" would otherwise run all the rest with the next resume.
+    if (hasReachedPause({ spec, controls, frontier, returned, freshPoints, tried, tasks })) {
+      return `is past pauseAfter=${pauseAfter}, which counts from its start: give a larger one`;
+    }
+    this.#spec = spec;
+    return null;
   }
 
   /** The points of `spec` may differ only for a job that awaits its plan. */
@@ -904,11 +933,21 @@ export class Job implements JobView, JobImage {
     return !this.finished && this.submitter === null;
   }
 
-  /** False unless it `isResumable`. */
+  /** False unless it `isResumable`. After a trial the job goes on to its end, unless it has got a later `pauseAfter`. */
   resume(at: number, emit: Emit): boolean {
     if (!this.isResumable) return false;
+    if (hasEndedTrial(this) && hasReachedPause(this)) {
+      this.placePause(null, undefined);
+      this.set({ pauseAfter: null }, emit);
+    }
+    this.#proceed(at, emit);
+    return true;
+  }
+
+  #proceed(at: number, emit: Emit): void {
     const { state, startedAt } = this.#lifecycle.now;
     if (state === 'paused') {
+      this.#continueTrial(at);
       this.#forgive();
       // A resume by the operator overrides the dependency on another job.
       this.#lifecycle.waitFor(null);
@@ -916,7 +955,7 @@ export class Job implements JobView, JobImage {
     this.#lifecycle.transition(startedAt === null ? 'pending' : 'running', null, emit);
     this.startIfEmpty(at, emit);
     if (this.#partitions !== null) this.#settle(at, emit);
-    return true;
+    this.#checkTrial(emit);
   }
 
   /** The first point that `retry` would make pending again; null if there is none. */
@@ -930,7 +969,7 @@ export class Job implements JobView, JobImage {
    * Makes failed points within `range` (null for all) pending again, and uncertain ones if requested. A finished job
    * starts its next run, a paused one resumes. Returns the reason if nothing is retried, else null.
    */
-  retry(range: Range | null, withUncertain: boolean, emit: Emit): string | null {
+  retry(range: Range | null, withUncertain: boolean, at: number, emit: Emit): string | null {
     const { state, untold } = this.#lifecycle.now;
     if (state === 'cancelled') return 'it was cancelled';
     if (withUncertain && this.#partitions !== null) return 'its partitions have passed the uncertain points';
@@ -956,7 +995,9 @@ export class Job implements JobView, JobImage {
     }
     if (this.finished) this.#collectedState.setResult(null);
     this.#sink?.set({ confirmedAt: null });
+    if (state !== 'running') this.#continueTrial(at);
     this.#lifecycle.restart(emit);
+    this.#checkTrial(emit);
     return null;
   }
 
@@ -987,15 +1028,18 @@ export class Job implements JobView, JobImage {
     if (retry === null) this.#dequeue();
     const crowded = this.#hasMaxRanges;
     // Splitting a range adds one, so a job with too many grants only whole ranges.
-    const taking = { overGaps, maySplit: !crowded, isAlone };
-    if (retry !== null) return this.#returned.takeTried(retry, taking);
-    const backSize = crowded ? Number.MAX_SAFE_INTEGER : this.#sizeFrom(this.#returned.freshStart(taking), size);
-    const back = this.#returned.takeFresh(backSize, taking);
+    const asked = { overGaps, maySplit: !crowded, isAlone };
+    if (retry !== null) return this.#returned.takeTried(retry, asked);
+    // Suspects behind the pause must not hide the ranges before it.
+    const taking = this.#sizeFrom(this.#returned.freshStart(asked), size) > 0 ? asked : { ...asked, isAlone: false };
+    const backSize = this.#sizeFrom(this.#returned.freshStart(taking), size);
+    const back = backSize > 0 ? this.#returned.takeFresh(crowded ? Number.MAX_SAFE_INTEGER : backSize, taking) : null;
     if (back !== null) return back;
     const { end } = this;
     const from = this.#frontier;
     if (from === end || crowded || this.#returned.count >= RETURNED_RANGES_MAX) return null;
     const ahead = this.#sizeFrom(from, size);
+    if (ahead === 0) return null;
     this.#frontier = overGaps ? this.#points.cut(from, end, ahead) : this.#points.cutAtRun(from, end, ahead);
     return untried({ start: from, end: this.#frontier }, from);
   }
@@ -1063,10 +1107,12 @@ export class Job implements JobView, JobImage {
     else this.#returned.add(range);
   }
 
-  /** The rows of one task of a stream are in a limited number of blobs. */
+  /** A task ends at the pause, and the rows of one task of a stream are in a limited number of blobs. */
   #sizeFrom(start: Point | null, size: number): number {
-    if (this.#source === null || start === null) return size;
-    return Math.min(size, this.#source.endOfChunks(start) - start);
+    if (start === null) return size;
+    const pause = pausePointOf(this);
+    const allowed = pause === null ? size : Math.min(size, countBetween(this.spec, start, pause));
+    return this.#source === null ? allowed : Math.min(allowed, this.#source.endOfChunks(start) - start);
   }
 
   /**
@@ -1181,8 +1227,9 @@ export class Job implements JobView, JobImage {
   #resumeAfterOutputs(emit: Emit): void {
     const { now } = this.#lifecycle;
     const isPausedForThem = now.state === 'paused' && isForOutputs(now.reason);
-    if (isPausedForThem && this.outputCount <= OUTPUTS_PER_JOB_MAX / 2)
-      this.#lifecycle.transition('running', null, emit);
+    if (!isPausedForThem || this.outputCount > OUTPUTS_PER_JOB_MAX / 2) return;
+    this.#lifecycle.transition('running', null, emit);
+    this.#checkTrial(emit);
   }
 
   /** Why a command of a Master is rejected; null if it is valid. */
@@ -1216,6 +1263,20 @@ export class Job implements JobView, JobImage {
     if (isAttempt(lease, closing)) this.#failures.taskFailed();
     this.#settle(closing.at, emit);
     this.#checkTolerance(lease.worker, closing.error, emit);
+    const trial = this.#trial;
+    if (trial !== null) this.#trial = { ...trial, ms: trial.ms + Math.max(0, closing.at - trial.at), at: closing.at };
+    this.#checkTrial(emit);
+  }
+
+  /** Pauses the job if its trial has ended. */
+  #checkTrial(emit: Emit): void {
+    if (this.state !== 'running' || this.#isCancelling || this.#leases.count > 0 || this.#isWorked) return;
+    if (hasReachedPause(this)) this.#lifecycle.transition('paused', TRIAL_ENDED, emit);
+  }
+
+  /** The time since its last lease was a pause. */
+  #continueTrial(at: number): void {
+    if (this.#trial !== null && this.#leases.count === 0) this.#trial = { ...this.#trial, at };
   }
 
   /** Handles the points after the cursor of an ended lease: uncertain, failed or returned. */

@@ -48,6 +48,8 @@ export interface Controls {
   readonly pointsPerSecond: number | null;
   /** The job pauses when it has more failed and uncertain points. */
   readonly tolerate: Tolerance;
+  /** The job pauses when it has worked its first points (trial.ts); null: it does not. */
+  readonly pauseAfter: Tolerance | null;
 }
 
 export const CONTROLS = [
@@ -57,6 +59,7 @@ export const CONTROLS = [
   'parallel',
   'pointsPerSecond',
   'tolerate',
+  'pauseAfter',
 ] as const satisfies readonly (keyof Controls)[];
 
 /** An external check that can hold back new tasks of a job. */
@@ -104,6 +107,7 @@ export interface JobOptions {
   readonly parallel: number | null;
   readonly pointsPerSecond: number | null;
   readonly tolerate: Tolerance;
+  readonly pauseAfter: Tolerance | null;
   readonly throttle: Throttle | null;
   /** URL that is called at the end of each run. */
   readonly onDone: string | null;
@@ -197,6 +201,8 @@ export interface JobSpec {
   readonly code?: JobCode;
   /** The version of the code of the submit, by which a second submit is compared. Absent: `code` has not changed. */
   readonly submittedVersion?: string;
+  /** Where its Master has placed the present `pauseAfter`. Absent: that counts points. Submits that differ only in it are equal. */
+  readonly pausePoint?: Point;
 }
 
 /** The job of a schedule: each run gets its own id. */
@@ -211,6 +217,7 @@ export type ScheduledSpec = Omit<
   | 'setAtEpoch'
   | 'isUndeclared'
   | 'submittedVersion'
+  | 'pausePoint'
 >;
 
 /** What a Master has planned at the start of its job. */

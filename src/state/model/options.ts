@@ -75,6 +75,7 @@ export const OPTION_NAMES = [
   'delivery',
   ...(Object.keys(NUMBER_OPTIONS) as readonly NumberOption[]),
   'tolerate',
+  'pauseAfter',
   'throttle',
   'onDone',
   'onDoneFormat',
@@ -143,13 +144,14 @@ export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOpti
     backoffMaxMs,
     notifyPauses: (given('notifyPauses') ?? null) === null ? null : checkFlag('notifyPauses', given('notifyPauses')),
     parallel: nullable('parallel'),
+    pauseAfter: checkPauseAfter(given('pauseAfter') ?? null),
   };
 }
 
 /** The initial controls of a job. */
 export function controlsOf(options: JobOptions): Controls {
-  const { priority, weight, maxConcurrency, parallel, pointsPerSecond, tolerate } = options;
-  return { priority, weight, maxConcurrency, pointsPerSecond, tolerate, parallel };
+  const { priority, weight, maxConcurrency, parallel, pointsPerSecond, tolerate, pauseAfter } = options;
+  return { priority, weight, maxConcurrency, pointsPerSecond, tolerate, parallel, pauseAfter };
 }
 
 /** A tolerance in points, for a job of `total` points. */
@@ -172,6 +174,11 @@ export function checkCheckpoints(value: unknown): Checkpoints | null {
 function checkTolerance(value: unknown): Tolerance {
   if (isTolerance(value)) return value;
   throw bad(`tolerate must be a number of points or a percentage such as "5%", not ${shown(value)}`);
+}
+
+function checkPauseAfter(value: unknown): Tolerance | null {
+  if (value === null || (isTolerance(value) && Number.parseFloat(String(value)) > 0)) return value;
+  throw bad(`pauseAfter must be a number of points or a percentage such as "1%", above 0, not ${shown(value)}`);
 }
 
 function checkDelivery(value: unknown): Delivery {

@@ -163,6 +163,15 @@ export interface Reexecuted {
   readonly workers: readonly NodeId[];
 }
 
+/** How long a job has worked under `pauseAfter`, without its pauses (trial.ts). */
+export interface TrialClock {
+  readonly ms: number;
+  /** Epoch ms up to which `ms` counts. */
+  readonly at: number;
+  /** Covered and failed points when the clock started. */
+  readonly pointsBefore: number;
+}
+
 /** Read-only view of a job. */
 export interface JobView {
   /** Another object after a plan at the start of the job, and after each change of its metadata or its code. */
@@ -236,6 +245,8 @@ export interface JobView {
   readonly sink: SinkView | null;
   /** Null until its first grant under protocol version 7. */
   readonly versions: VersionsView | null;
+  /** Null without `pauseAfter`, and until its first grant with that. */
+  readonly trial: TrialClock | null;
 }
 
 export interface WorkerView {

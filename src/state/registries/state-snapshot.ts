@@ -112,7 +112,7 @@ import {
 import { NO_PAUSE_NOTICES, type PauseNotices } from '../model/pause-notices.ts';
 import type { Quotas } from '../model/quotas.ts';
 import { type AppliedColumnChange, type Chunk, COLUMN_CHANGES_MAX, type StreamReader } from '../model/stream-types.ts';
-import type { ClockView, MasterView, Reexecuted, Returned, Schedule, Uncertain } from '../model/views.ts';
+import type { ClockView, MasterView, Reexecuted, Returned, Schedule, TrialClock, Uncertain } from '../model/views.ts';
 import { LOG_CHUNKS_MAX } from '../partitions/partition-log.ts';
 import { SKIPPED_MAX } from '../partitions/partition-table.ts';
 import { PRODUCERS_MAX, type Producer } from '../streams/producer-registry.ts';
@@ -308,6 +308,7 @@ const storedJob = struct<StoredJob>({
   ),
   versions: since(SINCE.codeVersions, nullable(versions), null),
   queued: since(SINCE.manyFailures, failedRanges(FAILURES_MAX), NO_FAILURES),
+  trial: since(SINCE.trials, nullable(struct<TrialClock>({ ms: natural, at: natural, pointsBefore: natural })), null),
 });
 
 const job = mapped<JobImage, StoredJob>(storedJob, {

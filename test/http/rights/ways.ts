@@ -290,6 +290,7 @@ export const FIELD_WAYS: Readonly<Record<string, FieldWay>> = {
   'options.delivery': option({ delivery: 'at-most-once' }),
   'options.maxAttempts': option({ maxAttempts: 1 }),
   'options.parallel': option({ parallel: 1 }),
+  'options.pauseAfter': option({ pauseAfter: 1 }),
   'options.maxConcurrency': option({ maxConcurrency: 1 }),
   'options.memoryMb': option({ memoryMb: 16 }),
   'options.pointsPerSecond': option({ pointsPerSecond: 1 }),

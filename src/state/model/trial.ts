@@ -1,0 +1,68 @@
+/**
+ * Trials: a job with `pauseAfter` works its first points, and then pauses.
+ *
+ * The amount becomes a point, at which grants stop. So nothing is counted while the job runs, and neither a failure, a lost worker
+ * nor a new leader can change which points begin. Where points are not what the user counts, such as the rows of a table, the
+ * Master has named that point (`pausePoint`).
+ *
+ * Invariants: no point from the pause point on is granted for the first time · a running job has work before that point, or a lease.
+ */
+import type { Point } from '../../base/types.ts';
+import type { JobSpec, Tolerance } from './job-types.ts';
+import { countPoints, pointsOf } from './selection.ts';
+import type { JobView, Returned } from './views.ts';
+
+/** The reason of a job that has paused at its `pauseAfter`. */
+export const TRIAL_ENDED = 'its trial has ended';
+
+type Controlled = Pick<JobView, 'spec' | 'controls'>;
+type Granted = Controlled & Pick<JobView, 'frontier' | 'returned' | 'freshPoints'>;
+
+export function hasEndedTrial({ state, reason }: { readonly state: string; readonly reason: string | null }): boolean {
+  return state === 'paused' && reason === TRIAL_ENDED;
+}
+
+/** How many of `total` an amount stands for: at least one. */
+export function trialSize(pauseAfter: Tolerance, total: number): number {
+  if (typeof pauseAfter === 'number') return pauseAfter;
+  // In hundredths of a percent, since 0.07 * 100 is more than 7.
+  const parts = BigInt(Math.round(Number.parseFloat(pauseAfter) * 100));
+  return Math.max(1, Number((BigInt(total) * parts + 9_999n) / 10_000n));
+}
+
+/** Where grants stop; null if the job has no points there. */
+export function pausePointOf({ spec, controls: { pauseAfter } }: Controlled): Point | null {
+  if (pauseAfter === null || spec.options.dryRun) return null;
+  const { start, end } = spec;
+  const points = pointsOf(spec);
+  const point = spec.pausePoint ?? points.cut(start, end, trialSize(pauseAfter, points.count(start, end)));
+  return point < end ? point : null;
+}
+
+/** Points of the job in `[from, to)`, also if `to` comes first. */
+export function countBetween(spec: JobSpec, from: Point, to: Point): number {
+  return from < to ? pointsOf(spec).count(from, to) : 0;
+}
+
+/** Points before the pause that need no back-off; infinite without a pause. Of a stream, also rows that are yet to come. */
+export function freshBeforePause(job: Granted): number {
+  const point = pausePointOf(job);
+  if (point === null) return Number.POSITIVE_INFINITY;
+  if (job.frontier <= point) return job.freshPoints + countBetween(job.spec, job.frontier, point);
+  // The pause was set after later points had been granted.
+  const isFresh = ({ attempts, deferral }: Returned) => attempts === 0 && deferral === undefined;
+  const before = ({ start, end }: Returned) => countBetween(job.spec, start, Math.min(end, point));
+  return job.returned.filter(isFresh).reduce((sum, range) => sum + before(range), 0);
+}
+
+/** Points that could be granted now, without a back-off. */
+export function pointsToGrant(job: JobView): number {
+  return Math.min(countPoints(job).ahead + job.freshPoints, freshBeforePause(job));
+}
+
+/** Whether every point before the pause is covered or has failed. */
+export function hasReachedPause(job: Granted & Pick<JobView, 'tried' | 'tasks'>): boolean {
+  const point = pausePointOf(job);
+  if (point === null || freshBeforePause(job) > 0) return false;
+  return (job.tried[0]?.start ?? point) >= point && job.tasks.every(({ cursor }) => cursor >= point);
+}
