@@ -8,34 +8,22 @@
  * Invariants: a point is acknowledged after the fence has it on disk · a batch has only rows of points that the task got.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../src/base/errors.ts';
 import type { Point, Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
-import { secretNames } from '../../src/secrets/placeholders.ts';
 import { runBatch, WrongRows } from './batch-run.ts';
 import { SLOW_FIX } from './batch-size.ts';
-import { type Batch, Batches } from './batches.ts';
-import { connect } from './connection/connect.ts';
-import { databaseAway, type Limits, type Session } from './connection/session.ts';
+import type { Batch } from './batches.ts';
+import type { Limits, Session } from './connection/session.ts';
 import type { PointRest } from './fence/point-rest.ts';
 import { FenceMoved } from './fence/range-fence.ts';
-import { fenceOf, TaskProgress } from './fence/task-progress.ts';
-import { type Connected, type Handover, handOver, takeOver } from './handover.ts';
+import type { Effect, TaskProgress } from './fence/task-progress.ts';
+import { type Handover, handOver, takeOver } from './handover.ts';
 import { countWithin, rowsText } from './keys/key-queries.ts';
 import type { Bounds } from './keys/keys.ts';
-import { findTable } from './keys/table.ts';
 import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
-import { needsRepeatableRead } from './syntax/isolation.ts';
+import { type Ready, TaskLink } from './task-link.ts';
 
-/** Attempts at one batch that is locked, too slow or in a deadlock; it is halved each time. Then the job waits. */
-const BATCH_TRIES_MAX = 8;
-/** Connections that may be lost during one batch before the database counts as not available. */
-const LOSSES_MAX = 3;
-/** A single row cannot be halved. If its statement takes longer, the row fails. */
-const ROW_MS_MAX = 600_000;
-/** Pause after a deadlock, doubled with each one. */
-const CONFLICT_PAUSE_MS = 10;
 /** A stopped task gets a second. A statement that is not done by then ends with its connection. */
 const STOP_GRACE_MS = 700;
 /** Time between commits that wait for the disk, and so the work that a crash of the server can undo. */
@@ -43,22 +31,17 @@ const SYNC_MS = 500;
 /** More wrong rows in a row blame the statement or the check. A first task has 16 points. */
 const WRONG_ROWS_MAX = 9;
 
-/** The last jobs of this thread whose logs have the warnings about the password, and about slow rows. */
-let warnedJob: string | null = null;
+/** The last job of this thread whose log has the warning about slow rows. */
 let stuckJob: string | null = null;
 
 export async function work(task: TaskContext<SqlMetadata>): Promise<void> {
   const settings = readSettings(task.metadata);
-  const { password } = settings.address;
-  if (password !== null && secretNames(password).length === 0 && warnedJob !== task.job) {
-    warnedJob = task.job;
-    task.log('the url has a password, which all who see the job can read; write {secret.NAME} in its place');
-  }
   const handover = takeOver(task, settings);
-  const backfill = new Backfill(task, settings, handover);
+  const link = new TaskLink(task, settings, handover);
+  const backfill = new Backfill(task, settings, handover, link);
   let grace: NodeJS.Timeout | undefined;
   const stop = () => {
-    grace = setTimeout(() => backfill.disconnect(), STOP_GRACE_MS).unref();
+    grace = setTimeout(() => link.disconnect(), STOP_GRACE_MS).unref();
   };
   task.signal.addEventListener('abort', stop);
   let isDone = false;
@@ -70,25 +53,16 @@ export async function work(task: TaskContext<SqlMetadata>): Promise<void> {
   } finally {
     task.signal.removeEventListener('abort', stop);
     clearTimeout(grace);
-    if (!isDone) backfill.disconnect();
-    handOver({ ...handover, connected: backfill.connected });
+    if (!isDone) link.disconnect();
+    handOver({ ...handover, connected: link.connected });
   }
-}
-
-/** A task that knows its table and its progress. */
-interface Ready extends Connected {
-  readonly batches: Batches;
-  readonly progress: TaskProgress;
 }
 
 class Backfill {
   readonly #task: TaskContext<SqlMetadata>;
   readonly #settings: Settings;
-  readonly #isRepeatable: boolean;
   readonly #pace: Omit<Handover, 'connected'>;
-  #session: Session | null;
-  #connected: Connected | null;
-  #ready: Ready | null = null;
+  readonly #link: TaskLink;
   /** The task has got the points below this one. */
   #taken: Point;
   /** Without a fence: the first point that may not be done. */
@@ -96,60 +70,29 @@ class Backfill {
   /** The first open point, while it is worked in several batches. */
   #rest: PointRest | null = null;
 
-  constructor(task: TaskContext<SqlMetadata>, settings: Settings, handover: Handover) {
+  constructor(task: TaskContext<SqlMetadata>, settings: Settings, handover: Handover, link: TaskLink) {
     this.#task = task;
     this.#settings = settings;
-    this.#isRepeatable = needsRepeatableRead(settings.statements, settings.address.dialect);
     this.#pace = handover;
-    this.#connected = handover.connected;
-    this.#session = handover.connected?.session ?? null;
+    this.#link = link;
     this.#taken = task.start;
     this.#reached = task.start;
-  }
-
-  get connected(): Connected | null {
-    return this.#connected;
-  }
-
-  disconnect(): void {
-    this.#session?.close();
-    this.#pace.guards.close();
-    this.#session = null;
-    this.#forgetProgress();
   }
 
   async run(): Promise<void> {
     for (let tries = 1; ; tries++) {
       try {
-        if (!(await this.#step(this.#ready ?? (await this.#prepare())))) return;
+        if (!(await this.#step(this.#link.ready ?? (await this.#prepare())))) return;
         tries = 0;
       } catch (thrown) {
-        await this.#recover(thrown, tries);
+        await this.#link.recover(thrown, tries);
       }
     }
   }
 
-  async #prepare(): Promise<Ready> {
-    const [task, settings] = [this.#task, this.#settings];
-    this.#session ??= await connect(settings.address);
-    const session = this.#session;
-    this.#connected ??= {
-      session,
-      table: await findTable(session, settings),
-      fence: task.delivery === 'exactly-once' ? await fenceOf(session, settings, task.job) : null,
-    };
-    const connected = this.#connected;
-    const batches = new Batches(connected.table, task);
-    const progress = new TaskProgress({ ...connected, task, settings }, this.#reached);
-    await progress.open(this.#taken);
-    this.#ready = { ...connected, batches, progress };
-    return this.#ready;
-  }
-
-  #forgetProgress(): void {
+  #prepare(): Promise<Ready> {
     if (this.#task.delivery === 'exactly-once') this.#rest = null;
-    this.#connected = null;
-    this.#ready = null;
+    return this.#link.prepare({ start: this.#task.start, reached: this.#reached, taken: this.#taken });
   }
 
   /** Does the next batch. @returns false when the task has no more */
@@ -164,7 +107,7 @@ class Backfill {
     this.#reached = first.start;
     const isTaken = first.start < this.#taken;
     if (!isTaken) task.acknowledge();
-    await this.#awaitTurn(session);
+    await this.#link.awaitTurn(session);
     if (this.#rest !== null) {
       await this.#workWithin(ready, this.#rest);
       return true;
@@ -195,22 +138,7 @@ class Backfill {
   }
 
   get #limits(): Limits {
-    const { lockMs, statementMs, statements, check } = this.#settings;
-    const statementCount = statements.length + (check === null ? 0 : 1);
-    return {
-      lockMs,
-      statementCount,
-      isRepeatable: this.#isRepeatable,
-      statementMs: this.#pace.size.rows === 1 ? ROW_MS_MAX : statementMs,
-    };
-  }
-
-  async #awaitTurn(session: Session): Promise<void> {
-    const task = this.#task;
-    task.signal.throwIfAborted();
-    await this.#pace.pause.wait(task.signal);
-    const hold = await this.#pace.guards.holds(session);
-    if (hold !== null) throw task.retryAfter(hold.seconds, hold.reason);
+    return this.#link.limits(this.#pace.size.rows === 1);
   }
 
   /** Takes the points of this batch, and those expected for the batches up to the next durable commit. */
@@ -220,7 +148,7 @@ class Backfill {
     const isSteady = task.delivery === 'exactly-once' && task.attempts === 0 && isFull && !isCrowded;
     const count = isSteady ? Math.max(1, Math.floor(SYNC_MS / (batchMs + pauseMs))) : 1;
     // Points that a newer lease has in the fence must not be acknowledged by this one.
-    const own = (this.#ready?.progress.end ?? end) - start;
+    const own = (this.#link.ready?.progress.end ?? end) - start;
     task.skipTo(start);
     const { value: piece } = await task.chunks(Math.min((end - start) * count, own, task.commitEvery)).next();
     if (piece === undefined) return false;
@@ -284,7 +212,7 @@ class Backfill {
     }
   }
 
-  async #run({ session, table }: Ready, bounds: Bounds, isFull: boolean): Promise<number> {
+  async #run({ session, table }: Ready, bounds: Bounds, isFull: boolean): ReturnType<Effect> {
     const { changed, ms } = await runBatch(session, this.#settings, table, bounds);
     this.#pace.size.took(ms, isFull);
     if (isFull && this.#pace.size.isStuck && stuckJob !== this.#task.job) {
@@ -292,7 +220,7 @@ class Backfill {
       this.#task.log(`a batch of one row takes ${Math.round(ms)} ms, so batches do not grow; ${SLOW_FIX}`);
     }
     if (changed > 0) this.#pace.streak.wrongRows = 0;
-    return changed;
+    return { changed };
   }
 
   /** An attempt after a failure takes the points before a bad row, and then its point alone, so that only that one fails. */
@@ -347,23 +275,5 @@ class Backfill {
     if (thrown instanceof PolarisError || thrown instanceof FenceMoved || this.#task.signal.aborted) return false;
     const failure = session.failureOf(thrown);
     return failure === 'wrong' || (failure === 'slow' && this.#pace.size.rows === 1);
-  }
-
-  /** Resolves when the step can be tried again. @throws PolarisError SERVICE_UNAVAILABLE, or the error if trying again is vain */
-  async #recover(thrown: unknown, tries: number): Promise<void> {
-    const session = this.#session;
-    if (session === null || thrown instanceof PolarisError || this.#task.signal.aborted) throw thrown;
-    const failure = thrown instanceof FenceMoved ? 'moved' : session.failureOf(thrown);
-    if (failure === 'rows' || failure === 'wrong') throw thrown;
-    if (failure === 'away' || failure === 'moved') {
-      if (tries > LOSSES_MAX) throw databaseAway(this.#settings.address, thrown);
-      return failure === 'away' ? this.disconnect() : this.#forgetProgress();
-    }
-    if (tries >= BATCH_TRIES_MAX) {
-      const why = `${this.#settings.table} is busy or locked: ${errorText(thrown)}`;
-      throw new PolarisError('SERVICE_UNAVAILABLE', why, { cause: thrown });
-    }
-    this.#pace.size.shrink();
-    await sleep(CONFLICT_PAUSE_MS * 2 ** tries * (0.5 + Math.random() / 2));
   }
 }

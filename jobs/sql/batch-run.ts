@@ -11,6 +11,8 @@ import { bind } from './syntax/statement.ts';
 export interface BatchRun {
   /** As the server reports them for each statement. */
   readonly changed: number;
+  /** The same by statement. */
+  readonly counts: readonly number[];
   /** The time of the server, without round trips. */
   readonly ms: number;
 }
@@ -36,9 +38,11 @@ export async function runBatch(
   // A SELECT beside other statements only locks their rows; alone, it calls a function for each row that it returns.
   const countsSelects = statements.every(({ verb }) => verb === 'SELECT');
   let changed = 0;
+  const counts: number[] = [];
   for (const statement of statements) {
     const { text, values } = bind(statement, table, bounds);
     const { count } = await session.change(text, values);
+    counts.push(count);
     if (countsSelects || statement.verb !== 'SELECT') changed += count;
   }
   // In the COMMIT their time would have no limit, and would not count for the size of the next batch.
@@ -53,7 +57,7 @@ export async function runBatch(
       throw new WrongRows(wrong === 1 ? 1 : ((await distinctKeys(session, table, text, values)) ?? wrong));
   }
   const roundTrips = statements.length + (check === null ? 0 : 1) + (defers ? 1 : 0);
-  return { changed, ms: performance.now() - begunAt - roundTrips * session.roundTripMs };
+  return { changed, counts, ms: performance.now() - begunAt - roundTrips * session.roundTripMs };
 }
 
 /** A check with a join can select a row many times. Null if it does not return the columns of the key. */

@@ -43,7 +43,8 @@ export async function describeRun(task: Task): Promise<void> {
     // The preflight has given its warnings.
     const job = { metadata: task.metadata, delivery: task.delivery, range: null, warn: () => {} };
     const hold = await guards.holds(session);
-    await describeBatches(task, subjectOf(session, settings, table, job));
+    if (settings.select === null) await describeBatches(task, subjectOf(session, settings, table, job));
+    else await (await import('./compute/dry-run.ts')).describeRows(task, { session, table, settings }, settings.select);
     if (hold !== null) task.log(`The job would wait now: ${hold.reason}.`);
   } finally {
     guards.close();

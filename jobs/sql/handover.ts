@@ -56,6 +56,9 @@ class Pause {
   }
 }
 
+/** Of the first write of computed values, which are often large and have a costly index. */
+const COMPUTED_ROWS_FIRST = 128;
+
 /** The next task comes within milliseconds. Without one, the connection is closed. */
 const IDLE_MS = 500;
 
@@ -68,7 +71,8 @@ export function takeOver({ job, metadata, start }: TaskContext<SqlMetadata>, set
   if (taken?.owner === owner && start > taken.start) return { ...taken, start };
   close(taken);
   if (taken?.owner === owner) return { ...taken, start, connected: null };
-  const size = new BatchSize({ targetMs: settings.batchMs, rowsMax: settings.rowsMax, limitMs: settings.statementMs });
+  const sizing = { targetMs: settings.batchMs, rowsMax: settings.rowsMax, limitMs: settings.statementMs };
+  const size = settings.select === null ? new BatchSize(sizing) : new BatchSize(sizing, COMPUTED_ROWS_FIRST);
   return {
     owner,
     start,

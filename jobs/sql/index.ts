@@ -1,6 +1,7 @@
 /**
  * Job type sql: runs a statement over a table in batches of existing rows, on PostgreSQL, MySQL and MariaDB.
  *
+ * With `select`, the rows go through a service or code first (compute/).
  * Points stand for values of the key (points.ts). Effect and progress are in one transaction, so each row is changed exactly once.
  * What needs a database client is imported with the first task, because every node loads this file when it starts.
  */
@@ -14,6 +15,7 @@ import {
   type SinkContents,
   type StartingJob,
 } from '../../src/jobtype/master.ts';
+import { COMPUTE_FIELDS } from './compute/fields.ts';
 import { CONNECTION_FIELDS } from './connection/fields.ts';
 import { GUARD_FIELDS } from './guards/fields.ts';
 import { PREFLIGHT_FIELDS } from './preflight/fields.ts';
@@ -59,9 +61,11 @@ export class Sql extends Client<SqlMetadata> {
         ...oneOrList(NAME),
         description: 'The columns with which an index begins; they order the batches. Default: the primary key.',
       },
+      ...COMPUTE_FIELDS,
       statement: {
         ...oneOrList(SQL),
-        description: 'SQL with :start and :end, the bounds of a batch. Several statements share its transaction.',
+        description:
+          'SQL with :start and :end, the bounds of a batch, or with :rows. Several statements share its transaction.',
       },
       check: { ...SQL, description: 'A query with :start and :end for the rows that are still wrong after a batch.' },
       batchSeconds: {
@@ -118,6 +122,7 @@ export class Sql extends Client<SqlMetadata> {
 
   override async work(task: TaskContext<SqlMetadata>): Promise<void> {
     if (task.dryRun) return (await import('./dry-run.ts')).describeRun(task);
+    if (task.metadata.select !== undefined) return (await import('./compute/computed-task.ts')).work(task);
     if (task.metadata.statement === undefined) return (await import('./check-job.ts')).checkRows(task);
     const { work } = await import('./backfill.ts');
     await work(task);

@@ -12,7 +12,7 @@ import { type Bounds, type Key, valueAfter } from './keys/keys.ts';
 import { type PlannedPoints, planScale } from './keys/points.ts';
 import { findTable, type Table } from './keys/table.ts';
 import { readSettings, type Settings, type SqlMetadata } from './settings.ts';
-import { bind } from './syntax/statement.ts';
+import { shown } from './syntax/statement.ts';
 
 /** Less than a call of a Master may take, so that the error names the cause. */
 const PLAN_MS = 20_000;
@@ -34,8 +34,8 @@ export async function planRange(metadata: SqlMetadata): Promise<Plan> {
     const { least, greatest, rows } = found;
     const bounds = boundsOf(table, least, greatest);
     // A statement that cannot take the bounds of the last batch is refused now.
-    for (const statement of [...settings.statements, settings.check])
-      if (statement !== null) bind(statement, table, bounds);
+    for (const statement of [settings.select, ...settings.statements, settings.check])
+      if (statement !== null) shown(statement, table, bounds);
     if (metadata.batchRows !== undefined || rows > settings.rowsMax) await checkCrowds(session, table, settings);
     const key = table.columns.map(({ name, order }) => ({ name, order }));
     const carrying = (points: PlannedPoints | undefined) => ({

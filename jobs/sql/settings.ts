@@ -1,6 +1,7 @@
 /**
  * The metadata of a job, read once per task.
  */
+import { type ComputeMetadata, checkComputeFields } from './compute/fields.ts';
 import type { Address } from './connection/address.ts';
 import type { ConnectionMetadata } from './connection/fields.ts';
 import { readAddress } from './connection/read-address.ts';
@@ -9,13 +10,13 @@ import type { GuardMetadata } from './guards/fields.ts';
 import { type GuardSettings, readGuards } from './guards/guards.ts';
 import type { Planned, PlannedColumn } from './keys/points.ts';
 import type { PreflightMetadata } from './preflight/fields.ts';
-import { parseCheck, parseStatements, type Statement } from './syntax/statement.ts';
+import { parseCheck, parseSelect, parseStatements, type Statement } from './syntax/statement.ts';
 
-export interface SqlMetadata extends ConnectionMetadata, GuardMetadata, PreflightMetadata {
+export interface SqlMetadata extends ComputeMetadata, ConnectionMetadata, GuardMetadata, PreflightMetadata {
   readonly table: string;
   /** The columns with which an index begins. Default: the primary key. */
   readonly key?: string | readonly string[];
-  /** Statements with `:start` and `:end`, which share the transaction of a batch. Without any, the job only checks. */
+  /** Statements with `:start` and `:end`, which share the transaction of a batch. Without any, the job exports or checks. */
   readonly statement?: string | readonly string[];
   /** A query with `:start` and `:end` for the rows that are wrong after the statements. */
   readonly check?: string;
@@ -39,7 +40,8 @@ export interface Settings {
   readonly key: readonly string[] | null;
   /** Null before the plan, and for a job whose plan has no metadata. */
   readonly plannedKey: readonly PlannedColumn[] | null;
-  /** None if the job only checks. */
+  readonly select: Statement | null;
+  /** None if the job exports or checks. */
   readonly statements: readonly Statement[];
   readonly check: Statement | null;
   readonly fenceSchema: string | null;
@@ -60,9 +62,13 @@ const STATEMENT_MS_MIN = 2_000;
 
 /** @throws Error that names what is wrong */
 export function readSettings(metadata: SqlMetadata): Settings {
-  const { table, key, statement, check, fenceSchema } = metadata;
+  const { table, key, select, statement, check, fenceSchema } = metadata;
   const { batchSeconds = 0.05, batchRows = ROWS_MAX, lockSeconds = 2, pauseSeconds = 0 } = metadata;
-  if (statement === undefined && check === undefined) throw new Error('the metadata needs a "statement", or a "check"');
+  checkComputeFields(metadata);
+  if (statement === undefined && (check === undefined) === (select === undefined)) {
+    const why = 'a job without "statement" exports the rows of "select" or lists those of "check", and not both';
+    throw new Error(check === undefined ? 'the metadata needs a "statement", or a "check" or a "select"' : why);
+  }
   const address = readAddress(metadata);
   const batchMs = batchSeconds * 1_000;
   return {
@@ -70,7 +76,8 @@ export function readSettings(metadata: SqlMetadata): Settings {
     table,
     key: key === undefined ? null : [key].flat(),
     plannedKey: metadata.planned?.key ?? null,
-    statements: statement === undefined ? [] : parseStatements(statement, address.dialect),
+    select: select === undefined ? null : parseSelect(select, address.dialect),
+    statements: statement === undefined ? [] : parseStatements(statement, address.dialect, select !== undefined),
     check: check === undefined ? null : parseCheck(check, address.dialect),
     fenceSchema: fenceSchema === undefined ? null : parseFenceSchema(fenceSchema, address.dialect),
     pauseMs: pauseSeconds * 1_000,

@@ -30,12 +30,12 @@ export function summaryOf({ name, metadata, input, stream }: SummarizedJob): str
 }
 
 /** Fields are masked before they are joined or cut, since a password is recognized by its place. */
-function actionOf(name: string, { command, table, statement, method, url, body }: Fields): string | null {
+function actionOf(name: string, { command, table, select, statement, method, url, body }: Fields): string | null {
   switch (name) {
     case 'exec':
       return commandText(withoutPasswordFields(command));
     case 'sql':
-      return typeof table === 'string' ? backfillText(table, withoutPasswordFields(statement)) : null;
+      return typeof table === 'string' ? backfillText(table, withoutPasswordFields(statement ?? select)) : null;
     case 'http': {
       const verb = typeof method === 'string' ? method : body === undefined ? 'GET' : 'POST';
       return typeof url === 'string' ? `${verb} ${withoutUser(withoutPasswordFields(url))}` : null;

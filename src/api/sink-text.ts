@@ -9,6 +9,11 @@ export function changedText(sink: Pick<SinkJson, 'changed'> | undefined): string
   return changed === null ? null : `${changed.toLocaleString('en-US')} ${changed === 1 ? 'row' : 'rows'} changed`;
 }
 
+/** Of a backfill with `select`: rows that changed meanwhile, or that its code has left out. */
+export function unwrittenText(rows: number): string {
+  return `${rows.toLocaleString('en-US')} ${rows === 1 ? 'row was' : 'rows were'} read and not written`;
+}
+
 /** A job that ran through without an effect most often has a wrong condition, or the wrong database. */
 export function noChangeWarning({ state, sink }: Pick<JobJson, 'state' | 'sink'>): string | null {
   if (state !== 'done' || sink?.changed !== 0) return null;

@@ -147,7 +147,7 @@ function checkManifest({ kind, entry, label, description }: CodeManifest, files:
     throw badCode('code of the kind "type" has a description, and no other code has one');
   }
   const path = kind === 'python' ? pythonEntry(entry)?.file : entry;
-  const isThere = kind === 'files' ? entry === '' : files.some((file) => file.path === path && 'content' in file);
+  const isThere = (kind === 'files' && entry === '') || files.some((file) => file.path === path && 'content' in file);
   if (!isThere) throw badCode(`the entry ${quoted(entry)} does not fit the files and the kind "${kind}" of the code`);
 }
 

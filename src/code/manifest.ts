@@ -11,9 +11,9 @@ export const CODE_KINDS = ['function', 'python', 'type', 'files'] as const;
 export const LABEL_LENGTH_MAX = NAME_LENGTH_MAX - './'.length;
 
 export interface CodeManifest {
-  /** `function`: a default export. `python`: a Python function. `type`: a job type. `files`: the folder of a program. */
+  /** `function`: a default export. `python`: a Python function. `type`: a job type. `files`: what `exec` or `sql` runs. */
   readonly kind: (typeof CODE_KINDS)[number];
-  /** The path of the bundled module; `score.py:score` for `python`; empty for `files`. */
+  /** The path of the bundled module; `score.py:score` for `python`; empty for the folder of a program. */
   readonly entry: string;
   /** What the user named: `score.ts`, `score.py:score`, `resize`. */
   readonly label: string;

@@ -4,11 +4,17 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import { type Connection, createConnection, type QueryResult, type RowDataPacket } from 'mysql2/promise';
+import {
+  type Connection,
+  createConnection,
+  type FieldPacket,
+  type QueryResult,
+  type RowDataPacket,
+} from 'mysql2/promise';
 import { errorText } from '../../../src/base/errors.ts';
 import type { Endpoint, MysqlAddress } from './address.ts';
 import { isTlsRefusal, mysqlFailure, type ServerError, withFailure } from './failures.ts';
-import { type Answer, MARK } from './session.ts';
+import { type Answer, type Field, MARK } from './session.ts';
 import { tlsOptionsOf } from './tls.ts';
 import { within } from './watchdog.ts';
 
@@ -33,6 +39,8 @@ const PREPARED_MAX = 64;
 const FLAGS = ['-IGNORE_SPACE', '-LOCAL_FILES', '-ODBC'];
 /** Capability in the greeting of a server. */
 const CLIENT_SSL = 0x800;
+/** Flag of a column in an answer. */
+const UNSIGNED_FLAG = 0x20;
 /** Codes of the driver for a login that cannot succeed. */
 const REFUSED =
   /^(HANDSHAKE_NO_SSL_SUPPORT|AUTH_SWITCH_PLUGIN_ERROR|PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED|MYSQL_CLEAR_PASSWORD.*)$/;
@@ -149,8 +157,9 @@ function linkOf(connection: Connection, socket: Socket, isMaria: boolean): Mysql
     isMaria,
     async execute(text, values = []) {
       if (lost !== null) throw lost;
-      const [result] = await connection.execute(`${text} ${MARK}`, [...values]);
-      return answerOf(result);
+      const [result, fields] = await connection.execute(`${text} ${MARK}`, [...values]);
+      const answer = answerOf(result);
+      return Array.isArray(result) && result.length === 0 ? { ...answer, fields: fields.map(fieldOf) } : answer;
     },
     async send(statements) {
       if (lost !== null) throw lost;
@@ -164,6 +173,11 @@ function linkOf(connection: Connection, socket: Socket, isMaria: boolean): Mysql
       setImmediate(() => socket.destroy());
     },
   };
+}
+
+function fieldOf({ name, columnType = 0, decimals, flags, extendedFormat }: FieldPacket): Field {
+  const isUnsigned = (Number(flags) & UNSIGNED_FLAG) !== 0;
+  return { name, type: columnType, scale: decimals, isUnsigned, isJson: extendedFormat === 'json' };
 }
 
 function answerOf(result: QueryResult): MysqlAnswer {

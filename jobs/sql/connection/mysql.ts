@@ -113,8 +113,8 @@ class MysqlSession implements Session {
   }
 
   async query(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
-    const { rows, count } = await this.#run(this.#limits.statementMs, () => this.#execute(text, values));
-    return { rows, count };
+    const { warnings: _, ...answer } = await this.#run(this.#limits.statementMs, () => this.#execute(text, values));
+    return answer;
   }
 
   change(text: string, values: readonly (string | null)[] = []): Promise<Answer> {

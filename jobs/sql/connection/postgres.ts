@@ -196,8 +196,12 @@ class PostgresSession implements Session {
   async #send(text: string, values: readonly (string | null)[] = []): Promise<Answer> {
     const sentAt = performance.now();
     try {
-      const { rows, rowCount } = await this.#link.send(this.#mark + text, values);
-      return { rows, count: rowCount ?? 0 };
+      const { rows, rowCount, fields } = await this.#link.send(this.#mark + text, values);
+      const described = rows.length === 0 && fields.length > 0;
+      const count = rowCount ?? 0;
+      return described
+        ? { rows, count, fields: fields.map(({ name, dataTypeID: type }) => ({ name, type })) }
+        : { rows, count };
     } catch (thrown) {
       throw this.#classified(thrown as ServerError, performance.now() - sentAt);
     }

@@ -10,8 +10,21 @@ import type { Failure } from './failures.ts';
 
 export type Row = Readonly<Record<string, string | null>>;
 
+/** A column of an answer. */
+export interface Field {
+  readonly name: string;
+  /** The number of its type in the protocol of the server. */
+  readonly type: number;
+  /** These are of MySQL: digits after the point, and what its type does not say. */
+  readonly scale?: number;
+  readonly isUnsigned?: boolean;
+  readonly isJson?: boolean;
+}
+
 export interface Answer {
   readonly rows: readonly Row[];
+  /** Of a query that has returned no row. */
+  readonly fields?: readonly Field[] | undefined;
   /** Rows that a statement changed. */
   readonly count: number;
 }

@@ -115,6 +115,41 @@ export class Fence {
     throw new FenceMoved();
   }
 
+  /**
+   * Leaves the first points of a segment open, so that the lease can go on behind them.
+   *
+   * @throws FenceMoved
+   */
+  async leave(session: Session, epoch: Epoch, { start, end }: Range): Promise<void> {
+    await this.#lockJob(session, epoch);
+    const [segment] = await this.#segments(session, 'start_point <= ? AND end_point > ?', [start, start], true);
+    if (segment?.epoch !== epoch || segment.cursor !== start || segment.end < end) throw new FenceMoved();
+    if (segment.end === end) return;
+    await this.#replace(
+      session,
+      [segment],
+      [
+        { ...segment, end },
+        { start: end, cursor: end, end: segment.end, epoch },
+      ],
+    );
+  }
+
+  /** Counts rows that were read and not written. Last in a transaction, since all tasks of the job share the row. */
+  async addUnwritten(session: Session, rows: number): Promise<void> {
+    const repeated =
+      session.dialect === 'mysql'
+        ? 'ON DUPLICATE KEY UPDATE newest = newest + VALUES(newest)'
+        : 'ON CONFLICT (job) DO UPDATE SET newest = polaris_fence_job.newest + excluded.newest';
+    const text = `INSERT INTO ${this.#names.job} (job, newest, floor) VALUES (?, ?, 0) ${repeated}`;
+    await this.#ask(session, text, [this.#unwrittenId, rows]);
+  }
+
+  async unwritten(session: Session): Promise<number> {
+    const { rows } = await ask(session, `SELECT newest FROM ${this.#names.job} WHERE job = ?`, [this.#unwrittenId]);
+    return Number(rows[0]?.['newest'] ?? 0);
+  }
+
   /** The points of a range that are partly done. */
   async partialPoints(session: Session, { start, end }: Range): Promise<readonly Point[]> {
     const text = `SELECT point FROM ${this.#names.key} WHERE job = ? AND point >= ? AND point < ?`;
@@ -185,6 +220,11 @@ export class Fence {
   /** The name under which the table of keys has the rests of points. */
   get #partsId(): string {
     return `${this.#job}:rest`;
+  }
+
+  /** The name under which the table of jobs has the count. A new column would need the owner of the table. */
+  get #unwrittenId(): string {
+    return `${this.#job}:unwritten`;
   }
 
   /** Opens of a job run one after the other. @returns its floor */

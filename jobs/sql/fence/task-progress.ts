@@ -16,8 +16,8 @@ import { locateFence, prepareFence, prepareKeyTable } from './fence-tables.ts';
 import { PointRest } from './point-rest.ts';
 import { Fence } from './range-fence.ts';
 
-/** The statements of a batch. Resolves with the rows that they changed. */
-type Effect = () => Promise<number>;
+/** The statements of a batch. Resolves with the rows that they changed, and those that were read and not written. */
+export type Effect = () => Promise<{ readonly changed: number; readonly unwritten?: number }>;
 
 export interface ProgressOptions {
   readonly task: TaskContext<SqlMetadata>;
@@ -57,17 +57,18 @@ export class TaskProgress {
   }
 
   /**
-   * Reads the fence for the whole task, so that points that the server has lost are open again, acknowledged or not. Its commit
+   * Reads the fence for the task, so that points that the server has lost are open again, acknowledged or not. Its commit
    * makes durable what it has read.
    *
    * @param taken the task has got the points below this one.
+   * @param start the points below it may belong to other leases by now.
    * @throws PolarisError STALE_EPOCH
    */
-  async open(taken: Point): Promise<void> {
+  async open(taken: Point, start: Point): Promise<void> {
     const { task, settings, session, table, fence } = this.#options;
-    if (fence === null) return;
+    if (fence === null || start === task.end) return;
     const { parts, end, hasPartialPoints } = await transaction(session, settings, () =>
-      fence.open(session, task.epoch, task),
+      fence.open(session, task.epoch, { start, end: task.end }),
     );
     if (end < taken) throw staleEpoch(task.epoch, task.epoch + 1);
     const partial = hasPartialPoints ? await fence.partialPoints(session, task) : [];
@@ -102,26 +103,36 @@ export class TaskProgress {
   ): Promise<void> {
     const { task, session, fence } = this.#options;
     const body = async () => {
-      const changed = (await effect?.()) ?? 0;
-      return fence?.advance(session, task.epoch, points, rowsEnd, changed) ?? points.end;
+      const { changed = 0, unwritten = 0 } = (await effect?.()) ?? {};
+      const reached = (await fence?.advance(session, task.epoch, points, rowsEnd, changed)) ?? points.end;
+      if (unwritten > 0) await fence?.addUnwritten(session, unwritten);
+      return reached;
     };
     const isNeeded = fence !== null || effect !== null;
     const synced = (reached: Point) => this.#synced(reached, taken);
     this.#parts = this.#from(isNeeded ? await transaction(session, limits, body, synced) : points.end);
   }
 
+  /** Leaves the first points open, since they have failed. The commit waits for the disk. @throws FenceMoved */
+  async leave(points: Range): Promise<void> {
+    const { task, settings, session, fence } = this.#options;
+    if (fence !== null) await transaction(session, settings, () => fence.leave(session, task.epoch, points));
+    this.#parts = this.#from(points.end);
+  }
+
   /** Commits a batch within the first point, of which `left` is not done afterwards. @throws FenceMoved */
-  async commitWithin(rest: PointRest, left: readonly Bounds[], limits: Limits, effect: Effect): Promise<void> {
+  async commitWithin(rest: PointRest, left: readonly Bounds[], limits: Limits, effect: Effect | null): Promise<void> {
     const { task, session, fence } = this.#options;
     const { point, stored } = rest;
     const points = { start: point, end: left.length === 0 ? point + 1 : point };
     const isFirst = stored === null && left.length > 0;
     if (fence !== null && isFirst) await prepareKeyTable(session, fence.place);
     const body = async () => {
-      const changed = await effect();
+      const { changed = 0, unwritten = 0 } = (await effect?.()) ?? {};
       if (isFirst) await fence?.allowParts(session);
       await fence?.advance(session, task.epoch, points, point + 1, changed);
       if (isFirst || stored !== null) await fence?.replaceRest(session, point, stored, left);
+      if (unwritten > 0) await fence?.addUnwritten(session, unwritten);
       return points.end;
     };
     this.#parts = this.#from(await transaction(session, limits, body, (reached) => this.#synced(reached, point + 1)));

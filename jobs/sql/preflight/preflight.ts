@@ -8,6 +8,7 @@
  */
 import { errorText, PolarisError } from '../../../src/base/errors.ts';
 import type { StartingJob } from '../../../src/jobtype/master.ts';
+import { withoutRows } from '../compute/preflight.ts';
 import { connect } from '../connection/connect.ts';
 import { codeOf, databaseAway, type Session } from '../connection/session.ts';
 import { Guards } from '../guards/guards.ts';
@@ -29,8 +30,9 @@ export async function preflight(job: StartingJob<SqlMetadata>): Promise<void> {
   checkNoColumns(job.metadata);
   const settings = readSettings(job.metadata);
   if (settings.statements.length === 0 && job.delivery === 'exactly-once') {
+    const [does, fix] = settings.select === null ? ['checks', 'add'] : ['reads', 'its result has each row once with'];
     throw new Error(
-      'a job without "statement" only checks, and keeps no progress in the database; add --delivery at-least-once',
+      `a job without "statement" only ${does}, and keeps no progress in the database; ${fix} --delivery at-least-once`,
     );
   }
   if (job.range !== null && (job.metadata.planned?.points ?? 'plain') !== 'plain') {
@@ -49,8 +51,8 @@ export async function preflight(job: StartingJob<SqlMetadata>): Promise<void> {
 }
 
 /** In quotes, the placeholder of other job types is valid SQL, and would be written to each row as it is. */
-function checkNoColumns({ statement = '', check = '' }: SqlMetadata): void {
-  for (const source of [statement, check].flat()) {
+function checkNoColumns({ select = '', statement = '', check = '' }: SqlMetadata): void {
+  for (const source of [select, statement, check].flat()) {
     const [placeholder] = /\{row\.[^{}]{1,256}\}/.exec(source) ?? [];
     if (placeholder === undefined) continue;
     throw new Error(
@@ -83,10 +85,10 @@ async function inspectUntil(
 
 /** What can be checked without the database, for `job set`. @throws Error with the cause */
 export function checkChange(metadata: SqlMetadata): void {
-  const { guards, statements, rowsMax, address } = readSettings(metadata);
+  const { guards, select, statements, rowsMax, address } = readSettings(metadata);
   if (guards.problem !== null) throw new Error(guards.problem);
   if (metadata.allow?.includes('range')) return;
-  for (const { source } of statements) {
+  for (const { source } of select === null ? statements : [select, ...statements]) {
     const cut = cutMistake(termsOf(source, address.dialect), rowsMax);
     if (cut !== null) throw new Error(`with batchRows ${rowsMax}, ${cut}`);
   }
@@ -95,7 +97,7 @@ export function checkChange(metadata: SqlMetadata): void {
 async function inspect(session: Session, settings: Settings, job: StartingJob<SqlMetadata>): Promise<Error | null> {
   try {
     const table = await reading(session, () => findTable(session, settings));
-    await checkAll(subjectOf(session, settings, table, job));
+    await checkAll(subjectOf(session, await withoutRows(session, table, settings, job), table, job));
     return null;
   } catch (thrown) {
     // With a range of its own, a job needs nothing of its table before it starts.

@@ -5,7 +5,7 @@ import { errorText } from '../../../src/base/errors.ts';
 import { ask, codeOf } from '../connection/session.ts';
 import { outerKeys } from '../keys/key-queries.ts';
 import { cutMistake, rangeColumns, rangeMistakes } from '../syntax/range.ts';
-import { bind } from '../syntax/statement.ts';
+import { bind, type Statement, usesRows } from '../syntax/statement.ts';
 import { isSameName, levelsOf, namesIn, type Term, termsOf } from '../syntax/syntax.ts';
 import { keepsColumn, readsOthers, type Write, writesOf } from '../syntax/writes.ts';
 import { fromCheck, type Query, reading, rightRange, type Subject } from './subject.ts';
@@ -71,7 +71,9 @@ export async function checkSyntax(subject: Subject): Promise<void> {
     const { text, values } = bind(query.statement, table, { start: key, end: key });
     const whole = query.statement === subject.settings.check ? fromCheck('count(*)', text) : text;
     try {
-      await reading(session, () => session.query(`EXPLAIN ${whole}`, least ? values : values.map(() => null)));
+      await reading(session, () =>
+        session.query(`EXPLAIN ${whole}`, least ? values : values.map((value) => value || null)),
+      );
     } catch (thrown) {
       // MySQL explains a view only to a user who may see its definition.
       if (codeOf(thrown) !== 'ER_VIEW_NO_EXPLAIN') throw refusalOf(subject, query, thrown);
@@ -79,29 +81,44 @@ export async function checkSyntax(subject: Subject): Promise<void> {
   }
 }
 
-/** A check such as `SELECT count(*)` returns a row whatever the table has. */
-export async function checkEmptyRange({ session, settings, table, refuse }: Subject): Promise<void> {
-  const outer = settings.check === null ? null : await reading(session, () => outerKeys(session, table));
-  if (settings.check === null || outer === null) return;
-  const { text, values } = bind(settings.check, table, { start: outer[1], end: outer[0] });
-  const select = () => session.query(`${fromCheck('1', text)} LIMIT 1`, values);
-  const found = await reading(session, select, { lockMs: 1_000, statementMs: 1_000 }).catch((thrown) => {
-    if (session.failureOf(thrown) === 'away') throw thrown;
-  });
-  if (!found?.rows.length) return;
+/** A query such as `SELECT count(*)` returns a row whatever the table has. */
+export async function checkEmptyRange(subject: Subject): Promise<void> {
+  const { settings, table, refuse } = subject;
+  if (await returnsAlways(subject, settings.select)) {
+    const why = 'the select returns a row for an empty range, so each batch would have rows that are not its own';
+    refuse('range', `${why}; write ${rightRange(table)}`);
+  }
+  if (!(await returnsAlways(subject, settings.check))) return;
   refuse(
     'range',
     'the check returns a row for an empty range, so every row would count as wrong; select the keys of wrong rows, not their number',
   );
 }
 
+async function returnsAlways({ session, table }: Subject, query: Statement | null): Promise<boolean> {
+  const outer = query === null ? null : await reading(session, () => outerKeys(session, table));
+  if (query === null || outer === null) return false;
+  const { text, values } = bind(query, table, { start: outer[1], end: outer[0] });
+  const select = () => session.query(`${fromCheck('1', text)} LIMIT 1`, values);
+  const found = await reading(session, select, { lockMs: 1_000, statementMs: 1_000 }).catch((thrown) => {
+    if (session.failureOf(thrown) === 'away') throw thrown;
+  });
+  return found !== undefined && found.rows.length > 0;
+}
+
 /** The error for a query that the server does not take; or the same error, if it is about the state of the server. */
-export function refusalOf({ session }: Subject, { label }: Query, thrown: unknown): unknown {
+export function refusalOf({ session }: Subject, { label, statement }: Query, thrown: unknown): unknown {
   if (!/^(wrong|rows)$/.test(session.failureOf(thrown))) return thrown;
   const isHidden = thrown instanceof Error && 'routine' in thrown && thrown.routine === 'check_enable_rls';
   const fix = isHidden ? `; ${SEE_ALL_ROWS}. To run it anyway, add "allow": ["row-security"]` : '';
   const isDoubled = label === 'the check' && codeOf(thrown) === 'ER_DUP_FIELDNAME';
-  return new Error(`${label} fails: ${errorText(thrown)}${isDoubled ? '; select only the key' : fix}`, {
+  const isUnnamed = usesRows(statement) && /^(42703|ER_BAD_FIELD_ERROR)$/.test(String(codeOf(thrown)));
+  const hint = isDoubled
+    ? '; select only the key'
+    : isUnnamed
+      ? '; write a column of :rows with its name, as in r.id'
+      : fix;
+  return new Error(`${label} fails: ${errorText(thrown)}${hint}`, {
     cause: thrown,
   });
 }
@@ -119,7 +136,8 @@ export async function checkTexts(subject: Subject): Promise<void> {
       refuse('range', `in ${query.label}, ${cut}; write ${rightRange(table)}`);
     }
     // One wrong row is enough to roll back a batch.
-    if (cut !== null && settings.statements.length === 0) warn(`in the check, ${cut}; not all wrong rows are listed`);
+    if (cut !== null && settings.statements.length === 0 && settings.select === null)
+      warn(`in the check, ${cut}; not all wrong rows are listed`);
     await checkRangeColumn(subject, query);
   }
   await checkAssignments(subject);
@@ -129,7 +147,8 @@ export async function checkTexts(subject: Subject): Promise<void> {
 async function checkRangeColumn({ session, table, refuse }: Subject, { label, terms }: Query): Promise<void> {
   const compared = rangeColumns(terms);
   const key = table.columns.map(({ name }) => name).join(', ');
-  if (compared === null || compared.some((columns) => isSameName(columns.join(', '), key))) return;
+  if (compared === null || compared.length === 0) return;
+  if (compared.some((columns) => isSameName(columns.join(', '), key))) return;
   const own = table.path.at(-1)?.toLowerCase() ?? '';
   const targets = writesOf(terms).filter(({ verb }) => verb === 'insert');
   const isRead = (name: string) => name === own || !targets.some(({ path }) => isSameName(path.at(-1), name));

@@ -11,7 +11,7 @@ import type { Statement } from '../syntax/statement.ts';
 import { type Term, termsOf } from '../syntax/syntax.ts';
 import type { CheckName } from './fields.ts';
 
-/** A statement or the check. */
+/** A statement, the select or the check. */
 export interface Query {
   /** For texts: `the statement`, `statement 2` or `the check`. */
   readonly label: string;
@@ -24,7 +24,7 @@ export interface Subject {
   readonly settings: Settings;
   readonly table: Table;
   readonly statements: readonly Query[];
-  /** The statements and the check. */
+  /** The select, the statements and the check. */
   readonly queries: readonly Query[];
   /** The keys of the range of the submit; null for the whole table. */
   readonly bounds: Bounds | null;
@@ -35,7 +35,7 @@ export interface Subject {
   isOpen(check: CheckName): boolean;
   /** @throws Error unless the metadata allows it */
   refuse(check: CheckName, text: string): void;
-  /** For rows that would be changed repeatedly. With at-least-once that is a warning, since its statements are repeatable. */
+  /** For rows that would be changed repeatedly. With at-least-once that is a warning, since its statements are repeatable; calls and results are not. */
   repeats(check: CheckName, text: string): void;
   warn(text: string): void;
 }
@@ -69,7 +69,11 @@ export function subjectOf(
     settings,
     table,
     statements,
-    queries: settings.check === null ? statements : [...statements, queryOf(settings.check, 'the check')],
+    queries: [
+      ...(settings.select === null ? [] : [queryOf(settings.select, 'the select')]),
+      ...statements,
+      ...(settings.check === null ? [] : [queryOf(settings.check, 'the check')]),
+    ],
     bounds:
       range === null || range.start >= range.end
         ? null
@@ -81,7 +85,7 @@ export function subjectOf(
     isOpen: (check) => !allowed.has(check),
     refuse,
     repeats(check, text) {
-      if (isExactlyOnce) return refuse(check, text);
+      if (isExactlyOnce || settings.select !== null) return refuse(check, text);
       if (!allowed.has(check) && !warned.has(check)) job.warn(text);
       warned.add(check);
     },

@@ -1,11 +1,12 @@
 /**
- * The statements of a backfill: finds the parameters `:start` and `:end` among the tokens of both dialects, and binds them.
+ * The statements of a backfill: finds the parameters `:start`, `:end` and `:rows` among the tokens of both dialects, and binds them.
  *
  * Colons also occur in casts (`::text`), strings, comments, quoted names, array slices and assignments, so the text is read
  * token by token. The values are bound by the driver and never become part of the text.
  *
  * Invariant: everything but the parameters and their comparisons reaches the server unchanged.
  */
+import { must } from '../../../src/base/assert.ts';
 import { type Comparison, compareRow, type Operator } from '../keys/comparison.ts';
 import type { Bounds, KeyKind } from '../keys/keys.ts';
 import type { Dialect } from './dialect.ts';
@@ -16,7 +17,18 @@ export interface Statement {
   /** As it was written, without a semicolon. */
   readonly source: string;
   readonly tokens: readonly string[];
+  /** What `:rows` stands for. It is needed to bind a statement that uses them. */
+  readonly rows?: BoundRows;
 }
+
+export interface BoundRows {
+  /** A table, from SQL for the parameter. */
+  readonly sql: (parameter: string) => string;
+  readonly json: string;
+}
+
+/** The rows that `select` has read, with their answers. */
+export const ROWS = ':rows';
 
 export interface BoundStatement {
   readonly text: string;
@@ -46,9 +58,21 @@ const TOKENS: { readonly [dialect in Dialect]: RegExp } = {
     /#[^\n]*|--(?=\s|$)[^\n]*|\/\*.*?\*\/|'(?:[^'\\]|''|\\.)*'|"(?:[^"\\]|""|\\.)*"|`(?:[^`]|``)*`|:=|:[A-Za-z_]\w*|\d*[A-Za-z_$\u0080-\uffff][\w$\u0080-\uffff]*|\s+/sy,
 };
 
-/** Each text may have several statements, separated by semicolons. @throws Error that names what is wrong */
-export function parseStatements(sources: string | readonly string[], dialect: Dialect): readonly Statement[] {
+/**
+ * Each text may have several statements, separated by semicolons.
+ *
+ * @param hasRows the job has a `select`
+ * @throws Error that names what is wrong
+ */
+export function parseStatements(
+  sources: string | readonly string[],
+  dialect: Dialect,
+  hasRows = false,
+): readonly Statement[] {
   const all = [sources].flat().flatMap((source) => split(source, dialect));
+  if (hasRows && !all.some((tokens) => usesRows({ tokens }))) {
+    throw new Error(`no statement uses ${ROWS}, so the rows of "select" would be lost; write FROM ${ROWS} r`);
+  }
   if (all.length > STATEMENTS_MAX)
     throw new Error(`there are ${all.length} statements; a job has at most ${STATEMENTS_MAX}`);
   return all.map((tokens, at) => {
@@ -60,19 +84,32 @@ export function parseStatements(sources: string | readonly string[], dialect: Di
         `${which} cannot run in the transaction that records the progress; there are ${known.join(', ')}`,
       );
     }
-    checkParameters(tokens, dialect, all.length === 1 ? 'the statement' : `statement ${at + 1}`);
+    checkParameters(tokens, dialect, all.length === 1 ? 'the statement' : `statement ${at + 1}`, hasRows);
     return { verb, source: tokens.join(''), tokens };
   });
 }
 
 /** @throws Error that names what is wrong */
 export function parseCheck(source: string, dialect: Dialect): Statement {
+  return parseQuery(source, dialect, 'the check', 'the rows that are wrong');
+}
+
+/** @throws Error that names what is wrong */
+export function parseSelect(source: string, dialect: Dialect): Statement {
+  return parseQuery(source, dialect, 'the select', 'the rows of a batch');
+}
+
+export function usesRows({ tokens }: Pick<Statement, 'tokens'>): boolean {
+  return tokens.includes(ROWS);
+}
+
+function parseQuery(source: string, dialect: Dialect, what: string, returned: string): Statement {
   const [tokens = [], ...others] = split(source, dialect);
   const verb = verbOf(tokens, dialect);
   if (others.length > 0 || (verb !== 'SELECT' && verb !== 'WITH')) {
-    throw new Error('the check must be one SELECT, which returns the rows that are wrong');
+    throw new Error(`${what} must be one SELECT, which returns ${returned}`);
   }
-  checkParameters(tokens, dialect, 'the check');
+  checkParameters(tokens, dialect, what, false);
   return { verb, source: tokens.join(''), tokens };
 }
 
@@ -91,17 +128,22 @@ function verbOf(tokens: readonly string[], dialect: Dialect): string | null {
   return tokens.find((token) => !isSpace(token, dialect) && token !== '(')?.toUpperCase() ?? null;
 }
 
-function checkParameters(tokens: readonly string[], dialect: Dialect, what: string): void {
+function checkParameters(tokens: readonly string[], dialect: Dialect, what: string, hasRows: boolean): void {
+  if (usesRows({ tokens }) && !hasRows)
+    throw new Error(`${what} has ${ROWS}, which only the statement of a job with "select" has`);
   let brackets = 0;
   for (const token of tokens) {
     if (token === '[') brackets += 1;
     if (token === ']') brackets -= 1;
     // In brackets it is a slice, such as tags[1:n].
-    const isUnknown = /^:\w/.test(token) && !isParameter(token) && brackets === 0;
+    const isUnknown = /^:\w/.test(token) && !isParameter(token) && token !== ROWS && brackets === 0;
     if (isUnknown || /^\$\d/.test(token) || (dialect === 'mysql' && token === '?')) {
-      throw new Error(`${what} has the parameter ${token}; there are :start and :end`);
+      throw new Error(
+        `${what} has the parameter ${token}; there are :start${hasRows ? `, :end and ${ROWS}` : ' and :end'}`,
+      );
     }
   }
+  if (usesRows({ tokens })) return;
   for (const name of [':start', ':end']) {
     if (tokens.includes(name)) continue;
     throw new Error(
@@ -133,7 +175,7 @@ export class Parameters {
    * SQL for a value. It has a type, or PostgreSQL would infer one from the context, such as a 32-bit integer for `:end - 1`.
    * Equal values share a placeholder there, so that an expression of SELECT matches that of GROUP BY.
    */
-  readonly add = ({ parameter }: KeyKind, value: string): string => {
+  readonly add = ({ parameter }: Pick<KeyKind, 'parameter'>, value: string): string => {
     const name = `${parameter} ${value}`;
     const known = this.#places.get(name);
     if (known !== undefined) return known;
@@ -148,23 +190,32 @@ export class Parameters {
 /** The text with placeholders of the dialect. @throws Error if the statement does not compare the key as these bounds need it */
 export function bind(statement: Statement, table: Keyed, bounds: Bounds): BoundStatement {
   const { add, values } = new Parameters(table.dialect);
-  return { text: written(statement, table, bounds, add), values };
+  const rows = () => {
+    const { sql, json } = must(statement.rows, 'a statement with :rows is bound with them');
+    return sql(add({ parameter: '?' }, json));
+  };
+  return { text: written(statement, table, bounds, add, rows), values };
 }
 
 /** The statement as a reader would write it for one batch. */
 export function shown(statement: Statement, table: Keyed, bounds: Bounds): string {
-  return written(statement, table, bounds, ({ literal }, value) =>
-    literal.replace('?', () => value.replaceAll("'", "''")),
-  );
+  const place = ({ literal }: KeyKind, value: string) => literal.replace('?', () => value.replaceAll("'", "''"));
+  return written(statement, table, bounds, place, () => ROWS);
 }
 
-function written({ tokens }: Statement, table: Keyed, bounds: Bounds, place: Comparison['place']): string {
+function written(
+  { tokens }: Statement,
+  table: Keyed,
+  bounds: Bounds,
+  place: Comparison['place'],
+  rows: () => string,
+): string {
   const { dialect, columns } = table;
   const kinds = columns.map(({ kind }) => kind);
   let text: string[] = [];
   for (const token of tokens) {
     if (!isParameter(token)) {
-      text.push(token);
+      text.push(token === ROWS ? rows() : token);
       continue;
     }
     const side = token === ':start' ? 'start' : 'end';

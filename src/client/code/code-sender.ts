@@ -13,7 +13,7 @@ import { badCode } from '../../code/manifest.ts';
 import { sentTypeName } from '../../state/model/job-code.ts';
 import type { Retries } from '../transport/retries.ts';
 import { Upload } from '../transport/upload.ts';
-import type { CodeOptions, CodeSource, PackOptions } from './code-source.ts';
+import { type CodeOptions, type CodeSource, type PackOptions, transformOf } from './code-source.ts';
 
 interface Job {
   readonly name?: string | undefined;
@@ -28,8 +28,9 @@ export type NamingCode<T> = Omit<T, 'name' | 'code'> & { readonly code?: CodeRef
 
 /** The job with its archive, and with the name that follows from it. */
 export async function packedJob<T extends Job>(job: T): Promise<Packed<T>> {
-  if (job.code === undefined) return { ...job, name: job.name, code: undefined };
-  return withArchive(job, await packedFor(job.code, async () => job));
+  const code = job.code ?? transformOf(job);
+  if (code === undefined) return { ...job, name: job.name, code: undefined };
+  return withArchive(job, await packedFor(code, async () => job));
 }
 
 /** Jobs with the same code share its archive. */
@@ -37,7 +38,7 @@ export async function packedJobs<T extends Job>(jobs: readonly T[]): Promise<Pac
   const archives = new Map<unknown, Archive | undefined>();
   const packed: Packed<T>[] = [];
   for (const job of jobs) {
-    const { code, name } = job;
+    const { name, code = transformOf(job) } = job;
     const key = code === undefined || isArchive(code) ? code : JSON.stringify([code, name, packOptionsOf(job)]);
     if (!archives.has(key)) archives.set(key, (await packedJob(job)).code);
     packed.push(withArchive(job, archives.get(key)));
@@ -61,8 +62,12 @@ export async function packedFor(
   }
   if (isArchive(code)) return code;
   const [{ packCode }, job] = await Promise.all([import('./pack-code.ts'), jobOf()]);
-  const isFolder = job.name === 'exec' && (typeof code === 'string' || code instanceof URL);
-  return packCode(isFolder ? { folder: code } : code, packOptionsOf(job));
+  const options = packOptionsOf(job);
+  const isProgram = job.name === 'exec' || (job.name === 'sql' && options.isTransform !== true);
+  const isFolder = isProgram && (typeof code === 'string' || code instanceof URL);
+  const paths = isFolder ? { folder: code } : code;
+  const lacksEntry = options.isTransform === true && typeof paths === 'object' && !(paths instanceof URL);
+  return packCode(lacksEntry ? { entry: transformOf(job), ...paths } : paths, options);
 }
 
 function isArchive(code: CodeSource | Archive): code is Archive {
@@ -70,10 +75,10 @@ function isArchive(code: CodeSource | Archive): code is Archive {
 }
 
 /** The node reports metadata of another form. */
-function packOptionsOf({ metadata }: Pick<Job, 'metadata'>): PackOptions {
-  const { python, command } = { ...(metadata as Readonly<Record<string, unknown>>) };
+function packOptionsOf(job: Pick<Job, 'name' | 'metadata'>): PackOptions {
+  const { python, command } = { ...(job.metadata as Readonly<Record<string, unknown>>) };
   const wordsOf = (value: unknown): string[] => [value].flat().filter((word) => typeof word === 'string');
-  return { python: wordsOf(python), command: wordsOf(command) };
+  return { python: wordsOf(python), command: wordsOf(command), isTransform: transformOf(job) !== undefined };
 }
 
 export class CodeSender {

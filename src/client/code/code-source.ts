@@ -37,11 +37,25 @@ export interface PackOptions {
   readonly python?: string | readonly string[] | undefined;
   /** The command of `exec`. Its program and its scripts must be sent, if they are in the folder. */
   readonly command?: string | readonly string[] | undefined;
+  /** The entry is the `transform` of a job of `sql`, and no job type of its own. */
+  readonly isTransform?: boolean | undefined;
   /** Further files and folders, by their real paths, that are not sent unless the code names them. */
   readonly leavesOut?: ((path: string) => boolean) | undefined;
 }
 
 export const SCRIPT_FILE = /\.(?:[cm]?[jt]s|[jt]sx)$/;
+
+/** The path of the function that a job of `sql` names. */
+export function transformOf({
+  name,
+  metadata,
+}: {
+  readonly name?: unknown;
+  readonly metadata?: unknown;
+}): string | undefined {
+  const { transform } = { ...(metadata as Readonly<Record<string, unknown>>) };
+  return name === 'sql' && typeof transform === 'string' ? transform : undefined;
+}
 
 /** Whether the name of a job type is meant as a path. */
 export function isCodePath(word: string): boolean {

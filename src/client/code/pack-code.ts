@@ -38,6 +38,7 @@ function codeOf(source: CodeSource, options: PackOptions): Code | Promise<Code> 
     if (folder === null) throw badCode('the code must be the path of a file or folder, such as ./score.ts');
     return programFolder(folder, options);
   }
+  if (options.isTransform === true) return transform(entry, folder, options);
   const python = pythonEntry(entry);
   const path = existing(python?.file ?? entry, options);
   if (python !== null) return pythonFunction(path, python.name, folder, options);
@@ -111,6 +112,14 @@ async function scriptFunction(path: string, folder: string | null, options: Pack
   const { files, ...place } = await bundleFiles(entry, 'function', list);
   const fields = { ...place, ...folderFields(folder, list, place.cwd) };
   return { manifest: { kind: 'function', entry: BUNDLE, label: labelOf(basename(path)), ...fields }, files };
+}
+
+async function transform(entry: string, folder: string | null, options: PackOptions): Promise<Code> {
+  if (!SCRIPT_FILE.test(entry)) {
+    throw badCode(`the transform ${entry} is not a .ts, .js or .mjs file; for another language, use "command"`);
+  }
+  const { manifest, files } = await scriptFunction(existing(entry, options), folder, options);
+  return { manifest: { ...manifest, kind: 'files' }, files };
 }
 
 async function jobType(path: string, folder: string | null, options: PackOptions): Promise<Code> {

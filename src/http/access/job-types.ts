@@ -2,7 +2,8 @@
  * Which jobs a token may submit.
  *
  * Job types that run programs or use the files of a node must be named by the token, as must throttles of kind `command`, which
- * the leader runs for any job type. Sent code can do all that a program can, so a token must name `code`.
+ * the leader runs for any job type. Sent code can do all that a program can, so a token must name `code`. A backfill that
+ * calls a service or runs a program needs `http` or `exec` beside `sql`.
  */
 import type { TokenJson } from '../../api/tokens.ts';
 import { PolarisError } from '../../base/errors.ts';
@@ -18,10 +19,14 @@ import type { StateView } from '../../state/model/views.ts';
 /** Among the job types of a token. */
 const CODE_RIGHT = 'code';
 
+/** By field of `sql`: the job type that does the same. */
+const STEP_RIGHTS = { http: 'http', command: 'exec' };
+
 /** The parts of a submitted job that matter here. The route validates the rest, and rejects what is not a job. */
 interface Submitted {
   readonly name?: unknown;
   readonly code?: unknown;
+  readonly metadata?: unknown;
   readonly options?: { readonly throttle?: { readonly kind?: unknown } | null } | null;
 }
 
@@ -32,11 +37,12 @@ interface Submitted {
  */
 export function checkJobTypes(token: TokenJson, body: unknown, api: NodeApi): void {
   if (token.role === 'admin') return;
-  for (const { name, code, options } of submittedIn(body)) {
+  for (const { name, code, metadata, options } of submittedIn(body)) {
     if (code !== undefined) checkCodeRight(token, api);
     if (typeof name === 'string' && !allows(token, name, isOwnType(name, api) && isKeptFromBundled(name, api))) {
       refuse(token, `may not submit jobs of type "${name}"`);
     }
+    if (name === 'sql' && !(isOwnType(name, api) && isKeptFromBundled(name, api))) checkSteps(token, metadata, api);
     if (options?.throttle?.kind === 'command' && !token.jobTypes.includes(THROTTLE_COMMAND)) {
       refuse(token, 'may not submit jobs with a throttle of kind command');
     }
@@ -56,8 +62,19 @@ export function checkCodeRight(token: TokenJson, { types, brokenTypes }: NodeApi
 /** New metadata or code says what a job runs, as it does in a submit. @throws PolarisError FORBIDDEN */
 export function checkJobChange(token: TokenJson, spec: JobSpec, api: NodeApi): void {
   if (spec.code !== undefined) checkCodeRight(token, api);
-  if (token.role === 'admin' || allows(token, spec.name, spec.isOwnType === true)) return;
-  refuse(token, `may not submit jobs of type "${spec.name}"`);
+  if (token.role === 'admin') return;
+  if (!allows(token, spec.name, spec.isOwnType === true)) refuse(token, `may not submit jobs of type "${spec.name}"`);
+  if (spec.name === 'sql' && spec.isOwnType !== true) checkSteps(token, JSON.parse(spec.metadata), api);
+}
+
+/** The rights for what a job of `sql` does with the rows that it selects. @throws PolarisError FORBIDDEN */
+function checkSteps(token: TokenJson, metadata: unknown, api: NodeApi): void {
+  const fields = { ...(metadata as Readonly<Record<string, unknown>>) };
+  if (fields['transform'] !== undefined) checkCodeRight(token, api);
+  for (const [field, right] of Object.entries(STEP_RIGHTS)) {
+    if (fields[field] === undefined || token.jobTypes.includes(right)) continue;
+    refuse(token, `may not submit jobs of type "sql" with "${field}", since it does not name "${right}"`);
+  }
 }
 
 /** Until jobs can be marked, any node that has the bundled type may get them. A node without a state leaves that to the leader. */

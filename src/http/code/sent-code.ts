@@ -155,9 +155,10 @@ function isCodeTaken(api: NodeApi, table: StateView): boolean {
 }
 
 /** Sent code never has the name of an installed type, whose approvals and rights it would inherit or bypass. */
-function checkName({ manifest: { kind, label } }: StoredCode, name: string): void {
-  if (kind === 'files' ? name === 'exec' : isSentType(name)) return;
-  const wanted = kind === 'files' ? 'exec' : sentTypeName(label);
+function checkName({ manifest: { kind, label, entry } }: StoredCode, name: string): void {
+  const isOfProgram = name === 'exec' && entry === '';
+  if (kind === 'files' ? isOfProgram || name === 'sql' : isSentType(name)) return;
+  const wanted = kind !== 'files' ? sentTypeName(label) : entry === '' ? 'exec' : 'sql';
   throw new PolarisError('BAD_CODE', `code of the kind "${kind}" is for jobs named "${wanted}", not "${name}"`);
 }
 

@@ -25,6 +25,9 @@ const EXEC_FIELDS_SINCE: Readonly<Record<string, number>> = {
 /** Older workers would ignore these fields of `window-sums`. */
 const WINDOW_FIELDS: readonly string[] = ['aheadSeconds', 'watermark', 'timeUnit'];
 
+/** The same for `http`. */
+const HTTP_FIELDS: readonly string[] = ['expect', 'each', 'chunkBytes', 'spend'];
+
 /** The fields that `sql` had before. */
 const FIRST_SQL_FIELDS: readonly string[] = [
   ...['url', 'table', 'key', 'statement', 'batchSeconds', 'batchRows', 'lockSeconds'],
@@ -88,11 +91,12 @@ function newInWindows(metadata: JsonObject): readonly string[] {
   return WINDOW_FIELDS.filter((field) => Object.hasOwn(metadata, field)).map((field) => `metadata.${field}`);
 }
 
-/** An older worker would ignore `expect`, leave the column of a placeholder empty, and refuse a secret outside of headers. */
-function newInHttp({ expect, result, url, body }: JsonObject): readonly string[] {
+/** An older worker would ignore new fields, leave the column of a placeholder empty, and refuse a secret outside of headers. */
+function newInHttp(metadata: JsonObject): readonly string[] {
+  const { result, url, body } = metadata;
   const paths = typeof result === 'object' && result !== null ? Object.values(result) : [];
   return [
-    ...(expect === undefined ? [] : ['metadata.expect']),
+    ...HTTP_FIELDS.filter((field) => metadata[field] !== undefined).map((field) => `metadata.${field}`),
     ...(paths.some((path) => String(path).includes('{')) ? ['a placeholder in metadata.result'] : []),
     ...(JSON.stringify([url, body]).includes('{secret.') ? ['a secret in metadata.url or metadata.body'] : []),
   ];

@@ -34,6 +34,7 @@ export async function checkTyped(api: NodeApi, type: JobTypeInfo, job: CheckedJo
   const { name, options } = job.spec;
   checkUnderstood(api, type, job.metadata);
   checkInputIsRead(type, job);
+  checkStepCode(type, job);
   await checkForType(type, {
     name,
     metadata: job.metadata,
@@ -52,6 +53,22 @@ export function checkInputIsRead({ name, isBundled }: JobTypeInfo, { input }: Pi
   );
 }
 
+function isSql(type: JobTypeInfo | undefined): boolean {
+  return type?.isBundled === true && type.name === 'sql';
+}
+
+/** The code of a job of `sql` is its `transform`, or the folder of its `command`. @throws PolarisError BAD_CODE */
+export function checkStepCode(type: JobTypeInfo, { code, metadata }: Pick<CheckedJob, 'code' | 'metadata'>): void {
+  if (!isSql(type)) return;
+  if (code === undefined && metadata['transform'] !== undefined) {
+    const how = 'the command line and the TypeScript client send the file that it names';
+    throw new PolarisError('BAD_CODE', `metadata.transform needs code, and the request has none; ${how}`);
+  }
+  if (code !== undefined && (metadata['transform'] ?? metadata['command']) === undefined) {
+    throw new PolarisError('BAD_CODE', 'a job of the type "sql" takes code only for "transform" or "command"');
+  }
+}
+
 /** What the schema of functions cannot say. The metadata matches it. @throws PolarisError BAD_METADATA, BAD_OPTION */
 export function checkFunction(
   code: JobCode | undefined,
@@ -68,8 +85,10 @@ export function checkFunction(
 }
 
 /** That of the submit, or else at-least-once, unless the job type supports that only on request. */
-export function deliveryOf(type: JobTypeInfo | undefined, { hasDelivery, spec }: CheckedJob): Delivery {
+export function deliveryOf(type: JobTypeInfo | undefined, { hasDelivery, spec, metadata }: CheckedJob): Delivery {
   if (hasDelivery) return spec.options.delivery;
+  // An export has no sink, and a result has each row once with any delivery.
+  if (isSql(type) && metadata['select'] !== undefined && metadata['statement'] === undefined) return 'at-least-once';
   const [first = 'at-least-once', ...others] = type?.deliveries ?? [];
   return others.includes('at-least-once') ? 'at-least-once' : first;
 }

@@ -24,7 +24,8 @@ export function hostedType(installed: LoadedTypes, { name, code }: Coded): Hoste
   if (code.kind === 'files') {
     // A user's type that takes the place of `exec` might not run in the folder.
     const type = installed.get(name);
-    return type?.kind === 'program' ? { ...type, code } : undefined;
+    if (type?.kind === 'program') return { ...type, code };
+    return name === 'sql' && type?.info.isBundled === true ? { ...type, reuse: 'never', code } : undefined;
   }
   const { isPipeline, exposure } = code.traits;
   const isProgram = code.kind === 'type' && exposure === 'task';

@@ -16,7 +16,8 @@ import type { Range } from '../../../src/base/types.ts';
 import { SharedProgress } from '../../../src/jobhost/protocol/shared-progress.ts';
 import { RunningTask } from '../../../src/jobhost/thread/running-task.ts';
 import type { Delivery } from '../../../src/state/model/job-types.ts';
-import { MemoryData } from '../../../src/testing/memory-data.ts';
+import type { SetAside } from '../../../src/state/model/set-aside.ts';
+import { type Emitted, MemoryData } from '../../../src/testing/memory-data.ts';
 
 export interface Database {
   readonly url: string;
@@ -91,6 +92,16 @@ export interface Worked {
   readonly error: unknown;
   /** What the code said with `task.log`. */
   readonly lines: readonly string[];
+  readonly setAside: readonly SetAside[];
+  readonly outputs: () => Promise<readonly Emitted[]>;
+}
+
+class LeaseData extends MemoryData {
+  readonly aside: SetAside[] = [];
+
+  setAside(range: SetAside): void {
+    this.aside.push(range);
+  }
 }
 
 /** One attempt at a task, as a worker thread makes it. */
@@ -98,6 +109,7 @@ export async function runLease(options: LeaseOptions): Promise<Worked> {
   const { job, start, end, epoch = 1, attempts = 0, delivery = 'exactly-once', dryRun = false, metadata } = options;
   const lines: string[] = [];
   const progress = SharedProgress.create(start, end, end, Number.POSITIVE_INFINITY);
+  const data = new LeaseData(options.input ?? null);
   const order = { epoch, job, start, end, cursor: start, attempts, metadata: JSON.stringify(metadata) };
   const task = new RunningTask({
     order: { ...order, options: { delivery, commitEvery: Sql.commitEvery, dryRun } },
@@ -107,7 +119,7 @@ export async function runLease(options: LeaseOptions): Promise<Worked> {
     log: (line) => lines.push(line),
     codeHash: 'code',
     isWhole: false,
-    data: () => new MemoryData(options.input ?? null),
+    data: () => data,
   });
   let error: unknown = null;
   try {
@@ -122,5 +134,7 @@ export async function runLease(options: LeaseOptions): Promise<Worked> {
     skipped: progress.skipped,
     error,
     lines,
+    setAside: data.aside,
+    outputs: () => data.outputs(),
   };
 }

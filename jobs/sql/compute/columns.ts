@@ -1,0 +1,133 @@
+/**
+ * The types of columns on their way out of the database and back. A value travels as a cell: a text that means the same in every
+ * session, so that no driver and no JSON parser rounds it.
+ *
+ * Invariant: a cell that is read and written back is the same value.
+ */
+import { ask, type Field, type Session } from '../connection/session.ts';
+import { quoted } from '../keys/names.ts';
+
+/** `binary` cells are base64, `time` cells ISO 8601, `list` cells (arrays and composite types) JSON. */
+export type ValueKind = 'integer' | 'float' | 'decimal' | 'boolean' | 'json' | 'list' | 'binary' | 'time' | 'text';
+
+export interface ValueType {
+  readonly kind: ValueKind;
+  /** SQL that makes a cell of the value `?`. */
+  readonly asCell: string;
+  /** SQL for the type that a cell is taken from JSON with. */
+  readonly declared: string;
+  /** SQL that makes a value of `?`, which has that type. */
+  readonly fromCell: string;
+}
+
+export interface Column extends ValueType {
+  readonly name: string;
+}
+
+export interface Query {
+  readonly text: string;
+  readonly values: readonly (string | null)[];
+}
+
+const MYSQL_TEXT = 'LONGTEXT CHARACTER SET utf8mb4';
+
+export function textType({ dialect }: Pick<Session, 'dialect'>): ValueType {
+  return dialect === 'postgres'
+    ? { kind: 'text', asCell: '?::text', declared: 'text', fromCell: '?' }
+    : { kind: 'text', asCell: 'CONVERT(? USING utf8mb4)', declared: MYSQL_TEXT, fromCell: '?' };
+}
+
+/** The columns that a query returns. It reads no row. */
+export async function describe(session: Session, { text, values }: Query): Promise<readonly Column[]> {
+  // The line break ends a comment.
+  const empty = `SELECT * FROM (${text}\n) AS selected LIMIT 0`;
+  const { fields = [] } = await session.query(empty, values);
+  const twice = fields.find(({ name }, at) => fields.findIndex((field) => field.name === name) < at);
+  if (twice !== undefined) throw new Error(`the select returns two columns named ${twice.name}; rename one with AS`);
+  if (session.dialect === 'postgres') {
+    const types = await postgresTypes(
+      session,
+      fields.map(({ type }) => type),
+    );
+    return fields.map(({ name }, at) => ({ name, ...types[at]! }));
+  }
+  const facts = fields.map(({ name }, at) => `collation(empty_rows.${quoted([name], 'mysql')}) AS collation_${at}`);
+  const query = `SELECT ${facts.join(', ')} FROM (SELECT 1) AS one_row LEFT JOIN (${empty}) AS empty_rows ON true`;
+  const [collations] = (await session.query(query, values)).rows;
+  return fields.map((field, at) => ({ name: field.name, ...mysqlType(field, collations?.[`collation_${at}`] ?? '') }));
+}
+
+/** Of a domain its base type: the assignment checks the rest, where a cast would cut a text. */
+const POSTGRES_TYPES = `WITH RECURSIVE chain (place, oid) AS (
+  SELECT place, oid FROM unnest(?::oid[]) WITH ORDINALITY AS given (oid, place)
+  UNION ALL SELECT place, t.typbasetype FROM chain JOIN pg_type t USING (oid) WHERE t.typtype = 'd')
+  SELECT format_type(oid, -1) AS name, t.typcategory AS category FROM chain JOIN pg_type t USING (oid)
+  WHERE t.typtype <> 'd' ORDER BY place`;
+
+export async function postgresTypes(session: Session, oids: readonly number[]): Promise<readonly ValueType[]> {
+  const { rows } = await ask(session, POSTGRES_TYPES, [`{${oids.join()}}`]);
+  return rows.map((row) => postgresType(row['name'] ?? '', row['category'] ?? ''));
+}
+
+function postgresType(name: string, category: string): ValueType {
+  const type = (kind: ValueKind, asCell = '?::text'): ValueType => ({ kind, asCell, declared: name, fromCell: '?' });
+  if (/^(smallint|integer|bigint)$/.test(name)) return type('integer');
+  if (/^(real|double precision)$/.test(name)) return type('float');
+  if (name === 'numeric') return type('decimal');
+  if (name === 'boolean') return type('boolean');
+  // As a value of the list, the JSON `null` would become NULL.
+  if (/^jsonb?$/.test(name)) return { ...type('json'), declared: 'text', fromCell: `?::${name}` };
+  if (name === 'bytea') {
+    const asCell = "replace(encode(?, 'base64'), chr(10), '')";
+    return { kind: 'binary', asCell, declared: 'text', fromCell: "decode(?, 'base64')" };
+  }
+  // JSON has ISO 8601, whatever DateStyle is.
+  if (category === 'D') return type('time', "(to_json(?) #>> '{}')");
+  if (/^record(\[\])?$/.test(name)) return { ...type('json', 'to_json(?)::text'), declared: 'text' };
+  return /^[AC]$/.test(category) ? type('list', 'to_json(?)::text') : type('text');
+}
+
+/** Numbers of types in the protocol of MySQL. */
+const MYSQL_TYPES = {
+  integers: [1, 2, 3, 8, 9, 13],
+  floats: [4, 5],
+  decimals: [0, 246],
+  datetimes: [7, 12],
+  dates: [10, 14],
+  time: 11,
+  bit: 16,
+  json: 245,
+  null: 6,
+};
+
+/** @param collation `binary` for all but texts. A text keeps its own, so that it can be compared with its column. */
+export function mysqlType({ type, scale = 0, isUnsigned, isJson }: Field, collation: string): ValueType {
+  const text = textType({ dialect: 'mysql' });
+  const cast = (kind: ValueKind, to: string, asCell = 'CAST(? AS CHAR)'): ValueType => {
+    return { kind, asCell, declared: MYSQL_TEXT, fromCell: `CAST(? AS ${to})` };
+  };
+  // Beyond it, the server says that the number of digits is not fixed.
+  const digits = Math.min(scale, 6);
+  if (MYSQL_TYPES.integers.includes(type))
+    return cast('integer', isUnsigned ? 'UNSIGNED' : 'SIGNED', 'CAST(? + 0 AS CHAR)');
+  if (type === MYSQL_TYPES.bit) return cast('integer', 'UNSIGNED', 'CAST(? + 0 AS CHAR)');
+  // A FLOAT is printed with six digits.
+  if (MYSQL_TYPES.floats.includes(type)) return cast('float', 'DOUBLE', 'CAST(CAST(? AS DOUBLE) AS CHAR)');
+  if (MYSQL_TYPES.decimals.includes(type)) return cast('decimal', `DECIMAL(65, ${scale})`, 'CAST(? + 0 AS CHAR)');
+  if (MYSQL_TYPES.datetimes.includes(type))
+    return cast('time', `DATETIME(${digits})`, "replace(CAST(? AS CHAR), ' ', 'T')");
+  if (MYSQL_TYPES.dates.includes(type)) return cast('time', 'DATE');
+  if (type === MYSQL_TYPES.time) return cast('time', `TIME(${digits})`);
+  if (type === MYSQL_TYPES.json) return cast('json', 'JSON', text.asCell);
+  if (type === MYSQL_TYPES.null) return text;
+  if (collation === 'binary') {
+    return {
+      ...text,
+      kind: 'binary',
+      asCell: "replace(to_base64(?), char(10 USING ascii), '')",
+      fromCell: 'from_base64(?)',
+    };
+  }
+  const [charset] = collation.split('_');
+  return { ...text, kind: isJson ? 'json' : 'text', fromCell: `CONVERT(? USING ${charset}) COLLATE ${collation}` };
+}

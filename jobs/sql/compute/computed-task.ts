@@ -1,0 +1,353 @@
+/**
+ * One task of a job with `select`: reads a batch, passes its rows through the step, and delivers them.
+ *
+ * A batch is read and called as a whole, and delivered in parts if it has a bad row, or is too much for one transaction. The parts
+ * are halved until the bad row is alone. Its point is set aside, and the task goes on behind it with the answers that it holds.
+ *
+ * Invariants: no transaction is open during a call · a row is delivered only with its answer · a point is acknowledged only after
+ * the fence has it on disk · each part that is not delivered is followed by a smaller one, or fails.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { must } from '../../../src/base/assert.ts';
+import { errorText, PolarisError, waitReason } from '../../../src/base/errors.ts';
+import type { Point, Range } from '../../../src/base/types.ts';
+import type { SlidingWindow } from '../../../src/jobhost/function/sliding-calls.ts';
+import type { TaskContext } from '../../../src/jobtype/client.ts';
+import { WrongRows } from '../batch-run.ts';
+import type { Batch, Cut } from '../batches.ts';
+import type { Failure } from '../connection/failures.ts';
+import type { Session } from '../connection/session.ts';
+import type { PointRest } from '../fence/point-rest.ts';
+import { FenceMoved } from '../fence/range-fence.ts';
+import type { Effect } from '../fence/task-progress.ts';
+import { type Handover, handOver, takeOver } from '../handover.ts';
+import { countWithin, rowsText } from '../keys/key-queries.ts';
+import type { Bounds } from '../keys/keys.ts';
+import { readSettings, type SqlMetadata } from '../settings.ts';
+import { type Ready, TaskLink } from '../task-link.ts';
+import { Flow, type FlowOptions } from './flow.ts';
+import type { HeldRow } from './held-rows.ts';
+import { TooMuch } from './source.ts';
+import type { Failed } from './step.ts';
+import { ForeignRows } from './target.ts';
+
+/** So long a task that holds answers waits by itself for a locked row or a lost server. Giving them up means paying again. */
+const HOLDING_MS_MAX = 60_000;
+const HOLDING_PAUSE_MS = 250;
+/** So many rows that all have the same error fail together, with the points between them. */
+const FAILED_TOGETHER_MIN = 8;
+
+type Task = TaskContext<SqlMetadata> & { openWindow?(): SlidingWindow };
+
+export async function work(task: Task): Promise<void> {
+  const read = readSettings(task.metadata);
+  const settings = { ...read, select: must(read.select, 'the job has a select') };
+  const window = task.openWindow?.();
+  if (window === undefined) throw task.pauseJob('a job with "select" runs only on nodes');
+  const handover = takeOver(task, settings);
+  const link = new TaskLink(task, settings, handover);
+  try {
+    await new ComputedTask({ task, settings, pace: handover, window }, link).run();
+  } catch (thrown) {
+    link.disconnect();
+    throw thrown;
+  } finally {
+    handOver({ ...handover, connected: link.connected });
+  }
+}
+
+/** Rows that are delivered together: those of whole points, or some of one point. */
+interface Part {
+  readonly batch: Batch;
+  readonly bounds: Bounds;
+  readonly within: { readonly rest: PointRest; readonly cut: Cut } | null;
+  /** Rows of the table that were asked for. */
+  readonly span: number;
+}
+
+type Rows = readonly HeldRow<unknown>[];
+
+class ComputedTask {
+  readonly #options: FlowOptions & { readonly pace: Pick<Handover, 'pause'> };
+  readonly #task: Task;
+  readonly #link: TaskLink;
+  #opened: Flow | null = null;
+  /** The task has got the points below `#taken`. Those below `#settled` are acknowledged or set aside. */
+  #taken: Point;
+  #settled: Point;
+  /** Rows of the table that the next part may have; null for as many as a batch. */
+  #spanMax: number | null = null;
+  /** The first open point, while it is worked in several parts. */
+  #rest: PointRest | null = null;
+  /** Whether another attempt can help the rows of that point that have failed, and whether others were delivered. */
+  #ofRest = { mayRetry: false, hasDelivered: false };
+  /** After a commit without an answer, held rows may have been written. */
+  #isHeldUnwritten = true;
+  #progressAt = performance.now();
+
+  constructor(options: FlowOptions & { readonly pace: Pick<Handover, 'pause'> }, link: TaskLink) {
+    this.#options = options;
+    this.#task = options.task;
+    this.#link = link;
+    this.#taken = options.task.start;
+    this.#settled = options.task.start;
+  }
+
+  async run(): Promise<void> {
+    for (let tries = 1; ; tries++) {
+      try {
+        const ready = this.#link.ready ?? (await this.#prepare());
+        this.#opened ??= await Flow.open(ready, this.#options);
+        if (!(await this.#step(ready))) break;
+        tries = 0;
+      } catch (thrown) {
+        await this.#recover(thrown, tries);
+      }
+    }
+    const { interruption } = this.#flow;
+    if (interruption !== null) throw interruption.thrown;
+  }
+
+  get #flow(): Flow {
+    return must(this.#opened, 'the flow is opened before the first step');
+  }
+
+  get #span(): number {
+    return this.#spanMax ?? this.#flow.size.span;
+  }
+
+  #prepare(): Promise<Ready> {
+    if (this.#task.delivery === 'exactly-once') this.#rest = null;
+    return this.#link.prepare({ start: this.#settled, reached: this.#settled, taken: this.#taken });
+  }
+
+  async #recover(thrown: unknown, tries: number): Promise<void> {
+    try {
+      await this.#link.recover(thrown, tries);
+    } catch (final) {
+      const isHolding = (this.#opened?.held.count ?? 0) > 0 && performance.now() < this.#progressAt + HOLDING_MS_MAX;
+      if (!isHolding || waitReason(final) === null || this.#task.signal.aborted) throw final;
+      this.#link.disconnect();
+      await sleep(HOLDING_PAUSE_MS);
+    }
+  }
+
+  /** @returns false when the task has no more to do, or is interrupted */
+  async #step(ready: Ready): Promise<boolean> {
+    const { session, batches, progress } = ready;
+    const { first } = progress;
+    const { held, interruption } = this.#flow;
+    this.#settle(Math.min(first?.start ?? progress.end, this.#taken));
+    if (first === null) {
+      this.#task.skipTo(progress.end);
+      return false;
+    }
+    const isTaken = first.start < this.#taken;
+    if (!isTaken) this.#beginBatch();
+    if (held.count === 0 && this.#spanMax === null) {
+      if (interruption !== null) return false;
+      await this.#link.awaitTurn(session);
+    }
+    if (this.#rest !== null) return this.#workWithin(ready, this.#rest);
+    const range = { start: first.start, end: isTaken ? Math.min(first.end, this.#taken) : first.end };
+    const span = this.#span;
+    const found: Batch | null = first.isPartial
+      ? { ...range, next: range.end, isFull: false, isCrowded: true }
+      : await batches.next(session, range, span);
+    if (found === null) return this.#pass(ready, range);
+    // Points without rows are acknowledged too, so the fence has to have them first.
+    if (found.start > range.start) await this.#pass(ready, { start: range.start, end: found.start });
+    if (progress.first?.start !== found.start) return true;
+    this.#settle(Math.min(found.start, this.#taken));
+    const batch = isTaken ? found : await this.#take(ready, found);
+    if (batch === null) return false;
+    const bounds = await batches.boundsOf(session, batch);
+    // A result gets no part of a point that may still fail, if that can be avoided.
+    const isCut = batch.isCrowded && (this.#flow.target.keepsParts || held.count === 0);
+    return isCut ? this.#enter(ready, batch.start, bounds) : this.#work(ready, { batch, bounds, within: null, span });
+  }
+
+  #settle(end: Point): void {
+    if (end <= this.#settled) return;
+    this.#options.window.acknowledge(end);
+    this.#settled = end;
+  }
+
+  #beginBatch(): void {
+    this.#flow.held.clear();
+    this.#spanMax = null;
+    this.#isHeldUnwritten = true;
+  }
+
+  /** Null if the task gets no more points. */
+  async #take({ progress }: Ready, batch: Batch): Promise<Batch | null> {
+    const task = this.#task;
+    task.skipTo(batch.start);
+    const { value: piece } = await task
+      .chunks(Math.min(Math.min(batch.end, progress.end) - batch.start, task.commitEvery))
+      .next();
+    if (piece === undefined) return null;
+    [this.#settled, this.#taken] = [piece.start, piece.end];
+    return piece.end < batch.end ? { ...batch, end: piece.end, next: piece.end, isFull: false } : batch;
+  }
+
+  /** Marks points without rows as done. */
+  async #pass({ progress }: Ready, points: Range): Promise<true> {
+    const unwritten = this.#vanished(points.end, []);
+    const effect = unwritten === 0 ? null : async () => ({ changed: 0, unwritten });
+    await progress.commit({ points, rowsEnd: points.start + 1, taken: points.start }, this.#options.settings, effect);
+    return true;
+  }
+
+  /** With the last part of a batch: the rows that were read, and that the select has not returned again. */
+  #vanished(end: Point, rows: Rows): number {
+    return end >= this.#taken && this.#isHeldUnwritten ? this.#flow.held.count - rows.length : 0;
+  }
+
+  /** The next parts are within this point. */
+  async #enter({ progress }: Ready, point: Point, bounds: Bounds): Promise<true> {
+    this.#rest = await progress.restOf(point, bounds);
+    this.#ofRest = { mayRetry: false, hasDelivered: false };
+    return true;
+  }
+
+  async #workWithin(ready: Ready, rest: PointRest): Promise<boolean> {
+    const points = { start: rest.point, end: rest.point + 1 };
+    if (rest.next === null) {
+      return this.#setAside(ready, points, {
+        how: this.#ofRest.mayRetry ? 'retry' : 'reject',
+        error: rest.error.message,
+      });
+    }
+    const span = this.#span;
+    const cut = await ready.batches.cut(ready.session, rest.next, span, this.#options.settings.rowsMax);
+    const batch = { ...points, next: points.end, isFull: cut.rest !== null, isCrowded: true };
+    return this.#work(ready, { batch, bounds: cut.bounds, within: { rest, cut }, span });
+  }
+
+  async #work(ready: Ready, part: Part): Promise<boolean> {
+    const flow = this.#flow;
+    const { batch, bounds, span } = part;
+    let rows: Rows = [];
+    try {
+      const isNew = flow.held.count === 0;
+      rows = await flow.rowsOf(ready.session, bounds, this.#link.limits(span === 1), batch.isFull ? span : null);
+      if (isNew) this.#progressAt = performance.now();
+      const outcomes = rows.map(({ outcome }) => outcome);
+      const failed = outcomes.filter((outcome) => outcome !== null && 'error' in outcome);
+      if (outcomes.includes(null)) return outcomes.some(Boolean) && (await this.#narrow(ready, part, 0.5));
+      if (failed[0] !== undefined) return await this.#failed(ready, part, rows, failed);
+      const outputs = outcomes.flatMap((outcome) => (outcome !== null && 'outputs' in outcome ? outcome.outputs : []));
+      const room = flow.target.room(outputs);
+      if (room >= 1 || !(await this.#narrow(ready, part, room))) await this.#deliver(ready, part, rows, outputs, room);
+      return true;
+    } catch (thrown) {
+      return this.#threw(ready, part, rows, thrown);
+    }
+  }
+
+  async #deliver(ready: Ready, part: Part, rows: Rows, outputs: readonly unknown[], room: number): Promise<void> {
+    const { batch, bounds, within, span } = part;
+    const limits = this.#link.limits(span === 1);
+    const left = within?.rest.after(within.cut) ?? [];
+    const commit = (effect: Effect | null) =>
+      within === null
+        ? ready.progress.commit(
+            { points: { start: batch.start, end: batch.next }, rowsEnd: batch.end, taken: batch.start },
+            limits,
+            effect,
+          )
+        : ready.progress.commitWithin(within.rest, left, limits, effect);
+    const empty = rows.filter(
+      ({ outcome }) => outcome !== null && 'outputs' in outcome && outcome.outputs.length === 0,
+    );
+    const dropped = empty.length + (left.length === 0 ? this.#vanished(batch.next, rows) : 0);
+    const points = { start: batch.start, end: batch.end };
+    await this.#flow.target.deliver(ready, { outputs, bounds, points, dropped, commit });
+    within?.rest.committed(within.cut);
+    if (left.length === 0) this.#rest = null;
+    this.#ofRest.hasDelivered = true;
+    this.#options.pace.pause.begin();
+    this.#ended(rows, span * Math.min(2, room));
+  }
+
+  /** These rows are delivered, or have failed. */
+  #ended(rows: Rows, nextSpan: number): void {
+    const { held } = this.#flow;
+    held.release(rows);
+    this.#spanMax = held.count === 0 ? null : Math.max(1, Math.floor(nextSpan));
+    this.#progressAt = performance.now();
+  }
+
+  /** The next part has this share of the rows. @returns false if the part has one key, and cannot be smaller */
+  async #narrow({ session, table }: Ready, { batch, bounds, span }: Part, share: number): Promise<boolean> {
+    const found = await countWithin(session, table, bounds, span);
+    if (found <= 1 && batch.end - batch.start === 1) return false;
+    this.#spanMax = Math.max(1, Math.min(Math.floor(found * share), found - 1));
+    return true;
+  }
+
+  /** Some of the rows of a part have failed. */
+  async #failed(ready: Ready, part: Part, rows: Rows, [failed, ...others]: readonly Failed[]): Promise<boolean> {
+    const { batch, bounds, within } = part;
+    const { keepsParts } = this.#flow.target;
+    const { how, error: why } = must(failed, 'a row has failed');
+    const isAll = others.length + 1 === rows.length && others.every(({ error }) => error === why);
+    const isWhole = (isAll && rows.length >= FAILED_TOGETHER_MIN) || (!keepsParts && batch.end - batch.start === 1);
+    if (!isWhole && (await this.#narrow(ready, part, 0.5))) return true;
+    const error = `${await rowsText(ready.session, ready.table, bounds)}: ${why}`;
+    if (within !== null && keepsParts) {
+      within.rest.setAside(within.cut, error);
+      this.#ofRest.mayRetry ||= how === 'retry';
+    } else if (within !== null && this.#ofRest.hasDelivered) {
+      // Only the end of the task discards what the point has emitted.
+      return this.#interrupt(how === 'retry' ? new Error(error) : this.#task.nonRetryable(error));
+    } else await this.#setAside(ready, batch, { how, error });
+    this.#ended(rows, 2 * part.span);
+    return true;
+  }
+
+  async #setAside({ progress }: Ready, { start, end }: Range, failed: Failed): Promise<true> {
+    await progress.leave({ start, end });
+    this.#settle(start);
+    this.#options.window.setAside({ start, end, ...failed });
+    this.#settled = end;
+    this.#rest = null;
+    return true;
+  }
+
+  /** The read or the delivery of a part has thrown. */
+  async #threw(ready: Ready, part: Part, rows: Rows, thrown: unknown): Promise<boolean> {
+    const { session, table } = ready;
+    if (thrown instanceof PolarisError || thrown instanceof FenceMoved) throw thrown;
+    const failure = failureOf(session, thrown);
+    if (failure === 'away') {
+      this.#isHeldUnwritten = false;
+      throw thrown;
+    }
+    // Each further batch would be paid for, and fail.
+    if (failure === 'wrong') {
+      return this.#interrupt(
+        this.#task.pauseJob(`${await rowsText(session, table, part.bounds)}: ${errorText(thrown)}`),
+      );
+    }
+    const isRead = rows.length === 0 && (thrown instanceof TooMuch || failure === 'slow');
+    if (isRead) this.#flow.size.shrink();
+    if (isRead && (await this.#narrow(ready, part, 0.5))) return true;
+    if (failure === 'rows' || (failure === 'slow' && part.span === 1)) {
+      return this.#failed(ready, part, rows, [{ how: 'reject', error: errorText(thrown) }]);
+    }
+    if (!(await this.#narrow(ready, part, 0.5))) this.#spanMax = 1;
+    throw thrown;
+  }
+
+  #interrupt(thrown: unknown): false {
+    this.#flow.interruption = { thrown };
+    return false;
+  }
+}
+
+function failureOf(session: Session, thrown: unknown): Failure {
+  if (thrown instanceof ForeignRows) return 'wrong';
+  return thrown instanceof WrongRows || thrown instanceof TooMuch ? 'rows' : session.failureOf(thrown);
+}

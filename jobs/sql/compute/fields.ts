@@ -1,0 +1,69 @@
+/**
+ * The fields of the metadata that take rows out of the table, and through a service or code. Every node loads this file.
+ */
+import type { Json } from '../../../src/base/types.ts';
+import { type HttpMetadata, METADATA_SCHEMA } from '../../http/metadata.ts';
+
+export interface ComputeMetadata {
+  /** A query with `:start` and `:end`. Its rows are `:rows` of the statements, or without any the result of the job. */
+  readonly select?: string;
+  readonly http?: HttpMetadata;
+  /** A program that stays. */
+  readonly command?: readonly string[];
+  /** The path of a function on the client, which sends it with the job. */
+  readonly transform?: string;
+  /** Rows of one line of `command`, or of one call of `transform`. */
+  readonly chunk?: number;
+  /** For `transform`. */
+  readonly params?: Readonly<Record<string, Json>>;
+}
+
+/** What may stand between `select` and `statement`. */
+export const STEPS = ['http', 'command', 'transform'] as const;
+
+/** Rows that one query returns. They are in memory with their answers. */
+export const READ_ROWS_MAX = 50_000;
+
+export const COMPUTE_FIELDS = {
+  select: {
+    type: 'string',
+    minLength: 1,
+    maxLength: 32_768,
+    description: 'A query with :start and :end. Its rows are :rows of the statement, or without one the result.',
+  },
+  http: {
+    ...METADATA_SCHEMA,
+    description: 'Sends the selected rows to a service. The fields are those of the job type http.',
+  },
+  command: {
+    type: 'array',
+    minItems: 1,
+    items: { type: 'string' },
+    description: 'A program that stays. It reads a JSON list of rows per line, and writes a list of as many answers.',
+  },
+  transform: {
+    type: 'string',
+    minLength: 1,
+    description: 'A file whose default export is called for each selected row. It is sent with the job.',
+  },
+  chunk: {
+    type: 'integer',
+    minimum: 1,
+    maximum: READ_ROWS_MAX,
+    description: 'Rows of one line of command (default: 100), or of one call of transform, which then gets lists.',
+  },
+  params: { type: 'object', description: 'Values for transform, which has them in its second argument.' },
+};
+
+/** @throws Error for fields that do not go together */
+export function checkComputeFields(metadata: ComputeMetadata): void {
+  const [step, other] = STEPS.filter((name) => metadata[name] !== undefined);
+  if (other !== undefined) throw new Error(`a job has one of ${STEPS.join(', ')}; this has "${step}" and "${other}"`);
+  if (step !== undefined && metadata.select === undefined) {
+    throw new Error(`"${step}" needs a "select", which reads the rows that it gets`);
+  }
+  if (metadata.chunk !== undefined && step !== 'command' && step !== 'transform') {
+    throw new Error(`"chunk" is for "command" and "transform"${step === 'http' ? '; write http.chunk' : ''}`);
+  }
+  if (metadata.params !== undefined && step !== 'transform') throw new Error('"params" is for "transform"');
+}

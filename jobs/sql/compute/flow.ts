@@ -1,0 +1,131 @@
+/**
+ * Flow: the source, the step and the target of a task, and the rows that are held between them.
+ */
+import { errorText } from '../../../src/base/errors.ts';
+import type { SlidingWindow } from '../../../src/jobhost/function/sliding-calls.ts';
+import type { TaskContext } from '../../../src/jobtype/client.ts';
+import type { Limits, Session } from '../connection/session.ts';
+import type { Connected, Handover } from '../handover.ts';
+import type { Bounds } from '../keys/keys.ts';
+import type { Table } from '../keys/table.ts';
+import type { Settings, SqlMetadata } from '../settings.ts';
+import type { Statement } from '../syntax/statement.ts';
+import { type HeldRow, HeldRows } from './held-rows.ts';
+import { openStep } from './open-step.ts';
+import { ReadSize } from './read-size.ts';
+import { fieldOf, Relation } from './relation.ts';
+import { type Cells, Source } from './source.ts';
+import type { Answer, Receiver, Step } from './step.ts';
+import { Result, Statements, type Target } from './target.ts';
+import { textOf } from './values.ts';
+
+export interface FlowOptions {
+  readonly task: TaskContext<SqlMetadata>;
+  readonly settings: Settings & { readonly select: Statement };
+  readonly pace: Pick<Handover, 'size'>;
+  readonly window: SlidingWindow;
+}
+
+/** A read holds no locks, so it may take so many times as long as a write. */
+const READ_TARGETS = 4;
+
+/** What the next task of the job in this thread can use: as long as it has the connection, and as long as it has the pace. */
+const described = new WeakMap<Table, { readonly source: Source; readonly relation: Relation | null }>();
+const sizes = new WeakMap<Handover['size'], ReadSize>();
+
+export class Flow {
+  readonly held = new HeldRows<unknown>();
+  readonly size: ReadSize;
+  readonly target: Target<unknown>;
+  /** What ends the task once the rows are delivered that have their answers. No further call is made. */
+  interruption: { readonly thrown: unknown } | null = null;
+  readonly #source: Source;
+  readonly #step: Step;
+
+  static async open({ session, table }: Connected, { task, settings, pace, window }: FlowOptions): Promise<Flow> {
+    const { select, statements, rowsMax, batchMs } = settings;
+    const known = described.get(table);
+    const source = known?.source ?? (await Source.open(session, table, select));
+    const step = await openStep(task, source.columns);
+    const options = { table, source, statements, computed: step.columns };
+    const relation = statements.length === 0 ? null : (known?.relation ?? (await Relation.open(session, options)));
+    described.set(table, { source, relation });
+    const spanMax = Math.min(rowsMax, task.commitEvery);
+    const size =
+      sizes.get(pace.size) ?? new ReadSize({ roundRows: step.roundRows, spanMax, readMs: READ_TARGETS * batchMs });
+    sizes.set(pace.size, size);
+    const target =
+      relation === null ? new Result(source.columns, window) : new Statements(task, settings, relation, pace.size);
+    return new Flow(source, step, target, size);
+  }
+
+  private constructor(source: Source, step: Step, target: Target<unknown>, size: ReadSize) {
+    this.#source = source;
+    this.#step = step;
+    this.target = target;
+    this.size = size;
+  }
+
+  /**
+   * Reads rows, and calls the step for those that it has not had.
+   *
+   * @param span the rows of the table within the bounds; null if that is not known
+   * @throws TooMuch, and errors of the server
+   */
+  async rowsOf(
+    session: Session,
+    bounds: Bounds,
+    limits: Limits,
+    span: number | null,
+  ): Promise<readonly HeldRow<unknown>[]> {
+    const begunAt = performance.now();
+    const read = await this.#source.read(session, bounds, limits);
+    const readAt = performance.now();
+    const isNew = this.held.count === 0;
+    const rows = this.held.match(read.rows, this.#source.key);
+    const open = rows.filter(({ outcome }) => outcome === null);
+    if (open.length > 0 && this.interruption === null) await this.#call(open);
+    if (span !== null && isNew) {
+      const times = { readMs: readAt - begunAt - 3 * session.roundTripMs, callsMs: performance.now() - readAt };
+      this.size.took({ span, rows: rows.length, bytes: read.bytes, ...times }, this.target.rows);
+    }
+    return rows;
+  }
+
+  async #call(rows: readonly HeldRow<unknown>[]): Promise<void> {
+    const receiver: Receiver = {
+      answered: (at, answers) => {
+        const row = rows[at]!;
+        try {
+          row.outcome = { outputs: answers.map((answer) => this.#outputOf(row.cells, answer)) };
+        } catch (thrown) {
+          row.outcome = { how: 'reject', error: errorText(thrown) };
+        }
+      },
+      failed(at, failed) {
+        rows[at]!.outcome = failed;
+      },
+    };
+    try {
+      await this.#step.call(
+        rows.map(({ cells }) => cells),
+        receiver,
+      );
+    } catch (thrown) {
+      this.interruption = { thrown };
+    }
+  }
+
+  /** An answer that repeats the key shows whether it is that of its row. */
+  #outputOf(cells: Cells, answer: Answer): unknown {
+    const { columns, key } = this.#source;
+    for (const at of key) {
+      const { name } = columns[at]!;
+      const value = fieldOf(answer, name);
+      if (value === undefined || textOf(value) === cells[at]) continue;
+      const fix = 'answer in the order of the rows, or give the field another name';
+      throw new Error(`the answer has ${name} = ${textOf(value)}, which is not that of its row; ${fix}`);
+    }
+    return this.target.outputOf(cells, answer);
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * Calls of code for lists of rows. A call that fails is halved until the bad row is alone.
+ */
+import { errorText, waitReason } from '../../../src/base/errors.ts';
+import { isNonRetryable } from '../../../src/base/non-retryable.ts';
+import type { Range } from '../../../src/base/types.ts';
+import { UnpairedAnswer } from '../../../src/jobhost/function/answers.ts';
+import type { Receiver } from './step.ts';
+
+/** Failed calls without a success between them, after which no list is halved. A bad row among 50,000 takes 17. */
+const FAILED_CALLS_MAX = 32;
+
+export interface Calling {
+  readonly count: number;
+  readonly chunk: number;
+  readonly signal: AbortSignal;
+  readonly receiver: Receiver;
+  /** Passes the answers for these rows to the receiver. */
+  readonly call: (rows: Range) => Promise<void> | void;
+}
+
+/** @throws the reason of the signal, and errors that ask the job to wait or to pause */
+export async function callInChunks({ count, chunk, signal, receiver, call }: Calling): Promise<void> {
+  let failedCalls = 0;
+  for (let start = 0; start < count; start += chunk) {
+    const open = [{ start, end: Math.min(start + chunk, count) }];
+    for (let rows = open.pop(); rows !== undefined; rows = open.pop()) {
+      signal.throwIfAborted();
+      try {
+        await call(rows);
+        failedCalls = 0;
+      } catch (thrown) {
+        if (signal.aborted || waitReason(thrown) !== null) throw thrown;
+        // Smaller lists might hide that the answers are not those of their rows.
+        const isUnpaired = thrown instanceof UnpairedAnswer;
+        const middle = Math.floor((rows.start + rows.end) / 2);
+        if (middle > rows.start && !isUnpaired && ++failedCalls <= FAILED_CALLS_MAX) {
+          open.push({ start: middle, end: rows.end }, { start: rows.start, end: middle });
+          continue;
+        }
+        const isFinal = isUnpaired || (middle === rows.start && isNonRetryable(thrown));
+        const failed = { how: isFinal ? 'reject' : 'retry', error: errorText(thrown) } as const;
+        for (let at = rows.start; at < rows.end; at++) receiver.failed(at, failed);
+      }
+    }
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * HeldRows: the rows of a batch with their answers, from the call until the commit.
+ *
+ * A write that is split, or repeated after a deadlock or a lost connection, selects its rows again, since only the server knows which
+ * rows lie between two keys. They find their answers here, so nothing is paid twice.
+ *
+ * Invariant: an answer goes to at most one of the rows that are selected together.
+ */
+import type { Cells } from './source.ts';
+import type { Failed } from './step.ts';
+
+export interface HeldRow<Output> {
+  /** As they were when the call was made. */
+  readonly cells: Cells;
+  /** Null until it is answered. */
+  outcome: { readonly outputs: readonly Output[] } | Failed | null;
+}
+
+export class HeldRows<Output> {
+  readonly #rows = new Set<HeldRow<Output>>();
+
+  get count(): number {
+    return this.#rows.size;
+  }
+
+  /**
+   * The held row for each selected one; those that are new have no outcome. A row that differs, as with `now()` in the select, is
+   * the only one that is held with its key.
+   *
+   * @param key the places of the key among the cells
+   */
+  match(selected: readonly Cells[], key: readonly number[]): readonly HeldRow<Output>[] {
+    const found: (HeldRow<Output> | undefined)[] = selected.map(() => undefined);
+    const free = new Set(this.#rows);
+    const pair = (nameOf: (cells: Cells) => string, candidatesMax: number): void => {
+      if (free.size === 0 || !found.includes(undefined)) return;
+      const byName = new Map<string, HeldRow<Output>[]>();
+      for (const row of free) {
+        const name = nameOf(row.cells);
+        if (byName.get(name)?.push(row) === undefined) byName.set(name, [row]);
+      }
+      for (const [at, cells] of selected.entries()) {
+        const candidates = found[at] === undefined ? (byName.get(nameOf(cells)) ?? []) : [];
+        const row = candidates.length <= candidatesMax ? candidates.shift() : undefined;
+        if (row !== undefined && free.delete(row)) found[at] = row;
+      }
+    };
+    pair((cells) => JSON.stringify(cells), Number.POSITIVE_INFINITY);
+    if (key.length > 0) pair((cells) => JSON.stringify(key.map((at) => cells[at])), 1);
+    const rows = selected.map((cells, at) => found[at] ?? { cells, outcome: null });
+    for (const row of rows) this.#rows.add(row);
+    return rows;
+  }
+
+  /** They are written, or have failed. */
+  release(rows: readonly HeldRow<Output>[]): void {
+    for (const row of rows) this.#rows.delete(row);
+  }
+
+  clear(): void {
+    this.#rows.clear();
+  }
+}

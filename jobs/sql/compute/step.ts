@@ -1,0 +1,38 @@
+/**
+ * Step: what stands between `select` and `statement`. It is called outside of any transaction, at least once for each row.
+ */
+import type { SetAside } from '../../../src/state/model/set-aside.ts';
+import type { Column } from './columns.ts';
+import type { Cells } from './source.ts';
+import { jsonOf } from './values.ts';
+
+/** The computed columns of one row: texts, values of JavaScript, or `Written`. */
+export type Answer = Readonly<Record<string, unknown>>;
+
+export interface Failed {
+  readonly how: Extract<SetAside['how'], 'retry' | 'reject'>;
+  readonly error: string;
+}
+
+/** Takes what becomes of each row, by its place in the call. */
+export interface Receiver {
+  /** Copies the answers. A row without any is not written, and one with several gives as many rows. */
+  answered(at: number, answers: readonly Answer[]): void;
+  failed(at: number, failed: Failed): void;
+}
+
+export interface Step {
+  /** The columns of each answer; null if only the answers show them. */
+  readonly columns: readonly string[] | null;
+  /** Rows that fill its calls once. */
+  readonly roundRows: number;
+  /** @throws what ends the task, such as a request to wait. The rows that were answered before are still written. */
+  call(rows: readonly Cells[], receiver: Receiver): Promise<void>;
+  /** For a dry run, which calls nothing. */
+  describe(rows: readonly Cells[]): readonly string[];
+}
+
+/** The row as JSON. */
+export function objectOf(columns: readonly Column[], cells: Cells): string {
+  return `{${columns.map(({ name, kind }, at) => `${JSON.stringify(name)}:${jsonOf(kind, cells[at] ?? null)}`).join()}}`;
+}

@@ -1,0 +1,92 @@
+/**
+ * Values between the database and a service, a program or a function: from a cell (columns.ts) to JSON or JavaScript, and from an
+ * answer back to a cell.
+ *
+ * Invariant: no integer is rounded, and NULL is never an empty text.
+ */
+import { type Cell, cellOf } from '../../../src/data/rows/plain-rows.ts';
+import { entriesOf, isObject, type Json, parseJson } from '../../../src/data/text/json-parser.ts';
+import type { ValueKind } from './columns.ts';
+
+/** A value that a program has written as JSON. Its numbers have all their digits. */
+export class Written {
+  readonly json: string;
+
+  constructor(json: string) {
+    this.json = json;
+  }
+}
+
+/** Not `NaN` and `Infinity`, which are strings in JSON. */
+const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?$/i;
+
+/** JSON text on one line. */
+export function jsonOf(kind: ValueKind, cell: string | null): string {
+  if (cell === null) return 'null';
+  switch (kind) {
+    case 'integer':
+    case 'float':
+    case 'decimal':
+      return JSON_NUMBER.test(cell) ? cell : JSON.stringify(cell);
+    case 'boolean':
+      return cell;
+    case 'json':
+    case 'list':
+      return cell.replace(/[\r\n]/g, ' ');
+    case 'binary':
+    case 'time':
+    case 'text':
+      return JSON.stringify(cell);
+  }
+}
+
+/** What a function gets. Decimals and times stay texts, since a `number` and a `Date` have too few digits. */
+export function plainOf(kind: ValueKind, cell: string | null): unknown {
+  if (cell === null) return null;
+  switch (kind) {
+    case 'integer':
+      return Number.isSafeInteger(Number(cell)) ? Number(cell) : BigInt(cell);
+    case 'float':
+      return Number(cell);
+    case 'boolean':
+      return cell === 'true';
+    case 'json':
+    case 'list':
+      return plain(parseJson(cell));
+    case 'binary':
+      return Buffer.from(cell, 'base64');
+    case 'decimal':
+    case 'time':
+    case 'text':
+      return cell;
+  }
+}
+
+function plain(json: Json): unknown {
+  if (Array.isArray(json)) return json.map(plain);
+  return isObject(json) ? Object.fromEntries([...entriesOf(json)].map(([key, item]) => [key, plain(item)])) : json;
+}
+
+/** A copy of an answer for the result of the job. @throws PolarisError BAD_DATA */
+export function copyOf(answer: unknown): Cell {
+  return cellOf(answer instanceof Written ? plain(parseJson(answer.json)) : answer);
+}
+
+/** The cell of an answer: a text as it is, bytes as base64, lists and objects as JSON. @throws PolarisError BAD_DATA */
+export function textOf(answer: unknown): string | null {
+  if (typeof answer === 'string') return answer;
+  if (answer instanceof Written) return /^["n]/.test(answer.json) ? JSON.parse(answer.json) : answer.json;
+  const copy = cellOf(answer);
+  if (copy === null) return null;
+  if (copy instanceof Date) return copy.toISOString();
+  if (copy instanceof Uint8Array) return Buffer.from(copy).toString('base64');
+  return typeof copy === 'object' ? jsonText(copy) : String(copy);
+}
+
+function jsonText(cell: Cell): string {
+  if (Array.isArray(cell)) return `[${cell.map(jsonText).join()}]`;
+  if (cell instanceof Map)
+    return `{${[...cell].map(([key, item]) => `${JSON.stringify(key)}:${jsonText(item)}`).join()}}`;
+  const isBare = typeof cell === 'bigint' || typeof cell === 'boolean' || Number.isFinite(cell);
+  return isBare ? String(cell) : JSON.stringify(textOf(cell));
+}

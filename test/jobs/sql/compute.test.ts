@@ -1,0 +1,380 @@
+// @module-tag process
+/**
+ * Jobs with `select` on real servers: each row is written once with its own answer, no answer is paid twice, and values arrive as
+ * they were.
+ */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { SqlPlan } from '../../../jobs/sql/index.ts';
+import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
+import { must } from '../../../src/base/assert.ts';
+import type { JobFunction } from '../../../src/jobhost/function/function-context.ts';
+import { describeEach } from '../../support/needs.ts';
+import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
+
+const sent = vi.hoisted(() => ({ directory: '' }));
+vi.mock('../../../jobs/sql/compute/sent-code.ts', () => ({
+  sentCode: () => ({ ...sent, cwd: sent.directory, manifest: { entry: 'slug.mjs', label: 'slug.mjs' } }),
+}));
+
+const RANGE = 'id >= :start AND id < :end';
+type Row = Record<string, unknown>;
+
+/** What the service does with the texts of a request: a status, or its items. */
+let serve: (texts: readonly string[]) => Promise<number | readonly object[]> | number | readonly object[];
+const embed = (texts: readonly string[]) => texts.map((text) => ({ embedding: [text.length, 0.5] }));
+/** The texts that it has answered. */
+let paid: string[] = [];
+const service = createServer(async (request, response) => {
+  const { input } = (await json(request)) as { input: string[] };
+  const data = await serve(input);
+  if (typeof data !== 'number') paid.push(...input);
+  response.writeHead(typeof data === 'number' ? data : 200).end(JSON.stringify({ data }));
+});
+
+beforeAll(async () => {
+  sent.directory = mkdtempSync(join(tmpdir(), 'polaris-transform-'));
+  writeFileSync(join(sent.directory, 'slug.mjs'), 'export default (...all) => globalThis.transform(...all);');
+  await once(service.listen(0, '127.0.0.1'), 'listening');
+});
+beforeEach(() => {
+  [serve, paid] = [embed, []];
+});
+afterAll(() => {
+  service.close();
+  rmSync(sent.directory, { recursive: true });
+});
+
+function transform<In = Row>(called: JobFunction<In>): Partial<SqlMetadata> {
+  vi.stubGlobal('transform', called);
+  return { transform: './slug.mjs' };
+}
+
+function http(chunk = 16): Partial<SqlMetadata> {
+  const url = `http://127.0.0.1:${(service.address() as AddressInfo).port}/`;
+  return { http: { url, chunk, body: { input: '{rows.body}' }, each: 'data', result: { vector: 'embedding' } } };
+}
+
+describeEach(ALL_SERVERS, (server) => {
+  const isPostgres = server.name.startsWith('PostgreSQL');
+  let started: Database | null = null;
+  let count = 0;
+  beforeAll(async () => {
+    started = await startDatabase(server);
+  });
+  afterAll(() => started?.stop());
+  const db = () => must(started, 'the server runs');
+
+  const update = (table: string, set: string, and = '') =>
+    isPostgres
+      ? `UPDATE ${table} d SET ${set} FROM :rows r WHERE d.id = r.id ${and}`
+      : `UPDATE ${table} d JOIN :rows r ON d.id = r.id ${and} SET ${set.replace(/(^|, )(\w+) =/g, '$1d.$2 =')}`;
+
+  /** A table with the bodies `b1`, `b2` and so on, and a job that counts its writes in `n`. */
+  async function docs(rows: number, { type = 'bigint', keyOf = (id: number) => `${id}` } = {}) {
+    const table = `docs_${++count}`;
+    const vector = isPostgres ? 'real[]' : 'json';
+    await db().query(
+      `CREATE TABLE ${table} (id ${type} PRIMARY KEY, body text, v ${vector}, n int DEFAULT 0 CHECK (n < 9))`,
+    );
+    const values = Array.from({ length: rows }, (_, at) => `(${keyOf(at + 1)}, 'b${at + 1}')`);
+    await db().query(`INSERT INTO ${table} (id, body) VALUES ${values.join()}`);
+    const select = `SELECT id, body FROM ${table} WHERE ${RANGE}`;
+    const metadata = { url: db().url, table, select, statement: update(table, 'v = r.vector, n = d.n + 1') };
+    const bodies = async (where: string) =>
+      (await db().query(`SELECT body FROM ${table} WHERE ${where} ORDER BY id`)).map((row) => row['body']);
+    return { table, metadata, bodies };
+  }
+
+  const preflight = (metadata: SqlMetadata, id = 'new') => {
+    const delivery = metadata.statement === undefined ? 'at-least-once' : 'exactly-once';
+    return new SqlPlan().preflight({ id, metadata, delivery, range: null, warn: () => {} } as never);
+  };
+
+  /** All points in one task, after the preflight. */
+  async function run(metadata: SqlMetadata, more: Partial<LeaseOptions> = {}) {
+    const job = `job-${++count}`;
+    await preflight(metadata, job);
+    const lease = { job, ...(await planLease(metadata)), ...more };
+    const worked = await runLease(lease);
+    const sink = async () => {
+      const lines: string[] = [];
+      const log = (line: string) => lines.push(line);
+      return { ...(await new SqlPlan().inspectSink({ id: job, metadata, isFinal: true, log } as never)), lines };
+    };
+    return { ...worked, lease, sink };
+  }
+
+  async function exported(metadata: SqlMetadata) {
+    const worked = await run(metadata, { delivery: 'at-least-once' });
+    const rows = (await worked.outputs()).flatMap(({ batch }) => batch.toArray().map((row) => row.toJSON()));
+    return { ...worked, rows };
+  }
+
+  test('each row is called and written once, outside of any transaction, however often its points run', async () => {
+    const { table, metadata, bodies } = await docs(40, { keyOf: (id) => `${id * id}` });
+    const open = isPostgres
+      ? "SELECT 1 FROM pg_stat_activity WHERE state LIKE 'idle in%'"
+      : 'SELECT 1 FROM information_schema.innodb_trx';
+    const transactions: unknown[] = [];
+    serve = async (texts) => {
+      transactions.push(...(await db().query(open)));
+      return embed(texts);
+    };
+    const { error, cursor, lease, sink } = await run({ ...metadata, ...http() });
+    expect([error, cursor, transactions]).toEqual([null, lease.end, []]);
+    expect(await runLease({ ...lease, epoch: 2 })).toMatchObject({ error: null, cursor: lease.end });
+    expect([paid, await bodies('n <> 1')]).toEqual([await bodies('true'), []]);
+    expect((await db().query(`SELECT v FROM ${table} WHERE id = 100`))[0]?.['v']).toMatch(/^.3, ?0.5.$/);
+    expect(await sink()).toEqual({ held: [{ start: 1, end: 1_601 }], changed: 40, lines: [] });
+  });
+
+  test.each([
+    ['integers', {}],
+    ['texts', { type: 'varchar(9)', keyOf: (id: number) => `'k${100 + id}'` }],
+  ])(
+    'keys of %s: rows that the service or the server refuses fail alone, and the others are paid once',
+    async (_, key) => {
+      const { table, metadata, bodies } = await docs(40, key);
+      await db().query(`UPDATE ${table} SET n = 8 WHERE body IN ('b7', 'b40')`);
+      serve = (texts) => (texts.includes('b3') ? 400 : embed(texts));
+      const select = metadata.select.replace('body', `body, ${isPostgres ? 'random' : 'rand'}() AS differs`);
+      const { error, setAside, lease, sink } = await run({ ...metadata, ...http(), select });
+      expect([error, setAside.map(({ start, end }) => [start - lease.start + 1, end - start])]).toEqual([
+        null,
+        [3, 7, 40].map((row) => [row, 1]),
+      ]);
+      expect(setAside[0]).toMatchObject({ how: 'reject', error: expect.stringMatching(/\.id = (k10)?3: .* 400/) });
+      expect([await bodies('n <> 1'), paid.length, new Set(paid).size]).toEqual([['b3', 'b7', 'b40'], 39, 39]);
+      expect((await sink()).held).toHaveLength(3);
+
+      await db().query(`UPDATE ${table} SET n = 0 WHERE n = 8`);
+      [serve, paid] = [embed, []];
+      expect(await runLease({ ...lease, epoch: 2 })).toMatchObject({ error: null, setAside: [] });
+      expect([await bodies('n <> 1'), paid]).toEqual([[], ['b3', 'b7', 'b40']]);
+    },
+  );
+
+  test('of a point with many rows only the bad one is left, and a retry calls only that', async () => {
+    const { metadata, bodies } = await docs(30, { type: 'decimal(9, 2)', keyOf: (id) => `${id / 100}` });
+    serve = (texts) => (texts.includes('b12') ? 400 : embed(texts));
+    const { error, setAside, lease } = await run({ ...metadata, ...http(8) });
+    expect([error, setAside.length, await bodies('n <> 1'), paid.length]).toEqual([null, 1, ['b12'], 29]);
+    [serve, paid] = [embed, []];
+    expect(await runLease({ ...lease, epoch: 2 })).toMatchObject({ error: null, setAside: [] });
+    expect([await bodies('n <> 1'), paid]).toEqual([[], ['b12']]);
+  });
+
+  test('a row that changes or goes during the call is not written, and is counted', async () => {
+    const { table, metadata, bodies } = await docs(10);
+    serve = async (texts) => {
+      await db().query(`UPDATE ${table} SET body = 'edited' WHERE id = 2`);
+      await db().query(`DELETE FROM ${table} WHERE id = 5`);
+      return embed(texts);
+    };
+    const statement = update(table, 'v = r.vector, n = d.n + 1', 'AND d.body = r.body');
+    const { error, sink } = await run({ ...metadata, ...http(), statement });
+    expect([error, await bodies('n <> 1')]).toEqual([null, ['edited']]);
+    expect(await sink()).toMatchObject({ changed: 8, lines: ['in all, 2 rows were read and not written'] });
+  });
+
+  test('a lost connection and a locked row cost no second call', async () => {
+    const { table, metadata, bodies } = await docs(500);
+    const holder = await db().session();
+    onTestFinished(() => holder.close());
+    serve = async (texts) => {
+      await holder.begin({ lockMs: 60_000, statementMs: 60_000 });
+      await holder.query(`SELECT 1 FROM ${table} WHERE id = 9 FOR UPDATE`);
+      const others = isPostgres
+        ? "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state = 'idle' AND query = 'ROLLBACK'"
+        : 'SELECT max(id) AS id FROM information_schema.processlist';
+      const [last] = await db().query(others);
+      if (!isPostgres) await db().query(`KILL ${last?.['id']}`);
+      return embed(texts);
+    };
+    const running = run({ ...metadata, ...http(), lockSeconds: 0.01 }, { end: 11 });
+    await expect.poll(async () => (await bodies('n = 1')).length, { timeout: 20_000 }).toBeGreaterThan(0);
+    await holder.rollback();
+    expect([(await running).error, await bodies('n <> 1 AND id < 11'), paid.length]).toEqual([null, [], 10]);
+  });
+
+  test.each([
+    ['fewer items', (texts: readonly string[]) => embed(texts).slice(1), /9/],
+    ['another field', (texts: readonly string[]) => texts.map(() => ({ embeding: [1] })), /embedding/],
+  ])('an answer with %s writes nothing', async (_, answer, why) => {
+    const { metadata, bodies } = await docs(10);
+    serve = answer;
+    const { setAside } = await run({ ...metadata, ...http() });
+    expect(setAside).toMatchObject([{ start: 1, end: 11, error: expect.stringMatching(why) }]);
+    expect(await bodies('n <> 0')).toEqual([]);
+  });
+
+  test.each<[string, JobFunction<Row[]>, string]>([
+    ['in another order', (rows) => rows.reverse().map(({ id }) => ({ id, vector: [1] })), 'not that of its row'],
+    ['that are too few', (rows) => rows.slice(1), 'got a list of 2 and returned a list of 1'],
+    ['that are missing', () => {}, 'returned no list'],
+    ['with a misspelt field', (rows) => rows.map(() => ({ vektor: [1] })), 'no field "vector"; it has vektor'],
+  ])('answers of a function %s write nothing', async (_, called, why) => {
+    const { metadata, bodies } = await docs(2);
+    const { setAside } = await run({ ...metadata, ...transform(called), chunk: 2 });
+    expect([setAside[0]?.error, await bodies('n <> 0')]).toEqual([expect.stringContaining(why), []]);
+  });
+
+  test('a function may leave out a row, fail for one, and ask the job to wait', async () => {
+    const { metadata, bodies } = await docs(8);
+    const step = transform<Row[]>((rows, { retryAfter }) =>
+      rows.map(({ id }) => {
+        if (id === 3) throw new Error('no');
+        if (id === 7) throw retryAfter(5);
+        return id === 2 ? null : { vector: new Float32Array([0.5]) };
+      }),
+    );
+    const { error, cursor, setAside, sink } = await run({ ...metadata, ...step, chunk: 2 });
+    expect([error, cursor]).toMatchObject([{ code: 'SERVICE_UNAVAILABLE' }, 7]);
+    expect(setAside).toMatchObject([{ start: 3, end: 4, how: 'retry' }]);
+    expect([await bodies('n = 1'), (await sink()).lines]).toEqual([
+      ['b1', 'b4', 'b5', 'b6'],
+      ['in all, 1 row was read and not written'],
+    ]);
+  });
+
+  test('a program stays, may give several rows for one, and crashes for one row alone', async () => {
+    const { table, metadata } = await docs(4);
+    await db().query(`CREATE TABLE ${table}_parts (id bigint, part decimal(30, 2))`);
+    const parts = '[{"part": 1234567890123456789012.25}, {"part": null}]';
+    const script = `while read -r rows; do case $rows in *b3*) echo broken >&2; exit 4;; *},*) echo '[${parts}, null]';; *) echo '[{"part": 7}]';; esac; done`;
+    const statement = `INSERT INTO ${table}_parts SELECT r.id, r.part FROM :rows r`;
+    const { setAside } = await run({ ...metadata, statement, command: ['sh', '-c', script], chunk: 2 });
+    expect(setAside).toMatchObject([
+      { start: 3, end: 4, error: expect.stringContaining('exit 4 before its answer: broken') },
+    ]);
+    const written = await db().query(
+      `SELECT concat(id, ':', coalesce(part, 0)) AS found FROM ${table}_parts ORDER BY 1`,
+    );
+    expect(written.map((row) => row['found']?.replace('.00', ''))).toEqual([
+      '1:0',
+      '1:1234567890123456789012.25',
+      '4:7',
+    ]);
+  });
+
+  test('values of all types come back as they were: selected, through a program, and through a function', async () => {
+    const columns: readonly (readonly [type: string, value: string])[] = [
+      ['decimal(40, 12)', '1234567890123456789012345678.000000000010'],
+      ['float(24)', '0.1234567'],
+      ['double precision', '0.30000000000000004'],
+      ['boolean', 'true'],
+      ['date', "'2026-02-03'"],
+      ['time(6)', "'23:59:59.999999'"],
+      ['varchar(40)', "'a\"''ß😀\n,null'"],
+      ['text', "''"],
+      ...(isPostgres
+        ? ([
+            ['timestamptz', "'2026-02-03 04:05:06.123456+02'"],
+            ['bytea', `'\\x00ff${'80'.repeat(80)}'`],
+            ['jsonb', '\'{"big": 9007199254740993, "list": [null, "]"]}\''],
+            ['jsonb', "'null'"],
+            ['bigint[]', "'{9007199254740993,NULL}'"],
+            ['char(3)', "'abc'"],
+            ['interval', "'-1 day 2 hours'"],
+            ['uuid', 'gen_random_uuid()'],
+            ['numeric', "'NaN'"],
+          ] as const)
+        : ([
+            ['datetime(6)', "'2026-02-03 04:05:06.123456'"],
+            ['blob', `x'00ff${'80'.repeat(80)}'`],
+            ['json', '\'{"big":9007199254740993,"list":[null,"]"]}\''],
+            ['bigint unsigned', '18446744073709551615'],
+            ['bit(9)', "b'100000001'"],
+            ['varchar(9) CHARACTER SET latin1', "'é'"],
+            ['int(5) zerofill', '42'],
+          ] as const)),
+    ];
+    const table = `typed_${++count}`;
+    const names = columns.map((_, at) => `c${at}`);
+    const definitions = columns.map(([type], at) => `c${at} ${type}, copy${at} ${type}`);
+    await db().query(
+      `CREATE TABLE ${table} (id bigint PRIMARY KEY, ${definitions.join()})${isPostgres ? '' : ' CHARSET utf8mb4'}`,
+    );
+    await db().query(
+      `INSERT INTO ${table} (id, ${names.join()}) VALUES (9007199254740993, ${columns.map(([, value]) => value).join()})`,
+    );
+    await db().query(`INSERT INTO ${table} (id) VALUES (9007199254740994)`);
+    const select = `SELECT id, ${names.join()} FROM ${table} WHERE ${RANGE}`;
+    const renamed = (row: Row) => Object.fromEntries(names.map((name, at) => [`x${at}`, row[name]]));
+    const ways = [
+      ['c', () => ({})],
+      ['c', () => ({ command: ['cat'] })],
+      ['c', () => transform((row) => ({ ...row }))],
+      ['x', () => transform(renamed)],
+    ] as const;
+    for (const [from, step] of ways) {
+      await db().query(`UPDATE ${table} SET ${names.map((_, at) => `copy${at} = NULL`).join()}`);
+      const statement = update(table, names.map((_, at) => `copy${at} = r.${from}${at}`).join(', '));
+      expect(await run({ url: db().url, table, select, statement, ...step() })).toMatchObject({
+        error: null,
+        setAside: [],
+      });
+      const same = (at: number) => (isPostgres ? `c${at} IS NOT DISTINCT FROM copy${at}` : `c${at} <=> copy${at}`);
+      const differing = [];
+      for (const [at, column] of columns.entries()) {
+        // JavaScript has one null.
+        if (from === 'x' && column[1] === "'null'") continue;
+        if ((await db().query(`SELECT 1 FROM ${table} WHERE NOT (${same(at)})`)).length > 0) differing.push(column);
+      }
+      expect(differing).toEqual([]);
+    }
+  });
+
+  test('without a statement the rows are the result, with their answers, and a bad row is left out alone', async () => {
+    const { metadata } = await docs(20);
+    const { statement: _, ...reading } = metadata;
+    serve = (texts) => (texts.includes('b3') ? 400 : embed(texts));
+    const { rows, setAside } = await exported({ ...reading, ...http() });
+    expect([rows.length, setAside.length, paid.length]).toEqual([19, 1, 19]);
+    expect(rows[2]).toMatchObject({ body: 'b4', vector: '[2,0.5]' });
+    const plain = await exported({ ...reading, select: `${reading.select} ORDER BY id DESC`, batchRows: 7 });
+    expect(plain.rows.map(({ id }) => Number(id))).toEqual(Array.from({ length: 20 }, (_, at) => at + 1));
+  });
+
+  test('a read that is too large is halved, and a row that is too large fails alone', async () => {
+    const { table, metadata } = await docs(4);
+    const pad = "repeat('x', CASE id WHEN 4 THEN 9000000 ELSE 1 END)";
+    const select = `SELECT id, ${pad} AS one, ${pad} AS other FROM ${table} WHERE ${RANGE}`;
+    const { rows, setAside } = await exported({ url: metadata.url, table, select });
+    expect([rows.length, setAside]).toMatchObject([3, [{ start: 4, error: expect.stringContaining('16 MiB') }]]);
+  });
+
+  test('a statement that changes other rows than its own pauses the job, and a dry run calls nothing', async () => {
+    const { metadata, bodies } = await docs(40);
+    const dry = await run({ ...metadata, ...http() }, { dryRun: true });
+    expect([dry.error, dry.lines.join('\n'), paid]).toEqual([null, expect.stringContaining('{"input":["b1",'), []]);
+    const { error } = await run({ ...metadata, ...http(), statement: metadata.statement.replace('= r.id', '>= r.id') });
+    expect([String(error), await bodies('n <> 0')]).toEqual([expect.stringContaining('changes 40 rows'), []]);
+  });
+
+  test('mistakes are refused before any call', async () => {
+    const { table, metadata } = await docs(3);
+    const mistakes: readonly (readonly [Partial<SqlMetadata>, string])[] = [
+      [{ select: `SELECT id FROM ${table} WHERE ${RANGE}` }, 'no column "body" for "http"; there are id'],
+      [{ select: `SELECT id, bdy FROM ${table} WHERE ${RANGE}` }, 'the select fails'],
+      [{ select: `${metadata.select} LIMIT 2` }, 'LIMIT 2 leaves out rows'],
+      [{ select: metadata.select.replace('< :end', '<= :end') }, 'includes :end'],
+      [{ select: `SELECT id, body FROM ${table}` }, 'the select has no :start'],
+      [{ statement: update(table, 'v = r.vektor') }, ':rows has no column "vektor"; there are id, body, vector'],
+      [{ statement: `UPDATE ${table} SET n = 1 WHERE ${RANGE}` }, 'no statement uses :rows'],
+      [{ statement: `INSERT INTO ${table} (id) SELECT id FROM :rows` }, ':rows needs a name'],
+      [{ statement: `UPDATE ${table} SET n = (SELECT max(r.id) FROM :rows r)` }, 'has no condition'],
+      [{ command: ['cat'] }, 'this has "http" and "command"'],
+      [{ chunk: 5 }, 'write http.chunk'],
+    ];
+    for (const [fields, why] of mistakes)
+      await expect(preflight({ ...metadata, ...http(), ...fields })).rejects.toThrow(why);
+  });
+});
