@@ -38,6 +38,8 @@ const PAUSE_MS_MAX = 30_000;
 const WAITING_MS_MAX = 3_600_000;
 /** How long it waits for the target of a redirect. Its slot serves no other host meanwhile. */
 const TARGET_WAITING_MS_MAX = 60_000;
+/** How long a call that the service refuses for its rate limit takes further turns. Then the whole job waits. */
+const REFUSED_WAITING_MS = 60_000;
 /** As in browsers and curl, a chain that is longer is a loop. */
 const REDIRECTS_MAX = 10;
 
@@ -74,6 +76,17 @@ export class ServiceBusy extends Error {
   }
 }
 
+/** No request of the call has had an effect, and its task is to end with the cause. */
+export class NotSent extends Error {}
+
+/** The turn of one request at the limits of the job. */
+export interface Turn {
+  /** The service has refused it for its rate limit. */
+  refused(waitMs: number | null): void;
+  /** Called once. */
+  end(answer: Answer | 'unsent' | 'unanswered'): void;
+}
+
 export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'timeoutMs' | 'keepAlive' | 'signal'> {
   readonly metadata: Pick<HttpMetadata, 'status' | 'timeoutMs' | 'result' | 'expect' | 'each'>;
   readonly delivery: Delivery;
@@ -90,6 +103,10 @@ export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'tim
   readonly canDefer?: boolean;
   /** How long a call waits by itself for a service that is busy or away. Absent: only where it must. */
   readonly patienceMs?: number;
+  /** Waits for the turn of a request. Absent: requests are not counted. */
+  readonly take?: ((call: Call) => Promise<Turn>) | undefined;
+  /** The limits of the job are those of this service: they learn of its refusals, and the call waits for another turn. */
+  readonly isLimited?: boolean;
   /** What a 401 means: `expired` if the secret has worked, `unsure` if another task may just have found that. Absent: `wrong`. */
   readonly unauthorized?: () => 'expired' | 'unsure' | 'wrong';
   /** Aborts when the task must stop. A request that is under way may end, but it is not sent again. */
@@ -103,7 +120,13 @@ type Outcome =
   | { readonly kind: 'fail' | 'fail-attempt'; readonly why: string; readonly effect: Effect; readonly status?: number }
   | { readonly kind: 'retry'; readonly why: string; readonly effect: Effect; readonly sends?: number }
   | { readonly kind: 'redirect'; readonly why: string; readonly waitMs: number }
-  | { readonly kind: 'wait'; readonly why: string; readonly waitMs: number | null; readonly mayHaveEffect: boolean };
+  | {
+      readonly kind: 'wait';
+      readonly why: string;
+      readonly waitMs: number | null;
+      readonly mayHaveEffect: boolean;
+      readonly isOverLimit?: boolean;
+    };
 
 type Sending = Pick<ExchangeOptions, 'keepAlive' | 'signal'>;
 
@@ -117,6 +140,8 @@ interface Hop {
   isSafe: boolean;
   /** All its requests went to the origin of the call. Any other could choose what the worker's credentials are used for. */
   isOwn: boolean;
+  /** Of the last request. */
+  answer: Parameters<Turn['end']>[0];
 }
 
 export class Caller {
@@ -135,19 +160,23 @@ export class Caller {
   /**
    * @param signal ends it at once
    * @returns the answer, when the call is done
-   * @throws CallFailed, ServiceBusy; the reason of `signal`
+   * @throws CallFailed, ServiceBusy, NotSent; the reason of `signal`
    */
   async call(call: Call, signal: AbortSignal): Promise<Answer> {
     const { pace } = this.#options;
     const points = call.end - call.start;
-    const hop: Hop = { outgoing: call, redirects: 0, processed: null, isSafe: false, isOwn: true };
+    const hop: Hop = { outgoing: call, redirects: 0, processed: null, isSafe: false, isOwn: true, answer: 'unsent' };
     let waitedMs = 0;
     // The times that redirects name after the request was processed. They leave the target its own time.
     let namedMs = 0;
+    let isUntouched = true;
     for (let sends = 0, waits = 0; ; ) {
       await pace?.turn(points, signal);
+      // What follows a request that was processed only fetches its answer.
+      const turn = hop.processed === null ? await this.#take(call, isUntouched) : undefined;
       // An idle connection that turns out to be closed takes two sends, so only the first one uses it.
-      const outcome = await this.#send(call, hop, { signal, keepAlive: this.#isRepeatable && sends === 0 });
+      const outcome = await this.#sendInTurn(call, hop, { signal, keepAlive: this.#isRepeatable && sends === 0 }, turn);
+      isUntouched &&= outcome.kind === 'wait' && !outcome.mayHaveEffect;
       signal.throwIfAborted();
       if (outcome.kind === 'done') return outcome.answer;
       const why =
@@ -173,17 +202,34 @@ export class Caller {
         }
         case 'redirect':
         case 'wait': {
-          const mayHaveEffect = outcome.kind === 'wait' && outcome.mayHaveEffect;
+          const { mayHaveEffect = false, isOverLimit = false } = outcome.kind === 'wait' ? outcome : {};
           const ms = Math.max(outcome.waitMs ?? pauseMs(waits + 1), hop.processed === null ? 0 : PAUSE_MS);
           waits++;
           if (outcome.kind === 'redirect' && hop.processed !== null && namedMs + ms <= WAITING_MS_MAX) namedMs += ms;
           else waitedMs += ms;
           const busy = new ServiceBusy(why, outcome.waitMs, mayHaveEffect || hop.processed !== null);
           if ((mayHaveEffect && !mayRepeat) || waitedMs > this.#waitingMsMax(hop, outcome)) throw busy;
-          if (waits === 1) this.#options.log(`waits for the service: ${why}`);
+          if (waits === 1 && !isOverLimit) this.#options.log(`waits for the service: ${why}`);
           if (!(await this.#pause(ms, hop, signal))) throw busy;
         }
       }
+    }
+  }
+
+  #take(call: Call, isUntouched: boolean): Promise<Turn> | undefined {
+    return this.#options.take?.(call).catch((cause) => {
+      throw isUntouched ? new NotSent(errorText(cause), { cause }) : cause;
+    });
+  }
+
+  async #sendInTurn(call: Call, hop: Hop, sending: Sending, turn: Turn | undefined): Promise<Outcome> {
+    hop.answer = 'unsent';
+    try {
+      const outcome = await this.#send(call, hop, sending);
+      if (outcome.kind === 'wait' && outcome.isOverLimit === true) turn?.refused(outcome.waitMs);
+      return outcome;
+    } finally {
+      turn?.end(hop.answer);
     }
   }
 
@@ -197,9 +243,10 @@ export class Caller {
   }
 
   /** A call waits by itself only where giving its point back would repeat a request, or leave the point uncertain. */
-  #waitingMsMax({ processed }: Hop, { kind }: Outcome): number {
+  #waitingMsMax({ processed }: Hop, outcome: Outcome): number {
     if (!this.#isRepeatable && this.#options.canDefer !== true) return WAITING_MS_MAX;
-    return processed !== null || kind === 'redirect' ? TARGET_WAITING_MS_MAX : (this.#options.patienceMs ?? 0);
+    if (outcome.kind === 'wait' && outcome.isOverLimit === true) return REFUSED_WAITING_MS;
+    return processed !== null || outcome.kind === 'redirect' ? TARGET_WAITING_MS_MAX : (this.#options.patienceMs ?? 0);
   }
 
   async #send(call: Call, hop: Hop, sending: Sending): Promise<Outcome> {
@@ -213,8 +260,10 @@ export class Caller {
       if (thrown instanceof RefusedAddress)
         return { kind: 'fail-attempt', why: `${host}: ${thrown.message}`, effect: 'none' };
       if (!(thrown instanceof NoAnswer)) throw thrown;
-      if (thrown.isSent)
+      if (thrown.isSent) {
+        hop.answer = 'unanswered';
         return { kind: 'retry', why: `${host}: ${thrown.message}`, effect: 'unknown', sends: thrown.sends };
+      }
       return { kind: 'wait', why: `${host} cannot be reached: ${thrown.message}`, waitMs: null, mayHaveEffect: false };
     }
   }
@@ -228,6 +277,7 @@ export class Caller {
       const { outgoing } = hop;
       const answer = await (credentials?.exchange(call, outgoing, options, hop.isOwn) ?? exchange(outgoing, options));
       const { status, headers } = answer;
+      hop.answer = answer;
       const { host } = outgoing.url;
       const next = chosenAction(status, metadata.status) === undefined ? redirected(call, outgoing, answer) : null;
       if (next === null) return this.#judge(answer, host, hop.isOwn);
@@ -271,6 +321,7 @@ export class Caller {
         why,
         waitMs,
         mayHaveEffect: action !== 'wait' && !isRefused && status !== 401 && status !== 403,
+        isOverLimit: this.#options.isLimited === true && (status === 429 || waitMs !== null),
       };
     }
     if (secret === 'unsure') return { kind: 'fail-attempt', why, effect };

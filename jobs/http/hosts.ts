@@ -9,7 +9,7 @@ import type { TaskContext } from '../../src/jobtype/client.ts';
 import type { HttpMetadata } from './metadata.ts';
 
 /** A URL whose scheme, host and port have no placeholder. */
-const ONE_HOST = /^https?:\/\/[^/?#{]*([/?#]|$)/;
+export const ONE_HOST = /^https?:\/\/[^/?#{]*([/?#]|$)/;
 
 type Refusal = Pick<ServiceRefusal, 'waitMs' | 'outcome' | 'sentPoints'>;
 

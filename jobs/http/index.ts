@@ -10,7 +10,7 @@ import { type HttpMetadata, METADATA_SCHEMA } from './metadata.ts';
 
 export class Http extends Client<HttpMetadata> {
   static override readonly metadata = METADATA_SCHEMA;
-  static override readonly settable = ['status'];
+  static override readonly settable = ['status', 'spend'];
   static override readonly dryRun = true;
 
   override async work(task: TaskContext<HttpMetadata>): Promise<void> {

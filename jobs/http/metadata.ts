@@ -2,6 +2,7 @@
  * The metadata of a job of the type `http`.
  */
 
+import { UNIT_LENGTH_MAX, UNITS_MAX } from '../../src/base/spending.ts';
 import type { Json } from '../../src/base/types.ts';
 import { MIB } from '../../src/base/units.ts';
 import type { Expectation } from './expectation.ts';
@@ -28,6 +29,8 @@ export interface HttpMetadata {
   /** What the body of a 2xx answer must have. */
   readonly expect?: Expectation;
   readonly result?: ResultColumns;
+  /** By unit: the path in an answer to what its request has cost, or several whose sum that is. */
+  readonly spend?: Readonly<Record<string, string | readonly string[]>>;
 }
 
 /** What the job collects: the status, also the body, or also fields of a JSON body and values of placeholders. */
@@ -129,6 +132,21 @@ export const METADATA_SCHEMA = {
       maxProperties: 100,
       propertyNames: { minLength: 1 },
       description: 'What the JSON body of a 2xx answer must have, or the call fails: {"ok": true, "errors": null}.',
+    },
+    spend: {
+      type: 'object',
+      minProperties: 1,
+      // Beside `requests`.
+      maxProperties: UNITS_MAX - 1,
+      propertyNames: { pattern: '^[A-Za-z][A-Za-z0-9_-]*$', maxLength: UNIT_LENGTH_MAX },
+      additionalProperties: {
+        anyOf: [
+          { type: 'string', minLength: 1 },
+          { type: 'array', minItems: 1, items: { type: 'string', minLength: 1 } },
+        ],
+      },
+      description:
+        'Where an answer tells its cost, for limits and budgets: {"tokens": "usage.total_tokens"}. A list of paths is summed.',
     },
     result: {
       anyOf: [

@@ -3,6 +3,7 @@
  *
  * A chunk may take several requests: as many as `chunkBytes` needs, and two more whenever the service rejects the rows of one.
  */
+
 import { errorText } from '../../src/base/errors.ts';
 import type { Point, Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
@@ -11,17 +12,19 @@ import type { Answer } from '../../src/outbound/exchange.ts';
 import type { Environment } from '../../src/outbound/proxy.ts';
 import { ownSecrets } from '../../src/secrets/job-secrets.ts';
 import { answerText } from './answer-text.ts';
-import { Caller, type CallerOptions, CallFailed } from './caller.ts';
+import { Caller, type CallerOptions, CallFailed, NotSent } from './caller.ts';
 import { type Call, type CallContext, CallPlan, type InputRow } from './calls.ts';
 import { Credentials } from './credentials.ts';
 import { type Chosen, type Content, contentOf, Fields, itemsOf, NO_CONTENT } from './fields.ts';
+import { ONE_HOST } from './hosts.ts';
 import { answerBytesMax, type HttpMetadata, needsBody } from './metadata.ts';
+import { Spending } from './spending.ts';
 import { BadRequest } from './template.ts';
 
 export interface ServiceOptions
   extends Pick<CallerOptions, 'pace' | 'canDefer' | 'unauthorized' | 'patienceMs'>,
     Pick<CallContext, 'keyOf'> {
-  readonly task: TaskContext<unknown>;
+  readonly task: TaskContext<unknown> & { readonly isMetered?: boolean };
   readonly metadata: HttpMetadata;
   readonly environment: Environment;
 }
@@ -39,7 +42,7 @@ export interface ResultRow extends Range, Chosen {
 /** The end of one call. */
 export type Called = { readonly range: Range } & (
   | { readonly kind: 'done'; readonly call: Call; readonly answer: Answer; readonly results: readonly ResultRow[] }
-  /** `call` is null if no request could be made. */
+  /** `call` is null if no request was made, or none had an effect before the task had to end. */
   | { readonly kind: 'thrown'; readonly call: Call | null; readonly thrown: unknown }
 );
 
@@ -66,6 +69,8 @@ export class Service {
   readonly #credentials: Credentials;
   readonly #caller: Caller;
   readonly #fields: Fields;
+  /** An answer is parsed once, for its cost and for its results. */
+  readonly #contents = new WeakMap<Answer, Content>();
   readonly #mask = (text: string) => this.#credentials.mask(text);
 
   /** @throws PolarisError BAD_METADATA */
@@ -78,7 +83,14 @@ export class Service {
     this.#fields = new Fields(metadata.result, this.#mask);
     this.plan = new CallPlan(metadata, { job: task.job, headers, ...(keyOf && { keyOf }) });
     for (const warning of this.plan.warnings) this.#warnOnce(warning);
+    const { isMetered = false } = task;
+    const { spend = {} } = metadata;
+    const contentOf = (answer: Answer) => this.#parsed(answer);
+    const isCounted = isMetered || metadata.spend !== undefined;
+    const spending = isCounted ? new Spending({ task, spend, contentOf, mask: this.#mask }) : null;
     this.#caller = new Caller({
+      take: spending?.take.bind(spending),
+      isLimited: isMetered && ONE_HOST.test(metadata.url),
       // A copy, since each request reads the proxy variables, and `process.env` is slow.
       ...{ environment: { ...environment }, metadata, delivery: task.delivery, ...calling },
       addresses: localRules(rules.allowed, environment),
@@ -148,7 +160,9 @@ export class Service {
       const answer = await this.#caller.call(call, signal);
       return { kind: 'done', range: rangeOf(call), call, answer, results: this.#resultsOf(call, answer, chunk) };
     } catch (thrown) {
-      return { kind: 'thrown', range: rangeOf(call ?? chunk), call, thrown };
+      const range = rangeOf(call ?? chunk);
+      if (thrown instanceof NotSent) return { kind: 'thrown', range, call: null, thrown: thrown.cause };
+      return { kind: 'thrown', range, call, thrown };
     }
   }
 
@@ -172,12 +186,23 @@ export class Service {
   #contentOf({ url }: Call, answer: Answer): Content {
     const { result, each } = this.#metadata;
     try {
-      const text = answerText(answer, answerBytesMax(this.#metadata));
+      const known = this.#contents.get(answer);
+      const text = known?.text ?? answerText(answer, answerBytesMax(this.#metadata));
       if (result !== undefined && text.includes('\uFFFD')) this.#warnOnce(UNDECODED);
-      return typeof result === 'object' || each !== undefined ? contentOf(text) : { text, json: undefined };
+      return known ?? (typeof result === 'object' || each !== undefined ? contentOf(text) : { text, json: undefined });
     } catch (thrown) {
       const why = `${url.host} answered ${answer.status}, but its body cannot be read (${errorText(thrown)})`;
       throw new CallFailed(why, true, 'accepted');
+    }
+  }
+
+  #parsed(answer: Answer): Content {
+    try {
+      const content = contentOf(answerText(answer, answerBytesMax(this.#metadata)));
+      this.#contents.set(answer, content);
+      return content;
+    } catch {
+      return NO_CONTENT;
     }
   }
 

@@ -1,7 +1,7 @@
 /**
  * Works a task: takes points, makes their calls, and collects the answers.
  *
- * A task with a width above 1 keeps so many calls in progress (`SlidingCalls`), and so does one with `each` or `chunkBytes`.
+ * A task with a width above 1 keeps so many calls in progress (`SlidingCalls`), and so does one whose calls are costly.
  * Otherwise, points are taken in pieces of as many as are called at a time, and a piece is acknowledged as a whole. So when a
  * call of it fails, the others are made again, with the same keys. To find the one that fails, a range that has failed before is
  * worked call by call; then nothing else is repeated.
@@ -72,6 +72,7 @@ interface Rows {
 
 type HttpTask = TaskContext<HttpMetadata> & {
   readonly window?: SlidingWindow | null;
+  readonly isMetered?: boolean;
   openWindow?(): SlidingWindow;
 };
 
@@ -128,9 +129,10 @@ class TaskRun {
     // Arrow is loaded while the first calls wait. If that fails, the first result reports it.
     if (metadata.result !== undefined) import('./results.ts').catch(() => {});
     const width = window?.width ?? metadata.concurrency ?? 1;
-    // Such chunks end in parts, and a piece would repeat those that have succeeded.
-    const hasParts = (metadata.each ?? metadata.chunkBytes) !== undefined && this.#hosts.canDefer;
-    const sliding = hasParts ? this.#task.openWindow?.() : width > 1 ? window : null;
+    // A piece would repeat the calls that have succeeded beside a bad part of a chunk, or before the budget was reached.
+    const isCostly =
+      (metadata.each ?? metadata.chunkBytes ?? metadata.spend) !== undefined || this.#task.isMetered === true;
+    const sliding = isCostly && this.#hosts.canDefer ? this.#task.openWindow?.() : width > 1 ? window : null;
     return sliding ? this.#slide({ ...sliding, width }) : this.#workInPieces(start, width);
   }
 
@@ -215,7 +217,12 @@ class TaskRun {
     if (isBusy) waitFor(call?.url.origin ?? '', thrown.message, thrown.waitMs);
     else interruptions.thrown ??= { value: thrown };
     interruptions.mayHaveEffect ||= mayStay && !hadNoEffect;
-    return { kind: 'interrupted', hadNoEffect, mayStay };
+    // With at-most-once, only a refusal tells the leader that the points at the end of a task had no effect.
+    return {
+      kind: 'interrupted',
+      hadNoEffect,
+      mayStay: mayStay && (call !== null || this.#task.delivery !== 'at-most-once'),
+    };
   }
 
   /** As `#atLeastOnce` and `#atMostOnce` decide for a task that ends with the failure. */

@@ -37,6 +37,8 @@ export interface TaskJson {
   readonly namespace?: string;
   /** The header `traceparent` of the submit, if it had one. */
   readonly traceparent?: string;
+  /** Present if the job has limits or a budget: each call to a service must be admitted first. */
+  readonly metered?: boolean;
   /** The option of the job, if it has it. */
   readonly checkpoints?: Checkpoints;
   /** The last checkpoint of earlier attempts, if there is one. */
@@ -58,6 +60,13 @@ export interface RunnerJson extends Omit<RunnerAnswer, 'orders' | 'task'> {
   } | null;
   /** New tasks. */
   readonly tasks: readonly TaskJson[];
+}
+
+/** The response to a demand. */
+export interface AdmissionJson {
+  readonly epoch: number;
+  /** So many calls of the task may have begun in all. */
+  readonly calls: number;
 }
 
 /** The result of one of many reports: the task, or why the report was refused. */

@@ -1,10 +1,13 @@
 /**
  * One attempt of a test at a task: a real `RunningTask` whose leader commits at once.
  */
+
 import type { RecordBatch } from 'apache-arrow';
+import type { Units } from '../base/spending.ts';
 import { SharedProgress } from '../jobhost/protocol/shared-progress.ts';
 import type { WorkOrder } from '../jobhost/thread/running-task.ts';
 import type { ClientClass } from '../jobtype/exported-type.ts';
+import { Meter } from '../jobtype/meter.ts';
 import { MemoryData, type SavedCheckpoint } from './memory-data.ts';
 import { type Step, SteppedTask } from './stepped-task.ts';
 
@@ -25,7 +28,10 @@ export interface AttemptState {
   readonly data: MemoryData;
 }
 
-export interface Attempted extends ReturnType<SteppedTask['finish']>, AttemptState {}
+export interface Attempted extends ReturnType<SteppedTask['finish']>, AttemptState {
+  /** Null if the code did not take. */
+  readonly spent: Units | null;
+}
 
 /** @throws what `work` throws */
 export async function attempt(options: AttemptOptions): Promise<Attempted> {
@@ -34,6 +40,7 @@ export async function attempt(options: AttemptOptions): Promise<Attempted> {
   const limitAfter = (committed: number): number => (isWhole ? end : Math.min(committed + job.commitEvery, end));
   const progress = SharedProgress.create(cursor, limitAfter(cursor), end, Number.POSITIVE_INFINITY);
   const data = new MemoryData(input, checkpoint);
+  const meter = new Meter({ epoch: order.epoch }, () => {});
   const task = new SteppedTask(
     {
       order,
@@ -46,13 +53,14 @@ export async function attempt(options: AttemptOptions): Promise<Attempted> {
       log,
       secret,
       data: () => data,
+      meter: () => meter,
     },
     (taken) => step(taken, { progress, data }),
   );
   try {
     await new type().work(task);
     await task.settle();
-    return { ...task.finish(), progress, data };
+    return { ...task.finish(), progress, data, spent: meter.isUsed ? meter.spent : null };
   } finally {
     task.close();
   }

@@ -4,6 +4,7 @@
  */
 
 import { PolarisError } from '../base/errors.ts';
+import type { Units } from '../base/spending.ts';
 import type { Json, Point } from '../base/types.ts';
 import { describeExports, exportedType } from '../jobtype/exported-type.ts';
 import { Mask } from '../secrets/mask.ts';
@@ -25,6 +26,8 @@ export interface JobTypeRun {
   readonly result: readonly Row[] | null;
   /** The warnings of the Master's `preflight`; absent without any. */
   readonly warnings?: readonly string[];
+  /** What its calls have cost, by `task.take`, which never waits here, and `settle`; absent without any. */
+  readonly spent?: Units;
   /** The keyed state at the end; absent without a Partition. */
   readonly keys?: Readonly<Record<string, Json>>;
 }
@@ -110,6 +113,7 @@ export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): 
     rows: await emittedRows(emitted.map(({ batch }) => batch)),
     lines,
     result: null,
+    ...(ended?.spent && { spent: ended.spent }),
     ...(warnings.length > 0 && { warnings }),
   };
   const context = { job: id, metadata, log, secret };

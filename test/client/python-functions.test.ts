@@ -21,6 +21,14 @@ async def exits_later(point, task):
     await asyncio.sleep(0)
     exits(point, task)
 def waits(point, task): raise RetryAfter(task.metadata["seconds"])
+def takes(point, task):
+    try: task.take(requests=1, tokens=9).settle(tokens=2)
+    except InterruptedError: pass
+async def takes_later(point, task):
+    for taken in await asyncio.gather(task.take_async(), task.take_async(tokens=9)): taken.settle(tokens=1)
+def is_refused(point, task):
+    task.take()
+    raise RetryAfter(2)
 def chatty(point, task):
     for _ in range(4): task.log("x" * 100_000)
     raise ValueError("odd")
@@ -119,6 +127,32 @@ describe.each([
       const metadata = { function: 'waits', seconds };
       expect(await run('', { metadata })).toMatchObject({ kind: 'release', retryAfterMs });
     }
+  });
+
+  test.each([
+    ['takes', true],
+    ['takes', false],
+    ['takes_later', true],
+  ])('calls are settled and reported: %s, metered: %s', async (name, metered) => {
+    expect(await run(name, { metered })).toMatchObject({ kind: 'complete', spent: { requests: 2, tokens: 4 } });
+  });
+
+  test('the leader learns of a refusal before the end of its task', async () => {
+    const epoch = node.grant('is_refused', { metered: true });
+    await node.ending(epoch);
+    const demands = node.requests.filter(({ path }) => path === `${epoch}/demand`);
+    expect(demands.at(-1)?.body).toMatchObject({ calls: 1, refusals: 1, retryAfterMs: 2_000 });
+  });
+
+  test('the wait for a turn is no timeout, and a point that is stopped in it is not done', async () => {
+    node.admitted = 1;
+    onTestFinished(() => void Object.assign(node, { admitted: Number.POSITIVE_INFINITY, instructions: {} }));
+    const epoch = node.grant('takes', { metered: true, taskTimeoutMs: 600 });
+    // Each poll takes 20 ms.
+    await node.until(() => node.requests.filter(({ path }) => path === `${epoch}/demand`).length > 35);
+    node.instructions = { release: [epoch] };
+    expect(await node.ending(epoch)).toMatchObject({ kind: 'release', cursor: 1, spent: { requests: 1, tokens: 2 } });
+    expect(node.requests.some(({ path }) => path === `${epoch}/fail`)).toBe(false);
   });
 
   test('the lines of a task fit into one request, which marks those of a failed attempt', async () => {

@@ -36,6 +36,8 @@ export class ScriptedNode {
   /** Fields of the answers to claims. */
   instructions: { release?: number[]; stop?: number[] } = {};
   isDown = false;
+  /** Calls of a metered task that may begin. */
+  admitted = Number.POSITIVE_INFINITY;
   readonly #changes = new EventEmitter();
   readonly #orders: object[] = [];
   readonly #names = new Map<string, string>();
@@ -123,6 +125,11 @@ export class ScriptedNode {
       return { code: 'INSTANCE_MISMATCH', detail: '', retryable: false };
     }
     this.requests.push({ path, body });
+    if (path.endsWith('/demand')) {
+      const wanted = Number(body['calls']) + (body['waiting'] as unknown[]).length;
+      if (wanted > this.admitted) await new Promise((resolve) => setTimeout(resolve, IDLE_CLAIM_MS));
+      return { calls: Math.min(wanted, this.admitted) };
+    }
     if (path !== 'claim') return { task: { limit: 2 } };
     this.#names.set(worker, instance);
     if (session === undefined) return { session: 1, sessionTtlMs: this.#ttlMs };

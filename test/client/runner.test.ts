@@ -85,6 +85,28 @@ test('works every point once, in parallel slots, and returns the number of tasks
   expect(bench.pen.job()).toMatchObject({ state: 'done', reexecuted: [] });
 });
 
+test('the calls of a metered task are admitted by the leader, which learns their cost and their refusals', async () => {
+  node.answerRunner = (question, done) =>
+    bench.leader.runners.ask(question, (result) => {
+      const orders = result.ok ? result.value.orders.map((order) => ({ ...order, metered: true })) : [];
+      done(result.ok ? { ok: true, value: { ...result.value, orders } } : result);
+    });
+  bench.submit({ end: 3, options: { taskSize: 3 } });
+  const work: Work = async (task) => {
+    for await (const point of task.points()) {
+      const [taken] = await Promise.all([task.take({ tokens: 9 }), task.take()]);
+      const { calls = 0, waiting = [] } = node.demands.at(-1)?.demand ?? {};
+      expect(calls + waiting.length).toBe(2 * point + 2);
+      taken.settle({ tokens: 2 });
+      if (point === 2) taken.refused(1);
+    }
+  };
+  await runner({ ...base(), types: { [MAIL]: work }, signal: untilFinished() });
+  const spent = { requests: 3, tokens: 6 };
+  expect(node.demands.at(-1)?.demand).toMatchObject({ calls: 6, spent, refusals: 1, retryAfterMs: 1_000 });
+  expect(node.questions.findLast(({ kind }) => kind === 'report')).toMatchObject({ ending: 'complete', spent });
+});
+
 test('task.secret reads the rules of the process for the namespace of the job, and is masked', async () => {
   const path = join(mkdtempSync(join(tmpdir(), 'polaris-runner-')), 'rules.json');
   const entry = { env: 'RUNNER_KEY', for: ['code'] };

@@ -18,7 +18,7 @@ import { windowEnd } from '../../src/state/job/lease.ts';
 import type { Delivery, StampedCheckpoint, StampedOutput } from '../../src/state/model/job-types.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
 import type { SetAside } from '../../src/state/model/set-aside.ts';
-import type { TaskOrder } from '../../src/wire/messages.ts';
+import type { Demand, TaskOrder } from '../../src/wire/messages.ts';
 import { HOST_ENTRY, loadTestTypes } from './paths.ts';
 
 export type ExecutorEvent =
@@ -33,6 +33,7 @@ export type ExecutorEvent =
   | { readonly kind: 'set-aside'; readonly epoch: Epoch; readonly range: SetAside }
   | { readonly kind: 'narrowed'; readonly epoch: Epoch; readonly end: Point; readonly width: number }
   | { readonly kind: 'checkpoint'; readonly epoch: Epoch; readonly checkpoint: StampedCheckpoint }
+  | ({ readonly kind: 'demand' } & Demand)
   | ({ readonly kind: 'ended' } & ExecutorEnding)
   | {
       readonly kind: 'line';
@@ -116,6 +117,7 @@ export class Bench {
         this.#emit({ kind: 'checkpoint', epoch, checkpoint });
         if (commit) this.executor.checkpointed(epoch, checkpoint.stage);
       },
+      demanded: (demand) => this.#emit({ kind: 'demand', ...demand }),
       ended: (ending) => this.#emit({ kind: 'ended', ...ending }),
     });
   }

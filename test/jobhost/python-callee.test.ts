@@ -1,4 +1,5 @@
 /** The process that runs `FILE.py:NAME`, with series that the test makes. */
+
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -14,6 +15,7 @@ import type { FunctionMetadata } from '../../src/jobhost/function/description.ts
 import { openPython } from '../../src/jobhost/function/python-callee.ts';
 import { startTimeOf } from '../../src/jobhost/protocol/processes.ts';
 import { SetUpError } from '../../src/jobhost/protocol/set-up.ts';
+import { Meter } from '../../src/jobtype/meter.ts';
 import { needs, PANDAS_PYTHON } from '../support/needs.ts';
 import { barePython } from '../support/python-interpreter.ts';
 
@@ -35,7 +37,7 @@ def until_stopped(context):
     while not context.stopped: threading.Event().wait(0.005)`;
 
 type Answer = { readonly value: unknown } | { readonly thrown: Error } | 'lost';
-type Wish = Partial<Pick<Series, 'width' | 'budgetMs' | 'signal' | 'batches' | 'start' | 'end'> & CallingTask>;
+type Wish = Partial<Pick<Series, 'width' | 'budgetMs' | 'signal' | 'batches' | 'start' | 'end' | 'take'> & CallingTask>;
 
 async function open(files: Record<string, string>, entry: string, metadata: FunctionMetadata = {}, memoryMb = 512) {
   const directory = mkdtempSync(join(root, 'code-'));
@@ -54,6 +56,7 @@ async function open(files: Record<string, string>, entry: string, metadata: Func
     const answers: Answer[] = [];
     await callee.call({
       ...{ start: 0, end: 1, width: 1, budgetMs: 60_000, batches: null, signal: new AbortController().signal, ...wish },
+      take: wish.take ?? (() => Promise.reject(new Error('the task must stop'))),
       task: taskOf(wish, (line) => (printed.log += line)),
       returned: (value) => answers.push({ value }),
       threw: (thrown) => answers.push({ thrown: thrown as Error }),
@@ -186,6 +189,24 @@ describe('calls', needs('python3', 'Linux'), () => {
     expect((await thrown('sys.exit(2)')).message).toBe('f.py:7: SystemExit: the code called sys.exit(2)');
     expect((await thrown('context.secret("other")')).message).toBe('f.py:7: LookupError: no secret other');
     expect(shown(await evaluate(['1', '2'], { budgetMs: 0 }))).toEqual([1]);
+  });
+
+  test('a function takes and settles, also as a coroutine, and one that catches a stop is not done', async () => {
+    const { evaluate } = await open({ 'f.py': EVALUATES }, 'f.py:f');
+    const meter = new Meter({ epoch: 1 }, () => {});
+    const take: Series['take'] = (estimate = {}) =>
+      new Promise((begun) => meter.request(estimate, (one) => one && begun(one)));
+    const codes = [
+      'context.take(requests=1, tokens=9).settle(tokens=2)',
+      'context.take().refused(1.5)',
+      '__import__("asyncio").run(context.take_async({"usd": 0.5})).settle()',
+      'context.take(tokens=None)',
+    ];
+    const refusal = expect.stringContaining('take(): tokens must be a number');
+    expect(shown(await evaluate(codes, { take }))).toEqual([null, null, null, refusal]);
+    expect(meter.demand()).toMatchObject({ spent: { requests: 2, tokens: 2, usd: 0.5 }, retryAfterMs: 1_500 });
+    const catches = 'exec("try: context.take()\\nexcept OSError: pass")';
+    expect(shown(await evaluate([catches]))).toEqual([expect.stringContaining('the function was stopped')]);
   });
 
   test('calls of def run in as many threads as the width, and with one in the main thread', async () => {

@@ -199,3 +199,12 @@ test('plain rows come back as they were emitted, also through the stages of a pi
     { value: 3, odd: true },
   ]);
 });
+
+test('calls never wait, and what they have cost is returned', async () => {
+  class Paying extends Client {
+    async work(task: TaskContext): Promise<void> {
+      for await (const tokens of task.points()) (await task.take({ requests: 1, tokens: 100 })).settle({ tokens });
+    }
+  }
+  expect((await runJobType(Paying, { end: 4 })).spent).toEqual({ requests: 4, tokens: 6 });
+});

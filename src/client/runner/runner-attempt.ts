@@ -17,12 +17,14 @@ import type { Point } from '../../base/types.ts';
 import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
 import { timeoutReason } from '../../jobhost/process/attempt.ts';
 import { SharedProgress } from '../../jobhost/protocol/shared-progress.ts';
+import { WorkTimer } from '../../jobhost/protocol/work-timer.ts';
 import { RunningTask } from '../../jobhost/thread/running-task.ts';
 import type { TaskContext } from '../../jobtype/client.ts';
 import type { BatchTask } from '../../jobtype/pipeline.ts';
 import { JobSecrets } from '../../secrets/job-secrets.ts';
 import { Mask } from '../../secrets/mask.ts';
 import { windowEnd } from '../../state/job/lease.ts';
+import { RunnerCalls, type RunnerCallsOptions } from './runner-calls.ts';
 import { RunnerCheckpoints, type RunnerCheckpointsOptions } from './runner-checkpoints.ts';
 import { type MadeOutput, type ReadRows, RunnerData } from './runner-data.ts';
 import { RunnerOutput, type RunnerOutputOptions } from './runner-output.ts';
@@ -51,12 +53,15 @@ export interface RunnerAttemptOptions {
   readonly checkpoints: Pick<RunnerCheckpointsOptions, 'read' | 'report'>;
   /** Sends an output until it is stored; null: the lease is over. @throws what no retry can change */
   readonly send: (output: MadeOutput) => Promise<OutputTicket | null>;
+  /** As `send`, for the present demand. */
+  readonly sendDemand: RunnerCallsOptions['send'];
+  readonly demanded: RunnerCallsOptions['demanded'];
   readonly log: (line: string) => void;
   /** Sends lines to the stored output of the job. Never rejects. */
   readonly sendOutput: RunnerOutputOptions['send'];
   readonly progress: (cursor: Point, begun: Point, outputs: readonly OutputTicket[]) => void;
   readonly ended: (ending: ExecutorEnding) => void;
-  /** An output cannot be sent. */
+  /** An output or a demand cannot be sent. */
   readonly failed: (thrown: unknown) => void;
 }
 
@@ -74,6 +79,10 @@ export class RunnerAttempt {
   #data: RunnerData | null = null;
   #checkpoints: RunnerCheckpoints | null = null;
   readonly #output: RunnerOutput;
+  /** Null until the code takes. */
+  #calls: RunnerCalls | null = null;
+  /** For `taskTimeoutMs`. */
+  #timer: WorkTimer | null = null;
   #hasReturned = false;
   #timedOut = false;
   #reported: Point;
@@ -107,8 +116,28 @@ export class RunnerAttempt {
         });
         return this.#data;
       },
+      meter: () => {
+        this.#calls ??= this.#makeCalls();
+        return this.#calls.meter;
+      },
       codeHash: '',
       isWhole,
+    });
+  }
+
+  #makeCalls(): RunnerCalls {
+    const { order, sendDemand, demanded, failed } = this.#options;
+    return new RunnerCalls({
+      ...{ order, demanded },
+      send: (demand) =>
+        sendDemand(demand).catch((thrown) => {
+          failed(thrown);
+          return null;
+        }),
+      waiting: (isWaiting) => {
+        if (this.#timer !== null) this.#timer.isPaused = isWaiting;
+      },
+      lost: () => this.#hasReturned || this.stop(),
     });
   }
 
@@ -130,11 +159,13 @@ export class RunnerAttempt {
     this.#hasReturned = true;
     // Before any wait: the output of a point that is acknowledged later has been discarded.
     const { cursor, begun } = this.#progress;
-    await this.#reporting;
+    await Promise.all([this.#reporting, this.#calls?.close()]);
+    const spent = this.#calls === null ? {} : { spent: this.#calls.meter.spent };
     const outputs = await this.#store(cursor);
     await this.#output.end(ending.ending);
-    if (outputs === null) this.#options.ended({ epoch, cursor: this.#reported, begun, outputs: [], ...RELEASED });
-    else this.#options.ended({ epoch, cursor, begun, outputs, ...ending, error: mask.hide(ending.error) });
+    if (outputs === null)
+      this.#options.ended({ epoch, cursor: this.#reported, begun, outputs: [], ...RELEASED, ...spent });
+    else this.#options.ended({ epoch, cursor, begun, outputs, ...ending, error: mask.hide(ending.error), ...spent });
   }
 
   /** Points below `limit` may be begun. */
@@ -171,14 +202,15 @@ export class RunnerAttempt {
     if (taskTimeoutMs === null) return this.#work();
     let timer: NodeJS.Timeout | undefined;
     const abandoned = new Promise<Ending>((resolve) => {
-      timer = setTimeout(() => {
+      this.#timer = new WorkTimer(taskTimeoutMs, () => {
         this.#timeOut();
         timer = setTimeout(() => resolve(this.#timedOut ? this.#tooLong() : RELEASED), ABORT_GRACE_MS);
-      }, taskTimeoutMs);
+      });
     });
     try {
       return await Promise.race([this.#work(), abandoned]);
     } finally {
+      this.#timer?.cancel();
       clearTimeout(timer);
     }
   }

@@ -57,8 +57,8 @@ export class RunnerConnection {
   }
 
   /** @throws PolarisError; after one that may be retried, the next request goes to another node. */
-  ask(request: Request, signal?: AbortSignal): Promise<RunnerJson> {
-    return this.#atOne(signal, (node) => this.#try(node, request, signal));
+  ask<T = RunnerJson>(request: Request, signal?: AbortSignal): Promise<T> {
+    return this.#atOne(signal, (node) => this.#try<T>(node, request, signal));
   }
 
   /** As `ask`, but reports of one turn share a request, and the leader commits them together. */
@@ -146,11 +146,11 @@ export class RunnerConnection {
     }
   }
 
-  async #try(node: Endpoint, { path, body, timeoutMs }: Request, signal: AbortSignal | undefined): Promise<RunnerJson> {
+  async #try<T>(node: Endpoint, { path, body, timeoutMs }: Request, signal: AbortSignal | undefined): Promise<T> {
     const answer = resultOf(
       await ask(node, { method: 'POST', path: `/v1/tasks/${path}`, body }, { timeoutMs, signal }),
     );
-    const json = resultOf(jsonIn<RunnerJson>(answer, node));
+    const json = resultOf(jsonIn<T>(answer, node));
     const leader = answer.headers[LEADER_HEADER];
     if (typeof leader === 'string') this.#prefer(leader);
     return json;

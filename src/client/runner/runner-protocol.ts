@@ -21,7 +21,7 @@ import type { Epoch, Incarnation, Point } from '../../base/types.ts';
 import { LeaseHolder, type LeaseOrder } from '../../daemon/worker/lease-holder.ts';
 import type { Delivery, JobOptions } from '../../state/model/job-types.ts';
 import { clipText } from '../../state/model/text.ts';
-import type { TaskReport } from '../../wire/messages.ts';
+import type { Demand, TaskReport } from '../../wire/messages.ts';
 
 /** A request waits for this part of the TTL: two nodes may hang, and the answer of the third is in time. */
 export const RUNNER_TRIES_PER_TTL = 4;
@@ -116,6 +116,7 @@ export class RunnerProtocol {
   /** Whether a release says which service is not available. */
   #namesOutages = true;
   #saysNonRetryable = true;
+  #saysSpent = true;
 
   constructor(options: RunnerProtocolOptions) {
     this.#options = options;
@@ -212,6 +213,16 @@ export class RunnerProtocol {
     return calls;
   }
 
+  /** The request for a demand, which does not renew the session. Null if the lease is over. */
+  demand({ epoch, ...demand }: Demand): Pick<RunnerCall, 'path' | 'body' | 'timeoutMs'> | null {
+    if (this.#session === null || !this.leases.live.includes(epoch)) return null;
+    const { worker, instance } = this.#options;
+    const tryMs = this.#session.ttlMs / RUNNER_TRIES_PER_TTL;
+    const waitMs = Math.min(tryMs, CLAIM_WAIT_MS_MAX);
+    const body = { worker, instance, session: this.#session.id, ...demand, waitMs };
+    return { path: `${epoch}/demand`, body, timeoutMs: waitMs + tryMs };
+  }
+
   #join(sentAt: number): RunnerCall {
     const { worker, instance, slots, types, pipelines = [], labels = [] } = this.#options;
     const offers = types.map((name) => ({ name, ...(pipelines.includes(name) && { pipeline: true }) }));
@@ -254,6 +265,7 @@ export class RunnerProtocol {
       ...(ending === 'release' && report?.error && this.#namesOutages
         ? { error: clipText(report.error, ERROR_TEXT_MAX) }
         : {}),
+      ...(report?.spent !== undefined && this.#saysSpent ? { spent: report.spent } : {}),
       ...(ending === 'fail' && report?.nonRetryable && this.#saysNonRetryable ? { nonRetryable: true } : {}),
     };
     this.#reportSentAt = now;
@@ -318,6 +330,9 @@ export class RunnerProtocol {
     } else if (error.code === 'BAD_REQUEST' && error.message.includes('nonRetryable') && this.#saysNonRetryable) {
       // An older node does not know the field.
       this.#saysNonRetryable = false;
+      this.leases.repeat();
+    } else if (error.code === 'BAD_REQUEST' && error.message.includes('spent') && this.#saysSpent) {
+      this.#saysSpent = false;
       this.leases.repeat();
     } else if (epoch !== undefined && error.code === 'BAD_REQUEST' && this.#namesOutages) {
       // An older node refuses a release with an error.

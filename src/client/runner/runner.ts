@@ -4,6 +4,7 @@
  * `RunnerProtocol` decides what is sent and which tasks run, by the rules that all workers keep. This part has the
  * clock, the requests to the nodes, and the functions that do the work.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { OutputTicket } from '../../api/tasks.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
@@ -14,6 +15,7 @@ import { uptimeMs } from '../../base/uptime.ts';
 import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
 import { type LeaseExecutor, perform } from '../../daemon/worker/lease-holder.ts';
 import { DeadlineTimer } from '../../jobhost/protocol/deadline-timer.ts';
+import type { Admission, Demand } from '../../wire/messages.ts';
 import type { TlsOptions } from '../transport/endpoint.ts';
 import { isPipeline, RunnerAttempt, type RunnerPipeline, type Work } from './runner-attempt.ts';
 import { RunnerConnection } from './runner-connection.ts';
@@ -234,6 +236,8 @@ class Runner {
         report: (checkpoint) => this.#turn(() => this.#protocol.leases.checkpoint(epoch, checkpoint)),
       },
       send: (output) => this.#store(epoch, output),
+      sendDemand: (demand) => this.#demand(demand),
+      demanded: (demand) => this.#protocol.leases.demanded(demand),
       log: this.#log,
       sendOutput: (body) => this.#sendOutput(epoch, body),
       progress: (...progress) => this.#turn(() => this.#protocol.leases.progress(epoch, ...progress)),
@@ -256,6 +260,14 @@ class Runner {
       // An older node has no such route.
       if (thrown instanceof PolarisError && thrown.code === 'NOT_FOUND') this.#storesOutput = false;
     }
+  }
+
+  #demand(demand: () => Demand): Promise<Admission | null> {
+    const { signal } = this.#broken;
+    return this.#retry(signal, async () => {
+      const request = this.#protocol.demand(demand());
+      return request === null ? null : this.#connection.ask<Admission>(request, signal);
+    });
   }
 
   #store(epoch: Epoch, { start, end, source, origins }: MadeOutput): Promise<OutputTicket | null> {

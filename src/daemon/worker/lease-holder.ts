@@ -542,6 +542,7 @@ export class LeaseHolder<Order extends LeaseOrder = TaskOrder> {
   #forget(epoch: Epoch): void {
     this.#leases.delete(epoch);
     this.#due.delete(epoch);
+    this.#demanding.delete(epoch);
     this.#endedEpochs.add(epoch);
     const [oldest] = this.#endedEpochs;
     if (this.#endedEpochs.size > ENDED_EPOCHS_MAX && oldest !== undefined) this.#endedEpochs.delete(oldest);

@@ -7,7 +7,7 @@ import type { RunnerAnswer, RunnerRequest } from '../../api/runner-api.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { COMMIT_WAIT_MS, MASTER_CALL_MS, READ_WAIT_MS } from '../../base/limits.ts';
 import type { JobId, LogIndex, NodeId, Range } from '../../base/types.ts';
-import type { Consistency, Done, MemberRequest, NodeApi } from '../../daemon/interfaces/node-api.ts';
+import type { Consistency, Done, MemberRequest, NodeApi, RunnerDemand } from '../../daemon/interfaces/node-api.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { Annotations } from '../../state/model/annotations.ts';
 import type { JobSpec, ScheduleSpec } from '../../state/model/job-types.ts';
@@ -15,6 +15,7 @@ import type { AppendOutcome, Outcome } from '../../state/model/outcomes.ts';
 import type { Requester } from '../../state/model/requester.ts';
 import type { AppendGroup } from '../../state/model/stream-types.ts';
 import type { StateView } from '../../state/model/views.ts';
+import type { Admission } from '../../wire/messages.ts';
 
 export type SubmitOutcome = Extract<Outcome, { kind: 'created' | 'exists' }>;
 
@@ -55,16 +56,26 @@ export function changeMembers(api: NodeApi, request: MemberRequest, by: Requeste
   return settle((done) => api.changeMembers(request, done, by), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
 }
 
+interface Patience {
+  readonly waitMs: number;
+  /** Calls `leave` when the runner disconnects, until the function that it returns is called. */
+  readonly watch: (leave: () => void) => () => void;
+}
+
 /** Sends a runner's request. If the runner disconnects, the request is withdrawn. */
-export async function askRunner(
-  api: NodeApi,
-  request: RunnerRequest,
-  /** `watch` calls `leave` when the runner disconnects, until the function that it returns is called. */
-  { waitMs, watch }: { readonly waitMs: number; readonly watch: (leave: () => void) => () => void },
-): Promise<RunnerAnswer> {
+export function askRunner(api: NodeApi, request: RunnerRequest, patience: Patience): Promise<RunnerAnswer> {
+  return untilGone((done) => api.runner(request, done), patience);
+}
+
+/** As `askRunner`, for the calls of a task. */
+export function askAdmission(api: NodeApi, request: RunnerDemand, patience: Patience): Promise<Admission> {
+  return untilGone((done) => api.demand(request, done), patience);
+}
+
+async function untilGone<T>(start: (done: Done<T>) => () => void, { waitMs, watch }: Patience): Promise<T> {
   let unwatch = (): void => {};
-  const ask = (done: Done<RunnerAnswer>): void => {
-    const withdraw = api.runner(request, done);
+  const ask = (done: Done<T>): void => {
+    const withdraw = start(done);
     unwatch = watch(() => {
       withdraw();
       done({ ok: false, error: new PolarisError('OUTCOME_UNKNOWN', 'the client has disconnected') });

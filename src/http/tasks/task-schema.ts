@@ -22,11 +22,13 @@ import {
 import { rangeText } from '../../base/range-text.ts';
 import { RETRY_AFTER_MS_MAX, retryAfterText } from '../../base/retry-after.ts';
 import { RUNNER_NAME, runnerId } from '../../base/runner-id.ts';
+import { byUnit, readUnits } from '../../base/spending.ts';
 import type { Epoch, Point, Range } from '../../base/types.ts';
+import type { RunnerDemand } from '../../daemon/interfaces/node-api.ts';
 import { windowEnd } from '../../state/job/lease.ts';
 import { isSentType } from '../../state/model/job-code.ts';
 import { readWorkerLabels } from '../../state/model/worker-labels.ts';
-import type { TaskOrder } from '../../wire/messages.ts';
+import { CALLS_WAITING_MAX, type TaskOrder } from '../../wire/messages.ts';
 import { handleSchema } from '../datasets/dataset-schema.ts';
 import { parse, UUID_V4 } from '../request/request-schema.ts';
 
@@ -78,6 +80,11 @@ export const joinSchema = z.strictObject({
   labels: z.union([z.string(), z.array(z.string())], 'must be a list such as ["gpu", "region=eu"]').optional(),
 });
 
+const waitMs = z
+  .number('must be a number')
+  .refine((value) => value >= 0 && value <= CLAIM_WAIT_MS_MAX, `must be from 0 to ${CLAIM_WAIT_MS_MAX}`)
+  .default(0);
+
 export const claimSchema = z.strictObject({
   ...withinSession,
   epochs: epochs.default([]),
@@ -85,10 +92,7 @@ export const claimSchema = z.strictObject({
     .number('must be an integer')
     .refine((value) => Number.isInteger(value) && value >= 0 && value <= SLOTS_MAX, `must be from 0 to ${SLOTS_MAX}`)
     .default(SLOTS_MAX),
-  waitMs: z
-    .number('must be a number')
-    .refine((value) => value >= 0 && value <= CLAIM_WAIT_MS_MAX, `must be from 0 to ${CLAIM_WAIT_MS_MAX}`)
-    .default(0),
+  waitMs,
 });
 
 const natural = z.number('must be a number').int().min(0).max(Number.MAX_SAFE_INTEGER);
@@ -116,19 +120,41 @@ const checkpoint = z.strictObject({
   stamp: natural,
 });
 
+const units = z
+  .record(z.string(), z.number('must be a number'), 'must be amounts by unit, such as {"requests": 1, "tokens": 500}')
+  .superRefine((value, context) => {
+    const read = readUnits(value);
+    if ('complaint' in read) context.addIssue({ code: 'custom', message: read.complaint });
+  })
+  .overwrite((value) => byUnit(Object.entries(value)));
+
+export const demandSchema = z.strictObject({
+  ...sender,
+  session: index,
+  sequence: natural,
+  calls: natural,
+  spent: units.default({}),
+  waiting: z
+    .array(units, 'must be a list of estimates')
+    .max(CALLS_WAITING_MAX, `may have ${CALLS_WAITING_MAX} calls`)
+    .default([]),
+  refusals: natural.default(0),
+  retryAfterMs: natural.max(RETRY_AFTER_MS_MAX).default(0),
+  waitMs,
+});
+
+const position = { cursor: point, outputs, spent: units.optional() };
 /** The fields of each kind of report. */
 const FIELDS = {
   progress: {
-    cursor: point,
-    outputs,
+    ...position,
     claimed: point.optional(),
     keep: point.optional(),
     checkpoint: checkpoint.optional(),
   },
-  complete: { cursor: point, outputs },
+  complete: position,
   release: {
-    cursor: point,
-    outputs,
+    ...position,
     begun: point.optional(),
     error: z.string('must say which service is not available').default(''),
     retryAfterMs: z
@@ -137,8 +163,7 @@ const FIELDS = {
       .optional(),
   },
   fail: {
-    cursor: point,
-    outputs,
+    ...position,
     begun: point.optional(),
     error: z.string('must be the text of the error').min(1, 'must say what went wrong'),
     nonRetryable: z.boolean('must be true or false').optional(),
@@ -188,6 +213,13 @@ export function parseReport(kind: ReportKind, path: unknown, body: unknown): Run
   const epoch = parseEpoch(path);
   const { epochs: held = null, ...fields } = parse(aloneSchemas[kind], body, 'the body');
   return reportOf({ kind, epoch, epochs: held, ...fields });
+}
+
+/** @throws PolarisError BAD_REQUEST that names the field */
+export function parseDemand(path: unknown, body: unknown): RunnerDemand {
+  const epoch = parseEpoch(path);
+  const { worker, instance: instanceId, session, waitMs, ...demand } = parse(demandSchema, body, 'the body');
+  return { worker, instanceId, session, waitMs, demand: { epoch, ...demand } };
 }
 
 /** The reports of one request. @throws PolarisError BAD_REQUEST that names the field */
@@ -244,6 +276,7 @@ interface ReportFields extends Pick<RunnerReport, 'worker' | 'session' | 'draini
   readonly instance: string;
   readonly outputs: RunnerReport['outputs'];
   readonly checkpoint?: RunnerReport['checkpoint'];
+  readonly spent?: RunnerReport['spent'];
   readonly begun?: Point | undefined;
   readonly claimed?: Point | undefined;
   readonly keep?: Point | undefined;
@@ -311,6 +344,7 @@ function orderText(order: TaskOrder): string {
     input,
     ...(order.namespace !== undefined && { namespace: order.namespace }),
     ...(traceparent !== undefined && { traceparent }),
+    ...(order.metered === true && { metered: true }),
     ...(checkpoints !== null && { checkpoints }),
     ...(checkpoint !== null && { checkpoint }),
   };

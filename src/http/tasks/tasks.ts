@@ -15,7 +15,7 @@ import { accepted, listOf } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
 import { type LongPollLimiter, whenGone } from '../request/long-poll-limiter.ts';
-import { askRunner } from '../request/node-calls.ts';
+import { askAdmission, askRunner } from '../request/node-calls.ts';
 import { expectNothing } from '../request/request-schema.ts';
 import { tokenOf } from '../request/requester.ts';
 import { JSON_TYPE, pathText } from '../request/state-reads.ts';
@@ -26,9 +26,11 @@ import {
   aloneSchemas,
   answerText,
   claimSchema,
+  demandSchema,
   joinSchema,
   manySchema,
   parseClaim,
+  parseDemand,
   parseReport,
   type ReportKind,
 } from './task-schema.ts';
@@ -49,26 +51,25 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
       expectNothing(request.query, 'the query');
       const question = { ...parseClaim(request.body), token: tokenOf(request) };
       const waitMs = question.kind === 'claim' ? question.waitMs : 0;
-      const { gone, leave } = context.longPolls.enter(context, reply, waitMs);
-      nameLeader(context, reply);
-      const watch = (left: () => void) => {
-        gone.addEventListener('abort', left);
-        return () => gone.removeEventListener('abort', left);
-      };
-      try {
-        // Repeating either is harmless: the answer is the same session, or the same tasks.
-        const write = false;
-        const longPoll = { kind: 'claim', waitMs, gone } as const;
-        return await onLeader(
-          context,
-          { request, reply, write, patient: longPoll, body: request.body as Json },
-          async () => {
-            return answer(context, reply, await askRunner(context.api, question, { waitMs, watch }));
-          },
-        );
-      } finally {
-        leave();
-      }
+      return longPoll(context, request, reply, waitMs, async (watch) => {
+        return answer(context, reply, await askRunner(context.api, question, { waitMs, watch }));
+      });
+    },
+  }),
+  rawRoute('POST /v1/tasks/:epoch/demand', {
+    id: 'demandCalls',
+    summary: 'Waits until the limits of a metered task admit its next calls',
+    access: { role: 'worker', namespace: 'request', showsMetadata: false },
+    body: jsonBody(demandSchema),
+    answer: 'AdmissionJson',
+    errors: ['STALE_EPOCH', 'SESSION_ENDED'],
+    async handle(context, request, reply) {
+      expectNothing(request.query, 'the query');
+      const question = { ...parseDemand(pathText(request, 'epoch'), request.body), token: tokenOf(request) };
+      const { waitMs } = question;
+      return longPoll(context, request, reply, waitMs, async (watch) => {
+        return reply.send(await askAdmission(context.api, question, { waitMs, watch }));
+      });
     },
   }),
   reportRoute('progress', 'Reports how far a task is, and extends its window'),
@@ -85,6 +86,30 @@ export const TASK_ROUTES: readonly Route<TaskContext>[] = [
     handle: (context, request, reply) => takeReports(context, (one) => checkTickets(context, one), request, reply),
   }),
 ];
+
+/** Handles a request on the leader. Repeating it is harmless: the answer is the same session, tasks or calls. */
+async function longPoll(
+  context: TaskContext,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  waitMs: number,
+  handle: (watch: (left: () => void) => () => void) => Promise<FastifyReply>,
+): Promise<FastifyReply> {
+  const { gone, leave } = context.longPolls.enter(context, reply, waitMs);
+  nameLeader(context, reply);
+  const watch = (left: () => void) => {
+    gone.addEventListener('abort', left);
+    return () => gone.removeEventListener('abort', left);
+  };
+  try {
+    const patient = { kind: 'claim', waitMs, gone } as const;
+    return await onLeader(context, { request, reply, write: false, patient, body: request.body as Json }, () =>
+      handle(watch),
+    );
+  } finally {
+    leave();
+  }
+}
 
 function reportRoute(kind: ReportKind, summary: string): Route<TaskContext> {
   return rawRoute(`POST /v1/tasks/:epoch/${kind}`, {

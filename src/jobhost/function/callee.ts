@@ -29,6 +29,8 @@ export interface Series extends Range {
   readonly budgetMs: number;
   /** The task must stop, or the present call has timed out. No further call begins. */
   readonly signal: AbortSignal;
+  /** For its calls. */
+  readonly take: TaskContext['take'];
   /** Takes a value, a row, a list of rows or nothing, and copies it. With `chunk`: a list of those, or nothing. Never throws. */
   returned(value: unknown): void;
   /**

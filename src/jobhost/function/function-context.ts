@@ -1,7 +1,9 @@
 /**
  * What the author of a function sees: its second argument, and its own type.
  */
+import type { Units } from '../../base/spending.ts';
 import type { JobId, Json, Point } from '../../base/types.ts';
+import type { Taken } from '../../jobtype/meter.ts';
 
 type Params = Readonly<Record<string, Json>>;
 
@@ -38,6 +40,11 @@ export interface FunctionContext<P = Params> {
   readonly signal: AbortSignal;
   /** As `TaskContext.secret`: the value of a secret in the rules file of this worker. */
   readonly secret: (name: string) => string;
+  /**
+   * As `TaskContext.take`: waits until the limits and the budget of the job allow a call to a service. A function that never takes
+   * counts as one request per call.
+   */
+  readonly take: (estimate?: Units) => Promise<Taken>;
   /** As `TaskContext.retryAfter`: an error to throw when a service asks to wait. It costs no attempt. */
   readonly retryAfter: (seconds: number, reason?: string) => Error;
   /** As `TaskContext.pauseJob`: an error to throw when an operator must look first. */

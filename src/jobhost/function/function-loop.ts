@@ -7,10 +7,13 @@
  * A call that ends its thread cannot be set aside, so all points in progress get the failed attempt. They are then worked call by
  * call, which leaves the next such failure to one point.
  */
+
 import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Epoch, Point, Range } from '../../base/types.ts';
 import type { TaskContext } from '../../jobtype/client.ts';
+import { WorkTimer } from '../protocol/work-timer.ts';
+import { CallTurns } from './call-turns.ts';
 import type { Callee } from './callee.ts';
 import { CommitClock, REPORT_INTERVAL_MS, type ReportingWindow } from './commit-clock.ts';
 import type { FunctionMetadata } from './description.ts';
@@ -33,7 +36,11 @@ const FEW_SUSPECTS = 256;
 /** Without `taskTimeoutMs`, a call that takes so long is named in the log. */
 const LONG_CALL_MS = 60_000;
 
-export type FunctionTask = TaskContext<FunctionMetadata> & { readonly stopped: boolean; openWindow(): ReportingWindow };
+export type FunctionTask = TaskContext<FunctionMetadata> & {
+  readonly stopped: boolean;
+  readonly isMetered: boolean;
+  openWindow(): ReportingWindow;
+};
 
 export class FunctionLoop {
   readonly callee: Callee;
@@ -41,6 +48,8 @@ export class FunctionLoop {
   readonly directory: string;
   /** Calls of the next series. */
   seriesCalls = 1;
+  /** The function has called `take`. */
+  takesItself = false;
   /** The parts of a lease with gaps are tasks of their own, and may each be shorter than an interval. */
   #lease: { readonly epoch: Epoch; readonly clock: CommitClock } | null = null;
 
@@ -70,6 +79,7 @@ class TaskCalls {
   readonly #window: ReportingWindow;
   readonly #input: SeriesInput | null;
   readonly #shared: SeriesTask;
+  readonly #turns: CallTurns;
   #interruption: { readonly thrown: unknown } | null = null;
   /** Series in progress that have not timed out. */
   readonly #timely = new Set<OpenSeries>();
@@ -86,6 +96,7 @@ class TaskCalls {
     this.#clock = clock;
     this.#window = task.attempts > 0 ? { ...window, width: 1 } : window;
     this.#input = SeriesInput.of(task, window.start);
+    this.#turns = new CallTurns(task, loop);
     this.#shared = {
       task,
       width: this.#window.width,
@@ -129,6 +140,7 @@ class TaskCalls {
       await calls.run();
     } finally {
       process.off('exit', report);
+      this.#turns.close();
       this.#clock.rest();
       await this.#input?.close();
     }
@@ -144,8 +156,12 @@ class TaskCalls {
     await this.#clock.turn(this.#window);
     const size = Math.min(this.#sizeAt(start), end - start);
     const read = (await this.#input?.read(start + (metadata.chunk === undefined ? 1 : size))) ?? end;
-    const mayBegin = !this.#task.stopped && !this.#hasTimedOut && this.#interruption === null;
-    return mayBegin ? Math.min(size, read - start) : null;
+    if (this.#turns.isImplicit && this.#mayBegin) await this.#turns.awaitNext();
+    return this.#mayBegin ? Math.min(size, read - start) : null;
+  }
+
+  get #mayBegin(): boolean {
+    return !this.#task.stopped && !this.#hasTimedOut && this.#interruption === null;
   }
 
   #isSlow({ start, end }: Range): boolean {
@@ -160,7 +176,7 @@ class TaskCalls {
     const { chunk } = metadata;
     // Chunks end at multiples of their size, so that the next attempt cuts them in the same places.
     if (chunk !== undefined) return Math.min(chunk - (((start % chunk) + chunk) % chunk), commitEvery);
-    if (attempts > 0) return 1;
+    if (attempts > 0 || this.#turns.isImplicit) return 1;
     // All that may be in progress get points, and half of the window is left for those that wait for their commit.
     const share = Math.min(end - start, commitEvery / 2) / this.#window.width;
     return Math.max(1, Math.floor(Math.min(this.#loop.seriesCalls, share)));
@@ -172,14 +188,18 @@ class TaskCalls {
     const timeout = timeoutMs === null ? null : new AbortController();
     const abort = () => timeout?.abort(stop.reason);
     if (timeout !== null) stop.addEventListener('abort', abort);
-    const series = new OpenSeries(this.#shared, range, this.#input?.rows(range) ?? null, timeout?.signal ?? stop);
     // Its last call begins within the budget.
-    const timer = setTimeout(() => this.#tookLong(series, timeout), (timeoutMs ?? LONG_CALL_MS) + SERIES_MS);
+    const timer = new WorkTimer((timeoutMs ?? LONG_CALL_MS) + SERIES_MS, () => this.#tookLong(series, timeout));
+    const series = new OpenSeries(this.#shared, range, {
+      batches: this.#input?.rows(range) ?? null,
+      signal: timeout?.signal ?? stop,
+      take: this.#turns.begin(timer),
+    });
     const begunAt = performance.now();
     this.#begunAt = begunAt;
     this.#timely.add(series);
     await this.#loop.callee.call(series).catch(interrupt);
-    clearTimeout(timer);
+    timer.cancel();
     if (timeout !== null) stop.removeEventListener('abort', abort);
     const parts = series.finish();
     this.#leave(series);

@@ -40,7 +40,7 @@ export class LocalCallee implements Callee {
     // By the wall clock, so that a machine that wakes from its sleep asks for its lease before the next call.
     const begunAt = Date.now();
     for (let point = start; point < end && !signal.aborted; point = isChunk ? end : point + 1) {
-      const context = new CallContext(members, signal, point, isChunk ? end : null);
+      const context = new CallContext(members, series, point, isChunk ? end : null);
       try {
         const returned = called(isChunk ? Array.from({ length: end - start }, next) : next(), context);
         const value = isThenable(returned) ? await returned : returned;
@@ -74,7 +74,7 @@ export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof (value as { readonly then?: unknown } | null | undefined)?.then === 'function';
 }
 
-type Members = Omit<FunctionContext, 'point' | 'idempotencyKey' | 'signal'>;
+type Members = Omit<FunctionContext, 'point' | 'idempotencyKey' | 'signal' | 'take'>;
 
 function membersOf(task: CallingTask): Members {
   return {
@@ -99,11 +99,11 @@ class CallContext implements FunctionContext {
   readonly pauseJob: FunctionContext['pauseJob'];
   readonly nonRetryable: FunctionContext['nonRetryable'];
   readonly log: FunctionContext['log'];
-  readonly #signal: AbortSignal;
+  readonly #series: Series;
   readonly #chunkEnd: Point | null;
   #isWatching = false;
 
-  constructor(members: Members, signal: AbortSignal, point: Point, chunkEnd: Point | null) {
+  constructor(members: Members, series: Series, point: Point, chunkEnd: Point | null) {
     this.job = members.job;
     this.point = point;
     this.params = members.params;
@@ -113,13 +113,13 @@ class CallContext implements FunctionContext {
     this.pauseJob = members.pauseJob;
     this.nonRetryable = members.nonRetryable;
     this.log = members.log;
-    this.#signal = signal;
+    this.#series = series;
     this.#chunkEnd = chunkEnd;
   }
 
   /** Whether the call may have returned before its work was done. */
   static isInterrupted(context: CallContext): boolean {
-    return context.#isWatching && context.#signal.aborted;
+    return context.#isWatching && context.#series.signal.aborted;
   }
 
   get idempotencyKey(): string {
@@ -128,6 +128,15 @@ class CallContext implements FunctionContext {
 
   get signal(): AbortSignal {
     this.#isWatching = true;
-    return this.#signal;
+    return this.#series.signal;
+  }
+
+  get take(): FunctionContext['take'] {
+    return (estimate) =>
+      this.#series.take(estimate).catch((thrown) => {
+        // A function that catches the error of a stop has not done its work.
+        this.#isWatching = true;
+        throw thrown;
+      });
   }
 }

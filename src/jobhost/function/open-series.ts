@@ -41,6 +41,7 @@ export class OpenSeries implements Series {
   readonly budgetMs: number;
   readonly batches: readonly RecordBatch[] | null;
   readonly signal: AbortSignal;
+  readonly take: Series['take'];
   readonly #shared: SeriesTask;
   readonly #isChunk: boolean;
   readonly #inputColumns: readonly string[];
@@ -53,7 +54,11 @@ export class OpenSeries implements Series {
   #returnedFrom: Point;
   #next: Point;
 
-  constructor(shared: SeriesTask, { start, end }: Range, batches: readonly RecordBatch[] | null, signal: AbortSignal) {
+  constructor(
+    shared: SeriesTask,
+    { start, end }: Range,
+    { batches, signal, take }: Pick<Series, 'batches' | 'signal' | 'take'>,
+  ) {
     const { chunk, map = false } = shared.task.metadata;
     this.start = start;
     this.end = end;
@@ -62,6 +67,7 @@ export class OpenSeries implements Series {
     this.budgetMs = shared.budgetMs;
     this.batches = batches;
     this.signal = signal;
+    this.take = take;
     this.#shared = shared;
     this.#isChunk = chunk !== undefined;
     this.#inputColumns = batches?.[0]?.schema.fields.map(({ name }) => name) ?? [];

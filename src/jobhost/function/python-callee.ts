@@ -6,11 +6,14 @@
  *
  * Invariant: no call is made twice here. The job repeats it, and so counts it as re-executed or uncertain.
  */
+
 import { resourceLimits } from 'node:worker_threads';
 import { must, unreachable } from '../../base/assert.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { THREAD_HEAP_MB } from '../../base/limits.ts';
+import type { Units } from '../../base/spending.ts';
 import { pythonEntry } from '../../code/manifest.ts';
+import type { Taken } from '../../jobtype/meter.ts';
 import { SetUpError } from '../protocol/set-up.ts';
 import type { UnpackedCode } from '../protocol/unpacked-code.ts';
 import type { Callee, CallingTask, Series } from './callee.ts';
@@ -32,6 +35,9 @@ type Message =
   | { readonly type: 'failed'; readonly error: string }
   | { readonly type: 'log'; readonly text: string }
   | { readonly type: 'secret'; readonly question: number; readonly name: string }
+  | { readonly type: 'take'; readonly id: number; readonly question: number; readonly estimate: Units }
+  | { readonly type: 'settle'; readonly id: number; readonly question: number; readonly cost: Units }
+  | { readonly type: 'refused'; readonly id: number; readonly question: number; readonly seconds: number }
   | {
       readonly type: 'answers';
       readonly id: number;
@@ -45,6 +51,8 @@ interface OpenSeries {
   readonly series: Series;
   readonly slot: number;
   answered: number;
+  /** By question. */
+  readonly turns: Map<number, Taken>;
   /** With the cause if the process has ended before any call of this series, and no other call explains that. */
   readonly close: (cause: string | null) => void;
 }
@@ -163,7 +171,7 @@ class Interpreter {
         // What the calls have printed is read in this turn of the event loop, and belongs to their task.
         setImmediate(done, { answered: open.answered, cause });
       };
-      const open: OpenSeries = { series, slot, answered: 0, close };
+      const open: OpenSeries = { series, slot, answered: 0, turns: new Map(), close };
       this.#open.set(id, open);
     });
   }
@@ -194,6 +202,12 @@ class Interpreter {
         return this.#process.send(
           JSON.stringify({ type: 'reply', question: message.question, ...this.#secret(message) }),
         );
+      case 'take':
+        return void this.#take(message);
+      case 'settle':
+        return this.#settle(message);
+      case 'refused':
+        return this.#open.get(message.id)?.turns.get(message.question)?.refused(message.seconds);
       case 'answers':
         return this.#answer(message, hasTags(line));
       default:
@@ -206,6 +220,27 @@ class Interpreter {
       return { value: must(this.#task, 'a context belongs to a series').secret(name) };
     } catch (thrown) {
       return { error: errorText(thrown) };
+    }
+  }
+
+  async #take({ id, question, estimate }: Extract<Message, { type: 'take' }>): Promise<void> {
+    const open = this.#open.get(id);
+    let reply: { readonly isStopped?: true; readonly error?: string } = {};
+    try {
+      if (open === undefined) reply = { isStopped: true };
+      else open.turns.set(question, await open.series.take(estimate));
+    } catch (thrown) {
+      reply = thrown instanceof PolarisError ? { error: thrown.message } : { isStopped: true };
+    }
+    if (!this.hasEnded) this.#process.send(JSON.stringify({ type: 'reply', question, ...reply }));
+  }
+
+  #settle({ id, question, cost }: Extract<Message, { type: 'settle' }>): void {
+    try {
+      this.#open.get(id)?.turns.get(question)?.settle(cost);
+    } catch (thrown) {
+      // The function does not wait for an answer.
+      this.#task?.log(errorText(thrown));
     }
   }
 

@@ -1,4 +1,5 @@
 /** One task of a function in the thread of the test, whose leader commits what is reported. */
+
 import { fileURLToPath } from 'node:url';
 import type { RecordBatch } from 'apache-arrow';
 import { errorText } from '../../../src/base/errors.ts';
@@ -11,6 +12,7 @@ import { FunctionLoop, type FunctionTask } from '../../../src/jobhost/function/f
 import { LocalCallee } from '../../../src/jobhost/function/local-callee.ts';
 import { SharedProgress } from '../../../src/jobhost/protocol/shared-progress.ts';
 import { RunningTask } from '../../../src/jobhost/thread/running-task.ts';
+import type { Meter } from '../../../src/jobtype/meter.ts';
 import type { Delivery } from '../../../src/state/model/job-types.ts';
 import type { SetAside } from '../../../src/state/model/set-aside.ts';
 import { MemoryData } from '../../../src/testing/memory-data.ts';
@@ -26,6 +28,7 @@ export interface CalledOptions extends Partial<Range> {
   readonly attempts?: number;
   readonly delivery?: Delivery;
   readonly taskTimeoutMs?: number;
+  readonly meter?: Meter;
 }
 
 export class CalledTask {
@@ -43,7 +46,7 @@ export class CalledTask {
 
   constructor(called: JobFunction<never> | Callee, options: CalledOptions = {}) {
     const { start = 0, end = 10, input = null, metadata = {}, width, attempts = 0 } = options;
-    const { delivery = 'at-least-once', taskTimeoutMs = null } = options;
+    const { delivery = 'at-least-once', taskTimeoutMs = null, meter } = options;
     const commitEvery = functionCommitEvery(delivery, metadata.chunk ?? null, width ?? null);
     this.#commitEvery = commitEvery;
     this.#callee = typeof called === 'function' ? new LocalCallee(called as JobFunction<unknown>) : called;
@@ -61,12 +64,14 @@ export class CalledTask {
       order: {
         ...{ job: JOB, epoch: 1, start, end, cursor: start, attempts, metadata: JSON.stringify(metadata) },
         ...(width !== undefined && { width }),
+        ...(meter && { metered: true }),
         options: { delivery, commitEvery, taskTimeoutMs },
       },
       ...{ progress: this.progress, worker: 'w', codeHash: '', isWhole: false, data: () => data },
       nudge: () => {
         if (this.commits) this.commit();
       },
+      meter: meter && (() => meter),
       log: (line) => this.lines.push(line),
       secret: (name) => `value of ${name}`,
     });

@@ -19,13 +19,18 @@ from .errors import NonRetryable, PolarisError, RetryAfter, RowFailed, ServiceUn
 if TYPE_CHECKING:
     from .callee.context import Context
     from .client import PolarisClient
+    from .spending import Taken
     from .types import Job, Progress
     from .worker import Task, Worker
 
 __version__: str
-__all__ = ["Context", "Job", "NonRetryable", "PolarisClient", "PolarisError", "Progress", "RetryAfter", "RowFailed", "ServiceUnavailable", "Task", "Worker"]
+__all__ = [
+    "Context", "Job", "NonRetryable", "PolarisClient", "PolarisError", "Progress", "RetryAfter", "RowFailed", "ServiceUnavailable", "Taken", "Task", "Worker",
+]
 
-_MODULES = {"Context": "callee.context", "PolarisClient": "client", "Job": "types", "Progress": "types", "Task": "worker", "Worker": "worker"}
+_MODULES = {
+    "Context": "callee.context", "PolarisClient": "client", "Job": "types", "Progress": "types", "Taken": "spending", "Task": "worker", "Worker": "worker",
+}
 
 
 def __getattr__(name: str) -> Any:

@@ -9,7 +9,7 @@ import queue
 import sys
 import threading
 from contextlib import suppress
-from typing import Any, Iterator
+from typing import Any, Callable, Iterator
 
 from ..tagged import from_json, to_json
 
@@ -32,7 +32,7 @@ class Channel:
         self._lines = open(DESCRIPTOR, encoding="utf-8", newline="\n", closefd=False)
         self._lock = threading.Lock()
         self._numbers = itertools.count()
-        self._replies: dict[int, queue.SimpleQueue[dict[str, Any]]] = {}
+        self._replies: dict[int, Callable[[dict[str, Any]], object]] = {}
         os.register_at_fork(after_in_child=self._leave)
 
     def messages(self) -> Iterator[dict[str, Any]]:
@@ -41,7 +41,7 @@ class Channel:
             for line in self._lines:
                 message = from_json(line)
                 if message["type"] == "reply":
-                    self._replies.pop(message["question"]).put(message)
+                    self._replies.pop(message["question"])(message)
                 else:
                     yield message
 
@@ -52,10 +52,15 @@ class Channel:
                 rest = rest[os.write(DESCRIPTOR, rest) :]
 
     def ask(self, message: dict[str, Any]) -> dict[str, Any]:
-        number = next(self._numbers)
-        reply = self._replies[number] = queue.SimpleQueue()
-        self.send({**message, "question": number})
+        reply: queue.SimpleQueue[dict[str, Any]] = queue.SimpleQueue()
+        self.ask_later(message, reply.put)
         return reply.get()
+
+    def ask_later(self, message: dict[str, Any], replied: Callable[[dict[str, Any]], object]) -> None:
+        """@param replied is called by the thread that reads the channel"""
+        number = next(self._numbers)
+        self._replies[number] = replied
+        self.send({**message, "question": number})
 
     def _leave(self) -> None:
         if not self.is_forked:

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import sys
 import threading
-from typing import Any, Mapping
+from typing import TYPE_CHECKING, Any, Mapping
 
+from ..spending import Taken, Taker, Units, new_turn, stop_error
 from .channel import Channel
 
+if TYPE_CHECKING:
+    from concurrent.futures import Future
 
-class Context:
+
+class Context(Taker):
     """The second argument of a function that has one."""
 
     def __init__(self, channel: Channel, order: Mapping[str, Any], stop: threading.Event, params: dict[str, Any], point: int, end: int | None) -> None:
@@ -24,13 +28,13 @@ class Context:
         """The point behind its last one."""
         self.idempotency_key = f"{self.job}/{point}" if end is None else f"{self.job}/{point}-{end}"
         """The same in every attempt at these points."""
-        self._channel, self._stop = channel, stop
+        self._channel, self._stop, self._series = channel, stop, order["id"]
         self._has_seen_stop = False
 
     @property
     def stopped(self) -> bool:
         """Whether the function should return early. Once it has read True, its call does not count as done, whatever it returns."""
-        self._has_seen_stop = self._stop.is_set()
+        self._has_seen_stop = self._has_seen_stop or self._stop.is_set()
         return self._has_seen_stop
 
     def log(self, text: object) -> None:
@@ -48,3 +52,24 @@ class Context:
         if "error" in reply:
             raise LookupError(reply["error"])
         return reply["value"]
+
+    def _request(self, estimate: Units) -> Future[Taken]:
+        if self._channel.is_forked:
+            raise RuntimeError("take before the process is forked")
+        turn = new_turn()
+
+        def replied(reply: dict[str, Any]) -> None:
+            def tell(**fields: Any) -> None:
+                if not self._channel.is_forked:
+                    self._channel.send({**fields, "id": self._series, "question": reply["question"]})
+
+            if "isStopped" in reply:
+                self._has_seen_stop = True
+                turn.set_exception(stop_error())
+            elif "error" in reply:
+                turn.set_exception(ValueError(reply["error"]))
+            else:
+                turn.set_result(Taken(lambda cost: tell(type="settle", cost=cost), lambda seconds: tell(type="refused", seconds=seconds)))
+
+        self._channel.ask_later({"type": "take", "id": self._series, "estimate": estimate}, replied)
+        return turn

@@ -1,7 +1,8 @@
 """The process of a slot. It calls functions in its main thread, one point at a time, as the worker orders.
 
-From the worker: ("task", order, late_at), ("point", point, row), ("stop",).
-To the worker: ("ready",), ("log", text), ("stop worker",), ("outcome", outcome).
+From the worker: ("task", order, late_at), ("point", point, row), ("stop",), ("turn", error or None).
+To the worker: ("ready",), ("log", text), ("stop worker",), ("outcome", outcome), ("take", estimate), and for a turn by its
+number within the point ("settle", number, cost) and ("refused", number, seconds).
 """
 
 from __future__ import annotations
@@ -9,9 +10,11 @@ from __future__ import annotations
 import os
 import sys
 import threading
+from concurrent.futures import Future
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Coroutine, Mapping
 
+from ..spending import Taken, Units, new_turn, stop_error
 from .call import JobType, call, flush_output
 from .rules import hide
 from .task import Task
@@ -29,8 +32,11 @@ class Link:
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self._lock = threading.RLock()
+        self._reading = threading.Lock()
+        """Held while a point waits for a turn."""
         self._pid = os.getpid()
         self.running: Task | None = None
+        self._turn_count = self._point_count = 0
 
     def send(self, *message: Any) -> None:
         if os.getpid() == self._pid:
@@ -38,22 +44,47 @@ class Link:
                 self._connection.send(message)
 
     def has_stop(self, task: Task) -> bool:
-        """While a point runs, the worker sends nothing else."""
-        if os.getpid() != self._pid:
+        """While a point runs and waits for no turn, the worker sends nothing else."""
+        if os.getpid() != self._pid or not self._reading.acquire(blocking=False):
             return False
-        with self._lock:
+        try:
             return self.running is task and self._connection.poll()
+        finally:
+            self._reading.release()
+
+    def take(self, task: Task, estimate: Units) -> Taken:
+        """The calls of a point wait one after another."""
+        if os.getpid() != self._pid:
+            raise ValueError("take before the process is forked")
+        with self._reading:
+            if self.running is not task:
+                raise stop_error()
+            self.send("take", estimate)
+            while (message := self._connection.recv())[0] == "stop":
+                task._is_stopping = True
+            if message[1] is not None:
+                raise message[1]
+            number, point = self._turn_count, self._point_count
+            self._turn_count += 1
+
+        def tell(kind: str, value: object) -> None:
+            with self._lock:
+                if self._point_count == point:
+                    self.send(kind, number, value)
+
+        return Taken(lambda cost: tell("settle", cost), lambda seconds: tell("refused", seconds))
 
     def end_point(self, *message: Any) -> None:
-        with self._lock:
-            self.running = None
+        with self._reading, self._lock:
+            self.running, self._turn_count = None, 0
+            self._point_count += 1
             self.send(*message)
 
 
 class ChildTask(Task):
     def __init__(self, order: Mapping[str, Any], late_at: float, link: Link) -> None:
         super().__init__(order)
-        self._late_at, self._link = late_at, link
+        self._deadline, self._link = late_at, link
 
     @property
     def stopped(self) -> bool:
@@ -64,6 +95,18 @@ class ChildTask(Task):
         # At once, so that a crash does not lose it.
         if self._link.running is self:
             self._link.send("log", hide(str(text)))
+
+    def _ask(self, estimate: Units) -> Future[Taken]:
+        turn = new_turn()
+
+        def wait() -> None:
+            try:
+                turn.set_result(self._link.take(self, estimate))
+            except Exception as error:
+                turn.set_exception(error)
+
+        threading.Thread(target=wait, daemon=True).start()
+        return turn
 
 
 def stop_worker() -> None:

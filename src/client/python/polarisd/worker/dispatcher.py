@@ -40,7 +40,7 @@ class Dispatcher:
         self._may_rename = offer.may_rename
         self._leases: dict[int, Lease] = {}
         self._columns: dict[str, Kinds] = {}
-        self._told: list[int] = []
+        self._told: tuple[list[int], float] = ([], math.inf)
         self._is_stopping = False
         self._failing_since = math.inf
         self._busy_at = now()
@@ -123,6 +123,7 @@ class Dispatcher:
     def _begin(self, order: Mapping[str, Any]) -> None:
         task = Task(order)
         reports = Reports(self._session, order, task._lines, self._offer.job_types[task.name].output, self._columns)
+        task._meter = reports.meter
         lease = Lease(self._session, order, task, reports, self._end)
         self._leases[task.epoch] = lease
         if self._is_stopping:
@@ -151,10 +152,10 @@ class Dispatcher:
         self._tell_watchdog()
 
     def _tell_watchdog(self) -> None:
-        epochs = list(self._leases)
-        if epochs != self._told:
-            self._told = epochs
-            self._watchdog.tell(epochs=epochs, late_at=min((lease.abort_at for lease in self._leases.values()), default=math.inf))
+        epochs, late_at = list(self._leases), min((lease.abort_at for lease in self._leases.values()), default=math.inf)
+        if (epochs, late_at) != self._told:
+            self._told = (epochs, late_at)
+            self._watchdog.tell(epochs=epochs, late_at=late_at)
 
     def _leave(self) -> None:
         """Best effort: otherwise the session expires."""

@@ -42,7 +42,6 @@ class Lease:
     ) -> None:
         """@param ended gets the epoch, and the error if the task could not be ended"""
         self._session, self._order, self._task, self._reports, self._ended = session, order, task, reports, ended
-        self.abort_at = task._late_at + GRACE
         self._point: int = order["cursor"]
         """The next one to finish."""
         self._begun = self._point
@@ -52,12 +51,18 @@ class Lease:
         self._lock = threading.Lock()
         self._is_calling = self._is_taken_over = self._is_revoked = False
 
+    @property
+    def abort_at(self) -> float:
+        """It moves while a call waits for its turn."""
+        return self._task._late_at + GRACE
+
     def start(self, executor: Executor) -> None:
         threading.Thread(target=self._main, args=(executor,), name=f"task {self._task.epoch}", daemon=True).start()
 
     def stop(self) -> None:
         """Returns the task after the current point."""
         self._task._is_stopping = True
+        self._task._meter.stop()
 
     def revoke(self) -> None:
         """The lease has ended, or is about to."""
@@ -70,16 +75,15 @@ class Lease:
                 self._slot.revoke()
 
     def _main(self, executor: Executor) -> None:
-        timer = threading.Timer(min(self.abort_at - now(), threading.TIMEOUT_MAX), self._take_over)
-        timer.daemon = True
+        has_ended = threading.Event()
         try:
             if self.abort_at < math.inf:
-                timer.start()
+                threading.Thread(target=self._limit_time, args=(has_ended,), daemon=True).start()
             self._slot = executor.open(self._order, self._task)
             outcome: Outcome | None = self._work(self._slot)
         except BaseException as error:
             outcome = None if self._is_taken_over or isinstance(error, LeaseEnded) else self._broken_by(error)
-        timer.cancel()
+        has_ended.set()
         if self._slot is not None:
             self._slot.close()
         if not self._is_taken_over:
@@ -144,6 +148,11 @@ class Lease:
         self._point += 1
         return None
 
+    def _limit_time(self, has_ended: threading.Event) -> None:
+        while not has_ended.wait(min(self.abort_at - now(), threading.TIMEOUT_MAX)):
+            if now() >= self.abort_at:
+                return self._take_over()
+
     def _take_over(self) -> None:
         with self._lock:
             # Between two points, the thread of the task sees the time itself.
@@ -165,6 +174,9 @@ class Lease:
 
     def _end(self, outcome: Outcome | None) -> None:
         fatal = None
+        if outcome is not None and "retryAfterMs" in outcome.fields:
+            self._task._meter.refused(outcome.fields["retryAfterMs"] / 1000)
+        self._task._meter.close()
         try:
             try:
                 self._report(outcome)

@@ -11,10 +11,12 @@ import signal
 import sys
 import threading
 import time
+from concurrent.futures import Future
 from contextlib import suppress
 from multiprocessing.connection import Connection
 from typing import Any, Callable, Mapping, NamedTuple
 
+from ..spending import Taken, Units, stop_error
 from .call import UNFINISHED, JobType, Outcome, failure
 from .clock import now
 from .launcher import launcher_of
@@ -151,6 +153,9 @@ class ProcessSlot:
         """None once it is sent."""
         self._opened_at = now()
         self._is_killed = self._has_ended = False
+        self._turns: list[Taken] = []
+        """Of the present point."""
+        self._sending = threading.Lock()
 
     def call(self) -> Outcome:
         task, connection = self._task, self._child.connection
@@ -158,6 +163,7 @@ class ProcessSlot:
             if self._order is not None:
                 connection.send(("task", self._order, task._late_at))
                 self._order = None
+            self._turns = []
             connection.send(("point", task.point, task.row))
             outcome = self._receive()
             if outcome is not None:
@@ -185,7 +191,7 @@ class ProcessSlot:
         while True:
             if self._task._is_stopping and not has_told:
                 has_told = True
-                connection.send(("stop",))
+                self._send("stop")
             if not connection.poll(TICK):
                 # A process that C code has forked may keep the connection open.
                 if not self._pool.is_alive(self._child) and not connection.poll():
@@ -197,8 +203,38 @@ class ProcessSlot:
                 return outcome
             if kind == "log":
                 self._task.log(fields[0])
+            elif kind == "take":
+                self._take(fields[0])
+            elif kind == "settle":
+                self._settle(*fields)
+            elif kind == "refused":
+                self._turns[fields[0]].refused(fields[1])
             else:
                 self._pool.stop_worker()
+
+    def _take(self, estimate: Units) -> None:
+        def answer(turn: Future[Taken]) -> None:
+            error = turn.exception()
+            if error is None:
+                self._turns.append(turn.result())
+            with suppress(OSError):
+                self._send("turn", None if error is None else stop_error())
+
+        try:
+            self._task._request(estimate).add_done_callback(answer)
+        except ValueError as error:
+            self._send("turn", error)
+
+    def _settle(self, number: int, cost: Units) -> None:
+        try:
+            self._turns[number].settle(cost)
+        except ValueError as error:
+            # The function does not wait for an answer.
+            self._task.log(error)
+
+    def _send(self, *message: Any) -> None:
+        with self._sending:
+            self._child.connection.send(message)
 
     def _died(self) -> Outcome:
         self._has_ended = True

@@ -15,6 +15,7 @@ from ..errors import PolarisError
 from ..transport import PAUSE_MIN, Answer
 from . import columns
 from .columns import Kinds
+from .meter import Meter
 from .returns import Encoded
 from .session import Session
 from .task import Lines
@@ -52,6 +53,10 @@ class Reports:
         self._kinds: Kinds = {}
         self._has_printed = False
         self._decoder = tables.RowDecoder(self._input_types)
+        self.meter = Meter(self._demand if order.get("metered") else None)
+
+    def _demand(self, fields: Mapping[str, Any]) -> int:
+        return self._repeat(lambda: self._session.demand(self._epoch, fields))
 
     def read_input(self, start: int) -> list[dict[str, Any]]:
         """The next rows below the limit."""
@@ -126,9 +131,20 @@ class Reports:
     def _commit(self, kind: str, cursor: int, outputs: list[Any], fields: Mapping[str, Any]) -> None:
         self._store_lines(kind)
         body = {"cursor": cursor, "outputs": outputs, **fields}
-        answer = self._repeat(lambda: self._session.ask(f"{self._epoch}/{kind}", body, timeout=self._session.ttl / 3))
+        answer = self._repeat(lambda: self._report(kind, body))
         self.cursor, self.limit = cursor, answer["task"]["limit"]
         self.discard_rows()
+
+    def _report(self, kind: str, body: Mapping[str, Any]) -> Any:
+        session = self._session
+        spent = self.meter.spent if session.reports_spending else {}
+        try:
+            return session.ask(f"{self._epoch}/{kind}", {**body, "spent": spent} if spent else body, timeout=session.ttl / 3)
+        except PolarisError as error:
+            if not (spent and error.code == "BAD_REQUEST" and "spent" in str(error)):
+                raise
+        session.reports_spending = False
+        return self._report(kind, body)
 
     def _get(self, query: Mapping[str, Any], kind: str) -> bytes:
         return self._transfer("GET", "input", None, query, {"Accept": kind}).body

@@ -30,6 +30,8 @@ class Session:
         self.number: int | None = None
         self.ttl = 5.0
         self.is_draining = False
+        self.reports_spending = True
+        """False once a node of an older build has refused that."""
         self._former: int | None = None
         self._renewed_at = self._told_at = self._lapsed_at = float("-inf")
 
@@ -57,6 +59,13 @@ class Session:
         if sender["session"] == self.number:
             self._renewed(sent)
         return answer
+
+    def demand(self, epoch: int, fields: Mapping[str, Any]) -> int:
+        """Returns how many calls of the task are admitted. It does not renew the session."""
+        body = {"worker": self.name, "instance": self._instance, "session": self.number, **fields}
+        if body["session"] is None:
+            raise PolarisError("SESSION_ENDED", "the session of this worker has ended")
+        return int(self.nodes.once("POST", f"/v1/tasks/{epoch}/demand", body, timeout=fields["waitMs"] / 1000 + self.ttl / 3).json()["calls"])
 
     def lose(self) -> None:
         self._former, self.number = self.number, None

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import json
 import math
+from concurrent.futures import Future
 from typing import Any, Callable, Mapping
 
+from ..spending import Taken, Taker, Units, new_turn
 from .clock import now
+from .meter import Meter, Waits
 from .rules import hide, reveal
 
 LINES_MAX, LINES_BYTES = 1000, 256 << 10
 """Of `task.log` between two reports, which fit into one request; further lines are counted as dropped."""
 
 
-class Task:
+class Task(Taker):
     """A range of points that this worker holds."""
 
     def __init__(self, order: Mapping[str, Any]) -> None:
@@ -32,7 +35,9 @@ class Task:
         """Its row of the input; None if the job has no input."""
         self._namespace: str | None = order.get("namespace")
         timeout = order["taskTimeoutMs"]
-        self._late_at: float = math.inf if timeout is None else now() + timeout / 1000
+        self._deadline: float = math.inf if timeout is None else now() + timeout / 1000
+        self._waits = Waits()
+        self._meter = Meter(None)
         self._is_stopping = False
         self._has_seen_stop = False
         self._lines = Lines(order["end"])
@@ -57,6 +62,30 @@ class Task:
         Raises LookupError unless its entry has "code" in `for`, and allows the namespace of the job.
         """
         return reveal(name, self._namespace)
+
+    @property
+    def _late_at(self) -> float:
+        return self._deadline + self._waits.seconds
+
+    def _request(self, estimate: Units) -> Future[Taken]:
+        asked, turn = self._ask(estimate), new_turn()
+
+        # Before the function goes on, which a callback of its own future would not be.
+        def answered(_: object) -> None:
+            self._waits.add(-1)
+            error = asked.exception()
+            if error is None:
+                return turn.set_result(asked.result())
+            # A function that catches the error has not done its point.
+            self._has_seen_stop = self._has_seen_stop or not isinstance(error, ValueError)
+            turn.set_exception(error)
+
+        self._waits.add(1)
+        asked.add_done_callback(answered)
+        return turn
+
+    def _ask(self, estimate: Units) -> Future[Taken]:
+        return self._meter.request(estimate)
 
 
 Function = Callable[[int, Task], Any]
