@@ -28,6 +28,8 @@ type Key = Readonly<Record<string, string | null>>;
 
 /** All of them, which can be millions, are the result of the job. */
 const KEYS_SHOWN = 1_000;
+/** The plan of the job, and the fields that say what it does. */
+const NOT_OF_CHECK = ['planned', 'statement', 'select', 'http', 'command', 'transform', 'chunk', 'params'];
 /** Not 3, which says that rows are wrong. */
 const EXIT_INCOMPLETE = 1;
 
@@ -68,7 +70,9 @@ export const jobCheck: CliCommand = {
 function checkOf({ id, name, metadata, options, controls, deleted }: JobJson): SubmitRequest {
   if (deleted === true) throw new PolarisError('JOB_NOT_FOUND', `the record of job ${id} was deleted, with its check`);
   if (name !== 'sql') throw new PolarisError('USAGE', `job ${id} is of type ${plainText(name)}; only sql has a check`);
-  const { statement: _, planned: __, ...kept } = metadata as Fields;
+  const kept = Object.fromEntries(
+    Object.entries(metadata as Fields).filter(([field]) => !NOT_OF_CHECK.includes(field)),
+  );
   if (kept['check'] === undefined) {
     const fix = 'submit a job of type sql with "url", "table" and "check", and without "statement"';
     throw new PolarisError('USAGE', `job ${id} has no "check" in its metadata; ${fix}`);

@@ -9,7 +9,7 @@ import type { Options } from 'yargs';
 import { type JobTypeJson, jobTypeJson } from '../../api/job-types.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
-import { type CodeOptions, isCodePath } from '../../client/code/code-source.ts';
+import { type CodeOptions, isCodePath, transformOf } from '../../client/code/code-source.ts';
 import type { Archive } from '../../code/archive.ts';
 import { FUNCTION_DESCRIPTION } from '../../jobhost/function/description.ts';
 import { LABEL_VALUE_LENGTH_MAX, type Labels } from '../../state/model/annotations.ts';
@@ -55,7 +55,7 @@ export function codePathsOf(args: CliArguments): CodePaths | null {
   }
   if (namesCode(name)) return { entry: name, ...(folder !== null && { folder }) };
   if (folder === null) return null;
-  if (name === 'exec') return { folder };
+  if (name === 'exec' || name === 'sql') return { folder };
   throw new PolarisError('USAGE', `--code is for a program or a function; to send a job type, write ./${name}`);
 }
 
@@ -63,9 +63,27 @@ export function codePathsOf(args: CliArguments): CodePaths | null {
 export async function pack(paths: CodePaths, metadata: Json = {}, leftOut: readonly string[] = []): Promise<Archive> {
   const { python, command } = (metadata ?? {}) as { readonly [field: string]: Json };
   const { packCode } = await import('../../client/code/pack-code.ts');
-  const leavesOut = (path: string): boolean =>
-    leftOut.some((name) => paths.folder !== undefined && path === join(realpathSync(paths.folder), name));
-  return packCode(paths, { python: wordsOf(python), command: wordsOf(command), leavesOut });
+  return packCode(paths, { python: wordsOf(python), command: wordsOf(command), leavesOut: leavingOut(paths, leftOut) });
+}
+
+/**
+ * What a job of `sql` sends: its transform, or the folder of its command; undefined for neither.
+ *
+ * @param paths with an entry, that is sent in place of the transform
+ */
+export async function packForSql(
+  paths: CodePaths | null,
+  metadata: Json,
+  leftOut: readonly string[] = [],
+): Promise<Archive | undefined> {
+  const entry = transformOf({ name: 'sql', metadata });
+  if (entry === undefined) return paths === null ? undefined : pack(paths, metadata, leftOut);
+  const { packCode } = await import('../../client/code/pack-code.ts');
+  return packCode({ entry, ...paths }, { isTransform: true, leavesOut: leavingOut(paths ?? {}, leftOut) });
+}
+
+function leavingOut({ folder }: CodePaths, names: readonly string[]): (path: string) => boolean {
+  return (path) => names.some((name) => folder !== undefined && path === join(realpathSync(folder), name));
 }
 
 function wordsOf(value: Json | undefined): string | readonly string[] | undefined {
@@ -134,9 +152,10 @@ export async function codeChangeOf(
   if (job.code === undefined) {
     throw new PolarisError('USAGE', `--code changes code that was sent with a job, and job ${job.id} has none`);
   }
-  const paths = job.code.kind === 'files' && second === undefined ? { folder: first } : entryAndFolder(first, second);
+  const isProgram = job.code.kind === 'files' && transformOf(job) === undefined;
+  const paths = isProgram && second === undefined ? { folder: first } : entryAndFolder(first, second);
   const outputs = Object.values(OUTPUT_LABELS).flatMap((label) => job.labels[label] ?? []);
-  const code = await pack(paths, job.metadata, outputs);
+  const code = await (job.name === 'sql' ? packForSql : pack)(paths, job.metadata, outputs);
   return { code, ...reportingCode(io, code) };
 }
 

@@ -17,7 +17,7 @@ import type { CliClient, CliIo } from '../terminal/io.ts';
 import { startOf } from '../terminal/row-start.ts';
 import { parseMoment } from '../terminal/typed-values.ts';
 import { printWarnings } from '../terminal/warnings.ts';
-import { CODE_OPTIONS, codePathsOf, functionType, pack, typeOfCode } from './job-code.ts';
+import { CODE_OPTIONS, codePathsOf, functionType, pack, packForSql, typeOfCode } from './job-code.ts';
 import { INPUT_OPTIONS, isStdin } from './job-input.ts';
 import { LABEL_OPTIONS, namingOf } from './job-labels.ts';
 import type { TypeSource } from './request/known-types.ts';
@@ -178,6 +178,11 @@ async function typeOf(
   const options = optionsOf(args);
   const [name, paths] = [positionalOf(args, 'name'), codePathsOf(args)];
   const fieldsBy = async (source: TypeSource) => withCommand(await metadataOf(io, args, name, source), args);
+  if (name === 'sql' && paths?.entry === undefined) {
+    const metadata = await fieldsBy(types);
+    const code = await packForSql(paths, metadata);
+    return { name, options, metadata, ...(code && { code }) };
+  }
   if (paths === null) return { name, options, metadata: await fieldsBy(types) };
   if (paths.entry === undefined) {
     const metadata = withPerPoint(await fieldsBy(types));

@@ -56,7 +56,7 @@ export function renderLabels(labels: JobJson['labels']): string {
 
 /** `3fa1c2 of score.ts` */
 export function renderCode({ version, kind, label }: CodeJson): string {
-  return `${shortVersion(version)} of ${kind === 'files' ? 'a folder' : plainText(label)}`;
+  return `${shortVersion(version)} of ${kind === 'files' && label === 'files' ? 'a folder' : plainText(label)}`;
 }
 
 export function renderJson(value: unknown): string {

@@ -27,7 +27,7 @@ import { isFunction } from '../../state/model/job-code.ts';
 import { countPoints, inPlaces } from '../../state/model/selection.ts';
 import { freshBeforePause } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
-import { callsOf, countCalls, mayShareSlots } from '../../state/model/width.ts';
+import { callsOf, countCalls, mayShareSlots, roundRowsOf } from '../../state/model/width.ts';
 import type { FreeSlots } from './free-slots.ts';
 import { HoleTracker, PROBE_POINTS } from './hole-tracker.ts';
 import { JobHolds } from './job-holds.ts';
@@ -608,9 +608,9 @@ export class GrantPlanner {
   }
 }
 
-/** Or the first, small tasks would give a function shorter lists than it has asked for. */
+/** Or the first, small tasks would give a function or a backfill shorter lists than it has asked for. */
 function inWholeChunks({ spec }: JobView, size: number): number {
-  const chunk = isFunction(spec.code) ? (callsOf(spec).points ?? 1) : 1;
+  const chunk = isFunction(spec.code) ? (callsOf(spec).points ?? 1) : (roundRowsOf(spec) ?? 1);
   return Math.ceil(size / chunk) * chunk;
 }
 

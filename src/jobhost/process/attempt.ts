@@ -6,6 +6,7 @@ import type { Epoch, Point } from '../../base/types.ts';
 import type { JobTypeKind } from '../../jobtype/exported-type.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { runsPerPoint } from '../../state/model/job-type.ts';
+import { roundRowsOf } from '../../state/model/width.ts';
 import type { Demand, TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer, DataRequest } from '../protocol/data-messages.ts';
 import type { AttemptEnding, JobLine, Position } from '../protocol/host-messages.ts';
@@ -60,6 +61,7 @@ export function timeoutOfTask(order: TaskOrder, kind: JobTypeKind): number | nul
 }
 
 /** Time for code to stop when its task is released. A call that is cut may have had its effect, so it gets longer. */
-export function releaseGraceMs(order: Pick<TaskOrder, 'name' | 'code'>): number {
-  return ABORT_GRACE_MS + (order.name === 'http' || isFunction(order.code) ? LAST_CALL_MS : 0);
+export function releaseGraceMs(order: Pick<TaskOrder, 'name' | 'metadata' | 'code'>): number {
+  const makesCalls = order.name === 'http' || isFunction(order.code) || roundRowsOf(order) !== null;
+  return ABORT_GRACE_MS + (makesCalls ? LAST_CALL_MS : 0);
 }

@@ -44,9 +44,21 @@ function countIn(value: unknown): number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value > 0 ? value : 1;
 }
 
-/** Only tasks that can have several calls in progress set points aside (set-aside.ts). */
+const rounds = new WeakMap<Typed, number | null>();
+
+/** For a job of `sql` with `select`: the rows that fill the calls of a batch once. Null for any other job. */
+export function roundRowsOf(spec: Typed): number | null {
+  if (spec.name !== 'sql') return null;
+  if (!rounds.has(spec)) {
+    const { select, http, chunk } = JSON.parse(spec.metadata) ?? {};
+    rounds.set(spec, select === undefined ? null : countIn(http?.chunk ?? chunk) * countIn(http?.concurrency));
+  }
+  return rounds.get(spec) ?? null;
+}
+
+/** Only tasks that may have answers behind a failed call set points aside (set-aside.ts). */
 export function maySetAside(spec: Typed): boolean {
-  return callsOf(spec).points !== null;
+  return callsOf(spec).points !== null || roundRowsOf(spec) !== null;
 }
 
 /** Leases on one worker that share a slot. Each is a program, or a thread with a connection to a database. */
