@@ -8,8 +8,10 @@
 import { Client, type TaskContext } from '../../src/jobtype/client.ts';
 import {
   type InspectedJob,
+  type JobInTrial,
   Master,
   type OverseenJob,
+  type PlacedPause,
   type Plan,
   type PlannedJob,
   type SinkContents,
@@ -145,6 +147,11 @@ export class SqlPlan extends Master<SqlMetadata> {
   override async plan({ metadata }: PlannedJob<SqlMetadata>): Promise<Plan> {
     const { planRange } = await import('./plan.ts');
     return planRange(unplanned(metadata));
+  }
+
+  override async placePause(job: JobInTrial<SqlMetadata>): Promise<PlacedPause> {
+    const { placePause } = await import('./trial.ts');
+    return placePause(job);
   }
 
   override async validate(metadata: SqlMetadata): Promise<void> {

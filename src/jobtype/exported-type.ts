@@ -31,7 +31,7 @@ export type JobTypeKind = 'client' | 'pipeline' | 'program';
 
 export type MasterClass = new () => Master;
 
-const MASTER_METHODS = ['preflight', 'plan', 'collect', 'onProgress', 'onComplete'];
+const MASTER_METHODS = ['preflight', 'plan', 'placePause', 'collect', 'onProgress', 'onComplete'];
 /**
  * Those that identify a Master even if it also has a `work` method, which may use helpers named `plan` or `collect`.
  */

@@ -16,7 +16,9 @@
 import type { RecordBatch, Table } from 'apache-arrow';
 import type { JobId, Json, Point, Range } from '../base/types.ts';
 import type { JobReport } from '../state/model/job-type.ts';
-import type { Delivery } from '../state/model/job-types.ts';
+import type { Delivery, PlacedPause, Tolerance } from '../state/model/job-types.ts';
+
+export type { PlacedPause };
 
 interface WithSecrets {
   /** As `task.secret`, from the rules file of the node that runs the Master. */
@@ -85,6 +87,21 @@ export interface Plan {
   readonly isMetadataOptional?: boolean;
 }
 
+/** A job that is to pause after a part of its work. */
+export interface JobInTrial<M = Readonly<Record<string, Json>>> extends WithSecrets {
+  /** Id that the job has, or will have. */
+  readonly id: JobId;
+  /** The metadata of the job, with planned fields. */
+  readonly metadata: M;
+  /** The range of the job, which is not empty. */
+  readonly start: Point;
+  readonly end: Point;
+  /** An amount such as 1000, or a share such as "1%". */
+  readonly pauseAfter: Tolerance;
+  /** Writes one line to the log of the node, at most 100 per second. */
+  log(line: string): void;
+}
+
 /** An exactly-once job whose sink is asked what it holds. */
 export interface InspectedJob<M = Readonly<Record<string, Json>>> extends WithSecrets {
   /** Id of the job. */
@@ -133,7 +150,7 @@ export type Batches = RecordBatch | Table | Iterable<RecordBatch | Table> | Asyn
 
 /**
  * Base class of the Master of a job type. All methods are optional; a class with at least one of `preflight`, `plan`,
- * `collect`, `onProgress` and `onComplete` counts as a Master, whether it extends this one or not. An `index.js` exports at most
+ * `placePause`, `collect`, `onProgress` and `onComplete` counts as a Master, whether it extends this one or not. An `index.js` exports at most
  * one, next to its `Client`.
  *
  * ```ts
@@ -181,6 +198,9 @@ export abstract class Master<M = Readonly<Record<string, Json>>> {
    * starts later is planned at its start, where an outage holds it and any other error pauses it.
    */
   plan?(job: PlannedJob<M>): Promise<Plan> | Plan;
+
+  /** Lets `pauseAfter` count something else than points, such as rows with sparse keys. Throwing refuses the option. */
+  placePause?(job: JobInTrial<M>): Promise<PlacedPause> | PlacedPause;
 
   /** Checks the metadata that a job would have after `job set`, beyond its schema. Throwing refuses the change. */
   validate?(metadata: M): Promise<void> | void;

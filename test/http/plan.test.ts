@@ -37,6 +37,10 @@ class PlanningNode extends FakeNode implements Planner {
 
   async validate(): Promise<void> {}
 
+  async placePause(): Promise<null> {
+    return null;
+  }
+
   async ask(body: object = {}): Promise<{ readonly status: number; readonly body: Record<string, unknown> }> {
     const headers = { 'content-type': 'application/json' };
     const request = { method: 'POST', headers, body: JSON.stringify({ name: MAIL, ...body }) };

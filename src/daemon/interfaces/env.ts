@@ -21,10 +21,12 @@ import type { BrokenType, JobReport, JobTypeInfo } from '../../state/model/job-t
 import type {
   Delivery,
   Output,
+  PlacedPause,
   ScheduledSpec,
   StampedCheckpoint,
   StampedOutput,
   StartPlan,
+  Tolerance,
 } from '../../state/model/job-types.ts';
 import type { SetAside } from '../../state/model/set-aside.ts';
 import type { ColumnRule } from '../../state/model/stream-types.ts';
@@ -224,17 +226,31 @@ export interface PreflightOrder extends MasterJob {
   readonly startsLater?: boolean;
 }
 
+/** A job whose Master may say where its `pauseAfter` lies. */
+export interface PauseQuestion extends MasterJob {
+  readonly start: Point;
+  readonly end: Point;
+  readonly pauseAfter: Tolerance;
+}
+
 /** A job that starts later, and whose time has come. */
 export interface StartOrder extends PreflightOrder {
   /** Whether it needs a plan after its preflight. */
   readonly plans: boolean;
+  /** Its pause is to be placed too: in the points of its plan, or else in these. Absent: it has none. */
+  readonly pause?: Omit<PauseQuestion, keyof MasterJob>;
   /** The present version of a dataset in the namespace of the job; null if there is none. */
   readonly dataset: (name: string) => Handle | null;
 }
 
 export type StartResult =
   /** The input of the plan is durable. */
-  | { readonly kind: 'ready'; readonly plan: StartPlan | null; readonly warnings: readonly string[] }
+  | {
+      readonly kind: 'ready';
+      readonly plan: StartPlan | null;
+      readonly warnings: readonly string[];
+      readonly placedPause?: PlacedPause;
+    }
   /** A service, the job host or this node was not available. */
   | { readonly kind: 'held'; readonly reason: string }
   | { readonly kind: 'failed'; readonly error: string };

@@ -13,6 +13,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { JobId } from '../../base/types.ts';
 import type { Command } from '../../state/commands/table.ts';
+import type { Controls } from '../../state/model/job-types.ts';
 import { BEING_CHECKED, BEING_PLANNED } from '../../state/model/ordinary-waits.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
 import { awaitsStart } from '../../state/model/spec-changes.ts';
@@ -115,31 +116,43 @@ export class JobStarter {
 
   #prepare(starting: Starting): void {
     this.#preparing++;
+    const { pauseAfter } = starting.job.controls;
     this.#options.executor.prepare(this.#orderOf(starting.job), (result) => {
       this.#preparing--;
-      if (this.#isCurrent(starting)) this.#handleResult(starting, result);
+      if (this.#isCurrent(starting)) this.#handleResult(starting, result, pauseAfter);
     });
   }
 
-  #orderOf({ spec }: JobView): StartOrder {
+  #orderOf({ spec, controls: { pauseAfter } }: JobView): StartOrder {
     const { options, start, end, namespace } = spec;
     const plans = spec.awaits === 'plan';
     return {
       ...masterJob(spec),
       delivery: options.delivery,
       plans,
+      ...(pauseAfter !== null && spec.stream === undefined && { pause: { pauseAfter, start, end } }),
       range: plans || spec.inputName !== null ? null : { start, end },
       dataset: (dataset) => this.#options.table.dataset(qualified(namespace, dataset))?.handle ?? null,
     };
   }
 
-  #handleResult(starting: Starting, result: StartResult): void {
+  /** @param pauseAfter as it was when the attempt began. The state refuses the result if it has changed. */
+  #handleResult(starting: Starting, result: StartResult, pauseAfter: Controls['pauseAfter']): void {
     const { log, stamp } = this.#options;
     const { id } = starting.job.spec;
     switch (result.kind) {
-      case 'ready':
+      case 'ready': {
         for (const warning of result.warnings) log.warn({ job: id, warning }, 'preflight-warning');
-        return this.#propose(starting, { kind: 'start-job', at: stamp(), id, plan: result.plan });
+        const { plan, placedPause } = result;
+        return this.#propose(starting, {
+          kind: 'start-job',
+          at: stamp(),
+          id,
+          plan,
+          pauseAfter,
+          ...(placedPause && { placedPause }),
+        });
+      }
       case 'held':
         return this.#hold(starting, result.reason);
       case 'failed':

@@ -32,6 +32,7 @@ import { checkCodeProtocol } from './job-submission.ts';
 import { viewJob } from './jobs.ts';
 import { checkedChange } from './metadata-change.ts';
 import { parallelWarnings } from './parallel-warnings.ts';
+import { placedPauseOf } from './pause-place.ts';
 import { passwordWarnings } from './submit-warnings.ts';
 
 const RESUME_BODY = optionalBody(resumeSchema);
@@ -45,7 +46,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
     access: { role: 'operate', namespace: 'request', showsMetadata: true },
     body: jsonBody(changesSchema, { options: ref('ChangedOptions'), metadata: METADATA }),
     answer: 'JobJson',
-    errors: [...JOB_ERRORS, 'BAD_OPTION', 'BAD_METADATA', 'BAD_LABEL', 'WRONG_STATE'],
+    errors: [...JOB_ERRORS, 'BAD_OPTION', 'BAD_METADATA', 'BAD_LABEL', 'BAD_PLAN', 'NOT_FOUND', 'WRONG_STATE'],
     async handle(context, request, reply) {
       const { controls, metadata, annotations } = parseChanges(request.body);
       // An older leader would answer that there is no such field.
@@ -66,7 +67,11 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
         async (id, commit) => {
           // First, because it is the most likely to be refused.
           if (metadata !== null) await commit(await checkedChange(context, request, id, metadata));
-          if (controls !== null) await commit({ kind: 'set-job', id, changes: controls });
+          if (controls !== null) {
+            const spec = await readTable(context.api, 'local', (table) => findJob(table, id).spec);
+            const placed = await placedPauseOf(context, spec, controls.pauseAfter);
+            await commit({ kind: 'set-job', id, changes: controls, ...placed });
+          }
           if (annotations !== null) await commit({ kind: 'annotate-job', id, changes: annotations });
         },
         warnings,

@@ -42,6 +42,7 @@ import { requesterOf } from '../request/requester.ts';
 import { checkUnderstood, workerProtocolOf } from './bundled-versions.ts';
 import { resolvePoints, startsLater } from './job-plan.ts';
 import { loadFailures } from './load-failures.ts';
+import { placedPauseOf } from './pause-place.ts';
 import { checkProgramColumns, isExec } from './program-check.ts';
 import { checkJob, type KnownType, specForType } from './submit-check.ts';
 
@@ -68,12 +69,17 @@ export async function submitOnLeader(
   const traced = traceparent === undefined ? {} : { traceparent };
   const by = requesterOf(context, request);
   const full = (await context.data?.disk?.refusalOfJobs()) ?? null;
+  const lacksJob = () => readTable(context.api, 'local', (table) => table.job(id) === undefined);
   // A repeated submit gets its job.
-  if (full !== null && (await readTable(context.api, 'local', (table) => table.job(id) === undefined))) throw full;
+  if (full !== null && (await lacksJob())) throw full;
   const submit = async () => {
     const admitted = { id, ...(await admitJob(context, job, id)), ...traced, ...(points && { points }) };
-    const spec =
+    const planned =
       admitted.awaits === 'plan' ? admitted : withFields(admitted, JSON.stringify(job.planned?.metadata ?? {}));
+    const isNew = job.spec.options.pauseAfter !== null && (await lacksJob());
+    const spec = isNew
+      ? { ...planned, ...(await placedPauseOf(context, planned, planned.options.pauseAfter)) }
+      : planned;
     return proposeWithCode(context, job.sent, (stamp) =>
       submitJob(context.api, spec, job.annotations, by, stamp ?? undefined),
     );

@@ -1,5 +1,5 @@
 /**
- * Runs the `preflight` and the `plan` of a job that starts later, and stores the rows of its plan.
+ * Runs the `preflight`, the `plan` and the `placePause` of a job that starts later, and stores the rows of its plan.
  *
  * Invariant: the rows that a Master counted are the rows that its job gets.
  */
@@ -7,8 +7,9 @@ import { rm } from 'node:fs/promises';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
 import type { StartOrder, StartResult, TaskBlobs } from '../../daemon/interfaces/env.ts';
-import type { StartPlan } from '../../state/model/job-types.ts';
+import type { PlacedPause, StartPlan } from '../../state/model/job-types.ts';
 import { plannedRange } from '../../state/model/planned-range.ts';
+import { withFields } from '../../state/model/spec-changes.ts';
 import { passingCause } from './master-answers.ts';
 import type { Planner } from './master-planner.ts';
 
@@ -16,7 +17,9 @@ import type { Planner } from './master-planner.ts';
 export async function prepareJob(planner: Planner, blobs: TaskBlobs, order: StartOrder): Promise<StartResult> {
   try {
     const warnings = await planner.preflight(order);
-    return { kind: 'ready', warnings, plan: order.plans ? await planOf(planner, blobs, order) : null };
+    const plan = order.plans ? await planOf(planner, blobs, order) : null;
+    const placedPause = await pauseOf(planner, order, plan);
+    return { kind: 'ready', warnings, plan, ...(placedPause && { placedPause }) };
   } catch (thrown) {
     const reason = passingCause(thrown);
     if (reason !== null) return { kind: 'held', reason };
@@ -42,6 +45,13 @@ async function planOf(planner: Planner, blobs: TaskBlobs, order: StartOrder): Pr
   const name = made.input;
   const range = plannedRange(made, name === null ? null : { name, rows: find(name).rows });
   return { ...range, input: name === null ? null : find(name), inputName: name, stamp: null, metadata };
+}
+
+async function pauseOf(planner: Planner, order: StartOrder, plan: StartPlan | null): Promise<PlacedPause | null> {
+  if (order.pause === undefined) return null;
+  const { start, end } = plan ?? order.pause;
+  const { metadata } = withFields({ metadata: order.metadata }, plan?.metadata ?? '{}');
+  return start < end ? planner.placePause({ ...order, ...order.pause, metadata, start, end }) : null;
 }
 
 async function storeRows(blobs: TaskBlobs, path: string): ReturnType<TaskBlobs['storeFile']> {

@@ -5,7 +5,9 @@ import { ERRORS, type ErrorCode, errorText, PolarisError } from '../../base/erro
 import { ERROR_TEXT_MAX, METADATA_BYTES_MAX, WARNINGS_MAX } from '../../base/limits.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
 import type { Json, Point } from '../../base/types.ts';
+import type { PauseQuestion } from '../../daemon/interfaces/env.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
+import type { PlacedPause } from '../../state/model/job-types.ts';
 import type { MetadataFields } from '../../state/model/spec-changes.ts';
 import { clipText } from '../../state/model/text.ts';
 import type { MasterReturn, PlanReturn } from '../protocol/host-messages.ts';
@@ -67,6 +69,16 @@ export function checkedPlan(name: string, { plan: value, hasRows }: PlanReturn):
   const fields = metadata === null ? {} : fieldsOf(metadata, reject);
   if (Object.keys(fields).length === 0) return points;
   return { ...points, metadata: fields, ...(isMetadataOptional === true && { isMetadataOptional }) };
+}
+
+/** The trial has at least the first point. @throws PolarisError BAD_PLAN */
+export function checkedPause({ name, start, end }: PauseQuestion, value: unknown): PlacedPause | null {
+  if (value === null) return null;
+  const { point, total } = value as PlacedPause;
+  if (Number.isSafeInteger(point) && Number.isSafeInteger(total) && total >= 0) {
+    return { point: Math.min(Math.max(point, start + 1), end), total };
+  }
+  throw new PolarisError('BAD_PLAN', `the Master of "${name}": placePause() must return the integers point and total`);
 }
 
 function pointOf(value: unknown, field: string, reject: (reason: string) => never): Point | null {

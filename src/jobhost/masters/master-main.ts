@@ -100,6 +100,8 @@ async function call(order: MasterOrder): Promise<Partial<MasterReturn>> {
       master ??= load();
       await (await master).validate?.(JSON.parse(order.metadata));
       return {};
+    case 'place-pause':
+      return { value: await placePause(order) };
     case 'plan':
       return { value: await plan(order) };
     case 'inspect':
@@ -144,6 +146,15 @@ async function plan(order: Extract<MasterOrder, { kind: 'plan' }>): Promise<Plan
   const { inputRows, ...rest } = made;
   const { writeRows } = await import('./master-files.ts');
   return { plan: rest, hasRows: await writeRows(order.path, inputRows, progressed) };
+}
+
+async function placePause(order: Extract<MasterOrder, { kind: 'place-pause' }>): Promise<unknown> {
+  const { job: id, metadata, start, end, pauseAfter } = order;
+  master ??= load();
+  const called = await master;
+  if (called.placePause === undefined) return null;
+  const placed = await called.placePause({ id, metadata: JSON.parse(metadata), start, end, pauseAfter, log, secret });
+  return { point: Number(placed?.point), total: Number(placed?.total) };
 }
 
 async function notify(call: MasterCall): Promise<void> {

@@ -7,9 +7,10 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PolarisError } from '../../base/errors.ts';
-import type { MasterJob, PreflightOrder } from '../../daemon/interfaces/env.ts';
+import type { MasterJob, PauseQuestion, PreflightOrder } from '../../daemon/interfaces/env.ts';
+import type { PlacedPause } from '../../state/model/job-types.ts';
 import type { MasterOrder, MasterReturn, PlanReturn } from '../protocol/host-messages.ts';
-import { checkedPlan, checkedWarnings, type MadePlan, returnedValue } from './master-answers.ts';
+import { checkedPause, checkedPlan, checkedWarnings, type MadePlan, returnedValue } from './master-answers.ts';
 
 /** Jobs that a node plans at a time; each needs a job host. */
 export const PLANS_AT_ONCE_MAX = 4;
@@ -35,6 +36,8 @@ export interface Planner {
   preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]>;
   /** @throws PolarisError BAD_METADATA, OVERLOADED, SERVICE_UNAVAILABLE */
   validate(job: MasterJob): Promise<void>;
+  /** Null if the Master leaves `pauseAfter` to count points. @throws PolarisError BAD_PLAN, OVERLOADED */
+  placePause(question: PauseQuestion): Promise<PlacedPause | null>;
 }
 
 export type RunMaster = (job: MasterJob, order: MasterOrder, rows?: PlanRequest['rows']) => Promise<MasterReturn>;
@@ -85,6 +88,12 @@ export class MasterPlanner implements Planner {
     const text = code === null ? error : error.replace(`${code}: `, '');
     if (lost || code === 'SERVICE_UNAVAILABLE') throw new PolarisError('SERVICE_UNAVAILABLE', text);
     throw new PolarisError('BAD_METADATA', `the job type "${job.name}" does not accept this metadata: ${text}`);
+  }
+
+  async placePause(question: PauseQuestion): Promise<PlacedPause | null> {
+    const { name, job, metadata, start, end, pauseAfter } = question;
+    const returned = await this.#check(question, { kind: 'place-pause', job, metadata, start, end, pauseAfter });
+    return checkedPause(question, returnedValue(name, returned));
   }
 
   async #check(job: MasterJob, order: MasterOrder, signal?: AbortSignal): Promise<MasterReturn> {

@@ -32,6 +32,7 @@ import type {
   Inspection,
   MasterCall,
   MasterJob,
+  PauseQuestion,
   PreflightOrder,
   SinkQuestion,
   StartOrder,
@@ -261,6 +262,10 @@ class HostExecutor implements NodeExecutor {
 
   preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]> {
     return this.#masterPlanner.preflight(order, signal);
+  }
+
+  placePause(question: PauseQuestion): ReturnType<Planner['placePause']> {
+    return this.#masterPlanner.placePause(question);
   }
 
   validate(job: MasterJob): Promise<void> {

@@ -12,7 +12,13 @@
 import type { ErrorCode } from '../../base/errors.ts';
 import type { ServiceReport } from '../../base/services.ts';
 import type { Epoch, JobId, NodeId, Point, Range } from '../../base/types.ts';
-import type { ExecutorEnding, MasterCall, PreflightOrder, SinkQuestion } from '../../daemon/interfaces/env.ts';
+import type {
+  ExecutorEnding,
+  MasterCall,
+  PauseQuestion,
+  PreflightOrder,
+  SinkQuestion,
+} from '../../daemon/interfaces/env.ts';
 import type { JobTypeKind } from '../../jobtype/exported-type.ts';
 import type { SecretsSetup } from '../../secrets/job-secrets.ts';
 import type { Admission, Demand, TaskOrder } from '../../wire/messages.ts';
@@ -222,6 +228,7 @@ export type MasterOrder =
   | { readonly kind: 'notify'; readonly call: MasterCall }
   | { readonly kind: 'inspect'; readonly question: SinkQuestion }
   | ({ readonly kind: 'preflight' } & Omit<PreflightOrder, 'name' | 'memoryMb'>)
+  | ({ readonly kind: 'place-pause' } & Omit<PauseQuestion, 'name' | 'memoryMb'>)
   | { readonly kind: 'validate'; readonly metadata: string }
   /** `path` is the Arrow file to write if the plan has rows. */
   | { readonly kind: 'plan'; readonly job: JobId; readonly metadata: string; readonly path: string }

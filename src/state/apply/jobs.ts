@@ -91,12 +91,12 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
     return refusal === null ? OK : refused('WRONG_STATE', `job ${id} has nothing to skip: ${refusal}`);
   },
 
-  'set-job'(state, { id, changes, pausePoint }) {
+  'set-job'(state, { id, changes, placedPause }) {
     const job = state.jobs.change(id);
     if (job === undefined) return state.noJob(id);
     if (job.finished) return refused('WRONG_STATE', `job ${id} is ${job.view.state}: there is nothing to set`);
     if (changes.pauseAfter !== undefined && changes.pauseAfter !== job.controls.pauseAfter) {
-      const complaint = job.placePause(changes.pauseAfter, pausePoint);
+      const complaint = job.placePause(changes.pauseAfter, placedPause);
       if (complaint !== null) return refused('WRONG_STATE', `job ${id} ${complaint}`);
     }
     job.set(changes, state.emit);

@@ -13,7 +13,7 @@ import { isSentType } from '../model/job-code.ts';
 import type { JobSpec } from '../model/job-types.ts';
 import type { Refusal } from '../model/outcomes.ts';
 import { OK, type Outcome, refused } from '../model/outcomes.ts';
-import { awaitsStart, startedSpec, withFields, withPausePoint } from '../model/spec-changes.ts';
+import { awaitsStart, startedSpec, withFields, withPlacedPause } from '../model/spec-changes.ts';
 import { clipApplied } from '../model/text.ts';
 import type { State } from '../registries/state.ts';
 import type { Handlers } from './handlers.ts';
@@ -42,7 +42,7 @@ function changeSpec(
   return outcome;
 }
 
-function start(state: State, job: Job, { at, plan, pauseAfter, pausePoint }: CommandOf<'start-job'>): Outcome {
+function start(state: State, job: Job, { at, plan, pauseAfter, placedPause }: CommandOf<'start-job'>): Outcome {
   // A job that was paused meanwhile is planned again when it is resumed.
   if (!awaitsStart(job) || (job.spec.awaits === 'plan') !== (plan !== null)) return notStarting(job);
   if (pauseAfter !== undefined && pauseAfter !== job.controls.pauseAfter) {
@@ -50,7 +50,7 @@ function start(state: State, job: Job, { at, plan, pauseAfter, pausePoint }: Com
   }
   const lost = plan === null ? null : state.blobs.refusalOfInput(plan.input, plan.stamp);
   if (lost !== null) return refused('BLOB_CONDEMNED', lost);
-  const refusal = replaceSpec(state, job, () => withPausePoint(startedSpec(job.spec, plan), pausePoint));
+  const refusal = replaceSpec(state, job, () => withPlacedPause(startedSpec(job.spec, plan), placedPause));
   if (refusal !== null) return refusal;
   job.mayStart(at, state.emit);
   return OK;

@@ -76,6 +76,7 @@ import type {
   JobSpec,
   Offer,
   Output,
+  PlacedPause,
   ScheduledSpec,
   ScheduleSpec,
   StageCheckpoint,
@@ -349,7 +350,7 @@ export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<J
   });
 }
 
-export const pausePoint = since(SINCE.trials, optional(point), undefined);
+export const placedPause = since(SINCE.trials, optional(struct<PlacedPause>({ point, total: natural })), undefined);
 
 export const deferral = since(
   SINCE.deferrals,
@@ -456,7 +457,7 @@ export const jobSpec = checked(
     isUndeclared: since(SINCE.declaredTypes, optional(bit), undefined),
     code,
     submittedVersion: codeVersion,
-    pausePoint,
+    placedPause,
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );

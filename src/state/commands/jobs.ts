@@ -25,7 +25,7 @@ import {
   jobSpec,
   labelChanges,
   metadata,
-  pausePoint,
+  placedPause,
   range,
   stampedCode,
   startPlan,
@@ -122,7 +122,7 @@ export const JOB_COMMANDS = {
       parallel: since(SINCE.widths, changed(controls.parallel), undefined),
       pauseAfter: since(SINCE.trials, changed(controls.pauseAfter), undefined),
       /** Where the Master has placed the new `pauseAfter`. */
-      pausePoint,
+      placedPause,
     }),
     scope: { job: 'id' },
     audit: ({ id }) => ['job set', id],
@@ -161,7 +161,7 @@ export const SPEC_COMMANDS = {
       plan: nullable(startPlan),
       /** The amount that the Master was asked to place, and where it did. */
       pauseAfter: since(SINCE.trials, changed(controls.pauseAfter), undefined),
-      pausePoint,
+      placedPause,
     },
   }),
   /** The job pauses, with the error of its preflight or plan as the reason, and still awaits both. */

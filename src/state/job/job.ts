@@ -45,7 +45,7 @@ import { contains, joined, type RangeList } from '../model/range-list.ts';
 import { countIn, type JobPoints, pointsOf } from '../model/selection.ts';
 import { freshSetAside, type SetAside } from '../model/set-aside.ts';
 import { LOST_BY_SINK, LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
-import { withPausePoint } from '../model/spec-changes.ts';
+import { withPlacedPause } from '../model/spec-changes.ts';
 import { clipApplied } from '../model/text.ts';
 import { countBetween, hasEndedTrial, hasReachedPause, pausePointOf, TRIAL_ENDED } from '../model/trial.ts';
 import type { Deferral, JobView, MasterView, Returned, TrialClock } from '../model/views.ts';
@@ -790,11 +790,11 @@ export class Job implements JobView, JobImage {
   }
 
   /** Comes before `set` of another `pauseAfter`. Returns why the job cannot pause there, else null. */
-  placePause(pauseAfter: Controls['pauseAfter'], pausePoint: Point | undefined): string | null {
+  placePause(pauseAfter: Controls['pauseAfter'], placedPause: JobSpec['placedPause']): string | null {
     if (typeof pauseAfter === 'string' && this.spec.stream !== undefined) {
       return 'works a stream, whose rows are not known: give pauseAfter as a number';
     }
-    const spec = withPausePoint(this.spec, pauseAfter === null ? undefined : pausePoint);
+    const spec = withPlacedPause(this.spec, pauseAfter === null ? undefined : placedPause);
     const { frontier, returned, freshPoints, tried, tasks } = this;
     const controls = { ...this.#controls, pauseAfter };
     // A user who means "so many more" would otherwise run all the rest with the next resume.

@@ -137,6 +137,14 @@ export interface JobOptions {
   readonly backoffMaxMs: number | null;
 }
 
+/** Where a job pauses whose `pauseAfter` counts something else than points, such as the rows of a table. */
+export interface PlacedPause {
+  /** The first point that is not worked before the pause. */
+  readonly point: Point;
+  /** About how many of these things the whole job has. */
+  readonly total: number;
+}
+
 /** What the Master of a job must do when the job starts: `preflight` alone, or also `plan`. */
 export type StartStep = 'preflight' | 'plan';
 
@@ -202,7 +210,7 @@ export interface JobSpec {
   /** The version of the code of the submit, by which a second submit is compared. Absent: `code` has not changed. */
   readonly submittedVersion?: string;
   /** Where its Master has placed the present `pauseAfter`. Absent: that counts points. Submits that differ only in it are equal. */
-  readonly pausePoint?: Point;
+  readonly placedPause?: PlacedPause;
 }
 
 /** The job of a schedule: each run gets its own id. */
@@ -217,7 +225,7 @@ export type ScheduledSpec = Omit<
   | 'setAtEpoch'
   | 'isUndeclared'
   | 'submittedVersion'
-  | 'pausePoint'
+  | 'placedPause'
 >;
 
 /** What a Master has planned at the start of its job. */

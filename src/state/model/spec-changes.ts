@@ -8,7 +8,7 @@
  */
 import { PolarisError } from '../../base/errors.ts';
 import { METADATA_BYTES_MAX } from '../../base/limits.ts';
-import type { Epoch, Json, Point } from '../../base/types.ts';
+import type { Epoch, Json } from '../../base/types.ts';
 import { canonicalJson } from './job-spec.ts';
 import type { JobSpec, StartPlan } from './job-types.ts';
 import { utf8Length } from './text.ts';
@@ -44,8 +44,8 @@ export function startedSpec({ awaits: _, ...spec }: JobSpec, plan: StartPlan | n
   return withFields({ ...spec, start, end, input, inputName }, metadata);
 }
 
-export function withPausePoint({ pausePoint: _, ...spec }: JobSpec, pausePoint: Point | undefined): JobSpec {
-  return pausePoint === undefined ? spec : { ...spec, pausePoint };
+export function withPlacedPause({ placedPause: _, ...spec }: JobSpec, placedPause: JobSpec['placedPause']): JobSpec {
+  return placedPause === undefined ? spec : { ...spec, placedPause };
 }
 
 /** Whether only its Master and its start time keep a job from starting. */

@@ -3,7 +3,7 @@
  *
  * The amount becomes a point, at which grants stop. So nothing is counted while the job runs, and neither a failure, a lost worker
  * nor a new leader can change which points begin. Where points are not what the user counts, such as the rows of a table, the
- * Master has named that point (`pausePoint`).
+ * Master has named that point (`placedPause`).
  *
  * Invariants: no point from the pause point on is granted for the first time · a running job has work before that point, or a lease.
  */
@@ -30,12 +30,22 @@ export function trialSize(pauseAfter: Tolerance, total: number): number {
   return Math.max(1, Number((BigInt(total) * parts + 9_999n) / 10_000n));
 }
 
+/** Whether a Master can be asked where the pause lies. */
+export function hasFixedPoints({
+  start,
+  end,
+  stream,
+  options,
+}: Pick<JobSpec, 'start' | 'end' | 'stream' | 'options'>): boolean {
+  return start < end && stream === undefined && !options.dryRun;
+}
+
 /** Where grants stop; null if the job has no points there. */
 export function pausePointOf({ spec, controls: { pauseAfter } }: Controlled): Point | null {
   if (pauseAfter === null || spec.options.dryRun) return null;
   const { start, end } = spec;
   const points = pointsOf(spec);
-  const point = spec.pausePoint ?? points.cut(start, end, trialSize(pauseAfter, points.count(start, end)));
+  const point = spec.placedPause?.point ?? points.cut(start, end, trialSize(pauseAfter, points.count(start, end)));
   return point < end ? point : null;
 }
 

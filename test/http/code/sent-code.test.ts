@@ -35,6 +35,7 @@ function plannerOf(node: string): Planner {
       called('preflight', job);
       return ['the photos are large'];
     },
+    placePause: async () => null,
     validate: async (job) => called('validate', job),
   };
 }

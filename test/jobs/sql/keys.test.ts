@@ -11,6 +11,7 @@ import { findTable } from '../../../jobs/sql/keys/table.ts';
 import { planRange } from '../../../jobs/sql/plan.ts';
 import { readSettings, type SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { bind } from '../../../jobs/sql/syntax/statement.ts';
+import { placePause } from '../../../jobs/sql/trial.ts';
 import { must } from '../../../src/base/assert.ts';
 import { describeEach } from '../../support/needs.ts';
 import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
@@ -444,5 +445,25 @@ describeEach(ALL_SERVERS, (server) => {
     await db().query("INSERT INTO mysql.time_zone_transition_type VALUES (9999, 0, 3600, 0, 'T')");
     await db().query("SET GLOBAL time_zone = 'Test/Zone'");
     await expect(planLease(bump(stamped.table, 'a'))).rejects.toThrow('ambiguous in the time zone Test/Zone');
+  });
+
+  test.each([
+    ['bigint', (at: number) => `${at ** 7}`],
+    ['uuid', (at: number) => `'${two(at)}000000-0000-4000-8000-000000000000'`],
+    ['varchar(9)', (at: number) => `'key ${two(at)}'`],
+  ])('a trial counts rows, with a key of the type %s', async (type, keyOf) => {
+    const table = `trial_${type.slice(0, 4)}`;
+    await db().query(
+      `CREATE TABLE ${table} (a ${type === 'uuid' && server.name === 'MySQL' ? 'char(36)' : type} PRIMARY KEY, n int)`,
+    );
+    await db().query(`INSERT INTO ${table} VALUES ${some(40, (at) => `(${keyOf(at)}, 0)`).join()}`);
+    const statement = `UPDATE ${table} SET n = n + 1 WHERE a >= :start AND a < :end`;
+    const plan = await planLease({ url: db().url, table, statement });
+    const place = (pauseAfter: number | `${number}%`) =>
+      placePause({ ...plan, id: table, pauseAfter, log() {}, secret: String });
+    const { point, total } = await place(10);
+    await runLease({ ...plan, job: table, end: point, delivery: 'at-least-once' });
+    expect(await db().query(`SELECT count(*) AS changed FROM ${table} WHERE n = 1`)).toEqual([{ changed: '10' }]);
+    expect([total, (await place('25%')).point, (await place(40)).point]).toEqual([40, point, plan.end]);
   });
 });
