@@ -349,12 +349,15 @@ export class NodeRequests implements NodeApi {
   }
 
   demand(request: RunnerDemand, done: Done<Admission>): () => void {
-    done({ ok: false, error: new PolarisError('STALE_EPOCH', `epoch ${request.demand.epoch} is not metered`) });
-    return () => {};
+    let cancel = () => {};
+    this.#lead(done, ({ leader }) => {
+      cancel = leader.demands.ask(request, done);
+    });
+    return () => this.#node.turn(cancel);
   }
 
-  limitUse(_name: string): LimitUse | null {
-    return null;
+  limitUse(name: string): LimitUse | null {
+    return this.#node.leadership()?.leader.limitUse(name) ?? null;
   }
 
   runner(request: RunnerRequest, done: Done<RunnerAnswer>): () => void {

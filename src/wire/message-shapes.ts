@@ -276,7 +276,7 @@ function hasSameJob(one: TaskOrder, other: TaskOrder): boolean {
   return (Object.keys(ofJob) as (keyof typeof ofJob)[]).every((name) => one[name] === other[name]);
 }
 
-const report = struct<TaskReport>({
+const wholeReport = struct<TaskReport>({
   epoch: natural,
   cursor: point,
   begun: point,
@@ -292,6 +292,16 @@ const report = struct<TaskReport>({
   setAside,
   setUp: since(SINCE.code, optional(oneOf('lasting', 'transient')), undefined),
   spent,
+});
+
+/** Amounts take the place of the end of a long error, so that the reports of all slots fit into a frame. */
+const SPENT_CHARACTERS = 128;
+const report = mapped<TaskReport, TaskReport>(wholeReport, {
+  store: (value) =>
+    value.spent === undefined
+      ? value
+      : { ...value, error: clipText(value.error, limits.ERROR_TEXT_MAX - SPENT_CHARACTERS) },
+  load: (value) => value,
 });
 
 const demand = struct<Demand>({

@@ -114,6 +114,8 @@ export interface TaskReport {
 
 /** Of the calls of a task that wait, so many are named in a demand. */
 export const CALLS_WAITING_MAX = 64;
+/** The largest demand has some 24 KB, and so many fit into a frame. */
+export const DEMANDS_PER_MESSAGE_MAX = 128;
 
 /**
  * The calls of a metered task. The leader admits them by number, so a worker knows nothing of limits and budgets. All counts

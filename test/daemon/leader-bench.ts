@@ -11,17 +11,19 @@ import { Leader } from '../../src/daemon/leader/leader.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import type { Controls } from '../../src/state/model/job-types.ts';
 import type { Outcome } from '../../src/state/model/outcomes.ts';
-import type { LeaderMessage, TaskReport, WorkerTypes } from '../../src/wire/messages.ts';
+import type { AdmittedMessage, LeaderMessage, TaskReport, WorkerTypes } from '../../src/wire/messages.ts';
 import { jobId, MAIL, Pen, type SpecChanges } from '../state/fixtures.ts';
 import { createFakes } from './fakes.ts';
 
+type Sent = LeaderMessage | AdmittedMessage;
+
 export const TTL = 4_000;
-type MessageOf<T extends LeaderMessage['type']> = Extract<LeaderMessage, { readonly type: T }>;
+type MessageOf<T extends Sent['type']> = Extract<Sent, { readonly type: T }>;
 
 export class LeaderBench {
   readonly pen = new Pen();
   readonly fakes = createFakes();
-  readonly sent: { readonly to: string; readonly message: LeaderMessage }[] = [];
+  readonly sent: { readonly to: string; readonly message: Sent }[] = [];
   readonly proposed: { readonly command: Command; readonly done: Done<Outcome> }[] = [];
   fresh = true;
   /** Of workers with an older build. */
@@ -157,7 +159,7 @@ export class LeaderBench {
     this.leader.tick();
   }
 
-  take<T extends LeaderMessage['type']>(type: T): MessageOf<T>[] {
+  take<T extends Sent['type']>(type: T): MessageOf<T>[] {
     const taken = this.sent.filter((one) => one.message.type === type);
     for (const one of taken) this.sent.splice(this.sent.indexOf(one), 1);
     return taken.map((one) => one.message as MessageOf<T>);

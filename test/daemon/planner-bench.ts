@@ -1,10 +1,12 @@
 /** The grant planner of a leader over a real state machine, for tests. */
+
 import { must } from '../../src/base/assert.ts';
 import { createPrng } from '../../src/base/prng.ts';
 import { FreeSlots } from '../../src/daemon/dispatch/free-slots.ts';
 import { type GrantCommand, GrantPlanner } from '../../src/daemon/dispatch/grant-planner.ts';
 import { PointBudgets } from '../../src/daemon/dispatch/point-budgets.ts';
 import { RateEstimator } from '../../src/daemon/dispatch/rate-estimator.ts';
+import { SharedLimits } from '../../src/daemon/dispatch/shared-limits.ts';
 import { WorkerQueues } from '../../src/daemon/dispatch/worker-queues.ts';
 import type { Controls } from '../../src/state/model/job-types.ts';
 import { jobId, Pen, type SpecChanges } from '../state/fixtures.ts';
@@ -26,6 +28,7 @@ export class PlannerBench {
     table: this.pen.table,
     rates: this.rates,
     budgets: this.budgets,
+    limits: new SharedLimits(this.pen.table),
     prng: createPrng(1),
     freeSlots: this.freeSlots,
     isHeld: (job) => this.held.has(job),

@@ -5,6 +5,7 @@ import { must } from '../../src/base/assert.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
 import type { ServiceRefusal } from '../../src/base/services.ts';
 import { REFUSALS_MAX } from '../../src/daemon/dispatch/service-refusals.ts';
+import { SharedLimits } from '../../src/daemon/dispatch/shared-limits.ts';
 import { TaskDispatcher } from '../../src/daemon/dispatch/task-dispatcher.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import type { TaskEnding } from '../../src/state/model/lease-types.ts';
@@ -73,6 +74,7 @@ class Bench {
     this.dispatcher = new TaskDispatcher({
       env: this.#fakes.env,
       table: this.pen.table,
+      limits: new SharedLimits(this.pen.table),
       leaseNotifier: { recall: () => {}, requestEnd: () => {} },
       stamp: () => this.#fakes.time.wall(),
       propose: (command, done) => this.#proposed.push(() => done({ ok: true, value: this.apply(command) })),

@@ -1,6 +1,7 @@
 /** Events that allow new grants. */
 
 import { expect, test } from 'vitest';
+import { SharedLimits } from '../../src/daemon/dispatch/shared-limits.ts';
 import { TaskDispatcher } from '../../src/daemon/dispatch/task-dispatcher.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { jobId, Pen } from '../state/fixtures.ts';
@@ -15,6 +16,7 @@ test('a job that waited for its Master continues once outputs are collected', ()
   const dispatcher = new TaskDispatcher({
     env: createFakes().env,
     table: pen.table,
+    limits: new SharedLimits(pen.table),
     leaseNotifier: { recall: () => {}, requestEnd: () => {} },
     stamp: () => 1,
     propose: (command) => proposed.push(command),

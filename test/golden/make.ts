@@ -160,25 +160,26 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
       queued,
       ...lists
     } = copyOfJob(job);
-    const { suspectPoints: _suspects, ...copy } = lists;
+    const { suspectPoints: _suspects, spent, spentByEnded: _ended, ...copy } = lists;
     const { taskCount: _, freshPoints: __, tried: ___, end: ____, isOpenEnded: _____, ...stored } = copy;
     // The table of version 1 has no namespaces, and that of version 2 no titles.
     const { namespace, ...named } = stored.spec;
     const { onDoneFormat, dryRun, requires, skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints, ...before7 } =
       named.options;
-    const { backoffMs, backoffMaxMs, notifyPauses, parallel, pauseAfter, ...older } = before7;
+    const { backoffMs, backoffMaxMs, notifyPauses, parallel, pauseAfter, rate, limits, budget, ...older } = before7;
     const options = {
       ...older,
       ...(onDoneFormat !== 'json' && { onDoneFormat }),
       ...(dryRun && { dryRun }),
       ...(requires.length > 0 && { requires }),
       ...(table.protocol >= 6 && { skipFailed, resultMaxAgeMs, resultMaxBytes, checkpoints }),
-      ...(table.protocol >= 7 && { backoffMs, backoffMaxMs, notifyPauses, parallel, pauseAfter }),
+      ...(table.protocol >= 7 && { backoffMs, backoffMaxMs, notifyPauses, parallel, pauseAfter, rate, limits, budget }),
     };
     const spec = { ...named, options };
     const { annotations, submitter, partitions, sink, pauseNotices, acknowledgement, versions, trial, ...others } =
       stored;
-    const { parallel: _present, pauseAfter: _pause, ...firstControls } = others.controls;
+    const { parallel: _present, pauseAfter: _pause, ...unmetered } = others.controls;
+    const { rate: _rate, limits: _limits, budget: _budget, ...firstControls } = unmetered;
     const known = {
       ...others,
       ...(table.protocol < 7 && { controls: firstControls }),
@@ -190,6 +191,7 @@ export function viewOf(table: StateMachine, members: readonly RosterMember[]): u
       ...(acknowledgement !== null && { acknowledgement }),
       ...(versions !== null && { versions }),
       ...(trial !== null && { trial }),
+      ...(Object.keys(spent).length > 0 && { spent }),
       ...(queued.count > 0 && { queued: [...queued] }),
     };
     return { ...known, spec: namespace === 'default' ? spec : { ...spec, namespace } };

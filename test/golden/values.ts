@@ -89,9 +89,12 @@ const OPTIONS = {
   requires: [],
   ...{ skipFailed: false, resultMaxAgeMs: null, resultMaxBytes: null, checkpoints: null },
   ...{ backoffMs: null, backoffMaxMs: null },
+  ...{ rate: null, limits: [], budget: null },
 } as const;
 const OPTIONS_6 = { skipFailed: true, resultMaxAgeMs: 3_600_000, resultMaxBytes: 5_000_000, checkpoints: 3 } as const;
+const METERED = { rate: '2.5/min', limits: ['models', 'shop-db'], budget: { tokens: 5e7, usd: 12.5 } } as const;
 const OPTIONS_7 = {
+  ...METERED,
   ...{ backoffMs: 60_000, backoffMaxMs: 7_200_000, notifyPauses: true, parallel: 50, pauseAfter: '100%' as const },
   throttle: { ...OPTIONS.throttle, url: '{secret.metrics}', headers: { authorization: 'Bearer {secret.key}' } },
 } as const;
@@ -312,6 +315,7 @@ export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
     ...{ kind: 'put-limit', at: AT + 70, name: 'team/models', by: BY },
     limit: { rates: { requests: { amount: 5_000, per: 'min' }, usd: { amount: 2.5, per: 'day' } }, tasks: 400 },
   },
+  reserve: { kind: 'reserve', at: AT + 72, reservations: [{ epoch: 6_000, reserved: SPENT }] },
   'drop-limit': { kind: 'drop-limit', at: AT + 71, name: 'shop-db', by: BY },
   'drop-schedule': { kind: 'drop-schedule', at: AT + 14, key: 'hourly' },
   'fire-schedule': {
@@ -764,6 +768,7 @@ const SINCE: { readonly [kind: string]: number } = {
   'forget-type': 7,
   'put-limit': 7,
   'drop-limit': 7,
+  reserve: 7,
 };
 
 /** The commands that a version knows. */
@@ -826,7 +831,7 @@ function withNewFields(version: number, command: Command): Command {
       const endings = version >= 4 ? command.endings.map(withNonRetryable) : command.endings;
       const deferred = endings.map((one) =>
         one.how === 'release'
-          ? { ...one, deferral: DEFERRAL }
+          ? { ...one, deferral: DEFERRAL, spent: SPENT }
           : { ...one, setAside: [{ start: 1, end: 2, how: 'reject' as const, error: 'boom' }] },
       );
       return { ...command, endings: version >= 7 ? deferred : endings };
@@ -838,7 +843,10 @@ function withNewFields(version: number, command: Command): Command {
     case 'set-job':
       return {
         ...command,
-        changes: { ...command.changes, ...(version >= 7 && { parallel: 8, pauseAfter: 1_000_000 }) },
+        changes: {
+          ...command.changes,
+          ...(version >= 7 && { rate: METERED.rate, budget: METERED.budget, parallel: 8, pauseAfter: 1_000_000 }),
+        },
         by: BY,
       };
     case 'control-job':

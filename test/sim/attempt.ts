@@ -7,11 +7,13 @@
  *
  * Invariant: done <= begun <= done + 1, begun <= limit <= end.
  */
+
 import type { Point, Range } from '../../src/base/types.ts';
 import { windowEnd } from '../../src/state/job/lease.ts';
 import type { TaskOrder } from '../../src/wire/messages.ts';
 import type { DataModel } from './emission.ts';
 import type { KeyedModel } from './keyed/words.ts';
+import type { CallModel } from './task-calls.ts';
 
 /** How the points of a job behave, on every worker. */
 export interface JobModel {
@@ -27,6 +29,8 @@ export interface JobModel {
   readonly hole?: Range;
   /** Some of its wide tasks wait so long for a few slow calls, and give back the rest of their width. */
   readonly stallMs?: number;
+  /** Its tasks call a service with limits. */
+  readonly calls?: CallModel;
 }
 
 /** Sums of many small times differ in the last bits. */

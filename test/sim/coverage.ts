@@ -371,6 +371,15 @@ const CODE = [
   'code: a sink has the rows of other code',
 ] as const;
 
+const LIMITS = [
+  'applied reserve',
+  'limits: a call begins',
+  'limits: a call is refused',
+  'limits: a lost task is charged',
+  'limits: pause at the budget',
+  'limits: the last task that a limit allows',
+] as const;
+
 const SINKS = [
   'sink: crashes',
   'sink: fails over',
@@ -401,6 +410,7 @@ export function unfired(counts: ReadonlyMap<string, number>): string[] {
     ...SINKS,
     ...STARTS,
     ...CODE,
+    ...LIMITS,
     ...EVENTS,
   ];
   return all.filter((kind) => (counts.get(kind) ?? 0) === 0);

@@ -31,7 +31,7 @@ import type { BrokenType, JobTypeInfo } from '../../src/state/model/job-type.ts'
 import type { StampedOutput } from '../../src/state/model/job-types.ts';
 import { DELIVERIES } from '../../src/state/model/job-types.ts';
 import { selectionOf } from '../../src/state/model/selection.ts';
-import type { TaskOrder } from '../../src/wire/messages.ts';
+import type { Demand, TaskOrder } from '../../src/wire/messages.ts';
 import { ADMISSION_SINCE, MIXED_TYPES, REVIEWED_TYPE } from './admission.ts';
 import { Attempt, type JobModel } from './attempt.ts';
 import type { AwakeTime } from './awake-time.ts';
@@ -40,6 +40,7 @@ import { type Blobs, emittingRanges, handleFor, schemaOf } from './emission.ts';
 import type { ExecutionLog } from './execution-log.ts';
 import type { SimPartitionHosts } from './keyed/partition-hosts.ts';
 import { KEYED_TYPE } from './keyed/words.ts';
+import type { LimitChecker } from './limit-checker.ts';
 import { type MasterStates, SimMasters } from './masters.ts';
 import { CONNECT_MS, outageRefusal } from './outages.ts';
 import { traceOf } from './plan.ts';
@@ -47,6 +48,7 @@ import type { Process } from './process.ts';
 import type { SimEvent } from './scheduler.ts';
 import type { SimSinks } from './sinks.ts';
 import type { SimStarts } from './starts.ts';
+import { TaskCalls } from './task-calls.ts';
 import type { Trace } from './trace.ts';
 import { type CallCounter, SHARING_TYPE, WIDE_TYPE } from './widths.ts';
 
@@ -116,6 +118,7 @@ export interface SimExecutorOptions {
   readonly prng: Prng;
   readonly executionLog: ExecutionLog;
   readonly calls: CallCounter;
+  readonly limits: LimitChecker;
   readonly trace: Trace;
   readonly slots: number;
   /** Tasks that it takes beyond its slots. */
@@ -168,6 +171,7 @@ interface Running {
   stage: number;
   /** Its last event waits for its outputs. */
   isOver: boolean;
+  serviceCalls?: TaskCalls;
 }
 
 export class SimExecutor implements Executor {
@@ -278,11 +282,24 @@ export class SimExecutor implements Executor {
     if (order.options.dryRun && !this.#isOld) return this.#describe(running);
     this.#options.calls.began(order, () => this.#callsOf(running));
     this.#stallLater(running);
+    this.#callService(running);
     if (attempt.isWaiting) this.#nextStage(running);
     else this.#plan(running);
     if (!this.#missesService(attempt)) return;
     running.event?.cancel();
     running.event = scheduler.after(CONNECT_MS, () => this.#act(running));
+  }
+
+  #callService(running: Running): void {
+    const { order, model } = running.attempt;
+    if (model.calls === undefined) return;
+    const { scheduler, prng, limits: checker } = this.#options;
+    const send = (demand: Demand) => this.#notify((handler) => handler.demanded?.(demand));
+    running.serviceCalls = new TaskCalls({ order, model: model.calls, scheduler, prng, checker, send });
+  }
+
+  admitted(epoch: Epoch, calls: number): void {
+    this.#running.get(epoch)?.serviceCalls?.admitted(calls);
   }
 
   /** None beyond the deadline: a machine that is suspended ends its code before that runs again. */
@@ -496,6 +513,7 @@ export class SimExecutor implements Executor {
     if (this.#gone) return;
     for (const running of this.#running.values()) {
       this.#record(running);
+      running.serviceCalls?.stop();
       running.event?.cancel();
     }
     this.#running.clear();
@@ -749,8 +767,9 @@ export class SimExecutor implements Executor {
     const { now } = this.#options.scheduler;
     // As in production, the code of programs is not timed.
     const measured = model.exposure === 'window' && { workedUs: Math.ceil(1_000 * (now - begunAt)) };
+    const spent = running.serviceCalls?.stop();
     const send: PendingEvent['send'] = (handler, outputs) => {
-      handler.ended({ ...ending, outputs, skipped, ...measured });
+      handler.ended({ ...ending, outputs, skipped, ...measured, ...(spent && { spent }) });
     };
     this.#publish(running, { to: ending.cursor, send, isLast: true });
   }
@@ -759,6 +778,7 @@ export class SimExecutor implements Executor {
   #cut(running: Running, ending: Omit<ExecutorEnding, 'outputs'>): void {
     this.#record(running);
     running.event?.cancel();
+    running.serviceCalls?.stop();
     this.#running.delete(ending.epoch);
     this.#notify((handler) => handler.ended({ ...ending, outputs: [] }));
     this.#beginNext();

@@ -214,6 +214,14 @@ export class GrantChecker {
     return quotas.slots === null || used.slots + pending < quotas.slots;
   }
 
+  /** Whether the jobs of a named limit have fewer tasks than it allows. */
+  #hasRoomIn(watched: LeaderTerm, name: string): boolean {
+    const { table } = watched.replica;
+    const jobs = [...table.jobs()].filter(({ controls }) => controls.limits.includes(name));
+    const tasks = jobs.reduce((sum, job) => sum + this.#slots(watched, job), 0);
+    return tasks < (table.namedLimit(name)?.tasks ?? Number.POSITIVE_INFINITY);
+  }
+
   /** Live tasks and pending grants. */
   #leases({ underWay }: LeaderTerm, { spec, tasks }: JobView): readonly Pick<Grant, 'worker' | 'sharesSlot'>[] {
     return [...tasks, ...[...underWay].filter((one) => one.job === spec.id)];
@@ -340,6 +348,7 @@ export class GrantChecker {
     if (!this.#isOpen(job) || waitsFor !== null || at < (spec.options.at ?? 0)) return false;
     if (controls.pointsPerSecond !== null || watched.node.api.blockedReason(spec.id) !== null) return false;
     if (this.#slots(watched, job) >= (controls.maxConcurrency ?? Number.POSITIVE_INFINITY)) return false;
+    if (!controls.limits.every((name) => this.#hasRoomIn(watched, name))) return false;
     // Its width may be used up, or be left to another worker.
     if (controls.parallel !== null) return false;
     if (this.#options.now() < (watched.skippedUntil.get(spec.id) ?? 0)) return false;

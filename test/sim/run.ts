@@ -19,6 +19,7 @@ import { CodeClient, drawCode } from './code-client.ts';
 import { DatasetClient } from './dataset-client.ts';
 import { Faults } from './faults.ts';
 import { KeyedClient } from './keyed/keyed-client.ts';
+import { limitClientOf } from './limit-client.ts';
 import { FLOOD_CHANCE, NamespaceClient } from './namespace-client.ts';
 import { Operator } from './operator.ts';
 import type { Action } from './oracle.ts';
@@ -63,6 +64,8 @@ export interface RunOptions {
   readonly floodChance?: number;
   /** The same for jobs with sent code. */
   readonly codeChance?: number;
+  /** The same for jobs that share a named limit. */
+  readonly limitChance?: number;
   /** Changes what the seed has drawn. */
   readonly adapt?: (plan: SeedPlan) => SeedPlan;
 }
@@ -163,15 +166,12 @@ function play(world: World, plan: SeedPlan, options: RunOptions): void {
   sinkFaults.start();
   const startClient = startClientOf(world, plan, startChance);
   startClient?.start();
+  const limitClient = limitClientOf(world, plan, options.limitChance);
+  limitClient?.start();
   const faults = new Faults(world, plan);
   world.scheduler.after(plan.faultsFromMs, () => faults.start());
   world.runTo(plan.faultsToMs);
-  faults.stop();
-  outages.stop();
-  sinkFaults.stop();
-  startClient?.stop();
-  codeClient?.stop();
-  traffic.stop();
+  for (const part of [faults, outages, sinkFaults, startClient, limitClient, codeClient, traffic]) part?.stop();
   for (const one of runners) one.heal();
   world.hookServices.heal();
   operator.stop();

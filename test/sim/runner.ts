@@ -139,14 +139,15 @@ class RunnerProcess {
       prng: prng.fork(),
       executionLog: auditor.executionLog,
       calls: auditor.calls,
+      limits: world.limits,
       trace,
       slots,
       ahead: 0,
       releaseMsMax,
       obeysDeadline: true,
-      // A runner reports no cursor beyond its limit, so this one works all points.
+      // A runner reports no cursor beyond its limit, so this one works all points. Its code takes nothing of a limit.
       model: (job) => {
-        const { hole: _, ...model } = must(models.get(job), `job ${job} has a model`);
+        const { hole: _, calls: __, ...model } = must(models.get(job), `job ${job} has a model`);
         return model;
       },
       blobs: world.blobs(() => this.#route.anyVoter()),

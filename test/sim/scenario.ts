@@ -24,6 +24,7 @@ import { FAIR_DISK } from './disk.ts';
 import { FAIR_LINK } from './links.ts';
 import { drawSmallJob } from './plan.ts';
 import { SimRunner } from './runner.ts';
+import type { CallModel } from './task-calls.ts';
 import { WIDE_TYPE } from './widths.ts';
 import { type ModelBugs, World } from './world.ts';
 
@@ -145,6 +146,7 @@ export class Scenario {
     parallel?: number;
     name?: string;
     stallMs?: number;
+    calls?: CallModel;
     poison?: Point[];
     delivery?: Delivery;
     /** Its sink confirms it. */
@@ -177,9 +179,9 @@ export class Scenario {
       ...(job.confirms && { confirms: true }),
     };
     if (step > 1) spec = { ...spec, points: encodeRuns([{ start: 0, end: spec.end, step }]) };
-    const { pointMs, stallMs } = job;
-    const slow = stallMs !== undefined && { stallMs };
-    this.world.models.set(spec.id, { pointMs, poison: new Set(job.poison), exposure: 'window', ...slow });
+    const { pointMs, stallMs, calls } = job;
+    const more = { ...(stallMs !== undefined && { stallMs }), ...(calls && { calls }) };
+    this.world.models.set(spec.id, { pointMs, poison: new Set(job.poison), exposure: 'window', ...more });
     let acknowledged = false;
     this.client.submit(spec, (done) => {
       acknowledged = done;

@@ -36,6 +36,7 @@ import { Histories } from './history.ts';
 import { HookServices } from './hook-services.ts';
 import { PartitionChecker } from './keyed/partition-checker.ts';
 import { FAIR_HOSTS, SimPartitionHosts } from './keyed/partition-hosts.ts';
+import { LimitChecker } from './limit-checker.ts';
 import { type LinkOptions, Links } from './links.ts';
 import { MasterStates } from './masters.ts';
 import { MembershipModel } from './membership-model.ts';
@@ -166,6 +167,7 @@ export class World {
   readonly hookServices: HookServices;
   readonly grants: GrantChecker;
   readonly admission: AdmissionChecker;
+  readonly limits: LimitChecker;
   readonly control: ControlChecker;
   readonly audit: AuditChecker;
   readonly time: TimeChecker;
@@ -218,6 +220,7 @@ export class World {
     const membership = new MembershipModel(founders.map(({ id, address }) => ({ id, address })));
     this.auditor = new Auditor(this.scheduler, this.trace, membership);
     this.oracle = new Oracle(this.auditor);
+    this.limits = new LimitChecker(this.auditor, this.trace, this);
     this.branches = new Branches(this.trace);
     this.faultBudget = new FaultBudget({
       isFormed: (id) => this.node(id).disk.log.snapshot !== null,
@@ -605,6 +608,7 @@ export class World {
       prng: this.prng.fork(),
       executionLog: this.auditor.executionLog,
       calls: this.auditor.calls,
+      limits: this.limits,
       trace: this.trace,
       slots: sim.plan.config.slots,
       ahead: TASKS_AHEAD,

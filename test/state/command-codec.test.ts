@@ -19,7 +19,7 @@ import { fillOptions, NUMBER_OPTIONS } from '../../src/state/model/options.ts';
 import { codePoint } from '../support/code-point.ts';
 import { roundTrip, sentCode, specOf } from './fixtures.ts';
 import { partitionNumbers, runs, step } from './partitions/arbitraries.ts';
-import { limit } from './spending-arbitraries.ts';
+import { limit, units } from './spending-arbitraries.ts';
 
 const plain = new Packr({ useRecords: false });
 const id = fc.string({ minLength: 1, maxLength: 36 });
@@ -63,6 +63,9 @@ const spec = fc
       skipFailed: fc.boolean(),
       parallel: fc.option(fc.integer(NUMBER_OPTIONS.parallel)),
       pauseAfter: fc.constantFrom(null, 1_000, '2.5%' as const),
+      rate: fc.constantFrom(null, '20/min', '0.5/day'),
+      limits: fc.constantFrom([], ['models', 'shop-db']),
+      budget: fc.option(units),
       notifyPauses: fc.option(fc.boolean()),
       backoffMs: fc.option(fc.integer(NUMBER_OPTIONS.backoffMs)),
       resultMaxAgeMs: fc.option(fc.integer(NUMBER_OPTIONS.resultMaxAgeMs)),
@@ -102,6 +105,9 @@ const controls = fc.record(
     maxConcurrency: fc.option(fc.integer(NUMBER_OPTIONS.maxConcurrency)),
     parallel: fc.option(fc.integer(NUMBER_OPTIONS.parallel)),
     pauseAfter: fc.constantFrom(null, 1_000, '2.5%' as const),
+    rate: fc.constantFrom(null, '20/min', '0.5/day'),
+    limits: fc.constantFrom([], ['models', 'shop-db']),
+    budget: fc.option(units),
     pointsPerSecond: fc.option(fc.integer(NUMBER_OPTIONS.pointsPerSecond)),
     tolerate: fc.constantFrom(0, 1_000, '0.01%' as const, '100%' as const),
   },
@@ -164,6 +170,7 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
   'pause-notified': fc.record({ at: natural, id, pause: natural }),
   'put-schedule': fc.record({ at: natural, schedule, nextAt: fc.option(natural) }),
   'put-limit': fc.record({ at: natural, name, limit, by }),
+  reserve: fc.record({ at: natural, reservations: fc.array(fc.record({ epoch: natural, reserved: units })) }),
   'drop-limit': fc.record({ at: natural, name, by }),
   'drop-schedule': fc.record({ at: natural, key }),
   'fire-schedule': fc.record({ at: natural, key, due: natural, next: fc.option(natural), missed: natural, id }),

@@ -23,6 +23,9 @@ describe('controls', () => {
       maxConcurrency: 2,
       parallel: null,
       pauseAfter: null,
+      rate: null,
+      limits: [],
+      budget: null,
       pointsPerSecond: null,
       tolerate: 1_000,
     });
@@ -34,6 +37,9 @@ describe('controls', () => {
       maxConcurrency: null,
       parallel: null,
       pauseAfter: null,
+      rate: null,
+      limits: [],
+      budget: null,
       pointsPerSecond: null,
       tolerate: '5%',
     });

@@ -12,12 +12,15 @@ import {
   SLOTS_MAX,
 } from '../../src/base/limits.ts';
 import { sealRecord } from '../../src/base/log-record.ts';
+import { UNIT_LENGTH_MAX, UNITS_MAX } from '../../src/base/spending.ts';
 import { SNAPSHOT_CHUNK_BYTES } from '../../src/daemon/replica/snapshot-sender.ts';
 import { OUTPUTS_PER_MESSAGE_MAX } from '../../src/daemon/worker/worker.ts';
+import { RESERVATIONS_PER_ENTRY_MAX } from '../../src/state/commands/leases.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { encodeCommand } from '../../src/state/commands/table.ts';
 import { HOOK_WORDS_MAX } from '../../src/state/model/hooks.ts';
 import type { StampedOutput } from '../../src/state/model/job-types.ts';
+import { LIMITS_PER_JOB_MAX } from '../../src/state/model/named-limits.ts';
 import { NUMBER_OPTIONS } from '../../src/state/model/options.ts';
 import { PARTITION_ERROR_MAX, PARTITIONS_MAX, type Step } from '../../src/state/model/partition-types.ts';
 import { WORKER_LABEL_LENGTH_MAX, WORKER_LABELS_MAX } from '../../src/state/model/worker-labels.ts';
@@ -26,6 +29,7 @@ import { LOG_CHUNKS_MAX } from '../../src/state/partitions/partition-log.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/frames.ts';
 import { REPORTS_PER_MESSAGE_MAX } from '../../src/wire/message-shapes.ts';
 import type { TaskOrder, TaskReport, WireMessage } from '../../src/wire/messages.ts';
+import { CALLS_WAITING_MAX, DEMANDS_PER_MESSAGE_MAX } from '../../src/wire/messages.ts';
 import { STEP_OUTPUTS_MAX } from '../../src/wire/partition-messages.ts';
 import { ENDS } from './frames.ts';
 
@@ -33,6 +37,10 @@ const FAR = Number.MAX_SAFE_INTEGER;
 const epochs = Array.from({ length: SLOTS_MAX }, (_, at) => FAR - at);
 
 const handle = { hash: 'f'.repeat(64), bytes: BLOB_BYTES_MAX, rows: FAR, schema: 'f'.repeat(16) };
+
+const units = Object.fromEntries(
+  Array.from({ length: UNITS_MAX }, (_, at) => [`u${at}`.padEnd(UNIT_LENGTH_MAX, 'u'), 0.1]),
+);
 
 const order: TaskOrder = {
   ...{ epoch: FAR, job: 'f'.repeat(36), name: 'n'.repeat(64), start: -FAR, end: FAR, cursor: 0, claimed: 0 },
@@ -59,6 +67,9 @@ const order: TaskOrder = {
     weight: NUMBER_OPTIONS.weight.max,
     parallel: NUMBER_OPTIONS.parallel.max,
     pauseAfter: Number.MAX_SAFE_INTEGER,
+    rate: '0.000001/day',
+    limits: Array.from({ length: LIMITS_PER_JOB_MAX }, (_, at) => String(at).repeat(64)),
+    budget: units,
     maxConcurrency: NUMBER_OPTIONS.maxConcurrency.max,
     pointsPerSecond: NUMBER_OPTIONS.pointsPerSecond.max,
     tolerate: FAR,
@@ -87,6 +98,7 @@ const report: TaskReport = {
   error: '€'.repeat(ERROR_TEXT_MAX),
   outputs: [],
   checkpoint: { stage: 63, fingerprint: 'f'.repeat(64), handle, stamp: FAR },
+  spent: units,
 };
 
 const output: StampedOutput = { start: -FAR, end: FAR, handle, stamp: FAR };
@@ -135,6 +147,13 @@ const LARGEST: { readonly [name: string]: WireMessage } = {
       return { ...report, outputs: Array.from({ length: count }, () => output) };
     }),
   },
+  'demands with all calls that may wait': {
+    ...{ type: 'demand', incarnation: FAR },
+    demands: Array.from({ length: DEMANDS_PER_MESSAGE_MAX }, () => ({
+      ...{ epoch: FAR, sequence: FAR, calls: FAR, spent: units, refusals: FAR, retryAfterMs: FAR },
+      waiting: Array.from({ length: CALLS_WAITING_MAX }, () => units),
+    })),
+  },
   'a chunk of a snapshot': {
     ...{ type: 'snapshot-chunk', term: FAR, attempt: FAR, offset: FAR, crc: FAR },
     data: new Uint8Array(SNAPSHOT_CHUNK_BYTES),
@@ -173,6 +192,11 @@ describe('the largest messages fit into a frame', () => {
 });
 
 test.each<Command>([
+  {
+    kind: 'reserve',
+    at: FAR,
+    reservations: Array.from({ length: RESERVATIONS_PER_ENTRY_MAX }, () => ({ epoch: FAR, reserved: units })),
+  },
   { kind: 'step', at: FAR, job, step },
   { kind: 'assign-partitions', at: FAR, job, partitions, owner: { worker: name, incarnation: FAR } },
   {

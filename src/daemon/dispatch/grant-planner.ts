@@ -3,14 +3,14 @@
  *
  * The job with the highest priority is always first. Among equals it is the one with the fewest slots relative to its
  * weight, so that a large job does not block a small one, then the one submitted first. Jobs that cannot be granted at
- * the moment (concurrency limit, rate limit, throttle, start time, quota of its namespace) are skipped. The range itself is chosen when the
+ * the moment (concurrency limit, rate limit, throttle, start time, quota of its namespace, `tasks` of a named limit) are skipped. The range itself is chosen when the
  * grant is applied (state/state-machine.ts), so two grants cannot overlap. A plan based on outdated state costs an
  * empty entry.
  *
  * When no slot is free, a worker may get tasks that wait for one (worker-queues.ts). Every limit counts them like running
  * ones, because the worker starts them without asking: `maxConcurrency`, `parallel`, the share of a job by weight, and the points
  * in flight. A waiting task is only given of the job that comes first for the worker, so none overtakes a higher
- * priority, and never of a job whose tasks must start at a certain time: one with a rate, a throttle or an outage.
+ * priority, and never of a job whose tasks must start at a certain time: one with a rate, a named limit, a throttle or an outage.
  *
  * A job is examined only after an event or at a time that is known, so the cost of a plan does not depend on the number
  * of open jobs. `jobChanged` must be called after each change of a job, of its throttle or of its Master.
@@ -24,10 +24,13 @@ import type { RetryAfter } from '../../base/retry-after.ts';
 import type { JobId, NodeId } from '../../base/types.ts';
 import type { Command } from '../../state/commands/table.ts';
 import { isFunction } from '../../state/model/job-code.ts';
+import { pointRateOf } from '../../state/model/metering.ts';
+import { NO_LIMITS } from '../../state/model/named-limits.ts';
 import { countPoints, inPlaces } from '../../state/model/selection.ts';
 import { freshBeforePause } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
 import { callsOf, countCalls, mayShareSlots, roundRowsOf } from '../../state/model/width.ts';
+import { qualified } from '../../state/namespaces/namespace.ts';
 import type { FreeSlots } from './free-slots.ts';
 import { HoleTracker, PROBE_POINTS } from './hole-tracker.ts';
 import { JobHolds } from './job-holds.ts';
@@ -35,9 +38,10 @@ import { JobRateLimiter } from './job-rate-limiter.ts';
 import { OutageTracker } from './outage-tracker.ts';
 import type { PointBudgets } from './point-budgets.ts';
 import type { RateEstimator } from './rate-estimator.ts';
-import { type Candidate, ReadyJobs } from './ready-jobs.ts';
+import { type Bounded, type Candidate, ReadyJobs } from './ready-jobs.ts';
 import { RETRY_MS_MAX, RetryBackoff, type RetryRange } from './retry-backoff.ts';
 import { ServiceRefusals } from './service-refusals.ts';
+import type { SharedLimits } from './shared-limits.ts';
 import { SlotSharer } from './slot-sharer.ts';
 import { type Deal, endsTogether, isWide, UNDEALT, WidthDealer, wideTaskSize } from './width-dealer.ts';
 import { boundedMs, type WorkerQueues } from './worker-queues.ts';
@@ -79,6 +83,7 @@ export interface GrantPlannerOptions {
   readonly table: StateView;
   readonly rates: RateEstimator;
   readonly budgets: PointBudgets;
+  readonly limits: Pick<SharedLimits, 'namesOf' | 'roomOf'>;
   readonly prng: Prng;
   readonly freeSlots: Pick<FreeSlots, 'free' | 'freeFor' | 'withRoom' | 'isFull' | 'slots'>;
   readonly queues: Pick<WorkerQueues, 'hasRoom' | 'waitingMs'>;
@@ -137,6 +142,8 @@ export class GrantPlanner {
   readonly #changed = new Set<JobId>();
   /** Tasks that each namespace with a quota may get in this plan. */
   #room = new Map<string, number>();
+  /** By named limit, the grants in flight. */
+  readonly #inFlightOfLimit = new Map<string, number>();
   #places = 0;
   #nextPlanAt = Number.POSITIVE_INFINITY;
 
@@ -152,6 +159,7 @@ export class GrantPlanner {
       slots: () => options.freeSlots.slots,
       freeSlots: (worker) => this.freeSlots(worker),
       keepsWidth: options.keepsWidth,
+      roomInLimits: ({ spec, controls }) => this.#roomInLimits({ ...spec, limits: controls.limits }),
     });
     this.#sharer = new SlotSharer({
       table: options.table,
@@ -180,6 +188,8 @@ export class GrantPlanner {
     if (freeSlots.isFull && this.#sharer.jobs.size === 0) return [];
     this.#examineChanged(moment);
     this.#room = this.#roomOfNamespaces();
+    this.#inFlightOfLimit.clear();
+    for (const [id, { slots }] of this.#inFlightOfJob) this.#countInLimits(id, slots);
     const planned = this.#fill(freeSlots.free(), (worker) => this.freeSlots(worker) > 0, moment);
     const waiting = this.#fill(freeSlots.withRoom(), (worker) => this.hasRoom(worker, moment.now), moment);
     planned.push(...waiting, ...this.#share(moment));
@@ -215,7 +225,7 @@ export class GrantPlanner {
       const candidate = this.#candidates.get(id);
       if (candidate === undefined) continue;
       const { job } = candidate;
-      while (this.#ready.has(candidate) && (this.#room.get(job.spec.namespace) ?? 1) > 0) {
+      while (this.#ready.has(candidate) && !this.#isFull({ ...job.spec, limits: candidate.limits })) {
         const worker = this.#inFlight < GRANTS_IN_FLIGHT_MAX ? this.sharingWorker(job, moment.now) : null;
         if (worker === null) break;
         const piece = this.#pieceFor(candidate, worker.id, UNDEALT, moment.now);
@@ -245,6 +255,21 @@ export class GrantPlanner {
       if (left !== undefined) room.set(namespace, left - slots);
     }
     return room;
+  }
+
+  #countInLimits(job: JobId, grants: number): void {
+    for (const name of this.#options.limits.namesOf(job)) {
+      this.#inFlightOfLimit.set(name, (this.#inFlightOfLimit.get(name) ?? 0) + grants);
+    }
+  }
+
+  #roomInLimits({ namespace, limits }: Bounded): number {
+    const names = limits.map((name) => qualified(namespace, name));
+    return Math.min(...names.map((name) => this.#options.limits.roomOf(name) - (this.#inFlightOfLimit.get(name) ?? 0)));
+  }
+
+  #isFull(jobs: Bounded): boolean {
+    return (this.#room.get(jobs.namespace) ?? 1) <= 0 || this.#roomInLimits(jobs) <= 0;
   }
 
   /** A grant was applied and returned this task; null if it was empty or its proposal failed. */
@@ -405,7 +430,7 @@ export class GrantPlanner {
   #candidateOf(job: JobView): Candidate {
     const known = this.#candidates.get(job.spec.id);
     if (known !== undefined) return known;
-    const candidate = { job, place: ++this.#places, priority: 0, share: 0, fresh: 0, nextLookAt: 0 };
+    const candidate = { job, place: ++this.#places, priority: 0, limits: NO_LIMITS, share: 0, fresh: 0, nextLookAt: 0 };
     this.#candidates.set(job.spec.id, candidate);
     return candidate;
   }
@@ -414,6 +439,8 @@ export class GrantPlanner {
   #examine(candidate: Candidate, moment: Moment): void {
     const { job } = candidate;
     candidate.nextLookAt = Number.POSITIVE_INFINITY;
+    if (candidate.limits !== job.controls.limits) this.#ready.delete(candidate);
+    candidate.limits = job.controls.limits;
     if (this.#isReady(candidate, moment)) {
       const { priority, weight } = job.controls;
       candidate.priority = priority;
@@ -456,13 +483,16 @@ export class GrantPlanner {
     return true;
   }
 
-  #rateLimiterOf({ spec, controls }: JobView, now: number): JobRateLimiter | null {
-    const rate = spec.options.dryRun ? null : controls.pointsPerSecond;
+  #rateLimiterOf({ spec, controls, startedAt }: JobView, now: number): JobRateLimiter | null {
+    const rate = spec.options.dryRun ? null : pointRateOf(controls);
     if (rate === null) {
       this.#rateLimiters.delete(spec.id);
       return null;
     }
-    const limiter = this.#rateLimiters.get(spec.id) ?? new JobRateLimiter(rate, now);
+    const known = this.#rateLimiters.get(spec.id);
+    const limiter = known ?? new JobRateLimiter(rate, now);
+    // Or a job with one point per hour would wait an hour for its first.
+    if (known === undefined && startedAt === null && rate < 1) limiter.refund(1, now);
     limiter.setRate(rate, now);
     limiter.setAhead((this.#inFlightOfJob.get(spec.id)?.charged ?? 0) + this.#options.budgets.aheadOf(spec.id), now);
     this.#rateLimiters.set(spec.id, limiter);
@@ -499,7 +529,7 @@ export class GrantPlanner {
     const { now } = moment;
     const dealOf = ({ job }: Candidate) => this.#widths.deal(job, worker, () => this.#takers(job, now));
     const mayRun = (candidate: Candidate) => this.#mayRun(worker, candidate.job, now) && dealOf(candidate) !== null;
-    const best = this.#ready.bestFor(worker, mayRun, (namespace) => (this.#room.get(namespace) ?? 1) <= 0);
+    const best = this.#ready.bestFor(worker, mayRun, (jobs) => this.#isFull(jobs));
     const deal = best === null ? null : dealOf(best);
     if (best === null || deal === null) return null;
     const piece = this.#pieceFor(best, worker.id, deal, now);
@@ -530,6 +560,7 @@ export class GrantPlanner {
     }
     const left = this.#room.get(namespace);
     if (left !== undefined) this.#room.set(namespace, left - 1);
+    this.#countInLimits(job, 1);
     if (limiter !== null) {
       limiter.take(charge, now);
       this.#charges.set(grant, charge);
@@ -556,7 +587,8 @@ export class GrantPlanner {
   /** Whether a task of the job may wait for a slot: it is short, may start at any time, and holds no width meanwhile. */
   #mayWait({ spec, controls }: JobView, worker: WorkerView, size: number): boolean {
     if (isWide({ spec, controls }) || mayShareSlots({ spec, controls })) return false;
-    if (controls.pointsPerSecond !== null || spec.options.throttle !== null || this.outages.has(spec.id)) return false;
+    if (controls.limits.length > 0) return false;
+    if (pointRateOf(controls) !== null || spec.options.throttle !== null || this.outages.has(spec.id)) return false;
     return this.#options.rates.expectedMs(spec, worker.id, size) < this.#options.queues.waitingMs;
   }
 

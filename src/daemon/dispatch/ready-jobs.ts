@@ -1,8 +1,8 @@
 /**
  * ReadyJobs: the jobs that can be granted now, in the order in which they get slots.
  *
- * With 100,000 open jobs, a plan cannot look at all of them. Jobs are kept in one heap per namespace, job type and required labels,
- * since workers differ in these, and a worker gets the best of the first jobs that it can run.
+ * With 100,000 open jobs, a plan cannot look at all of them. Jobs are kept in one heap per namespace, job type, required labels
+ * and named limits, since these exclude all jobs of a heap or none, and a worker gets the best of the first jobs that it can run.
  */
 
 import { IndexedHeap } from '../../base/indexed-heap.ts';
@@ -19,6 +19,8 @@ export interface Candidate {
   /** In order of submission. */
   readonly place: number;
   priority: number;
+  /** Its named limits. They change only while it is not ready. */
+  limits: readonly string[];
   /** Slots in use, including grants in flight, relative to the weight of the job. */
   share: number;
   /** Points that were never granted, or were returned without a failure. */
@@ -27,7 +29,10 @@ export interface Candidate {
   nextLookAt: number;
 }
 
-interface TypeGroup extends Pick<JobSpec, 'namespace'> {
+/** What decides whether a job may have another task, whatever the worker. */
+export type Bounded = Pick<JobSpec, 'namespace'> & Pick<Candidate, 'limits'>;
+
+interface TypeGroup extends Bounded {
   /** Of one of its jobs, which all need the same offers. */
   readonly runs: Coded;
   /** Runners get no exactly-once jobs, because these depend on code of the job type that only nodes have. */
@@ -45,19 +50,20 @@ export class ReadyJobs {
   }
 
   has(candidate: Candidate): boolean {
-    return this.#groups.get(keyOf(candidate.job.spec))?.jobs.has(candidate) === true;
+    return this.#groups.get(keyOf(candidate))?.jobs.has(candidate) === true;
   }
 
   /** Adds a job, or moves it after a change of its slots or controls. */
   set(candidate: Candidate): void {
     const { spec } = candidate.job;
-    const key = keyOf(spec);
+    const key = keyOf(candidate);
     const isForNodes = spec.options.delivery === 'exactly-once';
     const { name, code, namespace } = spec;
     const { requires } = spec.options;
     const group = this.#groups.get(key) ?? {
       runs: { name, code },
       namespace,
+      limits: candidate.limits,
       isForNodes,
       requires,
       jobs: new IndexedHeap(goesBefore),
@@ -67,22 +73,23 @@ export class ReadyJobs {
   }
 
   delete(candidate: Candidate): void {
-    const key = keyOf(candidate.job.spec);
+    const key = keyOf(candidate);
     const group = this.#groups.get(key);
     group?.jobs.delete(candidate);
     if (group?.jobs.size === 0) this.#groups.delete(key);
   }
 
-  /** The job that the worker gets next. `mayRun` excludes jobs for this worker alone, `isFull` those of a namespace. */
+  /** The job that the worker gets next. `mayRun` excludes jobs for this worker alone, `isFull` those of a namespace or a limit. */
   bestFor(
     worker: WorkerView,
     mayRun: (candidate: Candidate) => boolean,
-    isFull: (namespace: string) => boolean = () => false,
+    isFull: (jobs: Bounded) => boolean = () => false,
   ): Candidate | null {
     let best: Candidate | null = null;
-    for (const { runs, namespace, isForNodes, requires, jobs } of this.#groups.values()) {
+    for (const group of this.#groups.values()) {
+      const { runs, namespace, isForNodes, requires, jobs } = group;
       if ((isForNodes && isRunner(worker.id)) || !servesNamespace(worker.id, namespace)) continue;
-      if (isFull(namespace)) continue;
+      if (isFull(group)) continue;
       if (!offersCode(worker, runs) || !hasLabels(worker.labels, requires)) continue;
       for (const candidate of jobs.inOrder()) {
         if (best !== null && !goesBefore(candidate, best)) break;
@@ -95,10 +102,10 @@ export class ReadyJobs {
   }
 }
 
-function keyOf(spec: JobSpec): string {
+function keyOf({ job: { spec }, limits }: Candidate): string {
   const { namespace, options } = spec;
   const whom = options.delivery === 'exactly-once' ? 'for nodes' : 'for all';
-  return `${namespace} ${whom} ${neededOffers(spec).join()} ${options.requires.join()}`;
+  return `${namespace} ${whom} ${neededOffers(spec).join()} ${options.requires.join()} ${limits.join()}`;
 }
 
 function goesBefore(one: Candidate, other: Candidate): boolean {

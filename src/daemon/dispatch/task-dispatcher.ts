@@ -19,6 +19,7 @@ import type { Command } from '../../state/commands/table.ts';
 import type { StateEvent } from '../../state/model/events.ts';
 import type { HookRight } from '../../state/model/hook-rights.ts';
 import type { TaskEnding } from '../../state/model/lease-types.ts';
+import { pointRateOf } from '../../state/model/metering.ts';
 import { WAITS_FOR_ROWS } from '../../state/model/ordinary-waits.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
 import { countPoints, inPlaces, placeOf, pointsOf } from '../../state/model/selection.ts';
@@ -35,6 +36,7 @@ import { mayProbe, PROBE_UNSPLIT_MS } from './hole-tracker.ts';
 import { PointBudgets } from './point-budgets.ts';
 import { RateEstimator, type Since } from './rate-estimator.ts';
 import { adviceFor } from './service-refusals.ts';
+import type { SharedLimits } from './shared-limits.ts';
 import { TaskSplitter } from './task-splitter.ts';
 import { ThrottleMonitor } from './throttle-monitor.ts';
 import { isWide } from './width-dealer.ts';
@@ -50,6 +52,7 @@ export interface TaskDispatcherOptions {
   readonly env: Env;
   readonly table: StateView;
   readonly leaseNotifier: { recall(task: Task): void; requestEnd(task: Task): void };
+  readonly limits: SharedLimits;
   readonly stamp: () => number;
   readonly propose: (command: Command, done: Done<Outcome>) => LogIndex | null;
   /** Whether a worker can take a task now. */
@@ -103,7 +106,7 @@ export class TaskDispatcher {
     const isHeld = (job: JobId) => throttleMonitor.hold(job) !== null;
     this.#freeSlots = freeSlots;
     this.#throttleMonitor = throttleMonitor;
-    const measured = { rates: this.#rates, budgets: this.#budgets, queues: this.#queues };
+    const measured = { rates: this.#rates, budgets: this.#budgets, queues: this.#queues, limits: options.limits };
     const limits = { isHeld, isBehind, expectedRows, leasesMax, keepsQueue, keepsWidth, understands, skipsGaps };
     this.#grantPlanner = new GrantPlanner({ table, ...measured, prng, freeSlots, isAvailable, ...limits });
     this.#taskSplitter = new TaskSplitter({ table, rates: this.#rates, wantsMore: (job) => this.#wantsMore(job) });
@@ -124,10 +127,11 @@ export class TaskDispatcher {
     return { pointsPerSecond: rate, etaSeconds: rate > 0 && left > 0 ? left / rate : null };
   }
 
-  /** Whether the job waits for its throttle, for a service, or with all its open points for a retry. */
+  /** Whether the job waits for its throttle, a service or a limit, or with all its open points for a retry. */
   isHeld(job: JobView): boolean {
     const { id } = job.spec;
     if ((this.#throttleMonitor.hold(id) ?? this.#serviceReason(id)) !== null) return true;
+    if (this.#options.limits.isFull(id)) return true;
     return this.#retryReason(id) !== null && pointsToGrant(job) === 0;
   }
 
@@ -137,6 +141,7 @@ export class TaskDispatcher {
       this.#throttleMonitor.hold(job, rights) ??
       this.#serviceReason(job) ??
       this.#quotaReason(job) ??
+      this.#limitReason(job) ??
       this.#retryReason(job) ??
       this.#rowsReason(job)
     );
@@ -171,6 +176,12 @@ export class TaskDispatcher {
     const job = this.#options.table.job(id);
     if (job === undefined || job.taskCount > 0 || !this.#isAtQuota(job)) return null;
     return `the namespace ${job.spec.namespace} holds all slots of its quota`;
+  }
+
+  #limitReason(id: JobId): string | null {
+    const { env, table, limits } = this.#options;
+    const job = table.job(id);
+    return job === undefined || job.state === 'paused' ? null : limits.blockedReason(job, env.clock.now());
   }
 
   #isAtQuota({ spec }: JobView): boolean {
@@ -256,8 +267,10 @@ export class TaskDispatcher {
 
   /** Also recalls the other tasks of the job, which the service would ask to wait, too. */
   #hold(id: JobId, retryAfter: RetryAfter): void {
-    const { env, stamp } = this.#options;
-    this.#grantPlanner.hold(id, retryAfter, env.clock.now(), stamp());
+    const { env, stamp, limits } = this.#options;
+    const now = env.clock.now();
+    this.#grantPlanner.hold(id, retryAfter, now, stamp());
+    for (const meter of limits.metersOf(id, now)) meter.hold(retryAfter.ms, now);
     this.#recallHeld(id);
   }
 
@@ -409,7 +422,11 @@ export class TaskDispatcher {
       case 'job-set':
         this.#needsPlan = true;
         this.#jobEvent(event.job);
+        for (const name of this.#options.limits.namesOf(event.job)) this.#recallBeyond(name);
         return this.#widen(event.job);
+      case 'limit-changed':
+        this.#needsPlan = true;
+        return this.#recallBeyond(event.name);
       case 'job-evicted':
         return this.#forgetJob(event.job);
       default:
@@ -516,7 +533,8 @@ export class TaskDispatcher {
     }
     // A job that is resumed tries its services again at once.
     if (job.state === 'paused') this.#grantPlanner.liftHolds(job.spec.id, this.#options.env.clock.now());
-    const { maxConcurrency, pointsPerSecond } = job.controls;
+    const { maxConcurrency } = job.controls;
+    const pointsPerSecond = pointRateOf(job.controls);
     if (maxConcurrency !== null) this.#recall(job, job.tasks.length - maxConcurrency);
     this.#recall(job, tasksBeyondWidth(job));
     const isSlower = this.#grantPlanner.updateRate(job, this.#options.env.clock.now());
@@ -525,6 +543,16 @@ export class TaskDispatcher {
     const points = pointsOf(job.spec);
     const leased = job.tasks.reduce((sum, { cursor, end }) => sum + points.count(cursor, end), 0);
     if (leased > (pointsPerSecond * BUCKET_BURST_MS) / 1_000) this.#recall(job, job.tasks.length);
+  }
+
+  /** Recalls the newest tasks of a named limit, if it has more than it allows. */
+  #recallBeyond(name: string): void {
+    const { table, limits, leaseNotifier } = this.#options;
+    const excess = -limits.roomOf(name);
+    if (excess <= 0) return;
+    const jobs = limits.jobsOf(name).flatMap((id) => table.job(id) ?? []);
+    const tasks = jobs.flatMap(({ spec, tasks }) => (spec.exposure === 'task' ? [] : tasks));
+    for (const task of tasks.sort((one, other) => other.epoch - one.epoch).slice(0, excess)) leaseNotifier.recall(task);
   }
 
   /** After `parallel` was raised: without a free slot, the rest of it can only go to a task that replaces another. */
@@ -564,7 +592,7 @@ export class TaskDispatcher {
     if (isWide(job) && callsOf(spec).points !== 1) return false;
     const probe = tasks.find(({ epoch }) => this.#grantPlanner.holes.isProbe(spec.id, epoch));
     if (probe && this.#rates.idleMs(probe.epoch, this.#options.env.clock.now()) < PROBE_UNSPLIT_MS) return false;
-    if (this.#isAtQuota(job)) return false;
+    if (this.#isAtQuota(job) || this.#options.limits.isFull(spec.id)) return false;
     return (
       this.#freeSlots.hasFor(spec) || this.#grantPlanner.sharingWorker(job, this.#options.env.clock.now()) !== null
     );

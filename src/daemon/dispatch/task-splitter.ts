@@ -10,7 +10,9 @@
  * points; tasks of jobs with a rate limit, which would be charged twice for the same points; and tasks that are almost
  * done.
  */
+
 import type { Epoch, JobId, NodeId } from '../../base/types.ts';
+import { pointRateOf } from '../../state/model/metering.ts';
 import { inPlaces } from '../../state/model/selection.ts';
 import { pointsToGrant } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task } from '../../state/model/views.ts';
@@ -120,6 +122,6 @@ export class TaskSplitter {
 function isFullyGranted(job: JobView): boolean {
   const { spec, state, controls, taskCount } = job;
   if (state !== 'running' || taskCount === 0) return false;
-  if (spec.exposure === 'task' || controls.pointsPerSecond !== null) return false;
+  if (spec.exposure === 'task' || pointRateOf(controls) !== null) return false;
   return pointsToGrant(job) === 0;
 }

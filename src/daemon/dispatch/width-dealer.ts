@@ -9,6 +9,7 @@
 import type { JobId, NodeId } from '../../base/types.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import type { Grant } from '../../state/model/lease-types.ts';
+import { pointRateOf } from '../../state/model/metering.ts';
 import type { JobView, WorkerView } from '../../state/model/views.ts';
 import { callsOf, freeWidth, widthMax, widthOf } from '../../state/model/width.ts';
 
@@ -22,6 +23,8 @@ export interface WidthDealerOptions {
   /** Of all workers, free or not. */
   readonly slots: () => number;
   readonly freeSlots: (worker: WorkerView) => number;
+  /** Further tasks that the named limits of the job allow. */
+  readonly roomInLimits: (job: JobView) => number;
   /** Whether the worker keeps to the width of an order. */
   readonly keepsWidth: (worker: WorkerView) => boolean;
 }
@@ -72,14 +75,18 @@ export class WidthDealer {
    */
   deal(job: JobView, worker: WorkerView, takers: () => Iterable<WorkerView>): Deal | null {
     if (!isWide(job)) return UNDEALT;
-    const { freeSlots, keepsWidth } = this.#options;
+    const { freeSlots, keepsWidth, roomInLimits } = this.#options;
     const left = this.left(job);
     if (!keepsWidth(worker)) return callsOf(job.spec).ownWidth <= left ? UNDEALT : null;
     const held = this.#held(job);
     const lacks = (one: WorkerView) => this.#shareOf(job, one) - (held.get(one.id) ?? 0);
     const isServed = lacks(worker) <= 0;
     const tasks = job.taskCount + (this.#inFlight.get(job.spec.id)?.size ?? 0);
-    const tasksMax = Math.min(left, (job.controls.maxConcurrency ?? Number.POSITIVE_INFINITY) - tasks);
+    const tasksMax = Math.min(
+      left,
+      roomInLimits(job),
+      (job.controls.maxConcurrency ?? Number.POSITIVE_INFINITY) - tasks,
+    );
     let free = 0;
     for (const other of takers()) {
       if (!keepsWidth(other)) continue;
@@ -118,7 +125,7 @@ export function isWide({ spec, controls }: Pick<JobView, 'spec' | 'controls'>): 
  * That needs tasks that can be split if their calls turn out to be slow (task-splitter.ts). Programs differ too much for it.
  */
 export function endsTogether({ spec, controls }: JobView): boolean {
-  return spec.name === 'http' && callsOf(spec).points === 1 && controls.pointsPerSecond === null;
+  return spec.name === 'http' && callsOf(spec).points === 1 && pointRateOf(controls) === null;
 }
 
 /**

@@ -23,16 +23,20 @@ import type { StateEvent } from '../../state/model/events.ts';
 import type { HookRight } from '../../state/model/hook-rights.ts';
 import { protocolFor } from '../../state/model/job-spec.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
+import { isMetered } from '../../state/model/metering.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
 import { suitsRunner } from '../../state/model/pipelines.ts';
 import { exclusionFrom } from '../../state/model/requirements.ts';
+import { countPoints } from '../../state/model/selection.ts';
 import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
 import { hasLabels } from '../../state/model/worker-labels.ts';
 import { offersCode, offersFor, qualified } from '../../state/namespaces/namespace.ts';
-import type { LeaderMessage, WorkerMessage } from '../../wire/messages.ts';
+import type { AdmittedMessage, LeaderMessage, WorkerMessage } from '../../wire/messages.ts';
+import { CallScheduler } from '../dispatch/call-scheduler.ts';
+import { SharedLimits } from '../dispatch/shared-limits.ts';
 import { TaskDispatcher } from '../dispatch/task-dispatcher.ts';
 import type { Env } from '../interfaces/env.ts';
-import type { Done, JobPace, NoticeFailure, ScheduleError, WorkerStatus } from '../interfaces/node-api.ts';
+import type { Done, JobPace, LimitUse, NoticeFailure, ScheduleError, WorkerStatus } from '../interfaces/node-api.ts';
 import { Collector } from '../masters/collector.ts';
 import { CompletionNotifier } from '../masters/completion-notifier.ts';
 import { guardMasters } from '../masters/guarded-masters.ts';
@@ -47,6 +51,7 @@ import { DrainRequests } from './drain-requests.ts';
 import { LeaderClock, type LeaderClockOptions } from './leader-clock.ts';
 import { LeaseNotifier } from './lease-notifier.ts';
 import { ReportBatcher } from './report-batcher.ts';
+import { RunnerDemands } from './runner-demands.ts';
 import { RunnerGateway } from './runner-gateway.ts';
 import { ScheduleTrigger } from './schedule-trigger.ts';
 import { type Session, SessionTable, type SessionTimeout } from './session-table.ts';
@@ -64,7 +69,7 @@ export interface LeaderOptions {
   readonly propose: (command: Command, done: Done<Outcome>) => LogIndex | null;
   /** Whether a quorum answered heartbeats that were sent within the shortest election timeout. */
   readonly fresh: () => boolean;
-  readonly send: (to: NodeId, message: LeaderMessage) => void;
+  readonly send: (to: NodeId, message: LeaderMessage | AdmittedMessage) => void;
   readonly isConnected: (node: NodeId) => boolean;
   /** The protocol version of a node; null when it is not connected. */
   readonly protocolOf: (node: NodeId) => number | null;
@@ -88,6 +93,8 @@ export class Leader {
   readonly #options: LeaderOptions;
   readonly #sessions: SessionTable;
   readonly #dispatcher: TaskDispatcher;
+  readonly #limits: SharedLimits;
+  readonly #calls: CallScheduler;
   readonly #suspects: SuspectIsolator;
   readonly #leaseNotifier: LeaseNotifier;
   readonly #reports: ReportBatcher;
@@ -108,14 +115,13 @@ export class Leader {
   readonly #streamRetention: StreamRetention;
   /** External workers. */
   readonly runners: RunnerGateway;
+  readonly demands: RunnerDemands;
   /** By worker: nonce of the join whose entry is not yet applied. */
   readonly #joining = new Map<NodeId, number>();
 
   constructor(options: LeaderOptions) {
-    const send = (to: NodeId, message: LeaderMessage) => {
-      if (isRunner(to)) this.runners.receive(to, message);
-      else options.send(to, message);
-    };
+    const send: LeaderOptions['send'] = (to, message) =>
+      isRunner(to) ? this.#sendToRunner(to, message) : options.send(to, message);
     this.#options = { ...options, send };
     const { env, table, wake, propose } = options;
     const { clock, prng, hooks, log } = env;
@@ -176,6 +182,9 @@ export class Leader {
       standingOf: (worker) => this.#standingOf(worker),
       mayGrant: (job) => this.#dispatcher.jobRetried(job),
     });
+    this.#limits = new SharedLimits(table);
+    this.#calls = new CallScheduler({ ...this.#options, limits: this.#limits, stamp });
+    this.demands = this.#makeRunnerDemands();
     this.#suspects = this.#makeSuspectIsolator();
     this.#dispatcher = this.#makeDispatcher();
   }
@@ -185,9 +194,15 @@ export class Leader {
     for (const job of this.#options.table.jobs()) {
       this.runners.jobChanged(job.spec.id);
       this.#updateMasters(job);
+      this.#limits.adopt(job, this.#beganAt);
       this.#dispatcher.adopt(job);
       yield ADOPTION_COST;
     }
+  }
+
+  #sendToRunner(runner: NodeId, message: LeaderMessage | AdmittedMessage): void {
+    if (message.type === 'admitted') this.demands.admitted(message.admissions);
+    else this.runners.receive(runner, message);
   }
 
   #makeSuspectIsolator(): SuspectIsolator {
@@ -211,6 +226,7 @@ export class Leader {
       propose,
       wake,
       leaseNotifier: this.#leaseNotifier,
+      limits: this.#limits,
       isAvailable: (worker) => this.#isAvailable(worker),
       leasesMax: (worker) => this.runners.leasesMax(worker),
       // Runners and nodes of protocol version 1 do not tell their types.
@@ -227,6 +243,8 @@ export class Leader {
 
   #mayRun(worker: WorkerView, job: JobView): boolean {
     if (exclusionFrom(worker, job.spec) !== null) return false;
+    const isOld = !isRunner(worker.id) && (this.#options.protocolOf(worker.id) ?? 0) < SINCE.namedLimits;
+    if (isOld && isMetered(job.controls)) return false;
     return this.#understands(worker.id, job.spec) && !this.#partitions.isCold(worker.id, job);
   }
 
@@ -285,6 +303,15 @@ export class Leader {
     });
   }
 
+  #makeRunnerDemands(): RunnerDemands {
+    return new RunnerDemands({
+      table: this.#options.table,
+      clock: this.#options.env.clock,
+      refusalOf: (request) => this.runners.refusalOf({ ...request, kind: 'demand' }),
+      demanded: (worker, demand) => this.#calls.demanded(worker, demand),
+    });
+  }
+
   // ---- Requests of clients --------------------------------------------------------------------------------------
 
   jobPace(job: JobView): JobPace {
@@ -311,14 +338,32 @@ export class Leader {
   /** Null unless all workers that could take the job are of an older build. */
   #versionReason(id: JobId): string | null {
     const { table, protocolOf } = this.#options;
-    const spec = table.job(id)?.spec;
-    if (spec?.workerProtocol === undefined) return null;
-    const { name, options, workerProtocol } = spec;
+    const job = table.job(id);
+    if (job === undefined) return null;
+    const { spec } = job;
+    const { name, options } = spec;
+    const workerProtocol = Math.max(spec.workerProtocol ?? 0, isMetered(job.controls) ? SINCE.namedLimits : 0);
+    if (workerProtocol === 0) return null;
     const versions = [...table.workers()]
       .filter(({ slots, labels }) => slots > 0 && hasLabels(labels, options.requires))
       .flatMap((worker) => (offersCode(worker, spec) ? (protocolOf(worker.id) ?? []) : []));
     if (versions.length === 0 || versions.some((version) => version >= workerProtocol)) return null;
     return `no worker that offers "${name}" has protocol version ${workerProtocol}: upgrade the workers`;
+  }
+
+  limitUse(name: string): LimitUse | null {
+    const { table, env } = this.#options;
+    const now = env.clock.now();
+    const meter = this.#limits.meter(name, now);
+    if (meter === null) return null;
+    const jobs = this.#limits.jobsOf(name);
+    const isFull = this.#limits.roomOf(name) <= 0;
+    const waiting = jobs.filter((id) => {
+      const job = table.job(id);
+      if (job === undefined || job.state === 'paused') return false;
+      return this.#calls.isWaiting(id) || (isFull && countPoints(job).ahead + job.freshPoints > 0);
+    });
+    return { tasks: this.#limits.tasksOf(name), jobs, waiting, ...meter.use(now) };
   }
 
   noticeFailure(id: JobId, rights?: readonly HookRight[]): NoticeFailure | null {
@@ -384,6 +429,8 @@ export class Leader {
         if (this.#recordContact(from, message.incarnation) !== null) this.#dispatcher.endsOffered(from, message.offers);
         return;
       case 'demand':
+        if (this.#recordContact(from, message.incarnation) === null) return;
+        for (const demand of message.demands) this.#calls.demanded(from, demand);
         return;
       case 'partitions-held':
       case 'partitions-done':
@@ -520,6 +567,8 @@ export class Leader {
   // ---- Events of the state machine ------------------------------------------------------------------------------
 
   applied(event: StateEvent): void {
+    this.#limits.applied(event, this.#options.env.clock.now());
+    this.#calls.applied(event);
     this.#dispatcher.applied(event);
     this.#partitions.applied(event);
     switch (event.kind) {
@@ -544,6 +593,7 @@ export class Leader {
         return this.#leaseNotifier.notifyLater(event.worker);
       case 'task-ended':
         this.#leaseNotifier.ended(event.worker, event.epoch);
+        this.demands.taskEnded(event.epoch);
         this.#suspects.taskEnded(event.job, event.epoch);
         this.#collector.changed(event.job);
         this.sinks.changed(event.job);
@@ -570,6 +620,8 @@ export class Leader {
       case 'job-state':
       case 'job-finished':
         return this.#jobChanged(event.job);
+      case 'job-set':
+        return this.#notifyWorkersOf(event.job);
       case 'metadata-set':
         return this.#specChanged(event.job);
       case 'code-set':
@@ -598,14 +650,19 @@ export class Leader {
     const job = this.#options.table.job(id);
     if (job === undefined) return;
     this.#updateMasters(job);
-    if (job.state === 'paused') for (const task of job.tasks) this.#leaseNotifier.notifyLater(task.worker);
+    if (job.state === 'paused') this.#notifyWorkersOf(id);
   }
 
   #specChanged(id: JobId): void {
     const job = this.#options.table.job(id);
     if (job === undefined) return;
     this.#starter.restart(job);
-    for (const task of job.tasks) this.#leaseNotifier.notifyLater(task.worker);
+    this.#notifyWorkersOf(id);
+  }
+
+  /** They may have to release its tasks. */
+  #notifyWorkersOf(id: JobId): void {
+    for (const task of this.#options.table.job(id)?.tasks ?? []) this.#leaseNotifier.notifyLater(task.worker);
   }
 
   #updateMasters(job: JobView): void {
@@ -634,6 +691,7 @@ export class Leader {
     this.#dispatcher.tick(now);
     this.#drainRequests.tick(now);
     this.runners.tick();
+    this.demands.tick(now);
     this.#completionNotifier.tick();
     this.#progressNotifier.tick();
     this.#collector.tick();
@@ -652,6 +710,7 @@ export class Leader {
     this.#reports.answer();
     this.#reports.flush();
     this.#leaseNotifier.flush();
+    this.#calls.flush();
     this.#partitions.flush();
     this.#dispatcher.flush();
   }
@@ -659,6 +718,8 @@ export class Leader {
   close(): void {
     this.appends.close();
     this.runners.close();
+    this.demands.close();
+    this.#calls.close();
     this.#crashDetector.close();
     this.#dispatcher.close();
     this.#completionNotifier.close();

@@ -3,7 +3,7 @@
  *
  * A worker is informed in the answer to a keep-alive, and at the end of a turn in which something changed for it. Each
  * message lists all its leases and the orders for new ones. It also asks for tasks to be released, because their job is
- * paused, over its limit or has other metadata or code, and for tasks to be shortened, so that other workers can take part of a job's last points.
+ * paused, over its limit, has other metadata or code, or is metered now, and for tasks to be shortened, so that other workers can take part of a job's last points.
  */
 
 import { ORDERS_PER_MESSAGE_MAX } from '../../base/limits.ts';
@@ -11,6 +11,8 @@ import type { ServiceOrder } from '../../base/services.ts';
 import type { Epoch, NodeId } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import type { Controls, JobOptions } from '../../state/model/job-types.ts';
+import { isMetered, pointRateOf } from '../../state/model/metering.ts';
+import { POINTS_PER_SECOND_MAX } from '../../state/model/options.ts';
 import { encodeRuns, selectionOf } from '../../state/model/selection.ts';
 import { isOutdated } from '../../state/model/spec-changes.ts';
 import { COLUMN_NAME_BYTES_MAX } from '../../state/model/stream-types.ts';
@@ -110,7 +112,7 @@ export class LeaseNotifier {
       const task = table.task(epoch);
       const job = task === undefined ? undefined : table.job(task.job);
       if (task === undefined || job === undefined) continue;
-      if (mustRelease(job, epoch) || this.#recalled.has(epoch)) release.push(epoch);
+      if (mustRelease(job, task) || this.#recalled.has(epoch)) release.push(epoch);
       if (!session.knownLeases.has(epoch)) {
         if (orders.length >= ordersMax || bytes > ORDER_BYTES_MAX) {
           isIncomplete = true;
@@ -157,8 +159,9 @@ export class LeaseNotifier {
 }
 
 /** A program runs to its end with the metadata that it has, because stopping it would mean to repeat it. */
-function mustRelease({ state, spec }: JobView, epoch: Epoch): boolean {
-  return state === 'paused' || (spec.exposure === 'window' && isOutdated(spec, epoch));
+function mustRelease({ state, spec, controls }: JobView, { epoch, reserved }: Task): boolean {
+  const lacksMeter = reserved === undefined && isMetered(controls);
+  return state === 'paused' || (spec.exposure === 'window' && (lacksMeter || isOutdated(spec, epoch)));
 }
 
 /** What the metadata of an order takes at most: three bytes for each character. */
@@ -182,7 +185,9 @@ export function streamRowsFor(
 const optionsWith = new WeakMap<Controls, JobOptions>();
 
 function presentOptions({ spec: { options }, controls }: JobView): JobOptions {
-  const { pointsPerSecond } = controls;
+  const rate = pointRateOf(controls);
+  // Workers of all builds read whole numbers. They only spread the points that were granted.
+  const pointsPerSecond = rate === null ? null : Math.min(Math.ceil(rate), POINTS_PER_SECOND_MAX);
   if (pointsPerSecond === options.pointsPerSecond) return options;
   const present = optionsWith.get(controls) ?? { ...options, pointsPerSecond };
   optionsWith.set(controls, present);
@@ -202,6 +207,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...(pointsMax !== null && { pointsMax }),
     ...(width !== undefined && { width }),
     ...(sharesSlot && { sharesSlot }),
+    ...(task.reserved !== undefined && { metered: true }),
     ...(code !== undefined && { code }),
     ...(traceparent !== undefined && { traceparent }),
     ...(partitions !== undefined && { partitions }),

@@ -128,7 +128,7 @@ export class ReportBatcher {
     return reports.some(({ epoch }) => this.#gathered.has(epoch) || this.#gatheredEnds.has(epoch));
   }
 
-  #gather(task: Task, { epoch, cursor, claimed, outputs, setAside = [] }: TaskReport): void {
+  #gather(task: Task, { epoch, cursor, claimed, outputs, setAside = [], spent }: TaskReport): void {
     const before = this.#gathered.get(epoch);
     const known: Omit<Headway, 'epoch'> = before ?? { cursor: task.cursor, claimed: task.claimed, outputs: [] };
     const fresh = freshOutputs(outputs, { start: task.start, cursor: known.cursor }, cursor);
@@ -146,6 +146,7 @@ export class ReportBatcher {
       cursor: next,
       claimed: Math.max(known.claimed, wanted, next),
       ...carried,
+      ...this.#spentField(spent),
     });
   }
 
@@ -177,7 +178,8 @@ export class ReportBatcher {
     const workers = new Set<NodeId>();
     let outputs = 0;
     for (const [epoch, headway] of this.#gathered) {
-      outputs += loadOf(headway);
+      // Three units take about as much room as an output.
+      outputs += loadOf(headway) + Math.ceil(Object.keys(headway.spent ?? {}).length / 3);
       if (cursors.length >= CURSORS_PER_ENTRY_MAX || outputs > OUTPUTS_PER_ENTRY_MAX) break;
       cursors.push({ epoch, ...headway });
       this.#gathered.delete(epoch);
@@ -324,7 +326,7 @@ export class ReportBatcher {
 
   /** Index of the entry with the end of the task; 0 if it is not proposed yet. */
   #end(task: Task, report: TaskReport, how: TaskEnding['how']): LogIndex {
-    const { epoch, cursor, begun, error, outputs, setAside, setUp } = report;
+    const { epoch, cursor, begun, error, outputs, setAside, setUp, spent } = report;
     const underWay = this.#endings.get(epoch);
     if (underWay !== undefined) return underWay;
     this.#gathered.delete(epoch);
@@ -341,9 +343,15 @@ export class ReportBatcher {
       ...(isFinal && { nonRetryable: true }),
       ...deferred,
       ...(setAside && { setAside }),
+      ...this.#spentField(spent),
     };
     this.#gatheredEnds.set(epoch, { worker: task.worker, ending });
     return 0;
+  }
+
+  /** Older members do not know it. */
+  #spentField(spent: TaskReport['spent']): Pick<Headway, 'spent'> {
+    return spent === undefined || this.#options.table.protocol < SINCE.namedLimits ? {} : { spent };
   }
 
   #result(worker: NodeId, incarnation: Incarnation, report: TaskReport): ReportResult | null {

@@ -27,7 +27,7 @@ import { refusalOfWork } from '../../state/model/worker-rights.ts';
 import { namespaceOfWorker } from '../../state/namespaces/namespace.ts';
 import type { LeaderMessage, ReportResult, WorkerMessage } from '../../wire/messages.ts';
 import type { Clock } from '../interfaces/env.ts';
-import type { Done, Result } from '../interfaces/node-api.ts';
+import type { Done, Result, RunnerDemand } from '../interfaces/node-api.ts';
 import { limitOf, RunnerSession } from './runner-session.ts';
 import { WantedTypes } from './wanted-types.ts';
 
@@ -91,11 +91,7 @@ export class RunnerGateway {
 
   /** Calls `done` once, unless the request is withdrawn with the returned function. */
   ask(request: RunnerRequest, done: Done<RunnerAnswer>): () => void {
-    if (!this.#options.fresh()) {
-      done({ ok: false, error: new PolarisError('NO_LEADER') });
-      return NOT_WITHDRAWN;
-    }
-    const refusal = this.#refusalOf(request);
+    const refusal = this.refusalOf(request);
     if (refusal !== null) {
       done({ ok: false, error: refusal });
       return NOT_WITHDRAWN;
@@ -108,7 +104,9 @@ export class RunnerGateway {
     return isRunner(worker.id) ? (this.#sessionOf(worker)?.leasesMax ?? 0) : worker.slots;
   }
 
-  #refusalOf(request: RunnerRequest): PolarisError | null {
+  /** Why a runner may not ask this; null if it may. */
+  refusalOf(request: RunnerRequest | (RunnerDemand & { readonly kind: 'demand' })): PolarisError | null {
+    if (!this.#options.fresh()) return new PolarisError('NO_LEADER');
     const { table } = this.#options;
     const worker = table.worker(request.worker);
     if (worker !== undefined && worker.instanceId !== request.instanceId) return this.#otherInstance(request.worker);
@@ -121,8 +119,9 @@ export class RunnerGateway {
         return worker === undefined ? this.#lackOfRoom(request.worker) : null;
       case 'claim':
       case 'report':
+      case 'demand':
         if (worker?.incarnation !== request.session) return sessionEnded(request.session);
-        return request.kind === 'claim' ? null : this.#beyondWindow(request);
+        return request.kind === 'report' ? this.#beyondWindow(request) : null;
       default:
         return unreachable(request);
     }

@@ -318,6 +318,7 @@ export class RunnerSession {
     outputs,
     nonRetryable,
     checkpoint,
+    spent,
   }: RunnerReport): TaskReport {
     const { table } = this.#options;
     const task = table.task(epoch);
@@ -326,6 +327,7 @@ export class RunnerSession {
     const fields = {
       ...{ epoch, cursor, ending, error: text, outputs, checkpoint: checkpoint ?? null },
       ...(nonRetryable === true && { nonRetryable }),
+      ...(spent !== undefined && { spent }),
     };
     const report = { ...fields, begun: cursor, claimed: claimed ?? cursor };
     if (task === undefined || job === undefined) return report;

@@ -49,9 +49,13 @@ export class SuspectIsolator {
     const reservedFor = this.#reserved.get(worker.id);
     if (reservedFor !== undefined && reservedFor !== job.spec.id) return false;
     if (job.suspectPoints === 0 || worker.leaseCount + inFlightOf(worker.id) === 0) return true;
-    const { maxConcurrency, parallel, pointsPerSecond } = job.controls;
+    const { maxConcurrency, parallel, pointsPerSecond, rate, limits } = job.controls;
     // Busy workers would use up these limits before the reserved one gets its turn.
-    if (reservedFor !== undefined || (maxConcurrency ?? parallel ?? pointsPerSecond) !== null) return false;
+    if (
+      reservedFor !== undefined ||
+      (maxConcurrency ?? parallel ?? pointsPerSecond ?? rate ?? limits[0] ?? null) !== null
+    )
+      return false;
     if (pointsToGrant(job) <= job.suspectPoints) return false;
     return job.freshPoints > job.suspectPoints || (countPoints(job).ahead > 0 && !isBehind(job));
   }

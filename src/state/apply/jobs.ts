@@ -18,6 +18,7 @@ import type { State } from '../registries/state.ts';
 import { droppedRefusal } from '../streams/stream-registry.ts';
 import { changeCode, refusalOfCode } from './code.ts';
 import type { Handlers } from './handlers.ts';
+import { refusalOfLimits } from './limits.ts';
 
 /** The submitter of a job that was submitted without an access token. */
 const NO_TOKEN = 'none';
@@ -95,6 +96,8 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
     const job = state.jobs.change(id);
     if (job === undefined) return state.noJob(id);
     if (job.finished) return refused('WRONG_STATE', `job ${id} is ${job.view.state}: there is nothing to set`);
+    const missing = refusalOfLimits(state, job.spec.namespace, changes.limits);
+    if (missing !== null) return missing;
     if (changes.pauseAfter !== undefined && changes.pauseAfter !== job.controls.pauseAfter) {
       const complaint = job.placePause(changes.pauseAfter, placedPause);
       if (complaint !== null) return refused('WRONG_STATE', `job ${id} ${complaint}`);
@@ -142,6 +145,8 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
   const unusable =
     code === undefined ? null : state.code.refusal(namespace, { ...code, stamp: command.codeStamp ?? null });
   if (unusable !== null) return unusable;
+  const missing = refusalOfLimits(state, namespace, spec.options.limits);
+  if (missing !== null) return missing;
   const refusal = state.jobs.refusal({ spec, annotations }) ?? state.keyedJobs.refusal(spec);
   if (refusal !== null) return refused('TOO_MANY_JOBS', refusal);
   const excess = state.namespaces.refusal(spec.namespace, 'openJobs', 1);

@@ -2,8 +2,10 @@
  * Applies the commands of leases. The range of a grant is chosen here: the leader proposes a worker and a size, so two
  * concurrent grants cannot overlap.
  */
+
 import { unreachable } from '../../base/assert.ts';
 import { SINCE } from '../../base/protocol.ts';
+import { NO_UNITS } from '../../base/spending.ts';
 import type { Epoch } from '../../base/types.ts';
 import type { LEASE_COMMANDS } from '../commands/leases.ts';
 import { epochOf } from '../model/epochs.ts';
@@ -31,7 +33,8 @@ export const LEASE_HANDLERS: Handlers<typeof LEASE_COMMANDS> = {
     const stale: Epoch[] = [];
     const refused: Epoch[] = [];
     for (const headway of cursors) {
-      const { epoch } = headway;
+      const { epoch, spent } = headway;
+      if (spent !== undefined) state.leased(epoch)?.account(epoch, { spent });
       const how = state.leased(epoch)?.progress(headway, at, state.emit) ?? 'stale';
       if (how !== 'live') stale.push(epoch);
       if (how === 'refused') refused.push(epoch);
@@ -53,6 +56,11 @@ export const LEASE_HANDLERS: Handlers<typeof LEASE_COMMANDS> = {
     // The job may have got its new code for this very reason.
     if (job.lease(epoch)?.formerCode !== undefined) return NOTHING;
     job.pauseFor(reason, state.emit);
+    return OK;
+  },
+
+  reserve(state, { reservations }) {
+    for (const { epoch, reserved } of reservations) state.leased(epoch)?.account(epoch, { reserved });
     return OK;
   },
 
@@ -85,6 +93,7 @@ function lease(state: State, epoch: Epoch, at: number, grant: Grant): Outcome {
 function end(state: State, how: TaskEnding['how'], at: number, ending: Ending & Partial<TaskEnding>): Outcome {
   const job = state.leased(ending.epoch);
   if (job === undefined) return ended(ending.epoch);
+  if (ending.spent !== undefined) job.account(ending.epoch, { spent: ending.spent, reserved: NO_UNITS });
   switch (how) {
     case 'complete':
       return job.complete(ending, at, state.emit);

@@ -2,8 +2,10 @@
  * Applies the commands of named limits.
  */
 import type { LIMIT_COMMANDS } from '../commands/limits.ts';
-import { OK, refused } from '../model/outcomes.ts';
-import { partsOf } from '../namespaces/namespace.ts';
+import { missingLimitText } from '../model/named-limits.ts';
+import { OK, type Refusal, refused } from '../model/outcomes.ts';
+import { partsOf, qualified } from '../namespaces/namespace.ts';
+import type { State } from '../registries/state.ts';
 import type { Handlers } from './handlers.ts';
 
 export const LIMIT_HANDLERS: Handlers<typeof LIMIT_COMMANDS> = {
@@ -16,10 +18,20 @@ export const LIMIT_HANDLERS: Handlers<typeof LIMIT_COMMANDS> = {
   },
 
   'drop-limit'(state, { name }) {
-    const { name: plain } = partsOf(name);
+    const { namespace, name: plain } = partsOf(name);
     if (state.namedLimits.get(name) === undefined) return refused('NOT_FOUND', `there is no limit "${plain}"`);
+    for (const { finished, spec, view } of state.jobs.values()) {
+      if (finished || spec.namespace !== namespace || !view.controls.limits.includes(plain)) continue;
+      return refused('WRONG_STATE', `job ${spec.id} has the limit "${plain}": let it end, or set other limits for it`);
+    }
     state.namedLimits.drop(name);
     state.emit({ kind: 'limit-changed', name });
     return OK;
   },
 };
+
+/** A mistyped name must not let a job run without its limit. Null if the namespace has all of these. */
+export function refusalOfLimits(state: State, namespace: string, limits: readonly string[] = []): Refusal | null {
+  const missing = limits.find((name) => state.namedLimits.get(qualified(namespace, name)) === undefined);
+  return missing === undefined ? null : refused('NOT_FOUND', missingLimitText(missing));
+}

@@ -1,15 +1,19 @@
 /**
  * Applies the commands of schedules.
  */
+
 import type { SCHEDULE_COMMANDS } from '../commands/schedules.ts';
 import { NO_ANNOTATIONS } from '../model/annotations.ts';
 import { NOTHING, OK, refused } from '../model/outcomes.ts';
 import type { Handlers } from './handlers.ts';
 import { submit } from './jobs.ts';
+import { refusalOfLimits } from './limits.ts';
 
 export const SCHEDULE_HANDLERS: Handlers<typeof SCHEDULE_COMMANDS> = {
   'put-schedule'(state, { schedule, nextAt, codeStamp: stamp = null }) {
-    const { namespace, code } = schedule.spec;
+    const { namespace, code, options } = schedule.spec;
+    const missing = refusalOfLimits(state, namespace, options.limits);
+    if (missing !== null) return missing;
     const replaced = state.schedules.get(schedule.key)?.spec.code;
     const refusal = code === undefined ? null : state.code.refusal(namespace, { ...code, stamp }, replaced);
     if (refusal !== null) return refusal;

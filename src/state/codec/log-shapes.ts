@@ -86,6 +86,7 @@ import type {
   Tolerance,
 } from '../model/job-types.ts';
 import { DELIVERIES, NOTICE_FORMATS } from '../model/job-types.ts';
+import { LIMITS_PER_JOB_MAX, NO_LIMITS } from '../model/named-limits.ts';
 import { isTolerance, NUMBER_OPTIONS } from '../model/options.ts';
 import { PARTITIONS_MAX, ROUTING_LENGTH } from '../model/partition-types.ts';
 import { isCheckpoints } from '../model/pipelines.ts';
@@ -99,6 +100,7 @@ import { clipText, isWellFormed, utf8Length } from '../model/text.ts';
 import type { Deferral } from '../model/views.ts';
 import { isWorkerLabel, WORKER_LABEL_LENGTH_MAX, WORKER_LABELS_MAX } from '../model/worker-labels.ts';
 import { DEFAULT_NAMESPACE, isNamespace, NAMESPACE_LENGTH_MAX, partsOf, qualified } from '../namespaces/namespace.ts';
+import { pointRate, units } from './spending-shapes.ts';
 
 /** A throttle as JSON: its longest command. */
 export const THROTTLE_LENGTH_MAX = 64 * KIB;
@@ -304,6 +306,10 @@ const throttle: Shape<Throttle> = {
   decode: throttleText.decode,
 };
 
+const limitName = checked(text(1, DATASET_NAME_LENGTH_MAX), (value, name) => {
+  return isDatasetName(value) ? null : `${name} is not the name of a limit`;
+});
+
 export const controls: Fields<Controls> = {
   priority: numberOption('priority'),
   weight: numberOption('weight'),
@@ -312,8 +318,11 @@ export const controls: Fields<Controls> = {
   tolerate: toleranceText,
   parallel: since(SINCE.widths, nullable(numberOption('parallel')), null),
   pauseAfter: since(SINCE.trials, nullable(toleranceText), null),
+  rate: since(SINCE.namedLimits, nullable(pointRate), null),
+  limits: since(SINCE.namedLimits, list(limitName, LIMITS_PER_JOB_MAX), NO_LIMITS),
+  budget: since(SINCE.namedLimits, nullable(units), null),
 };
-const { parallel, pauseAfter, ...firstControls } = controls;
+const { parallel, pauseAfter, rate, limits: jobLimits, budget, ...firstControls } = controls;
 
 /** Of a grant, a lease or an order. */
 export const width = since(SINCE.widths, optional(numberOption('parallel')), undefined);
@@ -347,6 +356,9 @@ export function jobOptions(tolerate: Shape<Tolerance> = toleranceText): Struct<J
     notifyPauses: since(SINCE.pauseNotices, nullable(bit), null),
     parallel,
     pauseAfter,
+    rate,
+    limits: jobLimits,
+    budget,
   });
 }
 

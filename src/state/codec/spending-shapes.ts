@@ -22,10 +22,13 @@ import {
   isAmount,
   isUnit,
   PERIODS,
+  parseRate,
   RATE_AMOUNT_MIN,
   type Rate,
+  rateText,
   UNIT_LENGTH_MAX,
   UNITS_MAX,
+  type Units,
 } from '../../base/spending.ts';
 import { LIMIT_TASKS_MAX, type LimitSpec } from '../model/named-limits.ts';
 
@@ -47,7 +50,7 @@ function perUnit<T>(value: Shape<T>, countMax: number): Shape<Readonly<Record<st
   });
 }
 
-export function unitsUpTo(countMax: number): Shape<Readonly<Record<string, number>>> {
+export function unitsUpTo(countMax: number): Shape<Units> {
   return perUnit(amount, countMax);
 }
 
@@ -55,8 +58,14 @@ export const units = unitsUpTo(UNITS_MAX);
 /** Of a report, a cursor, an ending or a lease. */
 export const spent = since(SINCE.namedLimits, optional(units), undefined);
 
-export const rate = checked(struct<Rate>({ amount, per: oneOf(...PERIODS) }), (value, name) => {
+const rate = checked(struct<Rate>({ amount, per: oneOf(...PERIODS) }), (value, name) => {
   return value.amount >= RATE_AMOUNT_MIN ? null : `${name} is not a positive rate`;
+});
+
+/** The control `rate`, which is kept as its text. */
+export const pointRate = mapped<string, Rate>(rate, {
+  store: (value) => parseRate(value) ?? { amount: 0, per: 's' },
+  load: rateText,
 });
 
 export const limitSpec: Fields<LimitSpec> = {

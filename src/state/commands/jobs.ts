@@ -123,6 +123,9 @@ export const JOB_COMMANDS = {
       pauseAfter: since(SINCE.trials, changed(controls.pauseAfter), undefined),
       /** Where the Master has placed the new `pauseAfter`. */
       placedPause,
+      rate: since(SINCE.namedLimits, changed(controls.rate), undefined),
+      limits: since(SINCE.namedLimits, changed(controls.limits), undefined),
+      budget: since(SINCE.namedLimits, changed(controls.budget), undefined),
     }),
     scope: { job: 'id' },
     audit: ({ id }) => ['job set', id],

@@ -1,6 +1,7 @@
 /**
  * Commands of leases: grants, progress, and the ends of tasks.
  */
+
 import {
   CURSORS_PER_ENTRY_MAX,
   ENDINGS_PER_ENTRY_MAX,
@@ -34,13 +35,24 @@ import {
   stampedOutputs,
   width,
 } from '../codec/log-shapes.ts';
+import { spent, units } from '../codec/spending-shapes.ts';
 import type { StageCheckpoint } from '../model/job-types.ts';
-import type { Ending, Grant, Headway, TaskEnding } from '../model/lease-types.ts';
+import type { Ending, Grant, Headway, Reservation, TaskEnding } from '../model/lease-types.ts';
 import { at, command } from './row.ts';
 import { session } from './workers.ts';
 
+/** With the most units some 400 KB. */
+export const RESERVATIONS_PER_ENTRY_MAX = 1_024;
+
 const ending: Fields<Ending> = { epoch: natural, cursor: point, begun: point, outputs: stampedOutputs };
-const headway = struct<Headway>({ epoch: natural, cursor: point, claimed: point, outputs: stampedOutputs, setAside });
+const headway = struct<Headway>({
+  epoch: natural,
+  cursor: point,
+  claimed: point,
+  outputs: stampedOutputs,
+  setAside,
+  spent,
+});
 const grant: Fields<Grant> = {
   job: id,
   ...session,
@@ -116,6 +128,7 @@ const endings = checked(
       nonRetryable: since(SINCE.nonRetryable, optional(bit), undefined),
       deferral,
       setAside,
+      spent,
     }),
     ENDINGS_PER_ENTRY_MAX,
   ),
@@ -142,6 +155,15 @@ export const LEASE_COMMANDS = {
     number: 66,
     since: SINCE.taskPauses,
     fields: { at, epoch: natural, reason: clippedErrorText },
+  }),
+  /** Live leases may spend so much, and are charged that if they are lost. */
+  reserve: command({
+    number: 89,
+    since: SINCE.namedLimits,
+    fields: {
+      at,
+      reservations: list(struct<Reservation>({ epoch: natural, reserved: units }), RESERVATIONS_PER_ENTRY_MAX),
+    },
   }),
   /** With a `cursor` before the end of the task, progress and release. */
   complete: command({ number: 8, fields: { at, ...ending } }),

@@ -47,6 +47,8 @@ const FIELDS: { readonly [K in keyof JobView]: true } = {
   partitions: true,
   sink: true,
   versions: true,
+  spent: true,
+  spentByEnded: true,
   trial: true,
 };
 const NAMES = Object.keys(FIELDS) as (keyof JobView)[];

@@ -27,6 +27,7 @@ import {
   UNTOLD_RUNS_MAX,
 } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
+import { NO_UNITS, type Units } from '../../base/spending.ts';
 import type { Epoch, Incarnation, JobId, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 import { NO_RANGES } from '../codec/range-shapes.ts';
 import type { CommandOf } from '../commands/table.ts';
@@ -37,6 +38,7 @@ import type { Version, VersionsView } from '../model/code-versions.ts';
 import type { JobCode } from '../model/job-code.ts';
 import type { Controls, JobSpec, Output, OutputSchema, StampedOutput } from '../model/job-types.ts';
 import type { Ending, Headway, TaskEnding } from '../model/lease-types.ts';
+import { isMetered } from '../model/metering.ts';
 import { controlsOf, toleratedPoints } from '../model/options.ts';
 import { NOTHING, OK, type Outcome, type Refusal, refused } from '../model/outcomes.ts';
 import type { PartitionFailure, PartitionsView, Step } from '../model/partition-types.ts';
@@ -75,6 +77,7 @@ import { firstWithLate, freshOutputs, isForOutputs, Outputs, TOO_MANY_IN_ALL, TO
 import { ReturnedRanges, untried, withoutLosses } from './returned-ranges.ts';
 import { awaitsSink, LOSSES_MAX, SinkRecord, sinkFailureReason } from './sink-record.ts';
 import { passedEnd, SKIPPED_RANGES_MAX, skippedPoints } from './skipped-rows.ts';
+import { addSpent, chargeOf } from './spending.ts';
 
 /** What a snapshot contains of a job: everything that cannot be derived. */
 export interface JobImage extends JobFailuresImage, JobLifecycleImage {
@@ -93,6 +96,7 @@ export interface JobImage extends JobFailuresImage, JobLifecycleImage {
   readonly partitions: PartitionsView | null;
   readonly sink: SinkView | null;
   readonly versions: VersionsView | null;
+  readonly spentByEnded: Units;
   readonly trial: TrialClock | null;
 }
 
@@ -142,6 +146,7 @@ export class Job implements JobView, JobImage {
   readonly #sink: SinkRecord | null;
   #versions: JobVersions | null = null;
   #trial: TrialClock | null = null;
+  #spentByEnded = NO_UNITS;
   #controls: Controls;
   #annotations: Annotations;
   /** True while a cancel ends the leases, so that none of them finishes the job. */
@@ -195,6 +200,7 @@ export class Job implements JobView, JobImage {
     job.#versions = image.versions && new JobVersions(image.versions);
     job.#trial = image.trial;
     job.#controls = Object.freeze(image.controls);
+    job.#spentByEnded = image.spentByEnded;
     for (const { hash } of handlesOfWork(image)) blobs.hold(hash);
     job.#checkPointCount();
     return job;
@@ -406,6 +412,14 @@ export class Job implements JobView, JobImage {
     return this.#trial;
   }
 
+  get spent(): JobView['spent'] {
+    return this.tasks.reduce((sum, { spent = NO_UNITS }) => addSpent(sum, spent, this.#controls), this.#spentByEnded);
+  }
+
+  get spentByEnded(): JobView['spentByEnded'] {
+    return this.#spentByEnded;
+  }
+
   get forgiven(): number {
     return this.#failures.forgiven;
   }
@@ -459,6 +473,7 @@ export class Job implements JobView, JobImage {
       ...(version && { version }),
       ...(width && { width: Math.min(width, countCalls(this.spec, this.#points.count(start, end))) }),
       ...(sharesSlot && { sharesSlot }),
+      ...(isMetered(this.#controls) && { reserved: NO_UNITS }),
     };
     const lease: Lease = { epoch, job, start, end, worker, incarnation, ...from };
     this.#leases.set(lease);
@@ -539,6 +554,12 @@ export class Job implements JobView, JobImage {
   narrow(epoch: Epoch, width: number): void {
     const lease = this.#leases.get(epoch);
     if (lease?.width !== undefined && width < lease.width) this.#leases.set({ ...lease, width });
+  }
+
+  /** Records what a live lease has spent, or may spend. */
+  account(epoch: Epoch, amounts: Pick<Lease, 'spent' | 'reserved'>): void {
+    const lease = this.#leases.get(epoch);
+    if (lease !== undefined) this.#leases.set({ ...lease, ...amounts });
   }
 
   /** Stores the checkpoint of a pipeline that completed a stage for the whole range of a live lease. */
@@ -1255,6 +1276,7 @@ export class Job implements JobView, JobImage {
   #close(lease: Lease, closing: LeaseEnd, emit: Emit): void {
     const { epoch, worker, cursor, end } = lease;
     this.#leases.remove(epoch);
+    this.#spentByEnded = addSpent(this.#spentByEnded, chargeOf(lease), this.#controls);
     if (lease.formerCode !== undefined) this.#blobs.release(lease.formerCode.handle.hash);
     const rest = cursor < end ? { start: cursor, end } : null;
     emit({ kind: 'task-ended', job: this.spec.id, epoch, worker, how: closing.how, rest });

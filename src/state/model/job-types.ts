@@ -3,7 +3,9 @@
  *
  * Job threads load this module, so it imports types only.
  */
+
 import type { Handle, SchemaHash } from '../../base/handle.ts';
+import type { Units } from '../../base/spending.ts';
 import type { Epoch, JobId, LogIndex, Point, Range } from '../../base/types.ts';
 import type { Annotations } from './annotations.ts';
 import type { JobCode } from './job-code.ts';
@@ -46,6 +48,12 @@ export interface Controls {
   readonly parallel: number | null;
   /** For the whole cluster; null: no limit. */
   readonly pointsPerSecond: number | null;
+  /** Points per period, such as `20/min`, for the whole cluster; null: no limit. */
+  readonly rate: string | null;
+  /** Named limits of its namespace, in name order. */
+  readonly limits: readonly string[];
+  /** The job pauses before a call would take its spending beyond one of these amounts. */
+  readonly budget: Units | null;
   /** The job pauses when it has more failed and uncertain points. */
   readonly tolerate: Tolerance;
   /** The job pauses when it has worked its first points (trial.ts); null: it does not. */
@@ -58,6 +66,9 @@ export const CONTROLS = [
   'maxConcurrency',
   'parallel',
   'pointsPerSecond',
+  'rate',
+  'limits',
+  'budget',
   'tolerate',
   'pauseAfter',
 ] as const satisfies readonly (keyof Controls)[];
@@ -106,6 +117,9 @@ export interface JobOptions {
   readonly maxConcurrency: number | null;
   readonly parallel: number | null;
   readonly pointsPerSecond: number | null;
+  readonly rate: string | null;
+  readonly limits: readonly string[];
+  readonly budget: Units | null;
   readonly tolerate: Tolerance;
   readonly pauseAfter: Tolerance | null;
   readonly throttle: Throttle | null;

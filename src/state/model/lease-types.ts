@@ -1,6 +1,7 @@
 /**
  * What the leader proposes for a lease, as values: its grant, its progress and its end.
  */
+import type { Units } from '../../base/spending.ts';
 import type { Epoch, Incarnation, JobId, NodeId, Point } from '../../base/types.ts';
 import type { StampedOutput } from './job-types.ts';
 import type { SetAside } from './set-aside.ts';
@@ -28,6 +29,14 @@ export interface Headway {
   readonly outputs: readonly StampedOutput[];
   /** Points below the cursor that are not done, with the same rules as outputs. Absent: none. */
   readonly setAside?: readonly SetAside[];
+  /** By all calls of the task so far. Absent: as before. */
+  readonly spent?: Units;
+}
+
+/** The most that a task may spend in all, of each unit of its job's budget. */
+export interface Reservation {
+  readonly epoch: Epoch;
+  readonly reserved: Units;
 }
 
 /**
@@ -58,4 +67,6 @@ export interface TaskEnding extends Ending {
   readonly deferral?: Deferral;
   /** As in `Headway`. */
   readonly setAside?: readonly SetAside[];
+  /** By all calls of the task. Absent: unknown, so it is charged what it may have spent. */
+  readonly spent?: Units;
 }

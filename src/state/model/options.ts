@@ -9,6 +9,7 @@ import type { JobId } from '../../base/types.ts';
 import { complaintAboutHeaders, isHookUrl, readThrottle } from './hooks.ts';
 import type { Checkpoints, Controls, Delivery, JobOptions, NoticeFormat, Throttle, Tolerance } from './job-types.ts';
 import { DELIVERIES, NOTICE_FORMATS } from './job-types.ts';
+import { checkBudget, checkLimits, checkRate } from './named-limits.ts';
 import { isCheckpoints } from './pipelines.ts';
 import { readWorkerLabels } from './worker-labels.ts';
 
@@ -85,6 +86,9 @@ export const OPTION_NAMES = [
   'requires',
   'skipFailed',
   'checkpoints',
+  'rate',
+  'limits',
+  'budget',
 ] as const satisfies readonly (keyof JobOptions)[];
 const HOOK_URL_RULE =
   'must be an http or https URL without a password ({secret.NAME} may be the URL, its password, or in its path or query)';
@@ -145,13 +149,17 @@ export function fillOptions(partial: Readonly<Record<string, unknown>>): JobOpti
     notifyPauses: (given('notifyPauses') ?? null) === null ? null : checkFlag('notifyPauses', given('notifyPauses')),
     parallel: nullable('parallel'),
     pauseAfter: checkPauseAfter(given('pauseAfter') ?? null),
+    rate: checkRate(given('rate') ?? null),
+    limits: checkLimits(given('limits') ?? null),
+    budget: checkBudget(given('budget') ?? null),
   };
 }
 
 /** The initial controls of a job. */
 export function controlsOf(options: JobOptions): Controls {
-  const { priority, weight, maxConcurrency, parallel, pointsPerSecond, tolerate, pauseAfter } = options;
-  return { priority, weight, maxConcurrency, pointsPerSecond, tolerate, parallel, pauseAfter };
+  const { priority, weight, maxConcurrency, parallel, pointsPerSecond, tolerate, pauseAfter, rate, limits, budget } =
+    options;
+  return { priority, weight, maxConcurrency, pointsPerSecond, tolerate, parallel, pauseAfter, rate, limits, budget };
 }
 
 /** A tolerance in points, for a job of `total` points. */

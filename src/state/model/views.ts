@@ -10,6 +10,7 @@
 
 import type { BlobHash, Handle } from '../../base/handle.ts';
 import type { ServiceId } from '../../base/services.ts';
+import type { Units } from '../../base/spending.ts';
 import type {
   Address,
   Epoch,
@@ -105,6 +106,10 @@ export interface Task {
   readonly version?: string;
   /** The code with which it was granted, if its job has other code by now. Absent: that of the job. */
   readonly formerCode?: JobCode;
+  /** As last reported. Absent: nothing. */
+  readonly spent?: Units;
+  /** The most that it may spend of its job's budget (job/spending.ts). Absent: it is not metered. */
+  readonly reserved?: Units;
 }
 
 /** Points wait for a service, without losing an attempt (daemon/dispatch/service-refusals.ts). */
@@ -245,6 +250,10 @@ export interface JobView {
   readonly sink: SinkView | null;
   /** Null until its first grant under protocol version 7. */
   readonly versions: VersionsView | null;
+  /** By the calls of all its runs, as far as they are reported. */
+  readonly spent: Units;
+  /** The same without its live tasks. */
+  readonly spentByEnded: Units;
   /** Null without `pauseAfter`, and until its first grant with that. */
   readonly trial: TrialClock | null;
 }

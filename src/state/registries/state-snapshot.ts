@@ -46,6 +46,7 @@ import {
   since,
   struct,
 } from '../../base/shapes.ts';
+import { NO_UNITS } from '../../base/spending.ts';
 import { atOnce, costOfValues, joined, type Steps } from '../../base/steps.ts';
 import type { LogIndex } from '../../base/types.ts';
 import type { Token } from '../access/token.ts';
@@ -86,13 +87,14 @@ import {
 } from '../codec/log-shapes.ts';
 import { partition, partitionFailure, rowRange, runs } from '../codec/partition-shapes.ts';
 import { coveredRanges, failedRanges, NO_FAILURES } from '../codec/range-shapes.ts';
-import { limitSpec } from '../codec/spending-shapes.ts';
+import { limitSpec, spent, unitsUpTo } from '../codec/spending-shapes.ts';
 import { columnChange, readerName, retention, slice } from '../codec/stream-shapes.ts';
 import { versions } from '../codec/version-shapes.ts';
 import { MANY_FAILED_RANGES_MAX } from '../job/failed-ranges.ts';
 import type { JobImage } from '../job/job.ts';
 import type { Lease } from '../job/lease.ts';
 import { SKIPPED_RANGES_MAX } from '../job/skipped-rows.ts';
+import { SPENT_UNITS_MAX } from '../job/spending.ts';
 import { type Acknowledgement, TROUBLES_MAX } from '../model/acknowledgement.ts';
 import { NO_ANNOTATIONS } from '../model/annotations.ts';
 import type { Condemned } from '../model/blob-references.ts';
@@ -257,6 +259,8 @@ const lease = struct<Omit<Lease, 'job'>>({
   sharesSlot,
   version: since(SINCE.codeVersions, optional(text(1, HASH_LENGTH_MAX)), undefined),
   formerCode: code,
+  spent,
+  reserved: spent,
 });
 
 type StoredJob = Omit<JobImage, 'tasks'> & { readonly tasks: readonly Omit<Lease, 'job'>[] };
@@ -309,6 +313,7 @@ const storedJob = struct<StoredJob>({
   versions: since(SINCE.codeVersions, nullable(versions), null),
   queued: since(SINCE.manyFailures, failedRanges(FAILURES_MAX), NO_FAILURES),
   trial: since(SINCE.trials, nullable(struct<TrialClock>({ ms: natural, at: natural, pointsBefore: natural })), null),
+  spentByEnded: since(SINCE.namedLimits, unitsUpTo(SPENT_UNITS_MAX), NO_UNITS),
 });
 
 const job = mapped<JobImage, StoredJob>(storedJob, {

@@ -1,0 +1,180 @@
+/**
+ * LimitMeter: what is left of the rates of one named limit, and which of its jobs is next.
+ *
+ * Each rate is a token bucket that holds a quarter of a second, since services enforce a limit per minute by the second. A call
+ * that costs more waits for a full bucket and leaves a debt, and so does one that turns out to cost more than its estimate. So in
+ * any time T, the estimates of the admitted calls exceed rate × T by one bucket or one call at most.
+ *
+ * A refusal by the service lowers all rates, and they climb back (multiplicative decrease). Jobs of one priority take turns by
+ * start-time fair queueing, in which a call counts with the time that its scarcest unit takes to refill.
+ *
+ * Time is an argument, in monotonic milliseconds.
+ */
+import { amountOf, byUnit, perSecond, type Units } from '../../base/spending.ts';
+import type { JobId } from '../../base/types.ts';
+import type { LimitSpec } from '../../state/model/named-limits.ts';
+import type { JobView } from '../../state/model/views.ts';
+import type { LimitUse } from '../interfaces/node-api.ts';
+
+export const LIMIT_BURST_MS = 250;
+/** What a refusal leaves of the rates. */
+const LOWERED_TO = 0.7;
+/** The calls that were under way are refused for the same reason as the first. */
+const LOWERED_EVERY_MS = 1_000;
+const SHARE_MIN = 0.01;
+/** Per second. One refusal is made up for in about 7 s. */
+const CLIMB = 1.05;
+/** A job that had no call waiting for a moment keeps its turn, for so long. */
+const TURN_KEPT_MS = 1_000;
+/** Mean age of the calls in the measured use. */
+const USE_MS = 20_000;
+/** Timers and sums of fractions are not exact. */
+const ROUNDING_MS = 1e-3;
+
+interface Bucket {
+  readonly perMs: number;
+  /** In milliseconds of the declared rate. */
+  levelMs: number;
+  /** Sum of the amounts, each weighted by its age. */
+  used: number;
+}
+
+type Sharer = Pick<JobView, 'spec' | 'controls'>;
+
+export class LimitMeter {
+  #buckets = new Map<string, Bucket>();
+  readonly #createdAt: number;
+  #updatedAt: number;
+  /** An earlier leader may have left a debt, so the first call waits until all of its cost has accrued. */
+  #isInherited: boolean;
+  #share = 1;
+  #loweredAt = Number.NEGATIVE_INFINITY;
+  #heldUntil = Number.NEGATIVE_INFINITY;
+  #refusals = 0;
+  /** Virtual time by priority, and when each job is due in it. */
+  readonly #clocks = new Map<number, number>();
+  readonly #turns = new Map<JobId, { readonly priority: number; readonly dueMs: number }>();
+
+  constructor(limit: LimitSpec, now: number, isInherited: boolean) {
+    this.#createdAt = now;
+    this.#updatedAt = now;
+    this.#isInherited = isInherited;
+    this.define(limit, now);
+  }
+
+  /** New rates count at once and in full. A debt stays. */
+  define({ rates }: LimitSpec, now: number): void {
+    this.#update(now);
+    const buckets = new Map<string, Bucket>();
+    for (const [unit, rate] of Object.entries(rates)) {
+      const perMs = perSecond(rate) / 1_000;
+      const before = this.#buckets.get(unit);
+      const levelMs = before === undefined ? 0 : Math.min(LIMIT_BURST_MS, (before.levelMs * before.perMs) / perMs);
+      buckets.set(unit, { perMs, levelMs, used: before?.used ?? 0 });
+    }
+    this.#buckets = buckets;
+    this.#share = 1;
+    this.#heldUntil = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Until a call with this estimate may begin, if no other goes first; 0 if it may now. */
+  waitMs(cost: Units, now: number): number {
+    this.#update(now);
+    let lackMs = 0;
+    for (const [unit, { perMs, levelMs }] of this.#buckets) {
+      const costMs = amountOf(cost, unit) / perMs;
+      lackMs = Math.max(lackMs, Math.min(costMs, LIMIT_BURST_MS * this.#share) - levelMs);
+      if (this.#isInherited) lackMs = Math.max(lackMs, costMs - (now - this.#createdAt));
+    }
+    return Math.max(0, this.#heldUntil - now) + (lackMs > ROUNDING_MS ? lackMs / this.#share : 0);
+  }
+
+  /** The time in which the scarcest unit of this cost accrues. */
+  refillMs(cost: Units): number {
+    let ms = 0;
+    for (const [unit, { perMs }] of this.#buckets) ms = Math.max(ms, amountOf(cost, unit) / perMs);
+    return ms;
+  }
+
+  /** What a task is charged has changed: a call was admitted, or has cost more or less than its estimate. */
+  charge(job: Sharer, before: Units, after: Units, now: number): void {
+    this.#update(now);
+    for (const [unit, bucket] of this.#buckets) {
+      const amount = amountOf(after, unit) - amountOf(before, unit);
+      bucket.levelMs = Math.min(LIMIT_BURST_MS * this.#share, bucket.levelMs - amount / bucket.perMs);
+      bucket.used += amount;
+    }
+    const { priority, weight } = job.controls;
+    const servedMs = (this.refillMs(after) - this.refillMs(before)) / weight;
+    const dueMs = this.#clockOf(job) + this.leadMs(job) + servedMs;
+    this.#turns.set(job.spec.id, { priority, dueMs });
+  }
+
+  /** It is the turn of this job, whose call is charged next. */
+  admitted(job: Sharer): void {
+    this.#isInherited = false;
+    this.#clocks.set(job.controls.priority, this.#clockOf(job) + Math.max(0, this.leadMs(job)));
+  }
+
+  /** How far the job is ahead of its share. Of those with one priority, the lowest is next. */
+  leadMs(job: Sharer): number {
+    const turn = this.#turns.get(job.spec.id);
+    if (turn?.priority !== job.controls.priority) return 0;
+    return Math.max(-TURN_KEPT_MS, turn.dueMs - this.#clockOf(job));
+  }
+
+  forget(job: JobId): void {
+    this.#turns.delete(job);
+  }
+
+  /** The service has refused calls for its rate limit. */
+  refused(count: number, now: number): void {
+    if (this.#buckets.size === 0) return;
+    this.#update(now);
+    this.#refusals += count;
+    if (now - this.#loweredAt < LOWERED_EVERY_MS) return;
+    this.#loweredAt = now;
+    this.#share = Math.max(SHARE_MIN, this.#share * LOWERED_TO);
+    this.#empty();
+  }
+
+  /** The service asks to wait. Nothing is saved up meanwhile, or a burst would follow. */
+  hold(ms: number, now: number): void {
+    if (this.#buckets.size === 0 || ms <= 0) return;
+    this.#update(now);
+    this.#heldUntil = Math.max(this.#heldUntil, now + ms);
+    this.#empty();
+  }
+
+  use(now: number): Pick<LimitUse, 'perSecond' | 'share' | 'heldMs' | 'refusals'> {
+    this.#update(now);
+    const seconds = Math.max(1, (USE_MS * -Math.expm1((this.#createdAt - now) / USE_MS)) / 1_000);
+    return {
+      perSecond: byUnit(Array.from(this.#buckets, ([unit, { used }]) => [unit, Math.max(0, used) / seconds])),
+      share: this.#share,
+      heldMs: Math.max(0, this.#heldUntil - now),
+      refusals: this.#refusals,
+    };
+  }
+
+  #clockOf({ controls }: Sharer): number {
+    return this.#clocks.get(controls.priority) ?? 0;
+  }
+
+  #empty(): void {
+    for (const bucket of this.#buckets.values()) bucket.levelMs = Math.min(0, bucket.levelMs);
+  }
+
+  #update(now: number): void {
+    if (now <= this.#updatedAt) return;
+    const freeMs = Math.max(0, now - Math.max(this.#updatedAt, this.#heldUntil));
+    const accruedMs = freeMs * this.#share;
+    const kept = Math.exp((this.#updatedAt - now) / USE_MS);
+    this.#share = Math.min(1, this.#share * CLIMB ** (freeMs / 1_000));
+    this.#updatedAt = now;
+    for (const bucket of this.#buckets.values()) {
+      bucket.levelMs = Math.min(LIMIT_BURST_MS * this.#share, bucket.levelMs + accruedMs);
+      bucket.used *= kept;
+    }
+  }
+}

@@ -1,0 +1,25 @@
+/**
+ * What a job has spent, as its leases report it.
+ *
+ * A lease that ends without a final report is charged what was reserved for it, since it may have spent all of that. So the
+ * spending of a job with a budget is never less than the truth, but for calls that cost more than their estimate and were lost.
+ */
+import { addUnits, byUnit, maxUnits, NO_UNITS, UNITS_MAX, type Units } from '../../base/spending.ts';
+import type { Controls } from '../model/job-types.ts';
+import type { Task } from '../model/views.ts';
+
+/** Of a job, whose tasks may each name other units. Those of its budget are always among them. */
+export const SPENT_UNITS_MAX = 2 * UNITS_MAX;
+
+/** What a lease may have spent. */
+export function chargeOf({ spent = NO_UNITS, reserved }: Pick<Task, 'spent' | 'reserved'>): Units {
+  return reserved === undefined ? spent : maxUnits(spent, reserved);
+}
+
+export function addSpent(total: Units, more: Units, { budget }: Pick<Controls, 'budget'>): Units {
+  const added = Object.entries(more).filter(([, amount]) => amount > 0);
+  if (added.length === 0) return total;
+  const rank = (unit: string) => (Object.hasOwn(budget ?? NO_UNITS, unit) ? 0 : Object.hasOwn(total, unit) ? 1 : 2);
+  const sums = Object.entries(addUnits(total, byUnit(added)));
+  return byUnit(sums.sort(([one], [other]) => rank(one) - rank(other)).slice(0, SPENT_UNITS_MAX));
+}
