@@ -24,7 +24,11 @@ interface Queue {
 
 interface BullMq {
   readonly Queue: new (name: string, options: object) => Queue;
-  readonly Worker: new (name: string, work: () => Promise<void>, options: object) => Pick<Queue, 'close'>;
+  readonly Worker: new (
+    name: string,
+    work: (job: { readonly data: unknown }) => Promise<void>,
+    options: object,
+  ) => Pick<Queue, 'close'>;
 }
 
 function modulePath(): string | null {
@@ -38,10 +42,18 @@ function modulePath(): string | null {
   }
 }
 
-async function open(dir: string): Promise<Session> {
+/** Its classes, and a new Redis. */
+export async function openBullMq(
+  dir: string,
+): Promise<BullMq & { readonly connection: object; stop(): Promise<void> }> {
   const { Queue, Worker } = (await import(pathToFileURL(modulePath() ?? '').href)) as BullMq;
   const redis = await startRedis(dir);
   const connection = { host: '127.0.0.1', port: redis.port, maxRetriesPerRequest: null };
+  return { Queue, Worker, connection, stop: () => redis.stop() };
+}
+
+async function open(dir: string): Promise<Session> {
+  const { Queue, Worker, connection, stop } = await openBullMq(dir);
   const queue = new Queue('noop', { connection });
   const workers = Array.from({ length: WORKERS }, () => {
     return new Worker('noop', async () => undefined, { connection, concurrency: CONCURRENCY });
@@ -60,7 +72,7 @@ async function open(dir: string): Promise<Session> {
     },
     close: async () => {
       for (const one of [...workers, queue]) await one.close();
-      await redis.stop();
+      await stop();
     },
   };
 }

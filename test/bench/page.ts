@@ -103,11 +103,12 @@ function ratioOf({ polaris, peer }: Measured): number | null {
 
 function verdictOn(measured: Measured): string | null {
   const { goal, peer, polaris, unit } = measured;
-  const reached = peer === null ? polaris : ratioOf(measured);
+  const isOfFigure = peer === null || goal?.[2] === 'figure';
+  const reached = isOfFigure ? polaris : ratioOf(measured);
   if (goal === null || reached === null) return null;
   const [direction, bound] = goal;
   const isMet = direction === 'at-least' ? reached >= bound : reached <= bound;
-  const wanted = `${direction === 'at-least' ? '≥' : '≤'} ${peer === null ? figure(bound, unit) : bound}`;
+  const wanted = `${direction === 'at-least' ? '≥' : '≤'} ${isOfFigure ? figure(bound, unit) : bound}`;
   return `goal ${wanted}: ${isMet ? 'met' : 'not met'}`;
 }
 
