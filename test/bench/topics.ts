@@ -64,7 +64,7 @@ export const TOPICS: readonly Topic[] = [
   },
   {
     title: 'Backfills',
-    rows: ['backfill', 'backfill-update', 'backfill-check', 'backfill-locks'],
+    rows: ['backfill', 'backfill-update', 'backfill-check', 'backfill-locks', 'backfill-service'],
     notes: ['Each sample changes a new table of a PostgreSQL server that syncs its commits.'],
   },
   {

@@ -123,6 +123,12 @@ function measurements(seeds: string): readonly Measurement[] {
       command: ['npx', 'tsx', 'test/proof/backfill.ts'],
     },
     {
+      title: 'Backfill through a service',
+      description:
+        '1,000,000 rows of PostgreSQL go through a service and back, while workers, the leader and connections are killed 20 times. Each must be written once, ten planted rows must fail alone, a lost slot may cost one batch of calls, and no transaction may take more than 200 ms.',
+      command: ['npx', 'tsx', 'test/proof/computed-backfill.ts'],
+    },
+    {
       title: 'Upgrade',
       description:
         'Three voters of an earlier release are upgraded one by one while a Master collects word counts, under old and new leaders. What the release lacks must be refused until the last one is upgraded, and must never reach its worker.',

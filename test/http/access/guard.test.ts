@@ -168,6 +168,20 @@ describe('job types', () => {
     expect((await change('mail')).status).toBe(200);
   });
 
+  test.each([
+    ['http', 'http'],
+    ['command', 'exec'],
+    ['transform', 'code'],
+  ])('a backfill with %s needs a token that names %s too', async (field, right) => {
+    putToken(node.pen, 'sql', { role: 'operate', jobTypes: ['*', 'sql'] });
+    putToken(node.pen, 'both', { role: 'submit', jobTypes: ['sql', right] });
+    const job = { ...JOB, name: 'sql', metadata: { [field]: 'any' } };
+    const refused = { status: 403, detail: expect.stringContaining(`does not name "${right}"`) };
+    expect(await post('sql', '/v1/jobs', job)).toMatchObject(refused);
+    expect(await post('sql', '/v1/schedules/nightly', { cron: '0 3 * * *', job }, 'PUT')).toMatchObject(refused);
+    expect((await post('both', '/v1/jobs', job)).status).not.toBe(403);
+  });
+
   test('types that run programs or use files, and throttles of kind command, must be named', async () => {
     for (const name of ['exec', 'append', 'hash-files', 'sql', 'http']) {
       const detail = expect.stringContaining(`may not submit jobs of type "${name}"`);

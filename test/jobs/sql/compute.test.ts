@@ -3,6 +3,7 @@
  * Jobs with `select` on real servers: each row is written once with its own answer, no answer is paid twice, and values arrive as
  * they were.
  */
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -10,11 +11,15 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { PROGRAM } from '../../../chaos/cluster.ts';
 import { SqlPlan } from '../../../jobs/sql/index.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
+import { featuresOf, workerProtocolOf } from '../../../src/http/jobs/bundled-versions.ts';
 import type { JobFunction } from '../../../src/jobhost/function/function-context.ts';
+import type { JobTypeInfo } from '../../../src/state/model/job-type.ts';
 import { describeEach } from '../../support/needs.ts';
 import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
 
@@ -61,6 +66,16 @@ function http(chunk = 16): Partial<SqlMetadata> {
   return { http: { url, chunk, body: { input: '{rows.body}' }, each: 'data', result: { vector: 'embedding' } } };
 }
 
+test('no worker of an earlier release gets a job with a select, or calls with their new fields', () => {
+  const [sql, calls] = ['sql', 'http'].map((name) => ({ name, isBundled: true }) as JobTypeInfo);
+  const metadata = { url: '', table: '', statement: '', select: '', transform: '' };
+  expect(featuresOf(sql!, metadata)).toEqual(
+    ['select', 'transform'].map((field) => ({ what: `metadata.${field}`, since: 7 })),
+  );
+  expect(workerProtocolOf(sql, 7, metadata)).toBe(7);
+  for (const field of ['each', 'chunkBytes', 'spend']) expect(workerProtocolOf(calls, 7, { [field]: 1 })).toBe(7);
+});
+
 describeEach(ALL_SERVERS, (server) => {
   const isPostgres = server.name.startsWith('PostgreSQL');
   let started: Database | null = null;
@@ -92,15 +107,14 @@ describeEach(ALL_SERVERS, (server) => {
     return { table, metadata, bodies };
   }
 
-  const preflight = (metadata: SqlMetadata, id = 'new') => {
+  const preflight = (metadata: SqlMetadata) => {
     const delivery = metadata.statement === undefined ? 'at-least-once' : 'exactly-once';
-    return new SqlPlan().preflight({ id, metadata, delivery, range: null, warn: () => {} } as never);
+    return new SqlPlan().preflight({ id: 'new', metadata, delivery, range: null, warn: () => {} } as never);
   };
 
-  /** All points in one task, after the preflight. */
+  /** All points in one task. */
   async function run(metadata: SqlMetadata, more: Partial<LeaseOptions> = {}) {
     const job = `job-${++count}`;
-    await preflight(metadata, job);
     const lease = { job, ...(await planLease(metadata)), ...more };
     const worked = await runLease(lease);
     const sink = async () => {
@@ -359,8 +373,28 @@ describeEach(ALL_SERVERS, (server) => {
     expect([String(error), await bodies('n <> 0')]).toEqual([expect.stringContaining('changes 40 rows'), []]);
   });
 
+  if (server.name === 'PostgreSQL') {
+    test('polaris run sends the transform, sets a bad row aside, and says what was not written', async () => {
+      const { metadata, bodies } = await docs(4);
+      const cwd = mkdtempSync(join(sent.directory, 'run-'));
+      const source = "if (id === 3) throw nonRetryable('no'); return id === 2 ? null : { vector: [id] };";
+      writeFileSync(
+        join(cwd, 'slug.ts'),
+        `export default ({ id }: { id: number }, { nonRetryable }) => { ${source} };`,
+      );
+      const fields = Object.entries({ ...metadata, transform: './slug.ts' }).map((pair) => pair.join('='));
+      const ended = await promisify(execFile)(process.execPath, [PROGRAM, 'run', 'sql', '-j', '1', ...fields], {
+        cwd,
+      }).catch((thrown) => thrown);
+      expect(ended).toMatchObject({ code: 3, stderr: expect.stringContaining('1 row was read and not written') });
+      expect([ended.stderr, await bodies('n = 1')]).toEqual([expect.stringMatching(/\.id = 3: .*no/), ['b1', 'b4']]);
+    });
+  }
+
   test('mistakes are refused before any call', async () => {
     const { table, metadata } = await docs(3);
+    const { statement: _, ...reading } = metadata;
+    for (const right of [metadata, reading]) await preflight({ ...right, ...http() });
     const mistakes: readonly (readonly [Partial<SqlMetadata>, string])[] = [
       [{ select: `SELECT id FROM ${table} WHERE ${RANGE}` }, 'no column "body" for "http"; there are id'],
       [{ select: `SELECT id, bdy FROM ${table} WHERE ${RANGE}` }, 'the select fails'],
