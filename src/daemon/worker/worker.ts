@@ -12,7 +12,7 @@
 
 import { unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { BROKEN_TYPES_MAX, KEEP_ALIVES_PER_TTL, SESSION_TTL_MS, SLOTS_MAX } from '../../base/limits.ts';
+import { BROKEN_TYPES_MAX, KEEP_ALIVES_PER_TTL, SESSION_TTL_MS } from '../../base/limits.ts';
 import type { Address, Epoch, Incarnation, InstanceId } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
 import { CODE_OFFER } from '../../state/model/job-code.ts';
@@ -28,6 +28,7 @@ import type {
   WorkerMessage,
   WorkerTypes,
 } from '../../wire/messages.ts';
+import { DEMANDS_PER_MESSAGE_MAX } from '../../wire/messages.ts';
 import type { Env, ExecutorEnding, Timer } from '../interfaces/env.ts';
 import { PartitionHolder } from '../partitions/partition-holder.ts';
 import { KnownHolds } from './known-holds.ts';
@@ -224,8 +225,8 @@ export class Worker {
 
   #sendDemands(incarnation: Incarnation): void {
     const demands = this.#leases.takeDemands();
-    for (let at = 0; at < demands.length; at += SLOTS_MAX)
-      this.#options.send({ type: 'demand', incarnation, demands: demands.slice(at, at + SLOTS_MAX) });
+    for (let at = 0; at < demands.length; at += DEMANDS_PER_MESSAGE_MAX)
+      this.#options.send({ type: 'demand', incarnation, demands: demands.slice(at, at + DEMANDS_PER_MESSAGE_MAX) });
   }
 
   #gather(): void {
