@@ -21,8 +21,10 @@ export type {
   RangesJson,
   ResultInfoJson,
   ScheduleJson,
+  TrialJson,
   VerifyJson,
 } from './api/jobs.ts';
+export type { LimitFields, LimitUseJson, NamedLimitJson } from './api/limits.ts';
 export type { NamespaceJson } from './api/namespaces.ts';
 export type { OutputLineJson } from './api/output-lines.ts';
 export type { PartitionJson } from './api/partitions.ts';
@@ -47,6 +49,7 @@ export type { Health, NodeHealth } from './client/health.ts';
 export type { LogOptions } from './client/job-logs.ts';
 export type { Keys, KeysContent, KeysGetOptions, LoadedKeys } from './client/keys.ts';
 export { type MapItemsOptions, RowFailedError } from './client/map-items.ts';
+export type { NamedLimits } from './client/named-limits.ts';
 export type { Namespaces } from './client/namespaces.ts';
 export {
   type AuditOptions,

@@ -3,6 +3,7 @@
  */
 
 import type { Handle } from '../base/handle.ts';
+import type { Units } from '../base/spending.ts';
 import type { Json, NodeId } from '../base/types.ts';
 import type { Labels } from '../state/model/annotations.ts';
 import type { Controls, JobOptions, JobState } from '../state/model/job-types.ts';
@@ -96,6 +97,14 @@ export interface JobJson {
   /** Present while all that is wrong with the job has been acknowledged: when, as ISO 8601. */
   readonly acknowledgedAt?: string;
   readonly progress: ProgressJson;
+  /** Present while the job is paused at its `pauseAfter`. */
+  readonly trial?: TrialJson;
+  /** What its calls have cost in all runs, by unit. Absent: nothing. */
+  readonly spent?: Units;
+  /** The estimate for what is left of an unfinished job. Absent: there is none. */
+  readonly restSpending?: Units;
+  /** Present if its code seems to take nothing from its limits or its budget. */
+  readonly limitWarning?: string;
   /** 1, plus the number of retries after the job had ended. */
   readonly run: number;
   /** ISO 8601, as are the next two. */
@@ -109,6 +118,20 @@ export interface JobJson {
    * the other fields are those of a job without points, created in 1970.
    */
   readonly deleted?: true;
+}
+
+/** What the trial of a job has shown. */
+export interface TrialJson {
+  /** What the numbers count. The rows of a large table are an estimate. */
+  readonly unit: 'points' | 'rows';
+  /** Done or failed. */
+  readonly worked: number;
+  /** Null for a stream that is not sealed. */
+  readonly rest: number | null;
+  /** From its first task, without the pauses of the job. */
+  readonly seconds: number;
+  /** At the same speed; null if that is unknown. */
+  readonly restSeconds: number | null;
 }
 
 /** A notice of the end or the pause of a job that is being repeated. */

@@ -13,6 +13,7 @@ import { clusterSet } from './cluster/cluster-set.ts';
 import { clusterStatus } from './cluster/cluster-status.ts';
 import { doctor } from './cluster/doctor.ts';
 import { events } from './cluster/events.ts';
+import { limitDelete, limitList, limitSet } from './cluster/named-limits.ts';
 import { workerDrain, workerList } from './cluster/workers.ts';
 import { datasetGet } from './dataset/dataset-get.ts';
 import { datasetList, datasetPin, datasetRemove, datasetShow, datasetUnpin } from './dataset/dataset-list.ts';
@@ -84,6 +85,7 @@ export const COMMANDS: readonly (CliCommand | CommandGroup)[] = [
     describe: 'Submit jobs on a cron schedule',
     verbs: [schedulePut, scheduleList, scheduleShow, scheduleRemove],
   },
+  { noun: 'limit', describe: 'Set and list rates that jobs share', verbs: [limitSet, limitList, limitDelete] },
   {
     noun: 'dataset',
     describe: 'Store, read and remove named tables',

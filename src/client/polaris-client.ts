@@ -41,6 +41,7 @@ import { type Health, healthOf } from './health.ts';
 import { jobLogs, type LogOptions } from './job-logs.ts';
 import { Keys } from './keys.ts';
 import { type Items, isItems, type MapItemsOptions, mapItems } from './map-items.ts';
+import { NamedLimits } from './named-limits.ts';
 import { Namespaces } from './namespaces.ts';
 import { Queries, type QueryOptions } from './query.ts';
 import { Results } from './results.ts';
@@ -281,6 +282,8 @@ export class PolarisClient {
   readonly keys: Keys;
   /** Streams: rows that grow until the stream is sealed. */
   readonly streams: Streams;
+  /** Rates and numbers of tasks that jobs share. */
+  readonly namedLimits: NamedLimits;
   /** Access tokens, for administrators. */
   readonly tokens: AccessTokens;
   /** Quotas of namespaces, for administrators. */
@@ -304,6 +307,7 @@ export class PolarisClient {
     };
     this.datasets = new Datasets(context);
     this.streams = new Streams(context);
+    this.namedLimits = new NamedLimits(context);
     this.keys = new Keys(this.#retries);
     this.queries = new Queries(this.#retries);
     this.results = new Results({ retries: this.#retries, call: (call) => this.#call(call) });

@@ -38,6 +38,7 @@ import { PARTITIONS_ROUTES } from './jobs/partitions.ts';
 import { SCHEDULE_ROUTES } from './jobs/schedules.ts';
 import { SUBMIT_ROUTES } from './jobs/submit-route.ts';
 import { VERIFY_ROUTES } from './jobs/verify.ts';
+import { NAMED_LIMIT_ROUTES } from './limits/named-limits.ts';
 import { NAMESPACE_ROUTES } from './namespaces/namespaces.ts';
 import type { Tag } from './openapi/document.ts';
 import { ANY_OBJECT } from './openapi/operation.ts';
@@ -102,6 +103,7 @@ export const ROUTES: readonly NodeRoute[] = [
     ...where(hasData, CODE_ROUTES),
   ]),
   ...tagged('Schedules', SCHEDULE_ROUTES),
+  ...tagged('Limits', NAMED_LIMIT_ROUTES),
   ...tagged('Datasets', where(hasData, [...DATASET_ROUTES, ...DATASET_BATCH_ROUTES])),
   ...tagged('Queries', where(hasQueries, QUERY_ROUTES)),
   ...tagged('Streams', where(hasData, STREAM_ROUTES)),

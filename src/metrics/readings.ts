@@ -14,6 +14,7 @@ import type { JobView, StateView, WorkerView } from '../state/model/views.ts';
 import { isDue } from './due-jobs.ts';
 import { jobTakers } from './job-takers.ts';
 import { jobTypeLabel } from './job-type-label.ts';
+import { ofLimits, ofLimitUse, ratesPerSecond, spentByType } from './limit-readings.ts';
 import { type Lag, lagOf } from './stream-lag.ts';
 import { wantedWorkers } from './wanted-workers.ts';
 
@@ -32,13 +33,16 @@ export interface MetricSpec {
 /** What the metrics of one scrape are read from. */
 export interface Reading {
   readonly status: ClusterStatus;
-  readonly api: Pick<NodeApi, 'isHeld' | 'leads' | 'pace' | 'time'>;
+  readonly api: Pick<NodeApi, 'isHeld' | 'leads' | 'limitUse' | 'pace' | 'time'>;
   /** Null on a node without a replica. */
   readonly table: StateView | null;
   readonly cache: CacheCounts;
   /** The file system of the data directory, if it is known. */
   readonly disk?: DiskSpace | null | undefined;
 }
+
+const OF_LIMIT = ['namespace', 'limit'];
+const OF_UNIT = [...OF_LIMIT, 'unit'];
 
 export const READINGS: readonly MetricSpec[] = [
   plain('polaris_protocol_version', 'Protocol version in effect', ({ status }) => status.protocol),
@@ -84,6 +88,31 @@ export const READINGS: readonly MetricSpec[] = [
   labelled('polaris_namespace_quota', 'Quotas of a namespace', ['namespace', 'resource'], ({ table }) =>
     ofNamespaces(table, ({ quotas }) => quotas),
   ),
+  labelled('polaris_limit_rate', 'What a limit allows per second', OF_UNIT, (reading) =>
+    ofLimits(reading, ratesPerSecond),
+  ),
+  labelled('polaris_limit_rate_used', 'What its jobs spend per second, on the leader', OF_UNIT, (reading) =>
+    ofLimitUse(reading, ({ perSecond }) => perSecond),
+  ),
+  labelled(
+    'polaris_limit_rate_ratio',
+    'The part of its rates that is in effect; below 1 after a 429',
+    OF_LIMIT,
+    (reading) => ofLimitUse(reading, ({ share }) => share),
+  ),
+  labelled('polaris_limit_tasks', 'Tasks that a limit allows at a time', OF_LIMIT, (reading) =>
+    ofLimits(reading, ({ tasks }) => tasks),
+  ),
+  labelled('polaris_limit_tasks_used', 'Live tasks of its jobs, on the leader', OF_LIMIT, (reading) =>
+    ofLimitUse(reading, ({ tasks }) => tasks),
+  ),
+  labelled('polaris_limit_jobs_waiting', 'Jobs that wait for a limit, on the leader', OF_LIMIT, (reading) =>
+    ofLimitUse(reading, ({ waiting }) => waiting.length),
+  ),
+  labelled('polaris_limit_refusals_total', 'Calls that got a 429 under this leader', OF_LIMIT, (reading) =>
+    ofLimitUse(reading, ({ refusals }) => refusals),
+  ),
+  labelled('polaris_spent', 'What unfinished jobs have spent', ['job_type', 'unit'], spentByType),
   plain(
     'polaris_disk_size_bytes',
     'Size of the file system of the data directory',

@@ -5,7 +5,9 @@
  * more than its limits and the quota of its namespace let it use. So a short job does not start machines that would arrive after
  * its end, and a job that is held starts none. Jobs that wait for their rate limits share slots.
  */
+
 import type { NodeApi } from '../daemon/interfaces/node-api.ts';
+import { pointRateOf } from '../state/model/metering.ts';
 import type { JobView, StateView } from '../state/model/views.ts';
 import { isDue } from './due-jobs.ts';
 import { jobTakers, type Takers, type WorkerKind } from './job-takers.ts';
@@ -58,7 +60,7 @@ function wantedSlots(job: JobView, takers: Takers, leader: Leader): number {
 
 /** Whether the job is between two tasks because of its rate limit, and not for lack of a slot. */
 function waitsForRate(job: JobView, { hasFreeSlot }: Takers, leader: Leader): boolean {
-  const limit = job.controls.pointsPerSecond;
+  const limit = pointRateOf(job.controls);
   if (limit === null || job.taskCount > 0) return false;
   return hasFreeSlot || (leader.pace(job)?.pointsPerSecond ?? 0) >= limit * SERVED_SHARE;
 }
@@ -67,6 +69,6 @@ function waitsForRate(job: JobView, { hasFreeSlot }: Takers, leader: Leader): bo
 function wantedSpeedup(job: JobView, leader: Leader): number {
   const pace = leader.pace(job);
   if (pace === null || pace.etaSeconds === null) return 0;
-  const allowed = (job.controls.pointsPerSecond ?? Number.POSITIVE_INFINITY) / pace.pointsPerSecond;
+  const allowed = (pointRateOf(job.controls) ?? Number.POSITIVE_INFINITY) / pace.pointsPerSecond;
   return Math.min(pace.etaSeconds / TARGET_SECONDS, allowed);
 }

@@ -21,6 +21,7 @@ import { Events } from './views/events.tsx';
 import { Home } from './views/home.tsx';
 import { Job } from './views/job.tsx';
 import { Jobs } from './views/jobs.tsx';
+import { Limits } from './views/limits.tsx';
 import { Schedules } from './views/schedules.tsx';
 import { Streams } from './views/streams.tsx';
 import { Submit } from './views/submit.tsx';
@@ -30,6 +31,7 @@ const VIEWS: readonly (readonly [path: string, name: string])[] = [
   ['', 'Home'],
   ['jobs', 'Jobs'],
   ['schedules', 'Schedules'],
+  ['limits', 'Limits'],
   ['workers', 'Workers'],
   ['cluster', 'Cluster'],
   ['data', 'Data'],
@@ -120,6 +122,8 @@ function View({ place: { path, query } }: { readonly place: Place }): JSX.Elemen
       return <Streams query={query} />;
     case 'schedules':
       return <Schedules query={query} />;
+    case 'limits':
+      return <Limits query={query} />;
     case 'events':
       return <Events query={query} />;
     case 'submit':

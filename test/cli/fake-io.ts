@@ -104,6 +104,7 @@ export class FakeClient implements CliClient {
   readonly results = new PolarisClient({ urls: ['http://127.0.0.1:1'] }).results;
   readonly keys = new PolarisClient({ urls: ['http://127.0.0.1:1'] }).keys;
   readonly tokens = new PolarisClient({ urls: ['http://127.0.0.1:1'] }).tokens;
+  readonly namedLimits = new PolarisClient({ urls: ['http://127.0.0.1:1'] }).namedLimits;
   readonly namespaces = new PolarisClient({ urls: ['http://127.0.0.1:1'] }).namespaces;
   jobs: readonly JobJson[] = [jobOf()];
   verified: VerifyJson = {

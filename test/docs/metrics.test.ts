@@ -12,7 +12,7 @@ test('every metric, and no other', async () => {
   const status = { id: null, leader: null, term: 0, commitIndex: 0, appliedIndex: 0, protocol: null };
   const text = await new NodeMetrics().text({
     status: { ...status, members: [], workers: [] },
-    api: { isHeld: () => false, leads: () => false, pace: () => null, time: () => 0 },
+    api: { isHeld: () => false, leads: () => false, limitUse: () => null, pace: () => null, time: () => 0 },
     table: null,
     cache: { hits: 0, misses: 0, evictions: 0, pieces: 0, bytes: 0 },
   });

@@ -9,6 +9,7 @@ import { expect, test } from 'vitest';
 import { AccessTokens } from '../../src/client/access-tokens.ts';
 import { Datasets } from '../../src/client/datasets.ts';
 import { Keys } from '../../src/client/keys.ts';
+import { NamedLimits } from '../../src/client/named-limits.ts';
 import { Namespaces } from '../../src/client/namespaces.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { Queries } from '../../src/client/query.ts';
@@ -42,6 +43,7 @@ test.each([
   ['streams.ts', Streams],
   ['query.ts', Queries],
   ['access-tokens.ts', AccessTokens],
+  ['named-limits.ts', NamedLimits],
   ['namespaces.ts', Namespaces],
 ])('every method in %s, with an example in its comment', (file, type) => {
   const methods = Object.getOwnPropertyNames(type.prototype).filter((name) => name !== 'constructor');

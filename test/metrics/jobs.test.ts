@@ -19,7 +19,7 @@ const SLOTS = 9;
 function readingOf(table: StateView, leader: Partial<Reading['api']> = {}): Reading {
   return {
     status: new FakeNode().status(),
-    api: { leads: () => true, isHeld: () => false, pace: () => null, time: () => NOW, ...leader },
+    api: { leads: () => true, isHeld: () => false, pace: () => null, limitUse: () => null, time: () => NOW, ...leader },
     table,
     cache: { hits: 0, misses: 0, evictions: 0, pieces: 0, bytes: 0 },
   };

@@ -46,13 +46,14 @@ export const REQUEST_OPTIONS: { readonly [name: string]: Options } = {
     describe: 'Programs, calls or batches in progress in the whole job',
     defaultDescription: 'one per slot',
   },
+  rate: { type: 'string', requiresArg: true, describe: 'Points per s, min, h or day, such as 20/min' },
   ...CODE_OPTIONS,
   ...LABEL_OPTIONS,
   option: {
     type: 'string',
     array: true,
     nargs: 1,
-    describe: 'Job option key=value, such as commitEvery=10 or tolerate=5%; repeatable',
+    describe: 'Job option key=value, such as pauseAfter=1000, limits=models or tolerate=5%; repeatable',
   },
 };
 
@@ -261,6 +262,8 @@ function optionsOf(args: CliArguments): Assigned {
   if (delivery !== null) assign(options, 'delivery', delivery, '--option');
   const parallel = textOf(args, 'parallel');
   if (parallel !== null) assign(options, 'parallel', /^\d+$/.test(parallel) ? Number(parallel) : parallel, '--option');
+  const rate = textOf(args, 'rate');
+  if (rate !== null) assign(options, 'rate', rate, '--option');
   // The same forms as `--at`, above all seconds since 1970.
   const at = parseMoment(String(options['at']));
   return at === null ? options : { ...options, at };

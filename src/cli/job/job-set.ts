@@ -20,8 +20,7 @@ import { printWarnings } from '../terminal/warnings.ts';
 
 export const jobSet: CliCommand = {
   command: 'set <id> <change..>',
-  describe:
-    'Change parallel, priority, weight, maxConcurrency, pointsPerSecond, tolerate or settable metadata of a job',
+  describe: 'Change the speed, priority, limits, budget, pauseAfter, tolerate or settable metadata of a job',
   build: (parser) =>
     parser
       .positional('id', JOB_ID)
@@ -29,6 +28,7 @@ export const jobSet: CliCommand = {
       .options({ ...outputOption(), ...settingOptions(CLIENT_KEYS) })
       .example('$0 job set 3f parallel=4 pointsPerSecond=100', 'limit the load on an external service')
       .example('$0 job set 3f pointsPerSecond=null tolerate=5%', 'no rate limit, and accept 5% failed points')
+      .example('$0 job set 3f budget=tokens:80e6 pauseAfter=10%', 'raise its budget, and pause after a tenth')
       .example('$0 job set 3f batchRows=500 lagMax=null', 'change a field of the metadata, and remove another'),
   async run(io, args) {
     const words = args['change'];

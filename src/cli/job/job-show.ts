@@ -8,6 +8,7 @@ import { summaryOf } from '../../api/job-summary.ts';
 import type { InputJson, JobJson } from '../../api/jobs.ts';
 import type { PartitionJson, PartitionSummaryJson } from '../../api/partitions.ts';
 import { changedText, noChangeWarning } from '../../api/sink-text.ts';
+import { spendingText } from '../../api/spending-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import {
@@ -22,7 +23,7 @@ import {
 import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { type CliClient, type CliIo, colours, hint, withHintedReason } from '../terminal/io.ts';
-import { errorsText, nextSteps } from '../terminal/job-explanation.ts';
+import { errorsText, nextSteps, trialText } from '../terminal/job-explanation.ts';
 import {
   percentOf,
   plainText,
@@ -59,7 +60,8 @@ export const jobShow: CliCommand = {
     if (job.deleted === true) return 0;
     await showOutput(io, client, job.id);
     // A pending job may wait for one that runs as it should.
-    const explanation = (await errorsText(client, job)) + (job.state === 'pending' ? '' : nextSteps(io, job));
+    const explanation =
+      trialText(job) + (await errorsText(client, job)) + (job.state === 'pending' ? '' : nextSteps(io, job));
     if (explanation !== '') io.stdout.write(`\n${explanation}`);
     return 0;
   },
@@ -99,6 +101,14 @@ function sinkFields(job: JobJson): readonly (readonly [string, string])[] {
   return [
     ...(effect === null ? [] : [['effect', effect] as const]),
     ['sink', `${sink.confirmedAt === null ? 'not confirmed' : `confirmed at ${sink.confirmedAt}`}${lost}`],
+  ];
+}
+
+function spendingFields(job: JobJson): readonly (readonly [string, string])[] {
+  const spent = spendingText(job);
+  return [
+    ...(spent === null ? [] : [['spent', spent] as const]),
+    ...(job.limitWarning === undefined ? [] : [['warning', job.limitWarning] as const]),
   ];
 }
 
@@ -204,6 +214,7 @@ function fieldsOf(job: JobJson, coloured: boolean): readonly (readonly [string, 
     ...(progress.lagRows === undefined ? [] : [['lag', renderLag(progress)] as const]),
     ...(job.partitions === undefined ? [] : partitionFields(job.partitions)),
     ...sinkFields(job),
+    ...spendingFields(job),
     ['rate', renderRate(job)],
     ['eta', renderSeconds(progress.etaSeconds)],
     ['created', job.createdAt],

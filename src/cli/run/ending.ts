@@ -39,7 +39,9 @@ export async function conclude(call: Call, { job, isWritten }: Followed, { how }
 }
 
 /** The next call begins with the failed points, so a job that pauses for them would pause there again. */
-function adviceFor(call: Call, { state, progress, controls }: JobJson): string {
+function adviceFor(call: Call, { state, progress, controls, trial }: JobJson): string {
+  if (trial !== undefined)
+    return `To run the rest, repeat ${sameCommand(call)} without pauseAfter, or with a larger one.`;
   const advice = `Once the cause is fixed, ${sameCommand(call)} runs what is missing.`;
   if (state !== 'paused' || progress.failed === 0 || (controls.tolerate === '100%' && controls.parallel !== null))
     return advice;

@@ -157,8 +157,15 @@ async function continueJob({ io, engine: { client }, work: { request } }: Call, 
     printWarnings(io, await client.set(id, controls, isEmpty(metadata) ? undefined : metadata));
   }
   if (!hasEnded && retried > 0) await client.retry(id);
-  else if (state === 'paused' && !(await waitsForOthers(client, found))) await client.resume(id);
+  else if (state === 'paused' && !repeatsTrial(request, found) && !(await waitsForOthers(client, found))) {
+    await client.resume(id);
+  }
   return { job: found, how: 'continued', retried };
+}
+
+/** The command that has made a trial must not run the rest when it is repeated. */
+function repeatsTrial({ options }: Work['request'], { trial, controls }: JobJson): boolean {
+  return trial !== undefined && options?.pauseAfter === controls.pauseAfter;
 }
 
 /** A resume would let a job start before the one that it follows. */

@@ -66,6 +66,7 @@ export type CliClient = Pick<
   | 'tokens'
   | 'audit'
   | 'namespaces'
+  | 'namedLimits'
 > & { map(id: string, options?: MapOptions): Promise<JobMapJson> };
 
 export interface Interruptible {

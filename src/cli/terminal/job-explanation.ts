@@ -8,6 +8,7 @@ import { hasFailures } from '../../api/job-findings.ts';
 import type { FailedJson, FailuresJson, JobJson } from '../../api/jobs.ts';
 import { partitionFailureRows } from '../../api/partitions.ts';
 import { noChangeWarning } from '../../api/sink-text.ts';
+import { spendingText, trialLines } from '../../api/spending-text.ts';
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
@@ -15,7 +16,7 @@ import { optionWords, shellWord } from '../../base/shell.ts';
 import { hasPausedItself } from '../../state/model/pause-notices.ts';
 import { reasonText } from '../../web/text/sentences.ts';
 import { type CliClient, type CliIo, hint, inNamespace } from './io.ts';
-import { plainText } from './render.ts';
+import { plainText, renderSeconds } from './render.ts';
 
 /** For all of them there is `job failures`. */
 const GROUPS_SHOWN = 5;
@@ -56,10 +57,22 @@ export async function explainEnd(
   const text = [
     warning === null ? '' : `WARNING: ${warning}\n`,
     reason === null ? '' : `The job is paused: ${hint(own, reason)}\n`,
+    trialText(job),
+    job.spent === undefined || job.trial !== undefined ? '' : `Spent: ${spendingText(job)}.\n`,
+    job.limitWarning === undefined ? '' : `WARNING: ${job.limitWarning}\n`,
     job.state === 'cancelled' ? '' : await errorsText(client, job),
     nextSteps(io, job, options),
   ].join('');
   if (text !== '') io.stderr.write(text);
+}
+
+/** Empty unless the job has paused at the end of its trial. */
+export function trialText(job: JobJson): string {
+  // A trial of fast points may take less than a second.
+  const duration = (seconds: number) => (seconds < 10 ? `${seconds.toFixed(1)}s` : renderSeconds(seconds));
+  return trialLines(job, duration)
+    .map((line) => `${line}\n`)
+    .join('');
 }
 
 /** The largest groups, each with its number of points and an example. Empty without errors. */
@@ -126,7 +139,10 @@ export function nextSteps(io: CliIo, job: JobJson, { next, codePaths }: ExplainO
     mayResume ? step(failed > 0 ? 'To continue with the others' : 'To continue', 'resume') : '',
   ].join('');
   const repair = `${commandLine(own, 'To go on with repaired code', failed > 0 ? 'retry' : 'resume', id).trimEnd()} ${codeOptionText(job, codePaths)}\n`;
-  const mayRepair = job.code !== undefined && codePaths !== null && (failed > 0 || (mayResume && hasPausedItself(job)));
+  const mayRepair =
+    job.code !== undefined &&
+    codePaths !== null &&
+    (failed > 0 || (mayResume && hasPausedItself(job) && job.trial === undefined));
   return [
     partitions?.skipped ? step('Failed rows were skipped. To list them', 'verify') : '',
     hasFailures(job) ? step('To list all failures', 'failures') : '',

@@ -6,6 +6,7 @@ import type { JobJson, RangeJson } from '../../api/jobs.ts';
 import { withControlsSpelled } from '../../base/control-characters.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { withoutPasswordFields, withoutPasswords } from '../../base/secrets.ts';
+import { readUnits, unitsText } from '../../base/spending.ts';
 import type { Json } from '../../base/types.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { type Style, styled } from './escape-codes.ts';
@@ -44,7 +45,16 @@ export function renderFields(fields: readonly (readonly [name: string, value: st
 /** `key=value key=value`, without settings that are null, and without passwords; objects as JSON. */
 export function renderSettings(settings: object): string {
   const given = Object.entries(withoutPasswordFields(settings)).filter(([, value]) => value !== null);
-  return given.map(([name, value]) => `${name}=${typeof value === 'object' ? JSON.stringify(value) : value}`).join(' ');
+  const texts = given.map(([name, value]) => [name, settingText(name, value)] as const);
+  return texts.flatMap(([name, text]) => (text === null ? [] : [`${name}=${text}`])).join(' ');
+}
+
+/** As it is typed; null for one that says nothing. */
+function settingText(name: string, value: unknown): string | null {
+  if (name === 'limits' && Array.isArray(value)) return value.length === 0 ? null : value.join();
+  const budget = name === 'budget' ? readUnits(value) : null;
+  if (budget !== null && 'units' in budget) return unitsText(budget.units);
+  return typeof value === 'object' ? JSON.stringify(value) : String(value);
 }
 
 /** `team=growth tier=gold` */

@@ -18,7 +18,15 @@ import {
 } from '../request/request-schema.ts';
 
 /** Null means unlimited for these. */
-const UNBOUNDED: readonly string[] = ['maxConcurrency', 'parallel', 'pointsPerSecond', 'pauseAfter'];
+const UNBOUNDED: readonly string[] = [
+  'maxConcurrency',
+  'parallel',
+  'pointsPerSecond',
+  'pauseAfter',
+  'rate',
+  'limits',
+  'budget',
+];
 export const changesSchema = z.strictObject({
   options: jsonObject.optional(),
   metadata: jsonObject.optional(),

@@ -54,6 +54,7 @@ export const JOB_ACTION_ROUTES: readonly Route<HttpContext>[] = [
         metadata === null ? 0 : SINCE.specChanges,
         controls?.parallel === undefined ? 0 : SINCE.widths,
         controls?.pauseAfter === undefined ? 0 : SINCE.trials,
+        ['rate', 'limits', 'budget'].some((name) => Object.hasOwn(controls ?? {}, name)) ? SINCE.namedLimits : 0,
       );
       const refusal = version === 0 ? null : context.api.refusalBefore(version);
       if (refusal !== null) throw refusal;

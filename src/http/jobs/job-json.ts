@@ -34,6 +34,7 @@ import type { FailedRange, JobView, Uncertain } from '../../state/model/views.ts
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { codeJson } from '../code/sent-code.ts';
 import { codeChangeOf, versionRanges, versionsIn } from '../code/versions.ts';
+import { estimatesOf } from './job-estimates.ts';
 import type { JobSpeed } from './job-speed.ts';
 import { summaryJson } from './partitions.ts';
 
@@ -45,6 +46,7 @@ interface JobContext {
   readonly undelivered: UndeliveredJson | null;
   /** Null unless all that is wrong with it has been acknowledged. */
   readonly acknowledgedAt?: number | null;
+  readonly limitWarning?: string | null;
   /** Of a job over a stream. */
   readonly lag: Pick<ProgressJson, 'lagRows' | 'lagMs'> | null;
 }
@@ -81,6 +83,8 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     ...(context.undelivered !== null && { undelivered: context.undelivered }),
     ...(context.acknowledgedAt != null && { acknowledgedAt: isoTime(context.acknowledgedAt) }),
     progress: { ...progressJson(job, context.speed), ...context.lag },
+    ...estimatesOf(job),
+    ...(context.limitWarning != null && { limitWarning: context.limitWarning }),
     run: job.run,
     createdAt: isoTime(job.createdAt),
     startedAt: job.startedAt === null ? null : isoTime(job.startedAt),

@@ -131,6 +131,7 @@ export function checkProtocol(api: NodeApi, { spec: { name, options }, metadata,
     (options.backoffMs ?? options.backoffMaxMs) === null ? 0 : SINCE.deferrals,
     options.parallel === null ? 0 : SINCE.widths,
     options.pauseAfter === null ? 0 : SINCE.trials,
+    (options.rate ?? options.budget ?? options.limits[0] ?? null) === null ? 0 : SINCE.namedLimits,
     needsHookSecrets(options) ? SINCE.hookSecrets : 0,
   );
   const refusal = version === 0 ? null : api.refusalBefore(version);

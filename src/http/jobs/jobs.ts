@@ -6,6 +6,7 @@ import type { FastifyRequest } from 'fastify';
 import type { JobJson } from '../../api/jobs.ts';
 import { lagOf } from '../../metrics/stream-lag.ts';
 import { hookRights } from '../../state/model/hook-rights.ts';
+import { limitWarning } from '../../state/model/metering.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { pageOf } from '../openapi/operation.ts';
 import type { HttpContext } from '../request/context.ts';
@@ -91,6 +92,7 @@ function jobViewer({ api, live }: HttpContext, request: FastifyRequest, table: S
       reason: reasonOf(job),
       undelivered: undeliveredOf(api, job, rights),
       acknowledgedAt: acknowledgedAt(api, table, job),
+      limitWarning: limitWarning(job, table),
       lag: lagOf(job, table, now),
     });
 }

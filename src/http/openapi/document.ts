@@ -23,6 +23,7 @@ Errors are problem documents (RFC 9457) with a \`code\`; \`retryable\` says whet
 const TAGS = {
   Jobs: 'Submit, watch and control jobs',
   Schedules: 'Jobs that are submitted at the times of a cron expression',
+  Limits: 'Rates and numbers of tasks that jobs share',
   Datasets: 'Named tables',
   Streams: 'Rows that grow until the stream is sealed',
   Queries: 'SQL over datasets',

@@ -38,7 +38,7 @@ export function accepted(schema: z.ZodType, later: { readonly [field: string]: S
 }
 
 /** Numbers with these names may have a fraction. All others are integers, which neither TypeScript nor zod's `refine` says. */
-const FRACTIONS = /(PerSecond|PerPoint|Seconds|Rate|holdAbove)$/;
+const FRACTIONS = /(PerSecond|PerPoint|Seconds|Rate|holdAbove|^seconds|^share|^Units)$/;
 const TIMES = /^(at|time|since|until|\w+(At|Since))$/;
 /** Any value. */
 const FREE = 'Json';

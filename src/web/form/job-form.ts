@@ -63,6 +63,7 @@ export const OPTION_NAMES = [
   'maxAttempts',
   'taskTimeoutMs',
   'tolerate',
+  'pauseAfter',
   'delivery',
 ] as const;
 
@@ -79,6 +80,7 @@ export const OPTION_DEFAULTS = {
   dryRun: false,
   requires: [],
   skipFailed: false,
+  limits: [],
 } as const;
 
 /** They are about one submit, and not about the work. */

@@ -17,6 +17,7 @@ const OPTIONS: { readonly [name in OptionName]: readonly [label: string, hint: s
   maxAttempts: ['Attempts at a point', 'Before it counts as failed.', String(OPTION_DEFAULTS.maxAttempts)],
   taskTimeoutMs: ['Time limit of an attempt', 'In milliseconds.', 'none'],
   tolerate: ['Tolerated failures', 'Points, or 5%. With more, the job pauses.', String(OPTION_DEFAULTS.tolerate)],
+  pauseAfter: ['Pause after', 'Points, or 1%: a trial with real effects.', 'no pause'],
   delivery: ['Delivery', 'What happens to the points that a lost worker had begun.', 'that of the job type'],
 };
 

@@ -4,6 +4,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { JobJson } from '../../api/jobs.ts';
+import { unitsText } from '../../base/spending.ts';
 import type { Controls as ControlValues } from '../../state/model/job-types.ts';
 import { useMay } from '../data/access.ts';
 import { controlAction, type Setting } from '../data/actions.ts';
@@ -27,16 +28,23 @@ const MORE_FIELDS: readonly Field[] = [
   { name: 'weight', label: 'Weight', hint: 'share of the slots', empty: null },
   { name: 'tolerate', label: 'Tolerated failures', hint: 'points, or 5%', empty: null },
 ];
+const LIMIT_FIELDS: readonly Field[] = [
+  { name: 'pauseAfter', label: 'Pause after', hint: 'points from the start, or 1%', empty: 'no pause' },
+  { name: 'rate', label: 'Rate', hint: 'points, as 20/min', empty: 'no limit' },
+  { name: 'limits', label: 'Limits', hint: 'names, with commas', empty: 'none' },
+  { name: 'budget', label: 'Budget', hint: 'as tokens:50e6', empty: 'none' },
+];
 
 export function Controls({ job }: { readonly job: JobJson }): JSX.Element | null {
   const may = useMay();
   const [edited, setEdited] = useState<{ readonly [name: string]: string }>({});
   if (!may('operate')) return null;
   const changes = Object.fromEntries(
-    [...FIELDS, ...MORE_FIELDS].flatMap((field) => {
+    [...FIELDS, ...MORE_FIELDS, ...LIMIT_FIELDS].flatMap((field) => {
       const text = edited[field.name];
-      const value = text === undefined ? job.controls[field.name] : settingOf(text, field);
-      return value === job.controls[field.name] ? [] : [[field.name, value]];
+      const present = presentOf(job.controls, field.name);
+      const value = text === undefined ? present : settingOf(text, field);
+      return value === present ? [] : [[field.name, value]];
     }),
   );
   const input = ({ name, label, hint, empty }: Field): JSX.Element => (
@@ -45,9 +53,9 @@ export function Controls({ job }: { readonly job: JobJson }): JSX.Element | null
         {label} <small>{hint}</small>
       </span>
       <input
-        value={edited[name] ?? String(job.controls[name] ?? '')}
+        value={edited[name] ?? String(presentOf(job.controls, name) ?? '')}
         placeholder={empty ?? ''}
-        inputMode={name === 'tolerate' ? 'text' : 'numeric'}
+        inputMode={name === 'tolerate' || LIMIT_FIELDS.some((field) => field.name === name) ? 'text' : 'numeric'}
         onInput={(event) => setEdited({ ...edited, [name]: event.currentTarget.value })}
       />
     </label>
@@ -60,6 +68,10 @@ export function Controls({ job }: { readonly job: JobJson }): JSX.Element | null
         <summary>Priority and failures</summary>
         {MORE_FIELDS.map(input)}
       </details>
+      <details>
+        <summary>Trial, limits and budget</summary>
+        {LIMIT_FIELDS.map(input)}
+      </details>
       <Act
         action={controlAction(job, changes)}
         disabled={Object.keys(changes).length === 0}
@@ -68,6 +80,13 @@ export function Controls({ job }: { readonly job: JobJson }): JSX.Element | null
       />
     </section>
   );
+}
+
+/** As it is typed. An older node lacks some controls. */
+function presentOf(controls: ControlValues, name: keyof ControlValues): Setting {
+  if (name === 'limits') return controls.limits?.join() || null;
+  if (name === 'budget') return unitsText(controls.budget ?? {}) || null;
+  return controls[name] ?? null;
 }
 
 /** The node checks the value and says what is wrong with it. */

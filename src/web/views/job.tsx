@@ -8,6 +8,7 @@ import type { JobMapJson } from '../../api/job-map.ts';
 import { summaryOf } from '../../api/job-summary.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { noChangeWarning } from '../../api/sink-text.ts';
+import { spendingText, trialLines } from '../../api/spending-text.ts';
 import { useMay } from '../data/access.ts';
 import { jobAction, retryAction } from '../data/actions.ts';
 import { useEvents } from '../data/events.ts';
@@ -135,6 +136,7 @@ function Known({ job, query, everyMs }: KnownProps): JSX.Element {
           <strong>Warning:</strong> {warning}
         </p>
       ))}
+      <Spending job={job} />
       {isOutdated(job) ? (
         <p class="quiet">What follows is from before the end, and may lack the last points.</p>
       ) : (
@@ -244,6 +246,22 @@ function Head({ job }: { readonly job: JobJson }): JSX.Element {
         ) : null}
       </div>
     </header>
+  );
+}
+
+/** The outcome of a trial, or else what the job has spent. */
+function Spending({ job }: { readonly job: JobJson }): JSX.Element {
+  const spent = spendingText(job);
+  return (
+    <>
+      {job.trial === undefined ? null : (
+        <p class="note" role="status">
+          {trialLines(job, duration).join(' ')}
+        </p>
+      )}
+      {spent === null || job.trial !== undefined ? null : <p>Spent: {spent}.</p>}
+      {job.limitWarning === undefined ? null : <p class="reason">{capitalised(job.limitWarning)}</p>}
+    </>
   );
 }
 

@@ -13,7 +13,14 @@ import { KeyedJob } from '../partitions/keyed-job.ts';
 /** In every text of a team: cells, titles, metadata, keys and printed lines. */
 export const CONTENT = 'confidential';
 export const TEAM_JOB = { name: MAIL, title: CONTENT, metadata: { note: CONTENT } };
-export const NAMES = { dataset: 'ledger', stream: 'postings', reader: 'auditor', schedule: 'nightly', runner: 'clerk' };
+export const NAMES = {
+  dataset: 'ledger',
+  stream: 'postings',
+  reader: 'auditor',
+  schedule: 'nightly',
+  runner: 'clerk',
+  limit: 'vendor',
+};
 
 /** A schedule of each team holds it. */
 export const CODE = functionCode();
@@ -96,6 +103,7 @@ export class Team {
     await this.#asAdmin({ method: 'PUT', path: `${stream}/readers/${NAMES.reader}`, body: { row: 0 } });
     const schedule = { cron: '0 3 * * *', job: { ...TEAM_JOB, start: 0, end: 1 } };
     await this.#asAdmin({ method: 'PUT', path: `/v1/schedules/${NAMES.schedule}`, body: schedule });
+    await this.#asAdmin({ method: 'PUT', path: `/v1/limits/${NAMES.limit}`, body: { tasks: 4 } });
     const code = JSON.parse(await this.#asAdmin({ method: 'PUT', path: `/v1/code/${CODE.version}`, ...UPLOAD }));
     const withCode = { ...schedule, job: { ...CODE_JOB, code } };
     await this.#asAdmin({ method: 'PUT', path: '/v1/schedules/with-code', body: withCode });
@@ -126,7 +134,7 @@ export class Team {
 
   /** All that it has, as an administrator sees it. */
   contents(): Promise<readonly string[]> {
-    const lists = ['jobs', 'datasets', 'streams', 'schedules', 'workers'];
+    const lists = ['jobs', 'datasets', 'streams', 'schedules', 'limits', 'workers'];
     return Promise.all(lists.map((list) => this.#asAdmin({ method: 'GET', path: `/v1/${list}` })));
   }
 

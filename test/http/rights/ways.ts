@@ -95,6 +95,11 @@ export const ROUTE_WAYS: Readonly<Record<RouteName, Way>> = {
   'PUT /v1/schedules/:key': name('operate', { body: { cron: '0 4 * * *', job: JOB } }),
   'DELETE /v1/schedules/:key': object('operate'),
 
+  'GET /v1/limits': list('read'),
+  'GET /v1/limits/:name': object('read'),
+  'PUT /v1/limits/:name': name('operate', { body: { requests: '1/s' } }),
+  'DELETE /v1/limits/:name': object('operate'),
+
   'GET /v1/datasets': list('read'),
   'GET /v1/datasets/:name': object('read'),
   'GET /v1/datasets/:name/info': object('read'),
@@ -194,6 +199,7 @@ export function questionOf(route: RouteName, { query, isKeyed, body, type, until
     .replace('workers/:id', `workers/${encodeURIComponent(`@${team.namespace}/${NAMES.runner}`)}`)
     .replace('datasets/:name', `datasets/${NAMES.dataset}`)
     .replace('streams/:name', `streams/${NAMES.stream}`)
+    .replace('limits/:name', `limits/${NAMES.limit}`)
     .replace(':reader', NAMES.reader)
     .replace(':version', CODE.version)
     .replace(':key', NAMES.schedule)
@@ -291,6 +297,9 @@ export const FIELD_WAYS: Readonly<Record<string, FieldWay>> = {
   'options.maxAttempts': option({ maxAttempts: 1 }),
   'options.parallel': option({ parallel: 1 }),
   'options.pauseAfter': option({ pauseAfter: 1 }),
+  'options.rate': option({ rate: '1/s' }),
+  'options.budget': option({ budget: { tokens: 1 } }),
+  'options.limits': refers(() => ({ ...JOB, options: { limits: [NAMES.limit] } })),
   'options.maxConcurrency': option({ maxConcurrency: 1 }),
   'options.memoryMb': option({ memoryMb: 16 }),
   'options.pointsPerSecond': option({ pointsPerSecond: 1 }),

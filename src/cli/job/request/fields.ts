@@ -17,7 +17,7 @@ import { FieldSchema, isKeywords, typeText } from './field-schema.ts';
 import { fieldValue } from './field-value.ts';
 
 /** Flags of a submit, which a user may take for fields. */
-const FLAGS: readonly string[] = ['start', 'end', 'points', 'input', 'title', 'delivery', 'parallel'];
+const FLAGS: readonly string[] = ['start', 'end', 'points', 'input', 'title', 'delivery', 'parallel', 'rate'];
 
 interface Field {
   /** As it was typed. */

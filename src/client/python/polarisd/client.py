@@ -475,6 +475,37 @@ class PolarisClient:
                 raise
             return {"name": name}
 
+    # ---- limits
+
+    def set_limit(self, name: str, **rates: Union[str, int, None]) -> dict[str, Any]:
+        """Creates or replaces a limit: rates by unit, and `tasks` at a time. Jobs name it in their option `limits`.
+
+        >>> polaris.set_limit("models", requests="5000/min", tokens="2e6/min")
+        """
+        return self.request("PUT", _limit(name), rates)
+
+    def limit(self, name: str) -> dict[str, Any]:
+        """One limit, with its use."""
+        return self.request("GET", _limit(name))
+
+    def limits(self) -> List[dict[str, Any]]:
+        """All limits by name, with their use."""
+        page = self.request("GET", "/v1/limits")
+        found: List[dict[str, Any]] = page["limits"]
+        while page["next"] is not None:
+            page = self.request("GET", "/v1/limits", after=page["next"])
+            found += page["limits"]
+        return found
+
+    def delete_limit(self, name: str) -> None:
+        """Deletes a limit that no unfinished job names."""
+        try:
+            self.request("DELETE", _limit(name))
+        except PolarisError as error:
+            # An earlier attempt may have deleted it.
+            if not (error.unsure and error.code == "NOT_FOUND"):
+                raise
+
     # ---- keyed state
 
     def partitions(self, id: str) -> List[dict[str, Any]]:
@@ -594,6 +625,10 @@ def _log_warnings(answers: Sequence[Mapping[str, Any]]) -> None:
     # Not `warnings.warn`: with `-W error` it would raise for a job that has been submitted.
     for warning in dict.fromkeys(text for answer in answers for text in answer.get("warnings", ())):
         LOG.warning("polaris: %s", warning)
+
+
+def _limit(name: str) -> str:
+    return f"/v1/limits/{quote(name, safe='')}"
 
 
 def _job(id: str) -> str:

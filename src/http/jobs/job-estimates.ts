@@ -1,0 +1,36 @@
+/**
+ * What a job has spent and what its trial has shown, with the estimates for its rest.
+ */
+import type { JobJson, TrialJson } from '../../api/jobs.ts';
+import { addUnits, NO_UNITS } from '../../base/spending.ts';
+import { countPoints } from '../../state/model/selection.ts';
+import { hasEndedTrial, hasReachedPause, trialSize } from '../../state/model/trial.ts';
+import type { JobView } from '../../state/model/views.ts';
+
+export function estimatesOf(job: JobView): Pick<JobJson, 'trial' | 'spent' | 'restSpending'> {
+  const trial = trialOf(job);
+  const { spent } = job;
+  if (Object.keys(spent).length === 0) return trial === null ? {} : { trial };
+  const { worked, rest } = trial ?? pointsWorked(job);
+  const hasRest = job.finishedAt === null && worked > 0 && rest !== null && rest > 0;
+  return { ...(trial && { trial }), spent, ...(hasRest && { restSpending: addUnits(NO_UNITS, spent, rest / worked) }) };
+}
+
+function pointsWorked(job: JobView): Pick<TrialJson, 'worked' | 'rest'> {
+  const { total, open } = countPoints(job);
+  return { worked: total - open, rest: job.isOpenEnded ? null : open };
+}
+
+function trialOf(job: JobView): TrialJson | null {
+  const { spec, controls, trial: clock } = job;
+  if (controls.pauseAfter === null || !hasEndedTrial(job) || !hasReachedPause(job)) return null;
+  const points = pointsWorked(job);
+  const total = spec.placedPause?.total;
+  const rows = total === undefined ? 0 : trialSize(controls.pauseAfter, total);
+  const { worked, rest } = total === undefined ? points : { worked: rows, rest: Math.max(0, total - rows) };
+  const seconds = (clock?.ms ?? 0) / 1_000;
+  // A pause that was set later has timed only the last points.
+  const timed = clock === null ? 0 : (worked * (points.worked - clock.pointsBefore)) / points.worked;
+  const restSeconds = rest !== null && timed > 0 ? (seconds * rest) / timed : null;
+  return { unit: total === undefined ? 'points' : 'rows', worked, rest, seconds, restSeconds };
+}
