@@ -1,6 +1,6 @@
 /**
  * What a repeated command asks of its job that the job does not have: another `-j`, rate or guard. What the command leaves out stays
- * as it is, so a change by `job set` survives a crash.
+ * as it is, so a change by `job set` survives a crash; only a trial that has ended is lifted.
  */
 import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
@@ -39,9 +39,11 @@ export function adjustmentsOf({ name, options = {}, metadata = {} }: SubmitReque
   const [controls, submitted] = [job.controls as object as Fields, job.options as object as Fields];
   const present = job.metadata as Fields;
   const { settable, fixed } = tuningOf(name);
+  // A retry of its failed points would pause at the same place again.
+  const ended = job.trial === undefined ? [] : ['pauseAfter'];
   const fixedOptions = given.filter((option) => !isControl(option));
   return {
-    controls: pick(wanted, differing(given.filter(isControl), wanted, controls)),
+    controls: pick(wanted, differing([...new Set([...given.filter(isControl), ...ended])], wanted, controls)),
     metadata: pick(metadata, differing(settable, metadata, present)),
     kept: {
       ...pick(submitted, differing(fixedOptions, wanted, submitted)),

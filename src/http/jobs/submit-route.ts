@@ -36,6 +36,7 @@ export const SUBMIT_ERRORS = [
   'UNKNOWN_JOB_TYPE',
   'BAD_METADATA',
   'BAD_OPTION',
+  'NOT_FOUND',
   'TOO_MANY_JOBS',
   ...CODE_ERRORS,
 ] as const;

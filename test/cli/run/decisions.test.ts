@@ -65,6 +65,13 @@ describe('the key of a run', () => {
 describe('a repeated command', () => {
   const job = jobOf({ metadata: { ...FIELDS, batchRows: 5, lagMax: 1 } });
 
+  test('lifts a trial that has ended, unless it still has its pauseAfter', () => {
+    const trial = { unit: 'points', worked: 5, rest: 5, seconds: 1, restSeconds: 1 } as const;
+    const tried = { ...job, trial, controls: { ...job.controls, pauseAfter: 5 } };
+    const controlsWith = (options: object) => adjustmentsOf({ name: 'sql', options }, tried).controls;
+    expect([controlsWith({}), controlsWith({ pauseAfter: 5 })]).toEqual([{ pauseAfter: null }, {}]);
+  });
+
   test('changes what differs, names what cannot change, and leaves what it does not give', () => {
     const options = { parallel: 3, priority: 0, commitEvery: 7, maxAttempts: 3, at: 99 };
     const request = { name: 'sql', options, metadata: { ...FIELDS, batchRows: 9 } };

@@ -295,7 +295,9 @@ describe('fields and options of a job', () => {
     expect(await ask(cluster, owner.token('submit'), question)).toMatchObject({ outcome: 'ok' });
   });
 
-  const unchangeable = having('runs', 'calls', 'refers').filter(([name]) => name.startsWith('options.'));
+  // Limits are a control, and a name finds only those of the job's namespace.
+  const isFixed = (name: string) => name.startsWith('options.') && name !== 'options.limits';
+  const unchangeable = having('runs', 'calls', 'refers').filter(([name]) => isFixed(name));
   test.each(unchangeable)('%s cannot be added after the submit', async (_name, { job }) => {
     const { options } = job(team) as { readonly options: object };
     expect(

@@ -130,6 +130,7 @@ export const ROUTE_WAYS: Readonly<Record<RouteName, Way>> = {
   'POST /v1/tasks/:epoch/progress': session({ cursor: 2 }),
   'POST /v1/tasks/:epoch/complete': session({ cursor: 4 }),
   'POST /v1/tasks/:epoch/release': session({ cursor: 2 }),
+  'POST /v1/tasks/:epoch/demand': session({ sequence: 1, calls: 0 }),
   'POST /v1/tasks/:epoch/fail': session({ cursor: 2, error: 'no' }),
   'POST /v1/tasks/reports': session({ reports: [{ kind: 'progress', epoch: 1, cursor: 2 }] }),
   'GET /v1/tasks/:epoch': object('worker'),
