@@ -76,6 +76,8 @@ export const INTERNAL_NAMES: readonly string[] = [
   // How much a message or a screen shows.
   `BAR_MAX CANDIDATES_MAX FOLLOWED_MAX HELP_WIDTH_MAX LISTED_MAX PLAN_LINES_MAX QUERY_ERROR_CHARACTERS_MAX
   QUERY_NEIGHBOURS_MAX QUOTED_MAX REASON_LENGTH_MAX THROTTLE_REASON_MAX`,
+  // Sizes of the batches and outputs of a backfill with `select`, and a line of its dry run.
+  'EMITTED_ROWS_MAX FIRST_ROWS_MAX GROWTH_MAX LINE_LENGTH_MAX',
   // Of protocol version 1, which docs/guides/upgrade.md describes.
   'METADATA_TOTAL_BYTES_MAX OPEN_JOBS_MAX_BEFORE',
   // No bounds, despite their names.
