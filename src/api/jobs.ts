@@ -154,6 +154,8 @@ export interface SinkJson {
   readonly confirmedAt: string | null;
   /** Rows that the job has changed: exact with a confirmation, and some seconds old before. Null without a count. */
   readonly changed: number | null;
+  /** Rows that the job has read and not written, counted with `changed`. Absent without a count. */
+  readonly unwritten?: number;
   /** Acknowledged points that it lacked at some time. They ran again, or are failed. */
   readonly lostPoints: number;
 }

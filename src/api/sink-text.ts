@@ -3,21 +3,27 @@
  */
 import type { JobJson, SinkJson, VerifyJson } from './jobs.ts';
 
-/** `1,000 rows changed`; null without a count. */
-export function changedText(sink: Pick<SinkJson, 'changed'> | undefined): string | null {
-  const changed = sink?.changed ?? null;
-  return changed === null ? null : `${changed.toLocaleString('en-US')} ${changed === 1 ? 'row' : 'rows'} changed`;
+/** `1,000 rows changed, 2 rows read and not written`; null without a count. */
+export function changedText(sink: Pick<SinkJson, 'changed' | 'unwritten'> | undefined): string | null {
+  const { changed = null, unwritten = 0 } = sink ?? {};
+  const parts = [changed !== null && `${rowsText(changed)} changed`, unwritten > 0 && unwrittenText(unwritten)];
+  return parts.filter(Boolean).join(', ') || null;
 }
 
 /** Of a backfill with `select`: rows that changed meanwhile, or that its code has left out. */
 export function unwrittenText(rows: number): string {
-  return `${rows.toLocaleString('en-US')} ${rows === 1 ? 'row was' : 'rows were'} read and not written`;
+  return `${rowsText(rows)} read and not written`;
+}
+
+function rowsText(rows: number): string {
+  return `${rows.toLocaleString('en-US')} ${rows === 1 ? 'row' : 'rows'}`;
 }
 
 /** A job that ran through without an effect most often has a wrong condition, or the wrong database. */
 export function noChangeWarning({ state, sink }: Pick<JobJson, 'state' | 'sink'>): string | null {
   if (state !== 'done' || sink?.changed !== 0) return null;
-  return 'The job changed no row. If it should have, check its condition and its database.';
+  const unwritten = sink.unwritten ? ` (${unwrittenText(sink.unwritten)})` : '';
+  return `The job changed no row${unwritten}. If it should have, check its condition and its database.`;
 }
 
 const EARLIER_PROGRESS = 'has the progress of an earlier job with the id';

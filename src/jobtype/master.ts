@@ -126,6 +126,8 @@ export interface SinkContents {
   readonly held: readonly Range[];
   /** Number of rows that the job has changed. Absent or null: the sink does not count them. */
   readonly changed?: number | null;
+  /** Number of rows that it has read and not written, such as those that changed meanwhile. */
+  readonly unwritten?: number | null;
 }
 
 /** The job whose outputs are being collected. */

@@ -418,9 +418,9 @@ export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
   'merge-failed': { kind: 'merge-failed', at: AT + 46, job: JOB_3, error: 'too many columns' },
   'sink-answered': {
     ...{ kind: 'sink-answered', at: AT + 47, job: JOB_5, by: BY },
-    answer: { coveredPoints: 1_000, losses: 0, lost: [{ start: 300, end: 400 }], changed: 70_000 },
+    answer: { coveredPoints: 1_000, losses: 0, lost: [{ start: 300, end: 400 }], changed: 70_000, unwritten: 12 },
   },
-  'sink-counted': { kind: 'sink-counted', at: AT + 48, job: JOB_5, changed: 65_536 },
+  'sink-counted': { kind: 'sink-counted', at: AT + 48, job: JOB_5, changed: 65_536, unwritten: 7 },
   'sink-failed': { kind: 'sink-failed', at: AT + 49, job: JOB_5, error: 'permission denied' },
   'start-job': {
     ...{ kind: 'start-job', at: AT + 51, id: JOB_6 },

@@ -317,10 +317,16 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
         { start: 2 ** 40, end: 2 ** 52 },
       ]),
       changed: fc.option(natural),
+      unwritten: fc.option(natural, { nil: undefined }),
     }),
     by,
   }),
-  'sink-counted': fc.record({ at: natural, job: id, changed: natural }),
+  'sink-counted': fc.record({
+    at: natural,
+    job: id,
+    changed: natural,
+    unwritten: natural,
+  }),
   'sink-failed': fc.record({ at: natural, job: id, error: fc.string() }),
   'start-job': fc.record({
     at: natural,

@@ -189,9 +189,11 @@ describe('a finished job', () => {
 
   test('keeps the count of its confirmation', () => {
     const pen = worked();
+    pen.apply({ kind: 'sink-counted', job: jobId(1), changed: 30, unwritten: 2 });
+    expect(pen.job().sink).toMatchObject({ changed: 30, unwritten: 2 });
     pen.answer([], 100);
-    pen.apply({ kind: 'sink-counted', job: jobId(1), changed: 40 });
-    expect(pen.job().sink?.changed).toBe(100);
+    pen.apply({ kind: 'sink-counted', job: jobId(1), changed: 40, unwritten: 3 });
+    expect(pen.job().sink).toMatchObject({ changed: 100, unwritten: undefined });
   });
 });
 

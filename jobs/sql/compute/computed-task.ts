@@ -8,7 +8,7 @@
  * the fence has it on disk · each part that is not delivered is followed by a smaller one, or fails.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { must } from '../../../src/base/assert.ts';
+import { assert, must } from '../../../src/base/assert.ts';
 import { errorText, PolarisError, waitReason } from '../../../src/base/errors.ts';
 import type { Point, Range } from '../../../src/base/types.ts';
 import type { SlidingWindow } from '../../../src/jobhost/function/sliding-calls.ts';
@@ -29,7 +29,7 @@ import { Flow, type FlowOptions } from './flow.ts';
 import type { HeldRow } from './held-rows.ts';
 import { TooMuch } from './source.ts';
 import type { Failed } from './step.ts';
-import { ForeignRows } from './target.ts';
+import { ForeignRows, NotEmitted } from './target.ts';
 
 /** So long a task that holds answers waits by itself for a locked row or a lost server. Giving them up means paying again. */
 const HOLDING_MS_MAX = 60_000;
@@ -106,6 +106,7 @@ class ComputedTask {
     }
     const { interruption } = this.#flow;
     if (interruption !== null) throw interruption.thrown;
+    assert(this.#settled >= this.#taken, 'a task that returns has no open points, since the return acknowledges them');
   }
 
   get #flow(): Flow {
@@ -320,6 +321,7 @@ class ComputedTask {
   async #threw(ready: Ready, part: Part, rows: Rows, thrown: unknown): Promise<boolean> {
     const { session, table } = ready;
     if (thrown instanceof PolarisError || thrown instanceof FenceMoved) throw thrown;
+    if (thrown instanceof NotEmitted) return this.#interrupt(thrown.cause);
     const failure = failureOf(session, thrown);
     if (failure === 'away') {
       this.#isHeldUnwritten = false;

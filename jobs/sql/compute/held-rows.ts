@@ -25,28 +25,28 @@ export class HeldRows<Output> {
 
   /**
    * The held row for each selected one; those that are new have no outcome. A row that differs, as with `now()` in the select, is
-   * the only one that is held with its key.
+   * found by its key, unless that leaves a choice.
    *
    * @param key the places of the key among the cells
    */
   match(selected: readonly Cells[], key: readonly number[]): readonly HeldRow<Output>[] {
     const found: (HeldRow<Output> | undefined)[] = selected.map(() => undefined);
     const free = new Set(this.#rows);
-    const pair = (nameOf: (cells: Cells) => string, candidatesMax: number): void => {
-      if (free.size === 0 || !found.includes(undefined)) return;
-      const byName = new Map<string, HeldRow<Output>[]>();
-      for (const row of free) {
-        const name = nameOf(row.cells);
-        if (byName.get(name)?.push(row) === undefined) byName.set(name, [row]);
-      }
-      for (const [at, cells] of selected.entries()) {
-        const candidates = found[at] === undefined ? (byName.get(nameOf(cells)) ?? []) : [];
-        const row = candidates.length <= candidatesMax ? candidates.shift() : undefined;
-        if (row !== undefined && free.delete(row)) found[at] = row;
+    const pair = (nameOf: (cells: Cells) => string, rowsMax: number): void => {
+      if (free.size === 0) return;
+      const open = [...selected.keys()].filter((at) => found[at] === undefined);
+      const held = groupsOf(free, ({ cells }) => nameOf(cells));
+      for (const [name, places] of groupsOf(open, (at) => nameOf(selected[at]!))) {
+        const candidates = held.get(name) ?? [];
+        if (Math.max(candidates.length, places.length) > rowsMax) continue;
+        for (const [index, row] of candidates.slice(0, places.length).entries()) {
+          found[places[index]!] = row;
+          free.delete(row);
+        }
       }
     };
     pair((cells) => JSON.stringify(cells), Number.POSITIVE_INFINITY);
-    if (key.length > 0) pair((cells) => JSON.stringify(key.map((at) => cells[at])), 1);
+    if (key.length > 0 && found.includes(undefined)) pair((cells) => JSON.stringify(key.map((at) => cells[at])), 1);
     const rows = selected.map((cells, at) => found[at] ?? { cells, outcome: null });
     for (const row of rows) this.#rows.add(row);
     return rows;
@@ -60,4 +60,13 @@ export class HeldRows<Output> {
   clear(): void {
     this.#rows.clear();
   }
+}
+
+function groupsOf<Item>(items: Iterable<Item>, nameOf: (item: Item) => string): ReadonlyMap<string, readonly Item[]> {
+  const groups = new Map<string, Item[]>();
+  for (const item of items) {
+    const name = nameOf(item);
+    if (groups.get(name)?.push(item) === undefined) groups.set(name, [item]);
+  }
+  return groups;
 }

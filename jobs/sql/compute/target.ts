@@ -2,6 +2,7 @@
  * Target: where the answered rows of a task go. That is the statements of the job, or without any its result.
  */
 import { unwrittenText } from '../../../src/api/sink-text.ts';
+import { errorText } from '../../../src/base/errors.ts';
 import type { Range } from '../../../src/base/types.ts';
 import { MIB } from '../../../src/base/units.ts';
 import type { SlidingWindow } from '../../../src/jobhost/function/sliding-calls.ts';
@@ -48,12 +49,15 @@ export interface Target<Output> {
   outputOf(cells: Cells, answer: Answer): Output;
   /** How many times these outputs fit into one delivery; below 1 they are to be split. */
   room(outputs: readonly Output[]): number;
-  /** @throws WrongRows, ForeignRows, FenceMoved, and errors of the server */
+  /** @throws WrongRows, ForeignRows, FenceMoved, NotEmitted, and errors of the server */
   deliver(connected: Connected, delivery: Delivery<Output>): Promise<void>;
 }
 
 /** A statement has changed rows that are not of its batch. The transaction is rolled back. */
 export class ForeignRows extends Error {}
+
+/** The result lacks rows that the progress of the task counts as done, so the task must end with the cause. */
+export class NotEmitted extends Error {}
 
 export class Statements implements Target<string> {
   readonly keepsParts = true;
@@ -91,7 +95,9 @@ export class Statements implements Target<string> {
     await commit(async () => {
       if (statements.length === 0 && check === null) return { changed: 0, unwritten };
       const { changed, counts, ms } = await runBatch(session, { statements, check }, table, bounds);
-      this.#size.took(ms, 2 * outputs.length >= this.rows);
+      // The time that a write of the intended size would take. Fewer rows show mostly its fixed cost.
+      const isFull = 2 * outputs.length >= this.rows;
+      this.#size.took(isFull ? (ms * this.rows) / outputs.length : ms, isFull);
       const written = statements.map((statement, at) =>
         this.#written(connected, statement, counts[at] ?? 0, outputs.length),
       );
@@ -150,7 +156,9 @@ export class Result implements Target<object> {
   async deliver(_: Connected, { outputs, points, commit }: Delivery<object>): Promise<void> {
     await commit(null);
     for (let at = 0; at < outputs.length; at += EMITTED_ROWS_MAX) {
-      await this.#window.emit(outputs.slice(at, at + EMITTED_ROWS_MAX), points);
+      await this.#window.emit(outputs.slice(at, at + EMITTED_ROWS_MAX), points).catch((cause) => {
+        throw new NotEmitted(errorText(cause), { cause });
+      });
     }
   }
 }

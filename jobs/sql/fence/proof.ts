@@ -3,7 +3,7 @@
  *
  * Invariant: only a server that accepts writes answers, since a replica may lack what its primary has.
  */
-import { earlierProgressText, unwrittenText } from '../../../src/api/sink-text.ts';
+import { earlierProgressText } from '../../../src/api/sink-text.ts';
 import { errorText } from '../../../src/base/errors.ts';
 import type { JobId } from '../../../src/base/types.ts';
 import type { InspectedJob, SinkContents, StartingJob } from '../../../src/jobtype/master.ts';
@@ -34,9 +34,7 @@ export async function inspectFence({ id, metadata, isFinal, log }: InspectedJob<
       }
       const contents = await fence.contents(session);
       if (isFinal) await fence.touch(session);
-      const unwritten = isFinal && settings.select !== null ? await fence.unwritten(session) : 0;
-      if (unwritten > 0) log(`in all, ${unwrittenText(unwritten)}`);
-      return contents;
+      return settings.select === null ? contents : { ...contents, unwritten: await fence.unwritten(session) };
     };
     const contents = await transaction(session, LIMITS, read).catch((thrown) => {
       if (isMissingFence(thrown)) return { held: [], changed: 0 };

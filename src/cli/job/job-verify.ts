@@ -88,7 +88,7 @@ function ranFields({ versions = [], codeChange }: VerifyJson): readonly (readonl
 
 function sinkFields({ sink }: VerifyJson): readonly (readonly [string, string])[] {
   if (sink === undefined) return [];
-  const changed = sink.changed === 0 ? 'NO ROW CHANGED' : changedText(sink);
+  const changed = sink.changed === 0 && !sink.unwritten ? 'NO ROW CHANGED' : changedText(sink);
   const lost = ['lost by the sink', renderRanges(sink.lost, RANGES_SHOWN)] as const;
   return changed === null ? [lost] : [lost, ['effect', changed]];
 }

@@ -3,7 +3,7 @@
  */
 import { codeChangeText, shortVersion } from '../../api/code.ts';
 import type { JobJson, VerifyJson } from '../../api/jobs.ts';
-import { changedText } from '../../api/sink-text.ts';
+import { changedText, unwrittenText } from '../../api/sink-text.ts';
 import { countOf, pointsOf } from '../terminal/render.ts';
 
 /** Uncertain points count as covered, but their rows are not in the result. */
@@ -24,8 +24,10 @@ export function proofLine(job: JobJson, verified: VerifyJson): string {
   }
   const counts = { failed, uncertain, skipped: job.partitions?.skipped ?? 0, left: total - done - failed - uncertain };
   const lacking = Object.entries(counts).flatMap(([what, count]) => (count > 0 ? [`${countOf(count)} ${what}`] : []));
-  const unconfirmed = verified.sink?.confirmedAt === null ? ['not confirmed by the sink'] : [];
-  const parts = [`${countOf(done)} of ${pointsOf(total)} done`, ...lacking, ...unconfirmed];
+  const { confirmedAt, unwritten = 0 } = verified.sink ?? {};
+  const counted = unwritten > 0 ? [unwrittenText(unwritten)] : [];
+  const ofSink = confirmedAt === null ? ['not confirmed by the sink'] : counted;
+  const parts = [`${countOf(done)} of ${pointsOf(total)} done`, ...lacking, ...ofSink];
   return `Incomplete: ${parts.join(', ')} (job ${job.id})`;
 }
 

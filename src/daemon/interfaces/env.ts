@@ -206,7 +206,12 @@ export interface SinkQuestion extends Range, Pick<MasterCall, 'name' | 'namespac
 
 export type Inspection =
   /** `held` is ascending, and within the range of the question. */
-  | { readonly kind: 'answered'; readonly held: readonly Range[]; readonly changed: number | null }
+  | {
+      readonly kind: 'answered';
+      readonly held: readonly Range[];
+      readonly changed: number | null;
+      readonly unwritten?: number | undefined;
+    }
   | { readonly kind: 'failed'; readonly isOutage: boolean; readonly error: string };
 
 /** A job, as far as a call of its Master needs it. */

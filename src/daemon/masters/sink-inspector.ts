@@ -159,14 +159,15 @@ export class SinkInspector {
   /** A count that fails is not repeated before the next progress. */
   #count(watch: Watch, job: JobView, done: () => void): void {
     const { clock, propose, stamp } = this.#options;
-    const known = job.sink?.changed;
+    const known = job.sink;
     this.#ask(job, false, (inspection) => {
       watch.countAt = clock.now() + COUNT_INTERVAL_MS;
       if (inspection.kind === 'failed' || this.#isClosed) return done();
-      const { changed } = inspection;
+      const { changed, unwritten } = inspection;
       if (changed === null) watch.countAt = Number.POSITIVE_INFINITY;
-      if (changed === null || changed === known) return done();
-      propose({ kind: 'sink-counted', at: stamp(), job: watch.job, changed }, done);
+      if (changed === null || (changed === known?.changed && unwritten === known.unwritten)) return done();
+      const counts = { changed, ...(unwritten !== undefined && { unwritten }) };
+      propose({ kind: 'sink-counted', at: stamp(), job: watch.job, ...counts }, done);
     });
   }
 
@@ -184,7 +185,7 @@ export class SinkInspector {
       if (this.#isClosed) return done(new PolarisError('NO_LEADER'));
       const lost = lostRanges({ spec, covered: coverage }, inspection.held);
       if (lost.length > 0) log.warn({ job: spec.id, ranges: lost.length, first: lost[0] }, 'sink-lost-points');
-      const answer = { coveredPoints, losses, lost, changed: inspection.changed };
+      const answer = { coveredPoints, losses, lost, changed: inspection.changed, unwritten: inspection.unwritten };
       propose({ kind: 'sink-answered', at: stamp(), job: spec.id, answer, ...(by && { by }) }, (result) => {
         if (!result.ok) return done(result.error);
         done(

@@ -220,11 +220,12 @@ function dryRunProof(whole: Range): VerifyJson {
   };
 }
 
-function sinkJson({ spec }: JobView, { confirmedAt, changed, lost }: SinkView): SinkJson {
+function sinkJson({ spec }: JobView, { confirmedAt, changed, unwritten, lost }: SinkView): SinkJson {
   const points = pointsOf(spec);
   return {
     confirmedAt: confirmedAt === null ? null : isoTime(confirmedAt),
     changed,
+    ...(unwritten !== undefined && { unwritten }),
     lostPoints: lost.reduce((sum, { start, end }) => sum + points.count(start, end), 0),
   };
 }

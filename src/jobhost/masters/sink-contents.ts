@@ -16,12 +16,10 @@ export function inspectionOf({ error, code, value }: MasterReturn): Inspection {
 
 /** The held ranges within the job, ascending. @throws Error that names what is wrong */
 export function readSinkContents(value: unknown, job: Pick<SinkQuestion, 'start' | 'end'>): Inspection {
-  const { held, changed = null } = (value ?? {}) as Readonly<Record<string, unknown>>;
+  const { held, changed = null, unwritten = null } = (value ?? {}) as Readonly<Record<string, unknown>>;
   if (!Array.isArray(held)) throw new Error('inspectSink() must return { held }, a list of ranges { start, end }');
   if (held.length > HELD_RANGES_MAX) throw new Error(`inspectSink() returned more than ${HELD_RANGES_MAX} ranges`);
-  if (changed !== null && !(isInteger(changed) && changed >= 0)) {
-    throw new Error('inspectSink() returned a value of changed that is not a number of rows');
-  }
+  const counts = { changed: countOf('changed', changed), unwritten: countOf('unwritten', unwritten) ?? undefined };
   const ranges = held.map((range: Partial<Range> | null): Range => {
     const { start, end } = range ?? {};
     if (!isInteger(start) || !isInteger(end) || start > end) {
@@ -30,7 +28,12 @@ export function readSinkContents(value: unknown, job: Pick<SinkQuestion, 'start'
     return { start: Math.max(start, job.start), end: Math.min(end, job.end) };
   });
   const inside = ranges.filter(({ start, end }) => start < end).sort((left, right) => left.start - right.start);
-  return { kind: 'answered', held: inside, changed };
+  return { kind: 'answered', held: inside, ...counts };
+}
+
+function countOf(name: string, value: unknown): number | null {
+  if (value === null || (isInteger(value) && value >= 0)) return value;
+  throw new Error(`inspectSink() returned a value of ${name} that is not a number of rows`);
 }
 
 function isInteger(value: unknown): value is number {

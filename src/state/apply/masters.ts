@@ -26,6 +26,6 @@ export const MASTER_HANDLERS: Handlers<typeof MASTER_COMMANDS> = {
     return OK;
   },
 
-  'sink-counted': (state, { job, changed }) => state.jobs.change(job)?.sinkCounted(changed) ?? state.noJob(job),
+  'sink-counted': (state, command) => state.jobs.change(command.job)?.sinkCounted(command) ?? state.noJob(command.job),
   'sink-failed': (state, { job, error }) => state.jobs.change(job)?.sinkFailed(error, state.emit) ?? state.noJob(job),
 };

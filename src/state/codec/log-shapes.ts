@@ -557,11 +557,13 @@ export const sinkAnswer = struct<SinkAnswer>({
   losses: natural,
   lost: ascendingRanges(LOST_RANGES_MAX + 1),
   changed: nullable(natural),
+  unwritten: optional(natural),
 });
 
 export const sink = struct<SinkView>({
   confirmedAt: nullable(natural),
   changed: nullable(natural),
+  unwritten: optional(natural),
   lost: ascendingRanges(LOST_RANGES_MAX),
   losses: natural,
 });

@@ -2,7 +2,7 @@
  * Commands that the leader proposes for the Master of a job: collected outputs, and the answers of its sink.
  */
 import { SINCE } from '../../base/protocol.ts';
-import { list, natural, nullable, point } from '../../base/shapes.ts';
+import { list, natural, nullable, optional, point } from '../../base/shapes.ts';
 import { KIB } from '../../base/units.ts';
 import { clippedErrorText as error, handle, id as job, sinkAnswer } from '../codec/log-shapes.ts';
 import { at, by, command } from './row.ts';
@@ -33,7 +33,11 @@ export const MASTER_COMMANDS = {
     audit: ({ job }) => ['job verify --sink', job],
   }),
   /** The rows that a job has changed so far. */
-  'sink-counted': command({ number: 61, since: SINCE.sinks, fields: { at, job, changed: natural } }),
+  'sink-counted': command({
+    number: 61,
+    since: SINCE.sinks,
+    fields: { at, job, changed: natural, unwritten: optional(natural) },
+  }),
   /** The job pauses, because its sink cannot be read. */
   'sink-failed': command({ number: 62, since: SINCE.sinks, fields: { at, job, error } }),
 };

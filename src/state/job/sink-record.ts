@@ -18,7 +18,13 @@ import type { JobView } from '../model/views.ts';
 export const LOSSES_MAX = 10;
 
 const SINK_FAILED = 'its sink has not confirmed it';
-const NEW: SinkView = Object.freeze({ confirmedAt: null, changed: null, lost: Object.freeze([]), losses: 0 });
+const NEW: SinkView = Object.freeze({
+  confirmedAt: null,
+  changed: null,
+  unwritten: undefined,
+  lost: Object.freeze([]),
+  losses: 0,
+});
 
 export class SinkRecord {
   #view = NEW;
@@ -33,7 +39,7 @@ export class SinkRecord {
     this.#lost = IntervalSet.from(view.lost);
   }
 
-  set(changes: Partial<Pick<SinkView, 'confirmedAt' | 'changed'>>): void {
+  set(changes: Partial<Pick<SinkView, 'confirmedAt' | 'changed' | 'unwritten'>>): void {
     this.#view = Object.freeze({ ...this.#view, ...changes });
   }
 

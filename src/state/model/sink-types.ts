@@ -14,6 +14,8 @@ export interface SinkView {
   readonly confirmedAt: number | null;
   /** Rows that the job has changed, as the sink last counted them; null without a count. */
   readonly changed: number | null;
+  /** Rows that it has read and not written, counted with them. */
+  readonly unwritten?: number | undefined;
   /** Acknowledged points that the sink lacked at some time: disjoint, ascending ranges that do not touch. */
   readonly lost: readonly Range[];
   /** Number of answers that lacked points. */
@@ -30,4 +32,5 @@ export interface SinkAnswer {
   /** Covered points that the sink lacks, ascending. Of too many ranges, the first LOST_RANGES_MAX + 1. */
   readonly lost: readonly Range[];
   readonly changed: number | null;
+  readonly unwritten?: number | undefined;
 }

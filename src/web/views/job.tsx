@@ -7,7 +7,7 @@ import { useRef, useState } from 'preact/hooks';
 import type { JobMapJson } from '../../api/job-map.ts';
 import { summaryOf } from '../../api/job-summary.ts';
 import type { JobJson } from '../../api/jobs.ts';
-import { noChangeWarning } from '../../api/sink-text.ts';
+import { noChangeWarning, unwrittenText } from '../../api/sink-text.ts';
 import { spendingText, trialLines } from '../../api/spending-text.ts';
 import { useMay } from '../data/access.ts';
 import { jobAction, retryAction } from '../data/actions.ts';
@@ -278,7 +278,7 @@ function Figures({ job }: { readonly job: JobJson }): JSX.Element {
       : (Date.parse(job.finishedAt) - Date.parse(job.startedAt)) / 1_000;
   const now = job.state === 'running' ? speed(job.progress) : null;
   const left = remaining(job);
-  const changed = job.sink?.changed ?? null;
+  const { changed = null, unwritten = 0 } = job.sink ?? {};
   const [failures, unit] = failed > 0 ? [failed, 'point'] : [job.partitions?.failed ?? 0, 'partition'];
   return (
     <dl class="figures">
@@ -322,6 +322,7 @@ function Figures({ job }: { readonly job: JobJson }): JSX.Element {
           <dt>Rows changed</dt>
           <dd>{count(changed)}</dd>
           <dd class="quiet">{job.sink?.confirmedAt === null ? 'so far' : 'confirmed by the sink'}</dd>
+          {unwritten > 0 ? <dd class="quiet">{unwrittenText(unwritten)}</dd> : null}
         </div>
       )}
       <div class={failures > 0 ? 'bad' : ''}>

@@ -14,12 +14,14 @@ import { json } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
+import { HeldRows } from '../../../jobs/sql/compute/held-rows.ts';
 import { SqlPlan } from '../../../jobs/sql/index.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
 import { featuresOf, workerProtocolOf } from '../../../src/http/jobs/bundled-versions.ts';
 import type { JobFunction } from '../../../src/jobhost/function/function-context.ts';
 import type { JobTypeInfo } from '../../../src/state/model/job-type.ts';
+import { MemoryData } from '../../../src/testing/memory-data.ts';
 import { describeEach } from '../../support/needs.ts';
 import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
 
@@ -76,6 +78,26 @@ test('no worker of an earlier release gets a job with a select, or calls with th
   for (const field of ['each', 'chunkBytes', 'spend']) expect(workerProtocolOf(calls, 7, { [field]: 1 })).toBe(7);
 });
 
+test('an answer is found by the key of a changed row only if no other row can be meant', () => {
+  const held = new HeldRows();
+  const [first, second] = held.match(
+    [
+      ['1', 'a'],
+      ['2', 'b'],
+    ],
+    [0],
+  );
+  const again = held.match(
+    [
+      ['1', 'edited'],
+      ['2', 'inserted'],
+      ['2', 'edited'],
+    ],
+    [0],
+  );
+  expect(again.map((row) => [first, second].indexOf(row))).toEqual([0, -1, -1]);
+});
+
 describeEach(ALL_SERVERS, (server) => {
   const isPostgres = server.name.startsWith('PostgreSQL');
   let started: Database | null = null;
@@ -117,11 +139,7 @@ describeEach(ALL_SERVERS, (server) => {
     const job = `job-${++count}`;
     const lease = { job, ...(await planLease(metadata)), ...more };
     const worked = await runLease(lease);
-    const sink = async () => {
-      const lines: string[] = [];
-      const log = (line: string) => lines.push(line);
-      return { ...(await new SqlPlan().inspectSink({ id: job, metadata, isFinal: true, log } as never)), lines };
-    };
+    const sink = () => new SqlPlan().inspectSink({ id: job, metadata, isFinal: true, log: () => {} } as never);
     return { ...worked, lease, sink };
   }
 
@@ -146,7 +164,7 @@ describeEach(ALL_SERVERS, (server) => {
     expect(await runLease({ ...lease, epoch: 2 })).toMatchObject({ error: null, cursor: lease.end });
     expect([paid, await bodies('n <> 1')]).toEqual([await bodies('true'), []]);
     expect((await db().query(`SELECT v FROM ${table} WHERE id = 100`))[0]?.['v']).toMatch(/^.3, ?0.5.$/);
-    expect(await sink()).toEqual({ held: [{ start: 1, end: 1_601 }], changed: 40, lines: [] });
+    expect(await sink()).toEqual({ held: [{ start: 1, end: 1_601 }], changed: 40, unwritten: 0 });
   });
 
   test.each([
@@ -195,7 +213,7 @@ describeEach(ALL_SERVERS, (server) => {
     const statement = update(table, 'v = r.vector, n = d.n + 1', 'AND d.body = r.body');
     const { error, sink } = await run({ ...metadata, ...http(), statement });
     expect([error, await bodies('n <> 1')]).toEqual([null, ['edited']]);
-    expect(await sink()).toMatchObject({ changed: 8, lines: ['in all, 2 rows were read and not written'] });
+    expect(await sink()).toMatchObject({ changed: 8, unwritten: 2 });
   });
 
   test('a lost connection and a locked row cost no second call', async () => {
@@ -215,6 +233,34 @@ describeEach(ALL_SERVERS, (server) => {
     const running = run({ ...metadata, ...http(), lockSeconds: 0.01 }, { end: 11 });
     await expect.poll(async () => (await bodies('n = 1')).length, { timeout: 20_000 }).toBeGreaterThan(0);
     await holder.rollback();
+    expect([(await running).error, await bodies('n <> 1 AND id < 11'), paid.length]).toEqual([null, [], 10]);
+  });
+
+  test('a deadlock costs no second call', async () => {
+    const { table, metadata, bodies } = await docs(500);
+    const [gate, rival] = [await db().session(), await db().session()];
+    for (const session of [gate, rival]) {
+      onTestFinished(() => session.close());
+      await session.begin({ lockMs: 60_000, statementMs: 60_000, idleMs: 60_000 });
+    }
+    // The victim is in PostgreSQL the one that looks first, and in MySQL the one that has changed less.
+    if (isPostgres) await rival.query("SET LOCAL deadlock_timeout = '60s'");
+    await rival.query(`UPDATE ${table} SET n = 2 WHERE id = 9`);
+    await rival.query(`UPDATE ${table} SET n = 2 WHERE id > 400`);
+    await gate.query(`SELECT 1 FROM ${table} WHERE id = 5 FOR UPDATE`);
+    const waits = isPostgres
+      ? 'SELECT count(*) AS value FROM pg_locks WHERE NOT granted'
+      : "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'";
+    const waiting = async () => Number(Object.values((await db().query(waits))[0] ?? {}).at(-1));
+    const session = isPostgres ? { session: { deadlock_timeout: '10ms' } } : {};
+    const running = run({ ...metadata, ...http(), ...session, lockSeconds: 60 }, { end: 11 });
+    await expect.poll(waiting, { timeout: 20_000 }).toBe(1);
+    const locking = rival.query(`SELECT 1 FROM ${table} WHERE id = 1 FOR UPDATE`);
+    await expect.poll(waiting, { timeout: 20_000 }).toBe(2);
+    await gate.rollback();
+    await locking;
+    expect(await bodies('n = 1')).toEqual([]);
+    await rival.rollback();
     expect([(await running).error, await bodies('n <> 1 AND id < 11'), paid.length]).toEqual([null, [], 10]);
   });
 
@@ -252,10 +298,7 @@ describeEach(ALL_SERVERS, (server) => {
     const { error, cursor, setAside, sink } = await run({ ...metadata, ...step, chunk: 2 });
     expect([error, cursor]).toMatchObject([{ code: 'SERVICE_UNAVAILABLE' }, 7]);
     expect(setAside).toMatchObject([{ start: 3, end: 4, how: 'retry' }]);
-    expect([await bodies('n = 1'), (await sink()).lines]).toEqual([
-      ['b1', 'b4', 'b5', 'b6'],
-      ['in all, 1 row was read and not written'],
-    ]);
+    expect([await bodies('n = 1'), (await sink()).unwritten]).toEqual([['b1', 'b4', 'b5', 'b6'], 1]);
   });
 
   test('a program stays, may give several rows for one, and crashes for one row alone', async () => {
@@ -357,6 +400,17 @@ describeEach(ALL_SERVERS, (server) => {
     expect(plain.rows.map(({ id }) => Number(id))).toEqual(Array.from({ length: 20 }, (_, at) => at + 1));
   });
 
+  test('rows that the result has not taken are not acknowledged', async () => {
+    const { table, metadata } = await docs(20);
+    const full = new Error('no space left on device');
+    const emit = vi.spyOn(MemoryData.prototype, 'emit').mockRejectedValueOnce(full);
+    onTestFinished(() => emit.mockRestore());
+    expect(await exported({ url: metadata.url, table, select: metadata.select })).toMatchObject({
+      error: full,
+      cursor: 1,
+    });
+  });
+
   test('a read that is too large is halved, and a row that is too large fails alone', async () => {
     const { table, metadata } = await docs(4);
     const pad = "repeat('x', CASE id WHEN 4 THEN 9000000 ELSE 1 END)";
@@ -386,7 +440,7 @@ describeEach(ALL_SERVERS, (server) => {
       const ended = await promisify(execFile)(process.execPath, [PROGRAM, 'run', 'sql', '-j', '1', ...fields], {
         cwd,
       }).catch((thrown) => thrown);
-      expect(ended).toMatchObject({ code: 3, stderr: expect.stringContaining('1 row was read and not written') });
+      expect(ended).toMatchObject({ code: 3, stderr: expect.stringContaining('1 failed, 1 row read and not written') });
       expect([ended.stderr, await bodies('n = 1')]).toEqual([expect.stringMatching(/\.id = 3: .*no/), ['b1', 'b4']]);
     });
   }
