@@ -52,7 +52,7 @@ export function programStep(
     roundRows: chunk,
     call(rows, receiver) {
       const call = (range: Range) => callFor(rows, range, receiver);
-      return callInChunks({ count: rows.length, chunk, signal: task.signal, receiver, call });
+      return callInChunks({ count: rows.length, chunk, task, receiver, call });
     },
     describe: (rows) => [`${command[0]} would read lines of up to ${chunk} rows:`, lineOf(rows.slice(0, chunk))],
   };

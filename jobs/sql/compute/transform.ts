@@ -12,6 +12,7 @@ import type { FunctionContext, JobFunction } from '../../../src/jobhost/function
 import { collecting } from '../../../src/jobhost/function/generator-function.ts';
 import { placeIn, showSourceLines } from '../../../src/jobhost/protocol/source-lines.ts';
 import type { TaskContext } from '../../../src/jobtype/client.ts';
+import type { Taken } from '../../../src/jobtype/meter.ts';
 import type { SqlMetadata } from '../settings.ts';
 import type { Column } from './columns.ts';
 import { callInChunks } from './halving.ts';
@@ -24,6 +25,9 @@ type Task = TaskContext<SqlMetadata>;
 
 /** Rows that a dry run shows. */
 const ROWS_SHOWN = 3;
+
+/** The last job of this thread whose function has called `take`. */
+let takingJob: string | null = null;
 
 /** @throws Error that pauses the job, if the function cannot be loaded */
 export async function transformStep(task: Task, columns: readonly Column[]): Promise<Step> {
@@ -55,9 +59,14 @@ export function functionStep(task: Task, columns: readonly Column[], called: Job
   const valueName = valueColumn(columns.map(({ name }) => name));
   const inputOf = (cells: Cells) =>
     Object.fromEntries(columns.map(({ name, kind }, at) => [name, plainOf(kind, cells[at] ?? null)]));
-  const callFor = async (rows: readonly Cells[], { start, end }: Range, receiver: Receiver): Promise<void> => {
+  const callFor = async (
+    rows: readonly Cells[],
+    { start, end }: Range,
+    receiver: Receiver,
+    turn: Taken | null,
+  ): Promise<void> => {
     const own = rows.slice(start, end);
-    const { context, isInterrupted } = contextOf(task, own);
+    const { context, isInterrupted } = contextOf(task, own, turn);
     const returned = await called(chunk === undefined ? inputOf(own[0]!) : own.map(inputOf), context);
     if (isInterrupted()) throw task.signal.reason;
     // A list that gets no answer is most often a forgotten `return`.
@@ -74,8 +83,9 @@ export function functionStep(task: Task, columns: readonly Column[], called: Job
     columns: null,
     roundRows: chunk ?? 1,
     call(rows, receiver) {
-      const call = (range: Range) => callFor(rows, range, receiver);
-      return callInChunks({ count: rows.length, chunk: chunk ?? 1, signal: task.signal, receiver, call });
+      const call = (range: Range, turn: Taken | null) => callFor(rows, range, receiver, turn);
+      const takesItself = () => takingJob === task.job;
+      return callInChunks({ count: rows.length, chunk: chunk ?? 1, task, takesItself, receiver, call });
     },
     describe: (rows) => [
       `The function would get${chunk === undefined ? '' : `, in lists of up to ${chunk}`}:`,
@@ -85,7 +95,11 @@ export function functionStep(task: Task, columns: readonly Column[], called: Job
 }
 
 /** A call that has asked for the signal may have returned before its work was done. */
-function contextOf(task: Task, rows: readonly Cells[]): { context: FunctionContext; isInterrupted(): boolean } {
+function contextOf(
+  task: Task,
+  rows: readonly Cells[],
+  turn: Taken | null,
+): { context: FunctionContext; isInterrupted(): boolean } {
   let isWatching = false;
   const context: FunctionContext & Pick<Task, 'take'> = {
     job: task.job,
@@ -99,7 +113,11 @@ function contextOf(task: Task, rows: readonly Cells[]): { context: FunctionConte
       isWatching = true;
       return task.signal;
     },
-    take: (units) => task.take(units),
+    take(units) {
+      takingJob = task.job;
+      turn?.settle({ requests: 0 });
+      return task.take(units);
+    },
     secret: (name) => task.secret(name),
     retryAfter: (seconds, reason) => task.retryAfter(seconds, reason),
     pauseJob: (reason) => task.pauseJob(reason),

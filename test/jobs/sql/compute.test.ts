@@ -20,6 +20,7 @@ import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
 import { featuresOf, workerProtocolOf } from '../../../src/http/jobs/bundled-versions.ts';
 import type { JobFunction } from '../../../src/jobhost/function/function-context.ts';
+import { Meter } from '../../../src/jobtype/meter.ts';
 import type { JobTypeInfo } from '../../../src/state/model/job-type.ts';
 import { MemoryData } from '../../../src/testing/memory-data.ts';
 import { describeEach } from '../../support/needs.ts';
@@ -42,7 +43,7 @@ const service = createServer(async (request, response) => {
   const { input } = (await json(request)) as { input: string[] };
   const data = await serve(input);
   if (typeof data !== 'number') paid.push(...input);
-  response.writeHead(typeof data === 'number' ? data : 200).end(JSON.stringify({ data }));
+  response.writeHead(typeof data === 'number' ? data : 200).end(JSON.stringify({ data, tokens: 10 * input.length }));
 });
 
 beforeAll(async () => {
@@ -428,6 +429,22 @@ describeEach(ALL_SERVERS, (server) => {
   });
 
   if (server.name === 'PostgreSQL') {
+    const vectors = (rows: readonly Row[]) => rows.map(() => ({ vector: [1] }));
+    const taking: JobFunction<Row[]> = async (rows, { take }) =>
+      take({ tokens: rows.length }).then(() => vectors(rows));
+    const answering = 'while read -r _; do echo \'[{"vector": [1]}, {"vector": [1]}]\'; done';
+    test.each<[string, () => Partial<SqlMetadata>, object]>([
+      ['a service', () => ({ http: { ...http(2).http!, spend: { tokens: 'tokens' } } }), { requests: 3, tokens: 60 }],
+      ['a program', () => ({ command: ['sh', '-c', answering], chunk: 2 }), { requests: 3 }],
+      ['a function', () => ({ ...transform(vectors), chunk: 2 }), { requests: 3 }],
+      ['a function that takes', () => ({ ...transform(taking), chunk: 2 }), { requests: 0, tokens: 6 }],
+    ])('each call of %s takes its turn at the limits', async (_, step, spent) => {
+      const { metadata, bodies } = await docs(6);
+      const meter: Meter = new Meter({ epoch: 1, metered: true }, () => setImmediate(() => meter.admitted(9)));
+      const { error } = await run({ ...metadata, ...step() }, { meter });
+      expect([error, await bodies('n <> 1'), meter.spent]).toEqual([null, [], spent]);
+    });
+
     test('polaris run sends the transform, sets a bad row aside, and says what was not written', async () => {
       const { metadata, bodies } = await docs(4);
       const cwd = mkdtempSync(join(sent.directory, 'run-'));

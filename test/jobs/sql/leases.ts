@@ -15,6 +15,7 @@ import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import type { Range } from '../../../src/base/types.ts';
 import { SharedProgress } from '../../../src/jobhost/protocol/shared-progress.ts';
 import { RunningTask } from '../../../src/jobhost/thread/running-task.ts';
+import type { Meter } from '../../../src/jobtype/meter.ts';
 import type { Delivery } from '../../../src/state/model/job-types.ts';
 import type { SetAside } from '../../../src/state/model/set-aside.ts';
 import { type Emitted, MemoryData } from '../../../src/testing/memory-data.ts';
@@ -66,6 +67,8 @@ export interface LeaseOptions extends Range {
   readonly attempts?: number;
   readonly delivery?: Delivery;
   readonly dryRun?: boolean;
+  /** Of a job with limits or a budget. */
+  readonly meter?: Meter;
   /** Rows of the plan. */
   readonly input?: readonly RecordBatch[] | null;
   readonly metadata: SqlMetadata;
@@ -107,12 +110,13 @@ class LeaseData extends MemoryData {
 /** One attempt at a task, as a worker thread makes it. */
 export async function runLease(options: LeaseOptions): Promise<Worked> {
   const { job, start, end, epoch = 1, attempts = 0, delivery = 'exactly-once', dryRun = false, metadata } = options;
+  const { meter } = options;
   const lines: string[] = [];
   const progress = SharedProgress.create(start, end, end, Number.POSITIVE_INFINITY);
   const data = new LeaseData(options.input ?? null);
   const order = { epoch, job, start, end, cursor: start, attempts, metadata: JSON.stringify(metadata) };
   const task = new RunningTask({
-    order: { ...order, options: { delivery, commitEvery: Sql.commitEvery, dryRun } },
+    order: { ...order, metered: meter !== undefined, options: { delivery, commitEvery: Sql.commitEvery, dryRun } },
     progress,
     worker: 'w1',
     nudge: () => {},
@@ -120,6 +124,7 @@ export async function runLease(options: LeaseOptions): Promise<Worked> {
     codeHash: 'code',
     isWhole: false,
     data: () => data,
+    meter: meter && (() => meter),
   });
   let error: unknown = null;
   try {
