@@ -58,4 +58,6 @@ export interface AppendJson {
   readonly repeated: boolean;
   /** CSV cells whose spelling is lost, such as `1.10` as a number. Absent: none. */
   readonly warnings?: readonly string[];
+  /** For a request with `polaris-spellings`: the value of that header for the next rows of the same CSV. */
+  readonly spellings?: string;
 }

@@ -32,7 +32,7 @@ export interface KeepOptions {
 export interface PutOptions extends KeepOptions, TableReading {
   /** Media type of the source, such as `text/csv`; an Arrow IPC stream by default. */
   readonly contentType?: string;
-  /** Keep the spelling of every value of CSV and JSON: a column with `1.50` or `TRUE` is text. False by default. */
+  /** Keep the spelling of every value of CSV, JSON and workbooks: a column with `1.50` or `TRUE` is text. False by default. */
   readonly asWritten?: boolean;
   /** Aborts the call, which rejects with the reason of the signal. */
   readonly signal?: AbortSignal;

@@ -29,6 +29,11 @@ export class RecordCutter {
     this.#csv = isCsv ? new CsvCutter(hasHeader) : null;
   }
 
+  /** Of the header that each further group begins with. */
+  get headerBytes(): number {
+    return this.#header?.length ?? 0;
+  }
+
   /** Of all records that are held, also of an incomplete one. */
   get bytes(): number {
     return this.#bytes;
@@ -59,8 +64,7 @@ export class RecordCutter {
 }
 
 /** Reads the source while the consumer is busy with the last group. @throws errors of the source, after the records before it */
-export async function* recordGroups(source: ByteSource, isCsv: boolean, hasHeader = true): AsyncGenerator<Uint8Array> {
-  const cutter = new RecordCutter(isCsv, hasHeader);
+export async function* recordGroups(source: ByteSource, cutter: RecordCutter): AsyncGenerator<Uint8Array> {
   let wake = (): void => {};
   const nextWake = (): Promise<void> => new Promise((resolve) => (wake = resolve));
   let arrived = nextWake();

@@ -22,6 +22,11 @@ export interface SendOptions extends TableReading {
   readonly onProgress?: ((bytes: number) => void) | undefined;
 }
 
+interface PartOptions extends SendOptions {
+  /** For a group of CSV: what the node has answered about the groups before it. */
+  readonly spellings?: string | undefined;
+}
+
 /** Whether rows were refused for their values or columns. None of them is stored then. */
 export function isMisfit(thrown: unknown): thrown is PolarisError {
   return thrown instanceof PolarisError && (thrown.code === 'BAD_SCHEMA' || thrown.code === 'BAD_DATA');
@@ -41,13 +46,13 @@ export class StreamProducer {
   }
 
   /** Sends the source when the appends before it are answered. @throws PolarisError, and any error of the source */
-  send(source: DataSource, options: SendOptions): Promise<AppendJson> {
+  send(source: DataSource, options: PartOptions): Promise<AppendJson> {
     const sent = this.#last.then(() => this.#send(source, options));
     this.#last = sent.catch(() => {});
     return sent;
   }
 
-  async #send(source: DataSource, options: SendOptions, isFirstTry = true): Promise<AppendJson> {
+  async #send(source: DataSource, options: PartOptions, isFirstTry = true): Promise<AppendJson> {
     const unsure = { outcome: false };
     try {
       return await this.#sendNext(source, options, unsure);
@@ -69,7 +74,7 @@ export class StreamProducer {
 
   async #sendNext(
     source: DataSource,
-    { contentType, signal, onProgress, ...reading }: SendOptions,
+    { contentType, signal, onProgress, spellings, ...reading }: PartOptions,
     unsure: { outcome: boolean },
   ): Promise<AppendJson> {
     const sequence = this.#sequence + 1;
@@ -80,6 +85,7 @@ export class StreamProducer {
         'content-type': contentType,
         'polaris-producer': this.#id,
         'polaris-sequence': String(sequence),
+        ...(spellings !== undefined && { 'polaris-spellings': spellings }),
         // A node takes any number of small appends at a time, if it knows that they are small.
         ...(source instanceof Uint8Array && { 'content-length': String(source.length) }),
       },

@@ -127,11 +127,8 @@ export class Streams {
     source: AsyncIterable<Uint8Array>,
     { contentType = MEDIA_TYPES.text, ...options }: Partial<SendOptions> = {},
   ): AsyncGenerator<AppendJson, void, void> {
-    const { recordGroups } = await import('./record-groups.ts');
-    const producer = new StreamProducer(this.#context.retries, name);
-    for await (const group of recordGroups(source, contentType.startsWith(MEDIA_TYPES.csv), options.header)) {
-      yield await producer.send(group, { ...options, contentType });
-    }
+    const { appendGroups } = await import('./pipe-appends.ts');
+    yield* appendGroups(new StreamProducer(this.#context.retries, name), source, { ...options, contentType });
   }
 
   /**

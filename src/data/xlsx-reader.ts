@@ -74,10 +74,15 @@ async function* readTable(
   warnings: readonly string[],
   options: XlsxOptions,
 ): BatchSource {
-  // Detection is for what was typed as text.
-  const sheetTypes = table.types.map((type) => (type === 'utf8' && options.detect === 'all' ? undefined : type));
+  const { asWritten = false, detect, decimalMark } = options;
+  const keepsTexts = asWritten && detect === undefined && decimalMark === undefined;
+  const sheetTypes = table.types.map((type) => {
+    if (type === undefined) return keepsTexts ? 'utf8' : undefined;
+    // Detection is for what was typed as text.
+    return type === 'utf8' && detect === 'all' ? undefined : type;
+  });
   const onWarnings = (more: readonly string[]): void => options.onWarnings?.([...warnings, ...more]);
-  // A value of a sheet has a type, and no spelling to keep.
+  // Only texts have a spelling, and their columns are `utf8` now.
   const reading = { ...options, asWritten: false, sheetTypes, onWarnings };
   yield* readCsv(csv(), options.types, await inferCsv(csv(), options.types, reading), options.onChanged, reading);
 }

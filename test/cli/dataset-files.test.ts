@@ -1,8 +1,10 @@
-/** polaris dataset put with many files and with workbooks, and what put and show print. */
+/** polaris dataset put with many files and with workbooks, pipes of CSV, and what put and show print. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { PassThrough } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { deflateRawSync } from 'node:zlib';
 import {
   type DataType,
   DateDay,
@@ -17,11 +19,14 @@ import {
   Utf8,
 } from 'apache-arrow';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { COLUMNS_MAX } from '../../src/base/limits.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
+import type { SendOptions } from '../../src/client/stream-producer.ts';
 import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
 import type { Value } from '../../src/data/arrow/column-values.ts';
 import { sourceOf } from '../../src/data/arrow/sources.ts';
 import { writeParquet } from '../../src/data/parquet/parquet-writer.ts';
+import { TableSpellings } from '../../src/data/text/column-spelling.ts';
 import { DataCluster } from '../blobs/cluster/cluster.ts';
 import { rowsOf, workbookOf } from '../data/xlsx/workbooks.ts';
 import { type Ran, run } from './fake-io.ts';
@@ -96,19 +101,35 @@ describe('many files are one table', () => {
   });
 
   test.each([
-    ['1.200,50', '2.500', '', '--decimal-mark comma', '2500.0'],
-    ['1.200,50', '2.500', ' --types x:float64', '--decimal-mark comma', '2500.0'],
-    ['01.13.2026', '01.02.2026', ' --detect all', '--date-order mdy', '2026-01-02'],
-  ])('in which %s makes %s ambiguous%s', async (clear, doubtful, options, fix, value) => {
-    const files = { 'a.csv': `id;x\n1;${clear}\n`, 'b.csv': `id;x\n2;${doubtful}\n` };
+    ['1.200,50', '2.500', ' --types x:float64', '2500.0'],
+    ['1,50', '1,250', '', '1.25'],
+    ['1,200.50', '1,200', ' --detect all', '1200.0'],
+    ['01.13.2026', '01.02.2026', ' --detect all', '2026-01-02'],
+    ['13/01/2026', '01/02/2026', ' --detect all', '2026-02-01'],
+  ])('in which %s settles %s%s', async (clear, doubtful, options, value) => {
+    const files = { 'a.csv': `id;x\n1;${doubtful}\n`, 'b.csv': `id;x\n2;${clear}\n` };
+    expect((await stored(`@${options}`, files)).csv).toContain(`1,${value}\n`);
+  });
+
+  test.each([
+    ['id;x\n1;1.200,50\n', '2.500', '', 'has another value if it is written as in @/a.csv; add --decimal-mark comma'],
+    ['id;x\n1;750\n', '2.500', '', 'may be 2.5 or 2500'],
+    ['id,x\n1,01.13.2026\n', '01.02.2026', ' --detect all', 'has another value if it is written as in @/a.csv'],
+    ['id,x\n1,01/13/2026\n', '01/02/2026', ' --detect all', 'may be 2026-02-01 or 2026-01-02'],
+  ])('in which %j leaves %s ambiguous%s', async (other, doubtful, options, why) => {
+    const files = { 'a.csv': other, 'b.csv': `id;x\n2;${doubtful}\n` };
     for (const given of ['@', '@/b.csv @/a.csv']) {
       const { stderr } = await polaris(`dataset put never ${given}${options}`, files);
-      expect(stderr).toContain(
-        `@/b.csv: Line 2, column "x": "${doubtful}" has another value if it is written as in @/a.csv; add ${fix}`,
-      );
+      expect(stderr).toContain(`@/b.csv: Line 2, column "x": "${doubtful}" ${why}`);
     }
     await expect(client.datasets.info('never')).rejects.toMatchObject({ code: 'NOT_FOUND' });
-    expect((await stored(`@${options} ${fix}`, files)).csv).toContain(`2,${value}\n`);
+  });
+
+  test('in which the partition NULL is text beside another name for null, and otherwise reported', async () => {
+    const files = { 'c=NULL/a.csv': 'n\n1\n' };
+    const both = { ...files, 'c=__HIVE_DEFAULT_PARTITION__/a.csv': 'n\n2\n' };
+    expect(await stored('@', both)).toMatchObject({ csv: 'n,c\n2,\n1,NULL\n', stderr: '' });
+    expect(await stored('@', files)).toMatchObject({ csv: 'n,c\n1,\n', stderr: expect.stringContaining('"c=NULL"') });
   });
 
   test('whose decimal marks may differ where each is clear', async () => {
@@ -226,6 +247,68 @@ describe('many files are one table', () => {
     expect(ran).toMatchObject({ stdout: '', stderr: expect.stringContaining(why) });
     expect(ran.exit).not.toBe(0);
     await expect(client.datasets.info('never')).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  });
+});
+
+describe('the groups of a pipe are one file', () => {
+  let count = 0;
+
+  /** Each piece is written once the one before it is stored. */
+  async function piped(pieces: readonly string[], options: Partial<SendOptions> = {}): Promise<string> {
+    const name = `pipe-${count++}`;
+    const [first, ...others] = pieces;
+    const source = new PassThrough();
+    source.write(first);
+    for await (const answer of client.streams.appendPipe(name, source, { contentType: 'text/csv', ...options })) {
+      expect(answer).not.toHaveProperty('spellings');
+      if (others.length > 0) source.write(others.shift());
+      else source.end();
+    }
+    return (await polaris(`stream get ${name} -o csv`)).stdout;
+  }
+  const cells = (...all: string[]): string[] => all.map((cell, at) => `${at === 0 ? 'n;x\n' : ''}a;${cell}\n`);
+
+  test.each<[string[], Partial<SendOptions>, string]>([
+    [['01.13.2026', '2026-03-04', '01.02.2026'], { detect: 'all' }, '2026-01-02'],
+    [['01/13/2026', '01/02/2026'], { detect: 'all' }, '2026-01-02'],
+    [['1.200,50', '2.500'], {}, '2500.0'],
+    [['1,5', '1,250'], {}, '1.25'],
+    [['1.5', '750', '2.500'], {}, '2.5'],
+    [['1.5', '2,5'], {}, '2.5'],
+  ])('in which %j with %j ends with %s', async (all, options, value) => {
+    expect((await piped(cells(...all), options)).split('\n').at(-2)).toBe(`a,${value}`);
+  });
+
+  test.each<[string[], Partial<SendOptions>, string]>([
+    [['01.02.2026', '01.13.2026'], { detect: 'all' }, '--date-order dmy in earlier rows'],
+    [['2.500', '1.200,50'], {}, 'add --decimal-mark comma'],
+    [['2.500', '750'], {}, 'may separate thousands'],
+    [['$1.5', '¥12'], { detect: 'all' }, '$ in earlier rows and ¥ in these rows'],
+    [['1\na;2', '3', '4\na;line 2'], {}, 'Line 6, column "x": "line 2"'],
+  ])('in which %j with %j is refused', async (all, options, why) => {
+    await expect(piped(cells(...all), options)).rejects.toThrow(why);
+  });
+
+  test('also for the lines of JSON', async () => {
+    const pieces = ['{"n":1}\n{"n":2}\n', '{"n":"x"}\n'];
+    await expect(piped(pieces, { contentType: 'application/x-ndjson' })).rejects.toThrow('Line 3');
+  });
+
+  test('whose spellings are checked, and fit into a header for the widest table', () => {
+    for (const summary of ['', 'x', deflateRawSync('{}').toString('base64url')])
+      expect(() => TableSpellings.ofPipe(summary)).toThrow('BAD_REQUEST');
+    const wide = TableSpellings.ofPipe('none');
+    const column = (at: number) => ({ column: `c${at}`, facts: [`unit ${'$€%'[at % 3]}` as const], doubt: undefined });
+    wide.part('rows').accept(
+      Array.from({ length: COLUMNS_MAX }, (_, at) => column(at)),
+      ',',
+    );
+    expect(wide.summary.length).toBeLessThan(1_000);
+    expect(
+      TableSpellings.ofPipe(wide.summary)
+        .part('next')
+        .shown('', COLUMNS_MAX - 2, ','),
+    ).toEqual(['unit %']);
   });
 });
 

@@ -13,6 +13,7 @@ import { processIo } from '../../src/cli/terminal/io.ts';
 import { PolarisClient, type SubmitRequest } from '../../src/client/polaris-client.ts';
 import { DataCluster } from '../blobs/cluster/cluster.ts';
 import { bytesOfAll, inPieces } from '../data/arbitrary.ts';
+import { rowsOf, workbookOf } from '../data/xlsx/workbooks.ts';
 import { FakeClient, jobOf, run } from './fake-io.ts';
 
 let cluster: DataCluster;
@@ -51,6 +52,11 @@ async function submit(words: readonly string[], stdin: string | Uint8Array = '')
   const ran = await run(['job', 'submit', 'exec', ...words], { client, stdin: inPieces(Buffer.from(stdin), 3) });
   return { ...ran, ...seen };
 }
+
+test('the texts of a workbook stay as written beside its numbers', async () => {
+  const book = file('skus.xlsx', workbookOf({ sheets: { Data: rowsOf(['sku'], [100], ['1E3'], ['2.50']) } }));
+  expect((await submit(['--input', book])).rows).toEqual([{ sku: '100' }, { sku: '1E3' }, { sku: '2.50' }]);
+});
 
 const NAMES = [' a, b ', '"c\' d', '-e\\n', '{"f":007}', 'é\t😀'];
 

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { LINE_BYTES_MAX } from '../../src/base/limits.ts';
-import { recordGroups } from '../../src/client/record-groups.ts';
+import { RecordCutter, recordGroups } from '../../src/client/record-groups.ts';
 
 async function* pipeOf(...pieces: readonly (string | Error)[]): AsyncGenerator<Uint8Array> {
   for (const piece of pieces) {
@@ -14,7 +14,7 @@ async function* pipeOf(...pieces: readonly (string | Error)[]): AsyncGenerator<U
 /** The groups for a consumer that takes each as soon as it has arrived. */
 async function groupsOf(source: AsyncIterable<Uint8Array>, isCsv = false): Promise<string[]> {
   const groups: string[] = [];
-  for await (const group of recordGroups(source, isCsv)) groups.push(Buffer.from(group).toString());
+  for await (const group of recordGroups(source, new RecordCutter(isCsv))) groups.push(Buffer.from(group).toString());
   return groups;
 }
 
@@ -43,7 +43,7 @@ describe('groups of records', () => {
 
   test('have what has arrived while the consumer was busy', async () => {
     const taken: string[] = [];
-    for await (const group of recordGroups(pipeOf('1\n', '2\n', '3\n', '4\n', '5\n'), false)) {
+    for await (const group of recordGroups(pipeOf('1\n', '2\n', '3\n', '4\n', '5\n'), new RecordCutter(false))) {
       taken.push(Buffer.from(group).toString());
       for (let turn = 0; taken.length === 1 && turn < 20; turn++) await nextTurn();
     }
@@ -53,7 +53,7 @@ describe('groups of records', () => {
   test('come before the error of their source', async () => {
     const taken: string[] = [];
     const read = async (): Promise<void> => {
-      for await (const group of recordGroups(pipeOf('one\nhalf a li', new Error('broken')), false)) {
+      for await (const group of recordGroups(pipeOf('one\nhalf a li', new Error('broken')), new RecordCutter(false))) {
         taken.push(Buffer.from(group).toString());
       }
     };

@@ -68,7 +68,6 @@ describe('the first row', () => {
     '1001;NA\n1002;7\n',
     'Ann,NA\nBob,41\n',
     'Ann,\nBob,41\n',
-    'Ann,DE\nBob,DE\n',
     'ann@example.com,unknown\nbob@example.org,7\n',
     '2024,2025\n1,2\n',
   ])('of %j is refused, and is a row or the header as the user says', async (text) => {
@@ -99,6 +98,10 @@ describe('the first row', () => {
   test.each([
     ['Report\n\nemail\nann@example.com\nbob@example.org\n', 'Line 3 ("email")'],
     ['Shop,,Sales\ncity,day,sum\nRome,2026-01-02,1\nOslo,2026-01-03,2\n', 'Line 2 ("city,day,sum")'],
+    [
+      `Konto;DE12;\n${'Saldo;12,50;\n'.repeat(25)};;\nTag;Text;Betrag\n02.01.2026;a;-3\n03.01.2026;b;1\n`,
+      'Line 28 ("Tag,Text,Betrag")',
+    ],
   ])('of %j is reported as a title', async (text, line) => {
     expect((await read(text)).warnings).toEqual([expect.stringContaining(`${line} looks like the header`)]);
     expect((await read(text, { header: true })).warnings).toEqual([]);
@@ -106,6 +109,8 @@ describe('the first row', () => {
 
   test.each([
     ['X1,5\n12,41\n13,3\n', 'although it has the number "5"; add --no-header'],
+    ['Ann,DE\nBob,DE\n', 'although its "DE" is also a value below; add --no-header'],
+    ['Name,News,Offers\nAnn,News,\nBob,,Offers\n', 'although its "News" is also a value below'],
     ['Export\nid;x\n1;a\n', 'the lines from 2 on have ";" between cells'],
   ])('of %j is the header with a warning, which --header ends', async (text, why) => {
     expect((await read(text)).warnings).toEqual([expect.stringContaining(why)]);
@@ -147,6 +152,13 @@ test.each(['a,b\r\n1,x\r\n,\r\n2,y\r\n,\r\n,\r\n', 'a;b\n1;x\n2;y\n;;;\n ; \n', 
     for (const options of [{}, ALL, { isAppend: true, types: 'a:int64,b:utf8' }]) {
       expect((await read(text, options)).rows).toEqual(['1,x', '2,y']);
     }
+  },
+);
+
+test.each(['a,b\n1,2,\n3,4,\n', 'a;b\n1;2;\n3;4;\n'])(
+  'a separator at the end of each row of %j is named',
+  async (text) => {
+    await expect(read(text)).rejects.toThrow(/Line 2 has 3 cells.*ends with a separator/);
   },
 );
 

@@ -1,7 +1,8 @@
 /**
  * Many files as one table, which is sent as one Arrow stream: a put of it is atomic, and any node can take it.
  *
- * Each file is read for its columns first, since one may have integers where the next has floats, and then for its rows.
+ * All files are read for their spellings and columns first, since one may have integers where the next has floats, or show what
+ * `1,200` means in another, and then for their rows.
  *
  * Invariant: memory holds one batch and the columns of each file.
  */
@@ -26,7 +27,7 @@ import { type FormatOptions, formatNamed, requireSheets } from '../../data/forma
 import { readParquet } from '../../data/parquet/parquet-reader.ts';
 import { type ReadWarnings, readWarnings } from '../../data/read-warnings.ts';
 import { rangeReader } from '../../data/spool.ts';
-import { type ColumnSpelling, TableSpellings } from '../../data/text/column-spelling.ts';
+import { TableSpellings } from '../../data/text/column-spelling.ts';
 import { parseTypes } from '../../data/text/parse-types.ts';
 import { isMissing } from '../../data/text/spelled/words.ts';
 import { spelledJson } from '../../data/text/spelled-json.ts';
@@ -47,17 +48,19 @@ export interface JoinedFiles {
 
 type Options = Omit<FormatOptions, 'spoolPath' | 'spoolBytesMax'> & { readonly types: GivenTypes };
 
+/** A file whose spellings are noted. */
+interface Opened extends TableFile {
+  readonly batches: () => BatchSource;
+  readonly warnings: ReadWarnings;
+}
+
 /** A file whose columns are known. */
-interface Part extends TableFile {
+interface Part extends Opened {
   readonly schema: Schema;
   /** Columns without any value, whose type means nothing. */
   readonly empty: ReadonlySet<string>;
   /** What the folders of its path say of all its rows, as `year=2026` does. */
   readonly keys: ReadonlyMap<string, string | null>;
-  readonly batches: () => BatchSource;
-  readonly warnings: ReadWarnings;
-  /** Once all rows were read. */
-  readonly spellings: () => readonly ColumnSpelling[];
 }
 
 /** @throws PolarisError BAD_SCHEMA, and any error of a file with its name */
@@ -68,22 +71,24 @@ export async function joinFiles(
 ): Promise<JoinedFiles> {
   if (charset !== null && !isKnownCharset(charset)) throw new PolarisError('USAGE', `--charset ${charset} is unknown`);
   const options = { ...reading, charset, types: parseTypes(types ?? null), suggestsDetect: true, isPart: true };
-  const parts: Part[] = [];
-  for (const file of files) parts.push(await partOf(file, options));
-  const noted = lackingColumns(parts);
-  const fields = await commonFields(parts, options, noted);
+  const spellings = new TableSpellings();
+  const opened: Opened[] = [];
+  for (const file of files) opened.push(await openPart(file, options, spellings));
+  const typed: Part[] = [];
+  for (const file of opened) typed.push(await partOf(file, options));
+  const noted = lackingColumns(typed);
+  const parts = withNullKeys(typed, noted);
+  const fields = await commonFields(parts, options, spellings, noted);
   const schema = new Schema([...fields, ...keyFields(parts, fields, options.types)]);
   const unknown = Object.keys(options.types).find((name) => !schema.names.includes(name));
   if (unknown !== undefined && parts.some(hasCells)) throw missingColumn(unknown);
   async function* batches(): BatchSource {
-    const spellings = new TableSpellings();
     for (const part of parts) {
       try {
         for await (const batch of part.batches()) yield fitted(batch, part, schema, options);
       } catch (thrown) {
         throw inFile(part, thrown);
       }
-      spellings.add(part.path, part.spellings());
     }
   }
   return {
@@ -96,17 +101,24 @@ export async function joinFiles(
   };
 }
 
-async function partOf(file: TableFile, options: Options): Promise<Part> {
+async function openPart(file: TableFile, options: Options, spellings: TableSpellings): Promise<Opened> {
   try {
     const warnings = readWarnings(options.types);
-    let spellings: readonly ColumnSpelling[] = [];
-    const onSpellings = (found: readonly ColumnSpelling[]): void => {
-      spellings = found;
-    };
-    const batches = await readerOf(file, { ...options, ...warnings.listeners, onSpellings });
+    const batches = await readerOf(file, { ...options, ...warnings.listeners, spellings: spellings.part(file.path) });
+    // A workbook notes its spellings before its first batch. Only these options give its texts any.
+    const hasSpellings = options.detect !== undefined || Object.keys(options.types).length > 0;
+    if (file.format === 'xlsx' && hasSpellings) for await (const _ of batches()) break;
+    return { ...file, batches, warnings };
+  } catch (thrown) {
+    throw inFile(file, thrown);
+  }
+}
+
+async function partOf(file: Opened, options: Options): Promise<Part> {
+  try {
     let schema: Schema | null = null;
     let empty: readonly string[] = [];
-    for await (const batch of batches()) {
+    for await (const batch of file.batches()) {
       if (schema === null) empty = batch.schema.fields.map(({ name }) => name);
       schema = batch.schema;
       const columns = columnsOf(batch);
@@ -114,15 +126,7 @@ async function partOf(file: TableFile, options: Options): Promise<Part> {
       if (empty.length === 0) break;
     }
     const keys = partitionKeys(file.path);
-    return {
-      ...file,
-      schema: must(schema, 'a table has a batch'),
-      empty: new Set(empty),
-      keys,
-      batches,
-      warnings,
-      spellings: () => spellings,
-    };
+    return { ...file, schema: must(schema, 'a table has a batch'), empty: new Set(empty), keys };
   } catch (thrown) {
     throw inFile(file, thrown);
   }
@@ -185,8 +189,28 @@ function lackingColumns(parts: readonly Part[]): string[] {
   });
 }
 
+/** Some writers name the folder of nulls `NULL`. It is the text in a column that also has Hive's name for them. */
+function withNullKeys(parts: readonly Part[], warnings: string[]): Part[] {
+  const having = (value: string | null): string[] =>
+    parts.flatMap(({ keys }) => [...keys.keys()].filter((name) => keys.get(name) === value));
+  const marked = new Set(having(null));
+  const names = new Set(having('NULL').filter((name) => !marked.has(name)));
+  for (const name of names) {
+    warnings.push(`The partition ${excerpt(`${name}=NULL`)} is stored as null; if it is a text, rename the folder.`);
+  }
+  return parts.map((part) => ({
+    ...part,
+    keys: new Map([...part.keys].map(([name, key]) => [name, key === 'NULL' && names.has(name) ? null : key])),
+  }));
+}
+
 /** By name, in the order of their first occurrence. Cells of different types are read again as text, as they would be in one file. */
-async function commonFields(parts: Part[], options: Options, warnings: string[]): Promise<Field[]> {
+async function commonFields(
+  parts: Part[],
+  options: Options,
+  spellings: TableSpellings,
+  warnings: string[],
+): Promise<Field[]> {
   const columns = new Map<string, { type: DataType; shown: DataType; from: Part }>();
   const texts = new Set<string>();
   for (const part of parts) {
@@ -210,7 +234,8 @@ async function commonFields(parts: Part[], options: Options, warnings: string[])
     const others = part.schema.fields.filter(({ name, type }) => texts.has(name) && kindOf(type) !== 'utf8');
     if (others.length === 0 || !hasCells(part)) continue;
     const types = { ...options.types, ...Object.fromEntries(others.map(({ name }) => [name, 'utf8' as const])) };
-    parts[at] = await partOf(part, { ...options, types });
+    const again = await openPart(part, { ...options, types }, spellings);
+    parts[at] = { ...(await partOf(again, options)), keys: part.keys };
   }
   return Array.from(columns, ([name, { type, shown }]) => new Field(name, DataType.isNull(type) ? shown : type, true));
 }

@@ -143,7 +143,7 @@ export function partitionKeys(path: string): Map<string, string | null> {
     .flatMap((folder) => {
       const [, name, value] = /^([^=]+)=(.*)$/.exec(folder) ?? [];
       if (name === undefined || value === undefined) return [];
-      return [[decoded(name), /^(__HIVE_DEFAULT_PARTITION__|NULL)$/.test(value) ? null : decoded(value)] as const];
+      return [[decoded(name), value === '__HIVE_DEFAULT_PARTITION__' ? null : decoded(value)] as const];
     });
   return new Map(pairs);
 }

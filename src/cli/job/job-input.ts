@@ -190,7 +190,7 @@ async function contentOf(io: CliIo, args: CliArguments, file: string, leavesOut:
     // Short values with NUL between them look like UTF-16.
     return listOf(decodeText(opened.source, { charset, bytesMax: BLOB_BYTES_MAX, needsMark: true }), args, leavesOut);
   }
-  const spelling = format === 'csv' || format === 'jsonl' ? { asWritten: true } : {};
+  const spelling = ['csv', 'jsonl', 'xlsx'].includes(format) ? { asWritten: true } : {};
   return {
     ...opened,
     options: { contentType: contentTypeOf(args, format), ...spelling, ...reading },

@@ -8,7 +8,7 @@
  */
 import { type DataType, Field, Utf8 } from 'apache-arrow';
 import type { TableReading } from '../../api/table-reading.ts';
-import type { ColumnSpelling } from './column-spelling.ts';
+import type { PartSpellings } from './column-spelling.ts';
 import type { CellType, GivenTypes } from './text-cells.ts';
 
 const MARK = 'polaris:numbers-as-written';
@@ -27,8 +27,8 @@ export interface Reading extends Omit<TableReading, 'types'> {
   readonly asked?: GivenTypes;
   /** Whether this is one of the files of a table, which may lack a column whose type is given. */
   readonly isPart?: boolean;
-  /** Is told after the last row of CSV how its numbers and dates are written. */
-  readonly onSpellings?: (spellings: readonly ColumnSpelling[]) => void;
+  /** For one of the files of a table, or a group of a pipe: how the others write their numbers and dates. */
+  readonly spellings?: PartSpellings | undefined;
   /** A column is text unless its type keeps the spelling of every value, and empty lines of CSV are skipped. */
   readonly asWritten?: boolean | undefined;
   /** For an append: the columns of the table, which are those of CSV without a header. */

@@ -11,7 +11,7 @@ import type { ColumnSpelling } from './column-spelling.ts';
 import { type CsvRows, sheetFloat } from './csv-records.ts';
 import { DateProfile } from './date-profile.ts';
 import { type FileMarks, NumberProfile } from './number-profile.ts';
-import type { PlacedCell } from './spelled/conventions.ts';
+import type { Fact, PlacedCell } from './spelled/conventions.ts';
 import { spelledDate } from './spelled/dates.ts';
 import { exactNumber, spelledNumber } from './spelled/numbers.ts';
 import { givenBool, isMissing, spelledBool } from './spelled/words.ts';
@@ -95,6 +95,12 @@ export class ColumnProfile {
     const family = familyOf(this.type);
     const profile = family === 'number' ? this.numbers : family === 'date' ? this.dates : null;
     return profile && { column: this.name, ...profile.spelling };
+  }
+
+  /** @param shown by the other parts of the table. */
+  settle(shown: readonly Fact[]): void {
+    this.numbers.settle(shown);
+    this.dates.settle(shown);
   }
 
   /** If at least half of the cells of a text column are values of one type: the first that is none, and why. */

@@ -1,56 +1,158 @@
 /**
- * How the columns of a file are written, so that the files of one table are not read in ways that contradict each other.
+ * How the columns of a table are written, if it is read in parts: the files of a put, or the groups of a pipe.
  *
- * Files may differ where their own cells are clear. A cell such as `2.500` is refused if another file shows the other meaning.
+ * Parts may differ where their own cells are clear. A cell such as `1,200` or `01/02/2026` is read as the other parts show, if
+ * they agree and have its separator.
+ *
+ * Invariant: no accepted part has a value that depends on a convention which another part rules out.
  */
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { z } from 'zod';
+import { DATE_ORDERS, DECIMAL_MARKS } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { PlacedCell } from './spelled/conventions.ts';
+import { COLUMNS_MAX } from '../../base/limits.ts';
+import { MIB } from '../../base/units.ts';
+import type { Fact, PlacedCell } from './spelled/conventions.ts';
 import { excerpt, typesHint } from './text-cells.ts';
+import { areThousands } from './thousands-points.ts';
 
 export interface ColumnSpelling {
   readonly column: string;
-  /** The option that chooses among the conventions. */
-  readonly option: '--decimal-mark' | '--date-order';
-  /** The conventions that fit all cells. The first one was used. */
-  readonly possible: readonly string[];
-  /** The first cell that has another value with another of them. */
+  readonly facts: readonly Fact[];
+  /** The first cell that has several values by the cells of its own part. */
   readonly doubt: PlacedCell | undefined;
-  /** A currency, `%`, or empty for plain numbers; null without a number. */
-  readonly unit: string | null;
 }
 
-type Placed = ColumnSpelling & { readonly path: string };
+/** What the reader of one part exchanges with the others. Spellings are by position. */
+export interface PartSpellings {
+  /** Adds what the cells show, before they are converted. */
+  note(spellings: readonly ColumnSpelling[], separator: string): void;
+  /** What the parts so far show of a column. */
+  shown(column: string, at: number, separator: string): readonly Fact[];
+  hasDecimalCommas(): boolean;
+  /** After the last row. @throws PolarisError BAD_DATA if the part contradicts another */
+  accept(spellings: readonly ColumnSpelling[], separator: string): void;
+}
+
+interface KnownColumn {
+  /** Each with the first part that has it. */
+  readonly facts: Map<Fact, string>;
+  readonly separators: Set<string>;
+}
+
+const OPTIONS = [
+  ['--decimal-mark', DECIMAL_MARKS],
+  ['--date-order', DATE_ORDERS],
+] as const;
+
+/** A column has fewer facts, and the widest table less JSON. */
+const SUMMARY = z.array(z.array(z.string().max(32)).max(32)).max(COLUMNS_MAX);
+const SUMMARY_BYTES = 1 * MIB;
 
 export class TableSpellings {
-  /** By column, the first file with each of the few spellings that agree. */
-  readonly #known = new Map<string, Map<string, Placed>>();
+  /** By name, or in a pipe by position, which keeps its summary short. */
+  readonly #columns = new Map<string | number, KnownColumn>();
+  #isPipe = false;
 
-  /** @throws PolarisError BAD_DATA if the file contradicts an earlier one */
-  add(path: string, spellings: readonly ColumnSpelling[]): void {
-    for (const spelling of spellings) {
-      const { column, possible, doubt, unit } = spelling;
-      const own = { ...spelling, path };
-      const known = this.#known.get(column) ?? new Map<string, Placed>();
-      for (const other of known.values()) {
-        const why = otherUnit(other, own) ?? contradiction(own, other) ?? contradiction(other, own);
-        if (why !== null) throw new PolarisError('BAD_DATA', `${why}; ${typesHint(column, 'utf8')}.`);
-      }
-      const key = JSON.stringify([possible, doubt === undefined, unit]);
-      if (!known.has(key)) this.#known.set(column, known.set(key, own));
+  /** @param summary of the earlier groups of a pipe, or `none`. @throws PolarisError BAD_REQUEST */
+  static ofPipe(summary: string): TableSpellings {
+    const table = new TableSpellings();
+    table.#isPipe = true;
+    for (const [at, facts] of parseSummary(summary).entries())
+      for (const fact of facts) table.#known('', at).facts.set(fact, 'earlier rows');
+    return table;
+  }
+
+  /** Of a pipe. Compressed, so that a header holds it for any number of columns. */
+  get summary(): string {
+    const length = Math.max(-1, ...[...this.#columns.keys()].map(Number)) + 1;
+    const facts = Array.from({ length }, (_, at) => [...this.#known('', at).facts.keys()].sort());
+    return deflateRawSync(JSON.stringify(facts)).toString('base64url');
+  }
+
+  /** @param name for messages. */
+  part(name: string): PartSpellings {
+    return {
+      note: (spellings, separator) => this.#add(name, spellings, separator, (fact) => !fact.startsWith('assumes ')),
+      shown: (column, at, separator) => {
+        const { facts, separators } = this.#known(column, at);
+        return [...separators].every((one) => one === separator) ? [...facts.keys()] : [];
+      },
+      hasDecimalCommas: () => this.#hasDecimalCommas(),
+      accept: (spellings, separator) => {
+        this.#add(name, spellings, separator, () => true);
+        const hasCommas = this.#hasDecimalCommas();
+        for (const [at, spelling] of spellings.entries()) {
+          if (spelling.facts.length === 0) continue;
+          const { facts } = this.#known(spelling.column, at);
+          const late = this.#isPipe ? lateThousands(spelling, facts, hasCommas) : null;
+          const why = otherUnit(spelling, facts) ?? contradiction(spelling, facts) ?? late;
+          if (why !== null) throw new PolarisError('BAD_DATA', `${why}; ${typesHint(spelling.column, 'utf8')}.`);
+        }
+      },
+    };
+  }
+
+  #add(part: string, spellings: readonly ColumnSpelling[], separator: string, counts: (fact: Fact) => boolean): void {
+    for (const [at, { column, facts }] of spellings.entries()) {
+      const known = this.#known(column, at);
+      if (facts.length > 0) known.separators.add(separator);
+      for (const fact of facts.filter(counts)) if (!known.facts.has(fact)) known.facts.set(fact, part);
     }
+  }
+
+  #known(column: string, at: number): KnownColumn {
+    const key = this.#isPipe ? at : column;
+    const known = this.#columns.get(key) ?? { facts: new Map(), separators: new Set() };
+    this.#columns.set(key, known);
+    return known;
+  }
+
+  #hasDecimalCommas(): boolean {
+    return [...this.#columns.values()].some(({ facts }) => facts.has('not point'));
   }
 }
 
-/** As in one file, a plain number may stand beside a currency, but not beside percentages. */
-function otherUnit(one: Placed, other: Placed): string | null {
-  const units = [one.unit, other.unit];
-  if (one.unit === other.unit || units.includes(null) || (units.includes('') && !units.includes('%'))) return null;
-  const has = ({ unit, path }: Placed): string => `${unit || 'no unit'} in ${path}`;
-  return `Column ${excerpt(one.column)} has ${has(one)} and ${has(other)}; write all alike`;
+/** A fact that this version does not know has no effect. */
+function parseSummary(summary: string): Fact[][] {
+  if (summary === 'none') return [];
+  try {
+    const json = inflateRawSync(Buffer.from(summary, 'base64url'), { maxOutputLength: SUMMARY_BYTES });
+    return SUMMARY.parse(JSON.parse(json.toString())) as Fact[][];
+  } catch (cause) {
+    const detail = 'polaris-spellings must be none, or the spellings in the answer to the previous append';
+    throw new PolarisError('BAD_REQUEST', detail, { cause });
+  }
 }
 
-function contradiction({ path, column, option, possible, doubt }: Placed, other: Placed): string | null {
-  if (doubt === undefined || option !== other.option || other.possible.includes(possible[0]!)) return null;
-  const cell = `${path}: Line ${doubt.line}, column ${excerpt(column)}: ${excerpt(doubt.cell)}`;
-  return `${cell} has another value if it is written as in ${other.path}; add ${option} ${other.possible[0]}, or write all files alike`;
+type Facts = KnownColumn['facts'];
+
+/** As in one file, a plain number may stand beside a currency, but not beside percentages. */
+function otherUnit({ column }: ColumnSpelling, facts: Facts): string | null {
+  const units = [...facts].filter(([fact]) => fact.startsWith('unit ') && (fact !== 'unit ' || facts.has('unit %')));
+  if (units.length < 2) return null;
+  const [one, other] = units.map(([fact, part]) => `${fact.slice('unit '.length) || 'no unit'} in ${part}`);
+  return `Column ${excerpt(column)} has ${one} and ${other}; write all alike`;
+}
+
+function contradiction({ column, facts: own, doubt }: ColumnSpelling, facts: Facts): string | null {
+  for (const [option, conventions] of OPTIONS) {
+    const wrong = conventions.find((one) => facts.has(`assumes ${one}`) && facts.has(`not ${one}`));
+    if (wrong === undefined) continue;
+    const right = conventions.find((one) => !facts.has(`not ${one}`));
+    const fix = right === undefined ? 'write all alike' : `add ${option} ${right}, or write all alike`;
+    const [reader, witness] = [facts.get(`assumes ${wrong}`), facts.get(`not ${wrong}`)];
+    if (doubt === undefined || !own.includes(`assumes ${wrong}`))
+      return `Column ${excerpt(column)} was read as with ${option} ${wrong} in ${reader}, which does not fit ${witness}; ${fix}`;
+    const cell = `Line ${doubt.line}, column ${excerpt(column)}: ${excerpt(doubt.cell)}`;
+    return `${cell} has another value if it is written as in ${witness}; ${fix}`;
+  }
+  return null;
+}
+
+/** In a pipe, the cell that casts doubt on `2.500` may come after it. */
+function lateThousands({ column }: ColumnSpelling, facts: Facts, hasCommas: boolean): string | null {
+  const part = facts.get('grouped');
+  if (part === undefined || !areThousands([...facts.keys()], hasCommas)) return null;
+  return `The points of column ${excerpt(column)} in ${part} may separate thousands; add --decimal-mark comma or --decimal-mark point`;
 }

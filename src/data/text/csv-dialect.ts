@@ -125,7 +125,9 @@ function measureFrom(rows: readonly Row<Cells>[], from: number): Measures {
   const even = filled.filter(({ row }) => row.length === cells).length;
   // A quote inside a name stood at the start of a cell with the right separator.
   const isWhole = even === filled.length && !header.row.some((name) => name.includes('"'));
-  const fit = cells === 1 || 2 * even < filled.length ? 0 : isWhole ? 3 : 2;
+  // Some exports end each row but the header with a separator.
+  const trailing = filled.filter(({ row }) => row.length === cells + 1 && row[cells] === '').length;
+  const fit = cells === 1 || 2 * (even + trailing) < filled.length ? 0 : isWhole ? 3 : 2;
   const isSpaced = cells > 1 && header.row.slice(1).every((name) => name.startsWith(' '));
   return { headerLine: header.line, cells, fit, isSpaced };
 }

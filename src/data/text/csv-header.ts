@@ -11,7 +11,9 @@ import { isMissing, spelledBool } from './spelled/words.ts';
 import { excerpt } from './text-cells.ts';
 
 /** Rows with which the first one is compared. */
-export const HEADER_SAMPLE_ROWS = 20;
+const COMPARED_ROWS = 20;
+/** Also for a header below the details of an account or a report. */
+export const HEADER_SAMPLE_ROWS = 60;
 /** The form of a cell shows in so many characters, which bounds the work of the patterns. */
 const FORM_LENGTH = 256;
 
@@ -41,7 +43,7 @@ export function requireHeader(first: Cells, line: number, rows: readonly Cells[]
 
 function votesOf(first: Cells, rows: readonly Cells[]): readonly Vote[] {
   // A file that was joined from several repeats its header.
-  const others = rows.filter((row) => row.some((cell, at) => cell !== first[at]));
+  const others = rows.slice(0, COMPARED_ROWS).filter((row) => row.some((cell, at) => cell !== first[at]));
   // The index of a data frame has no name.
   const start = first.findIndex((cell) => cell !== '');
   return first.map((cell, at) => (start < 0 || at < start ? null : voteOf(cell, valuesAt(others, at))));
@@ -60,12 +62,18 @@ export function headerWarning(first: Cells, line: number, rows: readonly Cells[]
     const found = `The table is read as one column, although the lines from ${lines[0]} on have ${excerpt(separator)} between cells`;
     return `${found}; if line ${line} is a title, remove it, or ${confirm}`;
   }
+  const votes = votesOf(first, rows);
   // Years are common names.
-  const number = votesOf(first, rows).findIndex(
+  const number = votes.findIndex(
     (vote, at) => vote === 'alike' && spelledNumber(first[at]!) !== null && !/^(19|20)\d\d$/.test(first[at]!),
   );
-  if (number < 0) return null;
-  return `Line ${line} is read as the header, although it has the number ${excerpt(first[number]!)}; add --no-header if it is a row, or ${confirm}`;
+  const repeated = votes.includes('name') ? -1 : votes.indexOf('repeated');
+  if (number < 0 && repeated < 0) return null;
+  const sign =
+    number < 0
+      ? `its ${excerpt(first[repeated]!)} is also a value below`
+      : `it has the number ${excerpt(first[number]!)}`;
+  return `Line ${line} is read as the header, although ${sign}; add --no-header if it is a row, or ${confirm}`;
 }
 
 /** One that divides all rows of a single column alike. */
@@ -84,17 +92,15 @@ const TITLE_ROWS = 5;
 function lowerHeaderIn(first: Cells, rows: readonly Cells[]): number {
   // The index of a data frame has no name either.
   if (first.length > 1 && !first.includes('', 1)) return -1;
-  return rows.slice(0, TITLE_ROWS).findIndex((row, index) => {
-    const below = rows.slice(index + 1);
+  // Details such as a balance have values too, but fill no row.
+  const firstFull = rows.findIndex((row) => !row.includes(''));
+  const isBelowTitles = (index: number): boolean =>
+    index < TITLE_ROWS && rows.slice(0, index).every((one) => one.every((cell) => !formsOf(cell).some(isValueForm)));
+  return rows.findIndex((row, index) => {
+    const below = rows.slice(index + 1, index + 1 + COMPARED_ROWS);
+    if (below.length < 2 || row.includes('') || !(index === firstFull || isBelowTitles(index))) return false;
     const votes = row.map((cell, at) => voteOf(cell, valuesAt(below, at)));
-    const isAbove = rows.slice(0, index).every((one) => one.every((cell) => !formsOf(cell).some(isValueForm)));
-    return (
-      isAbove &&
-      below.length > 1 &&
-      !row.includes('') &&
-      votes.includes('name') &&
-      votes.every((vote) => vote === 'name' || vote === null)
-    );
+    return votes.includes('name') && votes.every((vote) => vote === 'name' || vote === null);
   });
 }
 
@@ -102,8 +108,11 @@ function valuesAt(rows: readonly Cells[], at: number): readonly string[] {
   return rows.map((row) => row[at]!).filter((cell) => !isMissing(cell));
 }
 
-/** `alike` may also be a name such as `2025`, so a clear name in another column outweighs it. */
-type Vote = 'value' | 'alike' | 'name' | null;
+/**
+ * `alike` may also be a name such as `2025`, so a clear name in another column outweighs it. A `repeated` word may be a country
+ * that other rows have too, or a ticked box that a survey writes as the name of its column.
+ */
+type Vote = 'value' | 'alike' | 'repeated' | 'name' | null;
 
 function voteOf(cell: string, below: readonly string[]): Vote {
   const formsBelow = below.map(formsOf);
@@ -112,8 +121,8 @@ function voteOf(cell: string, below: readonly string[]): Vote {
   const forms = formsOf(cell);
   const shared = forms.filter((form) => formsBelow.some((others) => others.includes(form)));
   if (shared.some((form) => Object.hasOwn(VALUE_FORMS, form))) return 'value';
-  // Such as a country that other rows have too.
-  if (shared.length > 0 || (/\p{L}{2}/u.test(cell) && below.includes(cell))) return 'alike';
+  if (shared.length > 0) return 'alike';
+  if (/\p{L}{2}/u.test(cell) && below.includes(cell)) return 'repeated';
   if (below.length === 0) return forms.some(isValueForm) ? 'alike' : null;
   return hasValues && !forms.some(isValueForm) ? 'name' : null;
 }

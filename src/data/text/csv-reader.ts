@@ -16,6 +16,7 @@ import { CsvColumn, kindOfCells, losesSpelling, meantByCells } from './csv-colum
 import { type CsvRows, isEmptyText } from './csv-records.ts';
 import { CsvTable } from './csv-table.ts';
 import { detectionWarning, serialWarning, suggestion, TotalRow } from './detection-warnings.ts';
+import type { Fact } from './spelled/conventions.ts';
 import { SpelledColumn } from './spelled-column.ts';
 import { strayWarning } from './stray-cells.ts';
 import { type CellKind, cellDataType, type GivenTypes, givenType } from './text-cells.ts';
@@ -27,6 +28,8 @@ interface ColumnKind {
   readonly isGiven: boolean;
   /** Set if the type is given and is not text, or is detected. The fields below count only without it. */
   readonly profile: ColumnProfile | null;
+  /** For numbers whose points neither the user nor detection has explained. */
+  readonly points: ThousandsPoints | null;
   readonly asWritten: boolean;
   kind: CellKind;
   /** What the cells mean, if they are kept as written. */
@@ -54,7 +57,7 @@ export async function* readCsv(
   for await (const rows of table.rows(source)) {
     const isKnown: boolean = reader === null || inferred !== undefined;
     reader ??= new BatchReader(table, inferred ?? withRows(kindsOf(table, types, reading), rows, table), reading);
-    if (!isKnown) for (const { profile } of reader.kinds) profile?.add(rows);
+    if (!isKnown) for (const [at, column] of reader.kinds.entries()) addSpellings(column, rows, at);
     yield reader.batchOf(rows);
   }
   if (reader === null) {
@@ -62,7 +65,7 @@ export async function* readCsv(
     yield emptyBatch(reader.schema);
   }
   reader.requireMeaning();
-  reading.onSpellings?.(reader.spellings);
+  reading.spellings?.accept(reader.spellings, table.separator);
   reading.onWarnings?.(reader.warnings);
   onChanged?.(reader.columns.flatMap(({ changed }) => changed ?? []));
 }
@@ -71,11 +74,13 @@ export async function inferCsv(source: ByteSource, types: GivenTypes = {}, readi
   const table = new CsvTable(types, reading);
   let kinds: CsvKinds | null = null;
   for await (const rows of table.rows(source)) kinds = withRows(kinds ?? kindsOf(table, types, reading), rows, table);
-  return kinds ?? kindsOf(table, types, reading);
+  kinds ??= kindsOf(table, types, reading);
+  reading.spellings?.note(kinds.map(spellingOf), table.separator);
+  return kinds;
 }
 
 /** Before the first row. A decimal mark applies to all numbers, also without `detect`. */
-function kindsOf({ names }: CsvTable, types: GivenTypes, reading: Reading): CsvKinds {
+function kindsOf({ names, separator }: CsvTable, types: GivenTypes, reading: Reading): CsvKinds {
   const { detect, dateOrder, decimalMark, sheetTypes, asWritten = false, isAppend = false } = reading;
   const asked = isAppend ? (reading.asked ?? {}) : types;
   return names.map((name, at) => {
@@ -87,22 +92,54 @@ function kindsOf({ names }: CsvTable, types: GivenTypes, reading: Reading): CsvK
     const profile = isSpelled
       ? new ColumnProfile({ name, at, given, isAsked, isNumbersOnly, dateOrder, decimalMark })
       : null;
+    const isUnexplained = profile === null ? !isGiven && !asWritten : given === 'float64' && !isAsked;
+    const mayMatter = separator === ';' || (profile === null && reading.spellings !== undefined && !sheetTypes);
+    const hasPoints = isUnexplained && mayMatter && decimalMark === undefined;
+    const points = hasPoints ? new ThousandsPoints(separator === ';') : null;
     const kind = isGiven ? 'text' : 'empty';
-    return { name, isGiven, profile, asWritten: asWritten && !isGiven, kind, meant: kind };
+    return { name, isGiven, profile, points, asWritten: asWritten && !isGiven, kind, meant: kind };
   });
 }
 
 /** Adds the cells of these rows to what is known of each column. */
 function withRows(kinds: CsvKinds, rows: CsvRows, { separator }: CsvTable): CsvKinds {
   for (const [at, column] of kinds.entries()) {
-    column.profile?.add(rows);
-    if (column.profile !== null) continue;
-    column.kind = kindOfCells(rows, at, column.kind, hasCommas(column, separator));
-    if (!column.asWritten) continue;
+    if (column.profile === null) column.kind = kindOfCells(rows, at, column.kind, hasCommas(column, separator));
+    addSpellings(column, rows, at);
+    if (!column.asWritten || column.profile !== null) continue;
     column.meant = meantByCells(rows, at, column.meant, separator);
     if (losesSpelling(rows, at, column.kind, separator === ';')) column.kind = 'text';
   }
   return kinds;
+}
+
+function addSpellings({ profile, points, kind }: ColumnKind, rows: CsvRows, at: number): void {
+  profile?.add(rows);
+  if (profile !== null || kind === 'int' || kind === 'float') points?.add(rows, at, kind === 'float');
+}
+
+function spellingOf({ name: column, profile, points, kind }: ColumnKind): ColumnSpelling {
+  const doubt = points?.doubt;
+  const withPoints = (...facts: Fact[]): ColumnSpelling => ({
+    column,
+    facts: [...facts, ...(points?.facts ?? [])],
+    doubt,
+  });
+  if (profile !== null) {
+    const own = profile.spelling;
+    return { ...withPoints(...(own?.facts ?? [])), doubt: own?.doubt };
+  }
+  if (kind === 'comma-float') return { column, facts: ['not point', 'unit '], doubt: undefined };
+  if (kind !== 'int' && kind !== 'float') return { column, facts: [], doubt: undefined };
+  if (doubt !== undefined) return withPoints('assumes point', 'unit ');
+  return points?.hasPoint === true ? withPoints('not comma', 'unit ') : withPoints('unit ');
+}
+
+/** Decides the cells that have several values as the other parts of the table show. */
+function settle(column: ColumnKind, shown: readonly Fact[]): void {
+  column.profile?.settle(shown);
+  if (column.kind === 'comma-doubt' && shown.includes('not point') && !shown.includes('not comma'))
+    column.kind = 'comma-float';
 }
 
 /** A comma may be a decimal point where it is no separator. */
@@ -121,8 +158,8 @@ class BatchReader {
   readonly #undetected: readonly ColumnProfile[];
   /** Positions of those of them that it would give a null. */
   readonly #withEmpty = new Set<number>();
-  /** By position, for the floats whose points neither the user nor detection has explained. */
-  readonly #thousands = new Map<number, ThousandsPoints>();
+  /** By position, what the other parts of the table show. */
+  readonly #shown: readonly (readonly Fact[])[];
   readonly #total = new TotalRow();
 
   constructor(table: CsvTable, kinds: CsvKinds, reading: Reading) {
@@ -130,6 +167,8 @@ class BatchReader {
     const { separator } = table;
     const hasNullTexts = detect !== undefined || reading.sheetTypes !== undefined;
     this.kinds = kinds;
+    this.#shown = kinds.map(({ name }, at) => reading.spellings?.shown(name, at, separator) ?? []);
+    for (const [at, column] of kinds.entries()) settle(column, this.#shown[at]!);
     this.columns = kinds.map((column, at) =>
       column.profile === null
         ? new CsvColumn({ ...column, at, hasCommas: hasCommas(column, separator), separator, hasNullTexts })
@@ -139,12 +178,6 @@ class BatchReader {
     checkSchema(this.schema);
     this.#table = table;
     this.#reading = reading;
-    for (const [at, { kind, profile }] of kinds.entries()) {
-      const isUnexplained =
-        profile === null ? kind === 'float' && !asWritten : profile.given === 'float64' && !profile.isAsked;
-      const mayMatter = separator === ';' || (reading.isPart === true && reading.sheetTypes === undefined);
-      if (isUnexplained && mayMatter && decimalMark === undefined) this.#thousands.set(at, new ThousandsPoints());
-    }
     this.#undetected = kinds.flatMap(({ name, isGiven }, at) =>
       suggestsDetect && !asWritten && !hasNullTexts && !isGiven && this.columns[at]!.type === 'utf8'
         ? [new ColumnProfile({ name, at, given: undefined, isNumbersOnly: false, dateOrder, decimalMark })]
@@ -167,18 +200,11 @@ class BatchReader {
   }
 
   get spellings(): readonly ColumnSpelling[] {
-    return this.columns.flatMap((column, at) => {
-      if (column instanceof SpelledColumn) return this.kinds[at]!.profile?.spelling ?? [];
-      if (column.type !== 'float64') return [];
-      const doubt = this.#thousands.get(at)?.doubt ?? undefined;
-      const possible = column.hasDecimalCommas ? ['comma'] : doubt === undefined ? ['point'] : ['point', 'comma'];
-      return { column: column.name, option: '--decimal-mark', possible, doubt, unit: '' };
-    });
+    return this.kinds.map(spellingOf);
   }
 
   batchOf(rows: CsvRows): RecordBatch {
     const data = this.columns.map((column) => column.dataOf(rows));
-    for (const [at, points] of this.#thousands) points.add(rows, at);
     for (const profile of this.#undetected) {
       profile.add(rows);
       if (!this.#withEmpty.has(profile.at) && hasEmptyCell(rows, profile.at)) this.#withEmpty.add(profile.at);
@@ -193,11 +219,13 @@ class BatchReader {
     const marks = new Set(this.kinds.flatMap(({ profile }) => profile?.mark ?? []));
     if (inferred.some(({ hasDecimalCommas }) => hasDecimalCommas)) marks.add('comma');
     const { separator } = this.#table;
+    const { spellings, detect } = this.#reading;
+    const hasDecimalCommas = marks.has('comma') || spellings?.hasDecimalCommas() === true;
     for (const [at, column] of this.columns.entries()) {
-      if (separator === ';') this.#thousands.get(at)?.check(column.name, marks.has('comma'));
+      if (column.type === 'float64') this.kinds[at]!.points?.check(column.name, this.#shown[at]!, hasDecimalCommas);
       if (column instanceof CsvColumn) column.requireMeaning();
     }
-    for (const { profile } of this.kinds) profile?.requireMeaning({ separator, marks });
+    for (const { profile } of this.kinds) profile?.requireMeaning({ separator, marks, detects: detect !== undefined });
   }
 }
 

@@ -205,10 +205,11 @@ export class CsvTable {
     if (found === width) return true;
     const header = must(this.#header, 'the header is read before the rows');
     const headerText = `${this.#firstRow} in line ${header.line} (${excerpt(header.cells.join(','))}) has ${width}`;
-    throw new PolarisError(
-      'BAD_DATA',
-      `Line ${records.line} has ${cellsText(found)}, but ${headerText}; check for missing separators or quotes, and remove text above the header.`,
-    );
+    const advice =
+      found > width && width > 1 && this.#isBlank(records, first + width, false)
+        ? 'the line ends with a separator. If all rows do, add it to the header too; otherwise quote the cell that contains one'
+        : 'check for missing separators or quotes, and remove text above the header';
+    throw new PolarisError('BAD_DATA', `Line ${records.line} has ${cellsText(found)}, but ${headerText}; ${advice}.`);
   }
 
   /** Whether the cells from `first` on have only spaces. In a complete row, `""` is a value. */

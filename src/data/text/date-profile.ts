@@ -3,7 +3,7 @@
  */
 import { DATE_ORDERS, type DateOrder } from '../../api/table-reading.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
-import { Conventions, type PlacedCell } from './spelled/conventions.ts';
+import { Conventions, type Fact, type PlacedCell } from './spelled/conventions.ts';
 import { ISO_DATE_LENGTH, isoSeconds, type SpelledDate, spelledDate } from './spelled/dates.ts';
 import type { CellType } from './text-cells.ts';
 import { dateText } from './value-text.ts';
@@ -15,7 +15,7 @@ export class DateProfile {
   #hasZone: boolean | null = null;
 
   constructor(order: DateOrder | undefined) {
-    this.#orders = new Conventions(order === undefined ? DATE_ORDERS : [order]);
+    this.#orders = new Conventions(DATE_ORDERS, order);
   }
 
   get order(): DateOrder {
@@ -42,8 +42,11 @@ export class DateProfile {
   }
 
   get spelling(): Omit<ColumnSpelling, 'column'> {
-    const { possible, doubts } = this.#orders;
-    return { option: '--date-order', possible, doubt: doubts[0], unit: null };
+    return this.#orders.spelling;
+  }
+
+  settle(shown: readonly Fact[]): void {
+    this.#orders.settle(shown);
   }
 
   /** Takes an ISO date that is like the earlier ones, without making a string. */
@@ -57,9 +60,9 @@ export class DateProfile {
     if ((this.#hasZone ?? hasZone) !== hasZone)
       return `has ${hasZone ? 'a' : 'no'} time zone, unlike earlier cells of the column; write all alike`;
     if (!this.#orders.accepts(readings, place, String(isDayFirst))) {
-      const { possible, witness } = this.#orders;
+      const { fitting, witness } = this.#orders;
       const source = witness === null ? 'is given' : `line ${witness.line} has; write all alike`;
-      return `is not a date in the order ${possible.join(' or ')}, which ${source}`;
+      return `is not a date in the order ${fitting.join(' or ')}, which ${source}`;
     }
     this.#hasZone = hasZone;
     this.#hasTime ||= micros !== null;

@@ -4,7 +4,7 @@
 import { DECIMAL_MARKS, type DecimalMark } from '../../api/table-reading.ts';
 import { POINT, shortDecimal, shortInteger } from './cell-numbers.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
-import { Conventions, type PlacedCell } from './spelled/conventions.ts';
+import { Conventions, type Fact, type PlacedCell } from './spelled/conventions.ts';
 import { type SpelledNumber, scaleOf } from './spelled/numbers.ts';
 import { type CellKind, type CellType, cellKind, DECIMAL_DIGITS_MAX, mergeKinds } from './text-cells.ts';
 
@@ -13,6 +13,8 @@ export interface FileMarks {
   readonly separator: string;
   /** Decimal marks that columns are known to have. */
   readonly marks: ReadonlySet<DecimalMark>;
+  /** Whether the user has asked for detection. */
+  readonly detects: boolean;
 }
 
 export class NumberProfile {
@@ -23,7 +25,7 @@ export class NumberProfile {
   #isPercent: boolean | null = null;
 
   constructor(mark: DecimalMark | undefined) {
-    this.#marks = new Conventions(mark === undefined ? DECIMAL_MARKS : [mark]);
+    this.#marks = new Conventions(DECIMAL_MARKS, mark);
   }
 
   /** Null until a cell or the user has told it. */
@@ -51,9 +53,13 @@ export class NumberProfile {
   }
 
   get spelling(): Omit<ColumnSpelling, 'column'> {
-    const { possible, doubts } = this.#marks;
-    const unit = this.#isPercent === null ? null : this.#isPercent ? '%' : this.#currency;
-    return { option: '--decimal-mark', possible, doubt: doubts[0], unit };
+    const { facts, doubt } = this.#marks.spelling;
+    if (this.#isPercent === null) return { facts, doubt };
+    return { facts: [...facts, `unit ${this.#isPercent ? '%' : this.#currency}`], doubt };
+  }
+
+  settle(shown: readonly Fact[]): void {
+    this.#marks.settle(shown);
   }
 
   /** Takes a short number that is like the earlier ones, without making a string. */
@@ -61,7 +67,7 @@ export class NumberProfile {
     if (this.#isPercent !== false) return false;
     const kind = this.#kinds.point;
     if (!Number.isNaN(shortInteger(bytes, from, to))) return true;
-    if (kind !== 'float' || this.knownMark !== 'point' || Number.isNaN(shortDecimal(bytes, from, to, POINT)))
+    if (kind !== 'float' || this.#marks.fitting.includes('comma') || Number.isNaN(shortDecimal(bytes, from, to, POINT)))
       return false;
     let pointAt = to - 1;
     while (pointAt > from && bytes[pointAt] !== POINT) pointAt--;
@@ -88,7 +94,7 @@ export class NumberProfile {
       return `${has}, and other cells of the column have a ${mark}; write all alike`;
     }
     [this.#isPercent, this.#currency] = [unit === '%', this.#currency || currency];
-    for (const mark of this.#marks.possible) {
+    for (const mark of this.#marks.fitting) {
       const reading = readings[mark]!;
       this.#kinds[mark] = mergeKinds(this.#kinds[mark], cellKind(reading));
       this.#scales[mark] = Math.max(this.#scales[mark], scaleOf(reading));
@@ -100,7 +106,7 @@ export class NumberProfile {
   doubt(
     given: CellType | undefined,
     isAsked: boolean,
-    { separator, marks }: FileMarks,
+    { separator, marks, detects }: FileMarks,
   ): (PlacedCell & { why: string }) | null {
     const hasPoints = marks.has('point') && !marks.has('comma');
     const isSafe = ({ cell }: PlacedCell): boolean => {
@@ -111,7 +117,7 @@ export class NumberProfile {
       // Few amounts of money have three decimals.
       if (this.#currency !== '') return false;
       // The floats of a stream are checked as inferred ones are, by `ThousandsPoints`.
-      return given === 'float64' || (separator !== ';' && !marks.has('comma'));
+      return (given === 'float64' && !detects) || (separator !== ';' && !marks.has('comma'));
     };
     const doubt = this.#marks.doubts.find((one) => !isSafe(one));
     if (doubt === undefined) return null;

@@ -71,7 +71,8 @@ export class SpelledColumn implements CellReader {
     const isLossy = this.#isExact && type === 'float64' && isRounded(cell);
     const isSheetFloat = sheetFloat(rows, bound / 2) !== null;
     const value = isLossy ? undefined : spelledValue(cell, type, isSheetFloat ? 'point' : numbers.mark, dates.order);
-    if (value === undefined) throw cellError({ line: rows.lines[row]!, column, cell, type });
+    if (value === undefined)
+      throw cellError({ line: rows.lines[row]!, column, cell, type, hasDecimalPoint: isSheetFloat });
     // A user who asks for detection expects `1,200.50` to be a number. `1.10` may still be a version.
     const isPlain = !isSheetFloat && (type === 'int64' || type === 'float64' || type === 'bool');
     if (this.changed === null && isPlain && cell !== '' && (this.#isExact || cellKind(cell, true) !== 'text'))

@@ -192,23 +192,25 @@ interface InvalidCell {
   readonly column: string;
   readonly cell: string;
   readonly type: string;
+  /** Whether it is known that a point in the cell is a decimal one. */
+  readonly hasDecimalPoint?: boolean;
 }
 
-export function cellError({ line, column, cell, type }: InvalidCell): PolarisError {
+export function cellError({ line, column, cell, type, hasDecimalPoint = false }: InvalidCell): PolarisError {
   const kind = cellKind(cell, true);
   const isFloat = type === 'int64' && (kind === 'float' || kind === 'comma-float');
   const hasTime = (type === 'date' || type === 'timestamptz') && /\d:\d\d/.test(cell);
   const fitting = isFloat ? 'float64' : hasTime ? 'timestamp' : 'utf8';
-  const why = type === 'float64' ? floatProblem(cell) : `is not ${type}${otherMeaning(cell, type)}`;
+  const why = type === 'float64' ? floatProblem(cell) : `is not ${type}${otherMeaning(cell, type, hasDecimalPoint)}`;
   const location = `Line ${line}, column ${excerpt(column)}`;
   return new PolarisError('BAD_DATA', `${location}: ${excerpt(cell)} ${why}; ${typesHint(column, fitting)}.`);
 }
 
-function otherMeaning(cell: string, type: string): string {
+function otherMeaning(cell: string, type: string, hasDecimalPoint: boolean): string {
   if (/^(date|timestamp)/.test(type) && /^\d{5}([.,]\d+)?$/.test(cell))
     return '; if it is the day number of a spreadsheet, format the column there as a date';
   const mayBeGrouped = /^(int64|decimal)/.test(type) && /^-?[1-9]\d{0,2}\.\d{3}$/.test(cell);
-  return mayBeGrouped ? '; if the point separates thousands, add --decimal-mark comma' : '';
+  return mayBeGrouped && !hasDecimalPoint ? '; if the point separates thousands, add --decimal-mark comma' : '';
 }
 
 export function floatProblem(cell: string): string {

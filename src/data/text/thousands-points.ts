@@ -7,41 +7,64 @@
  */
 import { PolarisError } from '../../base/errors.ts';
 import type { CsvRows } from './csv-records.ts';
-import type { PlacedCell } from './spelled/conventions.ts';
+import type { Fact, PlacedCell } from './spelled/conventions.ts';
 import { isMissing } from './spelled/words.ts';
 import { excerpt, floatByName, typesHint } from './text-cells.ts';
 
 const GROUPED = /^-?[1-9]\d{0,2}\.\d{3}$/;
 const BELOW_THOUSAND = /^-?\d{1,3}$/;
 
-export class ThousandsPoints {
-  #first: PlacedCell | null = null;
-  #hasIntegers = false;
-  #hasTrailingZero = false;
-  #isPossible = true;
+/** @param facts of a column with a grouped number. */
+export function areThousands(facts: readonly Fact[], hasDecimalCommas: boolean): boolean {
+  if (facts.includes('ungrouped') || facts.includes('not point') || facts.includes('not comma')) return false;
+  return hasDecimalCommas || (facts.includes('small') && facts.includes('zero'));
+}
 
-  /** The first cell whose point may separate thousands, unless another has shown that the points are decimal ones. */
-  get doubt(): PlacedCell | null {
-    return this.#isPossible ? this.#first : null;
+export class ThousandsPoints {
+  readonly #hasSemicolons: boolean;
+  readonly #facts = new Set<Fact>();
+  #first: PlacedCell | undefined;
+  #hasPoint = false;
+
+  constructor(hasSemicolons: boolean) {
+    this.#hasSemicolons = hasSemicolons;
   }
 
-  add({ bytes, bounds, width, count, lines }: CsvRows, at: number): void {
-    for (let row = 0, bound = 2 * at; row < count && this.#isPossible; row++, bound += 2 * width)
+  get facts(): readonly Fact[] {
+    return [...this.#facts];
+  }
+
+  /** The first cell whose point may separate thousands, unless another has shown that the points are decimal ones. */
+  get doubt(): PlacedCell | undefined {
+    return this.#facts.has('ungrouped') ? undefined : this.#first;
+  }
+
+  get hasPoint(): boolean {
+    return this.#hasPoint;
+  }
+
+  /** @param hasPoints whether the column may have any. */
+  add({ bytes, bounds, width, count, lines }: CsvRows, at: number, hasPoints: boolean): void {
+    for (let row = 0, bound = 2 * at; row < count; row++, bound += 2 * width) {
+      if (this.#facts.has('ungrouped') && (this.#hasPoint || !hasPoints)) return;
       this.#addCell(bytes.toString('utf8', bounds[bound], bounds[bound + 1]), lines[row]!);
+    }
   }
 
   #addCell(cell: string, line: number): void {
+    this.#hasPoint ||= cell.includes('.');
     if (GROUPED.test(cell)) {
       this.#first ??= { line, cell };
-      this.#hasTrailingZero ||= cell.endsWith('0');
-    } else if (BELOW_THOUSAND.test(cell)) this.#hasIntegers = true;
-    else if (!isMissing(cell) || floatByName(cell) !== undefined) this.#isPossible = false;
+      if (this.#hasSemicolons) this.#facts.add('grouped');
+      if (cell.endsWith('0')) this.#facts.add('zero');
+    } else if (BELOW_THOUSAND.test(cell)) this.#facts.add('small');
+    else if (!isMissing(cell) || floatByName(cell) !== undefined) this.#facts.add('ungrouped');
   }
 
-  /** After the last row. @throws PolarisError BAD_DATA */
-  check(column: string, fileHasDecimalCommas: boolean): void {
-    const isLikely = fileHasDecimalCommas || (this.#hasIntegers && this.#hasTrailingZero);
-    if (this.doubt === null || !isLikely) return;
+  /** After the last row. @param shown by the other parts of the table. @throws PolarisError BAD_DATA */
+  check(column: string, shown: readonly Fact[], hasDecimalCommas: boolean): void {
+    if (!this.#hasSemicolons || this.doubt === undefined) return;
+    if (!areThousands([...this.#facts, ...shown], hasDecimalCommas)) return;
     const { line, cell } = this.doubt;
     throw new PolarisError(
       'BAD_DATA',

@@ -81,17 +81,19 @@ function startOf(rows: readonly SheetRow[], isConfirmed: boolean): number {
     const below = rows.slice(at + 1);
     if (2 * below.filter((row) => row.cells.length > titleCells).length < below.length) break;
     const isNames = cells.every(({ kind }) => kind === 'text');
-    if (number > above.number + 1) return isNames || titleCells === 1 ? at : 0;
+    const isApart = number > above.number + 1;
+    if (isApart && titleCells === 1) return at;
+    if (!isNames) break;
+    if (isApart && (at > 1 || above.cells.some(({ kind }) => kind !== 'text'))) return at;
     // The header of pandas has no name above the index, so one of a single name begins further right than its rows.
-    if (!isNames || titleCells > 1 || above.cells[0]!.column > cells[0]!.column) break;
-    // Only names above numbers or dates are surely a header.
+    if (isConfirmed || (!isApart && (titleCells > 1 || above.cells[0]!.column > cells[0]!.column))) break;
+    // Only names above numbers or dates are likely a header.
     if (below.some((row) => row.cells.some(({ kind }) => kind !== 'text'))) return at;
-    if (isConfirmed) break;
     const first = `Row ${rows[0]!.number} (${excerpt(rows[0]!.cells[0]!.text)})`;
     throw new PolarisError(
       'BAD_DATA',
       `${first} may be the header, or a title above the header in row ${number}. ` +
-        'Add --header if it is the header (header=true in HTTP and the SDK), or insert an empty row below the title.',
+        `Add --header if it is the header (header=true in HTTP and the SDK), or ${isApart ? 'remove' : 'insert an empty row below'} the title.`,
     );
   }
   return 0;

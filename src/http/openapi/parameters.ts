@@ -62,6 +62,7 @@ export const HEADERS = {
   'polaris-origins': 'Which points made the rows: `GAP:POINTS:ROWS[*TIMES]`, with spaces between.',
   'polaris-producer': 'Name of the client that appends, for appends that may be repeated.',
   'polaris-sequence': '1 for the first append of a producer, then one more for each.',
+  'polaris-spellings': 'For one CSV in several appends: `none`, then `spellings` of the previous answer.',
   'polaris-start': 'With partitions: the first row to read of each, with commas.',
   'polaris-stream': 'As in the answer to a read; 404 if that stream was removed or restored from a backup.',
   'Last-Event-ID': '`id` of the last event that the client has.',

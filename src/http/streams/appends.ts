@@ -48,7 +48,7 @@ export const APPEND_ROUTES: readonly Route<DatasetContext>[] = [
     since: SINCE.streams,
     streams: true,
     query: appendQuerySchema,
-    headers: ['polaris-producer', 'polaris-sequence'],
+    headers: ['polaris-producer', 'polaris-sequence', 'polaris-spellings'],
     body: { media: () => ({ ...SENT_TABLE, ...json({}) }) },
     answer: 'AppendJson',
     errors: ['BAD_DATA', 'BAD_SCHEMA', 'BAD_SEQUENCE', 'STREAM_SEALED', 'STREAM_FULL', 'NAME_TAKEN', 'QUOTA_EXCEEDED'],
@@ -75,6 +75,8 @@ async function append(context: DatasetContext, request: FastifyRequest, reply: F
     import('../../data/table-limits.ts'),
     import('./stream-columns.ts'),
   ]);
+  const { TableSpellings } = await import('../../data/text/column-spelling.ts');
+  const earlier = headers['polaris-spellings']?.toString();
   const { spoolDir, tableLimits: limits = ANY_TABLE } = context.data;
   const asked = parseTypes(types);
   const format = await formatOfRows(request);
@@ -84,7 +86,9 @@ async function append(context: DatasetContext, request: FastifyRequest, reply: F
       const store = (batches: BatchSource) => appends.append(name, producer, withinLimits(batches, limits), known);
       const names = known?.schema.fields.map((field) => field.name);
       const options = { ...reading, format, types: given, asked, names, isAppend: known !== null, spoolDir, limits };
-      return reply.send(await readBody(headers, body, options, store));
+      const pipe = earlier === undefined ? undefined : TableSpellings.ofPipe(earlier);
+      const answer = await readBody(headers, body, { ...options, spellings: pipe?.part('these rows') }, store);
+      return reply.send(pipe === undefined ? answer : { ...answer, spellings: pipe.summary });
     } catch (thrown) {
       throw known === null ? thrown : explained(thrown, known.schema);
     }

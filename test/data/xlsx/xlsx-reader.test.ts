@@ -251,6 +251,34 @@ describe('the table of a sheet', () => {
     expect((await read(file, { header: true })).rows.map(({ name }) => name)).toEqual(['alice', 'bob']);
   });
 
+  test('begins in its first row if the user says so, unless that is one cell above an empty row', async () => {
+    const notes = sheet([['name'], ['alice', 'vip'], ['bob', 5], ['carol', 6]]);
+    expect((await read(notes, { header: true })).rows).toHaveLength(3);
+    const apart = sheet([['name', 'city'], [], ['alice', 'Ulm', 'vip', 'call'], ['bob', 'Rom', 'new', 'write']]);
+    await expect(read(apart)).rejects.toThrow('may be the header, or a title');
+    expect((await read(apart, { header: true })).rows.map(({ name }) => name)).toEqual(['alice', 'bob']);
+    expect((await read(sheet([['Customers'], [], ...table]), { header: true })).rows).toEqual(expected);
+  });
+
+  test('below the details of an account is reported', async () => {
+    const file = sheet([
+      ['Account', 'DE12'],
+      ['Balance', 12.5],
+      ['Day', 'Text', 'Sum'],
+      ['Mon', 'a', -3],
+      ['Tue', 'b', 1],
+    ]);
+    expect((await read(file)).warnings).toContainEqual(
+      expect.stringContaining('Line 3 ("Day,Text,Sum") looks like the header'),
+    );
+  });
+
+  test('has number cells for which no decimal mark is advised', async () => {
+    await expect(read(sheet([['n'], [1.125]]), { types: parseTypes('n:int64') })).rejects.toThrow(
+      'is not int64; set the type',
+    );
+  });
+
   test('keeps a header that lacks names', async () => {
     expect(
       (

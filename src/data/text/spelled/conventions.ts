@@ -3,6 +3,20 @@
  *
  * Invariant: at least one is possible, and each possible one reads every accepted cell.
  */
+import type { DateOrder, DecimalMark } from '../../../api/table-reading.ts';
+
+/** What the cells of a column show, for the other parts of its table. */
+export type Fact =
+  /** A cell rules the convention out, or the value of one depends on it. */
+  | `${'not' | 'assumes'} ${DecimalMark | DateOrder}`
+  /** A currency, `%`, or nothing for plain numbers. */
+  | `unit ${string}`
+  /** A number such as `2.500` beside semicolons, or one that has no such form and is no small integer. */
+  | 'grouped'
+  | 'ungrouped'
+  /** An integer below 1000, and a grouped number that ends with 0. */
+  | 'small'
+  | 'zero';
 
 export interface PlacedCell {
   readonly line: number;
@@ -16,22 +30,45 @@ export interface Doubt<Convention extends string, Value> extends PlacedCell {
   readonly readings: Readings<Convention, Value>;
 }
 
-export class Conventions<Convention extends string, Value> {
+export class Conventions<Convention extends DecimalMark | DateOrder, Value> {
+  /** Those that read all cells. */
+  fitting: readonly Convention[];
+  /** Those of them that no other part of the table rules out, or all if it leaves none. */
   possible: readonly Convention[];
   /** The last cell that has ruled one out. */
   witness: PlacedCell | null = null;
   /** For each pair of conventions and each form of a cell, the first one on which they differ. */
   readonly #doubts = new Map<string, Doubt<Convention, Value>>();
 
-  constructor(possible: readonly Convention[]) {
-    this.possible = possible;
+  readonly #all: readonly Convention[];
+  #shown: readonly Fact[] = [];
+
+  constructor(all: readonly Convention[], given: Convention | undefined) {
+    this.#all = all;
+    this.fitting = given === undefined ? all : [given];
+    this.possible = this.fitting;
   }
 
   /** The cells that still have several values, in the order of their lines. */
   get doubts(): readonly Doubt<Convention, Value>[] {
-    return [...this.#doubts.values()].filter(
-      ({ readings }) => new Set(this.possible.map((one) => readings[one])).size > 1,
-    );
+    return this.#doubtsAmong(this.possible);
+  }
+
+  /** What the cells show by themselves, and the first one that they leave in doubt. */
+  get spelling(): { readonly facts: readonly Fact[]; readonly doubt: PlacedCell | undefined } {
+    const [doubt] = this.#doubtsAmong(this.fitting);
+    const facts = this.#all.filter((one) => !this.fitting.includes(one)).map((one): Fact => `not ${one}`);
+    return { facts: doubt === undefined ? facts : [...facts, `assumes ${this.possible[0]!}`], doubt };
+  }
+
+  /** @param shown by the other parts of the table. */
+  settle(shown: readonly Fact[]): void {
+    const left = this.fitting.filter((one) => !shown.includes(`not ${one}`));
+    [this.#shown, this.possible] = [shown, left.length > 0 ? left : this.fitting];
+  }
+
+  #doubtsAmong(some: readonly Convention[]): Doubt<Convention, Value>[] {
+    return [...this.#doubts.values()].filter(({ readings }) => new Set(some.map((one) => readings[one])).size > 1);
   }
 
   /** Whether the value of a cell has depended on the convention. */
@@ -41,9 +78,12 @@ export class Conventions<Convention extends string, Value> {
 
   /** @param form one of a few names. @returns false, without a change, if no possible convention reads the cell. */
   accepts(readings: Readings<Convention, Value>, place: PlacedCell, form = ''): boolean {
-    const fitting = this.possible.filter((one) => readings[one] !== undefined);
+    const fitting = this.fitting.filter((one) => readings[one] !== undefined);
     if (fitting.length === 0) return false;
-    if (fitting.length < this.possible.length) [this.possible, this.witness] = [fitting, place];
+    if (fitting.length < this.fitting.length) {
+      [this.fitting, this.witness] = [fitting, place];
+      this.settle(this.#shown);
+    }
     for (const one of fitting) {
       for (const other of fitting) {
         if (one >= other || readings[one] === readings[other]) continue;

@@ -1,0 +1,40 @@
+/**
+ * Appends the groups of a pipe as parts of one file: each is read with the spellings of those before it, and messages count the
+ * lines of the pipe.
+ */
+import { MEDIA_TYPES } from '../api/media-types.ts';
+import type { AppendJson } from '../api/streams.ts';
+import { PolarisError } from '../base/errors.ts';
+import type { ByteSource } from '../data/arrow/sources.ts';
+import { lineFeedsIn } from '../data/text/line-reader.ts';
+import { RecordCutter, recordGroups } from './record-groups.ts';
+import { isMisfit, type SendOptions, type StreamProducer } from './stream-producer.ts';
+
+/** Quoted cells are matched too, so that a line number in one stays. */
+const LINE_NUMBER = /"(?:[^"\\]|\\.)*"|\b([Ll]ine) (\d+)/g;
+
+/** @throws PolarisError as an append, and any error of the source */
+export async function* appendGroups(
+  producer: Pick<StreamProducer, 'send'>,
+  source: ByteSource,
+  options: SendOptions,
+): AsyncGenerator<AppendJson, void, void> {
+  const isCsv = options.contentType.startsWith(MEDIA_TYPES.csv);
+  const cutter = new RecordCutter(isCsv, options.header);
+  let spellings = isCsv ? 'none' : undefined;
+  let linesBefore = 0;
+  for await (const group of recordGroups(source, cutter)) {
+    const headerLines = lineFeedsIn(group.subarray(0, cutter.headerBytes));
+    const inPipe = (message: string): string =>
+      message.replace(LINE_NUMBER, (found, word?: string, line?: string) =>
+        Number(line) > headerLines ? `${word} ${Number(line) + linesBefore}` : found,
+      );
+    const { spellings: shown, ...answer } = await producer.send(group, { ...options, spellings }).catch((cause) => {
+      throw isMisfit(cause) ? new PolarisError(cause.code, inPipe(cause.detail), { cause }) : cause;
+    });
+    yield answer.warnings === undefined ? answer : { ...answer, warnings: answer.warnings.map(inPipe) };
+    // An older node answers without them.
+    spellings = shown ?? spellings;
+    linesBefore += lineFeedsIn(group) - headerLines;
+  }
+}
