@@ -153,6 +153,9 @@ export function queryError(thrown: unknown, schemas: ReadonlyMap<string, Schema>
       'the query needs too much memory; read fewer columns or rows, or group by less',
     );
   }
+  if (text.includes("'//(INTERVAL,")) {
+    return new PolarisError('BAD_QUERY', 'this query cannot divide an interval with /; write "/"(interval, number)');
+  }
   const columns = [...schemas].flatMap(([table, { fields }]) =>
     fields.map(({ name }) => (schemas.size === 1 ? name : `${table}.${name}`)),
   );

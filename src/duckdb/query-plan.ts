@@ -28,6 +28,7 @@ import {
   childrenOf,
   column,
   constant,
+  identityOf,
   type Node,
   nameOf,
   nodesOf,
@@ -92,6 +93,8 @@ class Planner {
     this.#tables.set(this.#dataset, rows).set(PLAN_TABLES.rows, rows);
     const { tree, columns, zone } = await this.#describe(statement.tree, 'query');
     this.#checkShape(tree);
+    // SQL has no empty alias.
+    if (columns.some(({ name }) => name === '')) throw new NotSplittable('a column of its result has no name');
     tree.from_table!.qualified_name = { path: [PLAN_TABLES.rows] };
     const isGrouped = tree.group_sets?.length || tree.having || nodesOf(tree).some(isAggregate);
     try {
@@ -154,21 +157,13 @@ class Planner {
 
   async #splitRows(tree: Node, columns: readonly AnswerColumn[]): Promise<Split> {
     await this.#requireRowWise(tree);
-    const items = tree.select_list!;
-    const hasStar = items.some((item) => nodesOf(item).some((node) => node.class === 'STAR'));
+    const items = this.#withoutStar(tree.select_list!, columns);
     const placeOf = (key: Node): Node => {
       if (key.class === 'CONSTANT' || key.class === 'STAR') return key;
       const byAlias = items.findLastIndex((item) => isNamed(key, item.alias));
       const byText = items.findIndex((item) => this.#identity(item, tree) === this.#identity(key, tree));
-      const isAll =
-        items.length === 1 &&
-        items[0]!.class === 'STAR' &&
-        !items[0]!.replace_list?.length &&
-        !items[0]!.rename_list?.length;
-      const byName = columns.findIndex(
-        ({ name }) => isAll && this.#identity(column(name), tree) === this.#identity(key, tree),
-      );
-      const at = hasStar ? byName : byAlias >= 0 ? byAlias : byText;
+      const at = byAlias >= 0 ? byAlias : byText;
+      if (items.length === 0) throw new NotSplittable('it is ordered, and has a star; list its columns');
       if (at < 0) throw new NotSplittable('it is not ordered by columns of its result');
       return constant(at + 1);
     };
@@ -189,6 +184,17 @@ class Planner {
     return { kind: 'rows', partial, final };
   }
 
+  /** One item for each column of the answer; none if a star changes columns, or an alias hides one. */
+  #withoutStar(items: readonly Node[], columns: readonly AnswerColumn[]): readonly Node[] {
+    const [star, other] = items.flatMap((item) => nodesOf(item)).filter((node) => node.class === 'STAR');
+    if (star === undefined) return items;
+    const at = items.indexOf(star);
+    if (other || at < 0 || star.alias || star.replace_list?.length || star.rename_list?.length) return [];
+    if (items.some(({ alias }) => alias && this.#isColumn(column(alias)))) return [];
+    const own = columns.slice(at, at + columns.length - items.length + 1);
+    return items.toSpliced(at, 1, ...own.map(({ name }) => column(name)));
+  }
+
   #splitGroups(tree: Node): Split {
     const items = tree.select_list!;
     const itemOf = (key: Node): Node | undefined => {
@@ -207,8 +213,11 @@ class Planner {
         known.set(identity, combined.push(splitAggregate(node, parts)) - 1);
       if (known.has(identity)) replace(node, () => column(`c ${known.get(identity)}`));
       else if (this.#isColumn(node) || /^(STAR|POSITIONAL_REFERENCE)$/.test(node.type)) {
+        const isAlias = items.some((item) => isNamed(node, item.alias) && nodesOf(item).some(isAggregate));
         throw new NotSplittable(
-          'it needs all rows of a group at once, for other aggregates than count, sum, min, max and avg',
+          isAlias
+            ? `"${unmarked(node.column_names![0]!)}" is both a column and an alias; rename the alias`
+            : 'it needs all rows of a group at once, for other aggregates than count, sum, min, max and avg',
         );
       } else childrenOf(node).forEach(rewrite);
       return node;
@@ -281,12 +290,9 @@ class Planner {
     return path.length > 1 || path.some((name) => this.#names.has(unmarked(name).toLowerCase()));
   }
 
-  /** The same for expressions that differ only in their place, their alias, or the spelling of their columns. */
   #identity(node: Node, { from_table }: Node): string {
-    return JSON.stringify(node, (key, value) => {
-      if (key === 'alias' || key.startsWith('query_location')) return undefined;
-      if (key !== 'column_names') return value;
-      const path = (value as string[]).map((name) => name.toLowerCase());
+    return identityOf(node, (written) => {
+      const path = written.map((name) => name.toLowerCase());
       return path.length > 1 && path[0] === from_table?.alias?.toLowerCase() ? path.slice(1) : path;
     });
   }

@@ -30,6 +30,7 @@ const t = tableOf({
   day: { type: new DateDay(), values: [20_516, 20_089, null] },
   berlin: { type: new Timestamp(TimeUnit.MILLISECOND, 'Europe/Berlin'), values: [NEW_YEAR, null, null] },
   utc: { type: new Timestamp(TimeUnit.NANOSECOND, 'UTC'), values: [NEW_YEAR * 1_000_000n, null, null] },
+  fine: { type: new Timestamp(TimeUnit.NANOSECOND), values: [789n, 1_000n, null] },
   took: { type: new Duration(TimeUnit.MILLISECOND), values: [5n, 7n, null] },
   end: { type: new List(new Field('item', new Int64(), true)), values: [[3n, 1n, 3n], [], null] },
 });
@@ -68,7 +69,14 @@ describe('stays as in release e3ef97b', () => {
     ],
     ['SELECT i FROM t ORDER BY i', 'i: int32 = -3; 7; null'],
     ['SELECT i FROM t ORDER BY i DESC', 'i: int32 = null; 7; -3'],
-    ['SELECT i, row_number() OVER (ORDER BY i DESC) AS r FROM t ORDER BY r', 'i: int32, r: uint32 = 7 1; -3 2; null 3'],
+    ['SELECT i, row_number() OVER (ORDER BY i DESC) AS r FROM t ORDER BY r', 'i: int32, r: uint32 = null 1; 7 2; -3 3'],
+    ['SELECT i FROM t QUALIFY row_number() OVER (ORDER BY i DESC, s DESC) = 1', 'i: int32 = 7'],
+    [
+      'SELECT floor(amount / 2) AS k, sum(amount) FROM t GROUP BY 1 HAVING floor(t.amount / 2) = 0 AND amount > 1',
+      'k: float64, amount: float64 = 0 1.5',
+    ],
+    ['SELECT min(i) FROM t GROUP BY abs(i) ORDER BY -abs(i)', 'i: int32 = 7; -3; null'],
+    ["SELECT fine + INTERVAL '1 second' AS later FROM t LIMIT 1", 'later: timestamp(ns) = 1000000789'],
     ['SELECT i, row_number() OVER (ORDER BY i) AS r FROM t ORDER BY r', 'i: int32, r: uint32 = null 1; -3 2; 7 3'],
     ['SELECT s, count(*) FROM t GROUP BY s ORDER BY len DESC', 's: utf8, len: uint32 = a 2; é b 1'],
     ['SELECT s, sum(amount) FROM t GROUP BY s HAVING amount > 1', 's: utf8, amount: float64 = a 3.5'],
@@ -122,6 +130,7 @@ describe('is standard, where that release was wrong', () => {
     ],
     ["SELECT max(coalesce(i * 15, '9')) AS m, min(coalesce(i, 'none')) AS t FROM t", 'm: int32, t: utf8 = 105 -3'],
     ["SELECT '\\xFF'::BLOB AS b, $$a regexp b$$ AS s LIMIT 0, 1", 'b: binary, s: utf8 = 255 a regexp b'],
+    ['SELECT sum(took) / count(took) AS mean FROM t', 'mean: duration(ms) = 6'],
     ['SELECT s FROM t WHERE i NOT IN (1, NULL)', 's: utf8 = '],
   ])('%s', async (sql, answer) => expect(await shown(sql)).toBe(answer));
 
@@ -158,6 +167,9 @@ test.each([
   ["SELECT 'infinity'::DATE AS v", 'column v has infinity'],
   [`SELECT ${2n ** 127n - 1n} AS v`, 'column v has an integer of more than 38 digits'],
   ['SELECT 9223372036854775807 + i FROM t', 'Overflow'],
+  ['SELECT max(fine) - min(fine) FROM t', 'would lose its nanoseconds'],
+  ['SELECT CAST(fine AS TIME) FROM t', 'would lose its nanoseconds'],
+  ['SELECT (SELECT max(took) FROM t) / 2', 'write "/"(interval, number)'],
   // After many rows were streamed.
   ["SELECT CASE WHEN i < 1500000 THEN i ELSE error('late') END FROM range(1500001) r(i)", 'late'],
 ])('%s is refused, and not answered in part or changed', async (sql, detail) => {

@@ -1,9 +1,8 @@
 /**
- * An engine in the process of the test, for one test file.
+ * An engine in the process of the tests, which the files of that process share.
  */
 
 import type { RecordBatch, Schema } from 'apache-arrow';
-import { afterAll } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { batchValues, type Value } from '../../src/data/arrow/column-values.ts';
 import { sourceOf } from '../../src/data/arrow/sources.ts';
@@ -14,7 +13,6 @@ import { planQuery } from '../../src/duckdb/query-plan.ts';
 import { collect } from '../data/arbitrary.ts';
 
 export const engine = await Engine.open({ threads: 2 });
-afterAll(() => engine.database.close());
 
 export type Tables = Readonly<Record<string, readonly RecordBatch[]>>;
 

@@ -94,6 +94,8 @@ const QUERIES = [
   'SELECT DISTINCT k, g FROM t',
   'SELECT DISTINCT k FROM t ORDER BY k NULLS LAST LIMIT 2',
   'SELECT * FROM t ORDER BY x, g, f, k',
+  'SELECT -g AS d, * FROM t ORDER BY d, x, f, k',
+  'SELECT g / 2 AS half, sum(g) FROM t GROUP BY g / 2 HAVING g / 2 <> 1 ORDER BY g / 2',
   'SELECT x, k FROM t ORDER BY 1 DESC, 2 LIMIT 3',
   'SELECT count(*) FROM t',
   'SELECT count(*) AS n, count(x) AS c, sum(x) AS s, min(k) AS a, max(f) AS b, avg(x) AS m, avg(f) AS mf, avg(g) AS mg FROM t',

@@ -5,7 +5,7 @@
  * The names are never given as aliases in their own query, where they would hide the columns of its tables.
  */
 import type { Schema } from 'apache-arrow';
-import { column, constant, type Node, nameOf, nodesOf, replace } from '../syntax/tree.ts';
+import { childrenOf, column, constant, identityOf, type Node, nameOf, nodesOf, replace } from '../syntax/tree.ts';
 import { AGGREGATES, type Scope, typed } from './expressions.ts';
 import { is, NotLegacy, readType, type Typed } from './types.ts';
 
@@ -81,12 +81,18 @@ function selected(query: Node, tables: Tables, options: Options): readonly Typed
   if (groups.length > 0 && keys.flatMap((key) => nodesOf(key)).some(isAggregate)) throw new NotLegacy();
   for (const node of [query.where_clause, ...groups, query.having, query.qualify, ...keys])
     if (node) typed(node, later);
-  // `ORDER BY len` and `HAVING amount > 1` mean a result, if they cannot mean a column.
-  for (const node of [query.having, ...keys].flatMap((one) => (one ? outsideAggregates(one) : []))) {
+  // `ORDER BY len` and `HAVING amount > 1` mean a result, if they cannot mean a column or a part of a key.
+  const identity = (node: Node): string => identityOf(node, (path) => fullPath(path, byName));
+  const plain = items.map(([node]) => node).filter((node) => !nodesOf(node).some(isAggregate));
+  const grouped = new Set([...groups, ...plain].map(identity));
+  const ungrouped = (node: Node): Node[] => {
+    if (isAggregate(node) || node.subquery || grouped.has(identity(node))) return [];
+    return node.class === 'COLUMN_REF' ? [node] : childrenOf(node).flatMap(ungrouped);
+  };
+  for (const node of [query.having, ...keys].flatMap((one) => (one ? ungrouped(one) : []))) {
     const item = itemOf(node)?.[0];
     if (item !== undefined && !item.alias && (find(node) === undefined || nodesOf(item).some(isAggregate))) {
-      if (!groups.some((key) => find(key) !== undefined && find(key) === find(node)))
-        replace(node, () => structuredClone(item));
+      replace(node, () => structuredClone(item));
     }
   }
   return columns;
@@ -104,10 +110,10 @@ function isAggregate(node: Node): boolean {
   return node.class === 'FUNCTION' && AGGREGATES.test(nameOf(node));
 }
 
-function outsideAggregates(node: Node): Node[] {
-  const nodes = nodesOf(node);
-  const inside = new Set(nodes.filter((one) => isAggregate(one) || one.subquery).flatMap((one) => nodesOf(one)));
-  return nodes.filter((one) => one.class === 'COLUMN_REF' && !inside.has(one));
+/** The same for `id` and `orders.id`, if they are one column. */
+function fullPath(path: readonly string[], byName: ReadonlyMap<string, readonly Source[]>): readonly string[] {
+  const isQualified = byName.get(path[1] ?? '')?.some(({ table }) => table === path[0]);
+  return isQualified ? path : [byName.get(path[0] ?? '')?.[0]?.table ?? '', ...path];
 }
 
 /** `column`, `table.column`, or a field of either. */

@@ -134,6 +134,7 @@ function typedCast(node: Node, value: Typed): Typed {
     const format = constant(`%Y-%m-%d %H:%M:%S.${FRACTIONS[unit]}`);
     if (is(result, 'utf8') && isPlain) wrap((old) => call('strftime', old, format));
   }
+  if (is(result, 'time')) requireMicroseconds(node.child!, value);
   const hasEscapes = node.child!.literal?.text?.includes('\\x');
   if (is(value, 'utf8') && !hasEscapes && /^(blob|bytea|(var)?binary)$/.test(target))
     wrap((old) => call('encode', old));
@@ -187,11 +188,11 @@ function isNotDistinct(left: Node, right: Node): Node {
   return { class: 'COMPARISON', type: 'COMPARE_NOT_DISTINCT_FROM', left, right };
 }
 
-/** Returns what it is ordered by. NULLs are the smallest values there, but for ranks, which had none for them. */
+/** Returns what it is ordered by. NULLs come first there, but for ranks, which had none for them, and for several descending keys. */
 function typedWindow(node: Node, scope: Scope): Typed | undefined {
   if (node.start !== 'UNBOUNDED_PRECEDING' || !node.end?.startsWith('CURRENT_ROW')) throw new NotLegacy();
   const keys = (node.orders ?? []).map((order) => {
-    const isFirst = order.type !== 'DESCENDING' && order.null_order === 'ORDER_DEFAULT';
+    const isFirst = (order.type !== 'DESCENDING' || node.orders!.length === 1) && order.null_order === 'ORDER_DEFAULT';
     if (isFirst && !nameOf(node).endsWith('rank')) order.null_order = 'NULLS FIRST';
     return typed(order.expression, scope);
   });
@@ -224,11 +225,26 @@ function inMicroseconds(node: Node, value: Typed): void {
   if (isFine) replace(node, (old) => cast(old, 'TIMESTAMPTZ'));
 }
 
+/** DuckDB would round these to microseconds when it computes with them. With a zone, it refuses to. */
+function hasNanoseconds(value: Typed): boolean {
+  return is(value, 'timestamp') && !(value.type as Timestamp).timezone && unitOf(value.type!) === 'ns';
+}
+
+function requireMicroseconds(node: Node, value: Typed): void {
+  if (hasNanoseconds(value)) replace(node, (old) => call('whole_microseconds/1', old));
+}
+
 function arithmetic(node: Node, left: Typed, right: Typed | undefined): Typed {
   if (right === undefined) return { ...common(left, { name: LITERAL, type: INT32, isLiteral: true }), name: LITERAL };
   const [name, [first, second]] = [nameOf(node), argumentsOf(node) as [Node, Node]];
   if (is(left, 'date', 'timestamp')) {
     if (is(right, 'int')) throw new NotLegacy();
+    if (is(right, 'duration') && hasNanoseconds(left)) {
+      replace(node, (old) => call('with_nanoseconds/2', old, structuredClone(first)));
+    } else {
+      requireMicroseconds(first, left);
+      requireMicroseconds(second, right);
+    }
     const span = is(left, 'timestamp') && is(right, 'timestamp') ? new Duration((left.type as Timestamp).unit) : null;
     return { name: left.name, type: is(right, 'duration') ? left.type : span };
   }
@@ -245,8 +261,8 @@ function arithmetic(node: Node, left: Typed, right: Typed | undefined): Typed {
   if (is(result, 'float') && bitsOf(result.type!) === 64 && [left, right].some(isFloat32)) {
     replace(first, (old) => cast(old, 'DOUBLE'));
   }
-  // The operator answers NULL for a division by zero, the function infinity.
-  if (name === '//' && is(result, 'float')) replace(node, () => call('/', first, second));
+  // The operator answers NULL for a division by zero and takes no interval; the function answers infinity.
+  if (name === '//' && is(result, 'float', 'duration')) replace(node, () => call('/', first, second));
   const hasMoreDigits = name === '//' || (name === '*' && is(left, 'decimal') && is(right, 'decimal'));
   return is(result, 'decimal') && hasMoreDigits ? { ...result, type: null } : result;
 }

@@ -6,6 +6,9 @@
  */
 import { argumentsOf, column, constant, type Node, nameOf, nodesOf, quotedName, receiverOf, replace } from './tree.ts';
 
+const TOO_FINE =
+  'a timestamp would lose its nanoseconds; compute with epoch_ns(t), or round it by CAST(t AS TIMESTAMP)';
+
 /** By name and parameters, since DuckDB has functions with some of these names and other parameters. */
 const MACROS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(['sin', 'cos', 'tan', 'cot'].map((name) => [`${name}d(x)`, `${name}(radians(x))`])),
@@ -23,6 +26,9 @@ const MACROS: Readonly<Record<string, string>> = {
   'time(s)': 'CAST(s AS TIME)',
   'time(s, f)': 'CAST(strptime(s, f) AS TIME)',
   'timestamp(s)': 'CAST(s AS TIMESTAMP)',
+  // For timestamps in nanoseconds: `x` was computed from `t`, which DuckDB has rounded for that.
+  'with_nanoseconds(x, t)': 'make_timestamp_ns(epoch_ns(x) + (epoch_ns(t) - epoch_ns(CAST(t AS TIMESTAMP))))',
+  'whole_microseconds(t)': `CASE WHEN epoch_ns(t) % 1000 <> 0 THEN error('${TOO_FINE}') ELSE t END`,
   // For plans: the type of a column in the answer, and the time zone of the session.
   'as_type(x, t)': 'x',
   'in_zone(z)': 'true',

@@ -119,6 +119,14 @@ export function argumentsOf(node: Node): Node[] {
   return node.arguments?.map(({ expression }) => expression) ?? [];
 }
 
+/** The same for expressions that differ only in their place, their alias, or paths that `columnOf` takes for one column. */
+export function identityOf(node: Node, columnOf: (path: readonly string[]) => unknown): string {
+  return JSON.stringify(node, (key, value) => {
+    if (key === 'alias' || key.startsWith('query_location')) return undefined;
+    return key === 'column_names' ? columnOf(value) : value;
+  });
+}
+
 /** Puts another node in its place, with the same alias. `make` gets a copy that it can wrap. */
 export function replace(node: Node, make: (old: Node) => Node): void {
   const { alias = '' } = node;
