@@ -38,7 +38,7 @@ export const TOPICS: readonly Topic[] = [
     rows: ['http-fast', 'http-slow', 'shared-limit'],
     notes: [
       'The time of Polaris includes the start of its job hosts on three nodes, which commit the answers. The loop keeps them in memory.',
-      'The service with limits allows 12,000 requests and 2 million tokens a minute, and enforces them by the second. It starts with the tokens of one second, so a run of half a minute can reach 103 %. BullMQ loses no server, and has the highest rate that these very calls allow, which is found by simulation.',
+      'The service with limits allows 12,000 requests and 2 million tokens a minute, and enforces them by the second. The figure is the share of the tokens that accrue in the half minute of a run. The first bucket, with the tokens of one more second, counts only in the remark: a client that keeps to the rate leaves it unused. BullMQ loses no server, and has the highest rate that these very calls allow, which is found by simulation.',
     ],
   },
   {

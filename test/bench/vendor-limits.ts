@@ -13,8 +13,10 @@ export function tokensOf(text: string): number {
 export interface Usage {
   readonly calls: number;
   readonly refused: number;
-  /** Of what the tighter limit allows between the first call and the last. */
+  /** Of the tokens that accrue between the first call and the last. What was drawn from the first, full bucket does not count. */
   readonly percent: number;
+  /** Of all tokens that the service would have accepted, with that bucket. */
+  readonly percentWithBucket: number;
 }
 
 export class Account {
@@ -41,8 +43,9 @@ export class Account {
 
   get usage(): Usage {
     const { calls, refused, tokens } = this.#used;
-    const minutes = (this.#lastAt - (this.#firstAt ?? 0)) / 60_000;
-    const share = Math.max((calls - refused) / PER_MINUTE.requests, tokens / PER_MINUTE.tokens) / minutes;
-    return { calls, refused, percent: 100 * share };
+    const accrued = (PER_MINUTE.tokens * (this.#lastAt - (this.#firstAt ?? 0))) / 60_000;
+    const bucket = PER_MINUTE.tokens / 60;
+    const percent = (100 * (tokens - (bucket - this.#levels.tokens))) / accrued;
+    return { calls, refused, percent, percentWithBucket: (100 * tokens) / (accrued + bucket) };
   }
 }

@@ -112,8 +112,8 @@ async function openPeer(dir: string): Promise<Session> {
   return { sample: () => withService('bullmq', callAll), close: () => queue.close().then(stop) };
 }
 
-function usageText({ percent, refused, calls }: Usage): string {
-  return `${percent.toFixed(1)} % with 429 for ${((100 * refused) / calls).toFixed(2)} % of the calls`;
+function usageText({ percentWithBucket, refused, calls }: Usage): string {
+  return `${percentWithBucket.toFixed(1)} % with the first bucket, 429 for ${((100 * refused) / calls).toFixed(2)} % of the calls`;
 }
 
 export const benchmark: Benchmark = {
