@@ -83,6 +83,16 @@ test.each([true, false])('a program begins in its turn, and counts as a request 
   expect(await bench().ending(released)).toMatchObject({ ending: 'release', begun: 0, spent: {} });
 });
 
+test('a program that stays gets each line in its turn', async () => {
+  const command = ['sh', '-c', 'while read start end; do echo $end >&3; done'];
+  const epoch = bench().run('exec', { metered: true, metadata: { command, stays: true }, end: 5 });
+  await admit(epoch, 1);
+  await admit(epoch, 2);
+  await demandOf(epoch, 3);
+  bench().executor.release(epoch);
+  expect(await bench().ending(epoch)).toMatchObject({ ending: 'release', cursor: 2, begun: 2, spent: { requests: 2 } });
+});
+
 test('the time limit of a task does not run while one of its calls waits', () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
   onTestFinished(() => void vi.useRealTimers());

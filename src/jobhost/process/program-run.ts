@@ -135,7 +135,7 @@ export async function openResults({ order, spool, events }: ProgramOptions): Pro
 }
 
 /** A program cannot take, so each run of a metered task counts as a request. Null for other tasks. */
-export function meterOf({ order, events }: ProgramOptions): SendingMeter | null {
+export function meterOf({ order, events }: Pick<ProgramOptions, 'order' | 'events'>): SendingMeter | null {
   return order.metered === true && !order.options.dryRun ? new SendingMeter(order, events.demand) : null;
 }
 

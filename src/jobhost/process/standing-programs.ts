@@ -3,7 +3,8 @@
  *
  * A program reads one line on stdin for each range, and answers on file descriptor 3 with a point: all points below it are
  * done. Several lines are on their way at a time, within the window of `commitEvery` points, so neither side waits for the
- * other. A program that ends with exit code 0 after some answers is started again for the rest.
+ * other. A program that ends with exit code 0 after some answers is started again for the rest. In a metered task each line counts
+ * as a request, and is sent in its turn once the last one is answered: lines that queued up would be worked in a burst.
  *
  * Invariants: a program gets no line of a range outside of its task and window · no program works for a task that has ended.
  */
@@ -13,6 +14,7 @@ import { ABORT_GRACE_MS } from '../../base/limits.ts';
 import type { JobId, Point } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
 import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
+import { ONE_REQUEST } from '../../jobtype/meter.ts';
 import { ownSecrets } from '../../secrets/job-secrets.ts';
 import { windowEnd } from '../../state/job/lease.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
@@ -20,10 +22,12 @@ import type { CodeFolder } from '../protocol/code-folder.ts';
 import type { Position } from '../protocol/host-messages.ts';
 import { JOB_LOG_LINE_MAX } from '../protocol/log-lines.ts';
 import type { ProgramRecords } from '../protocol/process-records.ts';
+import type { SendingMeter } from '../protocol/sending-meter.ts';
 import type { Attempt, AttemptEvents } from './attempt.ts';
 import { readPoint } from './program.ts';
 import type { StandingCommand } from './program-command.ts';
 import { type ProgramEnd, ProgramProcess } from './program-process.ts';
+import { closeMeter, meterOf } from './program-run.ts';
 
 /** A program without a task gets the end of its stdin after this time: long before its host ends. */
 const IDLE_MS = 3_000;
@@ -161,6 +165,9 @@ class StandingAttempt implements Attempt, Asker {
   readonly #command: StandingCommand;
   readonly #events: AttemptEvents;
   readonly #pool: Pool;
+  /** Null unless the task is metered. */
+  readonly #meter: SendingMeter | null;
+  #awaitsTurn = false;
   #program: StandingProgram | null = null;
   #cursor: Point;
   /** Ranges below it are in lines that the program got. */
@@ -182,6 +189,7 @@ class StandingAttempt implements Attempt, Asker {
     this.#command = command;
     this.#events = events;
     this.#pool = pool;
+    this.#meter = meterOf({ order, events });
     this.#cursor = order.cursor;
     this.#asked = order.cursor;
     this.#begun = order.cursor;
@@ -205,6 +213,10 @@ class StandingAttempt implements Attempt, Asker {
   }
 
   data(): void {}
+
+  admitted(calls: number): void {
+    this.#meter?.admitted(calls);
+  }
 
   moveDeadline(): void {}
 
@@ -278,19 +290,35 @@ class StandingAttempt implements Attempt, Asker {
     this.#isAsking = true;
     setImmediate(() => {
       this.#isAsking = false;
-      if (!this.#isOver && !this.#released && this.#failure === null) this.#ask();
+      if (this.#meter === null) this.#ask(Number.POSITIVE_INFINITY);
+      else this.#askInTurn(this.#meter);
     });
   }
 
-  #ask(): void {
-    const { order } = this;
-    const { linePoints, line } = this.#command;
-    const size = Math.min(linePoints, order.options.commitEvery);
+  /** End of the range of the next line; null if none may be sent now. */
+  get #nextEnd(): Point | null {
+    const { end, options } = this.order;
+    if (this.#isOver || this.#released || this.#failure !== null || this.#program?.isFull === true) return null;
+    const next = Math.min(this.#asked + Math.min(this.#command.linePoints, options.commitEvery), end);
+    return this.#asked < end && next <= this.#limit ? next : null;
+  }
+
+  #askInTurn(meter: SendingMeter): void {
+    if (this.#awaitsTurn || this.#cursor < this.#asked || this.#nextEnd === null) return;
+    this.#awaitsTurn = true;
+    meter.request(ONE_REQUEST, (taken) => {
+      this.#awaitsTurn = false;
+      if (this.#nextEnd === null) taken?.settle({ requests: 0 });
+      else this.#ask(1);
+    });
+  }
+
+  #ask(linesMax: number): void {
     let lines = '';
-    while (this.#asked < order.end && lines.length < PIECE_CHARACTERS && this.#program?.isFull !== true) {
-      const end = Math.min(this.#asked + size, order.end);
-      if (end > this.#limit) break;
-      lines += `${line(this.#asked, end, order.epoch)}\n`;
+    for (let count = 0; count < linesMax && lines.length < PIECE_CHARACTERS; count++) {
+      const end = this.#nextEnd;
+      if (end === null) break;
+      lines += `${this.#command.line(this.#asked, end, this.order.epoch)}\n`;
       this.#asked = end;
     }
     if (lines === '') return;
@@ -311,6 +339,6 @@ class StandingAttempt implements Attempt, Asker {
     const program = this.#program;
     this.#program = null;
     if (program !== null) this.#pool.give(program);
-    this.#events.ended({ ...this.position(), ending, error });
+    this.#events.ended({ ...this.position(), ending, error, ...closeMeter(this.#meter) });
   }
 }
