@@ -2,6 +2,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { PROTOCOL, SINCE } from '../../src/base/protocol.ts';
 import type { Units } from '../../src/base/spending.ts';
+import { DEBT_UNRECORDED_MS } from '../../src/daemon/dispatch/limit-meter.ts';
 import type { Result } from '../../src/daemon/interfaces/node-api.ts';
 import { readLimit } from '../../src/state/model/named-limits.ts';
 import type { Admission, Demand } from '../../src/wire/messages.ts';
@@ -106,6 +107,51 @@ test('a new leader waits to hear of a task whose reservation would use up the bu
   expect(bench.pen.job().state).toBe('running');
 });
 
+describe('a long debt', () => {
+  const HOUR_MS = 3_600_000;
+
+  /** Its first call has taken the tokens of twelve hours. */
+  function indebted() {
+    setLimit('models', { tokens: '2000/day' });
+    const epoch = start(1, { limits: 'models' });
+    bench.fakes.time.pass(300);
+    send(demandOf(epoch, [{ tokens: 1_000 }]));
+    return { epoch, askAgain: () => send(demandOf(epoch, [{}], { calls: 1, spent: { tokens: 1_000 } })) };
+  }
+
+  test('is in the log before its call begins, also if the first proposal fails', () => {
+    const { epoch } = indebted();
+    bench.full = true;
+    expect(admittedIn(100)).toEqual({});
+    bench.full = false;
+    bench.leader.flush();
+    expect(bench.take('admitted')).toEqual([]);
+    expect(bench.commit()).toEqual(['limit-debt']);
+    expect(bench.take('admitted')).toMatchObject([{ admissions: [{ epoch, calls: 1 }] }]);
+    expect(bench.pen.restored().namedLimit('models')?.debt?.owed).toEqual({ tokens: expect.closeTo(1_000, 1) });
+  });
+
+  test('binds the next leader, also after the limit was set again', () => {
+    const { epoch, askAgain } = indebted();
+    bench.run();
+    setLimit('models', { tokens: '2000/day', tasks: 3 });
+    bench.sent.length = 0;
+    bench.lead();
+    askAgain();
+    bench.fakes.time.pass(12 * HOUR_MS - 1_000);
+    expect(admittedIn(1_000)).toEqual({});
+    expect(admittedIn(DEBT_UNRECORDED_MS + 100)).toEqual({ [epoch]: 2 });
+  });
+
+  test('is forgiven in the log when its call has cost less', () => {
+    const { epoch } = indebted();
+    bench.run();
+    send(demandOf(epoch, [], { calls: 1, spent: { tokens: 0 } }));
+    expect(bench.run()).toEqual(['limit-debt']);
+    expect(bench.pen.table.namedLimit('models')?.debt?.owed).toEqual({ tokens: 0 });
+  });
+});
+
 test('a worker of an older build gets no metered job, which says so', () => {
   bench.protocols.set('w1', SINCE.namedLimits - 1);
   expect(start(1, { budget: 'usd:1' })).toBe(0);
@@ -118,6 +164,7 @@ test('a job whose limit was removed before its retry waits for it', () => {
   pen.submit({ end: 1, options: { limits: 'models', maxAttempts: 1 } });
   pen.fail(pen.grant(1), 0, 1);
   pen.apply({ kind: 'drop-limit', name: 'models' });
+  for (const event of pen.last) bench.leader.applied(event);
   pen.apply({ kind: 'retry-job', id: jobId(1), range: null, uncertain: false });
   for (const event of pen.last) bench.leader.applied(event);
   expect(bench.run()).toEqual([]);

@@ -28,7 +28,7 @@ export class PlannerBench {
     table: this.pen.table,
     rates: this.rates,
     budgets: this.budgets,
-    limits: new SharedLimits(this.pen.table),
+    limits: new SharedLimits(this.pen.table, 0, () => 0),
     prng: createPrng(1),
     freeSlots: this.freeSlots,
     isHeld: (job) => this.held.has(job),

@@ -74,7 +74,7 @@ class Bench {
     this.dispatcher = new TaskDispatcher({
       env: this.#fakes.env,
       table: this.pen.table,
-      limits: new SharedLimits(this.pen.table),
+      limits: new SharedLimits(this.pen.table, 0, () => 0),
       leaseNotifier: { recall: () => {}, requestEnd: () => {} },
       stamp: () => this.#fakes.time.wall(),
       propose: (command, done) => this.#proposed.push(() => done({ ok: true, value: this.apply(command) })),

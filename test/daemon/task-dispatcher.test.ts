@@ -16,7 +16,7 @@ test('a job that waited for its Master continues once outputs are collected', ()
   const dispatcher = new TaskDispatcher({
     env: createFakes().env,
     table: pen.table,
-    limits: new SharedLimits(pen.table),
+    limits: new SharedLimits(pen.table, 0, () => 0),
     leaseNotifier: { recall: () => {}, requestEnd: () => {} },
     stamp: () => 1,
     propose: (command) => proposed.push(command),

@@ -315,6 +315,7 @@ export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
     ...{ kind: 'put-limit', at: AT + 70, name: 'team/models', by: BY },
     limit: { rates: { requests: { amount: 5_000, per: 'min' }, usd: { amount: 2.5, per: 'day' } }, tasks: 400 },
   },
+  'limit-debt': { kind: 'limit-debt', at: AT + 73, name: 'team/models', owed: SPENT },
   reserve: { kind: 'reserve', at: AT + 72, reservations: [{ epoch: 6_000, reserved: SPENT }] },
   'drop-limit': { kind: 'drop-limit', at: AT + 71, name: 'shop-db', by: BY },
   'drop-schedule': { kind: 'drop-schedule', at: AT + 14, key: 'hourly' },
@@ -768,6 +769,7 @@ const SINCE: { readonly [kind: string]: number } = {
   'forget-type': 7,
   'put-limit': 7,
   'drop-limit': 7,
+  'limit-debt': 7,
   reserve: 7,
 };
 

@@ -41,7 +41,8 @@ export class LimitClient {
     this.#client = client;
     const limit = readLimit({
       requests: `${prng.integer(100, 2_000)}/min`,
-      tokens: prng.chance(0.5) ? `${prng.integer(100, 1_000)}/s` : null,
+      // With the last one, a call leaves a debt that the log records.
+      tokens: [null, `${prng.integer(100, 1_000)}/s`, '20000/h'][prng.integer(0, 3)],
       tasks: prng.chance(0.5) ? prng.integer(1, 5) : null,
     });
     this.#limit = { kind: 'put-limit', name: NAME, limit };

@@ -5,7 +5,7 @@ import { must } from '../../src/base/assert.ts';
 import { NO_UNITS } from '../../src/base/spending.ts';
 import type { JobId } from '../../src/base/types.ts';
 import { JobBudget, RESERVED_CALLS } from '../../src/daemon/dispatch/job-budget.ts';
-import { LimitMeter } from '../../src/daemon/dispatch/limit-meter.ts';
+import { DEBT_UNRECORDED_MS, LimitMeter } from '../../src/daemon/dispatch/limit-meter.ts';
 import { SharedLimits } from '../../src/daemon/dispatch/shared-limits.ts';
 import type { Result } from '../../src/daemon/interfaces/node-api.ts';
 import type { Change } from '../../src/state/commands/table.ts';
@@ -16,6 +16,7 @@ import type { BegunCall } from './limit-checker.ts';
 import { Scenario, TTL_MS } from './scenario.ts';
 import type { CallModel } from './task-calls.ts';
 
+const VOTERS = ['n1', 'n2', 'n3'];
 const CALLS: CallModel = { width: 2, callMs: 50, tokensMax: 100, estimated: 1 };
 
 function cluster(limit: Record<string, unknown>, workerSlots = [2, 2, 2]) {
@@ -58,7 +59,30 @@ function cluster(limit: Record<string, unknown>, workerSlots = [2, 2, 2]) {
 const tokensOf = (calls: readonly BegunCall[]): number => calls.reduce((sum, { tokens }) => sum + tokens, 0);
 const of = (job: JobId, calls: readonly BegunCall[]): BegunCall[] => calls.filter((call) => call.job === job);
 
+/** The time between the first two calls at one per 30 s, across a new leader and a restart of all voters. */
+function gapAcrossRestarts(): number {
+  const { submit, scenario, world } = cluster({ requests: '120/h' }, [2]);
+  const { begun } = world.limits;
+  submit();
+  scenario.until('a call begins', () => begun.length > 0);
+  const leader = scenario.untilLeader();
+  world.crash(leader);
+  world.boot(leader);
+  scenario.run(8_000);
+  for (const voter of VOTERS) world.crash(voter);
+  scenario.run(10_000);
+  for (const voter of VOTERS) world.boot(voter);
+  scenario.until('the next call begins', () => begun.length > 1, 40_000);
+  return must(begun[1], 'a call').at - must(begun[0], 'a call').at;
+}
+
 describe('a rate', () => {
+  it('per hour is neither exceeded nor begun anew by new leaders and a restart of all nodes', () => {
+    const gapMs = gapAcrossRestarts();
+    expect(gapMs).toBeGreaterThan(29_900);
+    expect(gapMs).toBeLessThan(32_000 + DEBT_UNRECORDED_MS);
+  });
+
   it.each([0.5, 3])('is used in full and shared by weight, with estimates of %d times the cost', (estimated) => {
     const { submit, callsOfNext, api } = cluster({ requests: '6000/min', tokens: '30000/min' });
     const jobs = [1, 2, 3].map((weight) => submit({ weight }, { estimated }));
@@ -91,7 +115,7 @@ describe('a rate', () => {
     const gaps = times.slice(1).map((at, before) => at - must(times[before], 'a call'));
     expect(gaps.length).toBeGreaterThanOrEqual(4);
     expect(Math.min(...gaps)).toBeGreaterThan(2_950);
-    expect(world.trace.counts.get('applied reserve')).toBeUndefined();
+    for (const kind of ['reserve', 'limit-debt']) expect(world.trace.counts.get(`applied ${kind}`)).toBeUndefined();
   });
 
   it('falls for all jobs after a refusal, waits as long as that asks, and climbs back', () => {
@@ -202,6 +226,11 @@ describe('planted bugs are found', () => {
   it('calls are not charged to their limit', () => {
     plant(vi.spyOn(LimitMeter.prototype, 'charge').mockImplementation(() => {}));
     expect(() => untilBudget(false)).toThrow(/limit models has let \d+ calls begin in/);
+  });
+
+  it('debts are not recorded', () => {
+    plant(vi.spyOn(LimitMeter.prototype, 'unrecordedDebt').mockImplementation(() => null));
+    expect(gapAcrossRestarts()).toBeLessThan(10_000);
   });
 
   it('live tasks do not count against their limit', () => {

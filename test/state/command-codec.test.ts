@@ -171,6 +171,7 @@ const FIELDS: { readonly [K in Command['kind']]: fc.Arbitrary<Fields<K>> } = {
   'put-schedule': fc.record({ at: natural, schedule, nextAt: fc.option(natural) }),
   'put-limit': fc.record({ at: natural, name, limit, by }),
   reserve: fc.record({ at: natural, reservations: fc.array(fc.record({ epoch: natural, reserved: units })) }),
+  'limit-debt': fc.record({ at: natural, name, owed: units }),
   'drop-limit': fc.record({ at: natural, name, by }),
   'drop-schedule': fc.record({ at: natural, key }),
   'fire-schedule': fc.record({ at: natural, key, due: natural, next: fc.option(natural), missed: natural, id }),

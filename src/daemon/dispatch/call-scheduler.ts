@@ -7,7 +7,7 @@
  * starve it. The tasks of a job take turns.
  *
  * Invariants: a leader that may have been deposed admits nothing · the calls of a task are admitted in order · one entry with
- * reservations is in flight at a time.
+ * reservations is in flight at a time · a worker is told of a call only when the log has the debt that it leaves.
  */
 
 import { RETRY_AFTER_MS_MAX } from '../../base/retry-after.ts';
@@ -78,6 +78,9 @@ export class CallScheduler {
   /** For the next entry, by lease. */
   readonly #reservations = new Map<Epoch, Units>();
   #isReserving = false;
+  /** Limits whose debt may have changed, and how many entries with debts are in flight. */
+  readonly #chargedLimits = new Set<string>();
+  #debtsInFlight = 0;
   /** Jobs whose pause is proposed. */
   readonly #pausing = new Set<JobId>();
   #needsPlan = false;
@@ -103,7 +106,7 @@ export class CallScheduler {
     // The admission may have been lost.
     if (caller.admitted > demand.calls) this.#untold.add(caller);
     if (demand.sequence <= caller.sequence) return;
-    const meters = limits.metersOf(task.job, now);
+    const meters = limits.metersOf(task.job);
     for (const meter of demand.refusals > caller.refusals ? meters : []) {
       meter.refused(demand.refusals - caller.refusals, now);
       meter.hold(Math.min(demand.retryAfterMs, RETRY_AFTER_MS_MAX), now);
@@ -113,27 +116,29 @@ export class CallScheduler {
     caller.admitted = Math.max(caller.admitted, demand.calls);
     const unbegun = demand.waiting.slice(0, caller.admitted - demand.calls);
     const charged = unbegun.reduce((sum, cost) => addUnits(sum, cost), demand.spent);
-    for (const meter of meters) meter.charge(job, caller.charged, charged, now);
-    caller.charged = charged;
+    this.#charge(caller, job, meters, charged, now);
     this.#setWaiting(caller, demand.waiting.slice(unbegun.length));
     this.#needsPlan = true;
   }
 
   applied(event: StateEvent): void {
     if (event.kind === 'task-ended') this.#forget(event.epoch);
-    const mayAdmit = event.kind === 'limit-changed' || ('job' in event && this.#waiting.has(event.job));
+    const changesLimits = event.kind === 'limit-changed' || event.kind === 'clock-corrected';
+    const mayAdmit = changesLimits || ('job' in event && this.#waiting.has(event.job));
     if (mayAdmit && event.kind !== 'task-progressed') this.#needsPlan = true;
   }
 
   /** Called at the end of a turn. */
   flush(): void {
-    if (!(this.#needsPlan || this.#untold.size > 0) || !this.#options.fresh()) return;
+    const hasWork = this.#needsPlan || this.#untold.size > 0 || this.#chargedLimits.size > 0;
+    if (!hasWork || this.#debtsInFlight > 0 || !this.#options.fresh()) return;
     if (this.#needsPlan) {
       this.#needsPlan = false;
       this.#planIn(this.#plan(this.#options.env.clock.now()));
       this.#reserve();
     }
-    this.#tell();
+    this.#recordDebts();
+    if (this.#debtsInFlight === 0 && this.#chargedLimits.size === 0) this.#tell();
   }
 
   close(): void {
@@ -173,7 +178,7 @@ export class CallScheduler {
     for (const [id, callers] of this.#waiting) {
       const job = table.job(id);
       if (job?.state !== 'running' || this.#pausing.has(id)) continue;
-      contenders.push({ job, callers, meters: limits.metersOf(id, now) });
+      contenders.push({ job, callers, meters: limits.metersOf(id) });
     }
     this.#reservations.clear();
     let nextMs = Number.POSITIVE_INFINITY;
@@ -216,18 +221,37 @@ export class CallScheduler {
   }
 
   #admit({ job, callers, meters, budget }: Contender, caller: Caller, cost: Units, now: number): void {
-    const charged = addUnits(caller.charged, cost);
-    for (const meter of meters) {
-      meter.admitted(job);
-      meter.charge(job, caller.charged, charged, now);
-    }
+    for (const meter of meters) meter.admitted(job);
+    this.#charge(caller, job, meters, addUnits(caller.charged, cost), now);
     budget?.admitted(cost);
-    caller.charged = charged;
     caller.admitted++;
     // To the end of the line.
     callers.delete(caller);
     this.#setWaiting(caller, caller.waiting.slice(1));
     this.#untold.add(caller);
+  }
+
+  #charge(caller: Caller, job: JobView, meters: readonly LimitMeter[], charged: Units, now: number): void {
+    for (const meter of meters) meter.charge(job, caller.charged, charged, now);
+    for (const name of this.#options.limits.namesOf(caller.job)) this.#chargedLimits.add(name);
+    caller.charged = charged;
+  }
+
+  #recordDebts(): void {
+    const { env, limits, propose, stamp, fresh } = this.#options;
+    for (const name of [...this.#chargedLimits]) {
+      this.#chargedLimits.delete(name);
+      const owed = limits.unrecordedDebt(name, env.clock.now());
+      if (owed === null) continue;
+      this.#debtsInFlight++;
+      propose({ kind: 'limit-debt', at: stamp(), name, owed }, ({ ok }) => {
+        this.#debtsInFlight--;
+        if (!ok) this.#chargedLimits.add(name);
+        // Before the next plan, whose debts would delay these calls again.
+        else if (this.#debtsInFlight === 0 && fresh()) this.#tell();
+        this.#planAfter(ok);
+      });
+    }
   }
 
   #pause({ job, epoch }: Caller, reason: string): void {

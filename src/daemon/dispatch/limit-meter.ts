@@ -8,15 +8,19 @@
  * A refusal by the service lowers all rates, and they climb back (multiplicative decrease). Jobs of one priority take turns by
  * start-time fair queueing, in which a call counts with the time that its scarcest unit takes to refill.
  *
- * Time is an argument, in monotonic milliseconds.
+ * The log has each debt to within DEBT_UNRECORDED_MS, so a rate per hour or day also holds across leaders and restarts.
+ *
+ * Time is an argument: `now` in monotonic milliseconds, `at` in the time of the cluster.
  */
-import { amountOf, byUnit, perSecond, type Units } from '../../base/spending.ts';
+import { AMOUNT_MAX, amountOf, byUnit, perSecond, type Units } from '../../base/spending.ts';
 import type { JobId } from '../../base/types.ts';
-import type { LimitSpec } from '../../state/model/named-limits.ts';
+import type { Debt, LimitSpec, NamedLimit } from '../../state/model/named-limits.ts';
 import type { JobView } from '../../state/model/views.ts';
 import type { LimitUse } from '../interfaces/node-api.ts';
 
 export const LIMIT_BURST_MS = 250;
+/** In time of its rate. So a limit costs about one entry in this time at most, and none while its calls are cheaper. */
+export const DEBT_UNRECORDED_MS = 5_000;
 /** What a refusal leaves of the rates. */
 const LOWERED_TO = 0.7;
 /** The calls that were under way are refused for the same reason as the first. */
@@ -45,8 +49,9 @@ export class LimitMeter {
   #buckets = new Map<string, Bucket>();
   readonly #createdAt: number;
   #updatedAt: number;
-  /** An earlier leader may have left a debt, so the first call waits until all of its cost has accrued. */
-  #isInherited: boolean;
+  /** An earlier leader may have left a debt that the log lacks, so the first call waits until its own cost has accrued. */
+  #isInherited = false;
+  #isCharged = false;
   #share = 1;
   #loweredAt = Number.NEGATIVE_INFINITY;
   #heldUntil = Number.NEGATIVE_INFINITY;
@@ -55,11 +60,40 @@ export class LimitMeter {
   readonly #clocks = new Map<number, number>();
   readonly #turns = new Map<JobId, { readonly priority: number; readonly dueMs: number }>();
 
-  constructor(limit: LimitSpec, now: number, isInherited: boolean) {
+  constructor(limit: LimitSpec, now: number) {
     this.#createdAt = now;
     this.#updatedAt = now;
-    this.#isInherited = isInherited;
     this.define(limit, now);
+  }
+
+  /** Whether all that it knows is from the log. */
+  get isAsInherited(): boolean {
+    return this.#isInherited && !this.#isCharged;
+  }
+
+  /**
+   * Takes over from an earlier leader. A rate per hour or day assumes the largest debt that the log may lack; a faster one would
+   * lose too much of its period by that.
+   */
+  inherit({ rates, debt }: NamedLimit, now: number, at: number): void {
+    this.#update(now);
+    this.#isInherited = true;
+    for (const [unit, bucket] of this.#buckets) {
+      const isSlow = rates[unit]?.per === 'h' || rates[unit]?.per === 'day';
+      bucket.levelMs = -debtLeftMs(debt, unit, bucket, at) - (isSlow ? DEBT_UNRECORDED_MS : 0);
+    }
+  }
+
+  /** What is owed now; null if the recorded debt is close enough to that. */
+  unrecordedDebt({ debt }: NamedLimit, now: number, at: number): Units | null {
+    if (this.isAsInherited) return null;
+    this.#update(now);
+    const buckets = [...this.#buckets];
+    const owedMs = ({ levelMs }: Bucket) => Math.max(0, -levelMs);
+    const isOff = ([unit, bucket]: [string, Bucket]) =>
+      Math.abs(owedMs(bucket) - debtLeftMs(debt, unit, bucket, at)) > DEBT_UNRECORDED_MS;
+    if (!buckets.some(isOff)) return null;
+    return byUnit(buckets.map(([unit, bucket]) => [unit, Math.min(AMOUNT_MAX, owedMs(bucket) * bucket.perMs)]));
   }
 
   /** New rates count at once and in full. A debt stays. */
@@ -84,7 +118,7 @@ export class LimitMeter {
     for (const [unit, { perMs, levelMs }] of this.#buckets) {
       const costMs = amountOf(cost, unit) / perMs;
       lackMs = Math.max(lackMs, Math.min(costMs, LIMIT_BURST_MS * this.#share) - levelMs);
-      if (this.#isInherited) lackMs = Math.max(lackMs, costMs - (now - this.#createdAt));
+      if (this.#isInherited) lackMs = Math.max(lackMs, Math.min(costMs, DEBT_UNRECORDED_MS) - (now - this.#createdAt));
     }
     return Math.max(0, this.#heldUntil - now) + (lackMs > ROUNDING_MS ? lackMs / this.#share : 0);
   }
@@ -103,6 +137,7 @@ export class LimitMeter {
       const amount = amountOf(after, unit) - amountOf(before, unit);
       bucket.levelMs = Math.min(LIMIT_BURST_MS * this.#share, bucket.levelMs - amount / bucket.perMs);
       bucket.used += amount;
+      this.#isCharged ||= amount !== 0;
     }
     const { priority, weight } = job.controls;
     const servedMs = (this.refillMs(after) - this.refillMs(before)) / weight;
@@ -177,4 +212,8 @@ export class LimitMeter {
       bucket.used *= kept;
     }
   }
+}
+
+function debtLeftMs(debt: Debt | undefined, unit: string, { perMs }: Bucket, at: number): number {
+  return debt === undefined ? 0 : Math.max(0, amountOf(debt.owed, unit) / perMs - Math.max(0, at - debt.at));
 }

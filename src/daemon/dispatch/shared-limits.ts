@@ -5,6 +5,7 @@
  * the job then gets no task.
  */
 
+import type { Units } from '../../base/spending.ts';
 import type { JobId } from '../../base/types.ts';
 import type { StateEvent } from '../../state/model/events.ts';
 import { missingLimitText, NO_LIMITS } from '../../state/model/named-limits.ts';
@@ -26,23 +27,31 @@ interface Members {
 
 export class SharedLimits {
   readonly #table: StateView;
+  readonly #stamp: () => number;
   readonly #members = new Map<JobId, Member>();
   /** Without limits that no job names. */
   readonly #ofLimit = new Map<string, Members>();
   readonly #meters = new Map<string, LimitMeter>();
 
-  constructor(table: StateView) {
+  /** @param stamp the time of the cluster */
+  constructor(table: StateView, now: number, stamp: () => number) {
     this.#table = table;
+    this.#stamp = stamp;
+    for (const limit of table.namedLimits()) {
+      const meter = new LimitMeter(limit, now);
+      meter.inherit(limit, now, stamp());
+      this.#meters.set(limit.name, meter);
+    }
   }
 
   /** To be called for each job that existed before this leader. */
-  adopt(job: JobView, now: number): void {
+  adopt(job: JobView): void {
     this.#follow(job.spec.id);
-    if (job.startedAt !== null) for (const name of this.namesOf(job.spec.id)) this.#meter(name, now, true);
   }
 
   applied(event: StateEvent, now: number): void {
     if (event.kind === 'limit-changed') this.#changed(event.name, now);
+    else if (event.kind === 'clock-corrected') this.#inheritAgain(now);
     else if ('job' in event && event.kind !== 'task-progressed') this.#follow(event.job);
   }
 
@@ -76,8 +85,18 @@ export class SharedLimits {
 
   #changed(name: string, now: number): void {
     const limit = this.#table.namedLimit(name);
+    const meter = this.#meters.get(name);
     if (limit === undefined) this.#meters.delete(name);
-    else this.#meters.get(name)?.define(limit, now);
+    else if (meter === undefined) this.#meters.set(name, new LimitMeter(limit, now));
+    else meter.define(limit, now);
+  }
+
+  /** After a restart of all nodes, only the corrected time shows how much of a debt has been paid meanwhile. */
+  #inheritAgain(now: number): void {
+    for (const limit of this.#table.namedLimits()) {
+      const meter = this.#meters.get(limit.name);
+      if (meter?.isAsInherited) meter.inherit(limit, now, this.#stamp());
+    }
   }
 
   /** With their namespace. */
@@ -104,19 +123,25 @@ export class SharedLimits {
   }
 
   /** Null for a limit that does not exist. */
-  meter(name: string, now: number): LimitMeter | null {
-    return this.#meter(name, now, false);
+  meter(name: string): LimitMeter | null {
+    return this.#meters.get(name) ?? null;
   }
 
-  metersOf(job: JobId, now: number): LimitMeter[] {
-    return this.namesOf(job).flatMap((name) => this.meter(name, now) ?? []);
+  metersOf(job: JobId): LimitMeter[] {
+    return this.namesOf(job).flatMap((name) => this.meter(name) ?? []);
+  }
+
+  /** What a limit owes; null if the log need not be told. */
+  unrecordedDebt(name: string, now: number): Units | null {
+    const limit = this.#table.namedLimit(name);
+    return (limit && this.meter(name)?.unrecordedDebt(limit, now, this.#stamp())) ?? null;
   }
 
   /** Why a job gets no task or no call because of a limit, other than to keep its rates; null if nothing holds it. */
   blockedReason({ spec, taskCount }: JobView, now: number): string | null {
     for (const known of this.namesOf(spec.id)) {
       const { name } = partsOf(known);
-      const meter = this.meter(known, now);
+      const meter = this.meter(known);
       if (meter === null) return missingLimitText(name);
       const { heldMs } = meter.use(now);
       if (heldMs > 0)
@@ -124,15 +149,5 @@ export class SharedLimits {
       if (taskCount === 0 && this.roomOf(known) <= 0) return `other jobs have all tasks of the limit ${name}`;
     }
     return null;
-  }
-
-  #meter(name: string, now: number, isInherited: boolean): LimitMeter | null {
-    const known = this.#meters.get(name);
-    if (known !== undefined) return known;
-    const limit = this.#table.namedLimit(name);
-    if (limit === undefined) return null;
-    const meter = new LimitMeter(limit, now, isInherited);
-    this.#meters.set(name, meter);
-    return meter;
   }
 }

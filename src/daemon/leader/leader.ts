@@ -182,7 +182,7 @@ export class Leader {
       standingOf: (worker) => this.#standingOf(worker),
       mayGrant: (job) => this.#dispatcher.jobRetried(job),
     });
-    this.#limits = new SharedLimits(table);
+    this.#limits = new SharedLimits(table, clock.now(), stamp);
     this.#calls = new CallScheduler({ ...this.#options, limits: this.#limits, stamp });
     this.demands = this.#makeRunnerDemands();
     this.#suspects = this.#makeSuspectIsolator();
@@ -194,7 +194,7 @@ export class Leader {
     for (const job of this.#options.table.jobs()) {
       this.runners.jobChanged(job.spec.id);
       this.#updateMasters(job);
-      this.#limits.adopt(job, this.#beganAt);
+      this.#limits.adopt(job);
       this.#dispatcher.adopt(job);
       yield ADOPTION_COST;
     }
@@ -354,7 +354,7 @@ export class Leader {
   limitUse(name: string): LimitUse | null {
     const { table, env } = this.#options;
     const now = env.clock.now();
-    const meter = this.#limits.meter(name, now);
+    const meter = this.#limits.meter(name);
     if (meter === null) return null;
     const jobs = this.#limits.jobsOf(name);
     const isFull = this.#limits.roomOf(name) <= 0;

@@ -3,7 +3,7 @@
  */
 import type { LIMIT_COMMANDS } from '../commands/limits.ts';
 import { missingLimitText } from '../model/named-limits.ts';
-import { OK, type Refusal, refused } from '../model/outcomes.ts';
+import { NOTHING, OK, type Refusal, refused } from '../model/outcomes.ts';
 import { partsOf, qualified } from '../namespaces/namespace.ts';
 import type { State } from '../registries/state.ts';
 import type { Handlers } from './handlers.ts';
@@ -12,7 +12,7 @@ export const LIMIT_HANDLERS: Handlers<typeof LIMIT_COMMANDS> = {
   'put-limit'(state, { name, limit }) {
     const full = state.namedLimits.refusal(name);
     if (full !== null) return refused('OVERLOADED', `${full}; remove one of them`);
-    state.namedLimits.put({ name, ...limit });
+    state.namedLimits.put({ ...state.namedLimits.get(name), name, ...limit });
     state.emit({ kind: 'limit-changed', name });
     return OK;
   },
@@ -26,6 +26,13 @@ export const LIMIT_HANDLERS: Handlers<typeof LIMIT_COMMANDS> = {
     }
     state.namedLimits.drop(name);
     state.emit({ kind: 'limit-changed', name });
+    return OK;
+  },
+
+  'limit-debt'(state, { name, at, owed }) {
+    const limit = state.namedLimits.get(name);
+    if (limit === undefined) return NOTHING;
+    state.namedLimits.put({ ...limit, debt: { at, owed } });
     return OK;
   },
 };

@@ -4,9 +4,9 @@
 import { SINCE } from '../../base/protocol.ts';
 import { struct } from '../../base/shapes.ts';
 import { datasetName as name } from '../codec/log-shapes.ts';
-import { limitSpec } from '../codec/spending-shapes.ts';
+import { limitSpec, units } from '../codec/spending-shapes.ts';
 import type { LimitSpec } from '../model/named-limits.ts';
-import { at, by, clientCommand } from './row.ts';
+import { at, by, clientCommand, command } from './row.ts';
 
 export const LIMIT_COMMANDS = {
   /** Replaces a limit with the same name. */
@@ -25,4 +25,6 @@ export const LIMIT_COMMANDS = {
     scope: { name: 'name' },
     audit: ({ name }) => ['limit rm', name],
   }),
+  /** Replaces the debt of a limit, for the next leader. */
+  'limit-debt': command({ number: 90, since: SINCE.namedLimits, fields: { at, name, owed: units } }),
 };

@@ -2,7 +2,7 @@
  * Named limits: rates and a number of tasks that the jobs of a namespace share, and the options by which a job names them, gets
  * a budget, or a rate of its own.
  *
- * The state has only the definitions. What is left of a rate is in the leader's memory (daemon/dispatch/limit-meter.ts).
+ * The state has the definitions and long debts. What is left of a rate is in the leader's memory (daemon/dispatch/limit-meter.ts).
  */
 import { PolarisError } from '../../base/errors.ts';
 import {
@@ -34,9 +34,16 @@ export interface LimitSpec {
   readonly tasks: number | null;
 }
 
+/** What the calls of a limit had taken ahead of its rates, at a time of the cluster. */
+export interface Debt {
+  readonly at: number;
+  readonly owed: Units;
+}
+
 export interface NamedLimit extends LimitSpec {
   /** With its namespace (namespaces/namespace.ts). */
   readonly name: string;
+  readonly debt?: Debt;
 }
 
 export const NO_LIMITS: readonly string[] = Object.freeze([]);

@@ -87,7 +87,7 @@ import {
 } from '../codec/log-shapes.ts';
 import { partition, partitionFailure, rowRange, runs } from '../codec/partition-shapes.ts';
 import { coveredRanges, failedRanges, NO_FAILURES } from '../codec/range-shapes.ts';
-import { limitSpec, spent, unitsUpTo } from '../codec/spending-shapes.ts';
+import { limitSpec, spent, units, unitsUpTo } from '../codec/spending-shapes.ts';
 import { columnChange, readerName, retention, slice } from '../codec/stream-shapes.ts';
 import { versions } from '../codec/version-shapes.ts';
 import { MANY_FAILED_RANGES_MAX } from '../job/failed-ranges.ts';
@@ -101,7 +101,7 @@ import type { Condemned } from '../model/blob-references.ts';
 import { type ClusterLimits, DEFAULT_LIMITS } from '../model/cluster-limits.ts';
 import type { Dataset } from '../model/dataset-registry.ts';
 import type { Controls, Output, OutputSchema, RunEnd, ScheduleSpec, StageCheckpoint } from '../model/job-types.ts';
-import { NAMED_LIMITS_MAX, type NamedLimit } from '../model/named-limits.ts';
+import { type Debt, NAMED_LIMITS_MAX, type NamedLimit } from '../model/named-limits.ts';
 import {
   type Compaction,
   type LogChunk,
@@ -351,7 +351,8 @@ const endedJobs = checked(binary, (bytes) => {
   return null;
 });
 
-const namedLimit = struct<NamedLimit>({ name: datasetName, ...limitSpec });
+const debt = optional(struct<Debt>({ at: natural, owed: units }));
+const namedLimit = struct<NamedLimit>({ name: datasetName, ...limitSpec, debt });
 const declaredType = struct<DeclaredType>({ name: typeName, approval: bit });
 const runnerType = struct<RunnerType>({ namespace: namespaceName, name: typeName });
 
