@@ -426,4 +426,9 @@ test('the expected end of a job follows from its speed and the remaining points'
   expect(pointsPerSecond).toBeGreaterThan(80);
   expect(pointsPerSecond).toBeLessThan(120);
   expect(etaSeconds).toBeCloseTo(900 / pointsPerSecond);
+  bench.control('pause');
+  for (const [at, task] of bench.pen.job().tasks.entries())
+    bench.report({ epoch: task.epoch, cursor: task.cursor, ending: 'release' }, { sequence: 11 + at });
+  bench.run();
+  expect(bench.leader.jobPace(bench.pen.job())).toEqual({ pointsPerSecond: 0, etaSeconds: null });
 });

@@ -285,6 +285,10 @@ export class RateEstimator {
     return isComparable(job) ? this.#ofTypes.get(worker)?.get(job.name) : undefined;
   }
 
+  forgetRate(job: JobId): void {
+    this.#meters.delete(job);
+  }
+
   forgetJob(job: JobId): void {
     this.#workers.delete(job);
     this.#meters.delete(job);

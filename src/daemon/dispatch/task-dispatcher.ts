@@ -404,6 +404,7 @@ export class TaskDispatcher {
         this.#measure(event, now);
         this.#budgets.forgetTask(event.epoch);
         this.#taskEnded(event.worker, event.epoch, now);
+        this.#forgetRateInPause(this.#options.table.job(event.job));
         return this.workerReady(event.worker, true);
       case 'outputs-added':
       case 'master-taken':
@@ -525,8 +526,14 @@ export class TaskDispatcher {
     if (job !== undefined) this.#jobChanged(job);
   }
 
+  /** It would fade, and give an estimate of years. */
+  #forgetRateInPause(job: JobView | undefined): void {
+    if (job?.state === 'paused' && job.taskCount === 0) this.#rates.forgetRate(job.spec.id);
+  }
+
   #jobChanged(job: JobView): void {
     this.#throttleMonitor.follow(job);
+    this.#forgetRateInPause(job);
     if (job.finishedAt !== null) {
       this.#rates.remember(job.spec, job.coveredPoints);
       return this.#forgetJob(job.spec.id);
