@@ -61,8 +61,9 @@ export function usageTexts({ rates, tasks, use }: NamedLimitJson): readonly stri
   const texts = Object.entries(rates).map(([unit, text]) => {
     const rate = parseRate(text);
     if (rate === null) return `${unit} ${text}`;
-    const used =
-      use === null ? '' : `${amountText((amountOf(use.perSecond, unit) / perSecond(rate)) * rate.amount)} of `;
+    // To a thousandth, since the measured use only tends to 0.
+    const share = Math.round((1_000 * amountOf(use?.perSecond ?? {}, unit)) / perSecond(rate)) / 1_000;
+    const used = use === null ? '' : `${amountText(share * rate.amount)} of `;
     return `${used}${amountText(rate.amount)} ${unit}/${rate.per}`;
   });
   return tasks === null ? texts : [...texts, `${use === null ? '' : `${use.tasks} of `}${amountText(tasks)} tasks`];

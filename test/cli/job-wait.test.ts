@@ -3,6 +3,7 @@ import { beforeEach, expect, test } from 'vitest';
 import type { JobJson } from '../../src/api/jobs.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import type { CliClient } from '../../src/cli/terminal/io.ts';
+import { BUDGET_ADVICE } from '../../src/state/model/metering.ts';
 import { FakeClient, jobOf, run } from './fake-io.ts';
 
 /** Each `wait` gives the next of the states of that job, and the last one from then on. */
@@ -59,6 +60,14 @@ test('a job that stays paused ends the wait with its reason and the next command
     'b done\na paused\nThe job is paused: too many failed\nTo continue: polaris job resume a\nTo end the job for good: polaris job cancel a\n',
   );
   expect(client.calls.map(([, id]) => id)).toEqual(['a', 'b', 'a']);
+});
+
+test('a job at its budget says how to raise it', async () => {
+  const job = jobIn('a', 'paused');
+  const controls = { ...job.controls, budget: { tokens: 5 } };
+  client.wait = async () => ({ ...job, controls, reason: `it has spent 5 tokens; ${BUDGET_ADVICE}` });
+  const { stderr } = await run(['job', 'wait', 'a'], { client });
+  expect(stderr).toContain('To raise the budget: polaris job set a budget=tokens:AMOUNT\nTo continue:');
 });
 
 test('a label selects all jobs that have it, also those that ended before', async () => {

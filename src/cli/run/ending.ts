@@ -4,6 +4,7 @@
 import { statSync } from 'node:fs';
 import type { JobJson } from '../../api/jobs.ts';
 import { ERRORS } from '../../base/errors.ts';
+import { hasReachedBudget } from '../../state/model/metering.ts';
 import { styled } from '../terminal/escape-codes.ts';
 import { colours, hint } from '../terminal/io.ts';
 import { exitOf } from '../terminal/job-exit.ts';
@@ -39,7 +40,8 @@ export async function conclude(call: Call, { job, isWritten }: Followed, { how }
 }
 
 /** The next call begins with the failed points, so a job that pauses for them would pause there again. */
-function adviceFor(call: Call, { state, progress, controls, trial }: JobJson): string {
+function adviceFor(call: Call, { state, reason, progress, controls, trial }: JobJson): string {
+  if (hasReachedBudget({ state, reason })) return `To go on, repeat ${sameCommand(call)} with a higher budget.`;
   if (trial !== undefined)
     return `To run the rest, repeat ${sameCommand(call)} without pauseAfter, or with a larger one.`;
   const advice = `Once the cause is fixed, ${sameCommand(call)} runs what is missing.`;

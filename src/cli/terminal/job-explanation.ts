@@ -13,6 +13,7 @@ import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { optionWords, shellWord } from '../../base/shell.ts';
+import { hasReachedBudget } from '../../state/model/metering.ts';
 import { hasPausedItself } from '../../state/model/pause-notices.ts';
 import { reasonText } from '../../web/text/sentences.ts';
 import { type CliClient, type CliIo, hint, inNamespace } from './io.ts';
@@ -54,11 +55,13 @@ export async function explainEnd(
   const own = inNamespace(io, job.namespace);
   const reason =
     job.state === 'paused' && !job.awaitsApproval ? plainText(reasonText(job.reason ?? 'no reason given')) : null;
+  // The reason has the leader's count, which is ahead of what the live tasks have committed.
+  const isSpendingTold = job.trial !== undefined || (hasReachedBudget(job) && job.progress.leased > 0);
   const text = [
     warning === null ? '' : `WARNING: ${warning}\n`,
     reason === null ? '' : `The job is paused: ${hint(own, reason)}\n`,
     trialText(job),
-    job.spent === undefined || job.trial !== undefined ? '' : `Spent: ${spendingText(job)}.\n`,
+    job.spent === undefined || isSpendingTold ? '' : `Spent: ${spendingText(job)}.\n`,
     job.limitWarning === undefined ? '' : `WARNING: ${job.limitWarning}\n`,
     job.state === 'cancelled' ? '' : await errorsText(client, job),
     nextSteps(io, job, options),
@@ -134,7 +137,10 @@ export function nextSteps(io: CliIo, job: JobJson, { next, codePaths }: ExplainO
   const maySkip = failed > 0 && job.finishedAt === null && (partitions ?? stream) !== undefined;
   // Partitions stop in front of failed rows, so a resume alone would not help them.
   const mayResume = state === 'paused' && (partitions === undefined || failed === 0);
+  const isAtBudget = hasReachedBudget(job);
+  const budget = Object.keys(job.controls.budget ?? {}).map((unit) => `${unit}:AMOUNT`);
   const remedies = [
+    isAtBudget && budget.length > 0 ? `${step('To raise the budget', 'set').trimEnd()} budget=${budget.join()}\n` : '',
     failed > 0 ? step('To run the failed points again', 'retry') : '',
     mayResume ? step(failed > 0 ? 'To continue with the others' : 'To continue', 'resume') : '',
   ].join('');
@@ -142,7 +148,7 @@ export function nextSteps(io: CliIo, job: JobJson, { next, codePaths }: ExplainO
   const mayRepair =
     job.code !== undefined &&
     codePaths !== null &&
-    (failed > 0 || (mayResume && hasPausedItself(job) && job.trial === undefined));
+    (failed > 0 || (mayResume && hasPausedItself(job) && job.trial === undefined && !isAtBudget));
   return [
     partitions?.skipped ? step('Failed rows were skipped. To list them', 'verify') : '',
     hasFailures(job) ? step('To list all failures', 'failures') : '',

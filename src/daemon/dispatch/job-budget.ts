@@ -11,6 +11,7 @@
 import { addUnits, amountOf, amountText, byUnit, NO_UNITS, type Units } from '../../base/spending.ts';
 import type { Epoch } from '../../base/types.ts';
 import { chargeOf } from '../../state/job/spending.ts';
+import { BUDGET_ADVICE } from '../../state/model/metering.ts';
 import type { JobView, Task } from '../../state/model/views.ts';
 
 /** A reservation is for this time of the task's spending, or for so many calls if that is more. A lost worker costs as much. */
@@ -105,6 +106,6 @@ export class JobBudget {
   #reason(cost: Units, unit: string): string {
     const [budget, spent, next] = [this.#budget, this.#least, cost].map((units) => amountText(amountOf(units, unit)));
     const needs = amountOf(cost, unit) > 0 ? `, and the next call needs ${next}` : '';
-    return `it has spent ${spent} of its budget of ${budget} ${unit}${needs}; set a higher budget, and resume it`;
+    return `it has spent ${spent} of its budget of ${budget} ${unit}${needs}; ${BUDGET_ADVICE}`;
   }
 }

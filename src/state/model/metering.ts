@@ -10,6 +10,19 @@ export function isMetered({ limits, budget }: Pick<Controls, 'limits' | 'budget'
   return limits.length > 0 || budget !== null;
 }
 
+/** Ends the reason of a job that has paused at its budget. */
+export const BUDGET_ADVICE = 'set a higher budget, and resume it';
+
+export function hasReachedBudget({
+  state,
+  reason,
+}: {
+  readonly state: string;
+  readonly reason: string | null;
+}): boolean {
+  return state === 'paused' && reason?.endsWith(BUDGET_ADVICE) === true;
+}
+
 /** Points per second: the lower of `pointsPerSecond` and `rate`; null without both. */
 export function pointRateOf({ pointsPerSecond, rate }: Pick<Controls, 'pointsPerSecond' | 'rate'>): number | null {
   const parsed = rate === null ? null : parseRate(rate);
