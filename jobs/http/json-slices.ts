@@ -30,10 +30,14 @@ export function membersOf(json: string): readonly { readonly key: string; readon
     else {
       const text = json.slice(start, at - 1).trim();
       if (mark !== ':' && text !== '') members.push({ key: key ?? String(members.length), text });
-      key = mark === ':' ? JSON.parse(text) : null;
+      key = mark === ':' ? nameOf(text) : null;
       start = at;
     }
   }
+}
+
+function nameOf(quoted: string): string {
+  return quoted.includes('\\') ? JSON.parse(quoted) : quoted.slice(1, -1);
 }
 
 const NESTING = /["{}[\]]/g;

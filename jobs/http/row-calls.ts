@@ -105,19 +105,17 @@ export class RowCalls {
       const values = this.#metadata.result === 'status' ? [String(status)] : fields;
       // A misspelt path would overwrite a column with nulls. Another status that counts as done has another body.
       const isFailed = missing !== null && status < 300;
-      outcomes.fill(
-        isFailed ? { kind: 'failed', error: missing, isFinal: true } : { kind: 'done', values },
-        start,
-        end,
-      );
+      const outcome: RowOutcome = isFailed
+        ? { kind: 'failed', error: missing, isFinal: true }
+        : { kind: 'done', values };
+      for (let at = start; at < end; at++) outcomes[at] = outcome;
     }
   }
 }
 
 /** The same whenever the same rows are sent. */
 function keyOf(rows: readonly InputRow[]): string {
-  const hash = createHash('sha256');
-  for (const row of rows) hash.update(row.object());
+  const hash = createHash('sha256').update(rows.map((row) => row.object()).join(''));
   return `rows/${hash.digest('hex').slice(0, 32)}`;
 }
 

@@ -171,7 +171,8 @@ export class Service {
     const { each } = this.#metadata;
     const { status } = answer;
     const rowOf = (range: Range, content: Content): ResultRow => {
-      return { ...range, status, ...this.#fields.of(content, this.plan.valuesOf(range, rowsIn(chunk, range))) };
+      const { fields, missing } = this.#fields.of(content, this.plan.valuesOf(range, rowsIn(chunk, range)));
+      return { start: range.start, end: range.end, status, fields, missing };
     };
     const content = needsBody(this.#metadata) ? this.#contentOf(call, answer) : NO_CONTENT;
     if (each === undefined) return [rowOf(rangeOf(call), content)];

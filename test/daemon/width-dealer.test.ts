@@ -31,6 +31,14 @@ test('tasks of chunks end at their edges, and maxConcurrency makes them wider', 
   ]);
 });
 
+test('the tasks of a backfill with a service have whole chunks', () => {
+  const bench = new PlannerBench([], []);
+  bench.join('w1', ['sql']);
+  const metadata = '{"select":"","http":{"chunk":256}}';
+  bench.pen.submit({ name: 'sql', start: 0, end: 1e6, metadata, options: { parallel: 2 } });
+  expect(bench.plan().map(({ size }) => size)).toEqual([256, 256]);
+});
+
 function functionJob(metadata: string, parallel: number | null) {
   const bench = new PlannerBench([], []);
   bench.join('w1', [CODE_OFFER.name]);

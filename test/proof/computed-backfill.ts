@@ -24,6 +24,8 @@ const BATCH_ROWS = 250;
 const SLOTS = 2;
 const DELAY_MS = 10;
 const TRANSACTION_MS_MAX = 200;
+/** More samples would take the CPU from the job. A transaction may be so much longer than it was seen. */
+const SAMPLE_MS = 10;
 const KINDS = ['worker', 'leader', 'connections'] as const;
 const FAULTS = Array.from({ length: 20 }, (_, at) => KINDS[at % KINDS.length]!);
 const PLANTED = Array.from({ length: 10 }, (_, at) => Math.floor(((at + 0.37) * ROWS) / 10));
@@ -34,13 +36,13 @@ const KEY = 'n * 13 / 10';
 const TABLE = `CREATE TABLE docs (id bigint PRIMARY KEY, n int NOT NULL, answer int, writes int NOT NULL DEFAULT 0,
     CHECK (answer IS NULL OR n NOT IN (${PLANTED.join()})));
   INSERT INTO docs SELECT ${KEY}, n FROM generate_series(1, ${ROWS}) n; ANALYZE docs`;
-/** The age of the oldest transaction of the job, sampled in the server every 2 ms for half a second. */
+/** The age of the oldest transaction of the job, sampled in the server for half a second. */
 const SAMPLER = `CREATE FUNCTION longest_ms() RETURNS float8 LANGUAGE plpgsql AS $$ DECLARE longest float8 := 0; BEGIN
   WHILE clock_timestamp() < now() + interval '500 ms' LOOP
-    PERFORM pg_stat_clear_snapshot(), pg_sleep(0.002);
+    PERFORM pg_stat_clear_snapshot(), pg_sleep(${SAMPLE_MS / 1_000});
     SELECT greatest(longest, 1000 * extract(epoch FROM max(clock_timestamp() - xact_start))) INTO longest
       FROM pg_stat_get_activity(NULL) WHERE application_name = 'polaris';
-  END LOOP; RETURN longest; END $$`;
+  END LOOP; RETURN longest + ${SAMPLE_MS}; END $$`;
 
 /** By row: how often the service has accepted it. */
 const accepted = new Uint8Array(ROWS + 1);

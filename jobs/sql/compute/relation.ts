@@ -214,8 +214,12 @@ function lacking(answer: Answer, what: string): Error {
   return new NonRetryableError(`the answer has ${what}; it has ${names.join(', ') || 'none'}. For NULL, answer null`);
 }
 
+/** A vector. It cannot end the value around it, and the server refuses a malformed one. */
+const NUMBERS = /^\[[\d.,e+-]*\]$/;
+
 /** Another text may be a literal of PostgreSQL, such as `{1,2}`. */
 function isJsonContainer(text: string): boolean {
+  if (NUMBERS.test(text)) return true;
   try {
     return /^\s*(\[|\{\s*")/.test(text) && JSON.parse(text) !== null;
   } catch {

@@ -629,7 +629,7 @@ export class GrantPlanner {
     const tasks = mayShareSlots(job) ? parallel : Math.min(parallel, freeSlots.slots);
     // Few points are spread too, also where the last job of the type was so fast that one task would do.
     const share = Math.ceil(fresh / Math.max(1, tasks - this.#slotsOf(job)));
-    return Math.min(share, sizeAmong(tasks));
+    return inWholeChunks(job, Math.min(share, sizeAmong(tasks)));
   }
 
   /** What the tasks and the grants in flight of a job have left, as estimated for a grant to this worker. */
