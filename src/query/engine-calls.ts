@@ -15,8 +15,9 @@ import { Engine, queryError } from '../duckdb/engine.ts';
 import type { LoadedTable, TableRows } from '../duckdb/loaded-tables.ts';
 import { planQuery } from '../duckdb/query-plan.ts';
 import type { Statement } from '../duckdb/syntax/statement.ts';
+import { nodesOf } from '../duckdb/syntax/tree.ts';
 import type { EngineCalls, EngineSettings, EngineTable } from './engine-messages.ts';
-import { unitedSchema } from './united-schema.ts';
+import { requireAllSpellings, unitedSchema } from './united-schema.ts';
 
 /** Columns that an engine keeps for the next queries: people ask several questions about the same data. */
 export const QUERY_TABLES_BYTES_MAX = GIB;
@@ -60,6 +61,8 @@ async function run(engine: Engine, statement: Statement, tables: readonly Engine
         engine.loaded(statement, key) ?? (await engine.load(statement, key, table.name, await rowsOf(table))),
       );
     }
+    const named = nodesOf(statement.tree).flatMap((node) => node.column_names ?? node.using_columns ?? []);
+    for (const [name, { schema }] of loaded) requireAllSpellings(name, schema, named);
     using answer = (await engine.bind(statement, loaded, 'query')).answer;
     return await answer.writeTo((batches) => deliver(writeArrowFile(batches), path));
   } catch (thrown) {

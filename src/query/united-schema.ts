@@ -2,12 +2,16 @@
  * The columns of many datasets as one table.
  *
  * Columns are matched by name, in the order of their first occurrence, and a dataset without a column has NULLs there.
+ * A query that names `amount` would miss the rows of a dataset that has `Amount` instead, so it must name both or neither.
  * Of different types only numbers are united, since other conversions change values.
  */
 import { type DataType, Field, Schema } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
 import { commonNumber } from '../data/arrow/column-casts.ts';
 import { kindOf, plainType, typeText } from '../data/arrow/column-type.ts';
+
+/** In the metadata of a column: a dataset that has it only in another case. */
+const LACKING = 'lacking';
 
 /** A dataset with its columns. */
 export interface Described {
@@ -16,7 +20,7 @@ export interface Described {
 }
 
 /** @throws PolarisError BAD_QUERY */
-export function unitedSchema(pattern: string, datasets: Iterable<Described>): Schema {
+export function unitedSchema(pattern: string, datasets: readonly Described[]): Schema {
   const columns = new Map<string, { readonly dataset: string; readonly first: DataType; type: DataType }>();
   for (const { name: dataset, schema } of datasets) {
     for (const { name, type: given } of schema.fields) {
@@ -35,7 +39,35 @@ export function unitedSchema(pattern: string, datasets: Iterable<Described>): Sc
       known.type = united;
     }
   }
-  return new Schema([...columns].map(([name, { type }]) => new Field(name, type, true)));
+  const fields = [...columns].map(([name, { type }]) => new Field(name, type, true));
+  const spellings = new Map<string, Field[]>();
+  for (const field of fields) spellings.set(fold(field.name), [...(spellings.get(fold(field.name)) ?? []), field]);
+  for (const alike of [...spellings.values()].filter(({ length }) => length > 1)) {
+    for (const { name, metadata } of alike) {
+      const lacking = datasets.find(
+        ({ schema }) => !schema.names.includes(name) && alike.some((one) => schema.names.includes(one.name)),
+      );
+      if (lacking !== undefined) metadata.set(LACKING, lacking.name);
+    }
+  }
+  return new Schema(fields);
+}
+
+/** @param named the columns that the query names. @throws PolarisError BAD_QUERY */
+export function requireAllSpellings(pattern: string, { fields }: Schema, named: readonly string[]): void {
+  for (const { name, metadata } of fields.filter((field) => field.metadata.has(LACKING))) {
+    const other = fields.find((field) => field.name !== name && fold(field.name) === fold(name))!.name;
+    const isMeant = named.some((one) => one !== other && fold(one) === fold(name));
+    if (!isMeant || named.includes(other)) continue;
+    throw new PolarisError(
+      'BAD_QUERY',
+      `dataset "${metadata.get(LACKING)}" of "${pattern}" has the column ${other}, and not ${name}; write coalesce("${name}", "${other}")`,
+    );
+  }
+}
+
+function fold(name: string): string {
+  return name.toLowerCase();
 }
 
 function unite(one: DataType, other: DataType): DataType | null {

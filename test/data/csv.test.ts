@@ -274,6 +274,7 @@ describe('reading CSV', () => {
   test.each([
     ['beside integers', 'x;y\n750;a\n;a\n2.500;a\n', 4],
     ['beside decimal commas', 'x;y\n2.500;0,5\n1.000;1\n', 2],
+    ['beside decimal commas and tabs', 'x\ty\n750\t0,5\n2.500\t1\n', 3],
     ['after many integers', `x;y\n${'750;a\n'.repeat(INFER_ROWS_MAX)}2.500;a\n`, INFER_ROWS_MAX + 2],
   ])('with semicolons, points that may separate thousands are refused %s', async (_, text, line) => {
     await expect(stored('csv', text)).rejects.toMatchObject({
@@ -291,6 +292,7 @@ describe('reading CSV', () => {
     ['x;y\n5;a\n1.234;a\n', [5, 1.234]],
     ['x;y\n1000;a\n2.500;a\n', [1000, 2.5]],
     ['x,y\n750,a\n2.500,a\n', [750, 2.5]],
+    ['x\ty\n750\ta\n2.500\ta\n', [750, 2.5]],
   ])('the points of %j are decimal ones', async (text, values) => {
     expect((await stored('csv', text)).values[0]).toEqual(values);
   });

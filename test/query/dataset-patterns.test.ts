@@ -1,7 +1,7 @@
 import { type DataType, Field, Float32, Float64, Int32, Int64, Null, Schema, Uint64, Utf8 } from 'apache-arrow';
 import { describe, expect, test } from 'vitest';
 import { isMatch } from '../../src/query/dataset-patterns.ts';
-import { unitedSchema } from '../../src/query/united-schema.ts';
+import { requireAllSpellings, unitedSchema } from '../../src/query/united-schema.ts';
 
 describe('a pattern means', () => {
   test.each([
@@ -43,4 +43,21 @@ describe('datasets are one table', () => {
   ])('but not with %s, which the engine would change', (_, types, message) => {
     expect(() => unitedSchema('d*', datasetsOf(types))).toThrow(message);
   });
+});
+
+test('a query names all spellings of a column or none, since each alone misses the rows of a dataset', () => {
+  const dataset = (name: string, ...columns: string[]) => ({
+    name,
+    schema: new Schema(columns.map((one) => new Field(one, new Int32()))),
+  });
+  const united = unitedSchema('d*', [dataset('d0', 'amount', 'id', 'ID'), dataset('d1', 'Amount', 'id', 'ID')]);
+  const naming =
+    (...named: string[]) =>
+    () =>
+      requireAllSpellings('d*', united, named);
+  expect(naming('amount')).toThrow('dataset "d1" of "d*" has the column Amount, and not amount');
+  expect(naming('Amount')).toThrow('dataset "d0"');
+  expect(naming('AMOUNT')).toThrow('coalesce');
+  expect(naming('amount', 'Amount')).not.toThrow();
+  expect(naming('id')).not.toThrow();
 });

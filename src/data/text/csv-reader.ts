@@ -93,9 +93,9 @@ function kindsOf({ names, separator }: CsvTable, types: GivenTypes, reading: Rea
       ? new ColumnProfile({ name, at, given, isAsked, isNumbersOnly, dateOrder, decimalMark })
       : null;
     const isUnexplained = profile === null ? !isGiven && !asWritten : given === 'float64' && !isAsked;
-    const mayMatter = separator === ';' || (profile === null && reading.spellings !== undefined && !sheetTypes);
+    const mayMatter = separator !== ',' || (profile === null && reading.spellings !== undefined && !sheetTypes);
     const hasPoints = isUnexplained && mayMatter && decimalMark === undefined;
-    const points = hasPoints ? new ThousandsPoints(separator === ';') : null;
+    const points = hasPoints ? new ThousandsPoints(separator) : null;
     const kind = isGiven ? 'text' : 'empty';
     return { name, isGiven, profile, points, asWritten: asWritten && !isGiven, kind, meant: kind };
   });

@@ -3,7 +3,7 @@
  *
  * A spreadsheet that separates cells with semicolons usually writes 2500 as `2.500`. That can also be a price with three decimals,
  * so a column is refused only if a decimal point is implausible: the file has decimal commas, or the column has both `750` and
- * `2.500`, which one number format would write as `750.000` or `2.5`.
+ * `2.500`, which one number format would write as `750.000` or `2.5`. Tabs suggest neither, so only decimal commas count there.
  */
 import { PolarisError } from '../../base/errors.ts';
 import type { CsvRows } from './csv-records.ts';
@@ -21,13 +21,13 @@ export function areThousands(facts: readonly Fact[], hasDecimalCommas: boolean):
 }
 
 export class ThousandsPoints {
-  readonly #hasSemicolons: boolean;
+  readonly #separator: string;
   readonly #facts = new Set<Fact>();
   #first: PlacedCell | undefined;
   #hasPoint = false;
 
-  constructor(hasSemicolons: boolean) {
-    this.#hasSemicolons = hasSemicolons;
+  constructor(separator: string) {
+    this.#separator = separator;
   }
 
   get facts(): readonly Fact[] {
@@ -55,15 +55,15 @@ export class ThousandsPoints {
     this.#hasPoint ||= cell.includes('.');
     if (GROUPED.test(cell)) {
       this.#first ??= { line, cell };
-      if (this.#hasSemicolons) this.#facts.add('grouped');
-      if (cell.endsWith('0')) this.#facts.add('zero');
+      if (this.#separator !== ',') this.#facts.add('grouped');
+      if (this.#separator === ';' && cell.endsWith('0')) this.#facts.add('zero');
     } else if (BELOW_THOUSAND.test(cell)) this.#facts.add('small');
     else if (!isMissing(cell) || floatByName(cell) !== undefined) this.#facts.add('ungrouped');
   }
 
   /** After the last row. @param shown by the other parts of the table. @throws PolarisError BAD_DATA */
   check(column: string, shown: readonly Fact[], hasDecimalCommas: boolean): void {
-    if (!this.#hasSemicolons || this.doubt === undefined) return;
+    if (this.#separator === ',' || this.doubt === undefined) return;
     if (!areThousands([...this.#facts, ...shown], hasDecimalCommas)) return;
     const { line, cell } = this.doubt;
     throw new PolarisError(

@@ -59,7 +59,7 @@ function withShortTexts({ number, cells }: SheetRow): SheetRow {
 function addKinds(kinds: Kinds, { cells }: SheetRow): void {
   for (const { column, kind, text } of cells) {
     kinds[column] ??= new Set();
-    if (text !== '') kinds[column].add(kind);
+    if (text.trim() !== '') kinds[column].add(kind);
   }
 }
 
