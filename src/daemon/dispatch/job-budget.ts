@@ -41,6 +41,11 @@ export type Verdict =
   | { readonly kind: 'unknown' }
   | { readonly kind: 'exceeds'; readonly reason: string };
 
+/** Estimates have more digits than matter. */
+function estimateText(amount: number): string {
+  return amountText(amount < 100 ? Number(amount.toPrecision(4)) : Math.round(amount));
+}
+
 export class JobBudget {
   readonly #budget: Units;
   readonly #taskCount: number;
@@ -104,7 +109,8 @@ export class JobBudget {
   }
 
   #reason(cost: Units, unit: string): string {
-    const [budget, spent, next] = [this.#budget, this.#least, cost].map((units) => amountText(amountOf(units, unit)));
+    const budget = amountText(amountOf(this.#budget, unit));
+    const [spent, next] = [this.#least, cost].map((units) => estimateText(amountOf(units, unit)));
     const needs = amountOf(cost, unit) > 0 ? `, and the next call needs ${next}` : '';
     return `it has spent ${spent} of its budget of ${budget} ${unit}${needs}; ${BUDGET_ADVICE}`;
   }

@@ -2,7 +2,7 @@
  * What a job has spent and what its trial has shown, with the estimates for its rest.
  */
 import type { JobJson, TrialJson } from '../../api/jobs.ts';
-import { addUnits, NO_UNITS } from '../../base/spending.ts';
+import { addUnits, byUnit, NO_UNITS, type Units } from '../../base/spending.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import { hasEndedTrial, hasReachedPause, trialSize } from '../../state/model/trial.ts';
 import type { JobView } from '../../state/model/views.ts';
@@ -13,7 +13,13 @@ export function estimatesOf(job: JobView): Pick<JobJson, 'trial' | 'spent' | 're
   if (Object.keys(spent).length === 0) return trial === null ? {} : { trial };
   const { worked, rest } = trial ?? pointsWorked(job);
   const hasRest = job.finishedAt === null && worked > 0 && rest !== null && rest > 0;
-  return { ...(trial && { trial }), spent, ...(hasRest && { restSpending: addUnits(NO_UNITS, spent, rest / worked) }) };
+  return { ...(trial && { trial }), spent, ...(hasRest && { restSpending: scaled(spent, rest / worked) }) };
+}
+
+/** A whole amount, as of requests, gives a whole one. */
+function scaled(spent: Units, times: number): Units {
+  const amounts = Object.entries(addUnits(NO_UNITS, spent, times));
+  return byUnit(amounts.map(([unit, amount]) => [unit, Number.isInteger(spent[unit]) ? Math.round(amount) : amount]));
 }
 
 function pointsWorked(job: JobView): Pick<TrialJson, 'worked' | 'rest'> {
