@@ -7,8 +7,9 @@
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
+import { setPriority } from 'node:os';
 import { errorText } from '../../../src/base/errors.ts';
-import { PIPES_CLOSE_MS } from '../../../src/base/limits.ts';
+import { HOST_NICE, PIPES_CLOSE_MS } from '../../../src/base/limits.ts';
 import { MIB } from '../../../src/base/units.ts';
 import { LineSplitter } from '../../../src/jobhost/protocol/log-lines.ts';
 import { killTree } from '../../../src/jobhost/protocol/started-processes.ts';
@@ -34,6 +35,12 @@ export class LineProgram {
     // Python would keep its answer in a buffer, and both sides would wait.
     const child = spawn(program, args, { cwd, env: { PYTHONUNBUFFERED: '1', ...process.env } });
     this.#child = child;
+    try {
+      // The host of a backfill may have the priority of its node.
+      if (child.pid !== undefined) setPriority(child.pid, HOST_NICE);
+    } catch {
+      // It has ended, or its priority is lower already.
+    }
     const errors = new LineSplitter((line) => {
       if (line.trim() !== '') this.#lastError = line.trim();
       this.log(line);

@@ -43,6 +43,7 @@ import type {
 } from '../protocol/host-messages.ts';
 import type { HostModule } from '../protocol/host-module.ts';
 import { captureOutput, type PassLines } from '../protocol/log-lines.ts';
+import { KEEPS_PRIORITY } from '../protocol/priority.ts';
 import { killHostGroups, writeRecord } from '../protocol/process-records.ts';
 import { memoryReason, residentLimitMb, residentMb } from '../protocol/processes.ts';
 import type { FailedSetUp } from '../protocol/set-up.ts';
@@ -52,7 +53,7 @@ import { endStarted, killTree, MARK_VARIABLE, programMark, threadMark } from '..
 import { TaskTimer } from '../protocol/work-timer.ts';
 import { type HostVariables, hostVariables } from './host-environment.ts';
 import { HostedData } from './hosted-data.ts';
-import { type HostedType, isSameType } from './hosted-type.ts';
+import { type HostedType, isSameType, keepsPriority } from './hosted-type.ts';
 
 /** Code that takes longer to load, or ends its thread, is left to the first task. */
 const WARM_UP_MS_MAX = 2_000;
@@ -172,7 +173,7 @@ export class HostProcess {
     });
     this.#variables = hostVariables(process.env, options.job.namespace ?? null, options.type);
     // In its own process group, so that signals from a terminal or supervisor to the group of the node do not reach it.
-    this.#child = fork(options.entry, [], {
+    this.#child = fork(options.entry, keepsPriority(options.type) ? [KEEPS_PRIORITY] : [], {
       detached: true,
       serialization: 'advanced',
       execArgv: options.type.kind === 'program' ? PROGRAM_HOST_FLAGS : [],

@@ -33,6 +33,11 @@ export function hostedType(installed: LoadedTypes, { name, code }: Coded): Hoste
   return { info: { name, hash: code.version }, kind, reuse: 'never', code };
 }
 
+/** A backfill holds locks that an application waits for, so it must not starve. With sent code, it is job code like any other. */
+export function keepsPriority({ info, code }: HostedType): boolean {
+  return info.isBundled === true && info.name === 'sql' && code === undefined;
+}
+
 export function isSameType(one: HostedType, other: HostedType): boolean {
   if (one.code === undefined || other.code === undefined) return one === other;
   return one.code.version === other.code.version && one.info.name === other.info.name;

@@ -36,7 +36,7 @@ import type {
   ThreadSetup,
 } from '../protocol/host-messages.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
-import { lowerOwnPriority } from '../protocol/priority.ts';
+import { KEEPS_PRIORITY, lowerOwnPriority } from '../protocol/priority.ts';
 import { killHostGroups, ProgramRecords } from '../protocol/process-records.ts';
 import { BYTES_PER_MB, memoryReason, residentLimitMb } from '../protocol/processes.ts';
 import { HostSecrets } from '../protocol/revealed-secrets.ts';
@@ -365,7 +365,7 @@ function sendReports(sent: () => void = () => {}): void {
 function main(): void {
   closeInheritedFiles();
   try {
-    lowerOwnPriority();
+    if (!process.argv.includes(KEEPS_PRIORITY)) lowerOwnPriority();
   } catch (thrown) {
     logLine(`the job host could not lower its priority: ${errorText(thrown)}`);
   }

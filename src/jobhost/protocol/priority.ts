@@ -12,6 +12,9 @@ import { setPriority } from 'node:os';
 import { HOST_NICE } from '../../base/limits.ts';
 import { leadsSession, startTimeOf } from './processes.ts';
 
+/** The argument of a job host that keeps the priority of its node. */
+export const KEEPS_PRIORITY = '--keep-priority';
+
 /** Without CAP_SYS_ADMIN, the kernel accepts one such change in 100 ms on the whole machine. */
 const RETRY_MS = 100;
 
