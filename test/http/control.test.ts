@@ -35,6 +35,10 @@ describe('set', () => {
       parallel: null,
       pointsPerSecond: 50,
       tolerate: '5%',
+      limits: [],
+      budget: null,
+      rate: null,
+      pauseAfter: null,
     });
     expect(job.options).toMatchObject({ weight: 3, pointsPerSecond: null, tolerate: 1_000 });
     expect((await set({ options: { pointsPerSecond: null } })).json().controls).toMatchObject({

@@ -249,6 +249,7 @@ describe('run again with changes', () => {
       ...{ tolerate: 0, throttle: { key: 'crm' }, onDone: 'https://hooks.example/a', onDoneFormat: 'slack' },
       ...{ notifyPauses: false, requires: ['gpu'], skipFailed: true, resultMaxAgeMs: 60_000, resultMaxBytes: 1e6 },
       ...{ checkpoints: { everyMs: 1_000 }, backoffMs: 0, backoffMaxMs: 10 },
+      ...{ limits: ['models'], budget: { tokens: 5e6 }, rate: '20/min', pauseAfter: '1%' },
     };
     const options = { ...copied, at: 5, after: ID, dryRun: true } as unknown as JobJson['options'];
     expect(Object.keys(options).toSorted()).toEqual(Object.keys(fillOptions({})).toSorted());

@@ -621,7 +621,7 @@ export class Leader {
       case 'job-finished':
         return this.#jobChanged(event.job);
       case 'job-set':
-        return this.#notifyWorkersOf(event.job);
+        return this.#controlsChanged(event.job);
       case 'metadata-set':
         return this.#specChanged(event.job);
       case 'code-set':
@@ -651,6 +651,11 @@ export class Leader {
     if (job === undefined) return;
     this.#updateMasters(job);
     if (job.state === 'paused') this.#notifyWorkersOf(id);
+  }
+
+  #controlsChanged(id: JobId): void {
+    const job = this.#options.table.job(id);
+    if (job !== undefined && isMetered(job.controls)) this.#notifyWorkersOf(id);
   }
 
   #specChanged(id: JobId): void {

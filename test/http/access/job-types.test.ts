@@ -153,6 +153,7 @@ describe('the token of a runner', () => {
       claim: who,
       reports: { ...who, reports: [{ kind: 'complete', epoch, cursor: 10 }] },
       fail: { ...who, cursor: 0, error: 'no' },
+      demand: { ...who, sequence: 1, calls: 0 },
       logs: { lines: [{ text: 'forged' }] },
     };
     const routes = ROUTES.filter(({ access }) => access.role === 'worker');

@@ -72,6 +72,11 @@ afterAll(() => cluster.close());
 const outcomeOf = async (...given: [token: string | null, question: Question]) =>
   (await ask(cluster, ...given)).outcome;
 
+/** What runners have asked the leader since the last call. */
+function takeQuestions() {
+  return [...cluster.leader.questions.splice(0), ...cluster.leader.demands.splice(0)];
+}
+
 describe('routes', () => {
   const ways = Object.entries(ROUTE_WAYS) as [RouteName, Way][];
   const reaching = (...reaches: readonly Reach[]) => ways.filter(([, { reach }]) => reaches.includes(reach));
@@ -124,7 +129,7 @@ describe('routes', () => {
         const outcome = expect.stringMatching(way.reach === 'object' ? /NOT_FOUND$|^STALE_EPOCH$/ : /^ok$/);
         expect([place, answer, owner.tracesIn(answer, question)]).toMatchObject([place, { outcome }, []]);
       }
-      const senders = cluster.leader.questions.splice(0).map(({ worker }) => worker);
+      const senders = takeQuestions().map(({ worker }) => worker);
       expect(senders).toEqual(way.reach === 'session' ? PLACES.map(() => `@${other.namespace}/${NAMES.runner}`) : []);
       if (!isRead) expect(await owner.contents()).toEqual(before);
 
@@ -147,7 +152,7 @@ describe('routes', () => {
     '%s gives the job types of its token to the leader, which has the sessions',
     async (route, way) => {
       await ask(cluster, team.token('worker', ['other']), questionOf(route, way, team), 'worker node');
-      expect(cluster.leader.questions.splice(0)).toMatchObject([{ token: { jobTypes: ['other'] } }]);
+      expect(takeQuestions()).toMatchObject([{ token: { jobTypes: ['other'] } }]);
     },
   );
 });
