@@ -77,13 +77,13 @@ test('reads the SQL from stdin with -', { tags: 'process' }, async () => {
   expect((await run(['query', '-', '-o', 'csv'], { client, stdin })).stdout).toBe('n\n3\n');
 });
 
-test('--job rejects a query that cannot be split', async () => {
+test('--job rejects a query that cannot be split', { tags: 'process' }, async () => {
   const whole = await query('SELECT median(id) AS m FROM trades', '--job');
   expect(whole).toMatchObject({ exit: 2, stdout: '', stderr: expect.stringMatching(/BAD_QUERY.*median/s) });
   expect(await query(GROUPS, '--job', '--plan')).toMatchObject({ exit: 2, stderr: expect.stringContaining('USAGE') });
 });
 
-test('--plan shows how a query would run', async () => {
+test('--plan shows how a query would run', { tags: 'process' }, async () => {
   const planned = await query('SELECT region, avg(id) AS m FROM trades GROUP BY region', '--plan');
   expect(planned.exit).toBe(0);
   expect(planned.stdout).toMatch(/trades +1 +3 /);

@@ -143,7 +143,9 @@ test('SQL reaches the fields of objects, and gets values without a common type a
   expect(new Set(rows.trim().split('\n'))).toEqual(new Set(['x', '3.5', '1', '"""one"""', '{', '0']));
 });
 
-test('a job without partitions has no keys, and one of another namespace does not exist', async () => {
+test('a job without partitions has no keys, and one of another namespace does not exist', {
+  tags: 'process',
+}, async () => {
   cluster.data.pen.submit();
   await expect(client.keys.get(jobId(1))).rejects.toThrow('has no partitions');
   await expect(client.results.get(jobId(1), { numbered: true })).rejects.toThrow('has no partitions');
