@@ -25,6 +25,7 @@ function start(protocol: number): void {
   putToken(node.pen, 'admin');
   putToken(node.pen, 'any', { role: 'operate', jobTypes: ['*'] });
   putToken(node.pen, 'runner', { role: 'worker' });
+  node.demand = (request, done) => bench.leader.demands.ask(request, done);
   node.answerRunner = (request, done) => {
     bench.leader.runners.ask(request, done);
     bench.run();

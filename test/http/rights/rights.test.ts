@@ -134,7 +134,7 @@ describe('routes', () => {
       if (!isRead) expect(await owner.contents()).toEqual(before);
 
       const answer = await ask(cluster, owner.token(way.role!, jobTypes), question);
-      cluster.leader.questions.length = 0;
+      takeQuestions();
       expect(answer).toMatchObject({ outcome: way.owner ?? 'ok' });
       expect(answer.text).not.toContain(HOOK_ANSWER);
       if (way.reach === 'list') expect(owner.tracesIn(answer, question)).not.toEqual([]);
