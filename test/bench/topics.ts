@@ -66,7 +66,9 @@ export const TOPICS: readonly Topic[] = [
   {
     title: 'Backfills',
     rows: ['backfill', 'backfill-update', 'backfill-check', 'backfill-locks', 'backfill-service'],
-    notes: ['Each sample changes a new table of a PostgreSQL server that syncs its commits.'],
+    notes: [
+      'Each sample changes a new table of a PostgreSQL server that syncs its commits. The time of a job includes its start, a second or two in which the script already calls its service, so a smaller table gives a lower ratio.',
+    ],
   },
   {
     title: 'Datasets',

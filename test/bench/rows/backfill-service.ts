@@ -8,7 +8,7 @@ import { type Benchmark, type Session, timed } from '../benchmark.ts';
 import { startNodes } from '../nodes.ts';
 import { missing, RANGE, startUsers } from '../users-table.ts';
 
-const ROWS = 200_000;
+const ROWS = 1_000_000;
 const CHUNK = 256;
 const CALLS = 8;
 const DELAY_MS = 100;
