@@ -35,6 +35,16 @@ export interface QueryContent {
 
 const ANSWER_MS = QUERY_ANSWER_MS + CLIENT_TIMEOUT_MS;
 
+/** A query and its plan both wait for an engine. */
+const WITH_ENGINE = {
+  isLong: true,
+  timeoutMs: ANSWER_MS,
+  // If the engine process ended, the same query would end the next one, so it is not retried.
+  finals: ['QUERY_LOST', 'TIMED_OUT'],
+  // Only other queries are worth as long a wait as the answer.
+  lasting: ['OVERLOADED'],
+} as const;
+
 /** Queries of a cluster: `client.queries`. */
 export class Queries {
   readonly #retries: Retries;
@@ -56,11 +66,7 @@ export class Queries {
     sql: string,
     { accept = MEDIA_TYPES.arrow, signal }: QueryOptions & { readonly accept?: string } = {},
   ): Promise<QueryContent> {
-    // If the engine process ended, the same query would end the next one, so it is not retried.
-    const finals = ['QUERY_LOST', 'TIMED_OUT'] as const;
-    // Only other queries are worth as long a wait as the answer.
-    const options = { signal, isLong: true, timeoutMs: ANSWER_MS, finals, lasting: ['OVERLOADED'] as const };
-    return this.#retries.run(options, (node, tryMs) => ask(node, tryMs, { sql, accept, signal }));
+    return this.#retries.run({ ...WITH_ENGINE, signal }, (node, tryMs) => ask(node, tryMs, { sql, accept, signal }));
   }
 
   /**
@@ -73,7 +79,7 @@ export class Queries {
    * @throws PolarisError BAD_QUERY, NOT_FOUND
    */
   explain(sql: string, { signal }: QueryOptions = {}): Promise<PlanJson> {
-    return this.#retries.run({ signal }, (node, timeoutMs) =>
+    return this.#retries.run({ ...WITH_ENGINE, signal }, (node, timeoutMs) =>
       askJson(node, { method: 'POST', path: '/v1/query/plan', body: { sql } }, { timeoutMs, signal }),
     );
   }

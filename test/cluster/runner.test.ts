@@ -120,7 +120,10 @@ test('a runner of the SDK keeps its session across two changes of leader, and ru
   expect((await fixture.finished(id)).state).toBe('done');
   control.abort();
   // More than four if a free slot took a part of a task.
-  expect(await ended).toBe(new Set(fixture.lines('out').map(({ epoch }) => epoch)).size);
+  const tasks = new Set(fixture.lines('out').map(({ epoch }) => epoch)).size;
+  expect(await ended).toBeLessThanOrEqual(tasks);
+  // A killed leader may have committed the end of the other slot's task without answering.
+  expect(await ended).toBeGreaterThanOrEqual(tasks - leaders.length);
   expect(leaders).toHaveLength(2);
   expect(await fixture.verify(id)).toMatchObject({ covered: true, missing: [], uncertain: [], reexecuted: [] });
   expectExactlyOnce(fixture.lines('out'), 600);
