@@ -21,7 +21,7 @@ export interface Content {
 export interface Chosen {
   /** Null also for a path that is missing. */
   readonly fields: readonly (string | null)[];
-  /** Describes the first path that is missing. */
+  /** Describes the first path that is missing, also behind a null. */
   readonly missing: string | null;
 }
 
@@ -64,7 +64,10 @@ export function itemsOf(content: Content, each: string, rowCount: number, mask: 
   const list: readonly Json[] = found.value;
   if (list.length !== rowCount) return `the number of items at "${each}" is ${list.length}, and of rows ${rowCount}`;
   const items = membersOf(sliceAt(content.text, found.keys)).map(({ text }, at) => ({ text, json: list[at] }));
-  if (!items.every((item) => Number.isInteger(indexOf(item)))) return items;
+  if (items.some((item) => indexOf(item) === null)) {
+    const isInPlace = items.every((item, at) => (indexOf(item) ?? at) === at);
+    return isInPlace ? items : `only some items at "${each}" have the field "index", and it is not their place`;
+  }
   // Services that may reorder their items number them.
   const ordered = items.toSorted((one, other) => Number(indexOf(one)) - Number(indexOf(other)));
   const [first = 0, ...others] = ordered.map((item) => Number(indexOf(item)));
@@ -72,8 +75,10 @@ export function itemsOf(content: Content, each: string, rowCount: number, mask: 
   return isConsecutive ? ordered : `the field "index" of the items at "${each}" does not number them`;
 }
 
-function indexOf({ json }: Content): Json | undefined {
-  return json !== undefined && isObject(json) ? propertyOf(json, 'index') : undefined;
+function indexOf({ json }: Content): number | null {
+  const index = json !== undefined && isObject(json) ? propertyOf(json, 'index') : undefined;
+  const isDigits = typeof index === 'string' && /^\d+$/.test(index);
+  return isDigits || Number.isInteger(index) ? Number(index) : null;
 }
 
 export class Fields {
@@ -106,8 +111,9 @@ export class Fields {
         return null;
       }
       this.misses.set(name, null);
-      if (field.value === null) return null;
-      const { value, keys } = field;
+      const { value, keys, isWhole } = field;
+      if (!isWhole) missing ??= `the answer lacks "${path}" for "result.${name}": ${keys.join('.') || 'it'} is null`;
+      if (value === null) return null;
       return this.#mask(typeof value === 'string' ? value : fieldText(value, sliceAt(content.text, keys)));
     });
     return { fields, missing };

@@ -8,7 +8,7 @@ import type { HttpMetadata } from './metadata.ts';
 import type { ResultRow } from './service.ts';
 
 export function resultBatch(
-  rows: readonly ResultRow[],
+  rows: readonly Omit<ResultRow, 'isNull'>[],
   { result, chunk, each }: Pick<HttpMetadata, 'result' | 'chunk' | 'each'>,
 ): RecordBatch {
   const isChunked = chunk !== undefined && each === undefined;

@@ -15,7 +15,7 @@ import { describeCalls } from './describe.ts';
 import { Ending } from './ending.ts';
 import { fieldNames } from './fields.ts';
 import type { HttpMetadata } from './metadata.ts';
-import { type Called, cut, rowsIn, Service } from './service.ts';
+import { type Called, cut, type ResultRow, rowsIn, Service } from './service.ts';
 import { BadRequest } from './template.ts';
 
 /** How long a call waits by itself. After that the job waits, without a slot. */
@@ -24,6 +24,8 @@ const PATIENCE_MS = 60_000;
 export type RowOutcome =
   /** In the order of `columns`. */
   | { readonly kind: 'done'; readonly values: readonly (string | null)[] }
+  /** The service has no values for the row. */
+  | { readonly kind: 'empty' }
   /** `isFinal`: another attempt would get the same answer. */
   | { readonly kind: 'failed'; readonly error: string; readonly isFinal: boolean };
 
@@ -101,15 +103,15 @@ export class RowCalls {
       outcomes.fill({ kind: 'failed', error: errorText(thrown), isFinal }, range.start, range.end);
       return;
     }
-    for (const { start, end, status, fields, missing } of called.results) {
-      const values = this.#metadata.result === 'status' ? [String(status)] : fields;
-      // A misspelt path would overwrite a column with nulls. Another status that counts as done has another body.
-      const isFailed = missing !== null && status < 300;
-      const outcome: RowOutcome = isFailed
-        ? { kind: 'failed', error: missing, isFinal: true }
-        : { kind: 'done', values };
-      for (let at = start; at < end; at++) outcomes[at] = outcome;
-    }
+    for (const result of called.results) outcomes.fill(this.#outcomeOf(result), result.start, result.end);
+  }
+
+  /** A path that is missing never gives null, which would erase a column. */
+  #outcomeOf({ status, fields, missing, isNull }: ResultRow): RowOutcome {
+    if (missing === null)
+      return { kind: 'done', values: this.#metadata.result === 'status' ? [String(status)] : fields };
+    // Another status that counts as done has another body.
+    return isNull || status >= 300 ? { kind: 'empty' } : { kind: 'failed', error: missing, isFinal: true };
   }
 }
 

@@ -36,6 +36,8 @@ export interface Chunk extends Range {
 
 /** What `result` chooses for a request, or with `each` for a point. */
 export interface ResultRow extends Range, Chosen {
+  /** Its item of `each` is null. */
+  readonly isNull: boolean;
   readonly status: number;
 }
 
@@ -172,7 +174,8 @@ export class Service {
     const { status } = answer;
     const rowOf = (range: Range, content: Content): ResultRow => {
       const { fields, missing } = this.#fields.of(content, this.plan.valuesOf(range, rowsIn(chunk, range)));
-      return { start: range.start, end: range.end, status, fields, missing };
+      const isNull = each !== undefined && content.json === null;
+      return { start: range.start, end: range.end, status, fields, missing, isNull };
     };
     const content = needsBody(this.#metadata) ? this.#contentOf(call, answer) : NO_CONTENT;
     if (each === undefined) return [rowOf(rangeOf(call), content)];

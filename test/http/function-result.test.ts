@@ -12,6 +12,11 @@ const batchOf = (columns: Record<string, number[]>) =>
   tableFromArrays(Object.fromEntries(Object.entries(columns).map(([name, all]) => [name, Int32Array.from(all)])))
     .batches[0]!;
 
+test('calls in chunks with each have one result row per point', () => {
+  const spec = { name: 'http', metadata: '{"chunk": 5, "each": "data", "result": {}}', input: {}, code: null };
+  expect(shapeOf(spec as unknown as JobSpec, true).pairing).toEqual({ isChunked: false, hidden: ['point', 'status'] });
+});
+
 test.each([
   ['function', 'a,b,c\n20,4,7\n'],
   ['python', 'a,b,c\n20,4,7\n'],

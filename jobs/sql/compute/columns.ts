@@ -7,7 +7,13 @@
 import { ask, type Field, type Session } from '../connection/session.ts';
 import { quoted } from '../keys/names.ts';
 
-/** `binary` cells are base64, `time` cells ISO 8601, `list` cells (arrays and composite types) JSON. */
+/**
+ * A `list` cell has JSON before it, and the literal of the server behind it. JSON alone loses the bounds of an array, and cannot tell
+ * a list in a `jsonb[]` from a second dimension.
+ */
+export const LIST_SEPARATOR = '\x01';
+
+/** `binary` cells are base64, `time` cells ISO 8601, `list` cells arrays and composite types. */
 export type ValueKind = 'integer' | 'float' | 'decimal' | 'boolean' | 'json' | 'list' | 'binary' | 'time' | 'text';
 
 export interface ValueType {
@@ -18,6 +24,14 @@ export interface ValueType {
   readonly declared: string;
   /** SQL that makes a value of `?`, which has that type. */
   readonly fromCell: string;
+  /** PostgreSQL: SQL for the type itself, if that is not `declared`. */
+  readonly castTo?: string;
+  /** Whether a `Date` is written as its time in UTC, without a zone. */
+  readonly takesUtc?: boolean;
+  /** A `VECTOR` of MySQL. Its cell is `binary`, since its text has only six digits. */
+  readonly isVector?: boolean;
+  /** What a computed cell is not, if `fromCell` would change it without an error; otherwise null. */
+  readonly misfit?: (cell: string) => string | null;
 }
 
 export interface Column extends ValueType {
@@ -76,15 +90,23 @@ function postgresType(name: string, category: string): ValueType {
   if (name === 'numeric') return type('decimal');
   if (name === 'boolean') return type('boolean');
   // As a value of the list, the JSON `null` would become NULL.
-  if (/^jsonb?$/.test(name)) return { ...type('json'), declared: 'text', fromCell: `?::${name}` };
+  if (/^jsonb?$/.test(name)) return { ...type('json'), declared: 'text', fromCell: `?::${name}`, castTo: name };
   if (name === 'bytea') {
     const asCell = "replace(encode(?, 'base64'), chr(10), '')";
-    return { kind: 'binary', asCell, declared: 'text', fromCell: "decode(?, 'base64')" };
+    return { kind: 'binary', asCell, declared: 'text', fromCell: "decode(?, 'base64')", castTo: name };
   }
   // JSON has ISO 8601, whatever DateStyle is.
   if (category === 'D') return type('time', "(to_json(?) #>> '{}')");
   if (/^record(\[\])?$/.test(name)) return { ...type('json', 'to_json(?)::text'), declared: 'text' };
-  return /^[AC]$/.test(category) ? type('list', 'to_json(?)::text') : type('text');
+  if (!/^[AC]$/.test(category)) return type('text');
+  const list = type('list', '(to_json(?)::text || chr(1) || ?::text)');
+  return /^jsonb?\[\]$/.test(name) ? { ...list, misfit: jsonArrayMisfit } : list;
+}
+
+/** An inner list would become a second dimension. */
+function jsonArrayMisfit(cell: string): string | null {
+  const isNested = /^\s*\[\s*\[/.test(cell);
+  return isNested ? 'a list of one dimension; for lists in an array of JSON, answer its literal' : null;
 }
 
 /** Numbers of types in the protocol of MySQL. */
@@ -92,10 +114,12 @@ const MYSQL_TYPES = {
   integers: [1, 2, 3, 8, 9, 13],
   floats: [4, 5],
   decimals: [0, 246],
-  datetimes: [7, 12],
+  timestamp: 7,
+  datetime: 12,
   dates: [10, 14],
   time: 11,
   bit: 16,
+  vector: 242,
   json: 245,
   null: 6,
 };
@@ -108,14 +132,24 @@ export function mysqlType({ type, scale = 0, isUnsigned, isJson }: Field, collat
   };
   // Beyond it, the server says that the number of digits is not fixed.
   const digits = Math.min(scale, 6);
-  if (MYSQL_TYPES.integers.includes(type))
-    return cast('integer', isUnsigned ? 'UNSIGNED' : 'SIGNED', 'CAST(? + 0 AS CHAR)');
-  if (type === MYSQL_TYPES.bit) return cast('integer', 'UNSIGNED', 'CAST(? + 0 AS CHAR)');
+  if (MYSQL_TYPES.integers.includes(type) || type === MYSQL_TYPES.bit) {
+    const isSigned = !isUnsigned && type !== MYSQL_TYPES.bit;
+    const misfit = (cell: string) => integerMisfit(cell, isSigned);
+    return { ...cast('integer', isSigned ? 'SIGNED' : 'UNSIGNED', 'CAST(? + 0 AS CHAR)'), misfit };
+  }
   // A FLOAT is printed with six digits.
   if (MYSQL_TYPES.floats.includes(type)) return cast('float', 'DOUBLE', 'CAST(CAST(? AS DOUBLE) AS CHAR)');
-  if (MYSQL_TYPES.decimals.includes(type)) return cast('decimal', `DECIMAL(65, ${scale})`, 'CAST(? + 0 AS CHAR)');
-  if (MYSQL_TYPES.datetimes.includes(type))
-    return cast('time', `DATETIME(${digits})`, "replace(CAST(? AS CHAR), ' ', 'T')");
+  if (MYSQL_TYPES.decimals.includes(type)) {
+    const isRounded = (cell: string) => /e-/i.test(cell) || (/\.(\d*[1-9])/.exec(cell)?.[1]?.length ?? 0) > scale;
+    const misfit = (cell: string) =>
+      isRounded(cell) ? `a decimal with ${scale} places; give the field another name` : null;
+    return { ...cast('decimal', `DECIMAL(65, ${scale})`, 'CAST(? + 0 AS CHAR)'), misfit };
+  }
+  if (type === MYSQL_TYPES.datetime || type === MYSQL_TYPES.timestamp) {
+    // A TIMESTAMP is read in the zone of the session.
+    const takesUtc = type === MYSQL_TYPES.datetime;
+    return { ...cast('time', `DATETIME(${digits})`, "replace(CAST(? AS CHAR), ' ', 'T')"), takesUtc };
+  }
   if (MYSQL_TYPES.dates.includes(type)) return cast('time', 'DATE');
   if (type === MYSQL_TYPES.time) return cast('time', `TIME(${digits})`);
   if (type === MYSQL_TYPES.json) return cast('json', 'JSON', text.asCell);
@@ -126,8 +160,36 @@ export function mysqlType({ type, scale = 0, isUnsigned, isJson }: Field, collat
       kind: 'binary',
       asCell: "replace(to_base64(?), char(10 USING ascii), '')",
       fromCell: 'from_base64(?)',
+      misfit: base64Misfit,
+      isVector: type === MYSQL_TYPES.vector,
     };
   }
   const [charset] = collation.split('_');
-  return { ...text, kind: isJson ? 'json' : 'text', fromCell: `CONVERT(? USING ${charset}) COLLATE ${collation}` };
+  const fromCell = `CONVERT(? USING ${charset}) COLLATE ${collation}`;
+  // CONVERT makes a question mark of what the character set lacks.
+  const lacked = charset === 'utf8mb4' ? null : /^utf8/.test(collation) ? /[^\0-\uffff]/u : /[^\0-\x7f]/;
+  const misfit = (cell: string) => (lacked?.test(cell) ? `sure to fit ${charset}; give the field another name` : null);
+  return { ...text, kind: isJson ? 'json' : 'text', fromCell, misfit };
+}
+
+/** The type with which a computed value goes to a column of MySQL: text, wherever the assignment converts that strictly. */
+export function mysqlCarrier(place: ValueType): ValueType {
+  const text = textType({ dialect: 'mysql' });
+  if (place.isVector) return { ...text, fromCell: 'string_to_vector(?)' };
+  if (place.kind === 'binary' || place.kind === 'integer') return place;
+  return { ...text, kind: place.kind === 'json' ? 'json' : 'text', takesUtc: place.takesUtc ?? false };
+}
+
+/** The CAST of MariaDB wraps around. */
+function integerMisfit(cell: string, isSigned: boolean): string | null {
+  if (!/^\s*[+-]?\d+\s*$/.test(cell)) return 'an integer';
+  const value = BigInt(cell);
+  const fitted = isSigned ? BigInt.asIntN(64, value) : BigInt.asUintN(64, value);
+  return fitted === value ? null : 'in the range of its column';
+}
+
+/** The FROM_BASE64 of MySQL gives NULL. */
+function base64Misfit(cell: string): string | null {
+  const signs = cell.replace(/[ \t\r\n]/g, '');
+  return signs.length % 4 === 0 && /^[A-Za-z\d+/]*={0,2}$/.test(signs) ? null : 'base64, which a column of bytes needs';
 }

@@ -262,9 +262,10 @@ class ComputedTask {
     const empty = rows.filter(
       ({ outcome }) => outcome !== null && 'outputs' in outcome && outcome.outputs.length === 0,
     );
+    const answered = rows.length - empty.length;
     const dropped = empty.length + (left.length === 0 ? this.#vanished(batch.next, rows) : 0);
     const points = { start: batch.start, end: batch.end };
-    await this.#flow.target.deliver(ready, { outputs, bounds, points, dropped, commit });
+    await this.#flow.target.deliver(ready, { outputs, bounds, points, answered, dropped, commit });
     within?.rest.committed(within.cut);
     if (left.length === 0) this.#rest = null;
     this.#ofRest.hasDelivered = true;

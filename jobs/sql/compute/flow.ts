@@ -97,9 +97,13 @@ export class Flow {
       answered: (at, answers) => {
         const row = rows[at]!;
         try {
+          if (answers.length > 1 && !this.target.takesSeveral)
+            throw new Error(`the row has ${answers.length} answers, and its UPDATE can store only one`);
           row.outcome = { outputs: answers.map((answer) => this.#outputOf(row.cells, answer)) };
+          return true;
         } catch (thrown) {
           row.outcome = { how: 'reject', error: errorText(thrown) };
+          return false;
         }
       },
       failed(at, failed) {

@@ -39,7 +39,9 @@ export function programStep(
     const timer = setTimeout(() => task.log(hint), SILENCE_MS);
     try {
       const items = itemsOfAnswer(await program.ask(lineOf(rows.slice(start, end))), end - start);
-      for (const [at, item] of items.entries()) receiver.answered(start + at, answersOf(item, valueName));
+      const taken = items.map((item, at) => receiver.answered(start + at, answersOf(item, valueName)));
+      // The line may be other output. The real answer would then go to the next rows.
+      if (taken.includes(false) && items.every((item, at) => item === 'null' || !taken[at])) program.kill();
     } catch (thrown) {
       program.kill();
       throw thrown instanceof NotStarted ? task.pauseJob(thrown.message) : thrown;

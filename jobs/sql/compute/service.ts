@@ -30,6 +30,7 @@ export function serviceStep(task: TaskContext<unknown>, metadata: HttpMetadata, 
         if (outcome === null) continue;
         if (outcome.kind === 'failed')
           receiver.failed(at, { how: outcome.isFinal ? 'reject' : 'retry', error: outcome.error });
+        else if (outcome.kind === 'empty') receiver.answered(at, []);
         else
           receiver.answered(at, [
             Object.fromEntries(calls.columns.map((name, index) => [name, outcome.values[index]])),

@@ -16,8 +16,12 @@ export interface Failed {
 
 /** Takes what becomes of each row, by its place in the call. */
 export interface Receiver {
-  /** Copies the answers. A row without any is not written, and one with several gives as many rows. */
-  answered(at: number, answers: readonly Answer[]): void;
+  /**
+   * Copies the answers. A row without any is not written, and one with several gives as many rows.
+   *
+   * @returns false if the row has failed, since they cannot be stored
+   */
+  answered(at: number, answers: readonly Answer[]): boolean;
   failed(at: number, failed: Failed): void;
 }
 

@@ -12,15 +12,16 @@ import type { BatchSize } from '../batch-size.ts';
 import type { Effect } from '../fence/task-progress.ts';
 import type { Connected } from '../handover.ts';
 import type { Bounds } from '../keys/keys.ts';
+import type { Table } from '../keys/table.ts';
 import type { Settings, SqlMetadata } from '../settings.ts';
 import { type Statement, usesRows } from '../syntax/statement.ts';
 import { isSameName, termsOf } from '../syntax/syntax.ts';
 import { writesOf } from '../syntax/writes.ts';
-import type { Column } from './columns.ts';
+import type { Column, ValueKind } from './columns.ts';
 import type { Relation } from './relation.ts';
 import type { Cells } from './source.ts';
 import type { Answer } from './step.ts';
-import { copyOf, plainOf } from './values.ts';
+import { copyOf, isEcho, jsonOf, plainOf, textOf } from './values.ts';
 
 /** Of the value of `:rows`: a quarter of the smallest default of `max_allowed_packet`. */
 const WRITE_BYTES_MAX = 4 * MIB;
@@ -34,6 +35,8 @@ export interface Delivery<Output> {
   readonly bounds: Bounds;
   /** Those that are acknowledged next. */
   readonly points: Range;
+  /** Rows that were read, and have outputs. */
+  readonly answered: number;
   /** Rows that were read, and have no output. */
   readonly dropped: number;
   /** Records the progress, in one transaction with the effect. */
@@ -43,6 +46,8 @@ export interface Delivery<Output> {
 export interface Target<Output> {
   /** Whether what a point has delivered stays when another of its rows fails. */
   readonly keepsParts: boolean;
+  /** Whether a row may have several answers. */
+  readonly takesSeveral: boolean;
   /** Rows that one delivery should have. */
   readonly rows: number;
   /** A copy of one row. @throws Error if the answer cannot be stored */
@@ -61,6 +66,7 @@ export class NotEmitted extends Error {}
 
 export class Statements implements Target<string> {
   readonly keepsParts = true;
+  readonly takesSeveral: boolean;
   readonly #task: TaskContext<SqlMetadata>;
   readonly #settings: Settings;
   readonly #relation: Relation;
@@ -71,6 +77,7 @@ export class Statements implements Target<string> {
     this.#settings = settings;
     this.#relation = relation;
     this.#size = size;
+    this.takesSeveral = !settings.statements.filter(usesRows).every((one) => isPlainUpdate(one, relation.table));
   }
 
   get rows(): number {
@@ -87,7 +94,7 @@ export class Statements implements Target<string> {
     return Math.min(room * WRITE_SLACK >= 1 ? Math.max(room, 1) : room, WRITE_BYTES_MAX / bytes);
   }
 
-  async deliver(connected: Connected, { outputs, bounds, dropped, commit }: Delivery<string>): Promise<void> {
+  async deliver(connected: Connected, { outputs, bounds, answered, dropped, commit }: Delivery<string>): Promise<void> {
     const { session, table, fence } = connected;
     const { check } = this.#settings;
     const statements = this.#relation.statements(outputs).filter((one) => outputs.length > 0 || hasRange(one));
@@ -101,7 +108,7 @@ export class Statements implements Target<string> {
       const written = statements.map((statement, at) =>
         this.#written(connected, statement, counts[at] ?? 0, outputs.length),
       );
-      unwritten += Math.max(0, outputs.length - Math.max(0, ...written));
+      unwritten += Math.max(0, answered - Math.max(0, ...written));
       return { changed, unwritten };
     });
     if (fence === null && unwritten > 0) this.#task.log(unwrittenText(unwritten));
@@ -114,9 +121,7 @@ export class Statements implements Target<string> {
     if (!usesRows(statement) || isLock) return 0;
     if (count <= given || hasRange(statement) || !table.isUnique || this.#task.metadata.allow?.includes('range'))
       return count;
-    const writes = writesOf(termsOf(statement.source, table.dialect));
-    const isOwn = writes.every(({ path }) => isSameName(path.at(-1), table.path.at(-1)));
-    if (!isOwn || !/^(UPDATE|DELETE)$/.test(statement.verb)) return count;
+    if (!writesOnly(statement, table) || !/^(UPDATE|DELETE)$/.test(statement.verb)) return count;
     const key = table.columns.map(({ name }) => name).join(', ');
     throw new ForeignRows(
       `the statement changes ${count} rows of ${this.#settings.table} for ${given} of :rows, and was rolled back; ` +
@@ -125,13 +130,27 @@ export class Statements implements Target<string> {
   }
 }
 
+function writesOnly({ source }: Statement, { dialect, path }: Table): boolean {
+  return writesOf(termsOf(source, dialect)).every((write) => isSameName(write.path.at(-1), path.at(-1)));
+}
+
+/** Of several rows of `:rows` that it joins to a row of the table, the server takes any one. */
+function isPlainUpdate(statement: Statement, table: Table): boolean {
+  const hasSubquery = statement.tokens.some((token) => token.toUpperCase() === 'SELECT');
+  return statement.verb === 'UPDATE' && !hasSubquery && writesOnly(statement, table);
+}
+
 function hasRange({ tokens }: Statement): boolean {
   return tokens.includes(':start');
 }
 
-/** The selected columns, and those of the answer beside them or in their place. JSON stays text, since each row may have other keys. */
+/** Texts in a result: a float has too few digits for them, and each row may have other keys. */
+const KEPT_AS_TEXT: readonly ValueKind[] = ['decimal', 'json', 'list'];
+
+/** The selected columns, and those of the answer beside them or in their place. */
 export class Result implements Target<object> {
   readonly keepsParts = false;
+  readonly takesSeveral = true;
   readonly rows = Number.POSITIVE_INFINITY;
   readonly #columns: readonly Column[];
   readonly #window: SlidingWindow;
@@ -142,10 +161,16 @@ export class Result implements Target<object> {
   }
 
   outputOf(cells: Cells, answer: Answer): object {
-    return Object.fromEntries([
-      ...this.#columns.map(({ name, kind }, at) => [name, plainOf(kind === 'json' ? 'text' : kind, cells[at] ?? null)]),
-      ...Object.entries(answer).flatMap(([name, value]) => (value === undefined ? [] : [[name, copyOf(value)]])),
-    ]);
+    const computed = new Map(Object.entries(answer).filter(([, value]) => value !== undefined));
+    const selected = this.#columns.map(({ name, kind }, at) => {
+      const [cell, value] = [cells[at] ?? null, computed.get(name)];
+      computed.delete(name);
+      if (value !== undefined && !isEcho(value, kind, cell))
+        return [name, KEPT_AS_TEXT.includes(kind) ? textOf(value) : copyOf(value)];
+      if (cell === null || !KEPT_AS_TEXT.includes(kind)) return [name, plainOf(kind, cell)];
+      return [name, kind === 'list' ? jsonOf(kind, cell) : cell];
+    });
+    return Object.fromEntries([...selected, ...[...computed].map(([name, value]) => [name, copyOf(value)])]);
   }
 
   room(): number {

@@ -4,9 +4,11 @@
  *
  * Invariant: no integer is rounded, and NULL is never an empty text.
  */
+import { isDeepStrictEqual } from 'node:util';
+import { numbersIn } from '../../../src/base/json-numbers.ts';
 import { type Cell, cellOf } from '../../../src/data/rows/plain-rows.ts';
 import { entriesOf, isObject, type Json, parseJson } from '../../../src/data/text/json-parser.ts';
-import type { ValueKind } from './columns.ts';
+import { LIST_SEPARATOR, type ValueKind } from './columns.ts';
 
 /** A value that a program has written as JSON. Its numbers have all their digits. */
 export class Written {
@@ -20,6 +22,24 @@ export class Written {
 /** Not `NaN` and `Infinity`, which are strings in JSON. */
 const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?$/i;
 
+/** So many significant digits tell any two floats apart. */
+const FLOAT_DIGITS = 17;
+
+function jsonPart(cell: string): string {
+  return cell.split(LIST_SEPARATOR, 1)[0]!;
+}
+
+/** What the server reads as the value of a selected cell. */
+export function literalOf(kind: ValueKind, cell: string): string {
+  return kind === 'list' ? cell.slice(cell.indexOf(LIST_SEPARATOR) + 1) : cell;
+}
+
+/** Whether an answer repeats a selected value. The cell then says more: all digits, the bounds of an array, and which null. */
+export function isEcho(answer: unknown, kind: ValueKind, cell: string | null): boolean {
+  if (answer instanceof Written) return answer.json === jsonOf(kind, cell);
+  return isDeepStrictEqual(answer, plainOf(kind, cell));
+}
+
 /** JSON text on one line. */
 export function jsonOf(kind: ValueKind, cell: string | null): string {
   if (cell === null) return 'null';
@@ -32,7 +52,7 @@ export function jsonOf(kind: ValueKind, cell: string | null): string {
       return cell;
     case 'json':
     case 'list':
-      return cell.replace(/[\r\n]/g, ' ');
+      return jsonPart(cell).replace(/[\r\n]/g, ' ');
     case 'binary':
     case 'time':
     case 'text':
@@ -52,7 +72,7 @@ export function plainOf(kind: ValueKind, cell: string | null): unknown {
       return cell === 'true';
     case 'json':
     case 'list':
-      return plain(parseJson(cell));
+      return plain(parseJson(jsonPart(cell)));
     case 'binary':
       return Buffer.from(cell, 'base64');
     case 'decimal':
@@ -67,9 +87,21 @@ function plain(json: Json): unknown {
   return isObject(json) ? Object.fromEntries([...entriesOf(json)].map(([key, item]) => [key, plain(item)])) : json;
 }
 
-/** A copy of an answer for the result of the job. @throws PolarisError BAD_DATA */
+/** A copy of an answer for the result of the job. @throws Error if a number would be rounded, PolarisError BAD_DATA */
 export function copyOf(answer: unknown): Cell {
-  return cellOf(answer instanceof Written ? plain(parseJson(answer.json)) : answer);
+  if (!(answer instanceof Written)) return cellOf(answer);
+  for (const { text } of numbersIn(answer.json)) {
+    const digits = text.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '');
+    if (/[.e]/i.test(text) && digits.length > FLOAT_DIGITS)
+      throw new Error(`the answer has ${text}, which the result would round to a float; write it as a string`);
+  }
+  return cellOf(plain(parseJson(answer.json)));
+}
+
+/** The cell of an answer for a JSON column, in which a string stays a string. @throws PolarisError BAD_DATA */
+export function jsonTextOf(answer: unknown): string | null {
+  const json = answer instanceof Written ? answer.json : jsonText(cellOf(answer));
+  return json === 'null' ? null : json;
 }
 
 /** The cell of an answer: a text as it is, bytes as base64, lists and objects as JSON. @throws PolarisError BAD_DATA */

@@ -15,6 +15,8 @@ export interface Reference {
   readonly isWhole: boolean;
   /** The column before `= r.vector`. */
   readonly assigned: string | null;
+  /** It is a whole value of SET, or of the SELECT of an INSERT. */
+  readonly isStored: boolean;
 }
 
 export interface RowsUse {
@@ -35,10 +37,13 @@ interface Word {
 
 const BEFORE_VALUE = /^(=|,|\(|SELECT|THEN|ELSE)$/;
 const AFTER_VALUE = /^(,|\)|FROM|WHERE|WHEN|ELSE|END|AS|RETURNING|)$/;
+const CLAUSE = /^(SELECT|SET|UPDATE|FROM|JOIN|ON|WHERE|RETURNING)$/;
+/** They compare the values of a SELECT before those are stored. */
+const COMBINING = /^(DISTINCT|GROUP|UNION|INTERSECT|EXCEPT)$/;
 const NOT_ALIAS = /^(WHERE|ON|USING|SET|JOIN|LEFT|RIGHT|INNER|CROSS|NATURAL|GROUP|ORDER|UNION|RETURNING)$/;
 
 /** @throws Error if `:rows` has no name */
-export function rowsUseOf({ tokens }: Statement, dialect: Dialect): RowsUse {
+export function rowsUseOf({ tokens, verb }: Statement, dialect: Dialect): RowsUse {
   const words = tokens.flatMap((token, at): Word[] =>
     isSpace(token, dialect) ? [] : [{ text: token.toUpperCase(), name: nameOf(token, dialect), at }],
   );
@@ -54,12 +59,22 @@ export function rowsUseOf({ tokens }: Statement, dialect: Dialect): RowsUse {
     aliases.includes(name) && !definitions.includes(at) && text(at - 1) !== '.' ? [at] : [],
   );
   const qualified = uses.filter((at) => text(at + 1) === '.' && words[at + 2]?.name != null);
+  const clauses = clausesOf(words);
+  const isCombined = words.some(({ text }) => COMBINING.test(text));
+  const isStored = (at: number): boolean => {
+    const beforeColumn = text(at - (text(at - 3) === '.' ? 5 : 3));
+    const isSet =
+      /^(SET|UPDATE)$/.test(clauses[at] ?? '') && text(at - 1) === '=' && /^(SET|UPDATE|,)$/.test(beforeColumn);
+    const isInserted = verb === 'INSERT' && clauses[at] === 'SELECT' && /^(SELECT|,)$/.test(text(at - 1));
+    return (isSet || (isInserted && !isCombined)) && AFTER_VALUE.test(text(at + 3));
+  };
   const references = qualified.map((at) => ({
     column: words[at + 2]!.name!,
     from: words[at]!.at,
     to: words[at + 2]!.at + 1,
     isWhole: BEFORE_VALUE.test(text(at - 1)) && AFTER_VALUE.test(text(at + 3)),
     assigned: text(at - 1) === '=' && AFTER_VALUE.test(text(at + 3)) ? (words[at - 2]?.name ?? null) : null,
+    isStored: isStored(at),
   }));
   const usesAll =
     qualified.length < uses.length ||
@@ -72,6 +87,16 @@ export function rowsUseOf({ tokens }: Statement, dialect: Dialect): RowsUse {
       (_, at) => /^(WHERE|ON|NATURAL)$/.test(text(at)) || (text(at) === 'USING' && text(at + 1) === '('),
     ),
   };
+}
+
+/** For each word, the keyword of its clause; null in parentheses. */
+function clausesOf(words: readonly Word[]): readonly (string | null)[] {
+  let [depth, clause] = [0, ''];
+  return words.map(({ text }) => {
+    depth += Number(text === '(') - Number(text === ')');
+    if (depth === 0 && CLAUSE.test(text)) clause = text;
+    return depth === 0 ? clause : null;
+  });
 }
 
 function nameOf(token: string, dialect: Dialect): string | null {

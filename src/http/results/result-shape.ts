@@ -38,9 +38,10 @@ function pairingOf(spec: JobSpec): Pairing {
   if (isRaw(spec)) return { isChunked: false, hidden: ['point'] };
   if (isFunction(spec.code)) return { isChunked: false, hidden: [], replaces: true };
   if (spec.name !== 'http' || spec.isOwnType === true) return { isChunked: false, hidden: [] };
-  const { chunk, result }: { chunk?: unknown; result?: unknown } = JSON.parse(spec.metadata);
-  const points = chunk === undefined ? ['point'] : ['start', 'end'];
-  return { isChunked: chunk !== undefined, hidden: typeof result === 'object' ? [...points, 'status'] : points };
+  const { chunk, each, result }: { chunk?: unknown; each?: unknown; result?: unknown } = JSON.parse(spec.metadata);
+  const isChunked = chunk !== undefined && each === undefined;
+  const points = isChunked ? ['start', 'end'] : ['point'];
+  return { isChunked, hidden: typeof result === 'object' ? [...points, 'status'] : points };
 }
 
 function whyUnpaired(spec: JobSpec): string | null {

@@ -54,6 +54,18 @@ test('each row gets its item, and the same rows get the same key', async () => {
   expect([seen.toSorted(), new Set(keys).size]).toEqual([['abcd', 'ef', 'ef'], 2]);
 });
 
+test('only a field that is null gives null', async () => {
+  const body = '{"data": [{"a": {"b": null}}, {"a": null}, null]}';
+  const { calls } = await started(() => ({ body }), { result: { text: 'a.b' } });
+  expect((await calls.call(rowsOf(...'abc'))).outcomes).toEqual([
+    { kind: 'done', values: [null] },
+    { kind: 'failed', error: expect.stringContaining('a is null'), isFinal: true },
+    { kind: 'empty' },
+  ]);
+  const absent = await started(() => ({ status: 404 }), { status: { 404: 'done' } });
+  expect((await absent.calls.call(rowsOf('a'))).outcomes).toEqual([{ kind: 'empty' }]);
+});
+
 test('items that are numbered are matched by their index', async () => {
   const body = '{"data": [{"index": 1, "text": "B"}, {"index": 0, "text": "A"}]}';
   const { calls } = await started(() => ({ body }));
@@ -72,6 +84,7 @@ test.each([
   [upper(['a']), 'the number of items at "data" is 1, and of rows 2'],
   [{ body: '{"items": []}' }, '"each" finds no list at "data": the answer has the fields items'],
   [{ body: '{"data": [{"index": 0}, {"index": 0}]}' }, 'does not number them'],
+  [{ body: '{"data": [{"index": 1}, {}]}' }, 'only some items'],
   [{ body: '{"data": [{"txt": 1}, {"txt": 2}]}' }, 'lacks "text" for "result.text": the answer has the fields txt'],
   [{ body: '<p>' }, 'the answer is not JSON'],
 ])('the answer %j fails all rows of its request', async (reply, error) => {

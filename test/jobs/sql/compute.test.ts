@@ -280,6 +280,7 @@ describeEach(ALL_SERVERS, (server) => {
     ['in another order', (rows) => rows.reverse().map(({ id }) => ({ id, vector: [1] })), 'not that of its row'],
     ['that are too few', (rows) => rows.slice(1), 'got a list of 2 and returned a list of 1'],
     ['that are missing', () => {}, 'returned no list'],
+    ['that are two for a row', (rows) => rows.map(() => [{ vector: [1] }, { vector: [2] }]), 'can store only one'],
     ['with a misspelt field', (rows) => rows.map(() => ({ vektor: [1] })), 'no field "vector"; it has vektor'],
   ])('answers of a function %s write nothing', async (_, called, why) => {
     const { metadata, bodies } = await docs(2);
@@ -339,6 +340,8 @@ describeEach(ALL_SERVERS, (server) => {
             ['jsonb', '\'{"big": 9007199254740993, "list": [null, "]"]}\''],
             ['jsonb', "'null'"],
             ['bigint[]', "'{9007199254740993,NULL}'"],
+            ['jsonb[]', "array['[1]'::jsonb, '[2]']"],
+            ['jsonb[]', '\'[0:0]={"null"}\''],
             ['char(3)', "'abc'"],
             ['interval', "'-1 day 2 hours'"],
             ['uuid', 'gen_random_uuid()'],
@@ -374,7 +377,12 @@ describeEach(ALL_SERVERS, (server) => {
     ] as const;
     for (const [from, step] of ways) {
       await db().query(`UPDATE ${table} SET ${names.map((_, at) => `copy${at} = NULL`).join()}`);
-      const statement = update(table, names.map((_, at) => `copy${at} = r.${from}${at}`).join(', '));
+      // Under another name, an array of JSON is what its list says.
+      const isRenamed = (at: number) => from === 'x' && columns[at]?.[0] !== 'jsonb[]';
+      const statement = update(
+        table,
+        names.map((_, at) => `copy${at} = r.${isRenamed(at) ? 'x' : 'c'}${at}`).join(', '),
+      );
       expect(await run({ url: db().url, table, select, statement, ...step() })).toMatchObject({
         error: null,
         setAside: [],
@@ -388,6 +396,58 @@ describeEach(ALL_SERVERS, (server) => {
       }
       expect(differing).toEqual([]);
     }
+  });
+
+  /** The types of the selected column `a` and of its place, the answer, and the stored text or the error. */
+  type Storing = readonly [selected: string, place: string, answer: Row, outcome: string | RegExp];
+  const STORINGS: readonly Storing[] = isPostgres
+    ? [
+        ['date', 'timestamp', { a: '2020-01-01T12:34:56' }, '2020-01-01 12:34:56'],
+        ['real', 'double precision', { a: 0.123456789012 }, '0.123456789012'],
+        ['int', 'jsonb', { x: '12345' }, '"12345"'],
+        ['int', 'jsonb[]', { x: [[1], [2]] }, /one dimension/],
+      ]
+    : [
+        ['decimal(9, 2)', 'decimal(12, 6)', { a: '1.234567' }, '1.234567'],
+        ['char(2) CHARSET latin1', 'char(2) CHARSET utf8mb4', { a: '日本' }, '日本'],
+        ['int', 'json', { x: '12345' }, '"12345"'],
+        ['int', 'bigint unsigned', { x: -1 }, /range/],
+        ['bigint', 'bigint', { a: 2n ** 63n }, /range/],
+        ['int', 'blob', { x: [0.5] }, /base64/],
+        ['int', 'datetime', { x: new Date(1e12) }, '2001-09-09 01:46:40'],
+      ];
+
+  test.each(STORINGS)('beside a selected %s, a %s gets its answer unchanged, or the row fails', async (...storing) => {
+    const [selected, place, answer, outcome] = storing;
+    const table = `stored_${++count}`;
+    await db().query(`CREATE TABLE ${table} (id int PRIMARY KEY, a ${selected}, b ${place})`);
+    await db().query(`INSERT INTO ${table} (id) VALUES (1)`);
+    const select = `SELECT id, a FROM ${table} WHERE ${RANGE}`;
+    const statement = update(table, `b = r.${Object.keys(answer)[0]}`);
+    const { setAside } = await run({ url: db().url, table, select, statement, ...transform(() => answer) });
+    const [row] = await db().query(`SELECT ${isPostgres ? 'b::text' : 'CAST(b AS CHAR)'} AS b FROM ${table}`);
+    expect([row?.['b'], setAside[0]?.error]).toEqual(
+      typeof outcome === 'string' ? [outcome, undefined] : [null, expect.stringMatching(outcome)],
+    );
+  });
+
+  test('a program that prints another line is ended before its answer goes to other rows', async () => {
+    const { metadata, bodies } = await docs(2);
+    // The answer to a line comes only when the next has been read.
+    const script = `read -r rows; echo '[1]'; read -r rows; echo '[{"vector": [1]}]'`;
+    const { setAside } = await run({ ...metadata, command: ['sh', '-c', script], chunk: 1 });
+    expect([setAside.at(-1)?.end, await bodies('n <> 0')]).toEqual([3, []]);
+  });
+
+  test('a result has all digits of a row, or lacks that row', async () => {
+    const { table, metadata } = await docs(1);
+    const exact = '1234567890.123456789012';
+    const select = `SELECT id, ${exact} AS price ${isPostgres ? `, array[${exact}] AS list` : ''} FROM ${table} WHERE ${RANGE}`;
+    const reading = { url: metadata.url, table, select };
+    const { rows } = await exported({ ...reading, command: ['cat'] });
+    expect(rows).toMatchObject([{ price: exact, ...(isPostgres && { list: `[${exact}]` }) }]);
+    const { setAside } = await exported({ ...reading, command: ['sed', '-u', 's/price/other/'] });
+    expect(setAside[0]?.error).toContain('would round');
   });
 
   test('without a statement the rows are the result, with their answers, and a bad row is left out alone', async () => {
