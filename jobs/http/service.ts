@@ -71,6 +71,7 @@ export class Service {
   readonly #credentials: Credentials;
   readonly #caller: Caller;
   readonly #fields: Fields;
+  readonly #spending: Spending | null;
   /** An answer is parsed once, for its cost and for its results. */
   readonly #contents = new WeakMap<Answer, Content>();
   readonly #mask = (text: string) => this.#credentials.mask(text);
@@ -89,9 +90,9 @@ export class Service {
     const { spend = {} } = metadata;
     const contentOf = (answer: Answer) => this.#parsed(answer);
     const isCounted = isMetered || metadata.spend !== undefined;
-    const spending = isCounted ? new Spending({ task, spend, contentOf, mask: this.#mask }) : null;
+    this.#spending = isCounted ? new Spending({ task, spend, contentOf, mask: this.#mask }) : null;
     this.#caller = new Caller({
-      take: spending?.take.bind(spending),
+      take: this.#spending?.take.bind(this.#spending),
       isLimited: isMetered && ONE_HOST.test(metadata.url),
       // A copy, since each request reads the proxy variables, and `process.env` is slow.
       ...{ environment: { ...environment }, metadata, delivery: task.delivery, ...calling },
@@ -146,6 +147,11 @@ export class Service {
       if (!goesOn(called)) break;
     }
     return ended;
+  }
+
+  /** For a task whose points are done. @throws an error that pauses the job, if no answer has told its cost */
+  checkCost(): void {
+    this.#spending?.checkCost();
   }
 
   /** Warns about paths of `result` that no answer had. */

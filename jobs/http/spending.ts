@@ -6,7 +6,7 @@
  */
 import { addUnits, byUnit, isAmount, NO_UNITS, parseAmount, type Units } from '../../src/base/spending.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
-import { ONE_REQUEST, type Taken } from '../../src/jobtype/meter.ts';
+import { ONE_REQUEST } from '../../src/jobtype/meter.ts';
 import type { Answer } from '../../src/outbound/exchange.ts';
 import type { Turn } from './caller.ts';
 import type { Call } from './calls.ts';
@@ -15,6 +15,8 @@ import type { HttpMetadata } from './metadata.ts';
 
 /** Of the weight of earlier requests with each new one: about the last hundred count. */
 const DECAY = 0.99;
+/** A thread may work for several jobs in turn. It remembers those whose tasks it has begun last. */
+const JOBS_REMEMBERED = 16;
 
 export interface SpendingOptions {
   readonly task: TaskContext<unknown>;
@@ -25,12 +27,23 @@ export interface SpendingOptions {
 
 /** What the requests of a job have cost in this thread. */
 interface History {
-  readonly key: string;
   bytes: number;
   cost: Units;
+  /** Why no answer has told its cost, until a task pauses the job for it. That may be a later task, as with one chunk each. */
+  unknownCost: string | null;
 }
 
-let history: History | null = null;
+/** By job and `spend`, the oldest first. */
+const histories = new Map<string, History>();
+
+function historyOf({ task, spend }: SpendingOptions): History {
+  const key = JSON.stringify([task.job, spend]);
+  const history = histories.get(key) ?? { bytes: 0, cost: NO_UNITS, unknownCost: null };
+  histories.delete(key);
+  histories.set(key, history);
+  if (histories.size > JOBS_REMEMBERED) histories.delete(histories.keys().next().value!);
+  return history;
+}
 
 export class Spending {
   readonly #options: SpendingOptions;
@@ -38,14 +51,12 @@ export class Spending {
   readonly #nothing: Units;
   /** Resolves when the request that goes alone has ended. */
   #probe: Promise<void> | null = null;
-  /** Why no answer has told its cost. */
-  #unknownCost: string | null = null;
+  /** Set once this task pauses the job. */
+  #pauseReason: string | null = null;
 
   constructor(options: SpendingOptions) {
-    const key = JSON.stringify([options.task.job, options.spend]);
-    if (history?.key !== key) history = { key, bytes: 0, cost: NO_UNITS };
     this.#options = options;
-    this.#history = history;
+    this.#history = historyOf(options);
     this.#nothing = byUnit(Object.keys(options.spend).map((unit) => [unit, 0]));
   }
 
@@ -54,8 +65,7 @@ export class Spending {
     const { task, spend } = this.#options;
     while (this.#probe !== null) await this.#probe;
     const isProbe = this.#history.bytes === 0 && Object.keys(spend).length > 0;
-    // A budget would never be reached.
-    if (isProbe && this.#unknownCost !== null) throw task.pauseJob(this.#unknownCost);
+    this.checkCost();
     const endProbe = isProbe ? this.#beginProbe() : () => {};
     const bytes = url.href.length + (body?.length ?? 0);
     const estimate = isProbe ? NO_UNITS : addUnits(NO_UNITS, this.#history.cost, bytes / (this.#history.bytes || 1));
@@ -64,7 +74,7 @@ export class Spending {
       return {
         refused: (waitMs) => taken.refused((waitMs ?? 0) / 1_000),
         end: (answer) => {
-          this.#settle(taken, bytes, answer);
+          taken.settle(this.#learn(bytes, answer));
           endProbe();
         },
       };
@@ -72,6 +82,15 @@ export class Spending {
       endProbe();
       throw thrown;
     }
+  }
+
+  /** @throws an error that pauses the job, if answers do not tell their cost: its budget would never be reached */
+  checkCost(): void {
+    if (this.#history.bytes > 0) return;
+    this.#pauseReason ??= this.#history.unknownCost;
+    // After a resume, the service is asked again.
+    this.#history.unknownCost = null;
+    if (this.#pauseReason !== null) throw this.#options.task.pauseJob(this.#pauseReason);
   }
 
   #beginProbe(): () => void {
@@ -85,17 +104,20 @@ export class Spending {
     };
   }
 
-  #settle(taken: Taken, bytes: number, answer: Parameters<Turn['end']>[0]): void {
-    if (answer === 'unsent') return taken.settle({ ...this.#nothing, requests: 0 });
+  /** @returns the amounts that replace the estimate */
+  #learn(bytes: number, answer: Parameters<Turn['end']>[0]): Units {
+    if (answer === 'unsent') return { ...this.#nothing, requests: 0 };
     // The service may have done the work.
-    if (answer === 'unanswered' || Object.keys(this.#nothing).length === 0) return;
+    if (answer === 'unanswered' || Object.keys(this.#nothing).length === 0) return NO_UNITS;
     const cost = this.#costOf(answer);
     if (typeof cost !== 'string') {
-      taken.settle(cost);
       this.#history.bytes = DECAY * this.#history.bytes + bytes;
       this.#history.cost = addUnits(cost, this.#history.cost, DECAY);
-    } else if (answer.status >= 300) taken.settle(this.#nothing);
-    else this.#unknownCost = cost;
+      return cost;
+    }
+    if (answer.status >= 300) return this.#nothing;
+    this.#history.unknownCost = cost;
+    return NO_UNITS;
   }
 
   /** Or why the answer does not tell it. */

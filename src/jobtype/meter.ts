@@ -22,8 +22,8 @@ export interface Taken {
    */
   settle(cost: Units): void;
   /**
-   * The service has refused the call for its rate limit, as HTTP does with status 429. The rates of the job's limits fall, and all
-   * their jobs wait for so many seconds. Take again before the call is repeated.
+   * The service has refused the call for its rate limit, as HTTP does with status 429. Take again before the call is repeated:
+   * that waits for so many seconds. The rates of the job's limits fall, and all jobs under these rates wait too.
    */
   refused(seconds?: number): void;
 }
@@ -43,9 +43,14 @@ export class Meter {
   readonly #unitNames = new Set<string>();
   #sequence = 0;
   #calls = 0;
+  #settled = 0;
   #spent = NO_UNITS;
   #refusals = 0;
   #retryAfterMs = 0;
+  /** Calls that had begun at the last refusal. */
+  #callsAtRefusal = 0;
+  /** Waits that refusals have asked of a task without limits. */
+  #holds = 0;
   #isStopped = false;
 
   /** @param changed a new demand is due */
@@ -69,6 +74,7 @@ export class Meter {
       epoch: this.#epoch,
       sequence: this.#sequence,
       calls: this.#calls,
+      settled: this.#settled,
       spent: this.#spent,
       waiting: this.#waiting.slice(0, CALLS_WAITING_MAX).map(({ estimate }) => estimate),
       refusals: this.#refusals,
@@ -84,7 +90,7 @@ export class Meter {
     const estimate = this.#read(given, 'the estimate of take()');
     if (this.#isStopped) return begin(null);
     this.#waiting.push({ estimate, begin });
-    if (!this.isMetered) this.#beginNext();
+    if (!this.isMetered && this.#holds === 0) this.#beginNext();
     this.#change();
   }
 
@@ -104,7 +110,10 @@ export class Meter {
   refused(seconds = 0): void {
     if (this.#calls === 0) return;
     this.#refusals++;
-    this.#retryAfterMs = seconds > 0 ? Math.min(Math.ceil(1_000 * seconds), RETRY_AFTER_MS_MAX) : 0;
+    // Calls that were under way together may be refused within one demand.
+    const earlierMs = this.#callsAtRefusal === this.#calls ? this.#retryAfterMs : 0;
+    this.#retryAfterMs = Math.max(earlierMs, waitMsOf(seconds));
+    this.#callsAtRefusal = this.#calls;
     this.#change();
   }
 
@@ -116,9 +125,29 @@ export class Meter {
     for (const { begin } of dropped) begin(null);
   }
 
+  /** A driver with a clock calls `passed` after this time. */
+  protected after(_ms: number, passed: () => void): void {
+    passed();
+  }
+
+  /** No leader makes the calls of a task without limits wait. */
+  #hold(ms: number): void {
+    this.#holds++;
+    this.after(ms, () => {
+      this.#holds--;
+      while (this.#holds === 0 && this.#waiting.length > 0) this.#beginNext();
+      this.#change();
+    });
+  }
+
   #beginNext(): void {
     const { estimate, begin } = this.#waiting.shift()!;
     let counted = estimate;
+    let isSettled = false;
+    const end = () => {
+      if (!isSettled) this.#settled++;
+      isSettled = true;
+    };
     this.#calls++;
     this.#spent = addUnits(this.#spent, estimate);
     begin({
@@ -126,9 +155,14 @@ export class Meter {
         const cost = { ...counted, ...this.#read(given, 'the cost of settle()') };
         this.#spent = addUnits(this.#spent, differenceOf(cost, counted));
         counted = cost;
+        end();
         this.#change();
       },
-      refused: (seconds) => this.refused(seconds),
+      refused: (seconds = 0) => {
+        end();
+        this.refused(seconds);
+        if (!this.isMetered && !this.#isStopped && seconds > 0) this.#hold(waitMsOf(seconds));
+      },
     });
   }
 
@@ -148,6 +182,10 @@ export class Meter {
   }
 }
 
+function waitMsOf(seconds: number): number {
+  return seconds > 0 ? Math.min(Math.ceil(1_000 * seconds), RETRY_AFTER_MS_MAX) : 0;
+}
+
 /** May be negative. A sum that gets it is not rounded by amounts that have stayed the same. */
 function differenceOf(cost: Units, counted: Units): Units {
   return Object.fromEntries(Object.entries(cost).map(([unit, amount]) => [unit, amount - amountOf(counted, unit)]));
@@ -160,11 +198,11 @@ export function isWaiting({ calls, waiting }: Demand, admitted: number): boolean
 
 /** Parses untrusted input. Null if it is no demand. */
 export function readDemand(value: unknown): Demand | null {
-  const { epoch, sequence, calls, spent, waiting, refusals, retryAfterMs } = Object(value) as Demand;
-  const counts = [epoch, sequence, calls, refusals, retryAfterMs];
+  const { epoch, sequence, calls, settled = 0, spent, waiting, refusals, retryAfterMs } = Object(value) as Demand;
+  const counts = [epoch, sequence, calls, settled, refusals, retryAfterMs];
   if (!counts.every((count) => Number.isSafeInteger(count) && count >= 0)) return null;
   if (!Array.isArray(waiting) || waiting.length > CALLS_WAITING_MAX || retryAfterMs > RETRY_AFTER_MS_MAX) return null;
   const read = [spent, ...waiting].map(readUnits).flatMap((one) => ('units' in one ? [one.units] : []));
   if (read.length <= waiting.length) return null;
-  return { epoch, sequence, calls, spent: read[0]!, waiting: read.slice(1), refusals, retryAfterMs };
+  return { epoch, sequence, calls, settled, spent: read[0]!, waiting: read.slice(1), refusals, retryAfterMs };
 }

@@ -308,6 +308,7 @@ const demand = struct<Demand>({
   epoch: natural,
   sequence: natural,
   calls: natural,
+  settled: optional(natural),
   spent: units,
   waiting: list(units, CALLS_WAITING_MAX),
   refusals: natural,

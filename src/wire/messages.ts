@@ -127,13 +127,15 @@ export interface Demand {
   readonly sequence: number;
   /** Calls that have begun. */
   readonly calls: number;
-  /** By those calls: their real cost if it is settled, otherwise their estimate. */
+  /** Those of them that were settled or refused. Absent: none. */
+  readonly settled?: number;
+  /** By the calls that have begun: their real cost if it is settled, otherwise their estimate. */
   readonly spent: Units;
   /** Estimates of the next calls, in order. */
   readonly waiting: readonly Units[];
   /** Calls that a service has refused for its rate limit. */
   readonly refusals: number;
-  /** How long the last of those refusals asked to wait; 0 if it did not. */
+  /** The longest wait that the latest of those refusals asked for; 0 if none did. */
   readonly retryAfterMs: number;
 }
 

@@ -29,6 +29,13 @@ async def takes_later(point, task):
 def is_refused(point, task):
     task.take()
     raise RetryAfter(2)
+def takes_again(point, task):
+    if point > 0: return
+    import time
+    began = time.monotonic()
+    task.take().refused(0.1)
+    task.take()
+    assert time.monotonic() - began >= 0.1
 def chatty(point, task):
     for _ in range(4): task.log("x" * 100_000)
     raise ValueError("odd")
@@ -135,6 +142,10 @@ describe.each([
     ['takes_later', true],
   ])('calls are settled and reported: %s, metered: %s', async (name, metered) => {
     expect(await run(name, { metered })).toMatchObject({ kind: 'complete', spent: { requests: 2, tokens: 4 } });
+  });
+
+  test('without limits, a take waits for the time of a refusal', async () => {
+    expect(await run('takes_again')).toMatchObject({ kind: 'complete', spent: { requests: 2 } });
   });
 
   test('the leader learns of a refusal before the end of its task', async () => {

@@ -2,6 +2,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { PROTOCOL, SINCE } from '../../src/base/protocol.ts';
 import type { Units } from '../../src/base/spending.ts';
+import { SETTLEMENT_WAIT_MS } from '../../src/daemon/dispatch/call-scheduler.ts';
 import { DEBT_UNRECORDED_MS } from '../../src/daemon/dispatch/limit-meter.ts';
 import type { Result } from '../../src/daemon/interfaces/node-api.ts';
 import { readLimit } from '../../src/state/model/named-limits.ts';
@@ -105,6 +106,62 @@ test('a new leader waits to hear of a task whose reservation would use up the bu
   send(demandOf(first, [], { calls: 6, spent: { usd: 0.1 + 0.2 + 0.3 } }));
   expect(admittedIn(0)).toEqual({ [second]: 2 });
   expect(bench.pen.job().state).toBe('running');
+});
+
+describe('the wait that a service asks for', () => {
+  const refusal = { calls: 1, spent: { requests: 1 }, refusals: 1, retryAfterMs: 2_000 };
+
+  test.each([{ budget: 'requests:50' }, { limits: 'db' }])('holds all tasks of a job with %j', (options) => {
+    setLimit('db', { tasks: 4 });
+    const first = start(1, { ...options, maxConcurrency: 2, taskSize: 10 });
+    const second = bench.pen.job().tasks[1]?.epoch ?? 0;
+    send(demandOf(first, [], refusal), demandOf(second, [{ requests: 1 }]));
+    expect(admittedIn(1_990)).toEqual({});
+    expect(bench.leader.blockedReason(jobId(1))).toContain('has asked to wait for 1 s more');
+    expect(admittedIn(20)).toEqual({ [second]: 1 });
+  });
+
+  test('outlasts a lower rate, and ends with a higher one', () => {
+    setLimit('models', { requests: '10/s' });
+    const epoch = start(1, { limits: 'models' });
+    send(demandOf(epoch, [{ requests: 1 }], refusal));
+    setLimit('models', { requests: '5/s' });
+    expect(admittedIn(1_000)).toEqual({});
+    setLimit('models', { requests: '50/s' });
+    expect(admittedIn(100)).toEqual({ [epoch]: 2 });
+  });
+});
+
+describe('a budget that the estimates of calls under way fill', () => {
+  const dear = { tokens: 400 };
+
+  function filled(): number {
+    const epoch = start(1, { budget: 'tokens:1000', taskSize: 10 });
+    send(demandOf(epoch, many(dear, 3)));
+    expect([admittedIn(300), bench.pen.job().state]).toEqual([{ [epoch]: 2 }, 'running']);
+    return epoch;
+  }
+
+  test('has room again when they have cost less', () => {
+    const epoch = filled();
+    send(demandOf(epoch, [dear], { calls: 2, settled: 1, spent: { tokens: 410 } }));
+    expect([admittedIn(0), bench.pen.job().state]).toEqual([{ [epoch]: 3 }, 'running']);
+  });
+
+  test('pauses the job with their real cost', () => {
+    send(demandOf(filled(), [dear], { calls: 2, settled: 2, spent: { tokens: 700 } }));
+    bench.run();
+    expect(bench.pen.job().reason).toContain('it has spent 700 of its budget of 1000 tokens');
+  });
+
+  test('does not wait for ever for calls that are never settled', () => {
+    filled();
+    for (let ms = 0; ms < SETTLEMENT_WAIT_MS; ms += 1_000) {
+      bench.fakes.time.pass(1_000);
+      bench.run();
+    }
+    expect(bench.pen.job().reason).toContain('it has spent 800');
+  });
 });
 
 describe('a long debt', () => {

@@ -1,6 +1,7 @@
 /** The calls of a task, and the demands in which its worker passes them on. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { LeaseHolder } from '../../src/daemon/worker/lease-holder.ts';
+import { SendingMeter } from '../../src/jobhost/protocol/sending-meter.ts';
 import { Meter, readDemand, type Taken } from '../../src/jobtype/meter.ts';
 import { CALLS_WAITING_MAX } from '../../src/wire/messages.ts';
 import { orderOf } from '../daemon/worker-bench.ts';
@@ -19,6 +20,28 @@ test('calls begin in order as far as they are admitted, and count with their est
   expect(meter.demand()).toMatchObject({ calls: 2, spent: { requests: 2, tokens: 30 }, waiting: [{ tokens: 30 }] });
   for (const tokens of [100, 4]) begun[0]?.settle({ tokens, usd: 0.5 });
   expect(meter.spent).toEqual({ requests: 2, tokens: 24, usd: 0.5 });
+});
+
+test('a call is settled once, and the longest wait of calls that are refused together counts', () => {
+  const { meter, begun, take } = metered();
+  for (const tokens of [10, 20, 30]) take({ tokens });
+  meter.admitted(3);
+  begun[0]?.refused(5);
+  begun[0]?.settle({ tokens: 0 });
+  begun[1]?.refused();
+  expect(meter.demand()).toMatchObject({ calls: 3, settled: 2, refusals: 2, retryAfterMs: 5_000 });
+});
+
+test('without limits, calls wait only for the time of a refusal', () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const meter = new SendingMeter({ epoch: 1 }, () => {});
+  meter.request({}, (taken) => taken?.refused(3));
+  meter.request({}, () => {});
+  vi.advanceTimersByTime(2_999);
+  expect(meter.demand().calls).toBe(1);
+  vi.advanceTimersByTime(1);
+  expect(meter.demand().calls).toBe(2);
 });
 
 test('a stop ends all waits, and later ones at once', () => {

@@ -150,7 +150,7 @@ const LARGEST: { readonly [name: string]: WireMessage } = {
   'demands with all calls that may wait': {
     ...{ type: 'demand', incarnation: FAR },
     demands: Array.from({ length: DEMANDS_PER_MESSAGE_MAX }, () => ({
-      ...{ epoch: FAR, sequence: FAR, calls: FAR, spent: units, refusals: FAR, retryAfterMs: FAR },
+      ...{ epoch: FAR, sequence: FAR, calls: FAR, settled: FAR, spent: units, refusals: FAR, retryAfterMs: FAR },
       waiting: Array.from({ length: CALLS_WAITING_MAX }, () => units),
     })),
   },

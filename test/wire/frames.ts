@@ -222,6 +222,7 @@ export const MESSAGES: { readonly [K in WireMessage['type']]: fc.Arbitrary<WireM
           epoch: count,
           sequence: count,
           calls: count,
+          settled: count,
           spent: units,
           waiting: fc.array(units, { maxLength: 3 }),
           refusals: count,

@@ -4,7 +4,8 @@
  * Workers hold no allowance that they could spend later or all at once: each call is admitted here when it is due, and a cost that
  * differs from its estimate is corrected with the next demand. Of the jobs that wait, the highest priority is first, then the one
  * that is furthest behind its share by weight. A call that must wait keeps the later ones from its limits, or cheap calls would
- * starve it. The tasks of a job take turns.
+ * starve it. The tasks of a job take turns. A call that exceeds the budget pauses its job, once the calls under way have told
+ * their cost.
  *
  * Invariants: a leader that may have been deposed admits nothing · the calls of a task are admitted in order · one entry with
  * reservations is in flight at a time · a worker is told of a call only when the log has the debt that it leaves.
@@ -17,11 +18,11 @@ import { RESERVATIONS_PER_ENTRY_MAX } from '../../state/commands/leases.ts';
 import type { Command } from '../../state/commands/table.ts';
 import type { StateEvent } from '../../state/model/events.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
-import type { JobView, StateView } from '../../state/model/views.ts';
+import type { JobView, StateView, Task } from '../../state/model/views.ts';
 import type { Admission, AdmittedMessage, Demand } from '../../wire/messages.ts';
 import type { Env, Timer } from '../interfaces/env.ts';
 import type { Done } from '../interfaces/node-api.ts';
-import { JobBudget } from './job-budget.ts';
+import { isCorrected, JobBudget } from './job-budget.ts';
 import { LIMIT_BURST_MS, type LimitMeter } from './limit-meter.ts';
 import type { SharedLimits } from './shared-limits.ts';
 
@@ -29,6 +30,8 @@ import type { SharedLimits } from './shared-limits.ts';
 const WAIT_MS_MIN = 2;
 /** A lowered rate climbs meanwhile, and timers have a longest delay. */
 const WAIT_MS_MAX = 1_000;
+/** Code need not settle a call. So long after a task was last charged, its estimates count as spent. */
+export const SETTLEMENT_WAIT_MS = 60_000;
 
 export interface CallSchedulerOptions {
   readonly env: Pick<Env, 'clock' | 'timers'>;
@@ -50,6 +53,10 @@ interface Caller {
   sequence: number;
   refusals: number;
   admitted: number;
+  settled: number;
+  /** Whether its costs may differ from its estimates, as far as that has shown. */
+  corrects: boolean;
+  chargedAt: number;
   /** For the admitted calls. */
   charged: Units;
   /** Estimates of the calls behind them. */
@@ -64,6 +71,8 @@ interface Contender {
   readonly meters: readonly LimitMeter[];
   /** Made when it is needed, since it adds up all tasks. */
   budget?: JobBudget;
+  /** Its next call exceeds the budget, unless those under way cost less than estimated. */
+  awaitsCosts?: boolean;
 }
 
 export class CallScheduler {
@@ -107,15 +116,15 @@ export class CallScheduler {
     if (caller.admitted > demand.calls) this.#untold.add(caller);
     if (demand.sequence <= caller.sequence) return;
     const meters = limits.metersOf(task.job);
-    for (const meter of demand.refusals > caller.refusals ? meters : []) {
-      meter.refused(demand.refusals - caller.refusals, now);
-      meter.hold(Math.min(demand.retryAfterMs, RETRY_AFTER_MS_MAX), now);
-    }
+    const refusals = demand.refusals - caller.refusals;
+    if (refusals > 0) limits.refused(task.job, refusals, Math.min(demand.retryAfterMs, RETRY_AFTER_MS_MAX), now);
     caller.sequence = demand.sequence;
     caller.refusals = demand.refusals;
+    caller.settled = demand.settled ?? 0;
     caller.admitted = Math.max(caller.admitted, demand.calls);
     const unbegun = demand.waiting.slice(0, caller.admitted - demand.calls);
     const charged = unbegun.reduce((sum, cost) => addUnits(sum, cost), demand.spent);
+    caller.corrects ||= isCorrected(caller.charged, charged);
     this.#charge(caller, job, meters, charged, now);
     this.#setWaiting(caller, demand.waiting.slice(unbegun.length));
     this.#needsPlan = true;
@@ -148,8 +157,12 @@ export class CallScheduler {
   #callerOf(job: JobId, { epoch, spent, refusals }: Demand, now: number): Caller {
     const known = this.#callers.get(epoch);
     if (known !== undefined) return known;
-    const past = epoch <= this.#inheritedEpochMax ? { charged: spent, refusals } : { charged: NO_UNITS, refusals: 0 };
-    const caller = { epoch, job, since: now, sequence: -1, admitted: 0, waiting: [], ...past };
+    const isInherited = epoch <= this.#inheritedEpochMax;
+    const caller = {
+      ...{ epoch, job, since: now, chargedAt: now, sequence: -1, admitted: 0, settled: 0, waiting: [] },
+      ...(isInherited ? { charged: spent, refusals } : { charged: NO_UNITS, refusals: 0 }),
+      corrects: isInherited,
+    };
     this.#callers.set(epoch, caller);
     return caller;
   }
@@ -175,13 +188,15 @@ export class CallScheduler {
   #plan(now: number): number {
     const { table, limits } = this.#options;
     let contenders: Contender[] = [];
+    let nextMs = Number.POSITIVE_INFINITY;
     for (const [id, callers] of this.#waiting) {
       const job = table.job(id);
       if (job?.state !== 'running' || this.#pausing.has(id)) continue;
-      contenders.push({ job, callers, meters: limits.metersOf(id) });
+      const heldMs = limits.heldMs(id, now);
+      if (heldMs > 0) nextMs = Math.min(nextMs, heldMs);
+      else contenders.push({ job, callers, meters: limits.metersOf(id) });
     }
     this.#reservations.clear();
-    let nextMs = Number.POSITIVE_INFINITY;
     // Each round admits a call or drops a contender.
     while (contenders.length > 0) {
       const first = contenders.reduce((best, other) => (goesBefore(other, best) ? other : best));
@@ -193,6 +208,7 @@ export class CallScheduler {
         continue;
       }
       if (caller !== null) nextMs = Math.min(nextMs, waitMs);
+      else if (first.awaitsCosts) nextMs = Math.min(nextMs, LIMIT_BURST_MS);
       // Others may use a limit that has time to recover while the call waits for another one.
       const isKept = (meter: LimitMeter) => meter.waitMs(cost, now) + meter.refillMs(cost) + LIMIT_BURST_MS >= waitMs;
       const kept = caller === null ? [] : first.meters.filter(isKept);
@@ -214,10 +230,19 @@ export class CallScheduler {
       if (verdict.kind === 'fits') return caller;
       if (verdict.kind === 'reserve') this.#reservations.set(caller.epoch, verdict.reserved);
       if (verdict.kind !== 'exceeds') continue;
-      this.#pause(caller, verdict.reason);
+      contender.awaitsCosts = verdict.mayFitLater && job.tasks.some((one) => this.#maySettle(one, now));
+      if (!contender.awaitsCosts) this.#pause(caller, verdict.reason);
       break;
     }
     return null;
+  }
+
+  /** Whether calls of the task may still correct their estimates. One that has done points without that is not waited for. */
+  #maySettle({ epoch, start, cursor }: Task, now: number): boolean {
+    const caller = this.#callers.get(epoch);
+    if (caller === undefined) return false;
+    const isUnderWay = caller.admitted > caller.settled && now - caller.chargedAt < SETTLEMENT_WAIT_MS;
+    return isUnderWay && (caller.corrects || cursor === start);
   }
 
   #admit({ job, callers, meters, budget }: Contender, caller: Caller, cost: Units, now: number): void {
@@ -235,6 +260,7 @@ export class CallScheduler {
     for (const meter of meters) meter.charge(job, caller.charged, charged, now);
     for (const name of this.#options.limits.namesOf(caller.job)) this.#chargedLimits.add(name);
     caller.charged = charged;
+    caller.chargedAt = now;
   }
 
   #recordDebts(): void {

@@ -39,7 +39,20 @@ export type Verdict =
   | { readonly kind: 'reserve'; readonly reserved: Units }
   /** That depends on tasks of an earlier leader, which have not told their spending yet. */
   | { readonly kind: 'unknown' }
-  | { readonly kind: 'exceeds'; readonly reason: string };
+  /** `mayFitLater`: if calls under way cost less than their estimates */
+  | { readonly kind: 'exceeds'; readonly reason: string; readonly mayFitLater: boolean };
+
+/** The number of its requests is known before a call. */
+function isEstimated(unit: string): boolean {
+  return unit !== 'requests';
+}
+
+/** Whether a demand has replaced estimates by other costs. */
+export function isCorrected(before: Units, after: Units): boolean {
+  const differs = (unit: string) =>
+    Math.abs(amountOf(after, unit) - amountOf(before, unit)) > ROUNDING * amountOf(before, unit);
+  return Object.keys(before).filter(isEstimated).some(differs);
+}
 
 /** Estimates have more digits than matter. */
 function estimateText(amount: number): string {
@@ -49,7 +62,8 @@ function estimateText(amount: number): string {
 export class JobBudget {
   readonly #budget: Units;
   readonly #taskCount: number;
-  /** What the job has spent at least, and at most. */
+  readonly #spentByEnded: Units;
+  /** What the job has spent at least, and at most. Calls under way count with their estimates. */
   #least: Units;
   #most: Units;
 
@@ -57,6 +71,7 @@ export class JobBudget {
   constructor(job: JobView, budget: Units, chargedTo: (epoch: Epoch) => Units | undefined) {
     this.#budget = budget;
     this.#taskCount = job.taskCount;
+    this.#spentByEnded = job.spentByEnded;
     const sum = (unheard: (task: Task) => Units) => {
       const charges = job.tasks.map((task) => chargedTo(task.epoch) ?? unheard(task));
       const total = (unit: string) =>
@@ -71,8 +86,11 @@ export class JobBudget {
   judge({ reserved = NO_UNITS }: Task, spender: Spender): Verdict {
     const [cost = NO_UNITS] = spender.waiting;
     const units = Object.keys(this.#budget);
-    const exceeded = units.find((unit) => !this.#fits(this.#least, cost, unit));
-    if (exceeded !== undefined) return { kind: 'exceeds', reason: this.#reason(cost, exceeded) };
+    const exceeded = units.filter((unit) => !this.#fits(this.#least, cost, unit));
+    if (exceeded[0] !== undefined) {
+      const mayFitLater = exceeded.every((unit) => isEstimated(unit) && this.#fits(this.#spentByEnded, cost, unit));
+      return { kind: 'exceeds', reason: this.#reason(cost, exceeded[0]), mayFitLater };
+    }
     if (!units.every((unit) => this.#fits(this.#most, cost, unit))) return { kind: 'unknown' };
     const isReserved = (unit: string) => {
       const [charged, most] = [amountOf(spender.charged, unit), amountOf(reserved, unit)];

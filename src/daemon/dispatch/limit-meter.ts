@@ -66,6 +66,10 @@ export class LimitMeter {
     this.define(limit, now);
   }
 
+  get hasRates(): boolean {
+    return this.#buckets.size > 0;
+  }
+
   /** Whether all that it knows is from the log. */
   get isAsInherited(): boolean {
     return this.#isInherited && !this.#isCharged;
@@ -96,7 +100,7 @@ export class LimitMeter {
     return byUnit(buckets.map(([unit, bucket]) => [unit, Math.min(AMOUNT_MAX, owedMs(bucket) * bucket.perMs)]));
   }
 
-  /** New rates count at once and in full. A debt stays. */
+  /** New rates count at once. A debt stays, and so does what the service has asked for, unless a rate is raised or removed. */
   define({ rates }: LimitSpec, now: number): void {
     this.#update(now);
     const buckets = new Map<string, Bucket>();
@@ -106,7 +110,9 @@ export class LimitMeter {
       const levelMs = before === undefined ? 0 : Math.min(LIMIT_BURST_MS, (before.levelMs * before.perMs) / perMs);
       buckets.set(unit, { perMs, levelMs, used: before?.used ?? 0 });
     }
+    const isRaised = [...this.#buckets].some(([unit, { perMs }]) => (buckets.get(unit)?.perMs ?? Infinity) > perMs);
     this.#buckets = buckets;
+    if (!isRaised) return;
     this.#share = 1;
     this.#heldUntil = Number.NEGATIVE_INFINITY;
   }
@@ -164,7 +170,7 @@ export class LimitMeter {
 
   /** The service has refused calls for its rate limit. */
   refused(count: number, now: number): void {
-    if (this.#buckets.size === 0) return;
+    if (!this.hasRates) return;
     this.#update(now);
     this.#refusals += count;
     if (now - this.#loweredAt < LOWERED_EVERY_MS) return;
@@ -175,7 +181,7 @@ export class LimitMeter {
 
   /** The service asks to wait. Nothing is saved up meanwhile, or a burst would follow. */
   hold(ms: number, now: number): void {
-    if (this.#buckets.size === 0 || ms <= 0) return;
+    if (!this.hasRates || ms <= 0) return;
     this.#update(now);
     this.#heldUntil = Math.max(this.#heldUntil, now + ms);
     this.#empty();

@@ -1,7 +1,7 @@
 /**
  * SharedLimits: for each named limit, the unfinished jobs that name it, their live tasks, and its meter.
  *
- * All of it follows from the state, except the meters. A limit that a job names may be missing, if it was removed before a retry:
+ * All of it follows from the state, except the meters, and the waits that services have asked of metered jobs. A limit that a job names may be missing, if it was removed before a retry:
  * the job then gets no task.
  */
 
@@ -32,6 +32,8 @@ export class SharedLimits {
   /** Without limits that no job names. */
   readonly #ofLimit = new Map<string, Members>();
   readonly #meters = new Map<string, LimitMeter>();
+  /** By running job, the monotonic time from which its calls may begin. */
+  readonly #heldUntil = new Map<JobId, number>();
 
   /** @param stamp the time of the cluster */
   constructor(table: StateView, now: number, stamp: () => number) {
@@ -50,6 +52,8 @@ export class SharedLimits {
   }
 
   applied(event: StateEvent, now: number): void {
+    // The job tries its service again at once, as after a pause.
+    if (event.kind === 'metadata-set' || event.kind === 'code-set') this.#heldUntil.delete(event.job);
     if (event.kind === 'limit-changed') this.#changed(event.name, now);
     else if (event.kind === 'clock-corrected') this.#inheritAgain(now);
     else if ('job' in event && event.kind !== 'task-progressed') this.#follow(event.job);
@@ -58,6 +62,7 @@ export class SharedLimits {
   #follow(id: JobId): void {
     const job = this.#table.job(id);
     const before = this.#members.get(id);
+    if (job?.state !== 'running') this.#heldUntil.delete(id);
     const named = job === undefined || job.finishedAt !== null ? NO_LIMITS : job.controls.limits;
     if (before === undefined && named.length === 0) return;
     const limits = named.map((name) => qualified(job?.spec.namespace ?? '', name));
@@ -131,6 +136,25 @@ export class SharedLimits {
     return this.namesOf(job).flatMap((name) => this.meter(name) ?? []);
   }
 
+  /**
+   * A service has refused calls of the job. It waits, and so do the other jobs under its rates. A limit with only `tasks` is
+   * usually about something else, such as a database.
+   */
+  refused(job: JobId, count: number, waitMs: number, now: number): void {
+    const meters = this.metersOf(job);
+    if (!meters.some(({ hasRates }) => hasRates) && waitMs > this.heldMs(job, now))
+      this.#heldUntil.set(job, now + waitMs);
+    for (const meter of meters) {
+      meter.refused(count, now);
+      meter.hold(waitMs, now);
+    }
+  }
+
+  /** Of a job under no rate. Any other is held by its meters. */
+  heldMs(job: JobId, now: number): number {
+    return Math.max(0, (this.#heldUntil.get(job) ?? now) - now);
+  }
+
   /** What a limit owes; null if the log need not be told. */
   unrecordedDebt(name: string, now: number): Units | null {
     const limit = this.#table.namedLimit(name);
@@ -148,6 +172,7 @@ export class SharedLimits {
         return `the service of the limit ${name} has asked to wait for ${Math.ceil(heldMs / 1_000)} s more`;
       if (taskCount === 0 && this.roomOf(known) <= 0) return `other jobs have all tasks of the limit ${name}`;
     }
-    return null;
+    const heldMs = this.heldMs(spec.id, now);
+    return heldMs > 0 ? `its service has asked to wait for ${Math.ceil(heldMs / 1_000)} s more` : null;
   }
 }

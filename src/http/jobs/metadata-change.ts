@@ -4,7 +4,7 @@
 
 import type { FastifyRequest } from 'fastify';
 import { PolarisError } from '../../base/errors.ts';
-import type { JobId } from '../../base/types.ts';
+import type { JobId, Json } from '../../base/types.ts';
 import type { Change } from '../../state/commands/table.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
@@ -24,13 +24,15 @@ import { checkForType } from './type-check.ts';
 
 /** Of a field's name in an error. */
 const SHOWN_LENGTH_MAX = 64;
+/** Below a field. A longer name is refused like an unknown one. */
+const PATH_STEPS = 8;
 
 /** On the leader. @throws PolarisError JOB_NOT_FOUND, FORBIDDEN, BAD_OPTION, BAD_METADATA, METADATA_TOO_LARGE */
 export async function checkedChange(
   context: HttpContext,
   request: FastifyRequest,
   id: JobId,
-  changes: JsonObject,
+  given: JsonObject,
 ): Promise<Change<'set-metadata'>> {
   const { api, planner } = context;
   const spec = await readTable(api, 'local', (table) => findJob(table, id).spec);
@@ -41,6 +43,7 @@ export async function checkedChange(
   const installed = api.types.find((candidate) => candidate.name === name && exclusionOf(spec, candidate) === null);
   const type = (code && (await typeOfCode(context, code, name))) ?? installed;
   const settable = type?.settable ?? [];
+  const changes = withWholeFields(given, JSON.parse(spec.metadata), settable);
   const fixed = Object.keys(changes).find((field) => !settable.includes(field));
   if (fixed !== undefined) {
     const others = [...CONTROLS, ...settable].join(', ');
@@ -58,6 +61,29 @@ export async function checkedChange(
     await planner?.validate({ ...job, ...(code && { code }) });
   }
   return { kind: 'set-metadata', id, fields, workerProtocol: newestFeature(type, metadata) };
+}
+
+/** A name such as `spend.tokens` changes that part of its field, and keeps the rest. */
+function withWholeFields(given: JsonObject, present: JsonObject, settable: readonly string[]): JsonObject {
+  let changes: JsonObject = {};
+  for (const [name, value] of Object.entries(given)) {
+    const [field = '', ...path] = name.split('.');
+    const isPart = !settable.includes(name) && settable.includes(field) && path.length <= PATH_STEPS;
+    const before = Object.hasOwn(changes, field) ? changes[field] : present[field];
+    changes = { ...changes, ...(isPart ? { [field]: withPart(before, path, value) } : { [name]: value }) };
+  }
+  return changes;
+}
+
+/** Null removes the part. */
+function withPart(whole: Json | undefined, [step, ...rest]: readonly string[], value: Json): Json {
+  if (step === undefined) return value;
+  if (Array.isArray(whole)) throw new PolarisError('BAD_OPTION', 'a list can only change as a whole');
+  const parts = new Map(Object.entries(typeof whole === 'object' ? (whole ?? {}) : {}));
+  const part = withPart(parts.get(step), rest, value);
+  if (part === null) parts.delete(step);
+  else parts.set(step, part);
+  return Object.fromEntries(parts);
 }
 
 /** What a submit with the present values of the settable fields would have said. */

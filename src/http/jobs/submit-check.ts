@@ -77,6 +77,7 @@ export async function specForType(
     if (job.planned?.metadata !== undefined) checkPlannedFields(type, metadata, job.planned.metadata);
   }
   await checkForType(type, { name: spec.name, metadata, delivery, memoryMb: spec.options.memoryMb });
+  if (before === undefined && type?.isBundled === true && type.name === 'http') checkBudgetUnits(job);
   if (before === undefined && isExec(type)) await checkProgram(job);
   const partitions = (before === undefined ? type?.partitions : before.partitions) ?? null;
   if (partitions === null) checkUnkeyed(spec);
@@ -95,6 +96,18 @@ export async function specForType(
     collects: before?.collects ?? (type?.collects ?? null) !== null,
     ...(partitions !== null && { partitions }),
   };
+}
+
+/** A budget in a unit that no request of `http` spends would never be reached. */
+function checkBudgetUnits({ spec, metadata }: CheckedJob): void {
+  const spent = ['requests', ...Object.keys(metadata['spend'] ?? {})];
+  const unit = Object.keys(spec.options.budget ?? {}).find((one) => !spent.includes(one));
+  if (unit === undefined) return;
+  const advice = `spend.${unit} must say where an answer tells that amount`;
+  throw new PolarisError(
+    'BAD_OPTION',
+    `the budget has ${unit}, but the job spends only ${spent.join(', ')}; ${advice}`,
+  );
 }
 
 function checkPipeline({ name, options }: CheckedJob['spec'], { type, onRunners }: KnownType): void {

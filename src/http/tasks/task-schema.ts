@@ -133,6 +133,7 @@ export const demandSchema = z.strictObject({
   session: index,
   sequence: natural,
   calls: natural,
+  settled: natural.default(0),
   spent: units.default({}),
   waiting: z
     .array(units, 'must be a list of estimates')

@@ -11,6 +11,7 @@ export class SendingMeter extends Meter {
   readonly #send: (demand: Demand) => void;
   /** Null unless a demand is due. */
   #cancel: (() => void) | null = null;
+  readonly #timers = new Set<NodeJS.Timeout>();
   #isClosed = false;
 
   constructor(order: Pick<TaskOrder, 'epoch' | 'metered'>, send: (demand: Demand) => void) {
@@ -21,10 +22,19 @@ export class SendingMeter extends Meter {
   /** Sends the demand that is due, so that a refusal arrives before the end of its task. Nothing is sent afterwards. */
   close(): void {
     this.stop();
+    for (const timer of this.#timers) clearTimeout(timer);
     if (this.#cancel !== null && this.isMetered) this.#send(this.demand());
     this.#cancel?.();
     this.#cancel = null;
     this.#isClosed = true;
+  }
+
+  protected override after(ms: number, passed: () => void): void {
+    const timer = setTimeout(() => {
+      this.#timers.delete(timer);
+      passed();
+    }, ms);
+    this.#timers.add(timer);
   }
 
   #schedule(): void {

@@ -40,7 +40,10 @@ export function limitWarning(job: JobView, table: Pick<StateView, 'namedLimit'>)
   if (coveredPoints === 0 || spec.options.dryRun || !isMetered(controls)) return null;
   const { spent } = job;
   const isUnspent = (unit: string) => amountOf(spent, unit) === 0;
-  const advice = 'only what its code names in task.take() or settle() counts';
+  const isService = spec.name === 'http' || (spec.name === 'sql' && JSON.parse(spec.metadata)?.http !== undefined);
+  const advice = isService
+    ? 'only requests and the units of "spend" count'
+    : 'only what its code names in task.take() or settle() counts';
   const unit = Object.keys(controls.budget ?? {}).find(isUnspent);
   if (unit !== undefined) return `it has spent no ${unit} of its budget: ${advice}`;
   for (const name of controls.limits) {

@@ -71,6 +71,17 @@ test.each([
   expect([exit > 0, stderr]).toEqual([true, expect.stringContaining(cause)]);
 });
 
+test('http refuses a budget in a unit that it does not spend, and job set changes a part of its spend', async () => {
+  node.types = [{ ...node.types[0]!, name: 'http', isBundled: true, metadataSchema: null, settable: ['spend'] }];
+  const client = new PolarisClient({ urls: [url] });
+  const metadata = { spend: { tokens: 'wrong', usd: 'cost', pages: 'pages' } };
+  const job = (budget: object) => ({ id: ID_1, name: 'http', start: 0, end: 1, metadata, options: { budget } });
+  await expect(client.submit(job({ token: 5 }) as never)).rejects.toThrow('the budget has token, but');
+  await client.submit(job({ tokens: 5, requests: 5 }) as never);
+  expect((await run(`job set ${ID_1} spend.tokens=usage.tokens spend.pages=null`)).exit).toBe(0);
+  expect(JSON.parse(node.pen.job(ID_1).spec.metadata)).toEqual({ spend: { tokens: 'usage.tokens', usd: 'cost' } });
+});
+
 test('use and spending are shown for a limit and for its job', async () => {
   await run('limit set models tokens=2e6/min');
   await submit('--option limits=models --option budget=tokens:50e6 --rate 20/min');

@@ -29,7 +29,7 @@ class Taken:
         self._settle(_units("settle", cost, amounts))
 
     def refused(self, seconds: float = 0) -> None:
-        """The service has refused the call for its rate limit. The rates of the job's limits fall, and all their jobs wait so long."""
+        """The service has refused the call for its rate limit. The next `take` waits so long, and the rates of the job's limits fall."""
         self._refused(min(float(seconds), RETRY_AFTER_MAX) if seconds > 0 else 0)
 
 

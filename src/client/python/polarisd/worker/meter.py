@@ -49,7 +49,10 @@ class Meter:
         self._changed = threading.Condition(threading.RLock())
         self._waiting: deque[tuple[Units, Future[Taken]]] = deque()
         self._spent: Units = {}
-        self._sequence = self._calls = self._refusals = self._retry_after_ms = 0
+        self._sequence = self._calls = self._settled = self._refusals = self._retry_after_ms = self._calls_at_refusal = 0
+        self._held_until = 0.0
+        self._holder: threading.Thread | None = None
+        """Runs while a task without limits waits after a refusal."""
         self._is_stopped = False
         self._sender: threading.Thread | None = None
         self._is_closed = False
@@ -64,7 +67,7 @@ class Meter:
         with self._changed:
             self._name(estimate)
             self._waiting.append((estimate, turn))
-            self._admit(math.inf if self._send is None else 0)
+            self._admit(math.inf if self._send is None and self._holder is None else 0)
             self._change()
         return turn
 
@@ -72,7 +75,10 @@ class Meter:
         """Has no effect before the first call."""
         with self._changed:
             if self._calls > 0:
-                self._refusals, self._retry_after_ms = self._refusals + 1, math.ceil(1000 * seconds)
+                # Calls that were under way together may be refused within one demand.
+                earlier_ms = self._retry_after_ms if self._calls_at_refusal == self._calls else 0
+                self._refusals, self._calls_at_refusal = self._refusals + 1, self._calls
+                self._retry_after_ms = max(earlier_ms, math.ceil(1000 * seconds))
                 self._change()
 
     def stop(self) -> None:
@@ -111,6 +117,12 @@ class Meter:
 
     def _begin(self, estimate: Units) -> Taken:
         counted: Units = {}
+        is_settled = False
+
+        def end() -> None:
+            nonlocal is_settled
+            self._settled += 0 if is_settled else 1
+            is_settled = True
 
         def count(cost: Units) -> None:
             for unit, amount in cost.items():
@@ -121,10 +133,32 @@ class Meter:
             with self._changed:
                 self._name(cost)
                 count(cost)
+                end()
                 self._change()
 
+        def refused(seconds: float) -> None:
+            with self._changed:
+                end()
+                self.refused(seconds)
+                if self._send is None and seconds > 0:
+                    self._hold(seconds)
+
         count(estimate)
-        return Taken(settle, self.refused)
+        return Taken(settle, refused)
+
+    def _hold(self, seconds: float) -> None:
+        """No leader makes the calls of a task without limits wait."""
+        self._held_until = max(self._held_until, now() + seconds)
+        if self._holder is None:
+            self._holder = threading.Thread(target=self._admit_after_hold, daemon=True)
+            self._holder.start()
+
+    def _admit_after_hold(self) -> None:
+        with self._changed:
+            while not self._is_stopped and now() < self._held_until:
+                self._changed.wait(min(POLL_MS / 1000, self._held_until - now()))
+            self._holder = None
+            self._admit(math.inf)
 
     def _send_all(self, send: Callable[[Mapping[str, Any]], int]) -> None:
         known = 0
@@ -149,7 +183,7 @@ class Meter:
     def _demand(self) -> dict[str, Any]:
         waiting = [estimate for estimate, _ in list(self._waiting)[:CALLS_NAMED]]
         counts = {"sequence": self._sequence, "calls": self._calls, "refusals": self._refusals, "retryAfterMs": self._retry_after_ms}
-        return {**counts, "spent": dict(self._spent), "waiting": waiting, "waitMs": POLL_MS}
+        return {**counts, "settled": self._settled, "spent": dict(self._spent), "waiting": waiting, "waitMs": POLL_MS}
 
     def _break(self, error: BaseException) -> None:
         with self._changed:
