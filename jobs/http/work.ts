@@ -133,7 +133,8 @@ class TaskRun {
     const isCostly =
       (metadata.each ?? metadata.chunkBytes ?? metadata.spend) !== undefined || this.#task.isMetered === true;
     const sliding = isCostly && this.#hosts.canDefer ? this.#task.openWindow?.() : width > 1 ? window : null;
-    return sliding ? this.#slide({ ...sliding, width }) : this.#workInPieces(start, width);
+    await (sliding ? this.#slide({ ...sliding, width }) : this.#workInPieces(start, width));
+    this.#service.checkCost();
   }
 
   async #slide(window: SlidingWindow): Promise<void> {

@@ -17,6 +17,13 @@ function slotsOf(planned: readonly GrantCommand[]): { readonly [job: string]: nu
 
 const LARGE = { end: 1e9 };
 
+test('after a task of http that ends within a chunk, tasks end at the edges of chunks again', () => {
+  const bench = new PlannerBench([], []);
+  bench.join('w1', ['http']);
+  bench.pen.submit({ name: 'http', start: 250, end: 600, metadata: '{"chunk":100}', options: { taskSize: 100 } });
+  expect(bench.plan().map(({ size }) => size)).toEqual([50, 100, 100, 100]);
+});
+
 describe('the choice of the job', () => {
   test('the job with the fewest slots is first', () => {
     const bench = new PlannerBench(['w1'], [{ ...LARGE, id: jobId(1) }]);

@@ -612,9 +612,18 @@ export class GrantPlanner {
       return { size: points, retry: start, charge };
     }
     if (this.holes.wantsProbe(job, worker)) return { size: fresh, retry: null, charge: PROBE_POINTS, isProbe: true };
-    const size = options.taskSize ?? this.#adaptedSize(candidate, worker, deal, now);
+    const size = this.#toChunkEdge(job, options.taskSize ?? this.#adaptedSize(candidate, worker, deal, now));
     const charge = limiter === null ? size : Math.min(size, limiter.offer(wanted(candidate), now));
     return { size: keepsBudget ? size : charge, retry: null, charge };
+  }
+
+  /** Chunks of `http` end at multiples of their size. After a task that did not, as at a trial's end, the next one does again. */
+  #toChunkEdge({ spec, frontier, freshPoints }: JobView, size: number): number {
+    const chunk = spec.name === 'http' && spec.points === undefined ? (callsOf(spec).points ?? 1) : 1;
+    // Returned points are granted first.
+    const beyond = (this.#inFlightOfJob.get(spec.id)?.points ?? 0) - freshPoints;
+    if (beyond < 0 || size % chunk !== 0) return size;
+    return size - ((((frontier + beyond) % chunk) + chunk) % chunk);
   }
 
   #adaptedSize({ job, fresh }: Candidate, worker: NodeId, { width = 1 }: Deal, now: number): number {
