@@ -83,7 +83,12 @@ export class SimSinks {
       }
       const { losses } = sink;
       const read = sink.commits.length;
-      const answer: Inspection = { kind: 'answered', held: sink.held.ranges, changed: sink.held.points };
+      const answer: Inspection = {
+        kind: 'answered',
+        held: sink.held.ranges,
+        changed: sink.held.points,
+        unwritten: sink.held.points >> 4,
+      };
       if (!isFinal) return done(answer);
       if (this.isFaulty && prng.chance(LOSS_DURING_CONFIRMATION_CHANCE)) this.lose(job);
       scheduler.after(prng.next() * STEP_MS_MAX, () => {
