@@ -208,6 +208,8 @@ export interface TaskContext<M = Readonly<Record<string, Json>>> {
    * Avoid it with `at-most-once`: the following points are then claimed early, and a crash during the wait leaves them
    * uncertain.
    *
+   * It does nothing after `take` has rejected.
+   *
    * @throws PolarisError BAD_OPTION while an `emit` is pending.
    */
   acknowledge(): void;

@@ -3,8 +3,7 @@ import { expect, test } from 'vitest';
 import { SharedProgress } from '../../src/jobhost/protocol/shared-progress.ts';
 import { RunningTask } from '../../src/jobhost/thread/running-task.ts';
 
-function taskOf(options: { dryRun?: boolean; pointsPerSecond?: number }): RunningTask {
-  const end = 1e12;
+function taskOf(options: { dryRun?: boolean; pointsPerSecond?: number }, end = 1e12): RunningTask {
   return new RunningTask({
     order: {
       ...{ epoch: 1, job: 'job', start: 0, end, cursor: 0, attempts: 0, metadata: '{}' },
@@ -55,4 +54,29 @@ test.each<[string, number, Point]>([
     expect(task.finish()).toEqual({ ending: 'release', error: '' });
     expect(task.workedPoints).toEqual(cursor === 3 ? undefined : { start: cursor, end: 3 });
   }
+});
+
+test.each<[string, Point]>([
+  ['goes on', () => {}],
+  ['acknowledges', (task) => task.acknowledge()],
+  ['commits', (task) => expect(task.commit()).rejects.toMatchObject({ name: 'AbortError' })],
+  ['skips', (task) => task.skipTo(50)],
+])('a point whose take was rejected is not done if the code catches that and %s', async (_what, point) => {
+  const task = taskOf({});
+  for await (const at of task.points()) {
+    if (at < 2) continue;
+    task.stop();
+    await expect(task.take()).rejects.toMatchObject({ name: 'AbortError' });
+    await point(task);
+  }
+  expect(task.finish()).toEqual({ ending: 'release', error: '' });
+  expect(task.workedPoints).toEqual({ start: 2, end: 3 });
+});
+
+test('the last piece is not done if a take after the loop was rejected', async () => {
+  const task = taskOf({}, 10);
+  for await (const piece of task.chunks(10)) expect(piece).toEqual({ start: 0, end: 10 });
+  task.stop();
+  await task.take().catch(() => {});
+  expect(task.finish()).toEqual({ ending: 'release', error: '' });
 });

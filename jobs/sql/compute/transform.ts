@@ -94,7 +94,7 @@ export function functionStep(task: Task, columns: readonly Column[], called: Job
   };
 }
 
-/** A call that has asked for the signal may have returned before its work was done. */
+/** A call that has asked for the signal, or whose `take` was rejected, may have returned before its work was done. */
 function contextOf(
   task: Task,
   rows: readonly Cells[],
@@ -116,7 +116,10 @@ function contextOf(
     take(units) {
       takingJob = task.job;
       turn?.settle({ requests: 0 });
-      return task.take(units);
+      return task.take(units).catch((thrown) => {
+        isWatching = true;
+        throw thrown;
+      });
     },
     secret: (name) => task.secret(name),
     retryAfter: (seconds, reason) => task.retryAfter(seconds, reason),

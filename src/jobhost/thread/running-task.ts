@@ -11,7 +11,8 @@
  * The last point of a task is acknowledged only when `work` returns, so that an error after the loop has a point to fail.
  *
  * Code that has asked for the signal may leave a point early when it aborts, and that looks like the end of the point. So after the
- * abort, only an explicit `acknowledge` or `commit` of such code acknowledges.
+ * abort, only an explicit `acknowledge` or `commit` of such code acknowledges. After a rejected `take` not even these do: the call
+ * that the point needs was never made.
  *
  * Invariant: no point at or beyond the limit in shared memory is begun.
  */
@@ -95,6 +96,10 @@ export class RunningTask implements BatchTask {
   #isStopped = false;
   /** The code has the means to notice that the task must stop. */
   #isWatching = false;
+  /** A `take` was rejected, so the points in progress are not done. */
+  #isDenied = false;
+  /** A window knows which of its calls were denied, and acknowledges the others. */
+  #hasWindow = false;
   /** The code has asked for a point after the last one. */
   #isExhausted = false;
   #data: TaskData | null = null;
@@ -166,6 +171,7 @@ export class RunningTask implements BatchTask {
         if (taken !== null) return resolve(taken);
         // Code that catches the error has not done its point.
         this.#isWatching = true;
+        this.#isDenied = !this.#hasWindow;
         reject(this.#isStopped ? this.#signal.reason : stopReason());
       });
     });
@@ -222,12 +228,13 @@ export class RunningTask implements BatchTask {
 
   acknowledge(): void {
     if (this.#emits.size > 0) throw new PolarisError('BAD_OPTION', 'await emit() before the point is acknowledged');
-    this.#acknowledge(this.#begun);
+    if (!this.#isDenied) this.#acknowledge(this.#begun);
   }
 
   async commit(): Promise<void> {
     await this.#awaitEmits();
     this.acknowledge();
+    if (this.#isDenied && this.#begun > this.#cursor) throw this.#signal.reason ?? stopReason();
     const reached = await this.#await(() => this.#options.progress.committed >= this.#cursor);
     if (!reached) throw this.#signal.reason;
   }
@@ -250,6 +257,7 @@ export class RunningTask implements BatchTask {
   /** For functions, which set points aside also without a width. */
   openWindow(): ReportingWindow {
     const { order, progress } = this.#options;
+    this.#hasWindow = true;
     return {
       width: order.width ?? 1,
       start: this.#cursor,
@@ -370,7 +378,8 @@ export class RunningTask implements BatchTask {
 
   /** Whether the code may have left its current points unfinished. */
   get #isInterrupted(): boolean {
-    return this.#isStopped && this.#isWatching && this.#begun > this.#cursor && !this.#isExhausted;
+    const mayHaveLeft = this.#isDenied || (this.#isStopped && this.#isWatching && !this.#isExhausted);
+    return mayHaveLeft && this.#begun > this.#cursor;
   }
 
   /** Waits for pending emits after `work` returned. @throws the error of an emit that was not awaited */

@@ -20,6 +20,7 @@ import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import { must } from '../../../src/base/assert.ts';
 import { featuresOf, workerProtocolOf } from '../../../src/http/jobs/bundled-versions.ts';
 import type { JobFunction } from '../../../src/jobhost/function/function-context.ts';
+import { RunningTask } from '../../../src/jobhost/thread/running-task.ts';
 import { Meter } from '../../../src/jobtype/meter.ts';
 import type { JobTypeInfo } from '../../../src/state/model/job-type.ts';
 import { MemoryData } from '../../../src/testing/memory-data.ts';
@@ -503,6 +504,21 @@ describeEach(ALL_SERVERS, (server) => {
       const meter: Meter = new Meter({ epoch: 1, metered: true }, () => setImmediate(() => meter.admitted(9)));
       const { error } = await run({ ...metadata, ...step() }, { meter });
       expect([error, await bodies('n <> 1'), meter.spent]).toEqual([null, [], spent]);
+    });
+
+    test('nothing is written for a function that catches the rejection of its take', async () => {
+      const { metadata, bodies } = await docs(2);
+      const stopping = vi.spyOn(RunningTask.prototype, 'take').mockImplementationOnce(function (this: RunningTask) {
+        this.stop();
+        return this.take();
+      });
+      onTestFinished(() => stopping.mockRestore());
+      const catching: JobFunction<Row[]> = async (rows, { take }) => {
+        await take().catch(() => {});
+        return vectors(rows);
+      };
+      const { error } = await run({ ...metadata, ...transform(catching), chunk: 2 });
+      expect([error, await bodies('n <> 0')]).toMatchObject([{ name: 'AbortError' }, []]);
     });
 
     test('polaris run sends the transform, sets a bad row aside, and says what was not written', async () => {
