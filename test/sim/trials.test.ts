@@ -52,6 +52,18 @@ it('failed points count, and those of a lost worker are worked before the pause'
   expect(runs().map(Math.sign)).toEqual(firstOnce(1_000));
 });
 
+it('tasks that reach beyond a pause that is set later stop, and the points before it are worked', () => {
+  const { scenario, id, view, runs } = inTrial({ taskSize: 250, options: { pauseAfter: null } });
+  scenario.until('all slots work', () => view().taskCount >= 16);
+  scenario.client.set(id, { pauseAfter: 300 });
+  scenario.untilState(id, 'paused');
+  expect(runs().slice(0, 300)).toEqual(firstOnce(300).slice(0, 300));
+  expect(view().coveredPoints).toBeLessThan(500);
+  scenario.client.control(id, 'resume');
+  scenario.untilState(id, 'done');
+  expect(runs()).toEqual(firstOnce(POINTS));
+});
+
 it('a grant that is not cut at the pause is found', () => {
   const { grant } = Job.prototype;
   const spy = vi.spyOn(Job.prototype, 'grant').mockImplementation(function (this: Job, request, emit) {

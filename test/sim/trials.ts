@@ -39,5 +39,10 @@ export function checkTrialGrant(job: JobView, lease: Range): void {
 /** The job has paused at the end of its trial. */
 export function checkTrialEnd(job: JobView): void {
   const [worked, wanted] = [job.coveredPoints + job.failedPoints, pointsOfTrial(job)];
-  expectThat(worked === wanted, () => `job ${job.spec.id} has paused after ${worked} points, not ${wanted}`);
+  // Only a pause that was set after the submit can have points granted beyond it.
+  const isLate = job.spec.options.pauseAfter === null;
+  expectThat(
+    isLate ? worked >= wanted : worked === wanted,
+    () => `job ${job.spec.id} has paused after ${worked} points, not ${wanted}`,
+  );
 }

@@ -24,7 +24,7 @@ import { WAITS_FOR_ROWS } from '../../state/model/ordinary-waits.ts';
 import type { Outcome } from '../../state/model/outcomes.ts';
 import { countPoints, inPlaces, placeOf, pointsOf } from '../../state/model/selection.ts';
 import { isOutdated } from '../../state/model/spec-changes.ts';
-import { pointsToGrant } from '../../state/model/trial.ts';
+import { pausePointOf, pointsToGrant } from '../../state/model/trial.ts';
 import type { JobView, StateView, Task, WorkerView } from '../../state/model/views.ts';
 import { callsOf, freeWidth, widthOf } from '../../state/model/width.ts';
 import type { LeaseOffer, SetUpFailure, TaskReport } from '../../wire/messages.ts';
@@ -424,6 +424,7 @@ export class TaskDispatcher {
         this.#needsPlan = true;
         this.#jobEvent(event.job);
         for (const name of this.#options.limits.namesOf(event.job)) this.#recallBeyond(name);
+        this.#recallBeyondPause(event.job);
         return this.#widen(event.job);
       case 'limit-changed':
         this.#needsPlan = true;
@@ -434,6 +435,15 @@ export class TaskDispatcher {
         this.#needsPlan = true;
         if ('job' in event) this.#jobEvent(event.job);
     }
+  }
+
+  /** Only when the controls change: a retry may be granted across the pause, and would be recalled for ever. */
+  #recallBeyondPause(id: JobId): void {
+    const { table, leaseNotifier } = this.#options;
+    const job = table.job(id);
+    if (job === undefined || job.spec.exposure === 'task') return;
+    const pause = pausePointOf(job) ?? Number.POSITIVE_INFINITY;
+    for (const task of job.tasks) if (task.end > pause) leaseNotifier.recall(task);
   }
 
   #taskGranted(epoch: Epoch, now: number, since: Since = 'granted'): void {
