@@ -101,6 +101,19 @@ describe('a named limit', () => {
     expect([drop(), drop()]).toMatchObject([{ kind: 'ok' }, { code: 'NOT_FOUND' }]);
   });
 
+  test('is not removed while a schedule names it', () => {
+    const pen = withLimit(null);
+    const { id: _, ...spec } = specOf({ options: { limits: 'models' } });
+    const schedule = { key: 'nightly', cron: '* * * * *', timeZone: 'UTC', spec };
+    const drop = (name: string) => pen.apply({ kind: 'drop-limit', name });
+    pen.apply({ kind: 'put-schedule', schedule, nextAt: null });
+    pen.apply({ kind: 'put-limit', name: 'team/models', limit: LIMIT });
+    expect(drop('models')).toMatchObject({ code: 'WRONG_STATE', detail: expect.stringContaining('"nightly"') });
+    expect(drop('team/models')).toMatchObject({ kind: 'ok' });
+    pen.apply({ kind: 'drop-schedule', key: 'nightly' });
+    expect(drop('models')).toMatchObject({ kind: 'ok' });
+  });
+
   test('can be replaced in a namespace that has no room for another', () => {
     const pen = withLimit(null);
     pen.checkEvery = NAMED_LIMITS_MAX;

@@ -24,6 +24,14 @@ export const LIMIT_HANDLERS: Handlers<typeof LIMIT_COMMANDS> = {
       if (finished || spec.namespace !== namespace || !view.controls.limits.includes(plain)) continue;
       return refused('WRONG_STATE', `job ${spec.id} has the limit "${plain}": let it end, or set other limits for it`);
     }
+    for (const { key, spec } of state.schedules.inOrder()) {
+      if (spec.namespace !== namespace || !spec.options.limits.includes(plain)) continue;
+      const schedule = partsOf(key).name;
+      return refused(
+        'WRONG_STATE',
+        `schedule "${schedule}" has the limit "${plain}": remove it, or give it other limits`,
+      );
+    }
     state.namedLimits.drop(name);
     state.emit({ kind: 'limit-changed', name });
     return OK;
