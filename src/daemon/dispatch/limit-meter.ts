@@ -41,6 +41,8 @@ interface Bucket {
   levelMs: number;
   /** Sum of the amounts, each weighted by its age. */
   used: number;
+  /** The part of the amounts that is still owed. It joins `used` as it accrues, or one call would exceed a slow rate. */
+  owed: number;
 }
 
 type Sharer = Pick<JobView, 'spec' | 'controls'>;
@@ -108,7 +110,7 @@ export class LimitMeter {
       const perMs = perSecond(rate) / 1_000;
       const before = this.#buckets.get(unit);
       const levelMs = before === undefined ? 0 : Math.min(LIMIT_BURST_MS, (before.levelMs * before.perMs) / perMs);
-      buckets.set(unit, { perMs, levelMs, used: before?.used ?? 0 });
+      buckets.set(unit, { perMs, levelMs, used: before?.used ?? 0, owed: before?.owed ?? 0 });
     }
     const isRaised = [...this.#buckets].some(([unit, { perMs }]) => (buckets.get(unit)?.perMs ?? Infinity) > perMs);
     this.#buckets = buckets;
@@ -142,7 +144,8 @@ export class LimitMeter {
     for (const [unit, bucket] of this.#buckets) {
       const amount = amountOf(after, unit) - amountOf(before, unit);
       bucket.levelMs = Math.min(LIMIT_BURST_MS * this.#share, bucket.levelMs - amount / bucket.perMs);
-      bucket.used += amount;
+      bucket.owed += amount;
+      bucket.used += takePaid(bucket);
       this.#isCharged ||= amount !== 0;
     }
     const { priority, weight } = job.controls;
@@ -210,14 +213,26 @@ export class LimitMeter {
     if (now <= this.#updatedAt) return;
     const freeMs = Math.max(0, now - Math.max(this.#updatedAt, this.#heldUntil));
     const accruedMs = freeMs * this.#share;
-    const kept = Math.exp((this.#updatedAt - now) / USE_MS);
+    const passedMs = now - this.#updatedAt;
     this.#share = Math.min(1, this.#share * CLIMB ** (freeMs / 1_000));
     this.#updatedAt = now;
     for (const bucket of this.#buckets.values()) {
       bucket.levelMs = Math.min(LIMIT_BURST_MS * this.#share, bucket.levelMs + accruedMs);
-      bucket.used *= kept;
+      const paid = takePaid(bucket);
+      // It has accrued evenly, at the start of the time that has passed.
+      const payingMs = accruedMs > 0 ? Math.min(passedMs, (paid / bucket.perMs) * (passedMs / accruedMs)) : 0;
+      const weight = payingMs > 0 ? (USE_MS * -Math.expm1(-payingMs / USE_MS)) / payingMs : 1;
+      bucket.used =
+        bucket.used * Math.exp(-passedMs / USE_MS) + paid * weight * Math.exp((payingMs - passedMs) / USE_MS);
     }
   }
+}
+
+/** Removes from `owed` what the bucket no longer lacks, and returns that; less than 0 after a refund. */
+function takePaid(bucket: Bucket): number {
+  const before = bucket.owed;
+  bucket.owed = Math.max(0, Math.min(before, -bucket.levelMs * bucket.perMs));
+  return before - bucket.owed;
 }
 
 function debtLeftMs(debt: Debt | undefined, unit: string, { perMs }: Bucket, at: number): number {
