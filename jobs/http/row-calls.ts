@@ -3,19 +3,25 @@
  *
  * Such rows cannot be deferred, and their answers are paid for. So a call waits by itself for a busy service, and whatever
  * interrupts a batch, the answers that have arrived are returned.
+ *
+ * One row may be why a request gets a 500 or no answer. Halving the points of the task would not find it: a point may have many rows,
+ * and the first one bears the attempts of all. So from the second attempt on such a request is halved here, the first half first.
  */
 import { createHash } from 'node:crypto';
 import { errorText, PolarisError } from '../../src/base/errors.ts';
 import { retryAfterText } from '../../src/base/retry-after.ts';
+import type { Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import type { Environment } from '../../src/outbound/proxy.ts';
+import { RulesError } from '../../src/secrets/rules.ts';
 import { CallFailed, isFinalFailure, ServiceBusy } from './caller.ts';
 import { CallPlan, type InputRow } from './calls.ts';
 import { describeCalls } from './describe.ts';
 import { Ending } from './ending.ts';
 import { fieldNames } from './fields.ts';
+import { ONE_HOST } from './hosts.ts';
 import type { HttpMetadata } from './metadata.ts';
-import { type Called, cut, type ResultRow, rowsIn, Service } from './service.ts';
+import { type Called, type Chunk, cut, type ResultRow, rowsIn, Service } from './service.ts';
 import { BadRequest } from './template.ts';
 
 /** How long a call waits by itself. After that the job waits, without a slot. */
@@ -59,7 +65,11 @@ export class RowCalls {
     this.columns = RowCalls.check(metadata).columns;
     this.#task = task;
     this.#metadata = metadata;
-    this.#service = new Service({ task, metadata, environment, keyOf, pace: null, patienceMs: PATIENCE_MS });
+    try {
+      this.#service = new Service({ task, metadata, environment, keyOf, pace: null, patienceMs: PATIENCE_MS });
+    } catch (thrown) {
+      throw this.#holding(thrown);
+    }
   }
 
   /** Never rejects. When it resolves, none of its requests is under way. */
@@ -69,10 +79,9 @@ export class RowCalls {
     const outcomes = Array<RowOutcome | null>(rows.length).fill(null);
     let interruption: RowAnswers['interruption'] = null;
     const isOver = () => interruption !== null || signal.aborted;
-    const goesOn = (called: Called) => {
-      if (called.kind === 'done' || isFailure(called.thrown)) this.#record(called, outcomes);
-      else interruption ??= { thrown: signal.aborted ? signal.reason : holding(called.thrown) };
-      return !isOver();
+    const record = (called: Called) => {
+      if (called.kind === 'done' || this.#isFailure(called.thrown)) this.#record(called, outcomes);
+      else interruption ??= { thrown: signal.aborted ? signal.reason : this.#holding(called.thrown) };
     };
     await this.#service.prepare().catch((thrown) => {
       interruption = { thrown };
@@ -82,8 +91,7 @@ export class RowCalls {
     const callInTurn = async () => {
       for (const range of ranges) {
         if (isOver()) return;
-        const chunk = { ...range, rows: rowsIn(batch, range) };
-        await this.#service.call(chunk, { signal: ending.signal, mayHalve: () => true, goesOn });
+        await this.#callChunk({ ...range, rows: rowsIn(batch, range) }, ending.signal, record, isOver);
       }
     };
     await Promise.all(Array.from({ length: this.#metadata.concurrency ?? 1 }, callInTurn));
@@ -94,6 +102,49 @@ export class RowCalls {
   /** The lines of the first requests, with secrets masked. */
   describe(rows: readonly InputRow[]): readonly string[] {
     return describeCalls(this.#service, { start: 0, end: rows.length, rows });
+  }
+
+  async #callChunk(
+    chunk: Chunk,
+    signal: AbortSignal,
+    record: (called: Called) => void,
+    isOver: () => boolean,
+  ): Promise<void> {
+    const { attempts, delivery } = this.#task;
+    // Without a success between them: enough to get a row alone twice, and few for a service that fails every request.
+    const halvingsMax = attempts > 0 && delivery !== 'at-most-once' ? 2 * Math.ceil(Math.log2(chunk.rows.length)) : 0;
+    let halvings = 0;
+    const open: Range[] = [{ start: chunk.start, end: chunk.end }];
+    while (open.length > 0 && !isOver()) {
+      const part = open.pop()!;
+      const goesOn = (called: Called) => {
+        const { start, end } = called.range;
+        if (called.kind === 'done') halvings = 0;
+        else if (mayBeOfOneRow(called.thrown) && end - start > 1 && ++halvings <= halvingsMax) {
+          const middle = Math.floor((start + end) / 2);
+          if (end < part.end) open.push({ start: end, end: part.end });
+          open.push({ start: middle, end }, { start, end: middle });
+          return false;
+        }
+        record(called);
+        return !isOver();
+      };
+      await this.#service.call({ ...part, rows: rowsIn(chunk, part) }, { signal, mayHalve: () => true, goesOn });
+    }
+  }
+
+  /** A host that a row names may be one that a secret is not for. */
+  #isFailure(thrown: unknown): boolean {
+    if (thrown instanceof RulesError) return !ONE_HOST.test(this.#metadata.url);
+    return thrown instanceof CallFailed || thrown instanceof BadRequest;
+  }
+
+  /** A busy service holds the job, and a mistake in the rules pauses it. Neither costs an attempt. */
+  #holding(thrown: unknown): unknown {
+    if (thrown instanceof RulesError) return this.#task.pauseJob(thrown.message);
+    if (!(thrown instanceof ServiceBusy)) return thrown;
+    const { waitMs, message } = thrown;
+    return new PolarisError('SERVICE_UNAVAILABLE', waitMs === null ? message : retryAfterText(waitMs, message));
   }
 
   #record(called: Called, outcomes: (RowOutcome | null)[]): void {
@@ -121,13 +172,7 @@ function keyOf(rows: readonly InputRow[]): string {
   return `rows/${hash.digest('hex').slice(0, 32)}`;
 }
 
-function isFailure(thrown: unknown): boolean {
-  return thrown instanceof CallFailed || thrown instanceof BadRequest;
-}
-
-/** A busy service holds the job, and costs it no attempt. */
-function holding(thrown: unknown): unknown {
-  if (!(thrown instanceof ServiceBusy)) return thrown;
-  const { waitMs, message } = thrown;
-  return new PolarisError('SERVICE_UNAVAILABLE', waitMs === null ? message : retryAfterText(waitMs, message));
+/** A 500 or no answer, rather than an address or a key that is refused. */
+function mayBeOfOneRow(thrown: unknown): boolean {
+  return thrown instanceof CallFailed && !thrown.isFinal && thrown.effect !== 'none';
 }

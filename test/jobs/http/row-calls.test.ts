@@ -4,13 +4,16 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import fc from 'fast-check';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { InputRow } from '../../../jobs/http/calls.ts';
 import { membersOf } from '../../../jobs/http/json-slices.ts';
 import type { HttpMetadata } from '../../../jobs/http/metadata.ts';
 import { RowCalls } from '../../../jobs/http/row-calls.ts';
 import { SharedProgress } from '../../../src/jobhost/protocol/shared-progress.ts';
 import { RunningTask } from '../../../src/jobhost/thread/running-task.ts';
+
+// The pauses between the sends of a request.
+vi.mock('node:timers/promises', () => ({ setTimeout: async () => {} }));
 
 type Reply = { readonly status?: number; readonly headers?: Record<string, string>; readonly body?: string };
 
@@ -21,7 +24,7 @@ const rowsOf = (...texts: string[]): InputRow[] =>
   texts.map((text) => ({ value: () => JSON.stringify(text), object: () => JSON.stringify({ text }) }));
 const done = (...texts: string[]) => texts.map((text) => ({ kind: 'done', values: [text] }));
 
-async function started(reply: (texts: string[]) => Reply, metadata: Partial<HttpMetadata> = {}) {
+async function started(reply: (texts: string[]) => Reply, metadata: Partial<HttpMetadata> = {}, attempts = 0) {
   const seen: string[] = [];
   const keys: unknown[] = [];
   const server = createServer(async (request, response) => {
@@ -36,7 +39,7 @@ async function started(reply: (texts: string[]) => Reply, metadata: Partial<Http
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
   const task = new RunningTask({
     order: {
-      ...{ epoch: 1, job: 'job', start: 0, end: 1, cursor: 0, attempts: 0, metadata: '{}' },
+      ...{ epoch: 1, job: 'job', start: 0, end: 1, cursor: 0, attempts, metadata: '{}' },
       options: { delivery: 'exactly-once', commitEvery: 1 },
     },
     ...{ progress: SharedProgress.create(0, 1, 1, Number.POSITIVE_INFINITY), worker: 'w1', codeHash: 'code' },
@@ -77,6 +80,42 @@ test('a bad row fails alone, and no answer is asked for twice', async () => {
   const failed = { kind: 'failed', isFinal: true, error: expect.stringMatching(/400 Bad Request: no$/) };
   expect((await calls.call(rowsOf(...'abcde'))).outcomes).toEqual([...done('A', 'B'), failed, ...done('D', 'E')]);
   expect(seen).toEqual(['abcd', 'ab', 'cd', 'c', 'd', 'e']);
+});
+
+test.each([
+  [0, {}, 'abcd', ['abcd', 'e']],
+  [1, {}, 'c', ['abcd', 'ab', 'cd', 'c', 'd', 'e']],
+  [1, { chunk: 5, chunkBytes: '["a","b","c"]'.length }, 'c', ['abc', 'a', 'bc', 'b', 'c', 'de']],
+])('after %i attempts with %j, a row that gets a 500 fails the rows %s', async (attempts, metadata, failed, sent) => {
+  const reply = (texts: string[]) => (texts.includes('c') ? { status: 500 } : upper(texts));
+  const { calls, seen } = await started(reply, metadata, attempts);
+  const { outcomes } = await calls.call(rowsOf(...'abcde'));
+  const expected = (text: string) =>
+    failed.includes(text) ? { kind: 'failed', isFinal: false } : done(text.toUpperCase())[0];
+  expect(outcomes).toMatchObject([...'abcde'].map(expected));
+  expect([...new Set(seen)]).toEqual(sent);
+});
+
+test('a service that fails every request gets the first row alone, and not each', async () => {
+  const { calls, seen } = await started(() => ({ status: 500 }), { chunk: 64 }, 1);
+  const { outcomes } = await calls.call(rowsOf(...Array.from({ length: 64 }, (_, at) => `${at},`)));
+  expect(outcomes).toMatchObject(Array(64).fill({ kind: 'failed', isFinal: false }));
+  expect([seen.includes('0,'), new Set(seen).size]).toEqual([true, 25]);
+});
+
+test('a secret that is missing pauses the job, unless the row names the host', async () => {
+  const headers = { authorization: 'Bearer {secret.models}' };
+  const why = expect.stringContaining('there is no secret "models"');
+  const { calls, task, seen } = await started(upper, { headers });
+  const pause = vi.spyOn(task, 'pauseJob');
+  const { outcomes, interruption } = await calls.call(rowsOf('a'));
+  expect([outcomes, seen, pause.mock.calls]).toEqual([[null], [], [[why]]]);
+  expect(interruption?.thrown).toBe(pause.mock.results[0]?.value);
+  const byRow = new RowCalls(task, { url: 'http://{row.text}/', headers }, {});
+  expect(await byRow.call(rowsOf('localhost'))).toEqual({
+    outcomes: [{ kind: 'failed', isFinal: false, error: why }],
+    interruption: null,
+  });
 });
 
 test.each([
