@@ -173,7 +173,9 @@ test('a task pauses its job, and a change that the job type refuses has no effec
   const file = tableWith({ start: 0, end: 1 });
   const { id } = await submit(file, { metadata: { file, gate: 'pause' } });
   expect(await untilReason(id, /^the gate is broken$/)).toMatchObject({ state: 'paused', progress: { failed: 0 } });
-  await expect(client.set(id, {}, { file: 'other' })).rejects.toThrow(/file cannot change.*tolerate, gate, size can/);
+  await expect(client.set(id, {}, { file: 'other' })).rejects.toThrow(
+    /file cannot change.*tolerate, pauseAfter, gate, size can/,
+  );
   await expect(client.set(id, {}, { size: 'large' })).rejects.toThrow('metadata.size must be integer');
   await expect(client.set(id, { priority: 3 }, { gate: 'ajar' })).rejects.toThrow(/BAD_METADATA.*cannot be ajar/);
   expect(await client.show(id)).toMatchObject({ metadata: { gate: 'pause' }, controls: { priority: 0 } });
