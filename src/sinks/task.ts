@@ -20,12 +20,16 @@ export interface FenceStore<V> {
   drop(): Promise<void>;
 }
 
-export async function openTask<V>(store: FenceStore<V>, range: Range, epoch: Epoch): Promise<FencedTask<V>> {
+/** A range, which may be a running task. */
+type Opened = Range & { throwIfDenied?(): void };
+
+export async function openTask<V>(store: FenceStore<V>, range: Opened, epoch: Epoch): Promise<FencedTask<V>> {
   checkRange(range);
   checkEpoch(epoch);
   const done = await store.open({ start: range.start, end: range.end }, epoch);
   const pushMany = async (first: Point, values: readonly V[]): Promise<number> => {
     if (values.length === 0) return 0;
+    range.throwIfDenied?.();
     checkRange({ start: first, end: first + values.length });
     let count = 0;
     for (let from = 0; from < values.length; from += SINK_BATCH_POINTS_MAX) {

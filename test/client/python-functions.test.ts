@@ -26,6 +26,14 @@ def takes(point, task):
     except InterruptedError: pass
 async def takes_later(point, task):
     for taken in await asyncio.gather(task.take_async(), task.take_async(tokens=9)): taken.settle(tokens=1)
+async def gives_up(point, task):
+    waiting = asyncio.ensure_future(task.take_async(requests=1, tokens=9))
+    await asyncio.sleep(0)
+    waiting.cancel()
+    (await task.take_async(requests=1, tokens=9)).settle(tokens=2)
+def rejects_stop(point, task):
+    try: task.take(requests=1, tokens=9).settle(tokens=2)
+    except InterruptedError as error: raise NonRetryable(str(error))
 def is_refused(point, task):
     task.take()
     raise RetryAfter(2)
@@ -140,6 +148,7 @@ describe.each([
     ['takes', true],
     ['takes', false],
     ['takes_later', true],
+    ['gives_up', true],
   ])('calls are settled and reported: %s, metered: %s', async (name, metered) => {
     expect(await run(name, { metered })).toMatchObject({ kind: 'complete', spent: { requests: 2, tokens: 4 } });
   });
@@ -155,16 +164,19 @@ describe.each([
     expect(demands.at(-1)?.body).toMatchObject({ calls: 1, refusals: 1, retryAfterMs: 2_000 });
   });
 
-  test('the wait for a turn is no timeout, and a point that is stopped in it is not done', async () => {
-    node.admitted = 1;
-    onTestFinished(() => void Object.assign(node, { admitted: Number.POSITIVE_INFINITY, instructions: {} }));
-    const epoch = node.grant('takes', { metered: true, taskTimeoutMs: 600 });
-    // Each poll takes 20 ms.
-    await node.until(() => node.requests.filter(({ path }) => path === `${epoch}/demand`).length > 35);
-    node.instructions = { release: [epoch] };
-    expect(await node.ending(epoch)).toMatchObject({ kind: 'release', cursor: 1, spent: { requests: 1, tokens: 2 } });
-    expect(node.requests.some(({ path }) => path === `${epoch}/fail`)).toBe(false);
-  });
+  test.each(['takes', 'rejects_stop'])(
+    'the wait for a turn is no timeout, and a point that is stopped in it is not done: %s',
+    async (name) => {
+      node.admitted = 1;
+      onTestFinished(() => void Object.assign(node, { admitted: Number.POSITIVE_INFINITY, instructions: {} }));
+      const epoch = node.grant(name, { metered: true, taskTimeoutMs: 600 });
+      // Each poll takes 20 ms.
+      await node.until(() => node.requests.filter(({ path }) => path === `${epoch}/demand`).length > 35);
+      node.instructions = { release: [epoch] };
+      expect(await node.ending(epoch)).toMatchObject({ kind: 'release', cursor: 1, spent: { requests: 1, tokens: 2 } });
+      expect(node.requests.some(({ path }) => path === `${epoch}/fail`)).toBe(false);
+    },
+  );
 
   test('the lines of a task fit into one request, which marks those of a failed attempt', async () => {
     const epoch = node.grant('chatty');

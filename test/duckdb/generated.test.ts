@@ -153,7 +153,7 @@ const query = filled(
     'SELECT $3 AS x, $4 FROM t WHERE $2',
     'SELECT $5, $3 AS x FROM t WHERE $2 GROUP BY $5 HAVING $4 IS NOT NULL',
     'SELECT $5 AS k, sum($3) OVER () AS x FROM t GROUP BY 1',
-    'SELECT $1 AS x, sum($1) OVER (PARTITION BY s ORDER BY $5 DESC) AS r, rank() OVER (ORDER BY $5) AS n FROM t',
+    'SELECT $1 AS x, sum($1) OVER (PARTITION BY s ORDER BY $5 DESC NULLS LAST) AS r, rank() OVER (ORDER BY $5) AS n FROM t',
     'WITH g AS (SELECT $5 AS k, $3 AS n FROM t GROUP BY 1) SELECT k, n - 3 AS x FROM g',
     'SELECT $1 AS x, o.k FROM t LEFT JOIN (SELECT i AS k FROM t WHERE $2) o ON o.k = t.b',
     'SELECT $3 AS x FROM t UNION ALL SELECT $1 FROM t',

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { SharedProgress } from '../../src/jobhost/protocol/shared-progress.ts';
 import { RunningTask } from '../../src/jobhost/thread/running-task.ts';
+import { MemorySink } from '../../src/sinks/memory.ts';
 
 function taskOf(options: { dryRun?: boolean; pointsPerSecond?: number }, end = 1e12): RunningTask {
   return new RunningTask({
@@ -60,6 +61,13 @@ test.each<[string, Point]>([
   ['goes on', () => {}],
   ['acknowledges', (task) => task.acknowledge()],
   ['commits', (task) => expect(task.commit()).rejects.toMatchObject({ name: 'AbortError' })],
+  [
+    'pushes to a fenced sink',
+    async (task) => {
+      const fenced = await new MemorySink<string>().open(task, task.epoch);
+      await expect(fenced.push(0, 'fallback')).rejects.toMatchObject({ name: 'AbortError' });
+    },
+  ],
   ['skips', (task) => task.skipTo(50)],
 ])('a point whose take was rejected is not done if the code catches that and %s', async (_what, point) => {
   const task = taskOf({});

@@ -234,9 +234,14 @@ export class RunningTask implements BatchTask {
   async commit(): Promise<void> {
     await this.#awaitEmits();
     this.acknowledge();
-    if (this.#isDenied && this.#begun > this.#cursor) throw this.#signal.reason ?? stopReason();
+    this.throwIfDenied();
     const reached = await this.#await(() => this.#options.progress.committed >= this.#cursor);
     if (!reached) throw this.#signal.reason;
+  }
+
+  /** For fenced sinks, which would keep what code makes of a point whose `take` was rejected. */
+  throwIfDenied(): void {
+    if (this.#isDenied && this.#begun > this.#cursor) throw this.#signal.reason ?? stopReason();
   }
 
   /** For the job type `http`; not part of the public `TaskContext`. */

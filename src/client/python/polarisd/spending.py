@@ -44,10 +44,21 @@ class Taker:
         return self._request(_estimate(estimate, amounts)).result()
 
     async def take_async(self, estimate: Mapping[str, float] | None = None, /, **amounts: float) -> Taken:
-        """As `take`, for a coroutine."""
+        """As `take`, for a coroutine. A wait that is cancelled costs nothing."""
         import asyncio
 
-        return await asyncio.wrap_future(self._request(_estimate(estimate, amounts)))
+        units = _estimate(estimate, amounts)
+        turn = self._request(units)
+
+        def give_back(ended: Future[Taken]) -> None:
+            if ended.exception() is None:
+                ended.result().settle(dict.fromkeys(units, 0))
+
+        try:
+            return await asyncio.wrap_future(turn)
+        except asyncio.CancelledError:
+            turn.add_done_callback(give_back)
+            raise
 
     def _request(self, estimate: Units) -> Future[Taken]:
         raise NotImplementedError

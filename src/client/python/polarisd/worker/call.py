@@ -107,7 +107,7 @@ def _outcome_of(error: BaseException, task: Task) -> Outcome:
         return Outcome("release", {"error": text_of(error), "retryAfterMs": round(1000 * seconds)})
     if isinstance(error, ServiceUnavailable):
         return Outcome("release", {"error": text_of(error)})
-    if isinstance(error, NonRetryable):
+    if isinstance(error, NonRetryable) and not task._has_seen_stop:
         return final_failure(error)
     task.log(traceback.format_exc())
     if task._has_seen_stop:
