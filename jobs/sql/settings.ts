@@ -65,6 +65,9 @@ export function readSettings(metadata: SqlMetadata): Settings {
   const { table, key, select, statement, check, fenceSchema } = metadata;
   const { batchSeconds = 0.05, batchRows = ROWS_MAX, lockSeconds = 2, pauseSeconds = 0 } = metadata;
   checkComputeFields(metadata);
+  if (select !== undefined && metadata.wrongRowsMax !== undefined) {
+    throw new Error('"wrongRowsMax" is not for a job with "select", where wrong rows count like other failures');
+  }
   if (statement === undefined && (check === undefined) === (select === undefined)) {
     const why = 'a job without "statement" exports the rows of "select" or lists those of "check", and not both';
     throw new Error(check === undefined ? 'the metadata needs a "statement", or a "check" or a "select"' : why);

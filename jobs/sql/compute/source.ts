@@ -59,10 +59,10 @@ export class Source {
     this.key = key.includes(-1) ? [] : key;
   }
 
-  /** @throws TooMuch, and errors of the server */
+  /** @throws TooMuch, and errors of the server, also for a warning that means a changed value */
   async read(session: Session, bounds: Bounds, limits: Limits): Promise<Read> {
     const { text, values } = bind(this.#select, this.#table, bounds);
-    const query = () => session.query(this.#queryOver(text), values);
+    const query = () => session.change(this.#queryOver(text), values);
     const { rows } = await reading(session, query, { ...limits, readOnly: true });
     if (rows.length > READ_ROWS_MAX || rows.some((row) => row['upto'] === null)) throw new TooMuch();
     const ordered = rows.toSorted((one, other) => Number(one['upto']) - Number(other['upto']));

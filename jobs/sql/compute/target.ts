@@ -108,6 +108,7 @@ export class Statements implements Target<string> {
       const written = statements.map((statement, at) =>
         this.#written(connected, statement, counts[at] ?? 0, outputs.length),
       );
+      // Exact only if the server counts 1 for each row that is written: it does not say which rows those are.
       unwritten += Math.max(0, answered - Math.max(0, ...written));
       return { changed, unwritten };
     });

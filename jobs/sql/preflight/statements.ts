@@ -4,6 +4,7 @@
 import { errorText } from '../../../src/base/errors.ts';
 import { ask, codeOf } from '../connection/session.ts';
 import { outerKeys } from '../keys/key-queries.ts';
+import { acrossBatches } from '../syntax/across.ts';
 import { cutMistake, rangeColumns, rangeMistakes } from '../syntax/range.ts';
 import { bind, type Statement, usesRows } from '../syntax/statement.ts';
 import { isSameName, levelsOf, namesIn, type Term, termsOf } from '../syntax/syntax.ts';
@@ -139,8 +140,17 @@ export async function checkTexts(subject: Subject): Promise<void> {
     if (cut !== null && settings.statements.length === 0 && settings.select === null)
       warn(`in the check, ${cut}; not all wrong rows are listed`);
     await checkRangeColumn(subject, query);
+    if (query.statement === settings.select) checkAcrossBatches(subject, query);
   }
   await checkAssignments(subject);
+}
+
+function checkAcrossBatches({ table, refuse }: Subject, { terms }: Query): void {
+  const key = table.columns.map(({ name }) => name);
+  const across = acrossBatches(terms, key);
+  if (across === null) return;
+  const why = `in the select, ${across} applies to each batch, not to the whole table`;
+  refuse('range', `${why}; compute only among the rows of one ${key.join(', ')}`);
 }
 
 /** The range may also be on a column of another table, such as a foreign key. */

@@ -20,6 +20,8 @@ type Parameter = ':start' | ':end';
 interface Comparison {
   /** One, or those of a list in brackets. */
   readonly columns: readonly string[];
+  /** The same with their qualifiers. */
+  readonly paths: readonly (readonly string[])[];
   readonly operator: string;
 }
 
@@ -63,6 +65,12 @@ export function rangeColumns(terms: readonly Term[]): readonly (readonly string[
   return uses.every((use) => use !== null) ? uses.map(({ columns }) => columns) : null;
 }
 
+/** For each comparison with `:start` outside of brackets, its columns with their qualifiers. */
+export function startPaths(terms: readonly Term[]): readonly Comparison['paths'][] {
+  const uses = terms.map(({ word }, at) => (word === ':start' ? comparisonAt(terms, at) : null));
+  return uses.filter((use) => use !== null).map(({ paths }) => paths);
+}
+
 function usesOf(terms: readonly Term[], parameter: Parameter): readonly (Comparison | null)[] {
   return levelsOf(terms).flatMap((level) =>
     level.flatMap(({ word }, at) => (word === parameter ? [comparisonAt(level, at)] : [])),
@@ -81,7 +89,9 @@ function comparisonAt(terms: readonly Term[], at: number): Comparison | null {
     const columns = names.flatMap(([name, ...more]) => (more.length > 0 ? [] : (name?.path.slice(-1) ?? [])));
     // A name before brackets is a function.
     const isCall = operand.word === '(' && !/^(WHERE|AND|OR|ON|ROW|;)$/.test(beyond);
-    return columns.length === names.length && !isCall ? { columns, operator } : null;
+    return columns.length === names.length && !isCall
+      ? { columns, paths: names.map(([name]) => name?.path ?? []), operator }
+      : null;
   };
   const mirrored = MIRRORED[word(next)];
   if (mirrored !== undefined) return BOUNDARY.test(word(-1)) ? comparison(next + 1, mirrored) : null;

@@ -489,6 +489,17 @@ describeEach(ALL_SERVERS, (server) => {
     expect([String(error), await bodies('n <> 0')]).toEqual([expect.stringContaining('changes 40 rows'), []]);
   });
 
+  if (!isPostgres) {
+    test('a row whose select has a warning fails alone, unless warnings are allowed', async () => {
+      const { table, metadata, bodies } = await docs(4);
+      const select = `SELECT id, body, CAST(if(id = 3, body, '1') AS DECIMAL) AS one FROM ${table} WHERE ${RANGE}`;
+      const { setAside } = await run({ ...metadata, ...http(), select });
+      expect(setAside).toMatchObject([{ start: 3, end: 4, error: expect.stringMatching(/warning .*DECIMAL/) }]);
+      expect([await bodies('n <> 1'), paid]).toEqual([['b3'], ['b1', 'b2', 'b4']]);
+      expect((await exported({ url: metadata.url, table, select, allow: ['warnings'] })).rows).toHaveLength(4);
+    });
+  }
+
   if (server.name === 'PostgreSQL') {
     const vectors = (rows: readonly Row[]) => rows.map(() => ({ vector: [1] }));
     const taking: JobFunction<Row[]> = async (rows, { take }) =>
@@ -554,6 +565,8 @@ describeEach(ALL_SERVERS, (server) => {
       [{ statement: `UPDATE ${table} SET n = (SELECT max(r.id) FROM :rows r)` }, 'has no condition'],
       [{ command: ['cat'] }, 'this has "http" and "command"'],
       [{ chunk: 5 }, 'write http.chunk'],
+      [{ select: `SELECT min(id) AS id, body FROM ${table} WHERE ${RANGE} GROUP BY body` }, 'applies to each batch'],
+      [{ wrongRowsMax: 3 }, 'not for a job with "select"'],
     ];
     for (const [fields, why] of mistakes)
       await expect(preflight({ ...metadata, ...http(), ...fields })).rejects.toThrow(why);

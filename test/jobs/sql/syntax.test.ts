@@ -2,6 +2,7 @@
  * What the text of a statement says about its range and its writes.
  */
 import { expect, test } from 'vitest';
+import { acrossBatches } from '../../../jobs/sql/syntax/across.ts';
 import type { Dialect } from '../../../jobs/sql/syntax/dialect.ts';
 import { cutMistake, rangeColumns, rangeMistakes } from '../../../jobs/sql/syntax/range.ts';
 import { termsOf } from '../../../jobs/sql/syntax/syntax.ts';
@@ -47,6 +48,47 @@ test.each([
   [`id IN (SELECT id FROM t WHERE (${RANGE}) FOR UPDATE SKIP LOCKED)`, 'SKIP LOCKED'],
 ])('%s cuts the batch', (condition, cut) => {
   expect(cutMistake(where(condition), 500)).toContain(`${cut} leaves out`);
+});
+
+const FROM = `FROM t WHERE ${RANGE}`;
+const JOINED = 'FROM t JOIN u ON u.doc = t.id WHERE (t.id >= :start AND t.id < :end)';
+const across = (select: string) => acrossBatches(termsOf(select, 'postgres'), ['id']);
+
+test.each([
+  `SELECT id, a IS DISTINCT FROM b, 'x OFFSET 1' ${FROM} OFFSET 0`,
+  `SELECT DISTINCT g, id AS doc ${FROM}`,
+  `SELECT DISTINCT t.* ${JOINED}`,
+  `SELECT DISTINCT ON (t.id) u.g ${JOINED} ORDER BY t.id, u.at`,
+  `SELECT u.doc, string_agg(DISTINCT u.g, '') ${JOINED} GROUP BY u.doc HAVING count(*) > 1`,
+  `SELECT g, id, count(*) ${FROM} GROUP BY 1, 2`,
+  `SELECT id AS doc, count(*) ${FROM} GROUP BY doc`,
+  'SELECT doc, count(*) FROM u WHERE doc >= :start AND doc < :end GROUP BY doc',
+  `SELECT sum(n) FILTER (WHERE a) OVER (PARTITION BY t.id ORDER BY n), rank() OVER w ${JOINED} WINDOW w AS (PARTITION BY t.id)`,
+  `SELECT id, (SELECT count(*) FROM u WHERE doc = t.id) ${FROM} AND g IN (SELECT DISTINCT g FROM u OFFSET 1)`,
+  `WITH b AS (SELECT id ${FROM}) SELECT b.id, (SELECT max(n) FROM u WHERE doc = b.id) FROM b GROUP BY b.id`,
+  `SELECT id ${FROM} UNION SELECT id ${FROM}`,
+  `SELECT g ${FROM} UNION ALL SELECT g ${FROM}`,
+])('%s is right in batches', (select) => {
+  expect(across(select)).toBeNull();
+});
+
+test.each([
+  [`SELECT DISTINCT g ${FROM}`, 'DISTINCT'],
+  [`SELECT DISTINCT ON (g) id ${FROM}`, 'DISTINCT'],
+  [`SELECT DISTINCT u.* ${JOINED.replace('u.doc = t.id', 'a')}`, 'DISTINCT'],
+  [`SELECT DISTINCT g FROM (SELECT * ${FROM}) x`, 'DISTINCT'],
+  [`SELECT g, min(id) ${FROM} GROUP BY 1 ORDER BY g, id`, 'GROUP BY'],
+  [`SELECT count(*) ${FROM} GROUP BY id / 10`, 'GROUP BY'],
+  [`SELECT u.id, count(*) ${JOINED} GROUP BY u.id`, 'GROUP BY'],
+  ['SELECT a FROM t WHERE (a, b) >= :start AND (a, b) < :end GROUP BY a', 'GROUP BY'],
+  [`WITH b AS (SELECT * ${FROM}) SELECT round(avg(n)) FROM b`, 'avg()'],
+  [`SELECT id, 1 + (row_number() OVER (ORDER BY id)) ${FROM}`, 'window'],
+  [`SELECT id, rank() OVER w ${FROM} WINDOW w AS (PARTITION BY g ORDER BY id)`, 'window'],
+  [`SELECT g ${FROM} UNION SELECT h ${FROM}`, 'UNION'],
+  [`SELECT id ${FROM} OFFSET 10`, 'OFFSET'],
+  [`SELECT id ${FROM} LIMIT 1, 9999999`, 'OFFSET'],
+])('%s applies to each batch', (select, cause) => {
+  expect(across(select)).toContain(cause);
 });
 
 test('the columns of the range are known only if each use is a plain comparison', () => {
