@@ -446,7 +446,10 @@ describeEach(ALL_SERVERS, (server) => {
       const metadata = { url: urlOf(user), table: 'shared', statement, fenceSchema: 'progress' };
       const refusal = await verdict(statement, metadata);
       await sql(...(/^refused.*polaris_fence.*?: (GRANT .*); or name/.exec(refusal)?.[1] ?? refusal).split('; '));
-      expect(await verdict(statement, metadata)).toBe('accepted');
+      // MySQL has a binary log, and the progress is in another database.
+      expect(await verdict(statement, metadata)).toMatch(
+        server.name === 'MySQL' ? /^warned: the progress is in/ : /^accepted$/,
+      );
       expect(await runLease({ job: user, ...(await planLease(metadata)) })).toMatchObject({ error: null });
     }
     expect(await numberOf('SELECT count(*) FROM shared WHERE n = 2')).toBe(ROWS);
