@@ -28,8 +28,8 @@ function append(bench: LeaderBench, rows: number, answers: Result<readonly Appen
   bench.leader.appends.add({ stream: 'lines', handle, stamp, appends }, (result) => answers.push(result));
 }
 
-test('a task ends where a column was widened, and only the later one gets the new type', () => {
-  const bench = streaming();
+/** Appends two rows, widens a column, and appends two more. */
+function widen(bench: LeaderBench): void {
   const groupOf = (schema: string) => {
     const stamp = bench.pen.table.appliedIndex;
     const appends = [{ producer: null, sequence: 0, rows: 2 }];
@@ -41,6 +41,19 @@ test('a task ends where a column was widened, and only the later one gets the ne
   bench.pen.apply({ kind: 'set-stream', name: 'lines', changes: {}, create: false, seal: false, columns });
   bench.leader.appends.add(groupOf(to), () => {});
   bench.run();
+}
+
+test('an older worker gets no rows of a stream whose columns have changed, and the job says so', () => {
+  const bench = streaming();
+  bench.protocols.set('w1', SINCE.columnChanges - 1);
+  widen(bench);
+  expect(bench.pen.job().tasks).toEqual([]);
+  expect(bench.leader.blockedReason(jobId(1))).toContain('upgrade the workers');
+});
+
+test('a task ends where a column was widened, and only the later one gets the new type', () => {
+  const bench = streaming();
+  widen(bench);
   const orders = bench.take('leases').flatMap(({ orders }) => orders);
   expect(orders.map(({ start, end, columns }) => [start, end, columns])).toEqual([
     [0, 2, undefined],

@@ -12,6 +12,7 @@ import { createPrng, type Prng } from '../../src/base/prng.ts';
 import { SINCE } from '../../src/base/protocol.ts';
 import type { JobId } from '../../src/base/types.ts';
 import { SNAPSHOT_LOST_TICKS } from '../../src/raft/progress.ts';
+import { qualified } from '../../src/state/namespaces/namespace.ts';
 import { AnnotationClient } from './annotation-client.ts';
 import { ApprovalClient, TOKENS } from './approval-client.ts';
 import { Client } from './clients.ts';
@@ -314,7 +315,10 @@ function unfinished(world: World): JobId[] {
   return [...auditor.table.jobs()].flatMap((job) => {
     // In the end each job is approved.
     const isOpen = job.state === 'pending' || job.state === 'running' || job.submitter !== null;
-    if (job.spec.stream !== undefined && world.workersSince(SINCE.streams).length === 0) return [];
+    const { stream, namespace, inputName } = job.spec;
+    const changes = auditor.table.stream(qualified(namespace, inputName ?? ''))?.columnChanges.length;
+    const since = changes ? SINCE.columnChanges : SINCE.streams;
+    if (stream !== undefined && world.workersSince(since).length === 0) return [];
     if (job.spec.partitions !== undefined && world.workersSince(SINCE.partitions).length === 0) return [];
     return isOpen && !control.isExcused(job, FAR_MS) && !admission.isExcused(job) ? [job.spec.id] : [];
   });

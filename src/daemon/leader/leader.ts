@@ -342,7 +342,11 @@ export class Leader {
     if (job === undefined) return null;
     const { spec } = job;
     const { name, options } = spec;
-    const workerProtocol = Math.max(spec.workerProtocol ?? 0, isMetered(job.controls) ? SINCE.namedLimits : 0);
+    const workerProtocol = Math.max(
+      spec.workerProtocol ?? 0,
+      isMetered(job.controls) ? SINCE.namedLimits : 0,
+      this.#hasChangedColumns(spec) ? SINCE.columnChanges : 0,
+    );
     if (workerProtocol === 0) return null;
     const versions = [...table.workers()]
       .filter(({ slots, labels }) => slots > 0 && hasLabels(labels, options.requires))
