@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
 import { errorText, waitReason } from '../../../src/base/errors.ts';
 import type { Range } from '../../../src/base/types.ts';
-import { answersOf, rowsOf, valueColumn } from '../../../src/jobhost/function/answers.ts';
+import { answersOf, isReordered, REORDERED, rowsOf, valueColumn } from '../../../src/jobhost/function/answers.ts';
 import type { FunctionContext, JobFunction } from '../../../src/jobhost/function/function-context.ts';
 import { collecting } from '../../../src/jobhost/function/generator-function.ts';
 import { placeIn, showSourceLines } from '../../../src/jobhost/protocol/source-lines.ts';
@@ -67,8 +67,11 @@ export function functionStep(task: Task, columns: readonly Column[], called: Job
   ): Promise<void> => {
     const own = rows.slice(start, end);
     const { context, isInterrupted } = contextOf(task, own, turn);
-    const returned = await called(chunk === undefined ? inputOf(own[0]!) : own.map(inputOf), context);
+    const inputs = own.map(inputOf);
+    const list = [...inputs];
+    const returned = await called(chunk === undefined ? inputs[0]! : list, context);
     if (isInterrupted()) throw task.signal.reason;
+    if (isReordered(list, inputs)) throw task.pauseJob(REORDERED);
     // A list that gets no answer is most often a forgotten `return`.
     const answers = chunk === undefined ? [returned] : answersOf(returned ?? 'nothing', own.length);
     for (const [at, answer] of answers.entries()) {

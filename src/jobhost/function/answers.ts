@@ -44,3 +44,12 @@ export function isList(value: unknown): value is ArrayLike<unknown> {
   if (Array.isArray(value)) return true;
   return ArrayBuffer.isView(value) && !(value instanceof Uint8Array || value instanceof DataView);
 }
+
+export const REORDERED = 'the function has reordered its list; sort a copy, and answer in the order of the rows';
+
+/** Answers are matched by their place, so after `rows.sort()` they would go to other rows. A list may be emptied or overwritten. */
+export function isReordered(list: readonly unknown[], given: readonly unknown[]): boolean {
+  if (list.length !== given.length || list.every((row, at) => row === given[at])) return false;
+  const rows = new Set(list);
+  return given.every((row) => rows.has(row));
+}

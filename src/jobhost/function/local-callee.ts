@@ -3,6 +3,7 @@
  */
 import type { Point } from '../../base/types.ts';
 import { rowReader } from '../../data/rows/input-values.ts';
+import { isReordered, REORDERED } from './answers.ts';
 import { type Callee, type CallingTask, idempotencyKey, type Series } from './callee.ts';
 import type { FunctionContext, JobFunction } from './function-context.ts';
 
@@ -42,10 +43,13 @@ export class LocalCallee implements Callee {
     for (let point = start; point < end && !signal.aborted; point = isChunk ? end : point + 1) {
       const context = new CallContext(members, series, point, isChunk ? end : null);
       try {
-        const returned = called(isChunk ? Array.from({ length: end - start }, next) : next(), context);
+        const given = isChunk ? Array.from({ length: end - start }, next) : null;
+        const list = given && [...given];
+        const returned = called(list ?? next(), context);
         const value = isThenable(returned) ? await returned : returned;
         if (!this.#open.has(series)) return;
         if (CallContext.isInterrupted(context)) throw signal.reason;
+        if (given && list && Array.isArray(value) && isReordered(list, given)) throw task.pauseJob(REORDERED);
         series.returned(value);
       } catch (thrown) {
         if (this.#open.has(series)) series.threw(thrown);

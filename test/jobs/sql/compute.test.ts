@@ -278,7 +278,7 @@ describeEach(ALL_SERVERS, (server) => {
   });
 
   test.each<[string, JobFunction<Row[]>, string]>([
-    ['in another order', (rows) => rows.reverse().map(({ id }) => ({ id, vector: [1] })), 'not that of its row'],
+    ['in another order', (rows) => rows.toReversed().map(({ id }) => ({ id, vector: [1] })), 'not that of its row'],
     ['that are too few', (rows) => rows.slice(1), 'got a list of 2 and returned a list of 1'],
     ['that are missing', () => {}, 'returned no list'],
     ['that are two for a row', (rows) => rows.map(() => [{ vector: [1] }, { vector: [2] }]), 'can store only one'],
@@ -530,6 +530,13 @@ describeEach(ALL_SERVERS, (server) => {
       };
       const { error } = await run({ ...metadata, ...transform(catching), chunk: 2 });
       expect([error, await bodies('n <> 0')]).toMatchObject([{ name: 'AbortError' }, []]);
+    });
+
+    test('nothing is written for a function that reorders its list', async () => {
+      const { metadata, bodies } = await docs(2);
+      const reversing: JobFunction<Row[]> = (rows) => vectors(rows.reverse());
+      const { error } = await run({ ...metadata, ...transform(reversing), chunk: 2 });
+      expect([String(error), await bodies('n <> 0')]).toEqual([expect.stringContaining('has reordered its list'), []]);
     });
 
     test('polaris run sends the transform, sets a bad row aside, and says what was not written', async () => {
