@@ -3,11 +3,11 @@
  *
  * A new field or kind of message, log entry or snapshot needs a row here and golden files (test/golden/main.ts); so does a new
  * rule of the state machine. It takes effect once all members know its version, and for a task once its worker does. A version
- * takes further rows until it is released: 1 is commit c1b8854, and 6 is e3ef97b.
+ * takes further rows until it is released: 1 is commit c1b8854, 6 is e3ef97b, and 7 is 73bea397.
  */
 
 /** The version of this build, and the oldest that it supports. */
-export const PROTOCOL = 7;
+export const PROTOCOL = 8;
 export const PROTOCOL_MIN = 1;
 
 export const SINCE = {
@@ -118,6 +118,9 @@ export const SINCE = {
   trials: 7,
   /** Named limits, the controls `limits`, `budget` and `rate`, and what jobs spend. */
   namedLimits: 7,
+
+  /** A job starts with the rows that an earlier job has done, and with the idempotency keys of those that it has begun. */
+  reuse: 8,
 } as const;
 
 /**

@@ -13,8 +13,7 @@ import { countOf, plainText, pointsOf, renderSeconds } from '../terminal/render.
 import { exitAfter } from '../terminal/stops.ts';
 import { isReplaceable } from './changed-code.ts';
 import type { Followed } from './follow-job.ts';
-import type { Call, Start } from './job-start.ts';
-import type { Interruption } from './place.ts';
+import type { Call, Interruption, Start } from './place.ts';
 import { isProven, proofLine } from './proof.ts';
 
 /** For a job that has ended or paused itself. */

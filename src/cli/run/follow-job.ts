@@ -8,8 +8,7 @@ import { followResult, type ResultChoice } from '../job/result-output.ts';
 import { withHintedReason } from '../terminal/io.ts';
 import { causeOf } from '../terminal/stops.ts';
 import { WaitNotes } from '../terminal/wait-notes.ts';
-import type { Call } from './job-start.ts';
-import type { Interruption } from './place.ts';
+import type { Call, Interruption } from './place.ts';
 import type { RunScreen } from './run-screen.ts';
 
 /** Between two looks at the job. */

@@ -14,12 +14,12 @@ import { PolarisError } from '../../base/errors.ts';
 import { reportingCode } from '../job/job-code.ts';
 import type { Submission } from '../job/job-request.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import { countOf, pointsOf, renderSettings } from '../terminal/render.ts';
+import { countOf, pointsOf } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
-import { adjustmentsOf } from './adjustments.ts';
 import { refuseUnfinished, tableOf } from './backfills.ts';
 import { changedCodeError, hasOtherCode, isReplaceable } from './changed-code.ts';
-import type { Engine, Place } from './place.ts';
+import { continueJob, waitsForOthers } from './continue-job.ts';
+import type { Call, Engine, Start } from './place.ts';
 import { defaultOptions } from './program-defaults.ts';
 import type { Work } from './work.ts';
 
@@ -28,22 +28,6 @@ const RUN_LABEL = 'polaris-run';
 const JOBS_SEEN = 10;
 /** The ids of the jobs of one command end alike, so a job to which the label was copied does not pass for one of them. */
 const SHARED_DIGITS = 12;
-
-export interface Start {
-  readonly job: JobJson;
-  /** `stored`: it has ended, and nothing of it runs again. */
-  readonly how: 'new' | 'continued' | 'stored';
-  /** Failed points that run again. */
-  readonly retried: number;
-}
-
-export interface Call {
-  readonly io: CliIo;
-  readonly place: Place;
-  readonly engine: Engine;
-  readonly work: Work;
-  readonly signal: AbortSignal;
-}
 
 /** @throws PolarisError WRONG_STATE or JOB_NOT_FOUND where only `--again` helps, and as a submit */
 export async function startJob(call: Call): Promise<Start> {
@@ -132,48 +116,6 @@ export function withRequest<T>(engine: Engine, work: Work, use: (request: Submis
   return work.input === null ? use(request) : work.input.store(engine.client, (input) => use({ ...request, input }));
 }
 
-async function continueJob({ io, engine: { client }, work: { request } }: Call, found: JobJson): Promise<Start> {
-  const { id, state } = found;
-  if (found.deleted === true) {
-    const detail = `this command has run before: job ${id} ended as ${state}, and its result has been deleted since`;
-    throw new PolarisError('JOB_NOT_FOUND', `${detail}. Add --again to start anew`);
-  }
-  // Uncertain points are not among them.
-  const retried = state === 'cancelled' ? 0 : found.progress.failed + (found.partitions?.failed ?? 0);
-  const hasEnded = found.finishedAt !== null;
-  if (hasEnded && retried === 0) return { job: found, how: 'stored', retried };
-  const { controls, metadata, kept } = adjustmentsOf(request, found);
-  if (!isEmpty(kept)) {
-    printWarnings(io, {
-      warnings: [`the job keeps ${renderSettings(kept)}; only a new one, with --again, can differ`],
-    });
-  }
-  if (request.title !== undefined || request.labels !== undefined) {
-    await client.label(id, { ...(request.title && { title: request.title }), labels: request.labels ?? {} });
-  }
-  // Only an open job can be changed, and a paused one should not go on with its old settings.
-  if (hasEnded) await client.retry(id);
-  if (!isEmpty(controls) || !isEmpty(metadata)) {
-    printWarnings(io, await client.set(id, controls, isEmpty(metadata) ? undefined : metadata));
-  }
-  if (!hasEnded && retried > 0) await client.retry(id);
-  else if (state === 'paused' && !repeatsTrial(request, found) && !(await waitsForOthers(client, found))) {
-    await client.resume(id);
-  }
-  return { job: found, how: 'continued', retried };
-}
-
-/** The command that has made a trial must not run the rest when it is repeated. */
-function repeatsTrial({ options }: Work['request'], { trial, controls }: JobJson): boolean {
-  return trial !== undefined && options?.pauseAfter === controls.pauseAfter;
-}
-
-/** A resume would let a job start before the one that it follows. */
-async function waitsForOthers(client: CliClient, { options, startedAt, awaitsApproval }: JobJson): Promise<boolean> {
-  if (awaitsApproval === true) return true;
-  return options.after !== null && startedAt === null && (await client.show(options.after)).state !== 'done';
-}
-
 /** Returns the job as it is afterwards. */
 export async function pauseIfPossible(client: CliClient, job: JobJson): Promise<JobJson> {
   const isActive = job.state === 'pending' || job.state === 'running';
@@ -202,8 +144,4 @@ async function unlessEnded(client: CliClient, { id }: JobJson, act: () => Promis
 
 function hasCode(thrown: unknown, code: PolarisError['code']): boolean {
   return thrown instanceof PolarisError && thrown.code === code;
-}
-
-function isEmpty(fields: object): boolean {
-  return Object.keys(fields).length === 0;
 }

@@ -2,7 +2,7 @@
  * Place: where a run has its jobs. That is the cluster of `--url`, or else a node of its own in the current folder.
  */
 import type { JobJson } from '../../api/jobs.ts';
-import type { CliClient } from '../terminal/io.ts';
+import type { CliClient, CliIo } from '../terminal/io.ts';
 import type { StopCause } from '../terminal/stops.ts';
 import type { Scope, Work } from './work.ts';
 
@@ -32,4 +32,20 @@ export interface Engine {
   /** After the end of the job: closes once its Master and its webhook have been notified. */
   finish(signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
+}
+
+export interface Start {
+  readonly job: JobJson;
+  /** `stored`: it has ended, and nothing of it runs again. */
+  readonly how: 'new' | 'continued' | 'stored';
+  /** Failed points that run again. */
+  readonly retried: number;
+}
+
+export interface Call {
+  readonly io: CliIo;
+  readonly place: Place;
+  readonly engine: Engine;
+  readonly work: Work;
+  readonly signal: AbortSignal;
 }
