@@ -3,6 +3,7 @@
  */
 
 import { PolarisError } from '../../src/base/errors.ts';
+import { type KeyedTask, keyOfCall } from '../../src/base/kept-keys.ts';
 import type { Json, Range } from '../../src/base/types.ts';
 import type { Outgoing } from '../../src/outbound/exchange.ts';
 import { MASKED } from '../../src/secrets/mask.ts';
@@ -41,8 +42,7 @@ export interface Call extends Range, Outgoing {
 /** The value of a secret for an origin, or what stands for it. */
 export type SecretSource = (name: string, origin: string, place: Place) => string;
 
-export interface CallContext {
-  readonly job: string;
+export interface CallContext extends KeyedTask {
   /** Headers of every request, such as the epoch. */
   readonly headers: Readonly<Record<string, string>>;
   /** For rows that are no points: what tells their request from the others of the job. */
@@ -113,12 +113,14 @@ export class CallPlan {
       this.#url,
       withSecrets(values, () => MASKED),
     );
-    const valuesIn = (place: Place) => withSecrets(values, (name) => secret(name, masked.origin, place));
+    const valuesIn = (place: Place, own = values) => withSecrets(own, (name) => secret(name, masked.origin, place));
     const url = hasSecret(this.#url) ? fillUrl(this.#url, valuesIn('url')) : masked;
     const headers = new Map<string, string>(Object.entries(this.#standardHeaders({ start, end }, rows)));
     for (const [name, template] of this.#headers) {
-      if (KEY_HEADER.test(name)) checkKey(name, template, values);
-      headers.set(name, headerText(name, fillText(template, valuesIn('headers'))));
+      const isKey = KEY_HEADER.test(name);
+      if (isKey) checkKey(name, template, values);
+      const own = isKey ? this.#valuesOfKey(template, { start, end }, rows) : values;
+      headers.set(name, headerText(name, fillText(template, valuesIn('headers', own))));
     }
     const secretHeaders = this.#headers.filter(([, template]) => hasSecret(template)).map(([name]) => name);
     const body = this.#body(valuesIn('body'), headers);
@@ -127,8 +129,9 @@ export class CallPlan {
   }
 
   /** Those of the metadata replace them. */
-  #standardHeaders({ start, end }: Range, rows: readonly InputRow[]): Record<string, string> {
-    const { job, headers, keyOf } = this.#context;
+  #standardHeaders(range: Range, rows: readonly InputRow[]): Record<string, string> {
+    const { headers, keyOf } = this.#context;
+    const { job, start, end } = keyOfCall(this.#context, range);
     const points = this.#metadata.chunk === undefined ? `point/${start}` : `points/${start}-${end}`;
     return {
       'user-agent': 'polaris',
@@ -148,8 +151,16 @@ export class CallPlan {
     return encodeBody(fillBody(body, type, values), type);
   }
 
+  /** A key of the user's that names the job is kept like the standard one. */
+  #valuesOfKey(template: Template, range: Range, rows: readonly InputRow[]): Values {
+    const namesJob = template.some((part) => typeof part === 'object' && part.kind === 'job');
+    if (!namesJob) return this.valuesOf(range, rows);
+    const key = keyOfCall(this.#context, range);
+    return this.valuesOf(key, rows, key.job);
+  }
+
   /** The values of placeholders for these points. */
-  valuesOf({ start, end }: Range, rows: readonly InputRow[]): Values {
+  valuesOf({ start, end }: Range, rows: readonly InputRow[], job = this.#context.job): Values {
     return (placeholder) => {
       switch (placeholder.kind) {
         case 'point':
@@ -158,7 +169,7 @@ export class CallPlan {
         case 'end':
           return String(end);
         case 'job':
-          return JSON.stringify(this.#context.job);
+          return JSON.stringify(job);
         case 'row':
           return rows[0]?.value(placeholder.column) ?? 'null';
         case 'rows': {

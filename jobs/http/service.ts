@@ -5,6 +5,7 @@
  */
 
 import { errorText } from '../../src/base/errors.ts';
+import type { KeyedTask } from '../../src/base/kept-keys.ts';
 import type { Point, Range } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { localRules } from '../../src/outbound/addresses.ts';
@@ -24,7 +25,7 @@ import { BadRequest } from './template.ts';
 export interface ServiceOptions
   extends Pick<CallerOptions, 'pace' | 'canDefer' | 'unauthorized' | 'patienceMs'>,
     Pick<CallContext, 'keyOf'> {
-  readonly task: TaskContext<unknown> & { readonly isMetered?: boolean };
+  readonly task: TaskContext<unknown> & KeyedTask & { readonly isMetered?: boolean };
   readonly metadata: HttpMetadata;
   readonly environment: Environment;
 }
@@ -84,7 +85,7 @@ export class Service {
     this.#metadata = metadata;
     this.#credentials = new Credentials(rules, environment);
     this.#fields = new Fields(metadata.result, this.#mask);
-    this.plan = new CallPlan(metadata, { job: task.job, headers, ...(keyOf && { keyOf }) });
+    this.plan = new CallPlan(metadata, { job: task.job, keptKeys: task.keptKeys, headers, ...(keyOf && { keyOf }) });
     for (const warning of this.plan.warnings) this.#warnOnce(warning);
     const { isMetered = false } = task;
     const { spend = {} } = metadata;

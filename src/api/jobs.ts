@@ -12,6 +12,7 @@ import type { FailedRange, Reexecuted, Uncertain } from '../state/model/views.ts
 import type { CodeChangeJson, CodeJson, VersionRangeJson } from './code.ts';
 import type { PartitionFailuresJson, PartitionSummaryJson } from './partitions.ts';
 import type { Problem } from './problem.ts';
+import type { ReusedJson } from './reuse.ts';
 
 /** `[start, end)` as a pair. */
 export type RangeJson = readonly [start: number, end: number];
@@ -99,6 +100,12 @@ export interface JobJson {
   readonly progress: ProgressJson;
   /** Present while the job is paused at its `pauseAfter`. */
   readonly trial?: TrialJson;
+  /** Present if it has started with the rows of an earlier job. They count as done. */
+  readonly reused?: ReusedJson;
+  /** Present if the content of the files that its rows name is known, so that a later job can compare it. */
+  readonly hasFiles?: true;
+  /** Present if a later job has taken over the rows that this one has left. */
+  readonly continuedBy?: string;
   /** What its calls have cost in all runs, by unit. Absent: nothing. */
   readonly spent?: Units;
   /** The estimate for what is left of an unfinished job. Absent: there is none. */
@@ -218,6 +225,8 @@ export interface VerifyJson {
   readonly versions?: readonly VersionRangeJson[];
   /** Present if a Master or partitions may have run other versions than those of the points. */
   readonly codeChange?: CodeChangeJson;
+  /** Present if some of the covered points were done by an earlier job. `reexecuted` counts the repetitions that came with them. */
+  readonly reused?: ReusedJson & { readonly reexecuted: number };
   /** Present for a dry run, of which all points are missing. */
   readonly dryRun?: true;
   /** What this proves about the job, as a sentence. */

@@ -18,6 +18,7 @@ import type { FailuresJson, JobJson, RangeJson, RangesJson, ScheduleJson, Verify
 import { JOBS_PER_REQUEST_MAX, type SubmitResultJson } from '../api/jobs.ts';
 import type { OutputLineJson } from '../api/output-lines.ts';
 import type { PartitionJson, PartitionsJson } from '../api/partitions.ts';
+import { type CompareRequest, type ComparisonJson, REUSE_WAIT_MS } from '../api/reuse.ts';
 import { must } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import {
@@ -124,6 +125,13 @@ export interface SubmitRequest extends Omit<JobRequest, 'start' | 'end'> {
   readonly from?: number | 'first' | 'end';
   /** UUIDv4 of the job; random by default. Submitting the same job with the same id again returns the existing job. */
   readonly id?: string;
+  /**
+   * Id of an earlier job of the same type. Rows of the input that it has done start as done, with its answers. If it has rows left, it is
+   * cancelled, and this job works them. Neither code nor metadata are compared.
+   */
+  readonly reuse?: string;
+  /** Name of a dataset with one text for each row of the input, such as a digest of the files that it names. Rows with other texts differ. */
+  readonly files?: string;
 }
 
 /** A request whose code names the job: a file with a default export, `FILE.py:NAME`, or the folder of a job type. */
@@ -131,6 +139,9 @@ export type WithCode<Request> = Omit<Request, 'name' | 'code'> & {
   readonly name?: undefined;
   readonly code: NonNullable<CodeOptions['code']>;
 };
+
+/** A call that compares rows waits for its turn, but not for a cluster without a leader. */
+const COMPARING = { isLong: true, timeoutMs: REUSE_WAIT_MS, lasting: ['OVERLOADED'] } as const;
 
 export interface TraceOptions {
   /** W3C Trace Context, such as `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`. Job code gets it; an invalid one is ignored. */
@@ -343,9 +354,20 @@ export class PolarisClient {
     const isPlanned = job.start === undefined && job.points === undefined && job.input === undefined;
     // The leader sets up the Master of a sent type before it answers.
     const isLong = isPlanned || code?.manifest.description?.overseen === true;
-    const long = isLong ? { isLong, timeoutMs: this.#timeoutMs + MASTER_CALL_MS } : {};
+    const long =
+      job.reuse !== undefined ? COMPARING : isLong ? { isLong, timeoutMs: this.#timeoutMs + MASTER_CALL_MS } : {};
     const call = { method: 'POST', path: '/v1/jobs', headers: headersOf(options), ...long } as const;
     return this.#code.send(code, options, (named) => this.#warnedCall({ ...call, body: { ...job, id, ...named } }));
+  }
+
+  /** Compares the rows of a dataset with the input of a job, as a submit with `reuse` would. It changes nothing. */
+  compare(
+    id: string,
+    rows: CompareRequest,
+    { signal }: { readonly signal?: AbortSignal } = {},
+  ): Promise<ComparisonJson> {
+    const path = `/v1/jobs/${encodeURIComponent(id)}/compare`;
+    return this.#call({ method: 'POST', path, body: rows, ...COMPARING, signal });
   }
 
   /**
@@ -1157,9 +1179,9 @@ export class PolarisClient {
 
   /** Retries within the time limit. Sets `unsure.outcome` if an attempt without a response may have taken effect. */
   #call<T>(call: Call, unsure?: Unsure): Promise<T> {
-    const { timeoutMs, signal, retriesUnreachable, isLong, finals } = call;
+    const { timeoutMs, signal, retriesUnreachable, isLong, finals, lasting } = call;
     const isRead = call.method === 'GET';
-    const options = { timeoutMs, signal, retriesUnreachable, isLong, finals, unsure, isRead };
+    const options = { timeoutMs, signal, retriesUnreachable, isLong, finals, lasting, unsure, isRead };
     return this.#retries.run(options, (node, tryMs) => this.#try<T>(call, node, tryMs));
   }
 

@@ -20,6 +20,7 @@ import type { BrokenType, JobTypeInfo } from '../state/model/job-type.ts';
 import type { JobSpec, ScheduleSpec } from '../state/model/job-types.ts';
 import type { AppendOutcome, Outcome } from '../state/model/outcomes.ts';
 import type { Requester } from '../state/model/requester.ts';
+import type { ReusedRows } from '../state/model/reuse.ts';
 import type { AppendGroup } from '../state/model/stream-types.ts';
 import type { JobView, StateView } from '../state/model/views.ts';
 import { DEFAULT_NAMESPACE, namespaceOfWorker, qualified, servesNamespace } from '../state/namespaces/namespace.ts';
@@ -60,9 +61,10 @@ export class NamespaceApi implements NodeApi {
     by?: Requester,
     annotations?: Annotations,
     codeStamp?: LogIndex,
+    reused?: ReusedRows,
   ): void {
     assert(spec.namespace === this.#namespace, 'a job is submitted to the namespace of its client');
-    this.#all.submit(spec, done, by, annotations, codeStamp);
+    this.#all.submit(spec, done, by, annotations, codeStamp, reused);
   }
 
   change(change: Change, done: Done<Outcome>, by?: Requester): void {

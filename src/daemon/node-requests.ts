@@ -23,6 +23,7 @@ import { isOwnType } from '../state/model/named-types.ts';
 import type { AppendOutcome, Outcome } from '../state/model/outcomes.ts';
 import type { Requester } from '../state/model/requester.ts';
 import { needsApproval } from '../state/model/requirements.ts';
+import type { ReusedRows } from '../state/model/reuse.ts';
 import type { AppendGroup } from '../state/model/stream-types.ts';
 import type { JobView, StateView } from '../state/model/views.ts';
 import type { Admission } from '../wire/messages.ts';
@@ -206,6 +207,7 @@ export class NodeRequests implements NodeApi {
     by?: Requester,
     annotations?: Annotations,
     codeStamp?: LogIndex,
+    reused?: ReusedRows,
   ): void {
     const isKnown = this.#protocol >= SINCE.traces;
     let admitted = spec;
@@ -225,6 +227,7 @@ export class NodeRequests implements NodeApi {
         stamp: null,
         ...(annotations && { annotations }),
         ...(codeStamp !== undefined && { codeStamp }),
+        ...(reused && { reused }),
         ...(!spec.options.dryRun && this.#needsApproval(spec) && { needsApproval: true }),
       }),
       (result) => {

@@ -3,6 +3,7 @@
  *
  * `/openapi.json` has this order, and the header `Allow` names the methods of a path in it.
  */
+
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { assert } from '../base/assert.ts';
 import type { NodeMetrics } from '../metrics/node-metrics.ts';
@@ -35,6 +36,7 @@ import { LOGS_ROUTES } from './jobs/logs.ts';
 import { MANY_JOBS_ROUTES } from './jobs/many-jobs.ts';
 import { MAP_ROUTES } from './jobs/map.ts';
 import { PARTITIONS_ROUTES } from './jobs/partitions.ts';
+import { REUSE_ROUTES } from './jobs/reuse.ts';
 import { SCHEDULE_ROUTES } from './jobs/schedules.ts';
 import { SUBMIT_ROUTES } from './jobs/submit-route.ts';
 import { VERIFY_ROUTES } from './jobs/verify.ts';
@@ -95,6 +97,7 @@ export const ROUTES: readonly NodeRoute[] = [
     ...JOB_ROUTES,
     ...MAP_ROUTES,
     ...VERIFY_ROUTES,
+    ...REUSE_ROUTES,
     ...FAILURES_ROUTES,
     ...where(hasOutput, LOGS_ROUTES),
     ...JOB_ACTION_ROUTES,

@@ -379,7 +379,7 @@ function checkState(job: JobView): void {
     'notices are sorted and belong to ended runs',
   );
   // A job without points has no open ones before it starts.
-  const isBegun = job.startedAt !== null || total > 0;
+  const isBegun = job.startedAt !== null || total > job.coveredPoints;
   const over = isBegun && !job.isOpenEnded && job.tasks.length === 0 && job.coveredPoints + job.failedPoints === total;
   // A cancel may leave all open points uncertain, and therefore covered.
   const isSettled = state === 'done' || state === 'failed' || (over && state === 'cancelled');
@@ -393,7 +393,9 @@ function checkState(job: JobView): void {
   const isIdle = state === 'running' && job.tasks.length === 0 && !over;
   assert(!isIdle || !hasReachedPause(job), 'a job pauses at the end of its trial');
   const isGranted = job.frontier > job.spec.start;
-  assert(total === 0 || (job.startedAt !== null) === isGranted, 'the first grant moves the frontier');
+  const hasStart = total === 0 || spec.reuses !== undefined;
+  assert(hasStart || (job.startedAt !== null) === isGranted, 'the first grant moves the frontier');
+  assert(spec.continuedBy === undefined || isFinished(state), 'a job that was handed over stays finished');
   assert((state === 'paused' || state === 'failed') === (job.reason !== null), 'paused and failed jobs have a reason');
 }
 

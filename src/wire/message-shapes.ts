@@ -41,6 +41,7 @@ import {
   handle,
   jobNamespace,
   jobOptions,
+  keptKeys,
   partitionCount,
   points,
   routing,
@@ -199,6 +200,7 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   width,
   sharesSlot,
   metered: since(SINCE.namedLimits, optional(flag), undefined),
+  keptKeys: since(SINCE.reuse, optional(keptKeys), undefined),
 };
 
 /** Before version 2, each order had all its fields. */
@@ -229,6 +231,7 @@ const singleOrders = list(
     sharesSlot,
     code,
     metered: ofTask.metered,
+    keptKeys: ofTask.keptKeys,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );

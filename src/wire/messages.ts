@@ -4,6 +4,7 @@
  */
 
 import type { Handle } from '../base/handle.ts';
+import type { KeptKeys } from '../base/kept-keys.ts';
 import type { ServiceOrder, ServiceReport } from '../base/services.ts';
 import type { Units } from '../base/spending.ts';
 import type {
@@ -70,6 +71,8 @@ export interface TaskOrder {
   readonly code?: JobCode;
   /** Each of its calls waits until the leader admits it (see `Demand`). Absent: false. */
   readonly metered?: boolean;
+  /** Points of the task whose idempotency keys are those of an earlier job. Absent: none. */
+  readonly keptKeys?: readonly KeptKeys[];
 }
 
 /**

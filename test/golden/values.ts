@@ -8,6 +8,7 @@
 import { sealRecord } from '../../src/base/log-record.ts';
 import type { MemberChange } from '../../src/daemon/membership/roster.ts';
 import type { Configuration } from '../../src/raft/types.ts';
+import { rangeList } from '../../src/state/codec/range-shapes.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { epochOf } from '../../src/state/model/epochs.ts';
 import { CODE_OFFER, type JobCode } from '../../src/state/model/job-code.ts';
@@ -276,6 +277,9 @@ function work(): ScheduledSpec {
   return rest;
 }
 
+const COMPARED = { id: JOB_1, coveredPoints: 90, uncertainPoints: 2 };
+const KEPT_KEYS = [{ start: 3, end: 9, job: JOB_1, from: 5 }];
+
 export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
   'submit-job': { kind: 'submit-job', stamp: null, at: AT, spec: spec(JOB_1) },
   'control-job': { kind: 'control-job', at: AT + 1, id: JOB_1, action: 'resume' },
@@ -305,6 +309,7 @@ export const COMMANDS: { readonly [K in Command['kind']]: CommandOf<K> } = {
   },
   'approve-job': { kind: 'approve-job', at: AT + 10, id: JOB_1, by: BY },
   'acknowledge-job': { kind: 'acknowledge-job', at: AT + 10, id: JOB_1, troubles: [7, 4_000_000_000], by: BY },
+  'hand-over-job': { kind: 'hand-over-job', at: AT + 10, ...COMPARED, to: JOB_2, by: BY },
   'job-notified': { kind: 'job-notified', at: AT + 11, id: JOB_1, run: 1 },
   'pause-notified': { kind: 'pause-notified', at: AT + 11, id: JOB_1, pause: 2 },
   'put-schedule': {
@@ -723,6 +728,7 @@ export function messagesOf(version: number): readonly WireMessage[] {
           code: SENT.code,
           metered: true,
         }),
+        ...(version >= 8 && { keptKeys: KEPT_KEYS }),
       };
       return { ...message, orders: message.orders.map((order) => ({ ...order, traceparent: TRACE, ...newer })) };
     });
@@ -762,6 +768,7 @@ const SINCE: { readonly [kind: string]: number } = {
   'sink-failed': 7,
   'pause-notified': 7,
   'acknowledge-job': 7,
+  'hand-over-job': 8,
   'start-job': 7,
   'start-failed': 7,
   'set-metadata': 7,
@@ -778,7 +785,25 @@ export function commandsOf(version: number): readonly Command[] {
   return Object.values(COMMANDS)
     .filter(({ kind }) => version >= (SINCE[kind] ?? 1))
     .map((command) => (version === 1 ? command : withNewFields(version, command)))
-    .map((command) => (version < 6 ? command : withFieldsOf6(command)));
+    .map((command) => (version < 6 ? command : withFieldsOf6(command)))
+    .map((command) => (version < 8 ? command : withFieldsOf8(command)));
+}
+
+function withFieldsOf8(command: Command): Command {
+  if (command.kind !== 'submit-job') return command;
+  const reuses = { job: JOB_1, points: 88, reexecuted: 4, keys: KEPT_KEYS };
+  return {
+    ...command,
+    spec: { ...command.spec, reuses, files: OUTPUTS[0]!.handle, continuedBy: JOB_2 },
+    reused: {
+      coverage: rangeList([{ start: 10, end: 100 }]),
+      uncertain: [{ start: 98, end: 100, epoch: 5, worker: 'w1', at: AT }],
+      outputs: OUTPUTS,
+      versions: ['1f', null],
+      spent: SPENT,
+      handOver: COMPARED,
+    },
+  };
 }
 
 /** Not for the jobs of LOG, which end without steps. */

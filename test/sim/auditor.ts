@@ -128,6 +128,10 @@ export class Auditor {
     if (command?.kind === 'sink-answered' && events.some(({ kind }) => kind === 'points-lost')) {
       this.lost.set(command.job, [...(this.lost.get(command.job) ?? []), ...command.answer.lost]);
     }
+    // No job host works the points that an earlier job has covered.
+    if (command?.kind === 'submit-job' && outcome.kind === 'created') {
+      for (const range of command.reused?.coverage ?? []) this.executionLog.skip(command.spec.id, range);
+    }
     const touched = new Set<JobId>();
     for (const event of events) {
       if ('job' in event) touched.add(event.job);

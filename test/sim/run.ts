@@ -26,6 +26,7 @@ import { Operator } from './operator.ts';
 import type { Action } from './oracle.ts';
 import { Outages } from './outages.ts';
 import { drawPlan, drawSmallJob, type JobPlan, type SeedPlan } from './plan.ts';
+import { REUSE_CHANCE, ReuseClient } from './reuse-client.ts';
 import { SimRunner } from './runner.ts';
 import { SinkFaults } from './sink-faults.ts';
 import { drawSinks } from './sinks.ts';
@@ -67,6 +68,8 @@ export interface RunOptions {
   readonly codeChance?: number;
   /** The same for jobs that share a named limit. */
   readonly limitChance?: number;
+  /** In place of REUSE_CHANCE. */
+  readonly reuseChance?: number;
   /** Changes what the seed has drawn. */
   readonly adapt?: (plan: SeedPlan) => SeedPlan;
 }
@@ -169,10 +172,13 @@ function play(world: World, plan: SeedPlan, options: RunOptions): void {
   startClient?.start();
   const limitClient = limitClientOf(world, plan, options.limitChance);
   limitClient?.start();
+  const reuseClient = reuseClientOf(world, plan, options.reuseChance);
+  reuseClient?.start();
   const faults = new Faults(world, plan);
   world.scheduler.after(plan.faultsFromMs, () => faults.start());
   world.runTo(plan.faultsToMs);
-  for (const part of [faults, outages, sinkFaults, startClient, limitClient, codeClient, traffic]) part?.stop();
+  for (const part of [faults, outages, sinkFaults, startClient, limitClient, reuseClient, codeClient, traffic])
+    part?.stop();
   for (const one of runners) one.heal();
   world.hookServices.heal();
   operator.stop();
@@ -207,6 +213,12 @@ function startClientOf(world: World, { seed }: SeedPlan, chance = START_CHANCE):
   const prng = createPrng(seed ^ 0x57a8);
   if (!prng.chance(chance)) return null;
   return new StartClient(world, prng, new Client({ world, prng: createPrng(seed ^ 0x57a9), latencyMsMax: 2 }));
+}
+
+function reuseClientOf(world: World, { seed }: SeedPlan, chance = REUSE_CHANCE): ReuseClient | null {
+  const prng = createPrng(seed ^ 0x4e05);
+  if (!prng.chance(chance)) return null;
+  return new ReuseClient(world, prng, new Client({ world, prng: createPrng(seed ^ 0x4e06), latencyMsMax: 2 }));
 }
 
 function streamClientOf(

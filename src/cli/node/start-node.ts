@@ -21,6 +21,7 @@ import { loadingState } from '../../daemon/replica/replica.ts';
 import { systemClock, systemPrng, systemTimers } from '../../daemon/system-env.ts';
 import { createHookClient } from '../../daemon/system-hook-client.ts';
 import { checkScheduled } from '../../http/jobs/type-check.ts';
+import type { EarlierNode } from '../../http/request/context.ts';
 import { endWith } from '../../http/request/problem.ts';
 import type { ServerContext } from '../../http/server.ts';
 import { createExecutor } from '../../jobhost/node/executor.ts';
@@ -58,6 +59,8 @@ export interface NodeSurroundings {
   readonly expectedType?: string | undefined;
   /** Of a local run: the working directory of its command. */
   readonly localCwd?: string;
+  /** As in `HttpContext`. */
+  readonly earlierNode?: (() => EarlierNode | null) | undefined;
 }
 
 /** Some 3,000 jobs, which take a tenth of a second to load. */
@@ -65,6 +68,7 @@ const LOGGED_SNAPSHOT_BYTES = 1 * MIB;
 
 export interface StartedNode {
   readonly node: Node;
+  readonly data: EarlierNode['data'];
   readonly address: Address;
   readonly jobTypes: readonly string[];
   /** Drains the node, and releases its port. The caller then closes the store, which unlocks the directory. */
@@ -75,7 +79,7 @@ export interface StartedNode {
 export async function startNode(
   config: NodeProcessConfig,
   { store, contents, disk, compaction }: DataDir,
-  { log, fatal, firstTokenHash, owner, expectedType, localCwd }: NodeSurroundings,
+  { log, fatal, firstTokenHash, owner, expectedType, localCwd, earlierNode }: NodeSurroundings,
 ): Promise<StartedNode> {
   const { id, role, slots, labels, dataDir, join, promote, sessionTtlMs, takesCode } = config;
   const { types, broken } = await openTypes(config, log);
@@ -125,7 +129,7 @@ export async function startNode(
   const { createHttpServer } = await import('../../http/server.ts');
   const app = createHttpServer({
     ...{ api: node.api, log, prng: systemPrng, planner: executor, tls, data, queries: data.queries, metrics, live },
-    ...{ output: printed, firstTokenHash, ownerSecret: owner?.secret, ...hostRule(config) },
+    ...{ output: printed, firstTokenHash, ownerSecret: owner?.secret, earlierNode, ...hostRule(config) },
   });
   if (owner === undefined) network.attach(app.server);
   await app.ready();
@@ -145,7 +149,7 @@ export async function startNode(
     await printed.stop();
     await data.close();
   };
-  return { node, address, jobTypes: [...types.keys()], stop };
+  return { node, data, address, jobTypes: [...types.keys()], stop };
 }
 
 /** Of all members and workers, as the leader knows them. */

@@ -39,6 +39,7 @@ type LimitMethod = 'limits' | 'setLimits' | 'forgetType' | 'jobTypes';
 export type CliClient = Pick<
   PolarisClient,
   | 'submit'
+  | 'compare'
   | 'list'
   | 'show'
   | 'ranges'

@@ -121,6 +121,8 @@ export interface Call {
   readonly headers?: Readonly<Record<string, string>>;
   /** As in TryOptions. */
   readonly finals?: readonly ErrorCode[];
+  /** As in TryOptions. */
+  readonly lasting?: readonly ErrorCode[];
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal | undefined;
   /** The response is a file. */

@@ -17,6 +17,7 @@ import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec, ScheduleSpec } from '../../state/model/job-types.ts';
 import type { AppendOutcome, Outcome } from '../../state/model/outcomes.ts';
 import type { Requester } from '../../state/model/requester.ts';
+import type { ReusedRows } from '../../state/model/reuse.ts';
 import type { AppendGroup } from '../../state/model/stream-types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import type { Admission, Demand, WorkerTypes } from '../../wire/messages.ts';
@@ -119,6 +120,7 @@ export interface NodeApi {
     by?: Requester,
     annotations?: Annotations,
     codeStamp?: LogIndex,
+    reused?: ReusedRows,
   ): void;
   /**
    * Leader only: proposes a client command (state/commands/). A refusal by its handler is the error; NOT_UNDERSTOOD while a

@@ -6,6 +6,7 @@
  * paused, over its limit, has other metadata or code, or is metered now, and for tasks to be shortened, so that other workers can take part of a job's last points.
  */
 
+import { KEPT_KEYS_BYTES, keysWithin } from '../../base/kept-keys.ts';
 import { ORDERS_PER_MESSAGE_MAX } from '../../base/limits.ts';
 import type { ServiceOrder } from '../../base/services.ts';
 import type { Epoch, NodeId } from '../../base/types.ts';
@@ -164,9 +165,9 @@ function mustRelease({ state, spec, controls }: JobView, { epoch, reserved }: Ta
   return state === 'paused' || (spec.exposure === 'window' && (lacksMeter || isOutdated(spec, epoch)));
 }
 
-/** What the metadata of an order takes at most: three bytes for each character. */
+/** What the metadata and the kept keys of an order take at most. A character takes up to three bytes. */
 export function orderBytes({ spec }: JobView): number {
-  return 3 * spec.metadata.length;
+  return 3 * spec.metadata.length + KEPT_KEYS_BYTES * (spec.reuses?.keys.length ?? 0);
 }
 
 /** The rows that a task still needs; null if its job works no stream. */
@@ -201,6 +202,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
   const { epoch, start, end, cursor, claimed, attempts, checkpoint, width, sharesSlot } = task;
   const code = task.formerCode ?? job.spec.code;
   const selection = selectionOf(job.spec);
+  const keptKeys = keysWithin(job.spec.reuses?.keys, task);
   const hasGaps = selection !== null && selection.count(start, end) < end - start;
   return {
     ...{ epoch, job: id, name, start, end, cursor, claimed, metadata, options, attempts, input, checkpoint, namespace },
@@ -212,6 +214,7 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...(traceparent !== undefined && { traceparent }),
     ...(partitions !== undefined && { partitions }),
     ...(routing !== undefined && { routing }),
+    ...(keptKeys.length > 0 && { keptKeys }),
     ...(hasGaps && { points: encodeRuns(selection.within(start, end)) }),
   };
 }

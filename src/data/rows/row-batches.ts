@@ -12,7 +12,7 @@ import { type StructValue, structOf, type Value, valuesOf } from '../arrow/colum
 import { INFERRED_KEY, sameSchema } from '../arrow/table-schema.ts';
 import { textOf } from '../text/value-text.ts';
 import { type Cell, CLEARED_COLUMN, type CopiedRow, type PackedRows } from './plain-rows.ts';
-import { kindOfField, RowShape } from './row-shape.ts';
+import { kindOfField, narrowField, RowShape } from './row-shape.ts';
 
 /** A null takes as many bytes as a number. */
 const NULL_BYTES = 8;
@@ -135,6 +135,30 @@ export function fitted(batch: RecordBatch, common: Schema): RecordBatch {
     return dataOf(field.type, valuesOf(column).map(loaderFor(own)).map(storerFor(field)));
   });
   return batchOf(common, columns, numRows);
+}
+
+/**
+ * Some rows of an output, with the types that they alone need. A column without a value stays, since a key that is null is stored
+ * like one that is missing.
+ */
+export function narrowed({ schema, data, numRows }: RecordBatch): RecordBatch {
+  const columns = schema.fields.map((field, at) => {
+    const column = data.children[at]!;
+    if (column.nullCount === numRows) {
+      const none = narrowField(field.name, 'none');
+      return { field: none, column: dataOf(none.type, new Array<null>(numRows).fill(null)) };
+    }
+    const isWhole = (value: number, row: number): boolean =>
+      (Number.isSafeInteger(value) && !Object.is(value, -0)) || !column.getValid(row);
+    const hasNoFraction = kindOfField(field) === 'number' && column.values.subarray(0, numRows).every(isWhole);
+    return { field: hasNoFraction ? narrowField(field.name, 'whole') : field, column };
+  });
+  const fields = columns.map(({ field }) => field);
+  return batchOf(
+    new Schema(fields, schema.metadata),
+    columns.map(({ column }) => column),
+    numRows,
+  );
 }
 
 /** The rows of such a batch as plain objects again. */

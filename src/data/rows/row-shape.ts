@@ -141,6 +141,11 @@ export class RowShape {
   }
 }
 
+/** The column of an output that has had only nulls, or only integers. */
+export function narrowField(name: string, kind: 'none' | 'whole'): Field {
+  return new Field(name, LEAVES[kind], true, new Map([[KIND_KEY, kind]]));
+}
+
 function commonKind(one: Kind, other: Kind): Kind {
   if (one === 'none' || other === 'none') return one === 'none' ? other : one;
   const beside = one === 'whole' ? other : other === 'whole' ? one : null;

@@ -46,7 +46,7 @@ function cellOf(value: Value, write: (value: Value) => string): string {
   return value === null ? '' : write(value);
 }
 
-function cellWriter(field: Field): (value: Value) => string {
+export function cellWriter(field: Field): (value: Value) => string {
   const { type } = field;
   const text = textOf(type);
   if (text !== null) return text;

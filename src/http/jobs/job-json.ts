@@ -53,7 +53,7 @@ interface JobContext {
 
 export function jobJson(job: JobView, context: JobContext): JobJson {
   const { id, name, start, metadata, input, inputName, stream, options, namespace, traceparent = null } = job.spec;
-  const { awaits, submittedMetadata, code } = job.spec;
+  const { awaits, submittedMetadata, code, reuses, files, continuedBy } = job.spec;
   const versions = versionsIn(versionRanges(job));
   const selection = selectionOf(job.spec);
   return {
@@ -85,6 +85,9 @@ export function jobJson(job: JobView, context: JobContext): JobJson {
     progress: { ...progressJson(job, context.speed), ...context.lag },
     ...estimatesOf(job),
     ...(context.limitWarning != null && { limitWarning: context.limitWarning }),
+    ...(reuses !== undefined && { reused: { job: reuses.job, points: reuses.points } }),
+    ...(files !== undefined && { hasFiles: true as const }),
+    ...(continuedBy !== undefined && { continuedBy }),
     run: job.run,
     createdAt: isoTime(job.createdAt),
     startedAt: job.startedAt === null ? null : isoTime(job.startedAt),
@@ -142,7 +145,7 @@ export function progressJson(job: JobView, speed: JobSpeed | null): ProgressJson
     uncertain: job.uncertainPoints,
     leased,
     pending: open - leased,
-    reexecuted: job.reexecutedPoints,
+    reexecuted: job.reexecutedPoints + (job.spec.reuses?.reexecuted ?? 0),
     ratePerSecond: speed?.pointsPerSecond ?? null,
     etaSeconds: speed?.etaSeconds ?? null,
     etaLowSeconds: speed?.etaLowSeconds ?? null,
@@ -189,6 +192,7 @@ export function verifyJson(job: JobView, held: readonly Range[] = []): VerifyJso
   // The sink of an open-ended job is not asked yet.
   const isConfirmed = sink?.confirmedAt !== null || job.isOpenEnded;
   const versions = versionRanges(job);
+  const { reuses } = job.spec;
   return {
     covered: isPlanned && tilesExactly(done, whole) && isApplied && isConfirmed,
     missing: listed(missing),
@@ -202,6 +206,7 @@ export function verifyJson(job: JobView, held: readonly Range[] = []): VerifyJso
     ...(sink !== null && { sink: { ...sinkJson(job, sink), lost: sink.lost.map(pair) } }),
     ...(versions.length > 0 && { versions }),
     ...codeChangeOf(job),
+    ...(reuses !== undefined && { reused: { job: reuses.job, points: reuses.points, reexecuted: reuses.reexecuted } }),
     claim: keyed === null ? claimOf(job) : `${keyedClaimOf(keyed)}; tasks: ${claimOf(job)}`,
   };
 }
@@ -245,7 +250,7 @@ function claimOf({ spec, reexecutedPoints, uncertainPoints }: JobView): string {
     case 'at-most-once':
       return `no point ran twice, unless it was retried; ${uncertainPoints} points ran once or not at all`;
     case 'at-least-once':
-      return `re-executed at most ${reexecutedPoints} times in all`;
+      return `re-executed at most ${reexecutedPoints + (spec.reuses?.reexecuted ?? 0)} times in all`;
     default:
       return unreachable(spec.options.delivery);
   }

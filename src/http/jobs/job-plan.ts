@@ -87,7 +87,7 @@ export async function withPlan(
   const version = input === null ? undefined : versions.get(input);
   const dataset = input === null || version === undefined ? null : { name: input, version };
   const planned = { input: dataset, start, end, ...(refusal === null && made.metadata && { metadata: made.metadata }) };
-  return { id, job: { ...job, planned }, body: { ...body, planned } };
+  return { ...submission, job: { ...job, planned }, body: { ...body, planned } };
 }
 
 /** Whether a Master has to choose the points. */
@@ -210,7 +210,8 @@ function pointsOfStream(
   };
 }
 
-async function findDataset({ api }: HttpContext, name: string, what = 'dataset'): Promise<DatasetVersion> {
+/** @throws PolarisError NOT_FOUND */
+export async function findDataset({ api }: HttpContext, name: string, what = 'dataset'): Promise<DatasetVersion> {
   const dataset = await readTable(api, 'linearizable', (table) => table.dataset(name));
   if (dataset === undefined) throw new PolarisError('NOT_FOUND', `there is no ${what} "${name}"`);
   return dataset;

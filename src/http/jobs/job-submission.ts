@@ -37,6 +37,7 @@ import {
   type JsonObject,
   type ParsedJob,
   parseSubmission,
+  type ReuseFields,
 } from '../request/request-schema.ts';
 import { requesterOf } from '../request/requester.ts';
 import { checkUnderstood, workerProtocolOf } from './bundled-versions.ts';
@@ -44,6 +45,7 @@ import { resolvePoints, startsLater } from './job-plan.ts';
 import { loadFailures } from './load-failures.ts';
 import { placedPauseOf } from './pause-place.ts';
 import { checkProgramColumns, isExec } from './program-check.ts';
+import { type Reusing, withReuse } from './reuse.ts';
 import { checkJob, type KnownType, specForType } from './submit-check.ts';
 
 const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
@@ -52,19 +54,28 @@ const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 export function readSubmission(context: HttpContext, body: unknown, idempotencyKey: unknown): CheckedSubmission {
   const submission = parseSubmission(body);
   const id = chooseId(context, submission.id, idempotencyKey);
-  const { points } = submission;
-  const sent = { id, ...requestBody(submission), ...(points && { points: points.text }) };
+  const { points, reuse, files } = submission;
+  const reusing = { ...(reuse !== undefined && { reuse }), ...(files !== undefined && { files }) };
+  const refusal = namesReuse(reusing) ? context.api.refusalBefore(SINCE.reuse) : null;
+  if (refusal !== null) throw refusal;
+  const sent = { id, ...requestBody(submission), ...reusing, ...(points && { points: points.text }) };
   const job = checkJob(submission);
   checkProtocol(context.api, job);
-  return { id, job, body: sent, ...(points && { points: points.encoded }) };
+  return { id, job, body: sent, ...reusing, ...(points && { points: points.encoded }) };
 }
 
-/** On the leader. @throws PolarisError as `admitJob` does, SPEC_CONFLICT */
+export function namesReuse({ reuse, files }: ReuseFields): boolean {
+  return (reuse ?? files) !== undefined;
+}
+
+/** On the leader. @param signal ends a comparison of rows. @throws PolarisError as `admitJob` and `withReuse` do, SPEC_CONFLICT */
 export async function submitOnLeader(
   context: HttpContext,
   request: FastifyRequest,
-  { id, job, points }: CheckedSubmission,
-): Promise<SubmitOutcome> {
+  submission: CheckedSubmission,
+  signal: AbortSignal = new AbortController().signal,
+): Promise<SubmitOutcome & Pick<Reusing, 'warnings'>> {
+  const { id, job, points } = submission;
   const traceparent = readTraceparent(request.headers['traceparent']);
   const traced = traceparent === undefined ? {} : { traceparent };
   const by = requesterOf(context, request);
@@ -77,12 +88,17 @@ export async function submitOnLeader(
     const planned =
       admitted.awaits === 'plan' ? admitted : withFields(admitted, JSON.stringify(job.planned?.metadata ?? {}));
     const isNew = job.spec.options.pauseAfter !== null && (await lacksJob());
-    const spec = isNew
+    const placed = isNew
       ? { ...planned, ...(await placedPauseOf(context, planned, planned.options.pauseAfter)) }
       : planned;
-    return proposeWithCode(context, job.sent, (stamp) =>
-      submitJob(context.api, spec, job.annotations, by, stamp ?? undefined),
+    const reuses = namesReuse(submission) && (await lacksJob());
+    const reusing: Reusing = reuses
+      ? await withReuse(context, request, placed, { ...submission, signal })
+      : { spec: placed };
+    const outcome = await proposeWithCode(context, job.sent, (stamp) =>
+      submitJob(context.api, reusing.spec, job.annotations, by, stamp ?? undefined, reusing.reused),
     );
+    return { ...outcome, ...(reusing.warnings && { warnings: reusing.warnings }) };
   };
   try {
     return await submit();

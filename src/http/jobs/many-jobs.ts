@@ -47,6 +47,8 @@ export const MANY_JOBS_ROUTES: readonly Route<HttpContext>[] = [
 function checked(context: HttpContext, job: unknown, at: number): CheckedSubmission {
   try {
     const submission = readSubmission(context, job, undefined);
+    if (submission.reuse !== undefined)
+      throw new PolarisError('BAD_REQUEST', 'a job that reuses rows is submitted alone');
     if (!needsPlan(submission)) return submission;
     throw new PolarisError('BAD_RANGE', 'start and end are missing; a job that its Master plans is submitted alone');
   } catch (thrown) {

@@ -4,8 +4,10 @@
  * The node that receives the request does the Master's part if it has the job type, and the leader what is left of it. Sent code is
  * known to the leader alone. A job that exists is neither checked nor planned again.
  */
+
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { JobJson } from '../../api/jobs.ts';
+import { REUSE_WAIT_MS } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { MASTER_CALL_MS } from '../../base/limits.ts';
 import { CODE_ERRORS, typeOfJob, withCode } from '../code/sent-code.ts';
@@ -21,6 +23,7 @@ import { preflightHeaders, withForwardedPreflight, withPreflight } from './job-p
 import { readSubmission, submitOnLeader } from './job-submission.ts';
 import { showJob } from './jobs.ts';
 import { parallelWarnings } from './parallel-warnings.ts';
+import { untilGone } from './reuse.ts';
 import { submitWarnings } from './submit-warnings.ts';
 
 const PLANNED_EARLY = 'the job is planned now and not when it starts, because the leader does not have its Master';
@@ -49,7 +52,7 @@ export const SUBMIT_ROUTES: readonly Route<SubmitContext>[] = [
     headers: ['Idempotency-Key', 'traceparent'],
     body: { media: () => json(describeSubmission()) },
     answer: { 200: json(ref('JobJson')), 201: json(ref('JobJson')) },
-    errors: [...SUBMIT_ERRORS, 'BAD_RANGE', 'BAD_PLAN', 'SPEC_CONFLICT'],
+    errors: [...SUBMIT_ERRORS, 'BAD_RANGE', 'BAD_PLAN', 'SPEC_CONFLICT', 'JOB_NOT_FOUND', 'WRONG_STATE', 'BAD_SCHEMA'],
     handle: (context, request, reply) => handle({ context, request, reply }),
   }),
 ];
@@ -98,8 +101,9 @@ async function prepared({ context, request }: Submit, submission: CheckedSubmiss
 /** The leader runs the Master if this node has not. */
 function forwardOf({ request, reply }: Submit, submission: CheckedSubmission): Omit<ForwardOptions, 'reply'> {
   const forward = { request, write: true, body: submission.body };
-  if (!needsPlan(submission)) return forward;
-  return { ...forward, patient: { kind: 'plan', waitMs: MASTER_CALL_MS, gone: goneWith(reply).signal } };
+  if (!needsPlan(submission) && submission.reuse === undefined) return forward;
+  const waitMs = submission.reuse === undefined ? MASTER_CALL_MS : REUSE_WAIT_MS;
+  return { ...forward, patient: { kind: 'plan', waitMs, gone: goneWith(reply).signal } };
 }
 
 async function commitAtLeader(submit: Submit, submission: CheckedSubmission): Promise<JsonAnswer<JobJson>> {
@@ -125,9 +129,14 @@ async function commit(submit: Submit, submission: CheckedSubmission): Promise<Js
   const { api } = context;
   // Its type and its input may be gone as well, so nothing else is checked.
   const isEvicted = await readTable(api, 'local', (table) => table.endOfEvicted(submission.id) !== null);
-  const isCreated = !isEvicted && (await submitOnLeader(context, request, submission)).kind === 'created';
+  const signal = submission.reuse === undefined ? undefined : untilGone(submit.reply);
+  const outcome = isEvicted ? null : await submitOnLeader(context, request, submission, signal);
   // The leader has applied the submit, so a local read includes it.
   const body = await readTable(api, 'local', (table) => showJob(context, request, submission.id, table));
-  const warnings = await readTable(api, 'local', (table) => parallelWarnings(table, submission.id));
-  return { status: isCreated ? 201 : 200, body: { ...body, ...(warnings.length > 0 && { warnings }) } };
+  const ofParallel = await readTable(api, 'local', (table) => parallelWarnings(table, submission.id));
+  const warnings = [...(outcome?.warnings ?? []), ...ofParallel];
+  return {
+    status: outcome?.kind === 'created' ? 201 : 200,
+    body: { ...body, ...(warnings.length > 0 && { warnings }) },
+  };
 }

@@ -36,7 +36,11 @@ export interface HttpContext {
   readonly agents?: LeaderAgents;
   /** Absent in tests without data. */
   readonly data?: DataPlane;
+  /** Each run of a folder has a node of its own. While a command compares rows, this gives the node with the earlier job. */
+  readonly earlierNode?: (() => EarlierNode | null) | undefined;
 }
+
+export type EarlierNode = Pick<DataContext, 'api' | 'data'>;
 
 /** Access to stored data, on this node and on others. */
 export interface DataPlane {

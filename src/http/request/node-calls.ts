@@ -13,6 +13,7 @@ import type { Annotations } from '../../state/model/annotations.ts';
 import type { JobSpec, ScheduleSpec } from '../../state/model/job-types.ts';
 import type { AppendOutcome, Outcome } from '../../state/model/outcomes.ts';
 import type { Requester } from '../../state/model/requester.ts';
+import type { ReusedRows } from '../../state/model/reuse.ts';
 import type { AppendGroup } from '../../state/model/stream-types.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { Admission } from '../../wire/messages.ts';
@@ -29,8 +30,10 @@ export function submitJob(
   annotations: Annotations,
   by: Requester,
   codeStamp?: LogIndex,
+  reused?: ReusedRows,
 ): Promise<SubmitOutcome> {
-  return settle((done) => api.submit(spec, done, by, annotations, codeStamp), COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
+  const submit = (done: Done<SubmitOutcome>): void => api.submit(spec, done, by, annotations, codeStamp, reused);
+  return settle(submit, COMMIT_WAIT_MS, 'OUTCOME_UNKNOWN');
 }
 
 /** The call of the Master may wait for one other. */

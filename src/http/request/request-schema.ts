@@ -53,8 +53,15 @@ export interface ParsedJob {
   readonly annotations: Annotations;
 }
 
+export interface ReuseFields {
+  /** The earlier job whose done rows the job starts with. */
+  readonly reuse?: JobId;
+  /** Name of the dataset that stands for the files of each row. */
+  readonly files?: string;
+}
+
 /** The body of `POST /v1/jobs`. */
-export interface Submission extends ParsedJob {
+export interface Submission extends ParsedJob, ReuseFields {
   readonly id: JobId | null;
   /** Null: all points of the range. */
   readonly points: PointList | null;
@@ -88,7 +95,7 @@ export interface CheckedJob
   readonly preflight?: PreflightOutcome;
 }
 
-export interface CheckedSubmission {
+export interface CheckedSubmission extends ReuseFields {
   readonly id: JobId;
   /** Which points of the range the job has; absent: all. */
   readonly points?: Uint8Array;
@@ -168,16 +175,15 @@ const planSchema = z.strictObject({
 /** A Master's plan: rows of one version of a dataset, or a range, and fields for the metadata. */
 export type JobPlan = z.infer<typeof planSchema>;
 
+const NAME_RULE = `may have 1 to ${DATASET_NAME_LENGTH_MAX} of A-Z a-z 0-9 . _ -, and must begin with a letter or a digit`;
+export const datasetName = z.string('must be the name of a dataset').refine(isDatasetName, NAME_RULE);
+
 export const submissionSchema = jobSchema.extend({
   id: z.string('must be a UUIDv4').optional(),
   points: z.string('must be a text such as 1,5,9:100:10').optional(),
-  input: z
-    .string('must be the name of a dataset or a stream')
-    .refine(
-      isDatasetName,
-      `may have 1 to ${DATASET_NAME_LENGTH_MAX} of A-Z a-z 0-9 . _ -, and must begin with a letter or a digit`,
-    )
-    .optional(),
+  input: z.string('must be the name of a dataset or a stream').refine(isDatasetName, NAME_RULE).optional(),
+  reuse: z.string('must be the id of a job').optional(),
+  files: datasetName.optional(),
   from: z
     .union([z.literal(['first', 'end']), POINT.refine((row) => row >= 0)], 'must be first, end or the number of a row')
     .optional(),
@@ -204,6 +210,8 @@ export function parseSubmission(body: unknown): Submission {
     start,
     end,
     points,
+    reuse,
+    files,
     ...rest
   } = parse(submissionSchema, body, 'the body');
   const { metadata = {}, options = {}, name, code, title = null, labels = {} } = rest;
@@ -215,6 +223,8 @@ export function parseSubmission(body: unknown): Submission {
   return {
     ...{ id: id === undefined ? null : parseJobId(id), name, metadata, options, annotations, input, from, planned },
     ...{ range: list?.range ?? given, points: list, ...codeOf(name, code) },
+    ...(reuse !== undefined && { reuse: parseJobId(reuse) }),
+    ...(files !== undefined && { files }),
   };
 }
 

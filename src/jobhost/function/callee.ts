@@ -4,7 +4,9 @@
  * A call may take less time than a promise or a message. So the loop hands over a series of calls, sized by the time of earlier
  * ones, and the callee ends a series early when its calls turn out to be slow.
  */
+
 import type { RecordBatch } from 'apache-arrow';
+import { type KeyedTask, keyOfCall } from '../../base/kept-keys.ts';
 import type { Point, Range } from '../../base/types.ts';
 import type { TaskContext } from '../../jobtype/client.ts';
 import type { FunctionMetadata } from './description.ts';
@@ -13,7 +15,8 @@ import type { FunctionMetadata } from './description.ts';
 export type CallingTask = Pick<
   TaskContext<FunctionMetadata>,
   'job' | 'attempts' | 'delivery' | 'metadata' | 'log' | 'secret' | 'retryAfter' | 'pauseJob' | 'nonRetryable'
->;
+> &
+  KeyedTask;
 
 /**
  * Calls for the points `[start, end)`, to be made one after the other. With `chunk` it is one call with a list of all of them.
@@ -55,6 +58,7 @@ export interface Callee {
 }
 
 /** The same in every attempt at these points. Only a chunk has an `end`. */
-export function idempotencyKey(job: string, start: Point, end: Point | null): string {
-  return end === null ? `${job}/${start}` : `${job}/${start}-${end}`;
+export function idempotencyKey(task: KeyedTask, start: Point, end: Point | null): string {
+  const key = keyOfCall(task, { start, end: end ?? start + 1 });
+  return end === null ? `${key.job}/${key.start}` : `${key.job}/${key.start}-${key.end}`;
 }

@@ -127,7 +127,7 @@ class CallContext implements FunctionContext {
   }
 
   get idempotencyKey(): string {
-    return idempotencyKey(this.job, this.point, this.#chunkEnd);
+    return idempotencyKey(this.#series.task, this.point, this.#chunkEnd);
   }
 
   get signal(): AbortSignal {

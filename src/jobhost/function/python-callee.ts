@@ -10,6 +10,7 @@
 import { resourceLimits } from 'node:worker_threads';
 import { must, unreachable } from '../../base/assert.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { keysWithin } from '../../base/kept-keys.ts';
 import { THREAD_HEAP_MB } from '../../base/limits.ts';
 import type { Units } from '../../base/spending.ts';
 import { pythonEntry } from '../../code/manifest.ts';
@@ -157,7 +158,20 @@ class Interpreter {
     const [id, slot] = [++this.#lastId, this.#freeSlots.pop() ?? this.#open.size];
     const { job, attempts, delivery } = task;
     const isEager = delivery === 'at-most-once';
-    const order = JSON.stringify({ type: 'series', id, slot, start, end, width, budgetMs, isEager, job, attempts });
+    const keptKeys = task.keptKeys && keysWithin(task.keptKeys, series);
+    const order = JSON.stringify({
+      type: 'series',
+      id,
+      slot,
+      start,
+      end,
+      width,
+      budgetMs,
+      isEager,
+      job,
+      attempts,
+      keptKeys,
+    });
     this.#task = task;
     this.#process.resetCounter(slot);
     this.#process.send(`${order.slice(0, -1)},${columns}}`);

@@ -20,6 +20,7 @@
 import type { RecordBatch, Table } from 'apache-arrow';
 import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { type KeptKeys, keyOfCall } from '../../base/kept-keys.ts';
 import { NonRetryableError } from '../../base/non-retryable.ts';
 import { retryAfterText } from '../../base/retry-after.ts';
 import type { TaskServices } from '../../base/services.ts';
@@ -90,6 +91,7 @@ export class RunningTask implements BatchTask {
   readonly worker: NodeId;
   readonly metadata: Readonly<Record<string, Json>>;
   readonly traceparent: string | null;
+  readonly keptKeys: readonly KeptKeys[] | undefined;
   readonly #options: RunningTaskOptions;
   /** Created when the code first asks for the signal: small tasks end before they could use it. */
   #abort: AbortController | null = null;
@@ -134,6 +136,7 @@ export class RunningTask implements BatchTask {
     this.worker = options.worker;
     this.metadata = JSON.parse(order.metadata);
     this.traceparent = order.traceparent ?? null;
+    this.keptKeys = order.keptKeys;
     this.commitEvery = order.options.commitEvery;
     this.pointsPerSecond = order.options.pointsPerSecond ?? null;
     this.dryRun = order.options.dryRun ?? false;
@@ -160,7 +163,9 @@ export class RunningTask implements BatchTask {
   headers(point?: Point): Record<string, string> {
     const { job, epoch } = this;
     const headers = { 'polaris-job': job, 'polaris-epoch': String(epoch) };
-    return point === undefined ? headers : { ...headers, 'idempotency-key': `${job}/${point}` };
+    if (point === undefined) return headers;
+    const key = keyOfCall(this, { start: point, end: point + 1 });
+    return { ...headers, 'idempotency-key': `${key.job}/${key.start}` };
   }
 
   take(estimate: Units = ONE_REQUEST): Promise<Taken> {

@@ -19,12 +19,19 @@ import { droppedRefusal } from '../streams/stream-registry.ts';
 import { changeCode, refusalOfCode } from './code.ts';
 import type { Handlers } from './handlers.ts';
 import { refusalOfLimits } from './limits.ts';
+import { handOver, refusalOfHandOver, refusalOfReuse } from './reuse.ts';
 
 /** The submitter of a job that was submitted without an access token. */
 const NO_TOKEN = 'none';
 
 export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
   'submit-job': submit,
+
+  'hand-over-job'(state, command) {
+    const refusal = refusalOfHandOver(state, command);
+    if (refusal === null) handOver(state, command.id, command.to, command.at);
+    return refusal ?? OK;
+  },
 
   /** Refused with the access token that submitted the job. */
   'approve-job'(state, { id, at, by }) {
@@ -131,7 +138,7 @@ export const JOB_HANDLERS: Handlers<typeof JOB_COMMANDS> = {
 };
 
 export function submit(state: State, command: CommandOf<'submit-job'>): Outcome {
-  const { spec, at, stamp, annotations = NO_ANNOTATIONS, by } = command;
+  const { spec, at, stamp, annotations = NO_ANNOTATIONS, by, reused } = command;
   const known = state.jobs.get(spec.id);
   if (known !== undefined) {
     if (sameSpec(known.spec, spec)) return { kind: 'exists', id: spec.id };
@@ -139,7 +146,7 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
   }
   // The specification cannot be compared any more, and the job must not run again.
   if (state.endedJobs.stateOf(spec.id, spec.namespace) !== null) return { kind: 'exists', id: spec.id };
-  const lost = state.blobs.refusalOfInput(spec.input, stamp);
+  const lost = state.blobs.refusalOfInput(spec.input, stamp) ?? state.blobs.refusalOfInput(spec.files ?? null, null);
   if (lost !== null) return refused('BLOB_CONDEMNED', lost);
   const { code, namespace } = spec;
   const unusable =
@@ -159,6 +166,8 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
   const stream = state.streamOf(spec);
   const dropped = spec.stream === undefined ? null : droppedRefusal(stream, spec.start);
   if (dropped !== null) return dropped;
+  const outdated = reused === undefined ? null : refusalOfReuse(state, reused);
+  if (outdated !== null) return outdated;
   const approval = approvalOf(state, command);
   // It may be the leader alone that has declared it, and the next one may lack the code.
   if (approval === 'needed' && state.protocol >= SINCE.declaredTypes && !isSentType(spec.name)) {
@@ -166,12 +175,14 @@ export function submit(state: State, command: CommandOf<'submit-job'>): Outcome 
   }
   const admitted = approval === 'unknown' ? { ...spec, isUndeclared: true } : spec;
   const job = new Job(admitted, annotations, at, state.blobs, stream, state.jobs);
+  if (reused !== undefined) job.reuse(reused);
   state.jobs.add(job);
   stream?.jobOpened(job);
   state.keyedJobs.opened(spec);
   state.emit({ kind: 'job-submitted', job: spec.id });
   if (after !== null && before !== 'done') runAfter(state, job, after, before, at);
   if (approval === 'needed') job.awaitApproval(by?.token?.id ?? NO_TOKEN, state.emit);
+  if (reused?.handOver != null) handOver(state, reused.handOver.id, spec.id, at);
   job.startIfEmpty(at, state.emit);
   // Last, because it may evict the job that this one runs after.
   state.jobs.evict(at, state.emit);

@@ -8,6 +8,7 @@
 import { Packr, Unpackr } from 'msgpackr';
 import { errorText as errorTextOf, PolarisError } from '../../base/errors.ts';
 import { type BlobHash, type Handle, isBlobHash, isSchemaHash, type SchemaHash } from '../../base/handle.ts';
+import { KEPT_KEYS_MAX, type KeptKeys } from '../../base/kept-keys.ts';
 import {
   BLOB_BYTES_MAX,
   CRON_LENGTH_MAX,
@@ -77,6 +78,7 @@ import type {
   Offer,
   Output,
   PlacedPause,
+  Reuse,
   ScheduledSpec,
   ScheduleSpec,
   StageCheckpoint,
@@ -452,6 +454,9 @@ export const points = mapped<Uint8Array, Uint8Array>(
   }),
   { store: (value) => value, load: (stored) => Uint8Array.from(stored) },
 );
+export const keptKeys = list(struct<KeptKeys>({ ...range, job: id, from: point }), KEPT_KEYS_MAX);
+const reuse = struct<Reuse>({ job: id, points: natural, reexecuted: natural, keys: keptKeys });
+
 export const jobSpec = checked(
   struct<JobSpec>({
     id,
@@ -470,6 +475,9 @@ export const jobSpec = checked(
     code,
     submittedVersion: codeVersion,
     placedPause,
+    reuses: since(SINCE.reuse, optional(reuse), undefined),
+    files: since(SINCE.reuse, optional(handle), undefined),
+    continuedBy: since(SINCE.reuse, optional(id), undefined),
   }),
   (spec, name, version) => workComplaint(spec, name, version) ?? pointsComplaint(spec) ?? streamComplaint(spec),
 );

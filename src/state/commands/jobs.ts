@@ -1,6 +1,7 @@
 /**
  * Commands that create and control jobs.
  */
+
 import { SINCE } from '../../base/protocol.ts';
 import {
   list,
@@ -31,6 +32,7 @@ import {
   startPlan,
   title,
 } from '../codec/log-shapes.ts';
+import { comparedJob, reusedRows } from '../codec/reuse-shapes.ts';
 import { TROUBLES_MAX } from '../model/acknowledgement.ts';
 import type { AnnotationChanges } from '../model/annotations.ts';
 import { CONTROLS } from '../model/job-types.ts';
@@ -72,8 +74,18 @@ export const JOB_COMMANDS = {
       /** The job waits for approval with an access token other than that of `by`. */
       needsApproval: since(SINCE.approvals, optional(bit), undefined),
       codeStamp,
+      /** Present exactly if the specification has `reuses`. */
+      reused: reusedRows,
     },
     audit: ({ spec }) => [spec.options.dryRun ? 'job submit --dry-run' : 'job submit', spec.id],
+  }),
+  /** A job of another cluster will reuse the rows of this one, as between the runs of a folder. */
+  'hand-over-job': clientCommand({
+    number: 91,
+    since: SINCE.reuse,
+    fields: { at, ...comparedJob, to: id, by },
+    scope: { job: 'id' },
+    audit: ({ id }) => ['job cancel', id],
   }),
   'approve-job': clientCommand({
     number: 47,

@@ -31,6 +31,7 @@ export function retryWhole(lease: Lease, begun: Point, error: string, maxAttempt
 /** The handles of all blobs that a job refers to, with duplicates. */
 export function* handlesOf(job: Pick<JobView, 'spec'> & Collected): Generator<Handle> {
   if (job.spec.input !== null) yield job.spec.input;
+  if (job.spec.files !== undefined) yield job.spec.files;
   if (job.spec.code !== undefined) yield job.spec.code.handle;
   yield* handlesOfWork(job);
 }

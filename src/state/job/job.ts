@@ -12,7 +12,7 @@
  * points around them are.
  *
  * Invariants: covered, leased, returned, failed and queued ranges and [frontier, end) tile [start, end) · coverage grows only
- * by [old cursor, reported cursor) of a live lease, for at-most-once jobs by uncertain points, and by gaps; it shrinks
+ * by [old cursor, reported cursor) of a live lease, for at-most-once jobs by uncertain points, by gaps, and at the submit by reused rows; it shrinks
  * by what a sink has lost · a finished job has no lease and changes only by a retry or such a loss · outputs are added in the same step as the coverage of their points.
  */
 
@@ -29,7 +29,7 @@ import {
 import { SINCE } from '../../base/protocol.ts';
 import { NO_UNITS, type Units } from '../../base/spending.ts';
 import type { Epoch, Incarnation, JobId, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
-import { NO_RANGES } from '../codec/range-shapes.ts';
+import { failureList, NO_RANGES } from '../codec/range-shapes.ts';
 import type { CommandOf } from '../commands/table.ts';
 import type { Acknowledgement } from '../model/acknowledgement.ts';
 import type { Annotations } from '../model/annotations.ts';
@@ -43,7 +43,8 @@ import { controlsOf, toleratedPoints } from '../model/options.ts';
 import { NOTHING, OK, type Outcome, type Refusal, refused } from '../model/outcomes.ts';
 import type { PartitionFailure, PartitionsView, Step } from '../model/partition-types.ts';
 import { wantsPauseNotices } from '../model/pause-notices.ts';
-import { contains, joined, type RangeList } from '../model/range-list.ts';
+import { contains, gapsOf, joined, type RangeList } from '../model/range-list.ts';
+import { hasRun, NOT_RUN, type ReusedRows } from '../model/reuse.ts';
 import { countIn, type JobPoints, pointsOf } from '../model/selection.ts';
 import { freshSetAside, type SetAside } from '../model/set-aside.ts';
 import { LOST_BY_SINK, LOST_RANGES_MAX, type SinkAnswer, type SinkView } from '../model/sink-types.ts';
@@ -178,6 +179,7 @@ export class Job implements JobView, JobImage {
     this.#leases = new Leases(this.#points);
     this.#failures = new JobFailures(this.#points, room);
     if (spec.input !== null) blobs.hold(spec.input.hash);
+    if (spec.files !== undefined) blobs.hold(spec.files.hash);
     if (spec.code !== undefined) blobs.hold(spec.code.handle.hash);
     if (spec.partitions !== undefined) {
       this.#partitions = new PartitionTable(newPartitions(spec.partitions, spec.start), blobs);
@@ -445,6 +447,32 @@ export class Job implements JobView, JobImage {
   }
 
   // ---- Changes -----------------------------------------------------------------------------------------------------
+
+  /** Covers the rows of an earlier job, before this one is registered. The ranges between them wait as those of a retry do. */
+  reuse({ coverage, uncertain, outputs, versions, spent }: ReusedRows): void {
+    const { start, end } = this.spec;
+    this.#spentByEnded = spent;
+    const [last] = coverage.spansBackwards({ start, end });
+    if (last === undefined) return;
+    this.#frontier = last.end;
+    this.#coverage = coverage;
+    this.#coveredPoints = coverage.width;
+    const reached = { start, end: last.end };
+    const holes = [...gapsOf([coverage], reached)];
+    for (const hole of holes.splice(0, FAILED_RANGES_MAX)) this.#giveBack(untried(hole, hole.start));
+    this.#failures.enqueue(failureList(holes.map(({ start, end }) => ({ start, end, ...NOT_RUN }))));
+    for (const range of uncertain) this.#failures.addUncertain(range);
+    this.#failures.forgive();
+    this.#outputs.add(outputs);
+    this.#versions = new JobVersions({ covered: [{ ...reached, versions }], earlier: [] });
+    this.#checkPointCount();
+  }
+
+  /** Another job works the rows that are left. This one must have no lease. */
+  handOver(to: JobId, at: number, emit: Emit): void {
+    this.#spec = { ...this.spec, continuedBy: to };
+    this.cancel(at, emit);
+  }
 
   /** Grants a lease on a range chosen here. Null if no range is available. */
   grant(request: GrantRequest, emit: Emit): Lease | null {
@@ -909,13 +937,18 @@ export class Job implements JobView, JobImage {
     else this.#settle(at, emit);
   }
 
-  /** Starts a job without points unless something holds it. It is then done, or waits only for its Master's result. */
+  /**
+   * Starts a job that will get no grant, unless something holds it: it has no points, or has reused all of them or all of its trial.
+   * It is then done or paused, or waits only for its Master's result.
+   */
   startIfEmpty(at: number, emit: Emit): void {
     const { state, waitsFor } = this.#lifecycle.now;
-    if (this.#total > 0 || this.isOpenEnded || state !== 'pending' || waitsFor !== null) return;
+    const isIdle = this.spec.reuses === undefined ? this.#total === 0 : this.#isWorked || hasReachedPause(this);
+    if (!isIdle || this.isOpenEnded || state !== 'pending' || waitsFor !== null) return;
     if (this.spec.awaits !== undefined) return;
     this.#lifecycle.started(at, emit);
     this.#settle(at, emit);
+    this.#checkTrial(emit);
   }
 
   awaitApproval(submitter: string, emit: Emit): void {
@@ -992,6 +1025,7 @@ export class Job implements JobView, JobImage {
    */
   retry(range: Range | null, withUncertain: boolean, at: number, emit: Emit): string | null {
     const { state, untold } = this.#lifecycle.now;
+    if (this.spec.continuedBy !== undefined) return `job ${this.spec.continuedBy} has continued it`;
     if (state === 'cancelled') return 'it was cancelled';
     if (withUncertain && this.#partitions !== null) return 'its partitions have passed the uncertain points';
     if (untold.length >= UNTOLD_RUNS_MAX) return `${UNTOLD_RUNS_MAX} completion notices are undelivered`;
@@ -1074,7 +1108,8 @@ export class Job implements JobView, JobImage {
       const parts = this.#sink?.split(first).length ?? 1;
       if (returned.count + this.#leases.count + parts > OPEN_RANGES_MAX) return;
       this.#failures.dequeue();
-      this.#giveBackRetried(first);
+      if (hasRun(this.spec, first)) this.#giveBackRetried(first);
+      else this.#giveBack(untried(first, first.start));
     }
   }
 

@@ -5,6 +5,7 @@
  */
 
 import type { Handle, SchemaHash } from '../../base/handle.ts';
+import type { KeptKeys } from '../../base/kept-keys.ts';
 import type { Units } from '../../base/spending.ts';
 import type { Epoch, JobId, LogIndex, Point, Range } from '../../base/types.ts';
 import type { Annotations } from './annotations.ts';
@@ -225,6 +226,22 @@ export interface JobSpec {
   readonly submittedVersion?: string;
   /** Where its Master has placed the present `pauseAfter`. Absent: that counts points. Submits that differ only in it are equal. */
   readonly placedPause?: PlacedPause;
+  /** The job has started with rows of an earlier one (reuse.ts). Absent: no. Submits that differ only in it are equal. */
+  readonly reuses?: Reuse;
+  /** Row p stands for the content of the files that row p of the input names. The blob is held while the job exists. Absent: none. */
+  readonly files?: Handle;
+  /** The job to which this one was handed over. Absent: none. */
+  readonly continuedBy?: JobId;
+}
+
+/** What a job keeps of the earlier one whose rows it reuses. */
+export interface Reuse {
+  readonly job: JobId;
+  /** Points that were done at the submit. */
+  readonly points: number;
+  /** How often rows were repeated before, or will be because the earlier job had begun them. */
+  readonly reexecuted: number;
+  readonly keys: readonly KeptKeys[];
 }
 
 /** The job of a schedule: each run gets its own id. */
@@ -240,6 +257,9 @@ export type ScheduledSpec = Omit<
   | 'isUndeclared'
   | 'submittedVersion'
   | 'placedPause'
+  | 'reuses'
+  | 'files'
+  | 'continuedBy'
 >;
 
 /** What a Master has planned at the start of its job. */

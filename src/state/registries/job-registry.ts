@@ -9,6 +9,7 @@
  */
 
 import { assert, must } from '../../base/assert.ts';
+import { KEPT_KEYS_BYTES } from '../../base/kept-keys.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { Steps } from '../../base/steps.ts';
 import type { JobId } from '../../base/types.ts';
@@ -217,8 +218,9 @@ export class JobRegistry implements FailureRoom {
   }
 
   /** The texts whose length has only a high limit for each job. */
-  #sizeOf({ spec: { metadata, submittedMetadata = '', options, points }, annotations }: Sized): number {
-    const bytes = utf8Length(metadata) + utf8Length(submittedMetadata) + (points?.length ?? 0);
+  #sizeOf({ spec: { metadata, submittedMetadata = '', options, points, reuses }, annotations }: Sized): number {
+    const lists = (points?.length ?? 0) + (reuses?.keys.length ?? 0) * KEPT_KEYS_BYTES;
+    const bytes = utf8Length(metadata) + utf8Length(submittedMetadata) + lists;
     if (this.#protocol < SINCE.clusterLimits) return bytes;
     const throttle = options.throttle === null ? 0 : utf8Length(JSON.stringify(options.throttle));
     return bytes + throttle + (options.onDone?.length ?? 0) + sizeOfAnnotations(annotations);

@@ -87,6 +87,7 @@ import {
 } from '../codec/log-shapes.ts';
 import { partition, partitionFailure, rowRange, runs } from '../codec/partition-shapes.ts';
 import { coveredRanges, failedRanges, NO_FAILURES } from '../codec/range-shapes.ts';
+import { uncertainRange } from '../codec/reuse-shapes.ts';
 import { limitSpec, spent, units, unitsUpTo } from '../codec/spending-shapes.ts';
 import { columnChange, readerName, retention, slice } from '../codec/stream-shapes.ts';
 import { versions } from '../codec/version-shapes.ts';
@@ -114,7 +115,7 @@ import {
 import { NO_PAUSE_NOTICES, type PauseNotices } from '../model/pause-notices.ts';
 import type { Quotas } from '../model/quotas.ts';
 import { type AppliedColumnChange, type Chunk, COLUMN_CHANGES_MAX, type StreamReader } from '../model/stream-types.ts';
-import type { ClockView, MasterView, Reexecuted, Returned, Schedule, TrialClock, Uncertain } from '../model/views.ts';
+import type { ClockView, MasterView, Reexecuted, Returned, Schedule, TrialClock } from '../model/views.ts';
 import { LOG_CHUNKS_MAX } from '../partitions/partition-log.ts';
 import { SKIPPED_MAX } from '../partitions/partition-table.ts';
 import { PRODUCERS_MAX, type Producer } from '../streams/producer-registry.ts';
@@ -281,10 +282,7 @@ const storedJob = struct<StoredJob>({
   tasks: list(lease, OPEN_RANGES_MAX),
   failures: failedRanges(FAILURES_MAX),
   // Tasks that were leased when the job paused may still add uncertain ranges.
-  uncertain: list(
-    struct<Uncertain>({ ...range, epoch: natural, worker: id, at: natural }),
-    UNCERTAIN_RANGES_MAX + OPEN_RANGES_MAX,
-  ),
+  uncertain: list(uncertainRange, UNCERTAIN_RANGES_MAX + OPEN_RANGES_MAX),
   reexecuted: list(
     struct<Reexecuted>({ ...range, times: positive, workers: list(id, REEXECUTED_WORKERS_MAX) }),
     REEXECUTED_RANGES_MAX,

@@ -81,6 +81,7 @@ export const ROUTE_WAYS: Readonly<Record<RouteName, Way>> = {
   'POST /v1/jobs/:id/resume': object('operate'),
   'POST /v1/jobs/:id/cancel': object('operate'),
   'POST /v1/jobs/:id/approve': object('operate', { owner: 'WRONG_STATE' }),
+  'POST /v1/jobs/:id/compare': object('submit'),
   'POST /v1/jobs/:id/acknowledge': object('operate'),
   'POST /v1/jobs/:id/retry': object('operate', { owner: 'WRONG_STATE' }),
   'POST /v1/jobs/:id/skip': object('operate', { owner: 'WRONG_STATE' }),

@@ -13,6 +13,15 @@ if TYPE_CHECKING:
     from concurrent.futures import Future
 
 
+def _idempotency_key(order: Mapping[str, Any], point: int, end: int | None) -> str:
+    """Rows that an earlier job has begun keep its key. A chunk does so only if all its rows do."""
+    job, shift = order["job"], 0
+    for kept in order.get("keptKeys", ()):
+        if kept["start"] <= point and (end or point + 1) <= kept["end"]:
+            job, shift = kept["job"], kept["from"] - kept["start"]
+    return f"{job}/{point + shift}" if end is None else f"{job}/{point + shift}-{end + shift}"
+
+
 class Context(Taker):
     """The second argument of a function that has one."""
 
@@ -26,7 +35,7 @@ class Context(Taker):
         """The point of the call; the first one of a chunk."""
         self.end = point + 1 if end is None else end
         """The point behind its last one."""
-        self.idempotency_key = f"{self.job}/{point}" if end is None else f"{self.job}/{point}-{end}"
+        self.idempotency_key = _idempotency_key(order, point, end)
         """The same in every attempt at these points."""
         self._channel, self._stop, self._series = channel, stop, order["id"]
         self._has_seen_stop = False

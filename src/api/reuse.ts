@@ -1,0 +1,43 @@
+/**
+ * What clients and nodes agree on about the reuse of rows.
+ */
+
+/** A comparison reads both inputs and copies the answers, at about a million rows a second. */
+export const REUSE_WAIT_MS = 3_600_000;
+
+/** The body of `POST /v1/jobs/:id/compare`. */
+export interface CompareRequest {
+  /** Name of a dataset. */
+  readonly input: string;
+  /** Name of a dataset with one text for each row of the input, which stands for the content of the files that the row names. */
+  readonly files?: string;
+}
+
+/** How the rows of a dataset differ from the input of a job. */
+export interface ComparisonJson {
+  readonly rows: number;
+  /** Rows that equal one that the job has done. */
+  readonly done: number;
+  /** Whether the dataset differs only in rows that the job has left, so that it continues the job. */
+  readonly isRepair: boolean;
+}
+
+/** The rows that a job has started with. */
+export interface ReusedJson {
+  /** The earlier job that had them. It may have been deleted since. */
+  readonly job: string;
+  readonly points: number;
+}
+
+interface Calling {
+  readonly name: string;
+  readonly metadata?: unknown;
+  readonly options?: { readonly delivery?: unknown } | undefined;
+}
+
+/** Whether a job says that a second call for a row would do harm: it is not at-least-once, or sends other requests than GET. */
+export function hasEffects({ name, metadata, options }: Calling): boolean {
+  if ((options?.delivery ?? 'at-least-once') !== 'at-least-once') return true;
+  const { method, body } = (metadata ?? {}) as { readonly method?: unknown; readonly body?: unknown };
+  return name === 'http' && (method ?? (body === undefined ? 'GET' : 'POST')) !== 'GET';
+}

@@ -1,0 +1,49 @@
+/**
+ * Kept keys: a row that an earlier job has begun may have reached its receiver, so it keeps the idempotency key of that job, also
+ * when it is another point now.
+ */
+import type { JobId, Point, Range } from './types.ts';
+
+/** The points of this range have the keys that the points from `from` on had in `job`. */
+export interface KeptKeys extends Range {
+  readonly job: JobId;
+  readonly from: Point;
+}
+
+/** Ranges of one job: 500 KB in the log, and in an order at most. */
+export const KEPT_KEYS_MAX = 10_000;
+/** One range takes at most so many bytes in the log or in a message. */
+export const KEPT_KEYS_BYTES = 64;
+
+/** A task of a node has this beside the members of a `TaskContext`. */
+export interface KeyedTask {
+  readonly job: JobId;
+  /** Ascending and disjoint. */
+  readonly keptKeys?: readonly KeptKeys[] | undefined;
+}
+
+/** The job and the points that the idempotency key of a call names. A chunk keeps its key only if all its rows do. */
+export function keyOfCall({ job, keptKeys }: KeyedTask, { start, end }: Range): Range & { readonly job: JobId } {
+  const kept = keptKeys?.[firstEndingAfter(keptKeys, start)];
+  if (kept === undefined || kept.start > start || kept.end < end) return { job, start, end };
+  const shift = kept.from - kept.start;
+  return { job: kept.job, start: start + shift, end: end + shift };
+}
+
+/** The ranges that have some of these points. */
+export function keysWithin(keys: readonly KeptKeys[] = [], { start, end }: Range): readonly KeptKeys[] {
+  const first = firstEndingAfter(keys, start);
+  let last = first;
+  while (last < keys.length && keys[last]!.start < end) last++;
+  return keys.slice(first, last);
+}
+
+function firstEndingAfter(keys: readonly KeptKeys[], point: Point): number {
+  let [low, high] = [0, keys.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (keys[middle]!.end <= point) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

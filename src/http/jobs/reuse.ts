@@ -1,0 +1,200 @@
+/**
+ * The reuse of rows, on the leader: POST /v1/jobs/:id/compare, and the fields `reuse` and `files` of a submit.
+ *
+ * The leader decides which rows are equal. Whether the code and the fields of two jobs are equal enough is left to the client.
+ *
+ * Invariant: an earlier job with rows left is handed over before or with the submit, and only if it has not gone on meanwhile.
+ */
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { z } from 'zod';
+import { REUSE_WAIT_MS } from '../../api/reuse.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Handle } from '../../base/handle.ts';
+import { SINCE } from '../../base/protocol.ts';
+import { NO_UNITS } from '../../base/spending.ts';
+import type { JobId, Range } from '../../base/types.ts';
+import type { EarlierJob, NewRows } from '../../reuse/comparison.ts';
+import { rangeList } from '../../state/codec/range-shapes.ts';
+import { handlesOf } from '../../state/job/checkpoints.ts';
+import { copyOfJob } from '../../state/job/job-fields.ts';
+import { UNKNOWN, unionOf } from '../../state/model/code-versions.ts';
+import type { JobSpec } from '../../state/model/job-types.ts';
+import { gapsOf, joined, type RangeList } from '../../state/model/range-list.ts';
+import { hasRowsLeft, mayReuse, type ReusedRows } from '../../state/model/reuse.ts';
+import { trialSize } from '../../state/model/trial.ts';
+import { mayUse } from '../access/access-guard.ts';
+import { versionRanges, versionsIn } from '../code/versions.ts';
+import type { DataContext, HttpContext } from '../request/context.ts';
+import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
+import { onLeader } from '../request/forward.ts';
+import { goneWith } from '../request/long-poll-limiter.ts';
+import { change, readTable } from '../request/node-calls.ts';
+import { type CheckedSubmission, datasetName, expectNothing } from '../request/request-schema.ts';
+import { requesterOf, tokenOf } from '../request/requester.ts';
+import { jsonBody } from '../route/body.ts';
+import { perNamespace } from '../route/per-namespace.ts';
+import { type Route, rawRoute } from '../route/route.ts';
+import { findDataset } from './job-plan.ts';
+
+/** Comparisons of one namespace at a time. Each takes a core of the leader, and memory for its rows. */
+export const COMPARISONS_MAX = 2;
+
+const comparisonsOf = perNamespace(() => ({ count: 0 }));
+const COMPARE_BODY = jsonBody(z.strictObject({ input: datasetName, files: datasetName.exactOptional() }));
+
+export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
+  rawRoute('POST /v1/jobs/:id/compare', {
+    id: 'compareRows',
+    summary: 'Compares the rows of a dataset with the input of a job, and changes nothing',
+    access: { role: 'submit', namespace: 'request', showsMetadata: false },
+    since: SINCE.reuse,
+    body: COMPARE_BODY,
+    answer: 'ComparisonJson',
+    errors: [...JOB_ERRORS, 'NOT_FOUND', 'WRONG_STATE'],
+    handle(context, request, reply) {
+      expectNothing(request.query, 'the query');
+      const body = COMPARE_BODY.read(request.body);
+      const signal = untilGone(reply);
+      const patient = { kind: 'plan', waitMs: REUSE_WAIT_MS, gone: signal } as const;
+      return onLeader(context, { request, reply, write: false, patient }, async () => {
+        const { handle: input } = await findDataset(context, body.input);
+        const files = await filesOf(context, body.files, input);
+        const { compareRows } = await import('../../reuse/comparison.ts');
+        return reply.send(await withEarlier(context, pathId(request), { input, files, signal }, compareRows));
+      });
+    },
+  }),
+];
+
+/** Aborts when the client has disconnected, or has waited too long. */
+export function untilGone(reply: FastifyReply): AbortSignal {
+  return AbortSignal.any([goneWith(reply).signal, AbortSignal.timeout(REUSE_WAIT_MS)]);
+}
+
+export interface Reusing {
+  readonly spec: JobSpec;
+  readonly reused?: ReusedRows;
+  readonly warnings?: readonly string[];
+}
+
+/** A new job with what its submit says about reuse. @throws PolarisError BAD_REQUEST, FORBIDDEN, and as `takeRows` */
+export async function withReuse(
+  context: HttpContext,
+  request: FastifyRequest,
+  given: JobSpec,
+  { reuse, files: filesName, signal }: Pick<CheckedSubmission, 'reuse' | 'files'> & { readonly signal: AbortSignal },
+): Promise<Reusing> {
+  const { input } = given;
+  if (input === null || !mayReuse(given)) throw new PolarisError('BAD_REQUEST', `reuse and files ${NEED_ROWS}`);
+  const files = await filesOf(context, filesName, input);
+  const spec = { ...given, ...(files && { files }) };
+  if (reuse === undefined) return { spec };
+  return withEarlier(context, reuse, { input, files, signal }, async (earlier, rows, home) => {
+    const { job } = earlier;
+    const { id } = job.spec;
+    const isContinued = hasRowsLeft(job);
+    checkTakeOver(request, spec, earlier);
+    const { takeRows } = await import('../../reuse/comparison.ts');
+    const { done, uncertain, keys, outputs, warnings, ...taken } = await takeRows(earlier, rows);
+    const doneRanges = rangeList(done);
+    const coverage = uncertain.reduce(joined, doneRanges);
+    const before = isContinued ? job.reexecutedPoints + (job.spec.reuses?.reexecuted ?? 0) : 0;
+    const compared = { id, coveredPoints: job.coveredPoints, uncertainPoints: job.uncertainPoints };
+    if (isContinued && home !== context) {
+      await change(home.api, { kind: 'hand-over-job', ...compared, to: spec.id }, requesterOf(context, request));
+    }
+    const versions = versionsIn(versionRanges(job));
+    return {
+      spec: {
+        ...spec,
+        reuses: { job: id, points: doneRanges.width, reexecuted: before + taken.reexecuted, keys },
+        ...(keys.length > 0 && { workerProtocol: SINCE.reuse }),
+        // A repair continues the trial of its job, and a new job has one of its own.
+        ...(!isContinued && placedAmongNew(spec, coverage)),
+      },
+      reused: {
+        ...{ coverage, uncertain, outputs },
+        versions: versions.length === 0 ? UNKNOWN : unionOf([], versions),
+        spent: isContinued ? job.spent : NO_UNITS,
+        handOver: isContinued && home === context ? compared : null,
+      },
+      warnings,
+    };
+  });
+}
+
+const NEED_ROWS = 'need a job over all rows of a dataset, without a sink, a Master that collects, or partitions';
+
+/** @throws PolarisError BAD_REQUEST, BAD_OPTION, FORBIDDEN, WRONG_STATE */
+function checkTakeOver(request: FastifyRequest, spec: JobSpec, { job }: EarlierJob): void {
+  const { id, name } = job.spec;
+  if (name !== spec.name) throw new PolarisError('BAD_REQUEST', `job ${id} is of another type than "${spec.name}"`);
+  if (job.uncertainPoints > 0 && spec.options.delivery !== 'at-most-once') {
+    throw new PolarisError(
+      'BAD_OPTION',
+      `job ${id} has uncertain points, so a job that reuses it must be at-most-once`,
+    );
+  }
+  if (!hasRowsLeft(job)) return;
+  const role = tokenOf(request)?.role;
+  if (role !== undefined && !mayUse(role, 'operate')) {
+    throw new PolarisError('FORBIDDEN', `job ${id} has rows left, and to take them over needs the role operate`);
+  }
+  if (job.taskCount > 0) throw new PolarisError('WRONG_STATE', `job ${id} has tasks in progress; pause it first`);
+}
+
+/** A trial counts the points that run. */
+function placedAmongNew({ start, end, options }: JobSpec, coverage: RangeList): Pick<JobSpec, 'placedPause'> {
+  if (options.pauseAfter === null) return {};
+  const total = end - start - coverage.width;
+  let left = trialSize(options.pauseAfter, total);
+  const isInside = (gap: Range): boolean => left < gap.end - gap.start;
+  for (const gap of gapsOf([coverage], { start, end })) {
+    if (isInside(gap)) return { placedPause: { point: gap.start + left, total } };
+    left -= gap.end - gap.start;
+  }
+  return { placedPause: { point: end, total } };
+}
+
+/** @throws PolarisError NOT_FOUND, BAD_REQUEST */
+async function filesOf(context: HttpContext, name: string | undefined, input: Handle): Promise<Handle | undefined> {
+  if (name === undefined) return undefined;
+  const { handle } = await findDataset(context, name);
+  const { openFile } = await import('../datasets/table-bytes.ts');
+  const { fields } = (await openFile(dataOf(context).blobStore, handle)).schema;
+  if (handle.rows === input.rows && fields.length === 1 && String(fields[0]?.type) === 'Utf8') return handle;
+  throw new PolarisError('BAD_REQUEST', `the dataset "${name}" must have one text for each of the ${input.rows} rows`);
+}
+
+/** Calls `use` with the job as it is now, and with the context of the node that has it. Its blobs stay meanwhile. */
+async function withEarlier<T>(
+  context: HttpContext,
+  given: JobId,
+  wanted: Pick<NewRows, 'input' | 'files' | 'signal'>,
+  use: (earlier: EarlierJob, rows: NewRows, home: Pick<HttpContext, 'api'>) => Promise<T>,
+): Promise<T> {
+  const home = context.earlierNode?.() ?? context;
+  const job = await readTable(home.api, 'linearizable', (table) => copyOfJob(findJob(table, given)));
+  if (!mayReuse(job.spec)) throw new PolarisError('WRONG_STATE', `comparisons ${NEED_ROWS}, and ${given} is none`);
+  const comparisons = comparisonsOf(context);
+  if (comparisons.count >= COMPARISONS_MAX) {
+    throw new PolarisError('OVERLOADED', `the leader compares the rows of ${COMPARISONS_MAX} other jobs; try again`);
+  }
+  const [own, { blobStore }] = [dataOf(context), dataOf(home)];
+  const release = blobStore.retain(Array.from(handlesOf(job), ({ hash }) => hash));
+  comparisons.count++;
+  try {
+    return await use({ job, blobStore }, { ...wanted, blobStore: own.blobStore, spoolDir: own.spoolDir }, home);
+  } catch (thrown) {
+    if (!wanted.signal.aborted) throw thrown;
+    throw new PolarisError('TIMED_OUT', `the comparison with job ${given} was given up`, { cause: thrown });
+  } finally {
+    comparisons.count--;
+    release();
+  }
+}
+
+function dataOf({ data }: Pick<HttpContext, 'data'>): DataContext['data'] {
+  if (data === undefined) throw new PolarisError('BAD_REQUEST', 'this node stores no datasets');
+  return data;
+}

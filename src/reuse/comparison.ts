@@ -1,0 +1,174 @@
+/**
+ * Compares the input of an earlier job with a new one, and takes over what that job has done.
+ *
+ * Memory: nine bytes for each row, and the buckets of one step. All else is in spool files.
+ */
+import { randomBytes, randomUUID } from 'node:crypto';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Data } from 'apache-arrow';
+import { type ComparisonJson, hasEffects } from '../api/reuse.ts';
+import { must } from '../base/assert.ts';
+import { PolarisError } from '../base/errors.ts';
+import type { Handle } from '../base/handle.ts';
+import { inTurns, type Steps } from '../base/steps.ts';
+import type { ReplicatedBlobStore } from '../blobs/replicated-blob-store.ts';
+import { batchesOf } from '../blobs/task-blobs.ts';
+import type { ArrowFile } from '../data/arrow/arrow-file.ts';
+import { concatBatches } from '../data/arrow/row-copies.ts';
+import { isFunction } from '../state/model/job-code.ts';
+import type { JobSpec, StampedOutput } from '../state/model/job-types.ts';
+import { hasRowsLeft } from '../state/model/reuse.ts';
+import type { JobView } from '../state/model/views.ts';
+import { matchRows, NO_ROW, type Side } from './match-rows.ts';
+import { differenceOf, type Matched, planReuse, type ReusePlan } from './reuse-plan.ts';
+import { reusedOutputs } from './reused-outputs.ts';
+import { DIGEST_WORDS, RowDigester } from './row-digests.ts';
+import { rowStates } from './row-states.ts';
+
+/** Of each input. Their comparison then takes 900 MB. */
+export const COMPARED_ROWS_MAX = 100_000_000;
+/** Columns that a message names. */
+const NAMES_SHOWN = 5;
+
+type Readable = Pick<ReplicatedBlobStore, 'open'>;
+
+/** A job as it was at one moment, and where its blobs are. */
+export interface EarlierJob {
+  readonly job: JobView;
+  readonly blobStore: Readable;
+}
+
+export interface NewRows {
+  readonly input: Handle;
+  /** Absent: the content of files does not count, whatever the earlier job has. */
+  readonly files?: Handle | undefined;
+  readonly blobStore: Readable & Pick<ReplicatedBlobStore, 'store'>;
+  readonly spoolDir: string;
+  readonly signal: AbortSignal;
+}
+
+export interface Taken extends Omit<ReusePlan, 'targets'> {
+  readonly outputs: readonly StampedOutput[];
+  readonly warnings: readonly string[];
+}
+
+/** @throws PolarisError BAD_REQUEST, BLOB_MISSING, BLOB_STORE_FULL */
+export async function compareRows(earlier: EarlierJob, rows: NewRows): Promise<ComparisonJson> {
+  const { job } = earlier;
+  const matched = await match(earlier, rows, await digesterFor(earlier, rows));
+  const { done, equal, edit } = await run(differenceOf(matched, job.coveredPoints - job.uncertainPoints), rows);
+  // Two inputs without a row in common are not related, unless a row must stay uncertain.
+  const isRelated = equal > 0 || (edit === 'corrected' && job.uncertainPoints > 0);
+  const isAllowed = edit === 'corrected' || (edit === 'shortened' && hasEffects(callingOf(job.spec)));
+  return { rows: rows.input.rows, done, isRepair: hasRowsLeft(job) && isRelated && isAllowed };
+}
+
+/** @throws as `compareRows`; PolarisError WRONG_STATE, BAD_SCHEMA, TOO_FEW_COPIES */
+export async function takeRows(earlier: EarlierJob, rows: NewRows): Promise<Taken> {
+  const { job } = earlier;
+  const { id, name } = job.spec;
+  const calling = callingOf(job.spec);
+  const digester = await digesterFor(earlier, rows);
+  // Programs get text. Other code may answer otherwise for the number 7 than for the text "7".
+  const retyped = name === 'exec' ? [] : digester.retyped;
+  const changeOfTypes = `the values of ${listed(retyped)} have another type than in job ${id}`;
+  if (retyped.length > 0 && !hasRowsLeft(job) && !hasEffects(calling)) {
+    const warnings = [`${changeOfTypes}, so no row is reused; --types fixes the type of a column`];
+    return { done: [], uncertain: [], keys: [], reexecuted: 0, outputs: [], warnings };
+  }
+  const matched = await match(earlier, rows, digester);
+  const { unpaired } = digester;
+  if (unpaired.length > 0 && hasEffects(calling) && matched.sources.every((source) => source === NO_ROW)) {
+    throw new PolarisError(
+      'BAD_SCHEMA',
+      `only one of this input and that of job ${id} has ${listed(unpaired)}, so no row is equal, and all would take effect again. Nothing ran`,
+    );
+  }
+  const hasKeys = name !== 'exec' && (name !== 'http' || hasEffects(calling));
+  const { targets, ...plan } = await run(planReuse(matched, job, hasKeys), rows);
+  const answers = { blobStore: earlier.blobStore, outputs: job.outputs, pointColumns: pointColumnsOf(job.spec) };
+  const outputs = await reusedOutputs(answers, { targets, done: plan.done }, { ...rows, spoolPath: spoolPath(rows) });
+  const isStale = retyped.length > 0 && plan.done.length > 0;
+  return {
+    ...plan,
+    outputs,
+    warnings: isStale ? [`${changeOfTypes}, which has done its rows with the former type`] : [],
+  };
+}
+
+function callingOf({ name, metadata, options }: JobSpec): Parameters<typeof hasEffects>[0] {
+  return { name, options, metadata: JSON.parse(metadata) };
+}
+
+/** What functions return and what programs print is the user's data, whatever its columns are called. */
+function pointColumnsOf({ name, metadata, code, isOwnType }: JobSpec): readonly string[] {
+  const { map, stdout, chunk, each }: Readonly<Record<string, unknown>> = JSON.parse(metadata);
+  if (isFunction(code)) return map === true ? ['point'] : [];
+  if (name === 'exec') return stdout === 'bytes' ? ['point'] : [];
+  return name === 'http' && !isOwnType && chunk !== undefined && each === undefined ? ['start', 'end'] : ['point'];
+}
+
+function inputOf({ job }: EarlierJob): Handle {
+  return must(job.spec.input, 'only a job with an input is compared');
+}
+
+async function digesterFor(earlier: EarlierJob, rows: NewRows): Promise<RowDigester> {
+  if (Math.max(inputOf(earlier).rows, rows.input.rows) > COMPARED_ROWS_MAX) {
+    throw new PolarisError('BAD_REQUEST', `inputs of more than ${COMPARED_ROWS_MAX} rows cannot be compared`);
+  }
+  const [before, after] = await Promise.all([
+    footerOf(earlier.blobStore, inputOf(earlier), rows.signal),
+    footerOf(rows.blobStore, rows.input, rows.signal),
+  ]);
+  const key = new Int32Array(Uint8Array.from(randomBytes(4 * DIGEST_WORDS)).buffer);
+  return new RowDigester(before.schema, after.schema, key);
+}
+
+async function footerOf(blobStore: Readable, handle: Handle, signal: AbortSignal): Promise<ArrowFile> {
+  let footer: ArrowFile | undefined;
+  const opened = (file: ArrowFile): void => {
+    footer = file;
+  };
+  for await (const _ of batchesOf(blobStore, { handle, start: 0, end: 0 }, signal, opened));
+  return must(footer, 'a table that was read has a footer');
+}
+
+async function match(earlier: EarlierJob, rows: NewRows, digester: RowDigester): Promise<Matched> {
+  const { signal } = rows;
+  const sideOf = (blobStore: Readable, input: Handle, files: Handle | undefined): Side => {
+    const read = (handle: Handle, start: number, end: number) => batchesOf(blobStore, { handle, start, end }, signal);
+    async function filesOf(handle: Handle, start: number, end: number): Promise<Data> {
+      const batches = [];
+      for await (const batch of read(handle, start, end)) batches.push(batch);
+      return concatBatches(batches).data.children[0]!;
+    }
+    async function* digests(): AsyncGenerator<Int32Array> {
+      let start = 0;
+      for await (const batch of read(input, 0, input.rows)) {
+        const end = start + batch.numRows;
+        if (end > start) yield digester.digests(batch, files === undefined ? null : await filesOf(files, start, end));
+        start = end;
+      }
+    }
+    return { rows: input.rows, digests: digests() };
+  };
+  const states = rowStates(earlier.job);
+  const before = sideOf(earlier.blobStore, inputOf(earlier), rows.files && earlier.job.spec.files);
+  const after = sideOf(rows.blobStore, rows.input, rows.files);
+  return { states, sources: await matchRows(before, after, { states, spoolPath: spoolPath(rows), signal }) };
+}
+
+function spoolPath({ spoolDir }: NewRows): string {
+  return join(spoolDir, randomUUID());
+}
+
+function run<T>(steps: Steps<T>, { signal }: NewRows): Promise<T> {
+  return inTurns(steps, () => nextTurn(undefined, { signal }));
+}
+
+function listed(names: readonly string[]): string {
+  const shown = names.slice(0, NAMES_SHOWN).map((name) => JSON.stringify(name));
+  const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '';
+  return `the ${names.length === 1 ? 'column' : 'columns'} ${shown.join(', ')}${more}`;
+}

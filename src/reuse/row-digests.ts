@@ -1,0 +1,157 @@
+/**
+ * Digests of rows: 128 bits that are equal for rows with the same cells, in two tables whose columns may differ.
+ *
+ * Columns are paired by name, and a missing one counts as nulls. A column with the same type in both tables is compared by its bytes.
+ * Otherwise its cells are compared as they are written, since one repaired cell can turn a column of text into numbers.
+ *
+ * The digest is a CBC-MAC over the permutation of Chaskey (ISO/IEC 29192-6), which takes a tenth of the time of SHA-256 for short rows.
+ * Each comparison has a random key, and no digest is stored or shown, so no input can be built to collide.
+ */
+import type { Data, Field, RecordBatch, Schema } from 'apache-arrow';
+import { fieldText, isLarge, kindOf } from '../data/arrow/column-type.ts';
+import { reader, type Value } from '../data/arrow/column-values.ts';
+import { writtenKind } from '../data/rows/input-values.ts';
+import { hasWrittenJson, hasWrittenNumbers, meaningOf } from '../data/text/as-written.ts';
+import { cellWriter } from '../data/text/csv-writer.ts';
+
+export const DIGEST_WORDS = 4;
+
+const FIXED_WIDTH: ReadonlySet<unknown> = new Set(['int', 'float', 'date', 'time', 'timestamp', 'duration']);
+
+interface PairedColumn {
+  /** The same number in both tables. */
+  readonly tag: number;
+  readonly asWritten: boolean;
+}
+
+export class RowDigester {
+  /** Names of the columns that only one table has. */
+  readonly unpaired: readonly string[];
+  /** Names of the columns whose cells reach job code as another kind of value than before. */
+  readonly retyped: readonly string[];
+  readonly #key: Int32Array;
+  /** By the name of a column and the number of earlier ones with that name, in the order of their tags. */
+  readonly #columns = new Map<string, PairedColumn>();
+
+  /** @param key DIGEST_WORDS random words */
+  constructor(before: Schema, after: Schema, key: Int32Array) {
+    this.#key = key;
+    const [old, now] = [byName(before), byName(after)];
+    const [unpaired, retyped]: [string[], string[]] = [[], []];
+    for (const name of new Set([...old.keys(), ...now.keys()])) {
+      const [one, other] = [old.get(name)?.field, now.get(name)?.field];
+      const isPaired = one !== undefined && other !== undefined;
+      if (!isPaired) unpaired.push((one ?? other)!.name);
+      else if (valueKind(one) !== valueKind(other)) retyped.push(one.name);
+      this.#columns.set(name, { tag: this.#columns.size, asWritten: !isPaired || storedAs(one) !== storedAs(other) });
+    }
+    [this.unpaired, this.retyped] = [unpaired, retyped];
+  }
+
+  /** @param files a further column of the same rows, which both tables have or lack */
+  digests({ schema, data, numRows }: RecordBatch, files: Data | null): Int32Array {
+    const states = new Int32Array(numRows * DIGEST_WORDS);
+    for (let at = 0; at < states.length; at++) states[at] = this.#key[at % DIGEST_WORDS]!;
+    const own = byName(schema);
+    for (const [name, { tag, asWritten }] of this.#columns) {
+      const column = own.get(name);
+      if (column !== undefined) addColumn(states, tag, column.field, data.children[column.at]!, asWritten);
+    }
+    if (files !== null) addBytes(states, this.#columns.size, files);
+    return states;
+  }
+}
+
+function byName({ fields }: Schema): Map<string, { readonly field: Field; readonly at: number }> {
+  const columns = new Map<string, { readonly field: Field; readonly at: number }>();
+  for (const [at, field] of fields.entries()) {
+    let repeats = 0;
+    while (columns.has(`${repeats} ${field.name}`)) repeats++;
+    columns.set(`${repeats} ${field.name}`, { field, at });
+  }
+  return columns;
+}
+
+function storedAs(field: Field): string {
+  return `${fieldText(field.clone({ nullable: true }))} ${hasWrittenJson(field)} ${hasWrittenNumbers(field)}`;
+}
+
+/** What a function gets for a cell (data/rows/input-values.ts). A decimal comma gives the same text another value. */
+function valueKind(field: Field): string {
+  const kind = writtenKind(field) ?? kindOf(field.type);
+  if (meaningOf(field) === 'comma-float') return 'comma-float';
+  return kind === 'int' || kind === 'float' || kind === 'decimal' ? 'number' : kind === 'bool' ? 'boolean' : `${kind}`;
+}
+
+function addColumn(states: Int32Array, tag: number, field: Field, data: Data, asWritten: boolean): void {
+  const kind = kindOf(field.type);
+  const hasBytes = FIXED_WIDTH.has(kind) || ((kind === 'utf8' || kind === 'binary') && !isLarge(field.type));
+  if (hasBytes && !asWritten) return addBytes(states, tag, data);
+  const [read, write] = [reader(data), writerOf(field)];
+  for (let row = 0; row < data.length; row++) {
+    const value = read(row);
+    const text = value === null ? null : write(value);
+    // An empty cell of CSV is null among numbers, and an empty text among texts.
+    if (text === null || (asWritten && text === '')) continue;
+    const bytes = Buffer.from(text);
+    absorb(states, row * DIGEST_WORDS, tag, bytes, 0, bytes.length);
+  }
+}
+
+function writerOf(field: Field): (value: Value) => string {
+  if (kindOf(field.type) !== 'utf8') return cellWriter(field);
+  if (!hasWrittenJson(field)) return String;
+  return (value) => (/^"[^\\]*"$/.test(String(value)) ? String(value).slice(1, -1) : String(value));
+}
+
+/** For a column of texts or of numbers. */
+function addBytes(states: Int32Array, tag: number, data: Data): void {
+  const { values, valueOffsets: offsets, length, nullCount } = data;
+  const bytes = new Uint8Array(values.buffer, values.byteOffset, values.byteLength);
+  const width = values.BYTES_PER_ELEMENT;
+  const isText = !FIXED_WIDTH.has(kindOf(data.type));
+  for (let row = 0; row < length; row++) {
+    if (nullCount > 0 && !data.getValid(row)) continue;
+    if (isText) absorb(states, row * DIGEST_WORDS, tag, bytes, offsets[row], offsets[row + 1]);
+    else absorb(states, row * DIGEST_WORDS, tag, bytes, row * width, (row + 1) * width);
+  }
+}
+
+/** The first block of a cell has its column and its length, so no two rows have the same blocks. */
+function absorb(states: Int32Array, at: number, tag: number, bytes: Uint8Array, start: number, end: number): void {
+  let a = states[at]! ^ tag;
+  let b = states[at + 1]! ^ (end - start);
+  let c = states[at + 2]! ^ wordAt(bytes, start, end);
+  let d = states[at + 3]! ^ wordAt(bytes, start + 4, end);
+  for (let next = start + 8; ; next += 16) {
+    for (let round = 0; round < 8; round++) {
+      a = (a + b) | 0;
+      b = ((b << 5) | (b >>> 27)) ^ a;
+      a = (a << 16) | (a >>> 16);
+      c = (c + d) | 0;
+      d = ((d << 8) | (d >>> 24)) ^ c;
+      a = (a + d) | 0;
+      d = ((d << 13) | (d >>> 19)) ^ a;
+      c = (c + b) | 0;
+      b = ((b << 7) | (b >>> 25)) ^ c;
+      c = (c << 16) | (c >>> 16);
+    }
+    if (next >= end) break;
+    a ^= wordAt(bytes, next, end);
+    b ^= wordAt(bytes, next + 4, end);
+    c ^= wordAt(bytes, next + 8, end);
+    d ^= wordAt(bytes, next + 12, end);
+  }
+  states[at] = a;
+  states[at + 1] = b;
+  states[at + 2] = c;
+  states[at + 3] = d;
+}
+
+/** Little-endian, with zeros from `end` on. */
+function wordAt(bytes: Uint8Array, at: number, end: number): number {
+  if (at + 4 <= end) return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
+  let word = 0;
+  for (let from = end - 1; from >= at; from--) word = (word << 8) | bytes[from]!;
+  return word;
+}

@@ -1,0 +1,33 @@
+/**
+ * Applies the hand-over of a job to the one that reuses its rows.
+ */
+import type { JobId } from '../../base/types.ts';
+import { type Refusal, refused } from '../model/outcomes.ts';
+import type { ComparedJob, ReusedRows } from '../model/reuse.ts';
+import type { State } from '../registries/state.ts';
+
+/** Why a job cannot start with these rows; null if it can. */
+export function refusalOfReuse(state: State, { outputs, handOver }: ReusedRows): Refusal | null {
+  for (const { handle, stamp } of outputs) {
+    const lost = state.blobs.refusal(handle.hash, stamp);
+    if (lost !== null) return refused('BLOB_CONDEMNED', lost);
+  }
+  return handOver === null ? null : refusalOfHandOver(state, handOver);
+}
+
+/** A hand-over may be repeated while the job that it named does not exist, since a crash may have kept that from its submit. */
+export function refusalOfHandOver(state: State, { id, coveredPoints, uncertainPoints }: ComparedJob): Refusal | null {
+  const job = state.jobs.get(id)?.view;
+  if (job === undefined) return refused('JOB_NOT_FOUND', `there is no job ${id}`);
+  const { continuedBy, namespace } = job.spec;
+  if (continuedBy !== undefined && state.stateOf(continuedBy, namespace) !== null) {
+    return refused('WRONG_STATE', `job ${id} was continued by job ${continuedBy}, which has its rows now`);
+  }
+  const isSame = job.taskCount === 0 && job.coveredPoints === coveredPoints && job.uncertainPoints === uncertainPoints;
+  return isSame ? null : refused('WRONG_STATE', `job ${id} has gone on while its rows were compared; pause it first`);
+}
+
+/** `refusalOfHandOver` must be null. */
+export function handOver(state: State, id: JobId, to: JobId, at: number): void {
+  state.jobs.change(id)?.handOver(to, at, state.emit);
+}

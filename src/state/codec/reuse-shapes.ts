@@ -1,0 +1,39 @@
+/**
+ * Shapes of the rows that a job reuses of an earlier one.
+ */
+import { HASH_LENGTH_MAX } from '../../base/limits.ts';
+import { SINCE } from '../../base/protocol.ts';
+import { type Fields, list, natural, nullable, optional, since, struct } from '../../base/shapes.ts';
+import { SPENT_UNITS_MAX } from '../job/spending.ts';
+import { RANGE_VERSIONS_MAX } from '../model/code-versions.ts';
+import type { StampedOutput } from '../model/job-types.ts';
+import {
+  type ComparedJob,
+  REUSED_OUTPUTS_MAX,
+  REUSED_RANGES_MAX,
+  REUSED_UNCERTAIN_MAX,
+  type ReusedRows,
+} from '../model/reuse.ts';
+import type { Uncertain } from '../model/views.ts';
+import { id, output, range, text } from './log-shapes.ts';
+import { coveredRanges } from './range-shapes.ts';
+import { unitsUpTo } from './spending-shapes.ts';
+
+export const comparedJob: Fields<ComparedJob> = { id, coveredPoints: natural, uncertainPoints: natural };
+
+export const uncertainRange = struct<Uncertain>({ ...range, epoch: natural, worker: id, at: natural });
+
+export const reusedRows = since(
+  SINCE.reuse,
+  optional(
+    struct<ReusedRows>({
+      coverage: coveredRanges(REUSED_RANGES_MAX),
+      uncertain: list(uncertainRange, REUSED_UNCERTAIN_MAX),
+      outputs: list(struct<StampedOutput>({ ...output, stamp: natural }), REUSED_OUTPUTS_MAX),
+      versions: list(nullable(text(1, HASH_LENGTH_MAX)), RANGE_VERSIONS_MAX),
+      spent: unitsUpTo(SPENT_UNITS_MAX),
+      handOver: nullable(struct(comparedJob)),
+    }),
+  ),
+  undefined,
+);

@@ -1,0 +1,151 @@
+/**
+ * ReuseClient: submits jobs, and during the faults lets later jobs take over their rows, as a repeated command does. It reads the earlier
+ * job some time before its submit, while other requests resume, retry or take over the same job.
+ *
+ * Checked: a job reuses exactly what the earlier one had covered at its hand-over · a job is continued by at most one job, and gets no
+ * lease afterwards · a reused point is not leased.
+ */
+import { v4 as uuidv4 } from 'uuid';
+import { must } from '../../src/base/assert.ts';
+import type { Prng } from '../../src/base/prng.ts';
+import { SINCE } from '../../src/base/protocol.ts';
+import type { JobId, Range } from '../../src/base/types.ts';
+import type { Change } from '../../src/state/commands/table.ts';
+import { UNKNOWN } from '../../src/state/model/code-versions.ts';
+import type { JobSpec } from '../../src/state/model/job-types.ts';
+import { fillOptions } from '../../src/state/model/options.ts';
+import type { RangeList } from '../../src/state/model/range-list.ts';
+import { hasRowsLeft, type ReusedRows } from '../../src/state/model/reuse.ts';
+import type { AppliedCommand } from './auditor.ts';
+import type { Client } from './clients.ts';
+import { expectThat } from './violation.ts';
+import type { World } from './world.ts';
+
+/** The part of all seeds that has such jobs. */
+export const REUSE_CHANCE = 0.3;
+/** Mean virtual time between two requests. */
+const ACT_EVERY_MS = 400;
+const COMPARISON_MS_MAX = 300;
+const JOBS_MAX = 12;
+
+export class ReuseClient {
+  readonly #world: World;
+  readonly #prng: Prng;
+  readonly #client: Client;
+  readonly #jobs: JobSpec[] = [];
+  /** By job: the one that has continued it. */
+  readonly #successors = new Map<JobId, JobId>();
+  /** By job: the points that no lease may have, unless they were uncertain. */
+  readonly #reused = new Map<JobId, ReusedRows>();
+  #isOn = true;
+
+  constructor(world: World, prng: Prng, client: Client) {
+    this.#world = world;
+    this.#prng = prng;
+    this.#client = client;
+    world.auditor.onApplied((applied) => this.#applied(applied));
+  }
+
+  start(): void {
+    this.#world.scheduler.after(-Math.log(1 - this.#prng.next()) * ACT_EVERY_MS, () => {
+      if (!this.#isOn) return;
+      this.#act(this.#prng.next());
+      this.start();
+    });
+  }
+
+  stop(): void {
+    this.#isOn = false;
+    for (const { id } of this.#jobs) this.#change({ kind: 'control-job', id, action: 'resume' });
+  }
+
+  #act(random: number): void {
+    const hasRoom = this.#jobs.length < JOBS_MAX;
+    if (this.#jobs.length === 0 || (random < 0.1 && hasRoom)) return this.#submit(this.#newSpec());
+    const spec = must(this.#jobs.at(-1 - this.#prng.integer(0, Math.min(2, this.#jobs.length))), 'a job');
+    const { id } = spec;
+    if (random < 0.4) return this.#change({ kind: 'control-job', id, action: 'pause' });
+    if (random < 0.5) return this.#change({ kind: 'control-job', id, action: 'resume' });
+    if (random < 0.6) return this.#change({ kind: 'retry-job', id, range: null, uncertain: false });
+    if (hasRoom) this.#continue(spec);
+  }
+
+  #newSpec(): JobSpec {
+    const prng = this.#prng;
+    const delivery = prng.chance(0.4) ? 'at-most-once' : 'at-least-once';
+    const options = fillOptions({ delivery, commitEvery: prng.integer(1, 10), maxAttempts: 1, tolerate: '100%' });
+    return {
+      ...{ id: uuidv4({ random: prng.bytes(16) }), name: 'points', start: 0, end: prng.integer(1, 60) },
+      ...{ metadata: '{}', options, exposure: 'window', overseen: false, input: null, inputName: null },
+      ...{ collects: false, namespace: 'default' },
+    };
+  }
+
+  /** The rows are unchanged, so each keeps its point and its key. */
+  #continue(earlier: JobSpec): void {
+    const { table } = this.#world.auditor;
+    const job = table.job(earlier.id);
+    if (job === undefined || table.protocol < SINCE.reuse) return;
+    const { coverage, uncertain, coveredPoints, uncertainPoints, spent } = job;
+    const handOver = hasRowsLeft(job) ? { id: earlier.id, coveredPoints, uncertainPoints } : null;
+    const keys = [{ start: 0, end: earlier.end, job: earlier.id, from: 0 }];
+    const reuses = { job: earlier.id, points: coveredPoints - uncertainPoints, reexecuted: 0, keys };
+    const end = earlier.end + this.#prng.integer(0, 2) * this.#prng.integer(0, 10);
+    const spec = { ...earlier, id: uuidv4({ random: this.#prng.bytes(16) }), end, reuses };
+    const reused = { coverage, uncertain, outputs: [], versions: UNKNOWN, spent, handOver };
+    this.#world.scheduler.after(this.#prng.next() * COMPARISON_MS_MAX, () => this.#submit(spec, reused));
+  }
+
+  #submit(spec: JobSpec, reused?: ReusedRows): void {
+    const [world, prng] = [this.#world, this.#prng];
+    const poison = new Set(Array.from({ length: prng.integer(0, 4) }, () => prng.integer(0, spec.end)));
+    world.models.set(spec.id, { pointMs: prng.integer(1, 200), poison, exposure: 'window' });
+    world.oracle.submits(spec);
+    this.#client.call<unknown>(
+      (node, answer) => node.api.submit(spec, answer, undefined, undefined, undefined, reused),
+      (result) => {
+        if (result?.ok === true) this.#jobs.push(spec);
+        else if (result?.error.code === 'WRONG_STATE') world.trace.count('reuse: refused');
+      },
+    );
+  }
+
+  #change(change: Change): void {
+    this.#client.call<unknown>(
+      (node, answer) => node.api.change(change, answer),
+      () => {},
+    );
+  }
+
+  #applied({ command, outcome, events }: AppliedCommand): void {
+    const { table } = this.#world.auditor;
+    if (command?.kind === 'submit-job' && command.reused !== undefined && outcome.kind === 'created') {
+      this.#tookOver(command.spec, command.reused);
+    }
+    for (const event of events) {
+      if (event.kind !== 'task-granted') continue;
+      const successor = this.#successors.get(event.job);
+      expectThat(successor === undefined, () => `job ${event.job} gets a lease after ${successor} has continued it`);
+      const task = must(table.task(event.epoch), 'a task that was granted');
+      const isReused = (this.#reused.get(event.job)?.coverage.extentIn(task).count ?? 0) > 0;
+      expectThat(!isReused, () => `epoch ${event.epoch} of job ${event.job} has a reused point`);
+    }
+  }
+
+  #tookOver({ id, reuses }: JobSpec, reused: ReusedRows): void {
+    const { table } = this.#world.auditor;
+    const earlier = must(table.job(must(reuses, 'the job names the earlier one').job), 'the earlier job');
+    const textOf = (ranges: RangeList): string =>
+      JSON.stringify([...ranges].map(({ start, end }: Range) => [start, end]));
+    expectThat(
+      textOf(earlier.coverage) === textOf(reused.coverage),
+      () => `job ${id} reuses ${textOf(reused.coverage)}, and the earlier one has ${textOf(earlier.coverage)}`,
+    );
+    this.#reused.set(id, reused);
+    this.#world.trace.count(reused.handOver === null ? 'reuse: of a job that is done' : 'reuse: with a hand-over');
+    if (reused.handOver === null) return;
+    const other = this.#successors.get(earlier.spec.id);
+    expectThat(other === undefined, () => `job ${earlier.spec.id} is continued by ${other} and by ${id}`);
+    this.#successors.set(earlier.spec.id, id);
+  }
+}
