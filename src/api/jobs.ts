@@ -12,7 +12,6 @@ import type { FailedRange, Reexecuted, Uncertain } from '../state/model/views.ts
 import type { CodeChangeJson, CodeJson, VersionRangeJson } from './code.ts';
 import type { PartitionFailuresJson, PartitionSummaryJson } from './partitions.ts';
 import type { Problem } from './problem.ts';
-import type { ReusedJson } from './reuse.ts';
 
 /** `[start, end)` as a pair. */
 export type RangeJson = readonly [start: number, end: number];
@@ -125,6 +124,13 @@ export interface JobJson {
    * the other fields are those of a job without points, created in 1970.
    */
   readonly deleted?: true;
+}
+
+/** The rows that a job has started with. */
+export interface ReusedJson {
+  /** The earlier job that had them. It may have been deleted since. */
+  readonly job: string;
+  readonly points: number;
 }
 
 /** What the trial of a job has shown. */

@@ -1,6 +1,7 @@
 /**
  * What clients and nodes agree on about the reuse of rows.
  */
+import type { JobJson } from './jobs.ts';
 
 /** A comparison reads both inputs and copies the answers, at about a million rows a second. */
 export const REUSE_WAIT_MS = 3_600_000;
@@ -22,11 +23,15 @@ export interface ComparisonJson {
   readonly isRepair: boolean;
 }
 
-/** The rows that a job has started with. */
-export interface ReusedJson {
-  /** The earlier job that had them. It may have been deleted since. */
-  readonly job: string;
-  readonly points: number;
+/** Whether a job has rows that are open, failed or uncertain, so that a repair continues it. A cancel gives them up. */
+export function isUnfinished({ state, progress, continuedBy }: JobJson): boolean {
+  if (state === 'cancelled') return continuedBy !== undefined;
+  return state !== 'done' || progress.uncertain > 0;
+}
+
+/** Whether more rows of a job may be done at any moment. */
+export function isActive({ state, progress }: JobJson): boolean {
+  return state === 'pending' || state === 'running' || progress.leased > 0;
 }
 
 interface Calling {

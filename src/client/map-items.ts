@@ -2,10 +2,13 @@
  * `map`: a function over items, as a job with a label that follows from the items. The same call finds it again by that label
  * and by the code that it has now, which a retry may have changed.
  *
+ * A call with other items finds the last job of its function by a second label, and takes over its answers after a repair or on request.
+ *
  * Each item is a row with its JSON, and each call gives one row with its point and the JSON of its answer.
  *
  * Invariant: the answer at an index is that of the item at this index. Where it is missing, the call throws.
  */
+import { type CompareRequest, type ComparisonJson, isActive, isUnfinished } from '../api/reuse.ts';
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FailuresJson, JobJson, RangeJson } from '../api/jobs.ts';
@@ -30,6 +33,10 @@ import type { SubmitOptions } from './submit-options.ts';
 const ITEMS_TTL_MS = 3_600_000;
 /** Ids that a call tries. Each of its jobs that was deleted or got other code has taken one, and so has each other namespace that made it. */
 const MAP_IDS_MAX = 1_000;
+/** Equal for calls that differ only in their items. */
+const CALL_LABEL = 'map-call';
+/** Between two looks at a job whose end the call waits for. */
+const LOOK_MS = 250;
 /** Of an item in the text of an error: a line. */
 const ITEM_TEXT_LENGTH = 200;
 
@@ -49,6 +56,8 @@ export interface MapItemsOptions extends Pick<CodeOptions, 'onCode'> {
   readonly title?: string;
   /** Run all items anew if the job of the same call has ended. */
   readonly again?: boolean;
+  /** Run only the items that the last call with this code, these params and this title has not done. */
+  readonly reuse?: boolean;
   /** Called with the job before the first answer. */
   readonly onJob?: (job: JobJson) => void;
   /** Aborts the call, which rejects with the signal's reason. The job continues. */
@@ -76,6 +85,7 @@ interface Jobs {
   store(name: string, table: { item: readonly string[] }, options: { ttlMs: number }): Promise<unknown>;
   submit(request: MapRequest, options: Pick<CodeOptions, 'onCode'>): Promise<JobJson>;
   list(options: { limit: number; labels: Labels }): Promise<readonly JobJson[]>;
+  compare(id: string, rows: CompareRequest, options: { signal?: AbortSignal }): Promise<ComparisonJson>;
   show(id: string): Promise<JobJson>;
   retry(id: string): Promise<JobJson>;
   resume(id: string): Promise<JobJson>;
@@ -95,6 +105,7 @@ interface MapRequest {
   readonly labels: Labels;
   readonly options: SubmitOptions;
   readonly title?: string;
+  readonly reuse?: string;
 }
 
 export function isItems(value: unknown): value is Items {
@@ -110,6 +121,7 @@ export async function* mapItems(
   const { chunk, params, python, signal } = options;
   const { delivery = 'at-least-once', dryRun = false } = options.options ?? {};
   if (dryRun) throw new PolarisError('BAD_OPTION', 'map takes no dryRun, since a dry run has no answers');
+  if (options.again && options.reuse) throw new PolarisError('BAD_OPTION', 'again runs all items, and reuse does not');
   const metadata = {
     map: true,
     ...(chunk !== undefined && { chunk }),
@@ -125,7 +137,9 @@ export async function* mapItems(
   if (texts.length === 0) return;
   const hash = createHash('sha256').update(canonicalJson([metadata, delivery]));
   for (const text of texts) hash.update(`\n${text}`);
-  const job = await jobOf(jobs, { code, metadata, labels: { map: hash.digest('hex').slice(0, 32) } }, texts, options);
+  const call = derivedId('map', canonicalJson([metadata, delivery, label, options.title ?? null]));
+  const labels = { map: hash.digest('hex').slice(0, 32), [CALL_LABEL]: call };
+  const job = await jobOf(jobs, { code, metadata, labels }, texts, options);
   options.onJob?.(job);
   yield* answersOf(jobs, job.id, texts, signal);
 }
@@ -160,17 +174,21 @@ async function jobOf(
   const { version } = call.code;
   const hasCode = (job: JobJson): boolean => job.code?.version === version;
   const newest = async (): Promise<JobJson | undefined> =>
-    (await jobs.list({ limit: MAP_IDS_MAX, labels: call.labels })).find(hasCode);
+    (await jobs.list({ limit: MAP_IDS_MAX, labels: { map: call.labels['map']! } })).find(hasCode);
   const last = await newest();
   signal?.throwIfAborted();
-  if (last !== undefined && last.state !== 'cancelled' && !(again && hasEnded(last)))
+  const isHandedOver = last?.continuedBy !== undefined;
+  if (last !== undefined && last.state !== 'cancelled' && !isHandedOver && !(again && hasEnded(last)))
     return continued(jobs, last, options);
   const input = `map-${call.labels['map']}-${version.slice(0, 16)}`;
   await jobs.store(input, { item }, { ttlMs: ITEMS_TTL_MS });
+  const wish = { ...options, reuse: options.reuse === true || isHandedOver };
+  const reuse = again ? undefined : await earlierJob(jobs, { ...call, input }, wish);
   signal?.throwIfAborted();
   const request = {
     ...call,
     input,
+    ...(reuse && { reuse }),
     options: { ...options.options, ...(parallel !== undefined && { parallel }) },
     ...(title && { title }),
   };
@@ -182,6 +200,31 @@ async function jobOf(
     if (job?.id === id && job.deleted !== true && hasCode(job)) return job;
   }
   throw new PolarisError('SPEC_CONFLICT', `${MAP_IDS_MAX} ids of this call are taken: change its params`);
+}
+
+/** The id of the last job of the call if its answers are taken over: on request, or because the items repair it. */
+async function earlierJob(
+  jobs: Jobs,
+  { code, labels, input }: Pick<MapRequest, 'code' | 'labels' | 'input'>,
+  { reuse, signal }: MapItemsOptions,
+): Promise<string | undefined> {
+  let [job] = await jobs.list({ limit: 1, labels: { [CALL_LABEL]: labels[CALL_LABEL]! } });
+  if (job?.code?.version !== code.version) return undefined;
+  const isWanted = async (earlier: JobJson): Promise<boolean> => {
+    // A retry with other code has left answers of the former one.
+    if (!isUnfinished(earlier)) return reuse === true && (earlier.versions?.length ?? 0) <= 1;
+    if (reuse === true) return true;
+    const compared = await jobs.compare(earlier.id, { input }, { ...(signal && { signal }) }).catch(unless('NOT_UNDERSTOOD', 'NOT_FOUND'));
+    return compared?.isRepair === true;
+  };
+  if (!(await isWanted(job))) return undefined;
+  if (!isActive(job)) return job.id;
+  // Another process may be reading its answers, so it runs to its end.
+  while (isActive(job)) {
+    await sleep(LOOK_MS, undefined, { signal });
+    job = await jobs.show(job.id);
+  }
+  return job.id;
 }
 
 /** Uncertain items may have taken effect, so only a user runs them again. A job that a user has paused is waited for. */
@@ -259,9 +302,9 @@ async function whyMissing(jobs: Jobs, id: string, index: number, texts: readonly
   );
 }
 
-function unless(code: PolarisError['code']): (thrown: unknown) => null {
+function unless(...codes: readonly PolarisError['code'][]): (thrown: unknown) => null {
   return (thrown) => {
-    if (thrown instanceof PolarisError && thrown.code === code) return null;
+    if (thrown instanceof PolarisError && codes.includes(thrown.code)) return null;
     throw thrown;
   };
 }

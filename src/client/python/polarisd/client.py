@@ -84,6 +84,7 @@ class PolarisClient:
         title: Optional[str] = None,
         labels: Optional[Mapping[str, str]] = None,
         id: Optional[str] = None,
+        reuse: Optional[str] = None,
     ) -> Job:
         """Submits a job of the type `name` over the points from `start` to before `end`.
 
@@ -96,6 +97,7 @@ class PolarisClient:
 
         A function is sent with the Python files around it, or with all files of `folder`.
         The same submit with the same `id`, a UUIDv4, returns the same job. Without a range, points and an input, the job type plans it.
+        With `reuse`, the id of an earlier job, the rows of the input that it has done start as done.
         """
         guard.refuse_at_import()
         archive = _packed(code, folder)
@@ -113,12 +115,14 @@ class PolarisClient:
             "options": options,
             "title": title,
             "labels": labels,
+            "reuse": reuse,
         }
         body = {"name": name or (archive and archive.name), "id": id or str(uuid.uuid4()), **{k: v for k, v in given.items() if v is not None}}
         is_planned = start is None and points is None and input is None
-        timeout = self._timeout + (PLAN_SECONDS if is_planned else 0)
+        timeout = self._timeout + (mapping.REUSE_SECONDS if reuse else PLAN_SECONDS if is_planned else 0)
+        is_long = is_planned or reuse is not None
         job: Job = with_code(
-            self._nodes, archive, lambda fields: self._nodes.call("POST", "/v1/jobs", {**body, **fields}, timeout=timeout, long=is_planned).json()
+            self._nodes, archive, lambda fields: self._nodes.call("POST", "/v1/jobs", {**body, **fields}, timeout=timeout, long=is_long).json()
         )
         _log_warnings([job])
         return job
@@ -137,6 +141,7 @@ class PolarisClient:
         title: Optional[str] = None,
         labels: Optional[Mapping[str, str]] = None,
         again: bool = False,
+        reuse: bool = False,
     ) -> Iterator[Any]:
         """Starts a job that calls `function` for each of `rows`, and yields the answers in order as they arrive.
 
@@ -146,6 +151,7 @@ class PolarisClient:
 
         The same call continues the same job: it yields from the first answer on, and only rows without one run. Other code or
         rows are another job, and so is `again` after a job has ended. A row that has failed raises `RowFailed` in its place.
+        If only such rows were corrected, they run and no others. With `reuse`, only the rows run that the last call has not done.
         """
         guard.refuse_map()
         archive, items = pack(function, folder), mapping.items_of(rows)
@@ -160,7 +166,7 @@ class PolarisClient:
             "title": title,
             "labels": labels or {},
         }
-        return mapping.answers(self._nodes, mapping.start(self, archive, items, fields, again), items)
+        return mapping.answers(self._nodes, mapping.start(self, self._nodes, archive, items, fields, again, reuse), items)
 
     def submit_batch(self, jobs: Sequence[Mapping[str, Any]]) -> List[dict[str, Any]]:
         """Submits many jobs with few requests. Each has the fields of `submit`, and a range, points or an input.

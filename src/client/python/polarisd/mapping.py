@@ -5,6 +5,7 @@ in the column `item`, and comes back in `answer`.
 
 Invariants: the nth answer is that of the nth value; an iteration that ends without an error has yielded all. The values
 decide the label of the job. The same call finds it by that label and by the code that it has now, which a retry may have changed.
+A call with other values finds the last job of its function by a second label, and takes over its answers after a repair or on request.
 """
 
 from __future__ import annotations
@@ -28,6 +29,10 @@ if TYPE_CHECKING:
     from .client import PolarisClient
 
 LABEL = "map"
+CALL_LABEL = "map-call"
+"""Equal for calls that differ only in their values."""
+REUSE_SECONDS = 3600
+"""The leader compares the rows of two jobs, and copies the answers, before it responds."""
 INPUT_SECONDS = 3600
 """Of the dataset with the values. It only has to outlast the submit, since a job keeps its rows."""
 MAP_IDS_MAX = 1000
@@ -46,27 +51,32 @@ def items_of(rows: Iterable[Any]) -> list[str]:
     return [_item(at, row) for at, row in enumerate(rows if found is None else found)]
 
 
-def start(client: PolarisClient, archive: Archive, items: Sequence[str], fields: Mapping[str, Any], again: bool) -> str:
+def start(client: PolarisClient, nodes: Nodes, archive: Archive, items: Sequence[str], fields: Mapping[str, Any], again: bool, reuse: bool) -> str:
     """The id of the job that has or will have the answers. @param fields for `submit`"""
     options = fields["options"]
     if options.get("dryRun"):
         raise PolarisError("BAD_OPTION", "map takes no dryRun, since a dry run has no answers")
+    if again and reuse:
+        raise PolarisError("BAD_OPTION", "again runs all rows, and reuse does not")
     digest = hashlib.sha256(json.dumps([fields["metadata"], options.get("delivery")], sort_keys=True).encode())
+    call = hashlib.sha256(json.dumps([digest.hexdigest(), archive.name, fields["title"]]).encode()).hexdigest()[:32]
     for item in items:
         digest.update(f"\n{item}".encode())
     key = digest.hexdigest()[:32]
-    labels = {**fields["labels"], LABEL: key}
+    labels = {**fields["labels"], LABEL: key, CALL_LABEL: call}
     last = _newest(client, key, archive)
-    if last is not None and last["state"] != "cancelled" and not (again and last["state"] in ("done", "failed")):
+    is_handed_over = last is not None and "continuedBy" in last
+    if last is not None and last["state"] != "cancelled" and not is_handed_over and not (again and last["state"] in ("done", "failed")):
         return _continue(client, last, options)
     dataset = f"map-{key}-{archive.version[:16]}"
     client.store(dataset, ({"item": item} for item in items), ttl=INPUT_SECONDS, types={"item": "utf8"})
+    earlier = None if again else _earlier_job(client, nodes, archive, labels, dataset, reuse or is_handed_over)
     # The id follows from that of the job before, so calls that run at the same time submit one job.
     id = "" if last is None else last["id"]
     for _ in range(MAP_IDS_MAX):
         id = str(uuid.UUID(bytes=hashlib.sha256(f"{dataset} {id}".encode()).digest()[:16], version=4))
         try:
-            job = client.submit(code=archive, input=dataset, id=id, **{**fields, "labels": labels})
+            job = client.submit(code=archive, input=dataset, id=id, reuse=earlier, **{**fields, "labels": labels})
             if not job.get("deleted") and _has_code(job, archive):
                 return id
         except PolarisError as error:
@@ -75,6 +85,35 @@ def start(client: PolarisClient, archive: Archive, items: Sequence[str], fields:
             if (other := _newest(client, key, archive)) is not None and other["id"] == id:
                 return id
     raise PolarisError("SPEC_CONFLICT", f"{MAP_IDS_MAX} ids of this call are taken: change its params")
+
+
+def _earlier_job(client: PolarisClient, nodes: Nodes, archive: Archive, labels: Mapping[str, str], dataset: str, reuse: bool) -> str | None:
+    """The id of the last job of the call if its answers are taken over: on request, or because the values repair it."""
+    job = next(iter(client.list(limit=1, labels={CALL_LABEL: labels[CALL_LABEL]})), None)
+    if job is None or not _has_code(job, archive):
+        return None
+    id: str = job["id"]
+    is_unfinished = "continuedBy" in job or job["state"] not in ("done", "cancelled") or (job["state"] == "done" and job["progress"]["uncertain"] > 0)
+    if not is_unfinished:
+        # A retry with other code has left answers of the former one.
+        return id if reuse and len(job.get("versions", ())) <= 1 else None
+    if not reuse and not _is_repair(nodes, id, dataset):
+        return None
+    # Another process may be reading its answers, so it runs to its end.
+    while job["state"] in ("pending", "running") or job["progress"]["leased"] > 0:
+        time.sleep(LOOK_SECONDS)
+        job = client.show(id)
+    return id
+
+
+def _is_repair(nodes: Nodes, id: str, dataset: str) -> bool:
+    try:
+        return bool(nodes.call("POST", f"/v1/jobs/{id}/compare", {"input": dataset}, timeout=REUSE_SECONDS, long=True).json()["isRepair"])
+    except PolarisError as error:
+        # An older cluster compares no rows.
+        if error.code not in ("NOT_UNDERSTOOD", "NOT_FOUND"):
+            raise
+        return False
 
 
 def _item(at: int, row: Any) -> str:
