@@ -10,6 +10,7 @@
 export const exec = {
   kind: 'program',
   dryRun: true,
+  settable: ['command', 'env'],
   metadata: {
     type: 'object',
     description: 'Runs a program for each range of points, or for each row.',

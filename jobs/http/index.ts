@@ -10,7 +10,11 @@ import { type HttpMetadata, METADATA_SCHEMA } from './metadata.ts';
 
 export class Http extends Client<HttpMetadata> {
   static override readonly metadata = METADATA_SCHEMA;
-  static override readonly settable = ['status', 'spend'];
+  /** Each task reads them anew. The fields that decide the rows and columns of the result are not among them. */
+  static override readonly settable = [
+    ...['status', 'spend', 'expect', 'timeoutMs'],
+    ...['url', 'method', 'headers', 'body', 'allowBraces'],
+  ];
   static override readonly dryRun = true;
 
   override async work(task: TaskContext<HttpMetadata>): Promise<void> {

@@ -218,10 +218,26 @@ export interface VerifyJson {
   readonly versions?: readonly VersionRangeJson[];
   /** Present if a Master or partitions may have run other versions than those of the points. */
   readonly codeChange?: CodeChangeJson;
+  /** Present if the work, a token or `expect` of a bundled job type has changed since the submit, so done points may have had either. */
+  readonly fieldChanges?: readonly FieldChangeJson[];
   /** Present for a dry run, of which all points are missing. */
   readonly dryRun?: true;
   /** What this proves about the job, as a sentence. */
   readonly claim: string;
+}
+
+/** A field of the metadata that has changed. A version is a short hash of the value, `none`, or words that stand for a token. */
+export interface FieldChangeJson {
+  /** Such as `body` or `headers.Authorization`. */
+  readonly field: string;
+  /** The version of the submit. */
+  readonly first: string;
+  /** The present version. */
+  readonly last: string;
+}
+
+export function fieldChangesText({ fieldChanges = [] }: Pick<VerifyJson, 'fieldChanges'>): string {
+  return fieldChanges.map(({ field, first, last }) => `${field} from ${first} to ${last}`).join(', ');
 }
 
 /** A failed range. `at` is ISO 8601. */

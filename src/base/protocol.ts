@@ -121,6 +121,8 @@ export const SINCE = {
 
   /** A job starts with the rows that an earlier job has done, and with the idempotency keys of those that it has begun. */
   reuse: 8,
+  /** The metadata of a job that has ended with points to retry can change. */
+  endedChanges: 8,
 } as const;
 
 /**

@@ -355,6 +355,7 @@ const STARTS = [
   'start: after a lost attempt',
   'applied start-failed',
   'applied set-metadata',
+  'metadata: changed after the end',
 ] as const;
 
 const CODE = [

@@ -18,6 +18,7 @@ export const START_CHANCE = 0.3;
 const ACT_EVERY_MS = 500;
 const JOBS_MAX = 8;
 const AT_MS_MAX = 5_000;
+const POISON = [-40, -20, 0, 20, 40, 60];
 
 export class StartClient {
   readonly #world: World;
@@ -82,7 +83,9 @@ export class StartClient {
       ...{ exposure: 'window', overseen: true, input: null, inputName: null, collects: false },
       ...{ namespace: 'default', awaits },
     };
-    world.models.set(spec.id, { pointMs: prng.integer(1, 200), poison: new Set(), exposure: 'window' });
+    // Half of the jobs may end with failed points, after which their metadata can still change.
+    const poison = new Set(spec.id < '8' ? POISON : []);
+    world.models.set(spec.id, { pointMs: prng.integer(1, 200), poison, exposure: 'window' });
     this.#jobs.push(spec);
     this.#client.submit(spec, () => {}, 3);
   }

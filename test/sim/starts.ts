@@ -3,10 +3,12 @@
  * during the faults some find an outage or throw. Each plan has another range, and its number in the metadata.
  *
  * Invariants: a job is neither worked nor done before its start is committed · it starts once, by an attempt that began when nothing
- * else held it · it has the points of that attempt · its metadata is that of its submit, its plan and its changes, in log order.
+ * else held it · it has the points of that attempt · its metadata is that of its submit, its plan and its changes, in log order ·
+ * after its end, the metadata changes only while a retry has points to run.
  */
 import { must } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';
+import { SINCE } from '../../src/base/protocol.ts';
 import type { JobId } from '../../src/base/types.ts';
 import type { StartOrder, StartResult } from '../../src/daemon/interfaces/env.ts';
 import { canonicalJson } from '../../src/state/model/job-spec.ts';
@@ -64,7 +66,7 @@ export class SimStarts {
       });
     }
     if (command?.kind === 'start-job' && outcome.kind === 'ok') this.#started(command.id, command.plan);
-    if (command?.kind === 'set-metadata' && outcome.kind === 'ok') this.#changed(command.id, command.fields);
+    if (command?.kind === 'set-metadata' && outcome.kind === 'ok') this.#set(command.id, command.fields);
     for (const event of events) {
       const hasEffect = event.kind === 'task-granted' || (event.kind === 'job-finished' && event.state !== 'cancelled');
       if (!hasEffect) continue;
@@ -83,6 +85,16 @@ export class SimStarts {
     const { start, end } = must(this.#table.job(id), 'a job that has just started').spec;
     expectThat(start === plan.start && end === plan.end, () => `job ${id} has other points than its plan`);
     this.#changed(id, plan.metadata);
+  }
+
+  #set(id: JobId, fields: string): void {
+    this.#changed(id, fields);
+    const job = must(this.#table.job(id), 'a job that has just changed');
+    if (job.finishedAt === null) return;
+    const mayRetry = job.state !== 'cancelled' && job.failedPoints + job.uncertainPoints > 0;
+    const isAllowed = mayRetry && this.#table.protocol >= SINCE.endedChanges;
+    expectThat(isAllowed, () => `job ${id} is ${job.state}, and its metadata has changed`);
+    this.#trace.count('metadata: changed after the end');
   }
 
   #changed(id: JobId, fields: string): void {

@@ -92,6 +92,22 @@ test('fields of the metadata are replaced and removed, within its limit', () => 
   });
 });
 
+test.each([
+  [7, 'failed', 'refused'],
+  [8, 'failed', 'ok'],
+  [8, 'done', 'refused'],
+  [8, 'cancelled', 'refused'],
+] as const)('in protocol version %i, a change of a job that is %s is %s', (protocol, state, outcome) => {
+  const pen = penWith({ end: 1, options: { maxAttempts: 1 } });
+  pen.apply({ kind: 'set-protocol', protocol });
+  if (state === 'failed') pen.fail(pen.grant(1), 0, 1);
+  else if (state === 'done') pen.complete(pen.grant(1));
+  else pen.control('cancel');
+  expect(set(pen, { url: 'repaired' }).kind).toBe(outcome);
+  expect(pen.job().state).toBe(state);
+  expect(pen.restored().snapshot()).toEqual(pen.table.snapshot());
+});
+
 test('protocol version 6 has none of this', () => {
   for (const changes of [UNPLANNED, { submittedMetadata: '{}' }, { workerProtocol: 7 }]) {
     const submit = { kind: 'submit-job', at: 1, stamp: null, spec: specOf(changes) } as const;

@@ -3,7 +3,7 @@
  */
 
 import { codeChangeText, versionsText } from '../../api/code.ts';
-import { LISTED_RANGES_MAX, type VerifyJson } from '../../api/jobs.ts';
+import { fieldChangesText, LISTED_RANGES_MAX, type VerifyJson } from '../../api/jobs.ts';
 import { skippedText } from '../../api/partitions.ts';
 import { changedText, proofText } from '../../api/sink-text.ts';
 import { ERRORS } from '../../base/errors.ts';
@@ -75,6 +75,7 @@ function fieldsOf(verified: VerifyJson): readonly (readonly [string, string])[] 
     ['reexecuted', again.length === 0 ? 'none' : `${again.slice(0, RANGES_SHOWN).join(' ')}${more}`],
     ...(verified.isOpenEnded === true ? [['end', 'open: more rows can come'] as const] : []),
     ...ranFields(verified),
+    ...(verified.fieldChanges === undefined ? [] : [['changed', plainText(fieldChangesText(verified))] as const]),
     ...sinkFields(verified),
     ['proof', proofText(verified)],
     ['claim', verified.claim],

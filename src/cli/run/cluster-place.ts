@@ -7,6 +7,7 @@ import { connect } from '../terminal/command.ts';
 import type { Settings } from '../terminal/config.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { pauseIfPossible } from './job-start.ts';
+import { runsOfCluster } from './known-runs.ts';
 import type { Engine, Place } from './place.ts';
 
 export async function clusterPlace(io: CliIo, settings: Settings): Promise<Place> {
@@ -34,6 +35,7 @@ export async function clusterPlace(io: CliIo, settings: Settings): Promise<Place
   };
   return {
     scope: { client, namespace: namespace ?? DEFAULT_NAMESPACE },
+    runs: runsOfCluster(client),
     warningsFor: async () => [],
     backfills: () => client.list({ name: 'sql', limit: Number.POSITIVE_INFINITY }),
     open: async () => engine,

@@ -11,6 +11,7 @@ import { exitOf } from '../terminal/job-exit.ts';
 import { explainEnd } from '../terminal/job-explanation.ts';
 import { countOf, plainText, pointsOf, renderSeconds } from '../terminal/render.ts';
 import { exitAfter } from '../terminal/stops.ts';
+import { amendAdvice } from './change-fields.ts';
 import { isReplaceable } from './changed-code.ts';
 import type { Followed } from './follow-job.ts';
 import type { Call, Interruption, Start } from './place.ts';
@@ -34,16 +35,17 @@ export async function conclude(call: Call, { job, isWritten }: Followed, { how }
   else if (job.state === 'cancelled') say('The job was cancelled. --again starts anew.');
   // The clean-up of the folder may print a warning, and the proof is the last line.
   await engine.finish(signal);
-  say(proofLine(job, verified));
+  say(proofLine(job, verified, how === 'stored'));
   return exitOf(job) || (isProven(verified) && isWritten ? 0 : ERRORS.FAILED_RANGES.exit);
 }
 
 /** The next call begins with the failed points, so a job that pauses for them would pause there again. */
-function adviceFor(call: Call, { state, reason, progress, controls, trial }: JobJson): string {
+function adviceFor(call: Call, job: JobJson): string {
+  const { state, reason, progress, controls, trial } = job;
   if (hasReachedBudget({ state, reason })) return `To go on, repeat ${sameCommand(call)} with a higher budget.`;
   if (trial !== undefined)
     return `To run the rest, repeat ${sameCommand(call)} without pauseAfter, or with a larger one.`;
-  const advice = `Once the cause is fixed, ${sameCommand(call)} runs what is missing.`;
+  const advice = `Once the cause is fixed, ${sameCommand(call)} runs what is missing.${amendAdvice(job)}`;
   if (state !== 'paused' || progress.failed === 0 || (controls.tolerate === '100%' && controls.parallel !== null))
     return advice;
   return `${advice} To go on in spite of failures, add ${controls.parallel === null ? '-j N ' : ''}--option tolerate=100%`;

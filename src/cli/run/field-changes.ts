@@ -27,6 +27,6 @@ export async function stoppedAtCredentials(client: Pick<CliClient, 'failures'>, 
   if (REFUSED.test(job.reason ?? '')) return true;
   const { failed, retrying = [] } = await client.failures(job.id);
   if (retrying.some(({ error }) => REFUSED.test(error))) return true;
-  const lastAt = failed.reduce((last, { at }) => (at > last ? at : last), '');
-  return failed.some(({ at, error }) => at === lastAt && REFUSED.test(error));
+  const lastAt = failed.reduce((last, { at }) => Math.max(last, Date.parse(at)), 0);
+  return failed.some(({ at, error }) => Date.parse(at) === lastAt && REFUSED.test(error));
 }

@@ -1,14 +1,14 @@
 /**
  * What makes two command lines the same run: the work that they describe, and not how fast it is done.
- *
- * Invariant: a key never changes with a release, or a run that is continued after an upgrade would start over. So the fields that are
- * left out are listed here, and do not follow what a job type declares as settable.
  */
-import { derivedId } from '../../base/derived-id.ts';
-import type { Json } from '../../base/types.ts';
+import { SQL_TUNING } from '../../api/job-fields.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { formerRunKey, type KeyedWork, runKey } from '../../api/run-key.ts';
 import type { SubmitRequest } from '../../client/polaris-client.ts';
-import { canonicalJson } from '../../state/model/job-spec.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
+
+/** Has the key of the run on a job whose id is not that key. */
+export const RUN_LABEL = 'polaris-run';
 
 interface Tuning {
   /** A job that exists takes new values. */
@@ -17,19 +17,10 @@ interface Tuning {
   readonly fixed: readonly string[];
 }
 
-/** Fields of bundled job types that say how fast or how patiently the same work is done. */
+/** Fields of bundled job types that follow each command, like its controls. The other fields are the matter of amendments.ts. */
 const TUNING = new Map<string, Tuning>([
-  [
-    'sql',
-    {
-      settable: [
-        ...['batchSeconds', 'batchRows', 'lockSeconds', 'pauseSeconds', 'wrongRowsMax'],
-        ...['window', 'timeZone', 'lagMax', 'replicas', 'lockWaitsMax', 'activeMax', 'waitForVacuum', 'waitWhile'],
-      ],
-      fixed: [],
-    },
-  ],
-  ['http', { settable: ['status'], fixed: ['concurrency', 'timeoutMs'] }],
+  ['sql', { settable: SQL_TUNING, fixed: [] }],
+  ['http', { settable: ['status'], fixed: ['concurrency'] }],
 ]);
 
 export function tuningOf(type: string): Tuning {
@@ -45,10 +36,20 @@ export function tuningOf(type: string): Tuning {
  * @param input stands for the content of the input; null without one
  */
 export function keyOf(request: SubmitRequest, input: string | null, namespace = DEFAULT_NAMESPACE): string {
-  const { name, start = null, end = null, points = null, from = null, id = null } = request;
-  const { settable, fixed } = tuningOf(name);
-  const fields = Object.entries(request.metadata ?? {}).filter(([field]) => ![...settable, ...fixed].includes(field));
-  const withCode = request.code === undefined ? [] : ['code'];
-  const work: Json = [namespace, name, Object.fromEntries(fields), start, end, points, input, from, id, ...withCode];
-  return derivedId('polaris run', canonicalJson(work));
+  return runKey(keyedWork(request, input, namespace));
+}
+
+/** The key of the same run if an earlier release has begun it. Only a backfill may have two keys. */
+export function formerKeyOf(request: SubmitRequest, input: string | null, namespace = DEFAULT_NAMESPACE): string {
+  return formerRunKey(keyedWork(request, input, namespace));
+}
+
+/** The key that a job has if `polaris run` has submitted it. */
+export function keyOfJob({ id, labels }: JobJson): string {
+  return labels[RUN_LABEL] ?? id;
+}
+
+function keyedWork(request: SubmitRequest, input: string | null, namespace: string): KeyedWork {
+  const { name, metadata = {}, start = null, end = null, points = null, from = null, id = null } = request;
+  return { namespace, name, metadata, start, end, points, input, from, id, hasCode: request.code !== undefined };
 }

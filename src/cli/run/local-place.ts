@@ -9,10 +9,10 @@ import { SLOTS_MAX } from '../../base/limits.ts';
 import type { Settings } from '../terminal/config.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { printWarnings } from '../terminal/warnings.ts';
-import { tableOf } from './backfills.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { jobsOfRun } from './folder/visit-run.ts';
 import { keyOf } from './identity.ts';
+import { noteOf, runsOfFolder } from './known-runs.ts';
 import type { Engine, Place } from './place.ts';
 import type { Work } from './work.ts';
 
@@ -26,6 +26,7 @@ export function localPlace(io: CliIo, settings: Settings): Place {
   const folder = new RunFolder();
   return {
     scope: null,
+    runs: runsOfFolder(io, folder),
     async warningsFor(work) {
       const command = commandOf(work);
       if (command === undefined) return [];
@@ -73,7 +74,7 @@ async function openEngine(
   const cores = (settings.slots as number | undefined) || availableCores();
   const run = await openRun(io, {
     ...{ id, folder, settings, signal },
-    note: isDryRun ? null : tableOf(request),
+    note: isDryRun ? null : noteOf(work),
     command: commandOf(work),
     slots: Math.min(SLOTS_MAX, Math.max(SLOTS_MIN, cores, Number(request.options?.parallel) || 0)),
     again: isAgain,
@@ -87,6 +88,9 @@ async function openEngine(
     cores,
     async finish(stopped) {
       await awaitNotices(io, run.client, stopped);
+      const [job] = work.adopted === undefined ? [] : await run.client.list({ limit: 1 });
+      // The clean-up leaves a tombstone only for the command that began the run.
+      if (work.adopted !== undefined && job?.state === 'done') folder.writeTombstone(work.adopted.ownKey, job);
       await run.close();
     },
     async stop(job) {

@@ -4,6 +4,7 @@
 import type { JobJson } from '../../api/jobs.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import type { StopCause } from '../terminal/stops.ts';
+import type { KnownRuns } from './known-runs.ts';
 import type { Scope, Work } from './work.ts';
 
 export type Interruption = StopCause | 'timeout';
@@ -11,6 +12,7 @@ export type Interruption = StopCause | 'timeout';
 export interface Place {
   /** Null for the folder. */
   readonly scope: Scope | null;
+  readonly runs: KnownRuns;
   /** What the user should know before a new job of this work begins. */
   warningsFor(work: Work): Promise<readonly string[]>;
   /** Those that may be backfills of the table, other than the jobs of this work. */

@@ -2,17 +2,22 @@
  * The last line of a run: what `verify` proves of its job.
  */
 import { codeChangeText, shortVersion } from '../../api/code.ts';
-import type { JobJson, VerifyJson } from '../../api/jobs.ts';
+import { fieldChangesText, type JobJson, type VerifyJson } from '../../api/jobs.ts';
 import { changedText, unwrittenText } from '../../api/sink-text.ts';
-import { countOf, pointsOf } from '../terminal/render.ts';
+import { countOf, plainText, pointsOf } from '../terminal/render.ts';
 
 /** Uncertain points count as covered, but their rows are not in the result. */
 export function isProven({ covered, failed, uncertain, skipped = [] }: VerifyJson): boolean {
   return covered && failed.length === 0 && uncertain.length === 0 && skipped.length === 0;
 }
 
-export function proofLine(job: JobJson, verified: VerifyJson): string {
+/** @param isStored the command has run nothing */
+export function proofLine(job: JobJson, verified: VerifyJson, isStored = false): string {
   const { total, done, failed, uncertain } = job.progress;
+  const notes = [
+    ...(verified.fieldChanges === undefined ? [] : [`; changed on the way: ${plainText(fieldChangesText(verified))}`]),
+    ...(isStored ? [`; nothing ran now, the result is from ${job.finishedAt?.replace(/\.\d+Z$/, 'Z')}`] : []),
+  ].join('');
   if (isProven(verified)) {
     const parts = [
       `${countOf(total)} of ${pointsOf(total)} done`,
@@ -20,7 +25,7 @@ export function proofLine(job: JobJson, verified: VerifyJson): string {
       changedText(verified.sink),
       codeText(job),
     ];
-    return `Verified: ${parts.filter((part) => part !== null).join(', ')} (job ${job.id})`;
+    return `Verified: ${parts.filter((part) => part !== null).join(', ')}${notes} (job ${job.id})`;
   }
   const counts = { failed, uncertain, skipped: job.partitions?.skipped ?? 0, left: total - done - failed - uncertain };
   const lacking = Object.entries(counts).flatMap(([what, count]) => (count > 0 ? [`${countOf(count)} ${what}`] : []));
@@ -28,7 +33,7 @@ export function proofLine(job: JobJson, verified: VerifyJson): string {
   const counted = unwritten > 0 ? [unwrittenText(unwritten)] : [];
   const ofSink = confirmedAt === null ? ['not confirmed by the sink'] : counted;
   const parts = [`${countOf(done)} of ${pointsOf(total)} done`, ...lacking, ...ofSink];
-  return `Incomplete: ${parts.join(', ')} (job ${job.id})`;
+  return `Incomplete: ${parts.join(', ')}${notes} (job ${job.id})`;
 }
 
 function codeText({ versions = [], codeChange }: JobJson): string | null {

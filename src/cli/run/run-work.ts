@@ -12,6 +12,7 @@ import { countOf, pointsOf } from '../terminal/render.ts';
 import { causeOf, exitAfter, type StopCause } from '../terminal/stops.ts';
 import { clusterPlace } from './cluster-place.ts';
 import { conclude, stop } from './ending.ts';
+import { findRun } from './find-run.ts';
 import { followJob, type Wishes } from './follow-job.ts';
 import { startJob, withRequest } from './job-start.ts';
 import { localPlace } from './local-place.ts';
@@ -34,7 +35,8 @@ export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
   const place = settings.url === undefined ? localPlace(io, settings) : await clusterPlace(io, settings);
   const work = await workOf(io, args, place.scope);
   try {
-    return await (work.isDryRun ? tryWork : doWork)(io, place, work, wishes);
+    if (work.isDryRun) return await tryWork(io, place, work, wishes);
+    return await doWork(io, place, await findRun(io, place, work), wishes);
   } finally {
     await work.input?.dispose();
   }

@@ -23,6 +23,11 @@ export const run: CliCommand = {
         ...REQUEST_OPTIONS,
         ...SUBMIT_OPTIONS,
         again: { type: 'boolean', default: false, describe: 'Start anew, although the command has run before' },
+        amend: {
+          type: 'boolean',
+          default: false,
+          describe: 'Apply changed fields to the rows that an unfinished job has left',
+        },
         'dry-run': { type: 'boolean', default: false, describe: 'Only print what the job would do' },
         timeout: { type: 'string', requiresArg: true, describe: 'Give up after 30s, 10m or 2h (exit code 6)' },
         // So that a line of `job submit` can be reused.

@@ -28,9 +28,14 @@ export interface Work {
   readonly codePaths: CodePaths | null;
   /** Equal for commands that are the same run. */
   readonly key: string;
+  /** Set if `key` is that of a run which began with other fields: its job, and the key that the command has by itself. */
+  readonly adopted?: { readonly job: string; readonly ownKey: string };
+  /** Stands for the content of the input in a key; null without an input. */
+  readonly content: string | null;
   /** Null without an input, and for one that the cluster has. */
   readonly input: Input | null;
   readonly isAgain: boolean;
+  readonly isAmend: boolean;
   /** The folder's last job of the command has other code, and will be replaced. */
   readonly isOutdated: boolean;
   readonly isDryRun: boolean;
@@ -52,6 +57,8 @@ const NO_OTHER_JOBS = {
 /** @param scope null for a run in the folder. @throws PolarisError USAGE, and as `submissionOf` and `readInput` */
 export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null): Promise<Work> {
   const [isAgain, isDryRun] = [args['again'] === true, args['dry-run'] === true];
+  const isAmend = args['amend'] === true;
+  if (isAmend && isAgain) throw new PolarisError('USAGE', '--amend continues a job, and --again starts one: choose');
   const id = textOf(args, 'id')?.toLowerCase();
   if (id !== undefined && isAgain) throw new PolarisError('USAGE', '--again needs a new id: leave out --id');
   if (id !== undefined && !UUID_V4.test(id)) throw new PolarisError('USAGE', '--id must be a UUIDv4');
@@ -72,7 +79,7 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
   const content = input?.hash ?? (source === null || scope === null ? null : await contentOf(scope.client, source));
   const key = keyOf(request, content, scope?.namespace);
   const isOutdated = scope === null && codePaths !== null && replacesLastJob(new RunFolder(), key, request);
-  return { request, codePaths, key, input, isAgain, isOutdated, isDryRun };
+  return { request, codePaths, key, content, input, isAgain, isAmend, isOutdated, isDryRun };
 }
 
 async function readRows(io: CliIo, args: CliArguments, source: string, scope: Scope | null): Promise<Input> {

@@ -34,6 +34,7 @@ import type { FailedRange, JobView, Uncertain } from '../../state/model/views.ts
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { codeJson } from '../code/sent-code.ts';
 import { codeChangeOf, versionRanges, versionsIn } from '../code/versions.ts';
+import { fieldChangesOf } from './field-versions.ts';
 import { estimatesOf } from './job-estimates.ts';
 import type { JobSpeed } from './job-speed.ts';
 import { summaryJson } from './partitions.ts';
@@ -202,6 +203,7 @@ export function verifyJson(job: JobView, held: readonly Range[] = []): VerifyJso
     ...(sink !== null && { sink: { ...sinkJson(job, sink), lost: sink.lost.map(pair) } }),
     ...(versions.length > 0 && { versions }),
     ...codeChangeOf(job),
+    ...fieldChangesOf(job.spec),
     claim: keyed === null ? claimOf(job) : `${keyedClaimOf(keyed)}; tasks: ${claimOf(job)}`,
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Checks a change of the metadata of an open job: a bad value would fail all its tasks.
+ * Checks a change of the metadata of a job: a bad value would fail all its tasks.
  */
 
 import type { FastifyRequest } from 'fastify';
@@ -42,7 +42,7 @@ export async function checkedChange(
   // The leader's Master must not see a job that excludes its code.
   const installed = api.types.find((candidate) => candidate.name === name && exclusionOf(spec, candidate) === null);
   const type = (code && (await typeOfCode(context, code, name))) ?? installed;
-  const settable = type?.settable ?? [];
+  const settable = settableOf(type, spec);
   const changes = withWholeFields(given, JSON.parse(spec.metadata), settable);
   const fixed = Object.keys(changes).find((field) => !settable.includes(field));
   if (fixed !== undefined) {
@@ -53,6 +53,8 @@ export async function checkedChange(
   }
   const fields = canonicalJson(changes);
   const changed = withFields(spec, fields);
+  // A new field may need a right that the job did not.
+  if (token !== undefined) checkJobChange(token, changed, api);
   const metadata = withoutPlannedFields(changed, settable);
   await checkForType(type, { name, metadata, delivery: options.delivery, memoryMb: options.memoryMb });
   if (type?.overseen === true) {
@@ -61,6 +63,12 @@ export async function checkedChange(
     await planner?.validate({ ...job, ...(code && { code }) });
   }
   return { kind: 'set-metadata', id, fields, workerProtocol: newestFeature(type, metadata) };
+}
+
+/** A program that stays would go on with the command and the variables of its start. */
+function settableOf(type: JobTypeInfo | undefined, { metadata }: JobSpec): readonly string[] {
+  const isStanding = type?.isBundled === true && type.name === 'exec' && JSON.parse(metadata).stays === true;
+  return isStanding ? [] : (type?.settable ?? []);
 }
 
 /** A name such as `spend.tokens` changes that part of its field, and keeps the rest. */

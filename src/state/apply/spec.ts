@@ -5,6 +5,7 @@
 
 import { PolarisError } from '../../base/errors.ts';
 import { ERROR_TEXT_MAX } from '../../base/limits.ts';
+import { SINCE } from '../../base/protocol.ts';
 import type { JobId } from '../../base/types.ts';
 import type { SPEC_COMMANDS } from '../commands/jobs.ts';
 import type { CommandOf } from '../commands/table.ts';
@@ -58,7 +59,9 @@ function start(state: State, job: Job, { at, plan, pauseAfter, placedPause }: Co
 
 function setMetadata(state: State, job: Job, { fields, workerProtocol }: CommandOf<'set-metadata'>): Outcome {
   const { spec, controls } = job;
-  if (job.finished) return refused('WRONG_STATE', `job ${spec.id} is ${job.state}: there is nothing to set`);
+  if (job.finished && !mayChangeAfterEnd(state, job)) {
+    return refused('WRONG_STATE', `job ${spec.id} is ${job.state}: there is nothing to set`);
+  }
   if (isSubjectToApproval(state, job)) {
     const why = `jobs of type "${spec.name}" need an approval, so their metadata cannot change`;
     return refused('WRONG_STATE', `${why}: cancel job ${spec.id}, and submit what is left with the new metadata`);
@@ -70,6 +73,11 @@ function setMetadata(state: State, job: Job, { fields, workerProtocol }: Command
   state.emit({ kind: 'metadata-set', job: spec.id });
   state.emit({ kind: 'job-set', job: spec.id, controls });
   return OK;
+}
+
+/** A retry grants tasks at once, so the fields for it must change before. */
+function mayChangeAfterEnd({ protocol }: State, { state, view }: Job): boolean {
+  return protocol >= SINCE.endedChanges && state !== 'cancelled' && view.failedPoints + view.uncertainPoints > 0;
 }
 
 /** Before or after its approval: either way, one token would decide alone what the job does. */

@@ -169,7 +169,7 @@ export const SPEC_COMMANDS = {
   }),
   /** The job pauses, with the error of its preflight or plan as the reason, and still awaits both. */
   'start-failed': command({ number: 64, since: SINCE.specChanges, fields: { at, id, error: clippedErrorText } }),
-  /** Merges `fields`, JSON text of an object, into the metadata of an open job. They may need newer workers. */
+  /** Merges `fields`, JSON text of an object, into the metadata of a job with points left. They may need newer workers. */
   'set-metadata': clientCommand({
     number: 65,
     since: SINCE.specChanges,

@@ -237,7 +237,7 @@ export class JobRegistry implements FailureRoom {
     return null;
   }
 
-  /** Replaces the specification of an open job. The reason if that is refused, else null. */
+  /** Replaces the specification of a job. The reason if that is refused, else null. */
   replaceSpec(job: Job, spec: JobSpec): string | null {
     const more = this.#sizeOf({ spec, annotations: job.annotations }) - this.#sizeOf(job);
     const excess = more > 0 ? this.#retention.refusal(job, more) : null;

@@ -113,6 +113,16 @@ describe('a token for *', () => {
     expect(await ask('any', `GET /v1/jobs/${jobId(2)}`)).toMatchObject({ reason });
   });
 
+  test.each([
+    ['http', 'url'],
+    ['exec', 'command'],
+  ])('cannot change what a job of %s calls, as it cannot submit one', async (name, field) => {
+    addType(name, { isBundled: true, metadataSchema: null, settable: [field] });
+    node.pen.submit({ name });
+    const answer = await ask('any', `PATCH /v1/jobs/${jobId(1)}`, { metadata: { [field]: 'other' } });
+    expect(answer).toMatchObject({ status: 403 });
+  });
+
   test('does not find a job type that only a runner of another namespace offers', async () => {
     join('@team-b/py', 'resize');
     expect(await ask('any', 'POST /v1/jobs', jobOf('resize'))).toMatchObject({ code: 'UNKNOWN_JOB_TYPE' });

@@ -1,0 +1,106 @@
+/**
+ * Finds the run of a command whose fields have changed, before any node is opened for it.
+ *
+ * Invariants: a job gets other work or another account only with `--amend`, or a new token after a 401 or 403 · no job starts in
+ * silence beside an unfinished relative · no message has a credential.
+ */
+import { partOf } from '../../api/job-fields.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { CliIo } from '../terminal/io.ts';
+import { countOf, plainText, pointsOf } from '../terminal/render.ts';
+import { printWarnings } from '../terminal/warnings.ts';
+import { isAmendable, namesOf } from './amendments.ts';
+import { tableOf } from './backfills.ts';
+import { hasOtherCode, isReplaceable, replacesLastJob } from './changed-code.ts';
+import { RunFolder } from './folder/run-folder.ts';
+import { formerKeyOf, keyOfJob } from './identity.ts';
+import type { Place } from './place.ts';
+import { hasEffects, isUnfinished, type Relative, relativesOf } from './relatives.ts';
+import type { Work } from './work.ts';
+
+/** Returns the work with the key of the run that it continues. @throws PolarisError WRONG_STATE, JOB_NOT_FOUND */
+export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work> {
+  const { request, content, key, isAmend } = work;
+  const { runs, scope } = place;
+  if (await runs.has(key, request.id)) return work;
+  const formerKey = formerKeyOf(request, content, scope?.namespace);
+  if (formerKey !== key && (await runs.has(formerKey, request.id))) {
+    const isOutdated = scope === null && replacesLastJob(new RunFolder(), formerKey, request);
+    return { ...work, key: formerKey, isOutdated };
+  }
+  if (work.isAgain) return work;
+
+  // Changed code starts such a job anew whatever its fields are, and must do so under the command's own key.
+  const relatives = relativesOf(work, scope?.namespace, await runs.candidates(work)).filter(
+    ({ job }) => !(hasOtherCode(job, request) && isReplaceable(job, scope === null)),
+  );
+  const adopt = ({ job }: Relative): Work => ({ ...work, key: keyOfJob(job), adopted: { job: job.id, ownKey: key } });
+  const same = relatives.find(isSameJob);
+  if (same !== undefined) return adopt(same);
+  const removed = [key, formerKey].find((one) => runs.isRemoved(one));
+  if (removed !== undefined) return { ...work, key: removed };
+
+  const unfinished = relatives.filter(({ job }) => isUnfinished(job));
+  const [nearest] = unfinished;
+  if (nearest === undefined) {
+    if (!isAmend) return work;
+    const detail = 'there is no unfinished job of a similar command over the same input or range; nothing ran';
+    throw new PolarisError('JOB_NOT_FOUND', `${detail}. Leave out --amend to run all rows`);
+  }
+  if (canAmend(nearest)) {
+    const isOnlyTokens = nearest.changes.every(({ kind }) => kind === 'tokens');
+    if (isAmend || (isOnlyTokens && (await runs.stoppedAtCredentials(nearest.job)))) return adopt(nearest);
+  }
+  // A failed job cannot be cancelled, so it stops counting once a later one that is as near has been started in spite of it.
+  const isSuperseded = (relative: Relative): boolean =>
+    relative.job.state !== 'running' &&
+    relatives.some(
+      ({ job, changes, isInTheWay }) =>
+        isInTheWay && job.createdAt > relative.job.createdAt && changes.length <= relative.changes.length,
+    );
+  const obstacle = isAmend ? nearest : unfinished.find((relative) => relative.isInTheWay && !isSuperseded(relative));
+  if (obstacle !== undefined) throw new PolarisError('WRONG_STATE', refusalText(obstacle));
+  const way = canAmend(nearest) ? '; with --amend, only the rows that are left would have run' : '';
+  printWarnings(io, { warnings: [`${standingText(nearest)}. This is a new job over all rows${way}`] });
+  return work;
+}
+
+function isSameJob({ job, wishes, changes }: Relative): boolean {
+  if (changes.length > 0) return false;
+  if (isUnfinished(job)) return wishes.every((wish) => isAmendable(job, wish));
+  // Reading all rows once more is what another `expect` asks for.
+  return hasEffects(job) || !wishes.some(({ path }) => path.at(-1) === 'expect');
+}
+
+function canAmend({ job, wishes, isCertain }: Relative): boolean {
+  return isCertain && wishes.every((wish) => isAmendable(job, wish));
+}
+
+function refusalText(relative: Relative): string {
+  const { job, wishes, changes, isCertain } = relative;
+  const again = '--again to run all rows in a job of its own';
+  const head = `${standingText(relative)}; nothing ran`;
+  if (!isCertain) return `${head}. Add --amend with an access token of the role operate, or ${again}`;
+  const fixed = namesOf(wishes.filter((wish) => !isAmendable(job, wish)));
+  if (fixed.length > 0) {
+    return `${head}. Its own command continues it, and --amend cannot change ${plainText(fixed.join(', '))}. Use ${again}`;
+  }
+  const why = changes.some(({ kind }) => kind === 'tokens') ? ' Another token may be another account.' : '';
+  return `${head}.${why} Add --amend to apply the change to the rows that are left, or ${again}`;
+}
+
+function standingText({ job, wishes, changes }: Relative): string {
+  const { done, total } = job.progress;
+  const fields = plainText(namesOf(changes.length > 0 ? changes : wishes).join(', '));
+  return `job ${job.id} is ${descriptionOf(job)}, with ${countOf(done)} of ${pointsOf(total)} done${statementOf(job)}, and this command differs from it in ${fields}`;
+}
+
+function descriptionOf(job: JobJson): string {
+  if (tableOf(job) === null) return 'unfinished';
+  return `an unfinished backfill of ${plainText(String(partOf(job.metadata, ['table'])))}`;
+}
+
+function statementOf(job: JobJson): string {
+  return tableOf(job) === null ? '' : ` (${plainText([partOf(job.metadata, ['statement'])].flat().join('; '))})`;
+}

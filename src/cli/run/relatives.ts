@@ -1,0 +1,98 @@
+/**
+ * Relatives: jobs of `polaris run` over the same input or range as a command, which may be that command with other fields.
+ *
+ * Nothing says for certain whether a command repairs an earlier one or is the next step over the same file. So a relative must use
+ * the same service, table, program or function, and it only stands in the way if repeating its rows would repeat effects.
+ */
+import { type FieldDifference, type Fields, isFields, partOf } from '../../api/job-fields.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { hasMaskedPassword } from '../../base/secrets.ts';
+import type { Json } from '../../base/types.ts';
+import { isFunction } from '../../state/model/job-code.ts';
+import { needsConsent, wishesOf } from './amendments.ts';
+import { tableOf } from './backfills.ts';
+import { formerKeyOf, keyOf, keyOfJob } from './identity.ts';
+import type { Work } from './work.ts';
+
+export interface Relative {
+  readonly job: JobJson;
+  readonly wishes: readonly FieldDifference[];
+  /** The wishes that need the user's consent. Without any, the job is that of the command. */
+  readonly changes: readonly FieldDifference[];
+  /** Whether a new job beside this one would repeat effects. */
+  readonly isInTheWay: boolean;
+  /** False if the cluster has masked its fields, so that its key cannot be checked. */
+  readonly isCertain: boolean;
+}
+
+type Compared = Pick<Work, 'request' | 'content' | 'input'>;
+
+/** Words in front of the program that a command line is about: interpreters, wrappers, options, variables and numbers. */
+const LAUNCHER =
+  /^(?:(?:.*\/)?(?:(?:ba|da|z)?sh|node|deno|bun|npx|python[\d.]*|uv|run|ruby|perl|php|java|Rscript|env|sudo|nice|timeout)|-.*|\w+=.*|\d+[smh]?)$/;
+
+/** The nearest first, and of equally near ones the newest. Only the newest job of each run counts. */
+export function relativesOf(work: Compared, namespace: string | undefined, jobs: readonly JobJson[]): Relative[] {
+  const newestFirst = jobs.toSorted((one, other) => other.createdAt.localeCompare(one.createdAt));
+  const ofRuns = new Map<string, JobJson>();
+  for (const job of newestFirst) if (!ofRuns.has(keyOfJob(job))) ofRuns.set(keyOfJob(job), job);
+  return [...ofRuns.values()]
+    .flatMap((job) => relativeOf(work, namespace, job) ?? [])
+    .sort((one, other) => one.changes.length - other.changes.length);
+}
+
+function relativeOf(work: Compared, namespace: string | undefined, job: JobJson): Relative | null {
+  const { request, content } = work;
+  if (job.name !== request.name || job.options.dryRun) return null;
+  const submitted = { ...request, metadata: submittedFields(job) };
+  const isCertain = [keyOf, formerKeyOf].some((key) => key(submitted, content, namespace) === keyOfJob(job));
+  if (!isCertain && !(hasMaskedPassword(job.metadata) && seemsOverSameRows(work, job))) return null;
+  const wishes = wishesOf(job, request);
+  const changes = wishes.filter(needsConsent);
+  if (!isCertain && changes.length === 0) return null;
+  const target = targetOf(job.name, request.metadata ?? {});
+  const isSameTarget = [job.metadata, submitted.metadata].some((fields) => targetOf(job.name, fields) === target);
+  // A service may have moved.
+  const isOnlyHost = job.name === 'http' && changes.length === 1 && changes[0]?.path[0] === 'url';
+  if (!isSameTarget && !isOnlyHost) return null;
+  // The fields of other job types may say anything, such as which report is written.
+  const isKnown = ['http', 'sql', 'exec'].includes(job.name) || isFunction(job.code);
+  const repeatsEffects = hasEffects(job) && hasEffects({ ...job, metadata: request.metadata ?? {} });
+  return { job, wishes, changes, isCertain, isInTheWay: isKnown && isSameTarget && repeatsEffects };
+}
+
+/** Failed and uncertain rows count, also after the end of the job. */
+export function isUnfinished({ state, progress }: JobJson): boolean {
+  return state !== 'cancelled' && (state !== 'done' || progress.failed + progress.uncertain > 0);
+}
+
+/** Whether the job is known to do harm if its rows run twice. */
+export function hasEffects({ name, metadata, options }: JobJson): boolean {
+  if (name === 'sql') return partOf(metadata, ['statement']) !== undefined || sendsChanges(partOf(metadata, ['http']));
+  return options.delivery !== 'at-least-once' || (name === 'http' && sendsChanges(metadata));
+}
+
+function sendsChanges(http: Json | undefined): boolean {
+  const method = partOf(http, ['method']) ?? (partOf(http, ['body']) === undefined ? 'GET' : 'POST');
+  return method !== 'GET' && method !== 'HEAD';
+}
+
+/** The plan of a backfill is added before its submit is stored. */
+function submittedFields({ name, metadata, submittedMetadata = metadata }: JobJson): Fields {
+  const fields = Object.entries(isFields(submittedMetadata) ? submittedMetadata : {});
+  return Object.fromEntries(fields.filter(([field]) => name !== 'sql' || field !== 'planned'));
+}
+
+function seemsOverSameRows({ request, input }: Compared, job: JobJson): boolean {
+  const isSameRange = (request.start ?? job.start) === job.start && (request.end ?? job.end) === job.end;
+  return isSameRange && (job.input?.dataset ?? null) === (input?.name ?? request.input ?? null);
+}
+
+/** The service, table or program that the fields name. A function and any other job type are named by the type. */
+function targetOf(name: string, fields: Json): string | null {
+  if (name === 'http') return /^(?:\w+:\/\/)?[^/?#]*/.exec(String(partOf(fields, ['url'])))?.[0] ?? null;
+  if (name === 'sql') return tableOf({ name, metadata: { ...(fields as Fields), statement: '' } });
+  if (name !== 'exec') return null;
+  const words = [partOf(fields, ['command'])].flat().join(' ').split(/\s+/);
+  return words.find((word) => !LAUNCHER.test(word)) ?? null;
+}
