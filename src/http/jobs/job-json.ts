@@ -34,6 +34,7 @@ import type { FailedRange, JobView, Uncertain } from '../../state/model/views.ts
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { codeJson } from '../code/sent-code.ts';
 import { codeChangeOf, versionRanges, versionsIn } from '../code/versions.ts';
+import { fieldChangesOf } from './field-versions.ts';
 import { estimatesOf } from './job-estimates.ts';
 import type { JobSpeed } from './job-speed.ts';
 import { summaryJson } from './partitions.ts';
@@ -207,6 +208,7 @@ export function verifyJson(job: JobView, held: readonly Range[] = []): VerifyJso
     ...(versions.length > 0 && { versions }),
     ...codeChangeOf(job),
     ...(reuses !== undefined && { reused: { job: reuses.job, points: reuses.points, reexecuted: reuses.reexecuted } }),
+    ...fieldChangesOf(job.spec),
     claim: keyed === null ? claimOf(job) : `${keyedClaimOf(keyed)}; tasks: ${claimOf(job)}`,
   };
 }
