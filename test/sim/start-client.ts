@@ -60,7 +60,9 @@ export class StartClient {
     if (random < 0.8) return this.#client.control(spec.id, 'resume');
     if (random < 0.85) return this.#client.control(spec.id, 'cancel');
     const fields = `{"size":${this.#prng.integer(0, 100)}}`;
-    const change = { kind: 'set-metadata', id: spec.id, fields, workerProtocol: null } as const;
+    const failed = this.#jobs.find(({ id }) => this.#world.auditor.table.job(id)?.state === 'failed');
+    const { id } = (random > 0.92 && failed) || spec;
+    const change = { kind: 'set-metadata', id, fields, workerProtocol: null } as const;
     this.#client.call<unknown>(
       (node, answer) => node.api.change(change, answer),
       () => {},
@@ -72,6 +74,7 @@ export class StartClient {
     const before = this.#jobs.findLast(({ id }) => world.auditor.table.job(id) !== undefined);
     const options = fillOptions({
       commitEvery: prng.integer(1, 30),
+      maxAttempts: 1,
       after: prng.chance(0.4) ? (before?.id ?? null) : null,
       at: prng.chance(0.3) ? WALL_EPOCH_MS + Math.floor(world.now + prng.next() * AT_MS_MAX) : null,
     });
