@@ -121,6 +121,8 @@ export const SINCE = {
 
   /** A job starts with the rows that an earlier job has done, and with the idempotency keys of those that it has begun. */
   reuse: 8,
+  /** A backfill continues one whose folder or cluster is lost. Older workers would use epochs below those of its fence. */
+  sqlTakeovers: 8,
 } as const;
 
 /**
