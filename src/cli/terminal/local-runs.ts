@@ -1,7 +1,13 @@
 /**
  * Where `polaris run` keeps its state, relative to the current folder.
  */
-export const FOLDER = '.polaris';
+import { movedRunsDir } from '../../base/runs-dir.ts';
+
+const MOVED = movedRunsDir(process.env);
+
+/** Whether the user has named the folder, which may then be a volume, a link, or have other files. */
+export const IS_MOVED = MOVED !== null;
+export const FOLDER = MOVED ?? '.polaris';
 export const RUNS = `${FOLDER}/runs`;
 
 /** The reason of an open job whose `polaris run` has ended. */

@@ -1,9 +1,10 @@
 /**
  * SendRules: which files may be sent as code, and why not. The Python client has the same rules.
  */
-import { existsSync, fstatSync, realpathSync, type Stats, statSync } from 'node:fs';
+import { existsSync, fstatSync, readdirSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import type { PolarisError } from '../../base/errors.ts';
+import { movedRunsDir } from '../../base/runs-dir.ts';
 import { badCode } from '../../code/manifest.ts';
 import { GitIgnore } from './git-ignore.ts';
 import { isWithin } from './paths.ts';
@@ -21,6 +22,7 @@ export class SendRules {
   readonly root: string;
   readonly #gitIgnore: GitIgnore;
   readonly #folderBans = new Map<string, string | null>();
+  readonly #runFolders = runFolders();
   readonly #ownOutputs = [1, 2].flatMap(fileOfDescriptor);
 
   /** @param cwd real path of the working directory @throws PolarisError BAD_CODE if the folder itself is never sent */
@@ -67,6 +69,7 @@ export class SendRules {
     let ban = this.#folderBans.get(folder);
     if (ban === undefined) {
       ban = this.#folderBan(dirname(folder)) ?? nameBan(basename(folder)) ?? markBan(folder);
+      if (this.#runFolders.includes(folder)) ban ??= `${basename(folder)} has the state of the runs`;
       this.#folderBans.set(folder, ban);
     }
     return ban;
@@ -82,6 +85,15 @@ function markBan(folder: string): string | null {
   const has = (mark: string): boolean => existsSync(join(folder, mark));
   if (DATA_DIR_MARKS.every(has)) return `${basename(folder)} is the data directory of a node`;
   return ENVIRONMENT_MARKS.some(has) ? `${basename(folder)} is a virtual environment` : null;
+}
+
+/** Real paths of what stands in place of `.polaris`. The directory itself counts unless the user has files in it. */
+function runFolders(): readonly string[] {
+  const moved = movedRunsDir(process.env);
+  if (moved === null || !existsSync(moved) || !statSync(moved).isDirectory()) return [];
+  const top = realpathSync(moved);
+  const isOwn = readdirSync(top).every((name) => name === 'runs' || name === '.gitignore');
+  return [join(top, 'runs'), ...(isOwn ? [top] : [])];
 }
 
 function fileOfDescriptor(descriptor: number): Stats[] {

@@ -13,7 +13,7 @@ import { RUNS } from '../../terminal/local-runs.ts';
 import { cleanUp, discard, removeFinished } from './clean-up.ts';
 import { type NodeWish, type PrivateNode, startPrivateNode } from './private-node.ts';
 import { RunFolder, thisProcess } from './run-folder.ts';
-import { LOCK_POLL_MS, LOCK_WAIT_MS, unlessBusy } from './visit-run.ts';
+import { LOCK_POLL_MS, LOCK_WAIT_MS, REMOTE_WAIT_MS, unlessBusy } from './visit-run.ts';
 
 /** `--again` empties a run with this many jobs. Its node runs too briefly to collect their data. */
 export const JOBS_PER_RUN_MAX = 10;
@@ -111,6 +111,8 @@ async function takeNode(io: CliIo, wish: NodeWish, signal?: AbortSignal): Promis
           `the same command is running in this folder, as process ${holder.pid}`,
         );
       }
+      const remote = waitedMs < REMOTE_WAIT_MS ? null : folder.remoteHolderOf(id);
+      if (remote !== null) throw new PolarisError('ALREADY_RUNNING', `${remote} has the run of this command`);
       hasSeenVisit ||= holder !== null;
       const who = holder === null ? 'another process' : `process ${holder.pid}`;
       if (waitedMs === VISIT_NOTICE_MS)

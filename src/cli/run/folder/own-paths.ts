@@ -4,21 +4,32 @@
  */
 import { realpathSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
-import { FOLDER } from '../../terminal/local-runs.ts';
+import { FOLDER, IS_MOVED } from '../../terminal/local-runs.ts';
 
-/** Whether a value is the path of `.polaris` of the directory, or of something in it. Neither has to exist. */
+/**
+ * Whether a value is the path of the folder of the runs, or of something in it. Neither has to exist. A moved folder may also have
+ * files of the user, so only its `runs` counts with its contents.
+ */
 export function isOwnPath(value: string, directory = '.'): boolean {
-  if (!value.includes(FOLDER)) return false;
+  const top = resolve(directory, FOLDER);
+  if (!IS_MOVED) return isWithin(value, directory, top);
+  if (isWithin(value, directory, resolve(top, 'runs'))) return true;
+  return top !== resolve(directory) && value.includes(basename(top)) && isSamePath(resolve(directory, value), top);
+}
+
+function isWithin(value: string, directory: string, folder: string): boolean {
+  if (!value.includes(basename(folder))) return false;
   for (let path = resolve(directory, value); path !== dirname(path); path = dirname(path)) {
-    if (basename(path) === FOLDER && isSameDirectory(dirname(path), directory)) return true;
+    if (isSamePath(path, folder)) return true;
   }
   return false;
 }
 
 /** `find "$PWD"` may lead through links. */
-function isSameDirectory(one: string, other: string): boolean {
+function isSamePath(one: string, other: string): boolean {
+  if (basename(one) !== basename(other)) return false;
   try {
-    return realpathSync.native(one) === realpathSync.native(other);
+    return one === other || realpathSync.native(dirname(one)) === realpathSync.native(dirname(other));
   } catch {
     return false;
   }

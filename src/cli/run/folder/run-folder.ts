@@ -2,19 +2,20 @@
  * RunFolder: the files of `.polaris/runs/`, where each local `polaris run` has the data directory of a node of its own.
  *
  * The log of that node is the truth. Beside it lie small JSON files, so that runs can be listed without starting their nodes.
- * No file has a path, so the folder may be moved.
+ * No file has a path, so the folder may be moved. A directory that POLARIS_RUNS_DIR names is the user's, and only its `runs` is private.
  *
  * Invariants: only a folder of this user is used, and never through a link · a file appears whole or not at all · a run that
  * was written by a later version is not opened.
  */
 import { chmodSync, lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { JobJson } from '../../../api/jobs.ts';
 import { errorText, PolarisError } from '../../../base/errors.ts';
 import type { Json } from '../../../base/types.ts';
 import { startTimeOf } from '../../../jobhost/protocol/processes.ts';
 import { syncDirectory } from '../../../store/sync-mark.ts';
-import { FOLDER, RUNS } from '../../terminal/local-runs.ts';
+import { FOLDER, IS_MOVED, RUNS } from '../../terminal/local-runs.ts';
 
 /** Of the files of this module. Readers ignore fields that they do not know. */
 export const FOLDER_VERSION = 1;
@@ -26,6 +27,8 @@ const OF_OTHERS = 0o077;
 export interface ProcessId {
   readonly pid: number;
   readonly startTime: string | null;
+  /** The name of its machine. Absent in the files of older releases, which count as of this one. */
+  readonly host?: string;
 }
 
 /** The process that has the node of a run. */
@@ -66,6 +69,8 @@ export type Tombstone = Pick<JobJson, 'id' | 'state' | 'finishedAt'>;
 
 export class RunFolder {
   readonly #top: string;
+  /** The directories that only this user may use, the outermost first. */
+  readonly #private: readonly [string, ...string[]];
   readonly runsDir: string;
   readonly tombstonesDir: string;
 
@@ -73,6 +78,7 @@ export class RunFolder {
   constructor(directory = '.') {
     this.#top = resolve(directory, FOLDER);
     this.runsDir = resolve(directory, RUNS);
+    this.#private = IS_MOVED ? [this.runsDir] : [this.#top, this.runsDir];
     this.tombstonesDir = join(this.runsDir, 'ended');
   }
 
@@ -82,8 +88,9 @@ export class RunFolder {
 
   /** Makes the folder if it is missing, and private. @throws PolarisError FOLDER_UNUSABLE */
   create(): void {
-    for (const path of [this.#top, this.runsDir]) createPrivate(path);
-    const ignore = join(this.#top, '.gitignore');
+    if (IS_MOVED) usable(this.#top, () => mkdirSync(this.#top, { recursive: true, mode: 0o700 }));
+    for (const path of this.#private) createPrivate(path);
+    const ignore = join(this.#private[0], '.gitignore');
     // A full disk may have left it empty.
     const isThere = (lstatSync(ignore, { throwIfNoEntry: false })?.size ?? 0) > 0;
     if (!isThere) usable(ignore, () => writeFileSync(ignore, '*\n'));
@@ -97,7 +104,7 @@ export class RunFolder {
   /** @throws PolarisError FOLDER_UNUSABLE */
   ids(): readonly string[] {
     return usable(this.runsDir, () => {
-      for (const path of [this.#top, this.runsDir]) {
+      for (const path of this.#private) {
         if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return [];
         makePrivate(path);
       }
@@ -115,10 +122,19 @@ export class RunFolder {
     }));
   }
 
-  /** Null also if that process has ended. */
+  /** Null also if that process has ended, or is on another host. */
   holderOf(id: string): Holder | null {
     const holder = this.read(id, 'node.json');
     return holder !== null && isAlive(holder) ? holder : null;
+  }
+
+  /**
+   * Names the last holder if it was on another host, as on a shared volume; null otherwise. Its pid and its address mean nothing here,
+   * so only the lock of the log tells whether it is alive.
+   */
+  remoteHolderOf(id: string): string | null {
+    const holder = this.read(id, 'node.json');
+    return holder === null || isOfThisHost(holder) ? null : `process ${holder.pid} on the host ${holder.host}`;
   }
 
   isWanted(id: string): boolean {
@@ -154,10 +170,16 @@ export class RunFolder {
 }
 
 export function thisProcess(): ProcessId {
-  return { pid: process.pid, startTime: startTimeOf(process.pid) };
+  return { pid: process.pid, startTime: startTimeOf(process.pid), host: hostname() };
 }
 
-function isAlive({ pid, startTime }: ProcessId): boolean {
+function isOfThisHost({ host = hostname() }: ProcessId): boolean {
+  return host === hostname();
+}
+
+function isAlive(id: ProcessId): boolean {
+  if (!isOfThisHost(id)) return false;
+  const { pid, startTime } = id;
   if (startTime !== null) return startTimeOf(pid) === startTime;
   try {
     return process.kill(pid, 0);

@@ -16,6 +16,8 @@ import type { Holder, RunFolder } from './run-folder.ts';
 /** How long a command waits for a node that another process starts or stops: twice the time of a drain. */
 export const LOCK_WAIT_MS = 10_000;
 export const LOCK_POLL_MS = 20;
+/** A process of this host that has just got the lock replaces the holder of another one within this time. */
+export const REMOTE_WAIT_MS = 2_000;
 /** How soon a visit gives way to a `polaris run`. */
 const WANTED_POLL_MS = 50;
 
@@ -66,6 +68,8 @@ export class Visit {
       if (holder !== null) return holder;
       if (!existsSync(folder.dirOf(id))) throw new PolarisError('JOB_NOT_FOUND', `${folder.dirOf(id)} was removed`);
       if (!folder.isWanted(id) && (await this.#start())) continue;
+      const remote = waitedMs < REMOTE_WAIT_MS ? null : folder.remoteHolderOf(id);
+      if (remote !== null) throw new PolarisError('DATA_DIR_BUSY', `${remote} has ${folder.dirOf(id)}; ask there`);
       await sleep(LOCK_POLL_MS);
     }
     throw new PolarisError('DATA_DIR_BUSY', `another process uses ${folder.dirOf(id)}, and does not tell its address`);

@@ -187,11 +187,14 @@ def is_within(path: str, folder: str) -> bool:
 
 
 def _is_marked(folder: str) -> bool:
-    """As a virtual environment or a data directory."""
+    """As a virtual environment, a data directory, or the state of the runs in POLARIS_RUNS_DIR."""
 
     def has(name: str) -> bool:
         return os.path.lexists(os.path.join(folder, name))
 
+    moved = os.environ.get("POLARIS_RUNS_DIR")
+    if moved and os.path.realpath(folder) == os.path.realpath(os.path.join(moved, "runs")):
+        return True
     return any(map(has, _OF_ENVIRONMENT)) or all(map(has, _OF_DATA_DIR))
 
 
