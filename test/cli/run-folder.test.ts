@@ -7,10 +7,12 @@ import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { JobJson } from '../../src/api/jobs.ts';
+import { must } from '../../src/base/assert.ts';
 import { cleanUp, expiredOf, FINISHED_RUNS_MAX, isFinished } from '../../src/cli/run/folder/clean-up.ts';
 import { FolderClients } from '../../src/cli/run/folder/folder-clients.ts';
 import { LOG_FILE_BYTES_MAX, LogFile } from '../../src/cli/run/folder/log-file.ts';
@@ -20,6 +22,8 @@ import { isListed } from '../../src/cli/run/folder/run-jobs.ts';
 import { jobsOfRun, Visit } from '../../src/cli/run/folder/visit-run.ts';
 import { type CliClient, type CliIo, processIo } from '../../src/cli/terminal/io.ts';
 import { NOT_RUNNING } from '../../src/cli/terminal/local-runs.ts';
+import { systemPrng } from '../../src/daemon/system-env.ts';
+import { openLevelStore } from '../../src/store/level-store.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { jobOf } from './fake-io.ts';
 
@@ -164,7 +168,55 @@ describe('the node of a run', () => {
   });
 });
 
+describe('a holder on another host', () => {
+  test('is judged by the lock of the log, and not by its pid', async () => {
+    const { open, folder, io } = place();
+    const first = await open(A);
+    await submit(first, A);
+    const holder = must(folder.holderOf(A), 'the run is open');
+    expect(holder.host).toBe(hostname());
+    await first.close();
+    // The pid and the start time are those of a live process here.
+    const remote = { ...holder, host: 'pod-1' };
+    folder.write(A, 'node.json', remote);
+    const { store } = await openLevelStore(folder.dirOf(A), { prng: systemPrng });
+    const refusals = await Promise.allSettled([open(A), new Visit(io, folder, A).connect()]);
+    await store.close();
+    const detail = expect.stringContaining('on the host pod-1');
+    expect(refusals).toMatchObject([
+      { reason: { code: 'ALREADY_RUNNING', detail } },
+      { reason: { code: 'DATA_DIR_BUSY', detail } },
+    ]);
+    expect(await (await open(A)).client.show(A)).toMatchObject({ id: A });
+  });
+});
+
 describe('other commands', () => {
+  test('do not wait for a job that no run works on', async () => {
+    const { open, folder, io } = place();
+    const [stopped, live] = [await open(A), await open(B)];
+    await submit(stopped, A);
+    await stopped.client.pause(A);
+    await stopped.close();
+    await submit(live, B);
+    const clients = new FolderClients(io, {}, folder, await clusterWith(jobOf()));
+    onTestFinished(() => clients.close());
+    const clientOf = async (id: string) => must(await clients.clientFor('job watch', { id }), 'the folder has it');
+    const [ofStopped, ofLive] = [await clientOf(A), await clientOf(B)];
+    const drain = async (items: AsyncIterable<unknown>) => {
+      for await (const _ of items);
+    };
+    const waits = Promise.allSettled([
+      ofStopped.wait(A, { untilStalled: true }),
+      drain(ofStopped.logs(A, { follow: true })),
+      drain(ofStopped.results.follow(A)),
+      ofLive.wait(B),
+    ]);
+    await live.close();
+    const refused = (why: string) => ({ reason: { code: 'WRONG_STATE', detail: expect.stringContaining(why) } });
+    expect(await waits).toMatchObject([...Array(3).fill(refused('is paused')), refused('is not running')]);
+  });
+
   test('find the jobs of all runs beside those of the default address, and say which has answered', async () => {
     const { open, folder, io, said } = place();
     const [stopped, live] = [await open(A), await open(B)];

@@ -17,13 +17,14 @@ import { SETTINGS, type Settings } from '../../terminal/config.ts';
 import type { CliClient, CliIo } from '../../terminal/io.ts';
 import { FOLDER, NOT_RUNNING } from '../../terminal/local-runs.ts';
 import { plainText } from '../../terminal/render.ts';
+import { withIdleGuard, withMethods } from './idle-guard.ts';
 import { RunFolder } from './run-folder.ts';
 import { isListed, type LocalJob, needsWork, newestFirst, RunJobs, UNIQUE_ID_LENGTH } from './run-jobs.ts';
 import { Visit } from './visit-run.ts';
 
 /** Loopback accepts or refuses at once, unless a filter drops the packet. */
 const PROBE_MS = 500;
-/** They would wait in silence for a job that no process works on. */
+/** They need every job that they name, so a cluster that refuses them is an error. */
 const WAITING_COMMANDS = ['job wait', 'job watch'];
 
 export class FolderClients {
@@ -34,6 +35,7 @@ export class FolderClients {
   readonly #url: string;
   readonly #clients = new Map<string, Promise<CliClient>>();
   readonly #closers: (() => Promise<void>)[] = [];
+  readonly #closed = new AbortController();
   readonly #said = new Set<string>();
   #isWaiting = false;
   #isUp: Promise<boolean> | undefined;
@@ -58,11 +60,13 @@ export class FolderClients {
       return this.#ofAll(await this.#cluster());
     // The id of a submit is that of a new job.
     const [id] = command.startsWith('job ') && command !== 'job submit' ? ids : [];
-    return id === undefined ? null : this.#ofJob(id);
+    if (id === undefined) return null;
+    return command === 'job check' ? this.#forCheck(id) : this.#ofJob(id);
   }
 
   /** Stops the nodes that this command has started. */
   async close(): Promise<void> {
+    this.#closed.abort();
     for (const close of this.#closers.splice(0)) await close();
   }
 
@@ -79,13 +83,43 @@ export class FolderClients {
     const sayStopped = (now: JobJson | undefined): void => {
       if (now !== undefined && needsWork(now)) this.#say(`job ${job.id} is not running: ${NOT_RUNNING}`);
     };
-    if (this.#isWaiting && job.reason === NOT_RUNNING) sayStopped(job);
     const client = await this.#visit(run);
+    if (this.#isWaiting) {
+      const isWorked = () => this.#folder.holderOf(run)?.isWorking === true || this.#folder.isWanted(run);
+      return withIdleGuard(client, { isWorked, closed: this.#closed.signal });
+    }
     // As the command has left it, which may be a retry or a cancel.
     this.#closers.push(async () =>
       sayStopped(this.#folder.read(run, 'jobs.json')?.jobs.find(({ id }) => id === job.id)),
     );
     return client;
+  }
+
+  /** The check is a run of its own, since work in the run of the backfill would continue that, too. */
+  async #forCheck(given: string): Promise<CliClient> {
+    const checked = await this.#ofJob(given);
+    if ((await this.#jobs.find(given)) === null) return checked;
+    const job = await checked.show(given);
+    // The node of the backfill is not held for as long as the check takes.
+    for (const close of this.#closers.splice(0)) await close();
+    const { openRun } = await import('./open-run.ts');
+    const id = randomUUID();
+    const run = await openRun(this.#io, { id, folder: this.#folder, settings: this.#settings, jobType: job.name });
+    this.#closers.push(async () => {
+      try {
+        // No command would continue it.
+        const [open] = await run.client.list({ state: ['pending', 'running', 'paused'] });
+        if (open !== undefined) await run.client.cancel(open.id);
+        if (open !== undefined) this.#say('the check ends with this command, and is cancelled');
+      } finally {
+        await run.close();
+      }
+    });
+    run.startWork();
+    return withMethods(run.client, {
+      show: async (wanted, ...rest) => (wanted === given ? job : run.client.show(wanted, ...rest)),
+      submit: (request, ...rest) => run.client.submit({ ...request, id }, ...rest),
+    });
   }
 
   /** @throws PolarisError AMBIGUOUS_ID */
@@ -114,12 +148,7 @@ export class FolderClients {
         yield* (await ofJob(id)).logs(id, ...rest);
       },
     };
-    return new Proxy(others, {
-      get(target, name: keyof CliClient) {
-        const member = own[name] ?? target[name];
-        return typeof member === 'function' ? member.bind(target) : member;
-      },
-    });
+    return withMethods(others, own);
   }
 
   async #list(options: ListOptions = {}): Promise<readonly JobJson[]> {
