@@ -109,6 +109,7 @@ export type { CheckpointPolicy } from './jobtype/checkpoint-plan.ts';
 export { type BatchPiece, Client, type PointRow, type TaskContext } from './jobtype/client.ts';
 export {
   type Batches,
+  type ChangedJob,
   type CollectedTask,
   type CollectingJob,
   type InspectedJob,

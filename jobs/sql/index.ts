@@ -5,8 +5,10 @@
  * Points stand for values of the key (points.ts). Effect and progress are in one transaction, so each row is changed exactly once.
  * What needs a database client is imported with the first task, because every node loads this file when it starts.
  */
+import { answerText, runMarkOf } from '../../src/api/backfill-run.ts';
 import { Client, type TaskContext } from '../../src/jobtype/client.ts';
 import {
+  type ChangedJob,
   type InspectedJob,
   type JobInTrial,
   Master,
@@ -17,7 +19,7 @@ import {
   type SinkContents,
   type StartingJob,
 } from '../../src/jobtype/master.ts';
-import { COMPUTE_FIELDS } from './compute/fields.ts';
+import { COMPUTE_FIELDS, REPAIRABLE } from './compute/fields.ts';
 import { CONNECTION_FIELDS } from './connection/fields.ts';
 import { GUARD_FIELDS } from './guards/fields.ts';
 import { PREFLIGHT_FIELDS } from './preflight/fields.ts';
@@ -117,6 +119,8 @@ export class Sql extends Client<SqlMetadata> {
     'pauseSeconds',
     'wrongRowsMax',
     ...Object.keys(GUARD_FIELDS),
+    'url',
+    ...REPAIRABLE,
   ];
 
   /** Batches are as large as their time allows, and nothing runs twice. */
@@ -138,15 +142,28 @@ function unplanned({ planned: _, ...metadata }: SqlMetadata): SqlMetadata {
 
 export class SqlPlan extends Master<SqlMetadata> {
   override async preflight(job: StartingJob<SqlMetadata>): Promise<void> {
+    const { metadata, range } = job;
+    if (metadata.planned?.ask !== undefined) {
+      const { answerQuestion } = await import('./fence/answer.ts');
+      throw new Error(answerText(await answerQuestion(metadata, metadata.planned.ask)));
+    }
+    const checked = metadata.planned?.checkOf;
+    if (checked !== undefined) await (await import('./fence/answer.ts')).checkDatabaseOf(metadata, checked);
+    const run = runMarkOf(job);
+    const hasPlan =
+      range !== null && (run === null || metadata.planned?.points !== 'plain' || metadata.planned.key !== undefined);
     const { preflight } = await import('./preflight/preflight.ts');
-    await preflight(job.range === null ? { ...job, metadata: unplanned(job.metadata) } : job);
-    const { checkUnused } = await import('./fence/proof.ts');
-    await checkUnused(job);
+    await preflight(hasPlan ? job : { ...job, metadata: unplanned(metadata) });
+    if (run?.isTakeover !== true) await (await import('./fence/proof.ts')).checkUnused(job);
+    if (run === null || range === null || job.startsLater === true) return;
+    await (await import('./fence/stored-plan.ts')).claimRange(job, run, range);
   }
 
-  override async plan({ metadata }: PlannedJob<SqlMetadata>): Promise<Plan> {
+  override async plan(job: PlannedJob<SqlMetadata>): Promise<Plan> {
     const { planRange } = await import('./plan.ts');
-    return planRange(unplanned(metadata));
+    const make = () => planRange(unplanned(job.metadata));
+    const run = runMarkOf(job);
+    return run === null ? make() : (await import('./fence/stored-plan.ts')).planOfRun(job, run, make);
   }
 
   override async placePause(job: JobInTrial<SqlMetadata>): Promise<PlacedPause> {
@@ -154,9 +171,9 @@ export class SqlPlan extends Master<SqlMetadata> {
     return placePause(job);
   }
 
-  override async validate(metadata: SqlMetadata): Promise<void> {
-    const { checkChange } = await import('./preflight/preflight.ts');
-    checkChange(metadata);
+  override async validate(metadata: SqlMetadata, job?: ChangedJob<SqlMetadata>): Promise<void> {
+    const { validateChange } = await import('./change.ts');
+    await validateChange(metadata, job);
   }
 
   override async inspectSink(job: InspectedJob<SqlMetadata>): Promise<SinkContents> {

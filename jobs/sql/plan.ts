@@ -5,6 +5,7 @@ import type { RecordBatch } from 'apache-arrow';
 import type { Plan } from '../../src/jobtype/master.ts';
 import { connect } from './connection/connect.ts';
 import { databaseAway, type Session } from './connection/session.ts';
+import { withSession } from './fence/master-session.ts';
 import { transaction } from './fence/task-progress.ts';
 import { crowdedError, crowdedKey, estimatedRows, outerKeys } from './keys/key-queries.ts';
 import type { Reading } from './keys/key-rows.ts';
@@ -33,9 +34,7 @@ export async function planRange(metadata: SqlMetadata): Promise<Plan> {
     if (found === null) return { start: 0, end: 0 };
     const { least, greatest, rows } = found;
     const bounds = boundsOf(table, least, greatest);
-    // A statement that cannot take the bounds of the last batch is refused now.
-    for (const statement of [settings.select, ...settings.statements, settings.check])
-      if (statement !== null) shown(statement, table, bounds);
+    checkBounds(settings, table, bounds);
     if (metadata.batchRows !== undefined || rows > settings.rowsMax) await checkCrowds(session, table, settings);
     const key = table.columns.map(({ name, order }) => ({ name, order }));
     const carrying = (points: PlannedPoints | undefined) => ({
@@ -56,6 +55,21 @@ export async function planRange(metadata: SqlMetadata): Promise<Plan> {
   } finally {
     if (!isReading) session.close();
   }
+}
+
+/** For statements that were changed after the plan. @throws Error as the plan would */
+export async function checkLastBatch(metadata: SqlMetadata): Promise<void> {
+  const settings = readSettings(metadata);
+  await withSession(settings, async (session) => {
+    const table = await findTable(session, settings);
+    const found = await measure(session, table);
+    if (found !== null) checkBounds(settings, table, boundsOf(table, found.least, found.greatest));
+  });
+}
+
+/** A statement that cannot take the bounds of the last batch is refused before it gets there. */
+function checkBounds({ select, statements, check }: Settings, table: Table, bounds: Bounds): void {
+  for (const statement of [select, ...statements, check]) if (statement !== null) shown(statement, table, bounds);
 }
 
 /** Null for an empty table. */

@@ -123,6 +123,8 @@ export const SINCE = {
   reuse: 8,
   /** The metadata of a job that has ended with points to retry can change. */
   endedChanges: 8,
+  /** A backfill continues one whose folder or cluster is lost. Older workers would use epochs below those of its fence. */
+  sqlTakeovers: 8,
 } as const;
 
 /**

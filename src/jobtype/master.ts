@@ -102,6 +102,20 @@ export interface JobInTrial<M = Readonly<Record<string, Json>>> extends WithSecr
   log(line: string): void;
 }
 
+/** A job whose metadata is about to change. */
+export interface ChangedJob<M = Readonly<Record<string, Json>>> extends WithSecrets {
+  /** Id of the job. */
+  readonly id: JobId;
+  /** The metadata that it has now, with planned fields. */
+  readonly before: M;
+  readonly delivery: Delivery;
+  /** The range of the job; empty while it awaits its plan. */
+  readonly start: Point;
+  readonly end: Point;
+  /** Writes one line to the log of the node, at most 100 per second. */
+  log(line: string): void;
+}
+
 /** An exactly-once job whose sink is asked what it holds. */
 export interface InspectedJob<M = Readonly<Record<string, Json>>> extends WithSecrets {
   /** Id of the job. */
@@ -205,7 +219,7 @@ export abstract class Master<M = Readonly<Record<string, Json>>> {
   placePause?(job: JobInTrial<M>): Promise<PlacedPause> | PlacedPause;
 
   /** Checks the metadata that a job would have after `job set`, beyond its schema. Throwing refuses the change. */
-  validate?(metadata: M): Promise<void> | void;
+  validate?(metadata: M, job?: ChangedJob<M>): Promise<void> | void;
 
   /**
    * Adds one batch of outputs to the state. May change nothing but this instance: after a crash, batches that are not

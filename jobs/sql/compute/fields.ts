@@ -21,6 +21,9 @@ export interface ComputeMetadata {
 /** What may stand between `select` and `statement`. */
 export const STEPS = ['http', 'command', 'transform'] as const;
 
+/** What is done with a row. `job set` changes it for the rows that are left. */
+export const REPAIRABLE = ['select', 'http', 'chunk', 'params', 'statement', 'check', 'allow'] as const;
+
 /** Rows that one query returns. They are in memory with their answers. */
 export const READ_ROWS_MAX = 50_000;
 

@@ -7,16 +7,14 @@ import { earlierProgressText } from '../../../src/api/sink-text.ts';
 import { errorText } from '../../../src/base/errors.ts';
 import type { JobId } from '../../../src/base/types.ts';
 import type { InspectedJob, SinkContents, StartingJob } from '../../../src/jobtype/master.ts';
-import { connect } from '../connection/connect.ts';
-import { ask, databaseAway, type Session } from '../connection/session.ts';
+import { databaseAway } from '../connection/session.ts';
 import { forgetKeys } from '../keys/planned-keys.ts';
-import { readSettings, type Settings, type SqlMetadata } from '../settings.ts';
+import { readSettings, type SqlMetadata } from '../settings.ts';
 import { fenceNames, fenceState, isMissingFence, locateFence } from './fence-tables.ts';
+import { LIMITS, withSession } from './master-session.ts';
 import { Fence } from './range-fence.ts';
+import { recordEnd } from './stored-plan.ts';
 import { transaction } from './task-progress.ts';
-
-/** Less than a call of a Master may take, so that the error names the cause. */
-const LIMITS = { lockMs: 10_000, statementMs: 10_000 };
 
 const IS_REPLICA = {
   postgres: "SELECT 1 WHERE pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on'",
@@ -54,13 +52,12 @@ export async function inspectFence({ id, metadata, isFinal, log }: InspectedJob<
 export async function checkUnused({ id, metadata, delivery }: StartingJob<SqlMetadata>): Promise<void> {
   if (delivery !== 'exactly-once') return;
   const settings = readSettings(metadata);
-  const { job, segment } = fenceNames(settings);
-  const isUsed = await withSession(settings, async (session) => {
-    const { missing } = await fenceState(session, settings);
-    return !missing.includes('job') && (await ask(session, `SELECT 1 FROM ${job} WHERE job = ?`, [id])).rows.length > 0;
+  await withSession(settings, async (session) => {
+    const place = await locateFence(session, settings, id);
+    if ((await fenceState(session, place)).missing.includes('job')) return;
+    if ((await new Fence(place, id, false).newestEpoch(session)) === null) return;
+    throw new Error(earlierProgressText(fenceNames(place).segment, id));
   });
-  if (!isUsed) return;
-  throw new Error(earlierProgressText(segment, id));
 }
 
 /** Merges the segments of a job that is done into one. @returns why it could not, or null */
@@ -73,22 +70,10 @@ export async function compactFence(metadata: SqlMetadata, job: JobId): Promise<s
       if (missing.includes('segment')) return;
       await transaction(session, LIMITS, () => new Fence(place, job, hasCount).compact(session));
       if (place.fenceSchema === null && !missing.includes('key')) await forgetKeys(session, job);
+      await recordEnd(session, settings, { id: job, metadata });
     });
     return null;
   } catch (thrown) {
     return errorText(thrown);
-  }
-}
-
-/** A server that is busy or lost is an outage, so that the Master is asked again. */
-async function withSession<T>(settings: Settings, body: (session: Session) => Promise<T>): Promise<T> {
-  const session = await connect(settings.address);
-  try {
-    return await body(session);
-  } catch (thrown) {
-    const failure = session.failureOf(thrown);
-    throw failure === 'rows' || failure === 'wrong' ? thrown : databaseAway(settings.address, thrown);
-  } finally {
-    session.close();
   }
 }

@@ -206,6 +206,34 @@ export class Fence {
     return { held, changed: sumOf(segments) };
   }
 
+  /** The largest epoch that has opened a range; null if none has. */
+  async newestEpoch(session: Session): Promise<Epoch | null> {
+    const [row] = (await ask(session, `SELECT newest FROM ${this.#names.job} WHERE job = ?`, [this.#job])).rows;
+    return row === undefined ? null : Number(row['newest']);
+  }
+
+  async hasSegments(session: Session): Promise<boolean> {
+    const text = `SELECT 1 FROM ${this.#names.segment} WHERE job = ? LIMIT 1`;
+    return (await ask(session, text, [this.#job])).rows.length > 0;
+  }
+
+  /** The number of the folder or cluster that may work the job (stored-plan.ts); null if any may. */
+  async lockOwner(session: Session): Promise<number | null> {
+    const text = `SELECT newest FROM ${this.#names.job} WHERE job = ? FOR UPDATE`;
+    const [row] = (await this.#ask(session, text, [this.#ownerId])).rows;
+    return row === undefined ? null : Number(row['newest']);
+  }
+
+  /** Also locks it. */
+  async setOwner(session: Session, owner: number): Promise<void> {
+    const repeated =
+      session.dialect === 'mysql'
+        ? 'ON DUPLICATE KEY UPDATE newest = VALUES(newest)'
+        : 'ON CONFLICT (job) DO UPDATE SET newest = excluded.newest';
+    const text = `INSERT INTO ${this.#names.job} (job, newest, floor) VALUES (?, ?, 0) ${repeated}`;
+    await this.#ask(session, text, [this.#ownerId, owner]);
+  }
+
   /** Writes, so that the commit waits for the disk, and with it for all earlier commits. */
   async touch(session: Session): Promise<void> {
     await ask(session, `UPDATE ${this.#names.job} SET newest = newest + 1 WHERE job = ?`, [this.#job]);
@@ -225,6 +253,10 @@ export class Fence {
   /** The name under which the table of jobs has the count. A new column would need the owner of the table. */
   get #unwrittenId(): string {
     return `${this.#job}:unwritten`;
+  }
+
+  get #ownerId(): string {
+    return `${this.#job}:owner`;
   }
 
   /** Opens of a job run one after the other. @returns its floor */

@@ -4,7 +4,8 @@
  *
  * Invariant: a point counts as done only if the fence said so, or a commit that marks it was answered.
  */
-import type { Point, Range } from '../../../src/base/types.ts';
+import { type RunMark, runMarkOf } from '../../../src/api/backfill-run.ts';
+import type { Epoch, Point, Range } from '../../../src/base/types.ts';
 import type { TaskContext } from '../../../src/jobtype/client.ts';
 import { staleEpoch } from '../../../src/sinks/fence.ts';
 import type { Limits, Session } from '../connection/session.ts';
@@ -30,6 +31,9 @@ export interface ProgressOptions {
 
 export class TaskProgress {
   readonly #options: ProgressOptions;
+  readonly #run: RunMark | null;
+  /** As the fence has it. */
+  readonly #epoch: Epoch;
   /** Ascending. */
   #parts: readonly Range[];
   #end: Point;
@@ -38,6 +42,9 @@ export class TaskProgress {
   /** @param from the first point that may not be done */
   constructor(options: ProgressOptions, from: Point) {
     this.#options = options;
+    const { job: id, metadata, epoch } = options.task;
+    this.#run = runMarkOf({ id, metadata });
+    this.#epoch = epoch + (this.#run?.isTakeover ? this.#run.owner : 0);
     this.#end = options.task.end;
     this.#parts = from < this.#end ? [{ start: from, end: this.#end }] : [];
   }
@@ -67,10 +74,11 @@ export class TaskProgress {
   async open(taken: Point, start: Point): Promise<void> {
     const { task, settings, session, table, fence } = this.#options;
     if (fence === null || start === task.end) return;
-    const { parts, end, hasPartialPoints } = await transaction(session, settings, () =>
-      fence.open(session, task.epoch, { start, end: task.end }),
-    );
-    if (end < taken) throw staleEpoch(task.epoch, task.epoch + 1);
+    const { parts, end, hasPartialPoints } = await transaction(session, settings, async () => {
+      await this.#checkOwner(fence, start);
+      return fence.open(session, this.#epoch, { start, end: task.end });
+    });
+    if (end < taken) throw staleEpoch(this.#epoch, this.#epoch + 1);
     const partial = hasPartialPoints ? await fence.partialPoints(session, task) : [];
     const earlier = isText(table) ? await pointsWithDoneRows(session, task.job, task) : [];
     this.#parts = parts;
@@ -101,10 +109,10 @@ export class TaskProgress {
     limits: Limits,
     effect: Effect | null,
   ): Promise<void> {
-    const { task, session, fence } = this.#options;
+    const { session, fence } = this.#options;
     const body = async () => {
       const { changed = 0, unwritten = 0 } = (await effect?.()) ?? {};
-      const reached = (await fence?.advance(session, task.epoch, points, rowsEnd, changed)) ?? points.end;
+      const reached = (await fence?.advance(session, this.#epoch, points, rowsEnd, changed)) ?? points.end;
       if (unwritten > 0) await fence?.addUnwritten(session, unwritten);
       return reached;
     };
@@ -115,14 +123,14 @@ export class TaskProgress {
 
   /** Leaves the first points open, since they have failed. The commit waits for the disk. @throws FenceMoved */
   async leave(points: Range): Promise<void> {
-    const { task, settings, session, fence } = this.#options;
-    if (fence !== null) await transaction(session, settings, () => fence.leave(session, task.epoch, points));
+    const { settings, session, fence } = this.#options;
+    if (fence !== null) await transaction(session, settings, () => fence.leave(session, this.#epoch, points));
     this.#parts = this.#from(points.end);
   }
 
   /** Commits a batch within the first point, of which `left` is not done afterwards. @throws FenceMoved */
   async commitWithin(rest: PointRest, left: readonly Bounds[], limits: Limits, effect: Effect | null): Promise<void> {
-    const { task, session, fence } = this.#options;
+    const { session, fence } = this.#options;
     const { point, stored } = rest;
     const points = { start: point, end: left.length === 0 ? point + 1 : point };
     const isFirst = stored === null && left.length > 0;
@@ -130,12 +138,26 @@ export class TaskProgress {
     const body = async () => {
       const { changed = 0, unwritten = 0 } = (await effect?.()) ?? {};
       if (isFirst) await fence?.allowParts(session);
-      await fence?.advance(session, task.epoch, points, point + 1, changed);
+      await fence?.advance(session, this.#epoch, points, point + 1, changed);
       if (isFirst || stored !== null) await fence?.replaceRest(session, point, stored, left);
       if (unwritten > 0) await fence?.addUnwritten(session, unwritten);
       return points.end;
     };
     this.#parts = this.#from(await transaction(session, limits, body, (reached) => this.#synced(reached, point + 1)));
+  }
+
+  /** A former owner may only pass over points that are done, so that it can still end. */
+  async #checkOwner(fence: Fence, start: Point): Promise<void> {
+    const { task, session } = this.#options;
+    if (this.#run === null) return;
+    const owner = await fence.lockOwner(session);
+    // A smaller owner is that of a database which was restored to a time before the takeover.
+    if (owner === null || owner === this.#run.owner || (this.#run.isTakeover && owner < this.#run.owner)) return;
+    const { held } = await fence.contents(session);
+    if (held.some((done) => done.start <= start && task.end <= done.end)) return;
+    throw task.pauseJob(
+      'the same command has taken this backfill over in another folder or cluster. Repeat it there, or in an empty folder',
+    );
   }
 
   #from(point: Point): readonly Range[] {

@@ -54,13 +54,39 @@ export async function* readKeys(session: Session, table: Table, reading: Reading
     // A key that is not unique is read several times.
     const cuts = [...new Set(keys.map((key) => encoded(key)))];
     if (isEnd) cuts.push(encoded(bounds.end, bounds.isEndIncluded));
-    const starts = cuts.slice(0, -1);
-    const points = starts.map((_, at) => point + at);
-    const columns = [dataOf(new Float64(), points), dataOf(new Utf8(), starts), dataOf(new Utf8(), cuts.slice(1))];
-    yield batchOf(SCHEMA, columns);
+    yield batchAt(point, cuts);
     if (isEnd) return;
-    point += points.length;
+    point += cuts.length - 1;
     first = keys.at(-1) ?? first;
+  }
+}
+
+/** @param cuts where the points from `point` on begin, and where the last one ends */
+function batchAt(point: Point, cuts: readonly string[]): RecordBatch {
+  const starts = cuts.slice(0, -1);
+  const points = starts.map((_, at) => point + at);
+  return batchOf(SCHEMA, [
+    dataOf(new Float64(), points),
+    dataOf(new Utf8(), starts),
+    dataOf(new Utf8(), cuts.slice(1)),
+  ]);
+}
+
+/** The cuts of each batch, which is the form in which a plan is stored. */
+export async function listOf(batches: AsyncIterable<RecordBatch>): Promise<readonly (readonly string[])[]> {
+  const list: string[][] = [];
+  for await (const batch of batches) {
+    if (batch.numRows === 0) continue;
+    list.push([...must(batch.getChild('start'), 'a plan has its keys'), batch.getChild('end')?.get(batch.numRows - 1)]);
+  }
+  return list;
+}
+
+export function* batchesOf(list: readonly (readonly string[])[]): Generator<RecordBatch> {
+  let point = 0;
+  for (const cuts of list) {
+    yield batchAt(point, cuts);
+    point += cuts.length - 1;
   }
 }
 

@@ -7,12 +7,20 @@
  *
  * Invariant: the intervals of consecutive points are adjacent.
  */
+import type { FenceQuestion, RunMark } from '../../../src/api/backfill-run.ts';
 import { must } from '../../../src/base/assert.ts';
 import type { Point, Range } from '../../../src/base/types.ts';
 import type { Bounds, Key, KeyKind, Ordinals } from './keys.ts';
 
 /** What `plan` adds to the metadata. A job that has it needs workers of format version 7. */
-export type Planned = PlannedPoints & { readonly key?: readonly PlannedColumn[] };
+export type Planned = PlannedPoints & {
+  readonly key?: readonly PlannedColumn[];
+  /** These come from `polaris run` and `job check`. Older nodes accept and ignore them. */
+  readonly run?: RunMark;
+  readonly ask?: FenceQuestion;
+  /** The mark of the backfill that the job checks. */
+  readonly checkOf?: RunMark;
+};
 
 /** A column of the key at the time of the plan. The points mean nothing for another one. */
 export type PlannedColumn = { readonly name: string; readonly order: string };

@@ -194,6 +194,17 @@ function checkPlanned(table: string, columns: readonly KeyColumn[], planned: rea
   }
 }
 
+/** The schema and the name of a table as the server has them; the name as it was written if there is no such table. */
+export async function resolvedName(session: Session, table: string): Promise<readonly string[]> {
+  try {
+    const { path, rows } = await columnsOf(session, table);
+    return [rows[0]?.['place'] ?? '', path.at(-1) ?? ''];
+  } catch (thrown) {
+    if (thrown instanceof MissingName) return [table];
+    throw thrown;
+  }
+}
+
 async function columnsOf(
   session: Session,
   table: string,

@@ -1,6 +1,7 @@
 /**
  * polaris job check ID: runs the `check` of a backfill over its table as it is now, as a job of its own that only reads.
  */
+import { runMarkOf } from '../../api/backfill-run.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import { hasMaskedPassword } from '../../base/secrets.ts';
@@ -83,9 +84,10 @@ function checkOf({ id, name, metadata, options, controls, deleted }: JobJson): S
   }
   const { priority, weight, maxConcurrency } = controls;
   const { requires, throttle } = options;
+  const run = runMarkOf({ id, metadata });
   return {
     name,
-    metadata: kept,
+    metadata: run === null ? kept : { ...kept, planned: { points: 'plain', checkOf: run } },
     options: { delivery: 'at-least-once', priority, weight, maxConcurrency, requires, throttle },
     title: `check of ${shortId(id)}`,
     labels: { 'check-of': id },

@@ -4,7 +4,7 @@
  * The cluster is the only record. The first job of a command has its key as id, so a submit that is repeated after a crash finds it.
  * Those of `--again` and of changed code are found by a label. Each step may be the last one before a crash: the next call does the rest.
  *
- * Invariant: of the jobs of one command, only the newest is worked.
+ * Invariant: of the jobs of one command, only the newest is worked; for `sql`, the newest of the database that it reaches.
  */
 import { randomUUID } from 'node:crypto';
 import type { JobJson } from '../../api/jobs.ts';
@@ -16,7 +16,8 @@ import type { Submission } from '../job/job-request.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { countOf, pointsOf } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
-import { refuseUnfinished, tableOf } from './backfills.ts';
+import { refuseSecondBackfill, type Standing, standingOf, takenOver, withRunMark } from './backfill-start.ts';
+import { tableOf } from './backfills.ts';
 import { changedCodeError, hasOtherCode, isReplaceable } from './changed-code.ts';
 import { continueJob, waitsForOthers } from './continue-job.ts';
 import type { Call, Engine, Start } from './place.ts';
@@ -24,8 +25,8 @@ import { defaultOptions } from './program-defaults.ts';
 import type { Work } from './work.ts';
 
 const RUN_LABEL = 'polaris-run';
-/** Older jobs of a command are open only after a crash during `--again`. */
-const JOBS_SEEN = 10;
+/** Older jobs of a command are open only after a crash during `--again`, but a backfill has one for each of its databases. */
+const JOBS_SEEN = 1_000;
 /** The ids of the jobs of one command end alike, so a job to which the label was copied does not pass for one of them. */
 const SHARED_DIGITS = 12;
 
@@ -33,8 +34,10 @@ const SHARED_DIGITS = 12;
 export async function startJob(call: Call): Promise<Start> {
   const { io, place, engine, work } = call;
   const { client } = engine;
-  const known = engine.isNew === true ? [] : await jobsOf(client, work);
-  const [newest, ...older] = known;
+  const standing = await standingOf(call, engine.isNew === true ? [] : await jobsOf(client, work));
+  const { newest, known, lost } = standing;
+  const older = known.filter((job) => job !== newest);
+  for (const job of standing.elsewhere) await pauseIfPossible(client, job);
   if (newest !== undefined && !work.isAgain) {
     if (!hasOtherCode(newest, work.request)) {
       await cancelOpen(io, client, older);
@@ -45,15 +48,14 @@ export async function startJob(call: Call): Promise<Start> {
     if (!mayReplace) throw changedCodeError(newest, work.request, work.codePaths);
     io.stderr.write(`The code has changed since job ${newest.id}, so this is a new one.\n`);
   }
-  const table = tableOf(work.request);
-  if (table !== null && !work.isAgain) refuseUnfinished(table, await place.backfills(table, work));
+  if (!work.isAgain && lost === null) await refuseSecondBackfill(call, standing);
   printWarnings(io, { warnings: await place.warningsFor(work) });
   // They are cancelled only once the new job is accepted.
   for (const job of known) await pauseIfPossible(client, job);
-  const job = await submitNew(call, newest);
+  const job = await submitNew(call, standing);
   printWarnings(io, job);
   await cancelOpen(io, client, known);
-  return { job, how: 'new', retried: 0 };
+  return lost === null ? { job, how: 'new', retried: 0 } : takenOver(call, job, lost);
 }
 
 /** Newest first. */
@@ -80,32 +82,39 @@ function laterId(key: string, id: string = randomUUID()): string {
  * A backfill has its key as id whenever it can: if its record is lost, the database still knows that id, and refuses it. Other jobs of
  * `--again` never do, since a receiver would take their idempotency keys for repetitions.
  */
-async function submitNew(call: Call, last: JobJson | undefined): Promise<JobJson> {
+async function submitNew(call: Call, standing: Standing): Promise<JobJson> {
   const { key, request, isAgain, isOutdated } = call.work;
+  const { newest: last, elsewhere, lost, answer } = standing;
+  const submit = (id: string): Promise<JobJson> => submitAs(call, standing, id);
+  if (lost !== null) return submit(lost.job);
   // Two machines that have the same change submit the same job.
   if (!isAgain && last !== undefined)
-    return submit(call, laterId(key, derivedId('changed code', `${last.id} ${request.code?.version}`)));
-  if (isOutdated || (isAgain && (last !== undefined || tableOf(request) === null))) return submit(call, laterId(key));
+    return submit(laterId(key, derivedId('changed code', `${last.id} ${request.code?.version}`)));
+  if (isOutdated || (isAgain && ((last ?? elsewhere[0]) !== undefined || tableOf(request) === null)))
+    return submit(laterId(key));
+  const id =
+    elsewhere.length > 0 ? laterId(key, derivedId('database', `${answer?.database.address}`)) : (request.id ?? key);
   try {
-    return await submit(call, request.id ?? key);
+    return await submit(id);
   } catch (thrown) {
     if (!(thrown instanceof PolarisError && isEarlierProgress(thrown.detail))) throw thrown;
-    if (isAgain) return submit(call, laterId(key));
+    if (isAgain) return submit(laterId(key));
     throw new PolarisError(
       'WRONG_STATE',
-      `the database has the progress of this backfill (job ${request.id ?? key}), but its record is not here. ` +
+      `the database has the progress of this backfill (job ${id}) without its plan, and its record is not here. ` +
         'Repeat the command in the folder or on the cluster where it began, or add --again to run it over all rows once more',
       { cause: thrown },
     );
   }
 }
 
-function submit({ io, engine, work, signal }: Call, id: string): Promise<JobJson> {
+function submitAs(call: Call, standing: Standing, id: string): Promise<JobJson> {
+  const { io, engine, work, signal } = call;
   const options = { traceparent: io.environment['TRACEPARENT'], ...reportingCode(io, work.request.code) };
   const labels = { ...work.request.labels, ...(id !== work.key && { [RUN_LABEL]: work.key }) };
   return withRequest(engine, work, (request) => {
     signal.throwIfAborted();
-    return engine.client.submit({ ...request, id, labels }, options);
+    return engine.client.submit({ ...withRunMark(call, standing, id, request), id, labels }, options);
   });
 }
 

@@ -2,6 +2,7 @@
  * Which protocol version a worker needs for a job of a bundled job type, whose code is part of its build.
  */
 
+import type { RunMark } from '../../api/backfill-run.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
@@ -52,6 +53,7 @@ export function checkUnderstood(api: Pick<NodeApi, 'refusalBefore'>, type: JobTy
 /** What not all builds know. */
 export function featuresOf({ name, isBundled }: JobTypeInfo, metadata: JsonObject): readonly Feature[] {
   if (isBundled !== true) return [];
+  if (name === 'sql' && isTakeover(metadata)) return [{ what: 'a takeover', since: SINCE.sqlTakeovers }];
   if (name === 'sql') return newInSql(metadata).map((what) => ({ what, since: SINCE.sqlFields }));
   if (name === 'window-sums') return newInWindows(metadata).map((what) => ({ what, since: SINCE.windowFields }));
   if (name === 'http') return newInHttp(metadata).map((what) => ({ what, since: SINCE.httpFields }));
@@ -74,7 +76,12 @@ export function workerProtocolOf(type: JobTypeInfo | undefined, protocol: number
     if (hasSecret(metadata['env'])) return SINCE.secrets;
   }
   if (type?.isBundled === true && type.name === 'http' && newInHttp(metadata).length > 0) return SINCE.httpFields;
+  if (type?.isBundled === true && type.name === 'sql' && isTakeover(metadata)) return SINCE.sqlTakeovers;
   return type?.isBundled === true && type.name === 'sql' && protocol >= SINCE.sqlFields ? SINCE.sqlFields : null;
+}
+
+function isTakeover({ planned }: JsonObject): boolean {
+  return (planned as { readonly run?: RunMark } | undefined)?.run?.isTakeover === true;
 }
 
 /** An older worker has another engine, and refuses such a plan by the name of its table. */

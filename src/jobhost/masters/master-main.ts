@@ -97,8 +97,7 @@ async function call(order: MasterOrder): Promise<Partial<MasterReturn>> {
     case 'preflight':
       return { value: await preflight(order) };
     case 'validate':
-      master ??= load();
-      await (await master).validate?.(JSON.parse(order.metadata));
+      await validate(order);
       return {};
     case 'place-pause':
       return { value: await placePause(order) };
@@ -137,6 +136,12 @@ async function preflight(order: Extract<MasterOrder, { kind: 'preflight' }>): Pr
     secret,
   });
   return warnings;
+}
+
+async function validate({ job: id, metadata, change }: Extract<MasterOrder, { kind: 'validate' }>): Promise<void> {
+  const job = change && { id, ...change, before: JSON.parse(change.before), log, secret };
+  master ??= load();
+  await (await master).validate?.(JSON.parse(metadata), job);
 }
 
 async function plan(order: Extract<MasterOrder, { kind: 'plan' }>): Promise<PlanReturn> {

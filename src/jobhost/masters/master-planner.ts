@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { PolarisError } from '../../base/errors.ts';
 import type { MasterJob, PauseQuestion, PreflightOrder } from '../../daemon/interfaces/env.ts';
 import type { PlacedPause } from '../../state/model/job-types.ts';
-import type { MasterOrder, MasterReturn, PlanReturn } from '../protocol/host-messages.ts';
+import type { MasterOrder, MasterReturn, MetadataChange, PlanReturn } from '../protocol/host-messages.ts';
 import { checkedPause, checkedPlan, checkedWarnings, type MadePlan, returnedValue } from './master-answers.ts';
 
 /** Jobs that a node plans at a time; each needs a job host. */
@@ -25,6 +25,11 @@ export interface PlanRequest extends MasterJob {
   readonly rows: (dataset: string) => Promise<number>;
 }
 
+/** A job with the metadata that it would have. */
+export interface ChangeRequest extends MasterJob {
+  readonly change?: MetadataChange;
+}
+
 export interface Planner {
   /** @throws PolarisError BAD_PLAN, OVERLOADED, and errors of `rows` that the Master did not catch */
   plan(request: PlanRequest): Promise<MadePlan>;
@@ -35,7 +40,7 @@ export interface Planner {
    */
   preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]>;
   /** @throws PolarisError BAD_METADATA, OVERLOADED, SERVICE_UNAVAILABLE */
-  validate(job: MasterJob): Promise<void>;
+  validate(job: ChangeRequest): Promise<void>;
   /** Null if the Master leaves `pauseAfter` to count points. @throws PolarisError BAD_PLAN, OVERLOADED */
   placePause(question: PauseQuestion): Promise<PlacedPause | null>;
 }
@@ -82,8 +87,9 @@ export class MasterPlanner implements Planner {
     return checkedWarnings(returnedValue(name, returned));
   }
 
-  async validate(job: MasterJob): Promise<void> {
-    const { error, code, lost } = await this.#check(job, { kind: 'validate', metadata: job.metadata });
+  async validate({ change, ...job }: ChangeRequest): Promise<void> {
+    const order = { kind: 'validate', job: job.job, metadata: job.metadata, ...(change && { change }) } as const;
+    const { error, code, lost } = await this.#check(job, order);
     if (error === null) return;
     const text = code === null ? error : error.replace(`${code}: `, '');
     if (lost || code === 'SERVICE_UNAVAILABLE') throw new PolarisError('SERVICE_UNAVAILABLE', text);

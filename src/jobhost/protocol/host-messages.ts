@@ -223,13 +223,21 @@ export type ThreadReport =
 
 // ---- the Master -----------------------------------------------------------------------------------------------------
 
+/** What a job is before a change of its metadata. */
+export interface MetadataChange extends Pick<PreflightOrder, 'delivery'> {
+  /** Canonical JSON of an object. */
+  readonly before: string;
+  readonly start: number;
+  readonly end: number;
+}
+
 /** An order to a Master: a notification about its job, a check, a plan, or a step of collecting its outputs. */
 export type MasterOrder =
   | { readonly kind: 'notify'; readonly call: MasterCall }
   | { readonly kind: 'inspect'; readonly question: SinkQuestion }
   | ({ readonly kind: 'preflight' } & Omit<PreflightOrder, 'name' | 'memoryMb'>)
   | ({ readonly kind: 'place-pause' } & Omit<PauseQuestion, 'name' | 'memoryMb'>)
-  | { readonly kind: 'validate'; readonly metadata: string }
+  | { readonly kind: 'validate'; readonly job: JobId; readonly metadata: string; readonly change?: MetadataChange }
   /** `path` is the Arrow file to write if the plan has rows. */
   | { readonly kind: 'plan'; readonly job: JobId; readonly metadata: string; readonly path: string }
   | {

@@ -1,0 +1,132 @@
+/**
+ * Answers the question of `polaris run`: which database this is, and which jobs of the command and of the table its fence has.
+ *
+ * Invariant: it writes nothing.
+ */
+import {
+  type DatabaseMark,
+  type FenceAnswer,
+  type FenceQuestion,
+  isSameDatabase,
+  type RecordedJob,
+  type RunMark,
+} from '../../../src/api/backfill-run.ts';
+import { readAddress } from '../connection/read-address.ts';
+import { codeOf, type Session } from '../connection/session.ts';
+import type { SqlMetadata } from '../settings.ts';
+import { type FencePlace, fenceState, locateFence, parseFenceSchema } from './fence-tables.ts';
+import { LIMITS, withSession } from './master-session.ts';
+import { Fence } from './range-fence.ts';
+import { databaseMark, type RunRecord, RunRecords, tableHash } from './run-records.ts';
+import { transaction } from './task-progress.ts';
+
+interface Asked {
+  readonly session: Session;
+  readonly place: FencePlace;
+  readonly question: FenceQuestion;
+}
+
+/** @throws PolarisError SERVICE_UNAVAILABLE; Error if the database refuses the user */
+export function answerQuestion(metadata: SqlMetadata, question: FenceQuestion): Promise<FenceAnswer> {
+  const address = readAddress(metadata);
+  const schema = metadata.fenceSchema;
+  const place = { address, fenceSchema: schema === undefined ? null : parseFenceSchema(schema, address.dialect) };
+  return withSession(place, async (session) => {
+    const table = await tableHash(session, metadata.table);
+    const database = await databaseMark(session, address, table);
+    const nothing = { database, held: null, own: null, other: null, ownerMax: 0, epochMax: 0 };
+    const asked = { session, place, question };
+    const read = async (): Promise<FenceAnswer> => ({
+      database,
+      held: await firstHeld(asked, table, database),
+      ...(await recorded(asked, table)),
+    });
+    return transaction(session, LIMITS, read).catch((thrown) => {
+      // The preflight of a new job names the rights that this user lacks.
+      if ((question.jobs.length === 0 || !question.isFenced) && isDenied(thrown)) return nothing;
+      throw thrown;
+    });
+  });
+}
+
+/** @throws Error unless the metadata leads to the database of that job, or to one that has its fence */
+export async function checkDatabaseOf(metadata: SqlMetadata, run: RunMark): Promise<void> {
+  const { database, held } = await answerQuestion(metadata, { ...run, fields: '', jobs: [{ id: run.job, run }] });
+  if (held !== null || isSameDatabase(database, run.database)) return;
+  throw new Error(
+    `the url now leads to another database than that of job ${run.job}; set the variables that it ran with`,
+  );
+}
+
+function isDenied(thrown: unknown): boolean {
+  return /^42501$|ACCESS_DENIED/.test(String(codeOf(thrown)));
+}
+
+async function firstHeld({ session, place, question }: Asked, table: string, database: DatabaseMark) {
+  for (const { id, run } of question.jobs) {
+    const found = await locateFence(session, place, id);
+    const progress = await progressOf(session, found, id);
+    if (progress === null) continue;
+    const record = await (await RunRecords.open(session, found))?.ofJob(id);
+    // The same command has the same id in every folder, so the id alone may be that of a job with another plan.
+    const isSame = record
+      ? record.origin === run?.origin && record.table === table
+      : run === null || isSameDatabase(run.database, database);
+    if (isSame) return { job: id, done: progress.done };
+  }
+  return null;
+}
+
+async function recorded(asked: Asked, table: string): Promise<Omit<FenceAnswer, 'database' | 'held'>> {
+  const { session, question } = asked;
+  const place = await locateFence(session, asked.place, question.key);
+  const records = (await (await RunRecords.open(session, place))?.ofTable(table)) ?? [];
+  const isOwn = ({ key, range, fields, isAmended }: RunRecord): boolean =>
+    key === question.key || (isAmended === true && fields === question.fields && range === question.range);
+  const [own, newest] = [
+    await firstBegun({ ...asked, place }, records.filter(isOwn)),
+    await firstBegun({ ...asked, place }, records),
+  ];
+  const isInTheWay = newest !== null && newest.found.job !== own?.found.job && !newest.found.isDone;
+  return {
+    own: own?.found ?? null,
+    other: isInTheWay ? newest.found : null,
+    ownerMax: Math.max(0, ...records.map(({ owner }) => owner)),
+    epochMax: own?.epoch ?? 0,
+  };
+}
+
+/** A submit that failed after its plan leaves a record of a job that never began. */
+async function firstBegun({ session, place, question }: Asked, records: readonly RunRecord[]) {
+  for (const record of records) {
+    const progress = await progressOf(session, place, record.job);
+    if (progress === null && record.doneAt === undefined) continue;
+    const { done = 0, epoch = 0, hasSegments = false } = progress ?? {};
+    const total = record.end - record.start;
+    const obstacle = hasSegments ? obstacleOf(record, question) : 'deleted';
+    const { job, origin, doneAt = null } = record;
+    const isDone = doneAt !== null || done === total;
+    return {
+      epoch,
+      found: { job, origin, done, total, isDone, doneAt, obstacle } satisfies RecordedJob,
+    };
+  }
+  return null;
+}
+
+function obstacleOf({ fields, code }: RunRecord, question: FenceQuestion): RecordedJob['obstacle'] {
+  if (fields !== question.fields) return 'amended';
+  if (code !== question.code) return 'code';
+  return question.isFenced ? null : 'delivery';
+}
+
+/** Null if no task of the job has opened the fence. */
+async function progressOf(session: Session, place: FencePlace, job: string) {
+  if ((await fenceState(session, place)).missing.some((part) => part !== 'key')) return null;
+  const fence = new Fence(place, job, false);
+  const epoch = await fence.newestEpoch(session);
+  if (epoch === null) return null;
+  const { held } = await fence.contents(session);
+  const done = held.reduce((points, { start, end }) => points + end - start, 0);
+  return { epoch, done, hasSegments: await fence.hasSegments(session) };
+}

@@ -1,0 +1,106 @@
+/**
+ * What `polaris run` and the Master of `sql` tell each other about a backfill.
+ *
+ * Only the Master can reach the database, since the variables and secrets are those of its node. So the command asks with a submit
+ * that has no statement and a question in `planned.ask`, and the preflight refuses it with the answer. No job is created.
+ *
+ * Invariant: none of these values has a credential, or is derived from one that is recognised.
+ */
+import { derivedId } from '../base/derived-id.ts';
+import { withoutPasswordFields } from '../base/secrets.ts';
+import type { Json } from '../base/types.ts';
+import { canonicalJson } from '../state/model/job-spec.ts';
+
+/** A table of one database, as two hashes. One survives a restart of the server, and the other one another name of its host. */
+export type DatabaseMark = { readonly address: string; readonly server: string };
+
+/** What tells the commands over one table apart. */
+export type CommandMark = {
+  /** The key of the run. */
+  readonly key: string;
+  /** A hash of the range or the points that the command names. */
+  readonly range: string;
+  /** The version of the code that it sends; null without any. */
+  readonly code: string | null;
+  /** False for an export, a check and at-least-once delivery, which store nothing in the database. */
+  readonly isFenced: boolean;
+};
+
+/** `planned.run` in the metadata of a backfill of `polaris run`. */
+export type RunMark = CommandMark & {
+  /** Metadata that is submitted again has the mark of another job, which is ignored. */
+  readonly job: string;
+  readonly database: DatabaseMark;
+  /** Names the plan. Jobs that began independently in two databases can have the same id, but not the same origin. */
+  readonly origin: string;
+  /** Only tasks with the number that the fence has may work. */
+  readonly owner: number;
+  /** The job continues one that another folder or cluster began. Its epochs count from `owner` on. */
+  readonly isTakeover?: true;
+};
+
+export type FenceQuestion = CommandMark & {
+  /** As `fieldsHash` gives it. */
+  readonly fields: string;
+  /** The jobs of the command that the folder or cluster has, newest first. */
+  readonly jobs: readonly { readonly id: string; readonly run: Pick<RunMark, 'origin' | 'database'> | null }[];
+};
+
+/** A job that the database has a record of, and that has begun. */
+export type RecordedJob = {
+  readonly job: string;
+  readonly origin: string;
+  /** Points that are done, and the size of the range. */
+  readonly done: number;
+  readonly total: number;
+  readonly isDone: boolean;
+  /** ISO 8601; null if its Master was not told of its end. */
+  readonly doneAt: string | null;
+  /** Why this command cannot continue it; null if it can. */
+  readonly obstacle: 'amended' | 'code' | 'delivery' | 'deleted' | null;
+};
+
+export type FenceAnswer = {
+  readonly database: DatabaseMark;
+  /** The first job of the question that the fence has, and how many of its points. */
+  readonly held: { readonly job: string; readonly done: number } | null;
+  /** The newest job of the command. */
+  readonly own: RecordedJob | null;
+  /** The newest job of the table, if it is unfinished and belongs to another command. */
+  readonly other: RecordedJob | null;
+  /** The largest owner of any job of the table, and the largest epoch of `own`. */
+  readonly ownerMax: number;
+  readonly epochMax: number;
+};
+
+const ANSWER = 'the fence answers ';
+
+export function answerText(answer: FenceAnswer): string {
+  return ANSWER + JSON.stringify(answer);
+}
+
+/** Null if the text is that of an error. */
+export function answerIn(text: string): FenceAnswer | null {
+  const at = text.indexOf(`${ANSWER}{`);
+  return at < 0 ? null : JSON.parse(text.slice(at + ANSWER.length));
+}
+
+export function runMarkOf({ id, metadata }: { readonly id: string; readonly metadata: unknown }): RunMark | null {
+  const run = (metadata as { readonly planned?: { readonly run?: RunMark } } | null)?.planned?.run;
+  return run?.job === id ? run : null;
+}
+
+export function isSameDatabase(one: DatabaseMark, other: DatabaseMark): boolean {
+  return one.address === other.address || one.server === other.server;
+}
+
+/** Stands for what a backfill does with a row. Headers, passwords, time-outs and speed do not count. */
+export function fieldsHash(metadata: object): string {
+  const { select, statement, check, key, session, http, command, transform, chunk, params } = metadata as Fields;
+  const { url, method, body, each, result, chunk: rows } = (http ?? {}) as Fields;
+  const step = withoutPasswordFields({ session, url, method, body, each, result, rows, command, transform, params });
+  const parts: Json = JSON.parse(JSON.stringify({ select, statement, check, key, chunk, step }));
+  return derivedId('fields of a backfill', canonicalJson(parts));
+}
+
+type Fields = { readonly [field: string]: Json };

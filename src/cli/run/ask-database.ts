@@ -1,0 +1,61 @@
+/**
+ * Asks the database of a job of `sql` what it knows of a command, through the Master of the node that would run it.
+ */
+import {
+  answerIn,
+  type CommandMark,
+  type FenceAnswer,
+  type FenceQuestion,
+  fieldsHash,
+  runMarkOf,
+} from '../../api/backfill-run.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { derivedId } from '../../base/derived-id.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
+import type { CliClient } from '../terminal/io.ts';
+import type { Work } from './work.ts';
+
+/** The fields that lead to the table and its fence. */
+const PLACE_FIELDS = ['url', 'session', 'table', 'fenceSchema'];
+/** An id and a mark take 200 bytes of the metadata, which has 64 KiB. The database still names the job that it has of the command. */
+const JOBS_ASKED_MAX = 100;
+/** How releases that do not know the question refuse a job without a statement. A submit reports the other causes of these codes. */
+const OLDER_REFUSAL =
+  /^(?:NOT_UNDERSTOOD|BAD_METADATA|BAD_OPTION|BAD_RANGE|BAD_REQUEST|UNKNOWN_JOB_TYPE):|needs a "statement"/;
+
+/** Null if the cluster cannot ask. @param known newest first @throws PolarisError BAD_PLAN if the database cannot be reached */
+export async function askDatabase(
+  client: CliClient,
+  work: Work,
+  known: readonly JobJson[],
+): Promise<FenceAnswer | null> {
+  const fields = work.request.metadata ?? {};
+  const jobs = known.slice(0, JOBS_ASKED_MAX).map((job) => {
+    const run = runMarkOf(job);
+    return { id: job.id, run: run && { origin: run.origin, database: run.database } };
+  });
+  const ask: FenceQuestion = { ...commandMarkOf(work), fields: fieldsHash(fields), jobs };
+  const place = Object.fromEntries(Object.entries(fields).filter(([field]) => PLACE_FIELDS.includes(field)));
+  const metadata = { ...place, planned: { points: 'plain', ask: ask as Json } };
+  try {
+    // The preflight of a dry run is never postponed, not even for an approval.
+    await client.submit({ name: 'sql', metadata, options: { dryRun: true } });
+    return null;
+  } catch (thrown) {
+    if (!(thrown instanceof PolarisError)) throw thrown;
+    const answer = answerIn(thrown.detail);
+    if (answer !== null || OLDER_REFUSAL.test(`${thrown.code}: ${thrown.detail}`)) return answer;
+    throw thrown;
+  }
+}
+
+export function commandMarkOf({ key, request }: Work): CommandMark {
+  const { start = null, end = null, points = null, metadata = {}, options = {}, code } = request;
+  return {
+    key,
+    range: derivedId('range of a backfill', JSON.stringify([start, end, points])),
+    code: code?.version ?? null,
+    isFenced: metadata['statement'] !== undefined && (options.delivery ?? 'exactly-once') === 'exactly-once',
+  };
+}

@@ -1,0 +1,145 @@
+/**
+ * What its database adds to the start of a command of `sql`: which of its jobs count, and the mark with which a job is submitted.
+ */
+import { randomInt } from 'node:crypto';
+import { type FenceAnswer, type RecordedJob, type RunMark, runMarkOf } from '../../api/backfill-run.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
+import type { Submission } from '../job/job-request.ts';
+import type { CliClient } from '../terminal/io.ts';
+import { countOf, plainText, pointsOf } from '../terminal/render.ts';
+import { printWarnings } from '../terminal/warnings.ts';
+import { askDatabase, commandMarkOf } from './ask-database.ts';
+import { refuseUnfinished, tableOf } from './backfills.ts';
+import { chooseJob, isOf } from './database-jobs.ts';
+import type { Call, Start } from './place.ts';
+
+/** The jobs of a command, as the database that it reaches divides them. */
+export interface Standing {
+  /** The job that the command continues or prints. */
+  readonly newest: JobJson | undefined;
+  /** Those that a newer job replaces, with `newest` unless that began in another database. */
+  readonly known: readonly JobJson[];
+  /** Those of other databases, which must not be worked now. */
+  readonly elsewhere: readonly JobJson[];
+  /** The job that only the database knows. */
+  readonly lost: RecordedJob | null;
+  /** Null for other job types, and if the cluster cannot ask. */
+  readonly answer: FenceAnswer | null;
+}
+
+/**
+ * The epochs of a takeover begin between one and two such steps above the fence. The former owner would need four million log entries
+ * to get there, and a job can be taken over a million times before its epochs are no safe integers.
+ */
+const EPOCH_STEP = 2 ** 32;
+/** The longest wait for a takeover that has no work. It takes a few transactions. */
+const CONFIRM_MS = 120_000;
+
+/** @param jobs of the command, newest first @throws PolarisError WRONG_STATE, and as `askDatabase` */
+export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<Standing> {
+  const { io, engine, work } = call;
+  const unasked = { newest: jobs[0], known: jobs, elsewhere: [], lost: null, answer: null };
+  if (work.request.name !== 'sql') return unasked;
+  let answer = await askDatabase(engine.client, work, jobs);
+  if (answer === null) {
+    const warning = 'this cluster cannot ask the database whether it has the job; polaris job verify --sink does';
+    if (jobs[0]?.state === 'done' && !work.isAgain) printWarnings(io, { warnings: [warning] });
+    return unasked;
+  }
+  // A job keeps its id when it is amended, so the key of the command may not lead to it.
+  const named =
+    answer.own === null || jobs.some(({ id }) => id === answer?.own?.job)
+      ? null
+      : await shown(engine.client, answer.own.job);
+  const all =
+    named === null ? jobs : [named, ...jobs].sort((one, other) => other.createdAt.localeCompare(one.createdAt));
+  if (named !== null) answer = (await askDatabase(engine.client, work, all)) ?? answer;
+  const { database, held } = answer;
+  const choice = work.isAgain ? null : chooseJob(all, answer);
+  const chosen = choice?.kind === 'known' ? choice.job : undefined;
+  const known = all.filter(
+    (job) => isOf(database, job) || (runMarkOf(job) === null && (job === chosen || job.id === held?.job)),
+  );
+  const newest = work.isAgain ? known[0] : chosen;
+  const elsewhere = all.filter((job) => !known.includes(job) && job !== newest);
+  if (chosen !== undefined && !known.includes(chosen)) {
+    io.stderr.write(
+      `Job ${chosen.id} began at another address. This database has its progress, so it is a copy, or has moved.\n`,
+    );
+  } else if (choice?.kind === 'new' && elsewhere[0] !== undefined) {
+    const detail = `job ${elsewhere[0].id} of this command belongs to another database`;
+    if (work.request.id !== undefined) throw new PolarisError('SPEC_CONFLICT', `${detail}; give another --id`);
+    io.stderr.write(`The ${detail}, so this one gets a job of its own.\n`);
+  }
+  return { newest, known, elsewhere, lost: choice?.kind === 'takeover' ? choice.recorded : null, answer };
+}
+
+function shown(client: CliClient, id: string): Promise<JobJson | null> {
+  return client.show(id).catch((thrown: unknown) => {
+    if (thrown instanceof PolarisError && thrown.code === 'JOB_NOT_FOUND') return null;
+    throw thrown;
+  });
+}
+
+/** Before a new job. @throws PolarisError WRONG_STATE if the folder, the cluster or the database has an unfinished one of its table */
+export async function refuseSecondBackfill({ place, work }: Call, { answer, elsewhere }: Standing): Promise<void> {
+  const table = tableOf(work.request);
+  if (table === null) return;
+  const jobs = await place.backfills(table, work);
+  const other = answer?.other ?? null;
+  const isHere = (job: JobJson): boolean =>
+    runMarkOf(job) === null
+      ? !elsewhere.some(({ id }) => id === job.id)
+      : answer === null || isOf(answer.database, job);
+  refuseUnfinished(table, jobs.filter(isHere));
+  if (
+    other === null ||
+    jobs.some((job) => job.state === 'cancelled' && runMarkOf(job)?.origin === other.origin && job.id === other.job)
+  )
+    return;
+  const name = plainText(String(work.request.metadata?.['table']));
+  throw new PolarisError(
+    'WRONG_STATE',
+    `the database has job ${other.job}, an unfinished backfill of ${name} by another command, with ${countOf(other.done)} of ${pointsOf(other.total)} done. ` +
+      'Its own command continues it. Add --again to run this one over all rows, also those that it has changed',
+  );
+}
+
+/** The request for the job `id`, with its mark. */
+export function withRunMark(
+  { place, work }: Call,
+  { answer, lost }: Standing,
+  id: string,
+  request: Submission,
+): Submission {
+  if (answer === null) return request;
+  const { database, ownerMax, epochMax } = answer;
+  // Two machines that submit to one cluster at the same time must submit the same job.
+  const random = place.scope === null ? randomInt(EPOCH_STEP) : 0;
+  const owner = (lost === null ? ownerMax + 1 : Math.max(ownerMax, epochMax) + EPOCH_STEP) + random;
+  const origin = lost?.origin ?? `${database.address}-${owner}`;
+  const run: RunMark = { ...commandMarkOf(work), job: id, database, origin, owner, ...(lost && { isTakeover: true }) };
+  const given = request.metadata?.['planned'] as { readonly [field: string]: Json } | undefined;
+  return { ...request, metadata: { ...request.metadata, planned: { points: 'plain', ...given, run } } };
+}
+
+/** The start of the job that was submitted for a lost one. Its tasks pass over what the fence has. */
+export async function takenOver(
+  { io, engine, signal }: Call,
+  job: JobJson,
+  { done, isDone, doneAt }: RecordedJob,
+): Promise<Start> {
+  if (!isDone || done < job.progress.total) {
+    io.stderr.write(`Job ${job.id} is not known here, but the database has its plan and its progress.\n`);
+    return { job: { ...job, progress: { ...job.progress, done } }, how: 'continued', retried: 0 };
+  }
+  const since = doneAt === null ? '' : ` since ${plainText(doneAt)}`;
+  io.stderr.write(
+    `Job ${job.id} is not known here, but the database has all of it${since}, so no row is changed again.\n`,
+  );
+  engine.startWork();
+  const ended = await engine.client.wait(job.id, { signal, untilStalled: true, timeoutMs: CONFIRM_MS });
+  return { job: ended, how: ended.state === 'done' ? 'stored' : 'continued', retried: 0 };
+}

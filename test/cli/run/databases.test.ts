@@ -1,0 +1,96 @@
+// @module-tag process
+/** One command line of `polaris run sql` that reaches several databases, and one whose folder is moved or lost. */
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { connect } from '../../../jobs/sql/connection/connect.ts';
+import { parseAddress } from '../../../jobs/sql/connection/read-address.ts';
+import { type Database, SERVERS, startDatabase } from '../../jobs/sql/leases.ts';
+import { needs } from '../../support/needs.ts';
+import { testDirectory } from '../../support/test-directory.ts';
+import { Call, type Ended, lastLine } from './calls.ts';
+
+const POLARIS = resolve(import.meta.dirname, '../../../dist/bin/polaris.js');
+const RANGE = 'WHERE id >= :start AND id < :end';
+const TRIAL = ['--option', 'pauseAfter=40'];
+
+function polaris(dir: string, variables: readonly string[], ...words: readonly string[]): Promise<Ended> {
+  return new Call(dir, ['env', ...variables, process.execPath, POLARIS, ...words]).ended;
+}
+
+function idIn({ stderr }: Ended): string {
+  return /\(job (\S+)\)$/.exec(lastLine(stderr))?.[1] ?? '';
+}
+
+describe('a backfill whose url names no database', needs('postgres'), () => {
+  let server: Database;
+  beforeAll(async () => {
+    server = await startDatabase(SERVERS[0]);
+  });
+  afterAll(() => server.stop());
+  const host = () => server.url.replace(/\/\w+$/, '');
+
+  async function query(database: string, text: string) {
+    const session = await connect(parseAddress(`${host()}/${database}`));
+    return (await session.query(text).finally(() => session.close())).rows;
+  }
+
+  async function create(database: string): Promise<void> {
+    await server.query(`CREATE DATABASE ${database}`);
+    await query(
+      database,
+      'CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t SELECT generate_series(1, 100), 0',
+    );
+  }
+
+  const counts = async (database: string) =>
+    (await query(database, 'SELECT n, count(*) FROM t GROUP BY n ORDER BY n')).map(({ n, count }) => `${count} x ${n}`);
+
+  function backfill(dir: string, database: string, step = 1, ...more: readonly string[]): Promise<Ended> {
+    const fields = [`statement=UPDATE t SET n = n + ${step} ${RANGE}`, `check=SELECT id FROM t ${RANGE} AND n = 0`];
+    return polaris(dir, [`PGDATABASE=${database}`], 'run', 'sql', `url=${host()}`, 'table=t', ...fields, ...more);
+  }
+
+  test('has a job of its own in each database, and a check that ends', async () => {
+    const dir = testDirectory();
+    await create('staging');
+    await create('production');
+    const trial = await backfill(dir, 'staging', 1, ...TRIAL);
+    const production = await backfill(dir, 'production');
+    expect([trial.exit, production.exit, await counts('production')]).toEqual([7, 0, ['100 x 1']]);
+    expect(await counts('staging')).toEqual(['60 x 0', '40 x 1']);
+    const check = (database: string) => polaris(dir, [`PGDATABASE=${database}`], 'job', 'check', idIn(trial));
+    expect(await check('staging')).toMatchObject({ exit: 3, stderr: expect.stringContaining('60 rows are wrong') });
+    expect(await check('production')).toMatchObject({ exit: 2, stderr: expect.stringContaining('another database') });
+    const staging = await backfill(dir, 'staging');
+    expect([staging.exit, idIn(staging), await counts('staging')]).toEqual([0, idIn(trial), ['100 x 1']]);
+    expect(await backfill(dir, 'missing')).toMatchObject({ exit: 2, stderr: expect.not.stringContaining('Verified') });
+  });
+
+  test('continues without its folder, also with the statement that job set gave it', async () => {
+    const dir = testDirectory();
+    await create('shop');
+    const trial = await backfill(dir, 'shop', 1, ...TRIAL);
+    const other = await backfill(testDirectory(), 'shop', 2);
+    expect(other).toMatchObject({ exit: 1, stderr: expect.stringMatching(/unfinished backfill of t.*--again/) });
+    const statement = `statement=UPDATE t SET n = n + 2 ${RANGE}`;
+    expect(await polaris(dir, ['PGDATABASE=shop'], 'job', 'set', idIn(trial), statement)).toMatchObject({ exit: 0 });
+    rmSync(join(dir, '.polaris'), { recursive: true });
+    const rest = await backfill(dir, 'shop', 2);
+    expect([rest.exit, idIn(rest), await counts('shop')]).toEqual([0, idIn(trial), ['40 x 1', '60 x 2']]);
+  });
+});
+
+test('POLARIS_RUNS_DIR has the runs, which are neither input nor code', async () => {
+  const dir = testDirectory();
+  mkdirSync(join(dir, 'work'));
+  writeFileSync(join(dir, 'work/a'), '');
+  const line = `find . | sort | "$0" "$1" run --code . -- echo {}`;
+  const words = ['env', 'POLARIS_RUNS_DIR=state/', 'sh', '-c', line, process.execPath, POLARIS];
+  const first = await new Call(join(dir, 'work'), words).ended;
+  const second = await new Call(join(dir, 'work'), words).ended;
+  expect([first.exit, first.stdout, second.stdout]).toEqual([0, '.\n./a\n', '.\n./a\n']);
+  expect(second.stderr).toMatch(/state\/ has the state of the runs.*NOTHING RAN/s);
+  expect(existsSync(join(dir, 'work/.polaris'))).toBe(false);
+  expect(readdirSync(join(dir, 'work/state'))).toEqual(['runs']);
+});
