@@ -60,7 +60,8 @@ export async function checkedChange(
   if (type?.overseen === true) {
     if (code !== undefined) checkMasterRuns(api, type);
     const job = { job: id, name, namespace, metadata: changed.metadata, memoryMb: options.memoryMb };
-    await planner?.validate({ ...job, ...(code && { code }) });
+    const change = { before: spec.metadata, delivery: options.delivery, start: spec.start, end: spec.end };
+    await planner?.validate({ ...job, change, ...(code && { code }) });
   }
   return { kind: 'set-metadata', id, fields, workerProtocol: newestFeature(type, metadata) };
 }
