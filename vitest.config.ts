@@ -1,4 +1,5 @@
 import './test/support/no-cloud.ts';
+import './test/support/own-environment.ts';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { defineConfig } from 'vitest/config';
@@ -7,9 +8,6 @@ import { constantImports } from './test/support/constant-imports.ts';
 import { LostWorkers } from './test/support/lost-workers.ts';
 import { SkipList } from './test/support/skip-list.ts';
 import { IS_QUICK, MODULE_TAG, PROCESS_TAG } from './test/support/tiers.ts';
-
-// To read the certificates costs every Node.js process 40 ms of CPU time, and no test leaves this machine.
-delete process.env['NODE_EXTRA_CA_CERTS'];
 
 /** What takes longest begins first, so that no core is left alone with it in the end. */
 const FIRST = [
@@ -85,6 +83,7 @@ export default defineConfig({
     tags: [{ name: PROCESS_TAG, description: 'starts a process or uses the build' }],
     ...(IS_QUICK ? { exclude: filesWithProcesses() } : { globalSetup: ['test/support/build.ts'] }),
     setupFiles: [
+      'test/support/own-folder.ts',
       'test/support/own-signals.ts',
       'test/support/process-guard.ts',
       'test/support/seeded.ts',

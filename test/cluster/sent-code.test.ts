@@ -15,6 +15,7 @@ import { PACKAGE_DIR } from '../../src/base/package.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { run } from '../cli/fake-io.ts';
 import { needs } from '../support/needs.ts';
+import { NO_CLUSTER } from '../support/no-cluster.ts';
 import { ClusterFixture, type CommandResult, sessionTtl, voters, worker } from './harness.ts';
 
 const ROWS = 40;
@@ -96,7 +97,7 @@ const started: ChildProcess[] = [];
 
 /** A line of a shell, in which `polaris` is this build. */
 function start(folder: string, line: string, variables: Record<string, string> = {}): Started {
-  const env = { PATH: `${join(top, 'bin')}:${process.env['PATH']}`, HOME: top, ...variables };
+  const env = { PATH: `${join(top, 'bin')}:${process.env['PATH']}`, HOME: top, ...NO_CLUSTER, ...variables };
   const child = spawn('sh', ['-c', `exec ${line}`], { cwd: join(top, folder), env, stdio: ['ignore', 'pipe', 'pipe'] });
   started.push(child);
   const printed = { stdout: '', stderr: '' };

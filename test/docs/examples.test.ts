@@ -31,6 +31,7 @@ import { must } from '../../src/base/assert.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { needs } from '../support/needs.ts';
 import { NO_CLOUD } from '../support/no-cloud.ts';
+import { NO_CLUSTER } from '../support/no-cluster.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const PAGES = [
@@ -180,6 +181,7 @@ async function runPage(page: string): Promise<void> {
   writeFileSync(script, `${await scriptOf(page, dir)}\n`);
   const env = {
     ...NO_CLOUD,
+    ...NO_CLUSTER,
     PATH: `${join(base, 'bin')}${delimiter}${process.env['PATH']}`,
     HOME: dir,
     BASH_ENV: prelude,

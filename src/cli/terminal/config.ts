@@ -513,3 +513,8 @@ function oneOf<T extends string>(value: SettingValue, allowed: readonly T[], sou
   if (found !== undefined) return found;
   throw new PolarisError('USAGE', `${source} must be one of ${allowed.join(', ')}, not ${JSON.stringify(value)}`);
 }
+
+/** Where a command in a folder with runs looks for a cluster. The tests set the variable, since the user may have a cluster there. */
+export function probedUrl(): string {
+  return process.env['_POLARIS_PROBED_URL'] ?? SETTINGS.url.defaultText;
+}
