@@ -22,7 +22,7 @@ export const DIGESTED_FILES_MAX = 1_000_000;
 /** FAT keeps times in steps of 2 s. A file that is younger than that can change again and keep its times. */
 const TIME_STEP_MS = 2_000;
 /** Files that are read at once: one for each thread of libuv. */
-const READS_MAX = 4;
+const READERS = 4;
 const READ_BYTES = 256 * 1_024;
 /** Files between two turns of the event loop, which take a few milliseconds. */
 const FILES_PER_TURN = 1_000;
@@ -293,6 +293,6 @@ async function inParallel<T>(items: readonly T[], use: (item: T, at: number) => 
       if (count % FILES_PER_TURN === 0) await nextTurn();
     }
   };
-  await Promise.all(Array.from({ length: READS_MAX }, lane));
+  await Promise.all(Array.from({ length: READERS }, lane));
   if (errors.length > 0) throw errors[0];
 }

@@ -4,10 +4,12 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
+import type { JobId } from '../../base/types.ts';
 import type { ClientClass } from '../../jobtype/exported-type.ts';
 import type { UnpackedCode } from '../protocol/unpacked-code.ts';
 import type { Callee } from './callee.ts';
 import type { FunctionMetadata } from './description.ts';
+import { watchFiles } from './file-watcher.ts';
 import type { JobFunction } from './function-context.ts';
 import { FunctionLoop, type FunctionTask } from './function-loop.ts';
 import { collecting } from './generator-function.ts';
@@ -24,8 +26,9 @@ const ARGUMENTS_SHOWN = 3;
  * @param metadata of the job, which matches FUNCTION_DESCRIPTION
  * @throws what keeps the function from being called
  */
-export async function functionType(code: UnpackedCode, metadata: unknown): Promise<ClientClass> {
-  const loop = new FunctionLoop(await calleeOf(code, metadata as FunctionMetadata), code.directory);
+export async function functionType(code: UnpackedCode, metadata: unknown, job: JobId): Promise<ClientClass> {
+  const watched = watchFiles(code, job);
+  const loop = new FunctionLoop(watched(await calleeOf(code, metadata as FunctionMetadata)), code.directory);
   return class {
     work(task: unknown): Promise<void> {
       const own = task as FunctionTask;

@@ -7,6 +7,7 @@
  *
  * Invariants: a version has its name only when it is complete · a version that a host uses is not removed · a failure is not cached.
  */
+
 import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, realpathSync, symlinkSync } from 'node:fs';
 import { rename } from 'node:fs/promises';
@@ -21,6 +22,7 @@ import type { Archive } from '../../code/archive.ts';
 import type { TaskBlobs } from '../../daemon/interfaces/env.ts';
 import { isFunction, type JobCode } from '../../state/model/job-code.ts';
 import { measureDisk, withRoom } from '../../store/disk-room.ts';
+import { openedDirOf } from '../function/opened-record.ts';
 import type { CachedCode, CodeSetup } from '../protocol/code-folder.ts';
 import { SetUpError } from '../protocol/set-up.ts';
 import { removeFolder, unpack } from './code-files.ts';
@@ -99,8 +101,10 @@ export class CodeCache {
       await this.#withRoom(entry.bytes, async () => {});
       const { manifest } = cached;
       const directory = join(this.#openRoot(), name);
-      const local = isFunction(manifest) && manifest.hasFolder !== true ? this.#options.localCwd : undefined;
-      return { ...cached, directory, cwd: local ?? join(directory, manifest.cwd ?? '') };
+      const { localCwd, dataDir } = this.#options;
+      const local = isFunction(manifest) && manifest.hasFolder !== true ? localCwd : undefined;
+      const watched = localCwd === undefined ? {} : { openedDir: openedDirOf(dataDir) };
+      return { ...cached, ...watched, directory, cwd: local ?? join(directory, manifest.cwd ?? '') };
     });
     entry.unpacked.catch(discard);
     return {

@@ -99,6 +99,7 @@ class Host {
       cwd: code.cwd,
       manifest: code.manifest,
       version: code.version,
+      openedDir: code.openedDir,
     };
     this.#threadSetup = { module, installed, code: unpacked, worker, heapMb, secrets };
     this.#folder = code && new CodeFolder(code, logLine);

@@ -10,4 +10,6 @@ export interface UnpackedCode {
   readonly cwd: string;
   readonly manifest: CodeManifest;
   readonly version: string;
+  /** In a local run, where a function records the files that it opens. */
+  readonly openedDir?: string | undefined;
 }

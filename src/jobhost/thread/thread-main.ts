@@ -87,7 +87,7 @@ async function setUpCode({ job, metadata }: SetUpOrder): Promise<void> {
     if (isFunction(code.manifest)) {
       showSourceLines(setup.module, true);
       const { functionType } = await import('../function/function-type.ts');
-      loaded = { job, type: await functionType(code, JSON.parse(metadata)), partition: null };
+      loaded = { job, type: await functionType(code, JSON.parse(metadata), job), partition: null };
     } else await load(job);
     report({ type: 'set-up', failed: null });
   } catch (thrown) {

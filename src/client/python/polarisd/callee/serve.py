@@ -21,6 +21,7 @@ from ..tagged import unpack_params
 from . import guard
 from .channel import Channel, flush_output
 from .loader import Unusable, load
+from .opened_files import FileWatcher, watch_files
 from .series import Series, Setting, described, trace_of
 
 if TYPE_CHECKING:
@@ -43,6 +44,7 @@ def serve() -> NoReturn:
     try:
         params = unpack_params(json.loads(setup["params"]))
         os.chdir(setup["cwd"])
+        server.watcher = watch_files(root, params)
         function = load(root, setup["file"], setup["name"], params)
     except BaseException as error:
         is_own = isinstance(error, Unusable)
@@ -57,6 +59,7 @@ def serve() -> NoReturn:
 
 class _Server:
     def __init__(self) -> None:
+        self.watcher: FileWatcher | None = None
         self._setting: Setting | None = None
         self._open: weakref.WeakValueDictionary[int, Series] = weakref.WeakValueDictionary()
         self._waiting: queue.SimpleQueue[Series] = queue.SimpleQueue()
@@ -89,6 +92,8 @@ class _Server:
     def _begin(self, order: dict[str, Any]) -> None:
         assert self._setting is not None, "the host waits for the import"
         series = self._open[order["id"]] = Series(self._setting, order)
+        if self.watcher is not None:
+            self.watcher.begin(series, order)
         if self._setting.function.is_async and self._loop is not None:
             self._loop.call_soon_threadsafe(self._add_task, self._loop, series)
             return
@@ -105,11 +110,17 @@ class _Server:
     def _run(self, series: Series) -> None:
         series.run(self._wait)
         self._unfinished.remove(series)
+        self._end(series)
+
+    def _end(self, series: Series) -> None:
+        if self.watcher is not None:
+            self.watcher.end(series)
 
     def _add_task(self, loop: asyncio.AbstractEventLoop, series: Series) -> None:
         task = loop.create_task(series.run_async())
         self._tasks.add(task)
         task.add_done_callback(self._end_task)
+        task.add_done_callback(lambda _: self._end(series))
 
     def _end_task(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)

@@ -1,0 +1,148 @@
+/**
+ * The files that the function of a local job has opened beside its code, such as a model: whether they still have the content from
+ * which its rows came. The function's thread or process keeps the record (jobhost/function/file-watcher.ts).
+ */
+import { existsSync, mkdirSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import type { JobJson } from '../../api/jobs.ts';
+import { MIB } from '../../base/units.ts';
+import {
+  OpenedRecord,
+  type Opening,
+  openedDirOf,
+  stampOf,
+  type Watch,
+  watchFileOf,
+} from '../../jobhost/function/opened-record.ts';
+import type { CliIo } from '../terminal/io.ts';
+import type { CodePaths } from '../terminal/job-explanation.ts';
+import { countOf, pointsOf } from '../terminal/render.ts';
+import { printWarnings } from '../terminal/warnings.ts';
+import { sha256OfFile } from './file-digests.ts';
+import { RunFolder, usable } from './folder/run-folder.ts';
+
+/** A smaller file is always hashed, since it may be rewritten within one step of the file system's clock. */
+const TRUSTED_STAMP_BYTES = MIB;
+/** Lines for one file, after which a new stamp of the same content is no longer noted, and the file is hashed each time. */
+const STAMPS_KEPT = 32;
+const FILES_SHOWN = 5;
+
+export interface JobOfRun {
+  readonly runId: string;
+  readonly jobId: string;
+}
+
+/**
+ * Tells the functions of the run what to watch. Requires the open run, before its work starts.
+ *
+ * @param input the path of the input file, which is not code. @throws PolarisError FOLDER_UNUSABLE
+ */
+export function watchOpenedFiles(runId: string, code: CodePaths | null, input: string | undefined): void {
+  if (code?.entry === undefined) return;
+  const folder = new RunFolder();
+  const directory = openedDirOf(folder.dirOf(runId));
+  const base = process.cwd();
+  const spellings = (path: string | undefined): string[] =>
+    path !== undefined && existsSync(path) ? [resolve(path), realpathSync.native(path)] : [];
+  const watch: Watch = {
+    base,
+    folders: [...new Set([base, ...[dirname(code.entry), code.folder].flatMap(spellings)])],
+    ignored: [...new Set([folder.runsDir, input].flatMap(spellings))],
+  };
+  usable(directory, () => {
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    writeFileSync(watchFileOf(directory), JSON.stringify(watch), { mode: 0o600 });
+  });
+}
+
+/** False if the job has never loaded a function that was watched, as in an earlier release. Its files are then unknown. */
+export function knowsOpenedFiles(runId: string, jobId: string): boolean {
+  return existsSync(recordFileOf({ runId, jobId }));
+}
+
+/**
+ * The files that differ now from what the job's function has read, or that it has read in two versions. The paths are relative.
+ *
+ * @throws PolarisError FOLDER_UNUSABLE
+ */
+export async function changedOpenedFiles(runId: string, jobId: string): Promise<string[]> {
+  const file = recordFileOf({ runId, jobId });
+  const record = usable(file, () => new OpenedRecord(file));
+  const changed: string[] = [];
+  for (const path of record.codeFiles.sort()) {
+    if (!(await isUnchanged(record, path).catch(() => false))) changed.push(path);
+  }
+  return changed;
+}
+
+/** For a job that takes over rows of another one. Call it before the new job works. @throws PolarisError FOLDER_UNUSABLE */
+export function inheritOpenedFiles(from: JobOfRun, to: JobOfRun): void {
+  if (!knowsOpenedFiles(from.runId, from.jobId)) return;
+  const file = recordFileOf(to);
+  usable(file, () => {
+    const earlier = new OpenedRecord(recordFileOf(from));
+    // Only one line is kept for each content, so that the record does not grow from job to job.
+    const readings = [...earlier.readings.keys()].flatMap((path) => {
+      const among = earlier.selected.get(path) ?? null;
+      return earlier.versionsOf(path).map((reading): Opening => ({ ...reading, among }));
+    });
+    mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+    new OpenedRecord(file).append(
+      ...readings,
+      ...[...earlier.written].map((path) => ({ kind: 'written', path }) as const),
+    );
+  });
+}
+
+/**
+ * Warns if the rows of a job are not all from the present content of its files.
+ *
+ * @param moment `continued` is before the work starts, `ended` after it, and `stored` for a job of which nothing ran
+ */
+export async function warnOfOpenedFiles(
+  io: CliIo,
+  runId: string,
+  { id, progress, options }: JobJson,
+  moment: 'continued' | 'ended' | 'stored',
+): Promise<void> {
+  if (progress.done === 0) {
+    // No row came from what was read so far, as when a broken model is replaced.
+    const file = recordFileOf({ runId, jobId: id });
+    if (moment === 'continued') usable(file, () => rmSync(file, { force: true }));
+    return;
+  }
+  const changed = await changedOpenedFiles(runId, id);
+  if (changed.length === 0) return;
+  const more = changed.length > FILES_SHOWN ? ` and ${countOf(changed.length - FILES_SHOWN)} more files` : '';
+  const [has, its] = changed.length === 1 ? ['has', 'its'] : ['have', 'their'];
+  const effect = {
+    continued: `the ${pointsOf(progress.done)} done so far came from ${its} earlier content, and the rest will not`,
+    ended: `some or all rows of this result came from ${its} earlier content`,
+    stored: `rows of this stored result came from ${its} earlier content`,
+  }[moment];
+  const again = options.delivery === 'at-least-once' ? 'runs all points anew' : 'would repeat all effects of the job';
+  const names = `${changed.slice(0, FILES_SHOWN).join(', ')}${more}`;
+  printWarnings(io, {
+    warnings: [`${names}, which the function has read, ${has} changed: ${effect}. --again ${again}`],
+  });
+}
+
+function recordFileOf({ runId, jobId }: JobOfRun): string {
+  return join(openedDirOf(new RunFolder().dirOf(runId)), jobId);
+}
+
+/** Also hashes a file that the function had no time for, so that it may be touched later. @throws if the file cannot be read */
+async function isUnchanged(record: OpenedRecord, path: string): Promise<boolean> {
+  const [version, ...others] = record.versionsOf(path);
+  if (version === undefined || others.length > 0) return false;
+  const stats = statSync(path, { bigint: true });
+  const stamp = stampOf(stats);
+  const hasStamp = stamp === version.stamp;
+  if (version.sha256 === null && !hasStamp) return false;
+  if (version.sha256 !== null && hasStamp && stats.size > TRUSTED_STAMP_BYTES) return true;
+  const sha256 = await sha256OfFile(path);
+  if (stampOf(statSync(path, { bigint: true })) !== stamp || sha256 !== (version.sha256 ?? sha256)) return false;
+  const isNews = version.sha256 === null || (!hasStamp && (record.readings.get(path)?.length ?? 0) < STAMPS_KEPT);
+  if (isNews) record.append({ ...version, stamp, sha256 });
+  return true;
+}

@@ -1,0 +1,189 @@
+/**
+ * The version of a local program: a digest of the files that its command line runs, as the program or as the script of an interpreter.
+ *
+ * Other arguments never count, since the command may write them. What a script imports or starts is not followed.
+ */
+import { createHash } from 'node:crypto';
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
+import { basename, delimiter, dirname, resolve } from 'node:path';
+import type { Json } from '../../base/types.ts';
+import { findScript } from '../../jobhost/process/program-shell.ts';
+import { sha256OfFile } from './file-digests.ts';
+
+const VERSION_DIGITS = 12;
+const SHELLS = /^(?:(?:a|ba|da|k|mk|z|c|tc|fi)?sh|source|\.)$/;
+const INTERPRETERS =
+  /^(?:python|pypy|node|nodejs|tsx|ts-node|deno|bun|ruby|perl|php|lua|luajit|Rscript|julia|java|go|pwsh|tclsh)[\d.]*$/;
+/** Their script is the value of `-f`, and their operands are data. */
+const WITH_SCRIPT_OPTION = /^(?:[gmn]?awk|g?sed|jq|psql|make)$/;
+/** They start a program or a script that one of their arguments names. */
+const STARTERS =
+  /^(?:env|exec|command|time|timeout|nice|ionice|nohup|setsid|stdbuf|taskset|flock|sudo|xargs|uv|uvx|poetry|pipenv|pdm|hatch|pixi|conda|mamba|micromamba|npx|pnpm|yarn|bundle)$/;
+const SCRIPT_NAME = /\.(?:py|[cm]?[jt]s|rb|pl|sh|R)$/;
+const BEFORE_PROGRAM = /^(?:\w+=.*|if|then|elif|else|while|until|do|!|\{)$/s;
+/** The code follows in the command line itself, as in `python3 -c` and `perl -ne`. */
+const INLINE_CODE = /^(?:-[a-zA-Z]{0,3}[ce]|--eval|--print)$/;
+/** The file that follows is loaded before the script. */
+const PRELOAD = /^(?:-r|--require|--import|--loader|--env-file|--config|--tsconfig)$/;
+/** A compiled program in here belongs to the system, and an upgrade of it is not a change of the user's code. */
+const SYSTEM_FOLDER = /^(?:\/usr)?\/s?bin$/;
+/** Matches a comment, a redirection, an operator, or a word with its quotes. */
+const TOKEN = /#.*|\d*[<>][<>&|]*|[\n;&|()`]|(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s;&|()`<>'"\\])+/g;
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/** Null if the command runs no file of the user. @param metadata of a job of `exec`. @throws PolarisError FILE_FAILED */
+export async function programVersion(metadata: Json | undefined): Promise<string | null> {
+  const files = programFiles(metadata);
+  if (files.length === 0) return null;
+  const hash = createHash('sha256');
+  for (const file of files) hash.update(await sha256OfFile(file));
+  return hash.digest('hex').slice(0, VERSION_DIGITS);
+}
+
+/** Returns absolute paths, in the order of the command line. */
+export function programFiles(metadata: Json | undefined): string[] {
+  const { command, shell, cwd, env } = (metadata ?? {}) as { readonly [field: string]: Json };
+  if (typeof command !== 'string' && !Array.isArray(command)) return [];
+  const words = [command].flat().map(String);
+  const search = new Search(resolve(typeof cwd === 'string' ? cwd : '.'), { ...process.env, ...(env as Environment) });
+  if (shell === true) search.script(words.join(' '));
+  else search.command(words);
+  return [...search.found].filter((file) => !search.written.has(file));
+}
+
+class Search {
+  readonly found = new Set<string>();
+  /** The targets of `>` and `-o`, as in `cc -o tool tool.c && ./tool`. */
+  readonly written = new Set<string>();
+  readonly #environment: Environment;
+  #cwd: string;
+
+  constructor(cwd: string, environment: Environment) {
+    this.#cwd = cwd;
+    this.#environment = environment;
+  }
+
+  script(text: string): void {
+    let words: string[] = [];
+    let redirection: string | null = null;
+    for (const token of [...(text.replaceAll('\\\n', '').match(TOKEN) ?? []), ';']) {
+      if (/^[\n;&|()`#]/.test(token)) {
+        this.command(words);
+        words = [];
+      } else if (/^\d*[<>]/.test(token)) redirection = token;
+      else {
+        // Each inner script is shorter than this one, so the recursion ends.
+        for (const [, inner = ''] of token.matchAll(/\$\(([^)]*)\)/g)) this.script(inner);
+        if (redirection === null) words.push(this.#expanded(token));
+        else if (redirection.includes('>')) this.written.add(resolve(this.#cwd, this.#expanded(token)));
+        redirection = null;
+      }
+    }
+  }
+
+  command(words: readonly string[]): void {
+    const first = words.findIndex((word) => !BEFORE_PROGRAM.test(word));
+    const [program, ...rest] = first < 0 ? [] : words.slice(first);
+    if (program === undefined) return;
+    for (const [at, word] of rest.entries()) if (rest[at - 1] === '-o') this.written.add(resolve(this.#cwd, word));
+    const name = basename(program);
+    const inline = SHELLS.test(name) || STARTERS.test(name) ? findScript([program, ...rest]) : null;
+    if (inline !== null) this.script(rest[inline.index - 1] ?? '');
+    else if (name === 'cd') this.#cwd = resolve(this.#cwd, rest[0] ?? '.');
+    else if (STARTERS.test(name)) this.#started(rest);
+    else if (SHELLS.test(name) || INTERPRETERS.test(name)) this.#interpreted(rest, SHELLS.test(name));
+    else if (WITH_SCRIPT_OPTION.test(name)) this.#scriptOptions(rest);
+    else this.#program(program);
+  }
+
+  #program(word: string): void {
+    const file = this.#executable(word);
+    if (file !== null && (!SYSTEM_FOLDER.test(dirname(file)) || isScript(file))) this.found.add(file);
+  }
+
+  #started(words: readonly string[]): void {
+    for (const [at, word] of words.entries()) {
+      // The value of a long option, as in `uv run --with black`, may be the name of a program that is not started.
+      const isValue = /^--(?:with|from|python|package|name|group|extra)$/.test(words[at - 1] ?? '');
+      if (isValue) continue;
+      if (SCRIPT_NAME.test(word) && this.#add(word)) return;
+      if (INTERPRETERS.test(basename(word)) || this.#executable(word) !== null) {
+        this.command(words.slice(at));
+        return;
+      }
+    }
+  }
+
+  #interpreted(words: readonly string[], isShell: boolean): void {
+    for (const [at, word] of words.entries()) {
+      const before = words[at - 1] ?? '';
+      if (!isShell && INLINE_CODE.test(word)) return;
+      if (word.startsWith('-') || word === 'run') continue;
+      if (before === '-m' && !isShell) {
+        for (const ending of ['.py', '/__main__.py']) this.#add(word.replaceAll('.', '/') + ending);
+        return;
+      }
+      // A word that is not a file may be the value of an option. After a placeholder, the row is the script.
+      const isLast = this.#add(word) ? !PRELOAD.test(before) : !before.startsWith('-') || word.includes('{');
+      if (isLast) return;
+    }
+  }
+
+  #scriptOptions(words: readonly string[]): void {
+    for (const [at, word] of words.entries()) {
+      const isValue = /^(?:-[a-zA-Z]*f|--file|--from-file)$/.test(words[at - 1] ?? '');
+      const file = isValue ? word : /^(?:-f|--file=)(.+)/.exec(word)?.[1];
+      if (file !== undefined) this.#add(file);
+    }
+  }
+
+  /** Returns whether the word names a regular file. */
+  #add(word: string): boolean {
+    const file = resolve(this.#cwd, word);
+    const isFile = modeOf(file) !== null;
+    if (isFile) this.found.add(file);
+    return isFile;
+  }
+
+  #executable(word: string): string | null {
+    const folders = word.includes('/') ? ['.'] : (this.#environment['PATH'] ?? '').split(delimiter);
+    const files = folders.map((folder) => resolve(this.#cwd, folder, word));
+    return files.find((file) => ((modeOf(file) ?? 0) & 0o111) !== 0) ?? null;
+  }
+
+  /** Removes the quotes of a word, and fills in `~` and the variables of the environment. */
+  #expanded(word: string): string {
+    const environment: Environment = { ...this.#environment, PWD: this.#cwd };
+    const filled = (text: string) =>
+      text.replace(/\\(.)|\$(\w+)|\$\{(\w+)\}/g, (all, escaped, a, b) => escaped ?? environment[a ?? b] ?? all);
+    return word
+      .replace(/^~(?=\/)/, '$HOME')
+      .replace(
+        /'([^']*)'|"((?:\\.|[^"\\])*)"|(?:\\.|[^'"\\])+/g,
+        (all, single, double) => single ?? filled(double ?? all),
+      );
+  }
+}
+
+/** Null unless the path is that of a regular file. */
+function modeOf(path: string): number | null {
+  try {
+    const stats = statSync(path);
+    return stats.isFile() ? stats.mode : null;
+  } catch {
+    return null;
+  }
+}
+
+function isScript(path: string): boolean {
+  const head = Buffer.alloc(2);
+  try {
+    const file = openSync(path, 'r');
+    readSync(file, head);
+    closeSync(file);
+  } catch {
+    // Only a compiled program runs without being readable.
+  }
+  return head.toString() === '#!';
+}

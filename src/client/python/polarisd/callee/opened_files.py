@@ -1,0 +1,254 @@
+"""Records which files the function of a local run opens beside its code, such as a model or its settings.
+
+The rules and their bounds are those of src/jobhost/function/file-watcher.ts, and the record is that of opened-record.ts.
+
+An audit hook sees what Python opens, but not what a native library opens. So a database of `sqlite3` is recorded when it is connected,
+and a model file when a text in the code or in the parameters names it.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import stat
+import sys
+import threading
+from contextlib import suppress
+from types import CodeType
+from typing import Any, Iterator, Mapping
+
+VARIABLE = "_POLARIS_WATCH"
+
+_EVENTS = frozenset({"open", "os.rename", "os.remove", "sqlite3.connect", "exec"})
+_NATIVE_MODELS = (".onnx", ".ort", ".safetensors", ".gguf", ".tflite", ".h5", ".keras", ".pb", ".pt", ".bin", ".ftz", ".ubj", ".cbm", ".model", ".faiss")
+"""These endings are those of models that native libraries read. A text that names any other file may name an output."""
+_COMPILED = re.compile(r"__pycache__/([^/.]+)\.[^/]+\.pyc$")
+_OUTER_PARTS = re.compile(r"^(?:\.{0,2}/)+")
+_READ_BYTES = 1 << 20
+
+
+def watch_files(root: str, params: Mapping[str, Any]) -> FileWatcher | None:
+    """Call it in the working directory of the function, before the import. Returns None on a cluster."""
+    text = os.environ.pop(VARIABLE, None)
+    if text is None:
+        return None
+    watcher = FileWatcher(json.loads(text), root)
+    watcher.notice_models(params)
+    sys.addaudithook(watcher.hook)
+    return watcher
+
+
+class FileWatcher:
+    """Threads share it without a lock, which a fork could inherit while it is held. A race only repeats a line of the record."""
+
+    def __init__(self, watch: Mapping[str, Any], root: str) -> None:
+        self._watch, self._root = watch, root
+        own = [os.path.dirname(os.__file__), os.path.dirname(os.path.dirname(__file__))]
+        self._ignored = tuple(os.path.join(path, "") for path in [*watch["ignored"], *own])
+        self._folders = tuple(os.path.join(path, "") for path in watch["folders"])
+        self._base = os.path.join(watch["base"], "")
+        self._of_tools = re.compile(watch["ofTools"])
+        self._local = threading.local()
+        self._orders: dict[object, Mapping[str, Any]] = {}
+        self._cells: dict[object, set[str]] = {}
+        self._written: set[str] = set()
+        self._recent_writes: set[str] = set()
+        self._selected: dict[str, str] = {}
+        self._data_folders: set[str] = set()
+        self._readings: dict[str, dict[str, str | None]] = {}
+        """By path and stamp, the digest."""
+        self._stamps: dict[str, str] = {}
+        """By path, the stamp of the last open, which spares a touched file from being hashed at each call."""
+        self._databases: dict[str, tuple[int, ...]] = {}
+        """By path, the state of a database when it was first connected."""
+        self._hashed_bytes = 0
+        with open(watch["record"], encoding="utf-8", errors="replace") as lines:
+            for line in lines:
+                with suppress(ValueError, KeyError, TypeError):
+                    self._take(json.loads(line))
+
+    def begin(self, series: object, order: Mapping[str, Any]) -> None:
+        self._orders[series] = order
+
+    def end(self, series: object) -> None:
+        del self._orders[series]
+        self._cells.pop(series, None)
+        # No event tells that a database is written, so one that changes in place during the calls counts as the function's own.
+        for path, before in list(self._databases.items()):
+            now = _state_of(path)
+            if now != before and now[:1] == before[:1]:
+                self._notice(path, is_write=True)
+                self._databases.pop(path, None)
+
+    def hook(self, event: str, args: tuple[Any, ...]) -> None:
+        if event not in _EVENTS:
+            return
+        if event == "open":
+            self._notice(args[0], is_write=bool(args[2] & (os.O_WRONLY | os.O_RDWR)))
+        elif event == "exec":
+            if isinstance(args[0], CodeType) and args[0].co_filename.startswith(self._root):
+                self.notice_models(args[0])
+        elif event == "sqlite3.connect":
+            self._connect(args[0])
+        elif args[-1] in (-1, None):
+            # With the descriptor of a folder as the last argument, the paths would begin there.
+            for path in args[: len(args) // 2]:
+                self._notice(path, is_write=True)
+
+    def notice_models(self, value: object) -> None:
+        for text in _texts_in(value):
+            if text.endswith(_NATIVE_MODELS):
+                self._notice(text, is_write=False)
+
+    def _connect(self, database: Any) -> None:
+        if not isinstance(database, (str, bytes, os.PathLike)):
+            return
+        path = os.path.abspath(re.sub(r"^file:(?://)?([^?]*).*", r"\1", os.fsdecode(database)))
+        self._notice(path, is_write=not os.path.exists(path))
+        if self._relative(path) in self._readings:
+            self._databases.setdefault(path, _state_of(path))
+
+    def _notice(self, given: Any, *, is_write: bool) -> None:
+        """@raises errors of the record's disk: the call fails, since its answer could not be told from a stale one"""
+        # The watcher opens files itself.
+        if getattr(self._local, "is_noticing", False) or not isinstance(given, (str, bytes, os.PathLike)):
+            return
+        self._local.is_noticing = True
+        try:
+            # The source of an imported module is not opened while its bytecode is up to date.
+            absolute = self._watched(os.fsdecode(given) if is_write else _COMPILED.sub(r"\1.py", os.fsdecode(given)))
+            if absolute is None or (path := self._relative(absolute)) in self._written or path in self._recent_writes:
+                return
+            if not is_write:
+                self._read(absolute, path)
+            elif path in self._readings or len(self._written) < self._watch["files"]:
+                self._append({"kind": "written", "path": path})
+            else:
+                if len(self._recent_writes) >= self._watch["recentWrites"]:
+                    self._recent_writes.clear()
+                self._recent_writes.add(path)
+        finally:
+            self._local.is_noticing = False
+
+    def _watched(self, given: str) -> str | None:
+        """The path as it is below a watched folder, to which it may lead through links. None for any other file."""
+        try:
+            path = os.path.abspath(given)
+            if not path.startswith(self._folders + self._ignored) and not self._of_tools.search(path):
+                path = os.path.join(os.path.realpath(os.path.dirname(path)), os.path.basename(path))
+        except (OSError, ValueError):
+            return None
+        if f"{path}/".startswith(self._ignored):
+            return None
+        return path if any(path.startswith(top) and not self._of_tools.search(path, len(top) - 1) for top in self._folders) else None
+
+    def _relative(self, path: str) -> str:
+        return path[len(self._base) :] if path.startswith(self._base) else os.path.relpath(path, self._base)
+
+    def _read(self, absolute: str, path: str) -> None:
+        is_code = path in self._readings and path not in self._selected
+        is_recorded, among = (True, None) if is_code else self._classify(absolute, path)
+        if not is_recorded:
+            return
+        try:
+            found = os.stat(absolute)
+        except (OSError, ValueError):
+            return
+        stamp, is_same_kind = f"{found.st_size} {found.st_mtime_ns} {found.st_ctime_ns} {found.st_ino}", is_code or among is not None
+        if not stat.S_ISREG(found.st_mode) or (is_same_kind and self._stamps.get(path) == stamp):
+            return
+        readings = dict(self._readings.get(path, {}))
+        versions = {digest or known for known, digest in readings.items()}
+        # A third version would tell nothing new.
+        if not is_same_kind or (len(versions) < 2 and stamp not in readings):
+            sha256 = self._hash(absolute, found.st_size)
+            if not is_same_kind or sha256 not in versions:
+                self._append({"kind": "read", "path": path, "among": among, "stamp": stamp, "sha256": sha256})
+        self._stamps[path] = stamp
+
+    def _classify(self, absolute: str, path: str) -> tuple[bool, str | None]:
+        """Whether the file is recorded, and the folder in which a cell has selected it or its parent."""
+        if self._is_cell(absolute):
+            return False, None
+        is_by_name = self._is_cell(os.path.splitext(absolute)[0])
+        if not is_by_name and not self._is_cell(os.path.dirname(absolute)):
+            return len(self._readings) - len(self._selected) < self._watch["files"], None
+        among = os.path.dirname(path if is_by_name else os.path.dirname(path)) or "."
+        has_room = path in self._selected or len(self._selected) < self._watch["files"]
+        return has_room and among not in self._data_folders, among
+
+    def _is_cell(self, path: str) -> bool:
+        """Whether a cell of a row in progress is the path, or its last parts."""
+        parts = path.split("/")
+        tails = ["/".join(parts[at:]) for at in range(1, len(parts))]
+        for series, order in list(self._orders.items()):
+            cells = self._cells.get(series)
+            if cells is None:
+                texts = _texts_in(order["columns"] or list(range(order["start"], order["end"])))
+                cells = self._cells[series] = {_OUTER_PARTS.sub("", os.path.normpath(text)) if "/" in text else text for text in texts}
+                # The series may have ended in another thread meanwhile.
+                if series not in self._orders:
+                    self._cells.pop(series, None)
+            if not cells.isdisjoint(tails):
+                return True
+        return False
+
+    def _hash(self, path: str, size: int) -> str | None:
+        if self._hashed_bytes + size > self._watch["bytes"]:
+            return None
+        self._hashed_bytes += size
+        try:
+            import hashlib
+
+            digest = hashlib.sha256()
+            with open(path, "rb", buffering=0) as file:
+                while size > 0 and (chunk := file.read(min(size, _READ_BYTES))):
+                    digest.update(chunk)
+                    size -= len(chunk)
+        except OSError:
+            return None
+        return digest.hexdigest()
+
+    def _append(self, opening: Mapping[str, Any]) -> None:
+        with open(self._watch["record"], "ab") as file:
+            file.write(f"\n{json.dumps(opening)}".encode())
+            file.flush()
+            if opening["kind"] != "written":
+                os.fsync(file.fileno())
+        self._take(opening)
+
+    def _take(self, opening: Mapping[str, Any]) -> None:
+        kind, path = opening["kind"], opening["path"]
+        if kind == "written":
+            self._written.add(path)
+            return
+        among = opening["among"]
+        if among is None:
+            self._selected.pop(path, None)
+        elif path not in self._readings:
+            self._selected[path] = among
+            if list(self._selected.values()).count(among) > self._watch["selected"]:
+                self._data_folders.add(among)
+        readings = self._readings.setdefault(path, {})
+        readings[opening["stamp"]] = opening["sha256"] or readings.get(opening["stamp"])
+
+
+def _texts_in(value: object) -> Iterator[str]:
+    """The texts and integers in cells, parameters, or the constants of code."""
+    if isinstance(value, (str, int)):
+        yield str(value)
+    elif isinstance(value, CodeType):
+        yield from _texts_in(value.co_consts)
+    elif isinstance(value, (list, tuple, dict)):
+        for item in list(value.values() if isinstance(value, dict) else value):
+            yield from _texts_in(item)
+
+
+def _state_of(database: str) -> tuple[int, ...]:
+    """The inode, the time of the last write, and the size of the write-ahead log."""
+    try:
+        found = os.stat(database)
+        return found.st_ino, found.st_mtime_ns, os.path.getsize(f"{database}-wal") if os.path.exists(f"{database}-wal") else 0
+    except OSError:
+        return ()

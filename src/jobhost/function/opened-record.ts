@@ -1,0 +1,127 @@
+/**
+ * The record of the files that the function of a local job has opened: one file per job, with one JSON object per line.
+ *
+ * Threads and Python processes append to it without a lock, and the command reads it. A line is written before the open that it
+ * describes, so no answer outlives its line in a crash. polarisd/callee/opened_files.py has the same format.
+ */
+import { appendFileSync, type BigIntStats, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+/** Files of one job that are recorded: so many that are read, that cells select, and that are written. */
+export const OPENED_FILES_MAX = 256;
+/** Up to so many files that cells select in one folder count as code, as in `models/{lang}.bin`. More are data, as in `photos/{id}.jpg`. */
+export const SELECTED_FILES_MAX = 32;
+
+/** What the command tells the functions of its run. The paths are absolute and without links. */
+export interface Watch {
+  /** The working directory of the command. The paths of the record are relative to it, so that it may be moved. */
+  readonly base: string;
+  readonly folders: readonly string[];
+  /** Files and folders. */
+  readonly ignored: readonly string[];
+}
+
+export interface Reading {
+  readonly kind: 'read';
+  readonly path: string;
+  /** The folder in which a cell has selected the file or its parent; null if no cell has. */
+  readonly among: string | null;
+  readonly stamp: string;
+  /** Null if the function would have waited too long for it. A later line with the same stamp may have it. */
+  readonly sha256: string | null;
+}
+
+export type Opening = Reading | { readonly kind: 'written'; readonly path: string };
+
+export class OpenedRecord {
+  readonly written = new Set<string>();
+  /** The `among` of the paths that a cell has selected in all their readings. */
+  readonly selected = new Map<string, string>();
+  readonly readings = new Map<string, Reading[]>();
+  readonly #dataFolders = new Set<string | undefined>();
+  readonly #file: string;
+
+  /** A missing file is an empty record. @throws errors of the disk */
+  constructor(file: string) {
+    this.#file = file;
+    for (const line of textIfThere(file)?.split('\n') ?? []) {
+      const opening = parseLine(line);
+      if (opening !== null) this.#take(opening);
+    }
+  }
+
+  /** The files that count as code. */
+  get codeFiles(): string[] {
+    const isData = (path: string) => this.#dataFolders.has(this.selected.get(path));
+    return [...this.readings.keys()].filter((path) => !this.written.has(path) && !isData(path));
+  }
+
+  /** Whether the files that cells select in this folder are data. */
+  isDataFolder(among: string): boolean {
+    return this.#dataFolders.has(among);
+  }
+
+  /** The last reading of each content of the file. A stamp stands for a content that was never hashed. */
+  versionsOf(path: string): Reading[] {
+    const readings = this.readings.get(path) ?? [];
+    const hashed = new Set(readings.flatMap(({ stamp, sha256 }) => (sha256 === null ? [] : [stamp])));
+    const telling = readings.filter(({ stamp, sha256 }) => sha256 !== null || !hashed.has(stamp));
+    return [...new Map(telling.map((reading) => [reading.sha256 ?? reading.stamp, reading])).values()];
+  }
+
+  /** @throws errors of the disk */
+  append(...openings: readonly Opening[]): void {
+    // A line break comes first, so that a line which a full disk has cut does not spoil the next one.
+    const text = openings.map((opening) => `\n${JSON.stringify(opening)}`).join('');
+    appendFileSync(this.#file, text, { mode: 0o600, flush: openings.some(({ kind }) => kind !== 'written') });
+    for (const opening of openings) this.#take(opening);
+  }
+
+  #take(opening: Opening): void {
+    const { path } = opening;
+    if (opening.kind === 'written') {
+      this.written.add(path);
+      return;
+    }
+    const { among } = opening;
+    if (among === null) this.selected.delete(path);
+    else if (!this.readings.has(path)) {
+      this.selected.set(path, among);
+      const count = [...this.selected.values()].filter((other) => other === among).length;
+      if (count > SELECTED_FILES_MAX) this.#dataFolders.add(among);
+    }
+    this.readings.set(path, [...(this.readings.get(path) ?? []), opening]);
+  }
+}
+
+/** @param dataDir of the run */
+export function openedDirOf(dataDir: string): string {
+  return join(dataDir, 'opened');
+}
+
+export function watchFileOf(openedDir: string): string {
+  return join(openedDir, 'watch.json');
+}
+
+export function stampOf({ size, mtimeNs, ctimeNs, ino }: BigIntStats): string {
+  return `${size} ${mtimeNs} ${ctimeNs} ${ino}`;
+}
+
+/** @throws errors of the disk */
+export function textIfThere(file: string): string | null {
+  try {
+    return readFileSync(file, 'utf8');
+  } catch (thrown) {
+    if ((thrown as NodeJS.ErrnoException).code === 'ENOENT') return null;
+    throw thrown;
+  }
+}
+
+function parseLine(line: string): Opening | null {
+  try {
+    const opening = JSON.parse(line);
+    return typeof opening.path === 'string' ? opening : null;
+  } catch {
+    return null;
+  }
+}
