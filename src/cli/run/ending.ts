@@ -32,6 +32,7 @@ export async function conclude(call: Call, { job, isWritten }: Followed, { how }
   }
   if (how === 'stored') sayNothingRan(call, job);
   else if (job.state === 'cancelled') say('The job was cancelled. --again starts anew.');
+  await engine.checkOpenedFiles?.(job, how === 'stored' ? 'stored' : 'ended');
   // The clean-up of the folder may print a warning, and the proof is the last line.
   await engine.finish(signal);
   say(proofLine(job, verified));

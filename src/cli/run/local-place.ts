@@ -13,6 +13,7 @@ import { tableOf } from './backfills.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { jobsOfRun } from './folder/visit-run.ts';
 import { keyOf } from './identity.ts';
+import { warnOfOpenedFiles, watchOpenedFiles } from './opened-files.ts';
 import type { Engine, Place } from './place.ts';
 import type { Work } from './work.ts';
 
@@ -80,11 +81,13 @@ async function openEngine(
     isTemporary: isDryRun,
     jobType: request.name,
   });
+  watchOpenedFiles(id, work.codePaths, work.input?.label);
   // There is no earlier job to change first, so the new one need not wait for the answer to its submit.
   if (run.isNew) run.startWork();
   return {
     ...run,
     cores,
+    checkOpenedFiles: (job, moment) => warnOfOpenedFiles(io, id, job, moment),
     async finish(stopped) {
       await awaitNotices(io, run.client, stopped);
       await run.close();

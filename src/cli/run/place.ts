@@ -25,6 +25,8 @@ export interface Engine {
   /** Whether it is known never to have had a job. */
   readonly isNew?: boolean;
   pageOf(id: string): string;
+  /** Warns if files that the job's function has read have changed. A cluster does not know them. */
+  checkOpenedFiles?(job: JobJson, moment: 'continued' | 'ended' | 'stored'): Promise<void>;
   /** A local node with earlier jobs grants nothing before, so that a job that was interrupted can first be changed or cancelled. */
   startWork(): void;
   /** Puts the work down. Returns the job if it has stopped, and null if it goes on without this command. */

@@ -80,6 +80,7 @@ async function runJob(call: Call, screen: RunScreen, wishes: Wishes): Promise<nu
   const beganAt = io.now();
   const start = await startJob(call);
   if (signal.aborted) return stop(call, start, causeOf(signal));
+  if (start.how === 'continued') await engine.checkOpenedFiles?.(start.job, 'continued');
   if (start.how !== 'stored') {
     engine.startWork();
     io.stderr.write(`${openingOf(call, start)}\n`);

@@ -13,7 +13,7 @@ import { PolarisError } from '../../../base/errors.ts';
 import { PAGE_ITEMS_DEFAULT } from '../../../base/limits.ts';
 import type { ListOptions } from '../../../client/polaris-client.ts';
 import { type CliArguments, connect as connectCluster, textOf } from '../../terminal/command.ts';
-import { SETTINGS, type Settings } from '../../terminal/config.ts';
+import { probedUrl, type Settings } from '../../terminal/config.ts';
 import type { CliClient, CliIo } from '../../terminal/io.ts';
 import { FOLDER, NOT_RUNNING } from '../../terminal/local-runs.ts';
 import { plainText } from '../../terminal/render.ts';
@@ -39,7 +39,7 @@ export class FolderClients {
   #isUp: Promise<boolean> | undefined;
 
   /** @param url the default address. @throws PolarisError FOLDER_UNUSABLE */
-  constructor(io: CliIo, settings: Settings, folder = new RunFolder(), url: string = SETTINGS.url.defaultText) {
+  constructor(io: CliIo, settings: Settings, folder = new RunFolder(), url = probedUrl()) {
     this.#io = io;
     this.#settings = settings;
     this.#folder = folder;
