@@ -8,10 +8,11 @@
  *
  * Invariant: the answer at an index is that of the item at this index. Where it is missing, the call throws.
  */
-import { type CompareRequest, type ComparisonJson, isActive, isUnfinished } from '../api/reuse.ts';
+
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FailuresJson, JobJson, RangeJson } from '../api/jobs.ts';
+import { type CompareRequest, type ComparisonJson, isActive, isUnfinished } from '../api/reuse.ts';
 import { abridged } from '../base/cut-text.ts';
 import { derivedId } from '../base/derived-id.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
@@ -214,7 +215,9 @@ async function earlierJob(
     // A retry with other code has left answers of the former one.
     if (!isUnfinished(earlier)) return reuse === true && (earlier.versions?.length ?? 0) <= 1;
     if (reuse === true) return true;
-    const compared = await jobs.compare(earlier.id, { input }, { ...(signal && { signal }) }).catch(unless('NOT_UNDERSTOOD', 'NOT_FOUND'));
+    const compared = await jobs
+      .compare(earlier.id, { input }, { ...(signal && { signal }) })
+      .catch(unless('NOT_UNDERSTOOD', 'NOT_FOUND'));
     return compared?.isRepair === true;
   };
   if (!(await isWanted(job))) return undefined;

@@ -6,8 +6,10 @@
  *
  * Invariant: the bytes that are stored under a name are those that were hashed for it.
  */
+
 import { createHash, type Hash } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import type { Options } from 'yargs';
 import { formatOfFile, INPUT_TTL_MS, inputName } from '../../api/input-files.ts';
 import { MEDIA_TYPES, type SourceFormat } from '../../api/media-types.ts';
@@ -15,7 +17,7 @@ import type { TableReading } from '../../api/table-reading.ts';
 import { type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
 import { BLOB_BYTES_MAX, NAMING_TRIES_MAX } from '../../base/limits.ts';
 import type { PutOptions } from '../../client/datasets.ts';
-import type { ByteSource } from '../../data/arrow/sources.ts';
+import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from '../terminal/command.ts';
 import {
@@ -60,6 +62,8 @@ export interface Input {
   readonly leftOut: number;
   /** Keeps it as a dataset while `submit` runs, which is called again if another command has removed that too early. */
   store<T>(client: Pick<CliClient, 'datasets'>, submit: (name: string) => Promise<T>): Promise<T>;
+  /** Parses it here as a node would. `use` is called a second time if later rows need other types. */
+  read<T>(use: (batches: BatchSource) => Promise<T>): Promise<T>;
   dispose(): Promise<void>;
 }
 
@@ -151,8 +155,27 @@ export async function readInput(
       whileStored(client, name, put, submit).catch((thrown: unknown) => {
         throw mayBeCsv?.() === true ? withCsvAdvice(label, thrown) : thrown;
       }),
+    read: (use) =>
+      readHere(verified(), options, use).catch((thrown: unknown) => Promise.reject(withLabel(label, thrown))),
     dispose: () => kept.close(),
   };
+}
+
+async function readHere<T>(
+  body: ByteSource,
+  { contentType, types, ...reading }: Content['options'],
+  use: (batches: BatchSource) => Promise<T>,
+): Promise<T> {
+  const [{ readBody }, { formatOf }, { parseTypes }, { ANY_TABLE }] = await Promise.all([
+    import('../../http/datasets/table-bytes.ts'),
+    import('../../data/formats.ts'),
+    import('../../data/text/parse-types.ts'),
+    import('../../data/table-limits.ts'),
+  ]);
+  const options = { ...reading, format: formatOf(contentType), types: parseTypes(types ?? null) };
+  const headers = { 'content-type': contentType };
+  const read = async (batches: BatchSource) => ({ value: await use(batches) });
+  return (await readBody(headers, body, { ...options, spoolDir: tmpdir(), limits: ANY_TABLE }, read)).value;
 }
 
 async function whileStored<T>(

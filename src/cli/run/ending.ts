@@ -34,6 +34,7 @@ export async function conclude(call: Call, { job, isWritten }: Followed, { how }
   if (how === 'stored') sayNothingRan(call, job);
   else if (job.state === 'cancelled') say('The job was cancelled. --again starts anew.');
   await engine.checkOpenedFiles?.(job, how === 'stored' ? 'stored' : 'ended');
+  await call.work.files?.settle(io);
   // The clean-up of the folder may print a warning, and the proof is the last line.
   await engine.finish(signal);
   say(proofLine(job, verified, how === 'stored'));
@@ -57,6 +58,7 @@ export async function stop(call: Call, start: Start, cause: Interruption): Promi
   const { io, engine } = call;
   const [same, { id }] = [sameCommand(call), start.job];
   const job = await engine.stop(start.job, cause);
+  if (job !== null) await call.work.files?.settle(io);
   if (job === null) {
     io.stderr.write(hint(io, `The job goes on, and ${same} follows it again. To end it: polaris job cancel ${id}\n`));
   } else if (start.how === 'stored') sayNothingRan(call, job);

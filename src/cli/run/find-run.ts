@@ -44,9 +44,9 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
   const unfinished = relatives.filter(({ job }) => isUnfinished(job));
   const [nearest] = unfinished;
   if (nearest === undefined) {
-    if (!isAmend) return work;
-    const detail = 'there is no unfinished job of a similar command over the same input or range; nothing ran';
-    throw new PolarisError('JOB_NOT_FOUND', `${detail}. Leave out --amend to run all rows`);
+    // The command may have a job with another input.
+    if (!isAmend || work.source !== null) return work;
+    throw nothingToAmend();
   }
   if (canAmend(nearest)) {
     const isOnlyTokens = nearest.changes.every(({ kind }) => kind === 'tokens');
@@ -64,6 +64,11 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
   const way = canAmend(nearest) ? '; with --amend, only the rows that are left would have run' : '';
   printWarnings(io, { warnings: [`${standingText(nearest)}. This is a new job over all rows${way}`] });
   return work;
+}
+
+export function nothingToAmend(): PolarisError {
+  const detail = 'there is no unfinished job of a similar command over the same input or range; nothing ran';
+  return new PolarisError('JOB_NOT_FOUND', `${detail}. Leave out --amend to run all rows`);
 }
 
 function isSameJob({ job, wishes, changes }: Relative): boolean {

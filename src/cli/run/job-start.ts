@@ -6,6 +6,7 @@
  *
  * Invariant: of the jobs of one command, only the newest is worked; for `sql`, the newest of the database that it reaches.
  */
+
 import { randomUUID } from 'node:crypto';
 import type { JobJson } from '../../api/jobs.ts';
 import { isEarlierProgress } from '../../api/sink-text.ts';
@@ -22,6 +23,8 @@ import { changedCodeError, hasOtherCode, isReplaceable } from './changed-code.ts
 import { continueJob, waitsForOthers } from './continue-job.ts';
 import type { Call, Engine, Start } from './place.ts';
 import { defaultOptions } from './program-defaults.ts';
+import { renewProgramLabel } from './run-labels.ts';
+import { submitAfterEarlier } from './take-over.ts';
 import type { Work } from './work.ts';
 
 const RUN_LABEL = 'polaris-run';
@@ -38,10 +41,12 @@ export async function startJob(call: Call): Promise<Start> {
   const { newest, known, lost } = standing;
   const older = known.filter((job) => job !== newest);
   for (const job of standing.elsewhere) await pauseIfPossible(client, job);
-  if (newest !== undefined && !work.isAgain) {
+  if (newest !== undefined && !work.isAgain && work.startsAnew !== true) {
     if (!hasOtherCode(newest, work.request)) {
       await cancelOpen(io, client, older);
-      return continueJob(call, newest);
+      const start = await continueJob(call, newest);
+      if (start.how === 'continued') await renewProgramLabel(call, newest);
+      return start;
     }
     // `--id` names the one job that the command may have.
     const mayReplace = work.request.id === undefined && isReplaceable(newest, place.scope === null);
@@ -49,7 +54,6 @@ export async function startJob(call: Call): Promise<Start> {
     io.stderr.write(`The code has changed since job ${newest.id}, so this is a new one.\n`);
   }
   if (!work.isAgain && lost === null) await refuseSecondBackfill(call, standing);
-  printWarnings(io, { warnings: await place.warningsFor(work) });
   // They are cancelled only once the new job is accepted.
   for (const job of known) await pauseIfPossible(client, job);
   const job = await submitNew(call, standing);
@@ -114,7 +118,9 @@ function submitAs(call: Call, standing: Standing, id: string): Promise<JobJson> 
   const labels = { ...work.request.labels, ...(id !== work.key && { [RUN_LABEL]: work.key }) };
   return withRequest(engine, work, (request) => {
     signal.throwIfAborted();
-    return engine.client.submit({ ...withRunMark(call, standing, id, request), id, labels }, options);
+    return submitAfterEarlier(call, { ...withRunMark(call, standing, id, request), id, labels }, (complete) =>
+      engine.client.submit(complete, options),
+    );
   });
 }
 
@@ -122,7 +128,12 @@ function submitAs(call: Call, standing: Standing, id: string): Promise<JobJson> 
 export function withRequest<T>(engine: Engine, work: Work, use: (request: Submission) => Promise<T>): Promise<T> {
   const options = { ...defaultOptions(work.request, engine.cores), ...work.request.options };
   const request = { ...work.request, options };
-  return work.input === null ? use(request) : work.input.store(engine.client, (input) => use({ ...request, input }));
+  const { input: rows, files } = work;
+  if (rows === null) return use(request);
+  return rows.store(engine.client, (input) => {
+    if (files === null) return use({ ...request, input });
+    return files.digests.store(engine.client, (name) => use({ ...request, input, files: name }));
+  });
 }
 
 /** Returns the job as it is afterwards. */

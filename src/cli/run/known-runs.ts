@@ -19,7 +19,8 @@ export interface KnownRuns {
   isRemoved(key: string): boolean;
   /** Jobs among which the relatives of the work are. */
   candidates(work: Work): Promise<readonly JobJson[]>;
-  stoppedAtCredentials(job: JobJson): Promise<boolean>;
+  /** @param run of the folder, unless the job is among the candidates */
+  stoppedAtCredentials(job: JobJson, run?: string | null): Promise<boolean>;
   /** The job of another run has become that of the command with this key, which must find it again. */
   adopt(job: JobJson, key: string): Promise<void>;
 }
@@ -91,8 +92,8 @@ export function runsOfFolder(io: CliIo, folder: RunFolder): KnownRuns {
       }
       return jobs;
     },
-    async stoppedAtCredentials(job) {
-      const visit = new Visit(io, folder, runOfJob.get(job.id) ?? job.id);
+    async stoppedAtCredentials(job, run) {
+      const visit = new Visit(io, folder, run ?? runOfJob.get(job.id) ?? job.id);
       try {
         return await stoppedAtCredentials(await visit.connect(), job);
       } finally {

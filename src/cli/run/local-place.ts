@@ -1,19 +1,23 @@
 /**
  * A run in the current folder: each command has a node of its own there, which lives in this process and stops with it.
  */
+
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobJson } from '../../api/jobs.ts';
+import { must } from '../../base/assert.ts';
 import { availableCores } from '../../base/available-cores.ts';
 import { SLOTS_MAX } from '../../base/limits.ts';
 import type { Settings } from '../terminal/config.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { printWarnings } from '../terminal/warnings.ts';
+import { INPUT_LABEL } from './earlier.ts';
+import { earlierRuns } from './folder/earlier-runs.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { jobsOfRun } from './folder/visit-run.ts';
 import { keyOf } from './identity.ts';
 import { noteOf, runsOfFolder } from './known-runs.ts';
-import { warnOfOpenedFiles, watchOpenedFiles } from './opened-files.ts';
+import { inheritOpenedFiles, warnOfOpenedFiles, watchOpenedFiles } from './opened-files.ts';
 import type { Engine, Place } from './place.ts';
 import type { Work } from './work.ts';
 
@@ -28,13 +32,19 @@ export function localPlace(io: CliIo, settings: Settings): Place {
   return {
     scope: null,
     runs: runsOfFolder(io, folder),
-    async warningsFor(work) {
-      const command = commandOf(work);
-      if (command === undefined) return [];
-      const { changedInputWarning } = await import('./changed-input.ts');
-      const warning = await changedInputWarning(io, folder, { id: runIdOf(work), command });
-      return warning === null ? [] : [warning];
+    async earlierJobs(work) {
+      const command = must(commandOf(work), 'a local command with rows has an input');
+      const { jobs, busy } = await earlierRuns(io, folder, { own: runIdOf(work), command });
+      return {
+        jobs: jobs.map(({ job, run, isSameCommand }) => ({
+          ...{ job, run },
+          isSameSource: isSameCommand || job.labels[INPUT_LABEL] === work.source,
+        })),
+        busy,
+        removedAt: folder.tombstoneOf(command)?.finishedAt ?? undefined,
+      };
     },
+    otherCode: async (work, earlier) => (await import('./local-code.ts')).otherLocalCode(work, earlier),
     async backfills(table, work) {
       const jobs: JobJson[] = [];
       for (const { id, note, isLive } of folder.list()) {
@@ -79,6 +89,7 @@ async function openEngine(
     command: commandOf(work),
     slots: Math.min(SLOTS_MAX, Math.max(SLOTS_MIN, cores, Number(request.options?.parallel) || 0)),
     again: isAgain,
+    reuses: work.isReuse,
     isTemporary: isDryRun,
     jobType: request.name,
   });
@@ -89,6 +100,9 @@ async function openEngine(
     ...run,
     cores,
     checkOpenedFiles: (job, moment) => warnOfOpenedFiles(io, id, job, moment),
+    withEarlier: (earlier, use) => (earlier.run === id ? use(run.client) : run.withOther(earlier.run!, use)),
+    inherit: (earlier, jobId) =>
+      inheritOpenedFiles({ runId: earlier.run!, jobId: earlier.job.id }, { runId: id, jobId }),
     async finish(stopped) {
       await awaitNotices(io, run.client, stopped);
       const [job] = work.adopted === undefined ? [] : await run.client.list({ limit: 1 });

@@ -1,9 +1,11 @@
 /**
  * Place: where a run has its jobs. That is the cluster of `--url`, or else a node of its own in the current folder.
  */
+
 import type { JobJson } from '../../api/jobs.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import type { StopCause } from '../terminal/stops.ts';
+import type { Candidate, Candidates } from './earlier.ts';
 import type { KnownRuns } from './known-runs.ts';
 import type { Scope, Work } from './work.ts';
 
@@ -13,8 +15,10 @@ export interface Place {
   /** Null for the folder. */
   readonly scope: Scope | null;
   readonly runs: KnownRuns;
-  /** What the user should know before a new job of this work begins. */
-  warningsFor(work: Work): Promise<readonly string[]>;
+  /** Jobs among which those of the command with other inputs are. */
+  earlierJobs(work: Work): Promise<Candidates>;
+  /** Says how code that is not sent with a job differs from that of the earlier one; null if it does not, or is not known. */
+  otherCode(work: Work, earlier: Candidate): Promise<string | null>;
   /** Those that may be backfills of the table, other than the jobs of this work. */
   backfills(table: string, work: Work): Promise<readonly JobJson[]>;
   open(work: Work, signal?: AbortSignal): Promise<Engine>;
@@ -31,6 +35,10 @@ export interface Engine {
   checkOpenedFiles?(job: JobJson, moment: 'continued' | 'ended' | 'stored'): Promise<void>;
   /** A local node with earlier jobs grants nothing before, so that a job that was interrupted can first be changed or cancelled. */
   startWork(): void;
+  /** While `use` runs, `client` can compare and reuse the rows of the earlier job. `use` gets a client that has that job. */
+  withEarlier<T>(earlier: Candidate, use: (client: CliClient) => Promise<T>): Promise<T>;
+  /** The job with this id will reuse rows of the earlier one, so it depends on the files that the function has read for them. */
+  inherit?(earlier: Candidate, id: string): void;
   /** Puts the work down. Returns the job if it has stopped, and null if it goes on without this command. */
   stop(job: JobJson, cause: Interruption): Promise<JobJson | null>;
   /** After the end of the job: closes once its Master and its webhook have been notified. */

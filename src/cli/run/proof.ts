@@ -1,10 +1,12 @@
 /**
  * The last line of a run: what `verify` proves of its job.
  */
+
 import { codeChangeText, shortVersion } from '../../api/code.ts';
-import { fieldChangesText, type JobJson, type VerifyJson } from '../../api/jobs.ts';
+import { fieldChangesText, type JobJson, type ReusedJson, type VerifyJson } from '../../api/jobs.ts';
 import { changedText, unwrittenText } from '../../api/sink-text.ts';
-import { countOf, plainText, pointsOf } from '../terminal/render.ts';
+import { countOf, plainText, pointsOf, shortId } from '../terminal/render.ts';
+import { DONE_BEFORE_LABEL } from './earlier.ts';
 
 /** Uncertain points count as covered, but their rows are not in the result. */
 export function isProven({ covered, failed, uncertain, skipped = [] }: VerifyJson): boolean {
@@ -15,12 +17,14 @@ export function isProven({ covered, failed, uncertain, skipped = [] }: VerifyJso
 export function proofLine(job: JobJson, verified: VerifyJson, isStored = false): string {
   const { total, done, failed, uncertain } = job.progress;
   const notes = [
+    ...doneBeforeNote(job),
     ...(verified.fieldChanges === undefined ? [] : [`; changed on the way: ${plainText(fieldChangesText(verified))}`]),
     ...(isStored ? [`; nothing ran now, the result is from ${job.finishedAt?.replace(/\.\d+Z$/, 'Z')}`] : []),
   ].join('');
   if (isProven(verified)) {
     const parts = [
       `${countOf(total)} of ${pointsOf(total)} done`,
+      ...reuseParts(job),
       repeatsOf(job, verified),
       changedText(verified.sink),
       codeText(job),
@@ -32,8 +36,24 @@ export function proofLine(job: JobJson, verified: VerifyJson, isStored = false):
   const { confirmedAt, unwritten = 0 } = verified.sink ?? {};
   const counted = unwritten > 0 ? [unwrittenText(unwritten)] : [];
   const ofSink = confirmedAt === null ? ['not confirmed by the sink'] : counted;
-  const parts = [`${countOf(done)} of ${pointsOf(total)} done`, ...lacking, ...ofSink];
+  const parts = [`${countOf(done)} of ${pointsOf(total)} done`, ...reuseParts(job), ...lacking, ...ofSink];
   return `Incomplete: ${parts.join(', ')}${notes} (job ${job.id})`;
+}
+
+export function reusedText({ job, points }: ReusedJson): string {
+  return `${countOf(points)} reused from job ${shortId(job)}`;
+}
+
+function reuseParts({ reused, progress }: JobJson): readonly string[] {
+  return reused === undefined ? [] : [`${countOf(progress.done - reused.points)} ran`, reusedText(reused)];
+}
+
+function doneBeforeNote({ labels }: JobJson): readonly string[] {
+  const [, count, job] = /^(\d+) by (\S+)$/.exec(labels[DONE_BEFORE_LABEL] ?? '') ?? [];
+  if (job === undefined) return [];
+  return [
+    `; but job ${shortId(plainText(job))} had done ${countOf(Number(count))} of these rows before, which --reuse leaves out`,
+  ];
 }
 
 function codeText({ versions = [], codeChange }: JobJson): string | null {
@@ -41,9 +61,10 @@ function codeText({ versions = [], codeChange }: JobJson): string | null {
   return versions.length === 0 ? null : `by code ${versions.map(shortVersion).join(' and ')}${change}`;
 }
 
-function repeatsOf({ options, progress }: JobJson, { proof }: VerifyJson): string {
+function repeatsOf({ options, progress, labels }: JobJson, { proof }: VerifyJson): string {
   if (options.delivery === 'exactly-once') {
     return proof?.by === 'sink' ? 'each exactly once, confirmed by the sink' : 'each exactly once';
   }
-  return progress.reexecuted === 0 ? 'none ran twice' : `up to ${countOf(progress.reexecuted)} ran again`;
+  const none = DONE_BEFORE_LABEL in labels ? 'none ran again within this job' : 'none ran twice';
+  return progress.reexecuted === 0 ? none : `up to ${countOf(progress.reexecuted)} ran again`;
 }

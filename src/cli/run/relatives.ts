@@ -89,7 +89,7 @@ function seemsOverSameRows({ request, input }: Compared, job: JobJson): boolean 
 }
 
 /** The service, table or program that the fields name. A function and any other job type are named by the type. */
-function targetOf(name: string, fields: Json): string | null {
+export function targetOf(name: string, fields: Json): string | null {
   if (name === 'http') return /^(?:\w+:\/\/)?[^/?#]*/.exec(String(partOf(fields, ['url'])))?.[0] ?? null;
   if (name === 'sql') return tableOf({ name, metadata: { ...(fields as Fields), statement: '' } });
   if (name !== 'exec') return null;

@@ -4,6 +4,7 @@
  * Invariants: stdout gets the result from its first row in every call, and nothing else · exit code 0 means that the job is verified
  * and that stdout has all of it.
  */
+
 import { dryRun } from '../job/job-dry-run.ts';
 import { resultOptionsOf } from '../job/result-output.ts';
 import { type CliArguments, durationOf, settingsOf } from '../terminal/command.ts';
@@ -11,12 +12,14 @@ import type { CliIo } from '../terminal/io.ts';
 import { countOf, pointsOf } from '../terminal/render.ts';
 import { causeOf, exitAfter, type StopCause } from '../terminal/stops.ts';
 import { clusterPlace } from './cluster-place.ts';
+import { withEarlierJob } from './earlier-job.ts';
 import { conclude, stop } from './ending.ts';
 import { findRun } from './find-run.ts';
 import { followJob, type Wishes } from './follow-job.ts';
 import { startJob, withRequest } from './job-start.ts';
 import { localPlace } from './local-place.ts';
 import type { Call, Place, Start } from './place.ts';
+import { reusedText } from './proof.ts';
 import { RunScreen } from './run-screen.ts';
 import { TaskOutput } from './task-output.ts';
 import { type Work, workOf } from './work.ts';
@@ -36,8 +39,13 @@ export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
   const work = await workOf(io, args, place.scope);
   try {
     if (work.isDryRun) return await tryWork(io, place, work, wishes);
-    return await doWork(io, place, await findRun(io, place, work), wishes);
+    return await doWork(io, place, await withEarlierJob(place, await findRun(io, place, work)), wishes);
+  } catch (thrown) {
+    // On a cluster, the job may go on.
+    if (place.scope === null) await work.files?.settle(io).catch(() => {});
+    throw thrown;
   } finally {
+    await work.files?.digests.dispose();
     await work.input?.dispose();
   }
 }
@@ -98,6 +106,10 @@ async function runJob(call: Call, screen: RunScreen, wishes: Wishes): Promise<nu
 
 function openingOf({ engine, work }: Call, { job, how, retried }: Start): string {
   const page = engine.pageOf(job.id);
+  if (how === 'new' && job.reused !== undefined) {
+    const { pending, leased } = job.progress;
+    return `Started with ${reusedText(job.reused)}, ${countOf(pending + leased)} to run: ${page}`;
+  }
   if (how === 'new')
     return work.isAgain ? `Starting anew; to continue later, leave out --again. ${page}` : `Started: ${page}`;
   const { done, total } = job.progress;

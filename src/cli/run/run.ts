@@ -28,6 +28,17 @@ export const run: CliCommand = {
           default: false,
           describe: 'Apply changed fields to the rows that an unfinished job has left',
         },
+        reuse: {
+          type: 'boolean',
+          default: false,
+          describe: 'Run only the rows that the last job of the command has not done',
+        },
+        files: {
+          type: 'string',
+          array: true,
+          nargs: 1,
+          describe: 'Cells that are paths, whose content counts: {} or {row.COLUMN}; repeatable',
+        },
         'dry-run': { type: 'boolean', default: false, describe: 'Only print what the job would do' },
         timeout: { type: 'string', requiresArg: true, describe: 'Give up after 30s, 10m or 2h (exit code 6)' },
         // So that a line of `job submit` can be reused.
@@ -43,6 +54,8 @@ export const run: CliCommand = {
         'a Python function for lists of rows, on a cluster that gets the code with the job',
       )
       .example('$0 run --input customers.csv -j 20 -- ./mail {row.email} {row.name}', 'for each row, 20 at a time')
+      .example('$0 run ./score.ts --input customers.csv --reuse', 'only the rows that are new or changed')
+      .example('find photos -type f | $0 run --reuse --files {} -- sha256sum {}', 'only new and changed files')
       .example('$0 run --input ID.result -- ./notify {row.score}', 'for each row of the result of the job ID')
       .example('$0 run --start 0 --end 1e6 -- ./reindex {start} {end}', 'for each part of a range')
       .example(

@@ -1,6 +1,7 @@
 /**
  * Work: what a command line of `polaris run` asks for, with its input read to the end, since the input is part of its identity.
  */
+
 import { existsSync, statSync } from 'node:fs';
 import { isResultName } from '../../api/job-tables.ts';
 import { PolarisError } from '../../base/errors.ts';
@@ -17,10 +18,13 @@ import type { CodePaths } from '../terminal/job-explanation.ts';
 import { FOLDER } from '../terminal/local-runs.ts';
 import { countOf, plainText } from '../terminal/render.ts';
 import { replacesLastJob } from './changed-code.ts';
+import { type Earlier, sourceName } from './earlier.ts';
 import { isOwnPath } from './folder/own-paths.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { keyOf } from './identity.ts';
 import { withProgramDefaults } from './program-defaults.ts';
+import { checkReusable } from './reusable.ts';
+import type { RowFiles } from './row-files.ts';
 
 export interface Work {
   readonly request: Submission;
@@ -34,7 +38,20 @@ export interface Work {
   readonly content: string | null;
   /** Null without an input, and for one that the cluster has. */
   readonly input: Input | null;
+  /** The name of the input, by which the jobs of the command find each other; null if it has no rows that could be compared. */
+  readonly source: string | null;
+  /** Null without `--files`. */
+  readonly files: RowFiles | null;
+  /** The version of the script that a local program runs for each row; null if there is none. */
+  readonly programVersion: string | null;
+  /** The last job of the command with another input. */
+  readonly earlier?: Earlier;
+  /** The command has had this input before, and yet needs a new job. */
+  readonly startsAnew?: boolean;
+  /** What the user should know before a new job begins. */
+  readonly warning?: string;
   readonly isAgain: boolean;
+  readonly isReuse: boolean;
   readonly isAmend: boolean;
   /** The folder's last job of the command has other code, and will be replaced. */
   readonly isOutdated: boolean;
@@ -59,6 +76,7 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
   const [isAgain, isDryRun] = [args['again'] === true, args['dry-run'] === true];
   const isAmend = args['amend'] === true;
   if (isAmend && isAgain) throw new PolarisError('USAGE', '--amend continues a job, and --again starts one: choose');
+  const isReuse = args['reuse'] === true;
   const id = textOf(args, 'id')?.toLowerCase();
   if (id !== undefined && isAgain) throw new PolarisError('USAGE', '--again needs a new id: leave out --id');
   if (id !== undefined && !UUID_V4.test(id)) throw new PolarisError('USAGE', '--id must be a UUIDv4');
@@ -76,10 +94,44 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
   const fileOption = isFile ? null : fileOptionOf(args);
   if (fileOption !== null) throw new PolarisError('USAGE', `--${fileOption} needs a file or stdin as input`);
   const input = isFile ? ((await resultOfFolder(io, source)) ?? (await readRows(io, args, source, scope))) : null;
-  const content = input?.hash ?? (source === null || scope === null ? null : await contentOf(scope.client, source));
-  const key = keyOf(request, content, scope?.namespace);
-  const isOutdated = scope === null && codePaths !== null && replacesLastJob(new RunFolder(), key, request);
-  return { request, codePaths, key, content, input, isAgain, isAmend, isOutdated, isDryRun };
+  try {
+    const stored = input !== null || source === null || scope === null ? null : await contentOf(scope.client, source);
+    const name = input?.label ?? (stored?.startsWith('dataset ') === true ? source : null);
+    if (isReuse) checkReusable('--reuse', request, name !== null);
+    const isLocalProgram = scope === null && input !== null && request.name === 'exec' && codePaths === null;
+    const programVersion = isLocalProgram
+      ? await (await import('./program-version.ts')).programVersion(request.metadata)
+      : null;
+    const files = await filesOf(io, args, request, input, isDryRun);
+    const content = files?.content ?? input?.hash ?? stored;
+    const key = keyOf(request, content, scope?.namespace);
+    const isOutdated = scope === null && codePaths !== null && replacesLastJob(new RunFolder(), key, request);
+    return {
+      ...{ request, codePaths, key, content, input, files, programVersion, source: name && sourceName(name) },
+      ...{ isAgain, isAmend, isReuse, isOutdated, isDryRun },
+    };
+  } catch (thrown) {
+    await input?.dispose();
+    throw thrown;
+  }
+}
+
+/** @throws PolarisError USAGE, FILE_FAILED */
+async function filesOf(
+  io: CliIo,
+  args: CliArguments,
+  request: Submission,
+  input: Input | null,
+  isDryRun: boolean,
+): Promise<RowFiles | null> {
+  const templates = [args['files'] ?? []].flat().map(String);
+  if (templates.length === 0) return null;
+  if (input === null) throw new PolarisError('USAGE', '--files needs a file or stdin as input');
+  checkReusable('--files', request, true);
+  if (isDryRun) return null;
+  const { cwd } = request.metadata ?? {};
+  const { readRowFiles } = await import('./row-files.ts');
+  return readRowFiles(io, input, templates, request.name === 'exec' && typeof cwd === 'string' ? cwd : undefined);
 }
 
 async function readRows(io: CliIo, args: CliArguments, source: string, scope: Scope | null): Promise<Input> {

@@ -29,20 +29,24 @@ export interface UsedRun {
   readonly id: string;
   /** Epoch ms. */
   readonly usedAt: number;
+  /** The command of the run, if it has `--reuse`. Its last run does not expire by age. */
+  readonly reusedBy?: string | undefined;
 }
 
 /** The same command continues a job in any other state. */
 export function isFinished(jobs: readonly JobJson[]): boolean {
   // `--again` leaves a failed job behind, which is never continued.
-  const isOver = ({ state }: JobJson, at: number) =>
-    state === 'done' || state === 'cancelled' || (state === 'failed' && at > 0);
+  const isOver = ({ state, continuedBy }: JobJson, at: number) =>
+    state === 'done' || state === 'cancelled' || (state === 'failed' && (at > 0 || continuedBy !== undefined));
   return jobs.every(isOver);
 }
 
 export function expiredOf(finished: readonly UsedRun[], now: number): readonly string[] {
   const newestFirst = finished.toSorted((left, right) => right.usedAt - left.usedAt);
-  const isExpired = ({ usedAt }: UsedRun, at: number) =>
-    at >= FINISHED_RUNS_MAX || now - usedAt > FINISHED_RUN_DAYS * DAY_MS;
+  const isNeeded = ({ reusedBy }: UsedRun, at: number) =>
+    reusedBy !== undefined && newestFirst.findIndex((run) => run.reusedBy === reusedBy) === at;
+  const isExpired = (run: UsedRun, at: number) =>
+    at >= FINISHED_RUNS_MAX || (now - run.usedAt > FINISHED_RUN_DAYS * DAY_MS && !isNeeded(run, at));
   return newestFirst.filter(isExpired).map(({ id }) => id);
 }
 
@@ -56,7 +60,10 @@ export async function cleanUp(folder: RunFolder, now: number): Promise<number> {
   const finished = ids.flatMap((id): UsedRun[] => {
     const jobs = folder.read(id, 'jobs.json')?.jobs;
     const usedAt = modifiedAt(join(folder.dirOf(id), 'jobs.json'));
-    return jobs !== undefined && usedAt !== null && isFinished(jobs) ? [{ id, usedAt }] : [];
+    if (jobs === undefined || usedAt === null || !isFinished(jobs)) return [];
+    const { reuses, command } = folder.read(id, 'run.json') ?? {};
+    // A run that was handed over is used at the same time as the one that continues it.
+    return [{ id, usedAt, reusedBy: reuses === true && jobs[0]?.continuedBy === undefined ? command : undefined }];
   });
   const expired = expiredOf(finished, now);
   for (const id of expired) await removeFinished(folder, id);
@@ -75,6 +82,11 @@ export async function removeFinished(folder: RunFolder, id: string): Promise<voi
     if (jobs === undefined || !isFinished(jobs)) return;
     if (jobs[0] !== undefined) {
       folder.writeTombstone(id, jobs[0]);
+      // `--reuse` must not take the loss of the last job of a command for its first call.
+      const { command } = folder.read(id, 'run.json') ?? {};
+      const isLast =
+        command !== undefined && (folder.tombstoneOf(command)?.finishedAt ?? '') < (jobs[0].finishedAt ?? '');
+      if (isLast) folder.writeTombstone(command, jobs[0]);
       syncDirectory(folder.tombstonesDir);
     }
     discard(folder, id);

@@ -36,6 +36,8 @@ export interface RunOptions {
   readonly slots?: number | undefined;
   /** The caller will submit a new job whatever the run has, so its node may be empty. */
   readonly again?: boolean;
+  /** As in `run.json`. */
+  readonly reuses?: boolean;
   /** The run is removed when it is closed. */
   readonly isTemporary?: boolean;
   /** Of the job that is expected to run: its job host starts beside the node. */
@@ -51,6 +53,8 @@ export interface OpenRun {
   readonly isNew: boolean;
   /** The address of the web page of a job. It has the secret of the node. */
   pageOf(job: string): string;
+  /** Opens another run, whose jobs this node can compare and reuse while `use` runs. No task of that run is granted. */
+  withOther<T>(id: string, use: (client: CliClient) => Promise<T>): Promise<T>;
   /** No task is granted before this. */
   startWork(): void;
   /** Drains the node and stops it, then cleans up old runs. */
@@ -66,24 +70,40 @@ export async function openRun(io: CliIo, options: RunOptions): Promise<OpenRun> 
   if (again && known.length >= JOBS_PER_RUN_MAX) await removeFinished(folder, id);
   const settings = { ...options.settings, ...(slots !== undefined && { slots }) };
   const expectedType = again || known[0]?.state !== 'done' ? options.jobType : undefined;
-  const node = await takeNode(io, { folder, id, settings, isWorking: true, expectedType }, options.signal);
+  let other: PrivateNode | null = null;
+  let otherStopped: Promise<void> | undefined;
+  const wish = { folder, settings, isWorking: true };
+  const node = await takeNode(io, { ...wish, id, expectedType, earlierNode: () => other }, options.signal);
   const stop = async (): Promise<void> => {
     await node.stop((jobs) => {
       if (jobs.length === 0 || isTemporary) discard(folder, id);
     });
+    await otherStopped;
     await tidy(io, folder);
   };
   let stopped: Promise<void> | undefined;
   try {
     const isEmpty = node.jobs().length === 0;
     if (isEmpty && !again) refuseCleanedUp(folder, id);
-    if (isEmpty || JSON.stringify(stored?.note) !== JSON.stringify(note))
-      folder.write(id, 'run.json', { note, isTemporary, command: options.command, createdAt: io.now() });
+    const { command, reuses = false } = options;
+    if (isEmpty || JSON.stringify(stored?.note) !== JSON.stringify(note) || (reuses && stored?.reuses !== true))
+      folder.write(id, 'run.json', { note, isTemporary, command, createdAt: io.now(), ...(reuses && { reuses }) });
     const { url, token } = node.holder;
     return {
       client: await io.connect([url], { token }),
       isNew: isEmpty && stored === null,
       pageOf: (job) => `${url}/run-${token}/#/jobs/${job}`,
+      async withOther(otherId, use) {
+        const opened = await takeNode(io, { ...wish, id: otherId }, options.signal);
+        other = opened;
+        try {
+          return await use(await io.connect([opened.holder.url], { token: opened.holder.token }));
+        } finally {
+          other = null;
+          // The new job need not wait for it. After a failure the log still has all, and the next command reads that.
+          otherStopped = opened.stop().catch(() => {});
+        }
+      },
       startWork: node.startWork,
       close: () => (stopped ??= stop()),
     };

@@ -7,6 +7,7 @@
  * Invariants: no task is granted before `startWork` · `jobs.json` exists only while it agrees with the log · of the settings
  * for a cluster, none applies that could lead the node out of its directory or off loopback.
  */
+
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,6 +18,7 @@ import { PolarisError } from '../../../base/errors.ts';
 import { type Logger, openLog } from '../../../base/logger.ts';
 import type { Node } from '../../../daemon/node.ts';
 import { jobJson } from '../../../http/jobs/job-json.ts';
+import type { EarlierNode } from '../../../http/request/context.ts';
 import { FOREGROUND_LABEL } from '../../../state/model/suspects.ts';
 import { shownClipped } from '../../../state/model/text.ts';
 import { openDataDir } from '../../node/data-dir.ts';
@@ -40,9 +42,11 @@ export interface NodeWish {
   readonly settings: Settings;
   readonly isWorking: boolean;
   readonly expectedType?: string | undefined;
+  /** As in `HttpContext`. */
+  readonly earlierNode?: (() => EarlierNode | null) | undefined;
 }
 
-export interface PrivateNode {
+export interface PrivateNode extends EarlierNode {
   readonly holder: Holder;
   /** Newest first. */
   jobs(): readonly JobJson[];
@@ -57,7 +61,7 @@ export interface PrivateNode {
  * @throws PolarisError DATA_DIR_BUSY if another process has the node; DISK_FAILED, LOG_DAMAGED, FOLDER_UNUSABLE, USAGE
  */
 export async function startPrivateNode(io: CliIo, wish: NodeWish): Promise<PrivateNode> {
-  const { folder, id, isWorking, expectedType } = wish;
+  const { folder, id, isWorking, expectedType, earlierNode } = wish;
   const config = configOf(wish);
   const file = new LogFile(join(config.dataDir, 'node.log'));
   const { log } = openLog({ level: config.logLevel, node: NODE_ID }, file);
@@ -75,15 +79,16 @@ export async function startPrivateNode(io: CliIo, wish: NodeWish): Promise<Priva
       firstTokenHash: null,
       owner,
       expectedType,
+      earlierNode,
       localCwd: process.cwd(),
     });
     await hasJoined(started.node);
-    const { node, address, stop } = started;
+    const { node, data, address, stop } = started;
     const holder = { ...thisProcess(), url: `http://${address}`, token: owner.secret, isWorking };
     folder.write(id, 'node.json', holder);
     log.info({ address, pid: holder.pid, isWorking }, 'listening');
     return {
-      holder,
+      ...{ holder, api: node.api, data },
       jobs: () => jobsOf(node),
       startWork() {
         isGranting = true;

@@ -47,6 +47,8 @@ interface RunFiles {
     readonly isTemporary?: boolean;
     /** Equal for runs that differ only in the content of their input. */
     readonly command?: string | undefined;
+    /** The command has `--reuse`, so its next call will need this run, however long that takes. */
+    readonly reuses?: boolean;
     /** Epoch ms. */
     readonly createdAt?: number;
   };

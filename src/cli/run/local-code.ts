@@ -1,0 +1,34 @@
+/**
+ * The code of a local job that is not sent with it: the script of a program, and the files that a function opens. Both count for
+ * `--reuse`.
+ */
+import { statSync } from 'node:fs';
+import { relative } from 'node:path';
+import { plainText } from '../terminal/render.ts';
+import { type Candidate, PROGRAM_LABEL, SEVERAL_PROGRAMS } from './earlier.ts';
+import { changedOpenedFiles } from './opened-files.ts';
+import { programFiles } from './program-version.ts';
+import type { Work } from './work.ts';
+
+const NAMES_SHOWN = 5;
+
+/** Says which of it differs from what made the rows of the earlier job; null if nothing does. */
+export async function otherLocalCode(work: Work, { job, run }: Candidate): Promise<string | null> {
+  const opened = run === null ? [] : await changedOpenedFiles(run, job.id);
+  if (opened.length > 0) return `${namesOf(opened)}, which the function has read, has changed`;
+  const version = work.programVersion;
+  if (version === null) return null;
+  const files = programFiles(work.request.metadata);
+  const scripts = namesOf(files.map((file) => relative('.', file)));
+  // The user has let an unfinished job go on with a repaired script, and is not asked again.
+  if (job.labels[PROGRAM_LABEL] === SEVERAL_PROGRAMS)
+    return job.state === 'done' ? `${scripts} has changed during the earlier job` : null;
+  const former = job.labels[PROGRAM_LABEL];
+  // The jobs of earlier releases have no version.
+  const isEdited = (file: string): boolean => statSync(file).ctimeMs > Date.parse(job.createdAt);
+  return (former === undefined ? files.some(isEdited) : former !== version) ? `${scripts} has changed` : null;
+}
+
+function namesOf(paths: readonly string[]): string {
+  return plainText(paths.slice(0, NAMES_SHOWN).join(' or '));
+}

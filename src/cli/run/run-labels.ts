@@ -1,0 +1,40 @@
+/**
+ * Gives a job of `polaris run` the labels of earlier.ts.
+ */
+import type { JobJson } from '../../api/jobs.ts';
+import { hasEffects } from '../../api/reuse.ts';
+import { LABELS_MAX } from '../../state/model/annotations.ts';
+import type { Submission } from '../job/job-request.ts';
+import { type Earlier, INPUT_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from './earlier.ts';
+import type { Call } from './place.ts';
+
+/** The user's labels come first if there is no room for all. @param earlier the job whose rows are taken over */
+export function withOwnLabels(
+  call: Call,
+  request: Submission,
+  earlier: Earlier | null,
+  further: object = {},
+): Submission {
+  const { source } = call.work;
+  const program = programLabel(call, earlier?.job ?? null);
+  const own = { ...(source !== null && { [INPUT_LABEL]: source }), ...program, ...further };
+  const room = Math.max(0, LABELS_MAX - Object.keys(request.labels ?? {}).length);
+  return { ...request, labels: { ...Object.fromEntries(Object.entries(own).slice(0, room)), ...request.labels } };
+}
+
+/** For a job that goes on, perhaps with a script that was repaired. */
+export async function renewProgramLabel(call: Call, job: JobJson): Promise<void> {
+  const labels = programLabel(call, job);
+  const isKnown = job.labels[PROGRAM_LABEL] !== undefined;
+  if (isKnown && labels[PROGRAM_LABEL] !== job.labels[PROGRAM_LABEL])
+    await call.engine.client.label(job.id, { labels });
+}
+
+/** A job with effects keeps only its last version, since its rows are never run again for an edit. */
+function programLabel({ work }: Call, before: JobJson | null): { readonly [PROGRAM_LABEL]?: string } {
+  const version = work.programVersion;
+  if (version === null) return {};
+  const former = before?.labels[PROGRAM_LABEL] ?? version;
+  const isMixed = before !== null && former !== version && before.progress.done > 0 && !hasEffects(before);
+  return { [PROGRAM_LABEL]: isMixed && !work.isAmend ? SEVERAL_PROGRAMS : version };
+}
