@@ -22,7 +22,7 @@ const HTTP_FIELDS = ['url', 'method', 'headers', 'body', 'allowBraces'];
 const AMENDABLE = new Map([
   ['http', HTTP_FIELDS],
   ['exec', ['command', 'env']],
-  ['sql', ['statement', 'select', 'check', 'params', ...HTTP_FIELDS.map((field) => `http.${field}`)]],
+  ['sql', ['statement', 'select', 'check', 'params', 'allow', ...HTTP_FIELDS.map((field) => `http.${field}`)]],
 ]);
 /** Leaving out other tuning keeps the value that the job has. */
 const REMOVABLE = ['expect', 'spend'];

@@ -19,6 +19,9 @@ import type { Place } from './place.ts';
 import { hasEffects, isUnfinished, type Relative, relativesOf } from './relatives.ts';
 import type { Work } from './work.ts';
 
+export const NOTHING_TO_AMEND =
+  'there is no unfinished job of a similar command over the same input or range; nothing ran. Leave out --amend to run all rows';
+
 /** Returns the work with the key of the run that it continues. @throws PolarisError WRONG_STATE, JOB_NOT_FOUND */
 export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work> {
   const { request, content, key, isAmend } = work;
@@ -44,9 +47,9 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
   const unfinished = relatives.filter(({ job }) => isUnfinished(job));
   const [nearest] = unfinished;
   if (nearest === undefined) {
-    if (!isAmend) return work;
-    const detail = 'there is no unfinished job of a similar command over the same input or range; nothing ran';
-    throw new PolarisError('JOB_NOT_FOUND', `${detail}. Leave out --amend to run all rows`);
+    // The database of a backfill may know the job, and check-fence.ts asks it.
+    if (isAmend && request.name !== 'sql') throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
+    return { ...work, isUnknown: true };
   }
   if (canAmend(nearest)) {
     const isOnlyTokens = nearest.changes.every(({ kind }) => kind === 'tokens');
@@ -63,7 +66,7 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
   if (obstacle !== undefined) throw new PolarisError('WRONG_STATE', refusalText(obstacle));
   const way = canAmend(nearest) ? '; with --amend, only the rows that are left would have run' : '';
   printWarnings(io, { warnings: [`${standingText(nearest)}. This is a new job over all rows${way}`] });
-  return work;
+  return { ...work, isUnknown: true };
 }
 
 function isSameJob({ job, wishes, changes }: Relative): boolean {

@@ -10,6 +10,7 @@ import { type CliArguments, durationOf, settingsOf } from '../terminal/command.t
 import type { CliIo } from '../terminal/io.ts';
 import { countOf, pointsOf } from '../terminal/render.ts';
 import { causeOf, exitAfter, type StopCause } from '../terminal/stops.ts';
+import { checkFence } from './check-fence.ts';
 import { clusterPlace } from './cluster-place.ts';
 import { conclude, stop } from './ending.ts';
 import { findRun } from './find-run.ts';
@@ -80,6 +81,7 @@ async function doWork(outside: CliIo, place: Place, work: Work, wishes: Wishes):
 async function runJob(call: Call, screen: RunScreen, wishes: Wishes): Promise<number> {
   const { io, engine, signal } = call;
   const beganAt = io.now();
+  await checkFence(call);
   const start = await startJob(call);
   if (signal.aborted) return stop(call, start, causeOf(signal));
   if (start.how !== 'stored') {

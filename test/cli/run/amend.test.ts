@@ -6,12 +6,15 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
 import { removeFinished } from '../../../src/cli/run/folder/clean-up.ts';
 import { RunFolder } from '../../../src/cli/run/folder/run-folder.ts';
+import { formerKeyOf } from '../../../src/cli/run/identity.ts';
 import { PolarisClient } from '../../../src/client/polaris-client.ts';
 import { shareCluster, voters } from '../../cluster/harness.ts';
+import { type Database, SERVERS, startDatabase } from '../../jobs/sql/leases.ts';
+import { needs } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 import { run } from '../fake-io.ts';
 import { Call, type Ended, lastLine, writeScript } from './calls.ts';
@@ -123,4 +126,53 @@ test('a repaired command line runs the rows that are left, unless its program st
   const submit = ['job', 'submit', 'exec', 'stays=true', '--start', '0', '--end', '1', '--at', '+1h', '-o', 'json'];
   const { id } = JSON.parse((await polaris(...submit, '--', path)).stdout);
   expect((await polaris('job', 'set', id, 'env.A=b')).stderr).toMatch(/cannot change/);
+});
+
+describe('a backfill', needs('postgres'), () => {
+  let server: Database;
+  beforeAll(async () => {
+    server = await startDatabase(SERVERS[0]);
+  });
+  afterAll(() => server.stop());
+
+  /** The server takes any password. */
+  const fieldsOf = (table: string, password: string, value: string) => ({
+    url: server.url.replace('@', `:${password}@`),
+    table,
+    statement: `UPDATE ${table} SET n = n + ${value} WHERE id >= :start AND id < :end`,
+  });
+  const wordsOf = (fields: object) => Object.entries(fields).map(([name, value]) => `${name}=${value}`);
+  const create = (table: string) =>
+    server.query(
+      `CREATE TABLE ${table} (id int PRIMARY KEY, n int); INSERT INTO ${table} VALUES (1, 0), (2, 0), (3, 0)`,
+    );
+  const valuesOf = async (table: string) =>
+    (await server.query(`SELECT n FROM ${table} ORDER BY id`)).map(({ n }) => n).join();
+
+  test('takes a repaired statement and a new password, and is known in a new folder', async () => {
+    const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
+    await create('a');
+    const call = (place: typeof cluster, password: string, value: string, ...flags: readonly string[]) =>
+      place.polaris('run', 'sql', ...wordsOf(fieldsOf('a', password, value)), ...flags);
+    const failed = await call(cluster, 'first', '1 + 0 / (3 - id)', '--option', 'maxAttempts=1');
+    expect([failed.exit, await valuesOf('a')]).toEqual([3, '1,1,0']);
+    expect((await call(cluster, 'second', '5')).stderr).toMatch(/in statement; nothing ran.*--amend/);
+    const amended = await call(cluster, 'second', '5', '--amend');
+    expect(lastLine(amended.stderr)).toMatch(/^Verified: .*; changed on the way: statement from \w{6} to \w{6} \(job/);
+    const repeated = [await call(cluster, 'third', '5'), await call(folder, 'fourth', '5', '--amend')];
+    expect(repeated.map((ended) => [ended.exit, idIn(ended)])).toEqual([0, 0].map((exit) => [exit, idIn(failed)]));
+    expect((await call(cluster, 'second', '7', '--amend')).stderr).toMatch(/no unfinished job/);
+    expect(await valuesOf('a')).toBe('1,1,5');
+  });
+
+  test('with the key of an earlier release is found with another password, and by its fence', async () => {
+    const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
+    await create('b');
+    const metadata = fieldsOf('b', 'first', '1');
+    const id = formerKeyOf({ name: 'sql', metadata }, null);
+    await cluster.polaris('job', 'submit', 'sql', ...wordsOf(metadata), '--id', id, '--wait');
+    expect(idIn(await cluster.polaris('run', 'sql', ...wordsOf(fieldsOf('b', 'second', '1'))))).toBe(id);
+    const { stderr } = await folder.polaris('run', 'sql', ...wordsOf(metadata));
+    expect([stderr, await valuesOf('b')]).toEqual([expect.stringContaining('has the progress of this'), '1,1,1']);
+  });
 });
