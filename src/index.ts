@@ -6,6 +6,7 @@
  *   cluster.
  */
 
+export type { CompareRequest, ComparisonJson } from './api/reuse.ts';
 export type { AuditJson } from './api/audit.ts';
 export type { CacheJson, ClusterStatus, DiskJson, WorkerJson } from './api/cluster.ts';
 export type { CodeJson, VersionRangeJson } from './api/code.ts';

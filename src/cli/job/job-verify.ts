@@ -74,12 +74,19 @@ function fieldsOf(verified: VerifyJson): readonly (readonly [string, string])[] 
     ...skippedLines(verified).map((line) => ['skipped', line] as const),
     ['reexecuted', again.length === 0 ? 'none' : `${again.slice(0, RANGES_SHOWN).join(' ')}${more}`],
     ...(verified.isOpenEnded === true ? [['end', 'open: more rows can come'] as const] : []),
+    ...reusedFields(verified),
     ...ranFields(verified),
     ...(verified.fieldChanges === undefined ? [] : [['changed', plainText(fieldChangesText(verified))] as const]),
     ...sinkFields(verified),
     ['proof', proofText(verified)],
     ['claim', verified.claim],
   ];
+}
+
+function reusedFields({ reused }: VerifyJson): readonly (readonly [string, string])[] {
+  if (reused === undefined) return [];
+  const repeats = reused.reexecuted === 0 ? '' : `; up to ${reused.reexecuted} that it had begun ran again`;
+  return [['reused', `${reused.points} points of job ${reused.job}${repeats}`]];
 }
 
 function ranFields({ versions = [], codeChange }: VerifyJson): readonly (readonly [string, string])[] {

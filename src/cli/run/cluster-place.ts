@@ -10,11 +10,8 @@ import type { Settings } from '../terminal/config.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { INPUT_LABEL } from './earlier.ts';
 import { pauseIfPossible } from './job-start.ts';
-import { runsOfCluster } from './known-runs.ts';
+import { COMPARED_JOBS_MAX, runsOfCluster } from './known-runs.ts';
 import type { Engine, Place } from './place.ts';
-
-/** Of the newest jobs of a type, and of those over inputs of one name. A page takes milliseconds. */
-export const EARLIER_JOBS_MAX = 200;
 
 export async function clusterPlace(io: CliIo, settings: Settings): Promise<Place> {
   const client = await connect(io, settings);
@@ -45,8 +42,8 @@ export async function clusterPlace(io: CliIo, settings: Settings): Promise<Place
     runs: runsOfCluster(client),
     async earlierJobs({ request: { name }, source }) {
       const [named, recent] = await Promise.all([
-        client.list({ name, labels: { [INPUT_LABEL]: source ?? '' }, limit: EARLIER_JOBS_MAX }),
-        client.list({ name, limit: EARLIER_JOBS_MAX }),
+        client.list({ name, labels: { [INPUT_LABEL]: source ?? '' }, limit: COMPARED_JOBS_MAX }),
+        client.list({ name, limit: COMPARED_JOBS_MAX }),
       ]);
       // The jobs of earlier releases have no label.
       const others = recent.filter(({ labels, input }) => INPUT_LABEL in labels || isInputName(input?.dataset ?? ''));

@@ -11,7 +11,7 @@ import { countOf, plainText, pointsOf } from '../terminal/render.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from './amendments.ts';
 import { changedCodeError, hasOtherCode, isReplaceable } from './changed-code.ts';
 import type { Candidate, Obstacle } from './earlier.ts';
-import { nothingToAmend } from './find-run.ts';
+import { NOTHING_TO_AMEND } from './find-run.ts';
 import { keyOfJob } from './identity.ts';
 import type { Place } from './place.ts';
 import { targetOf } from './relatives.ts';
@@ -39,7 +39,7 @@ export async function withEarlierJob(place: Place, work: Work): Promise<Work> {
     const detail = `the last job of this command ended at ${removedAt}, and was cleaned up, so no row can be reused; nothing ran`;
     throw new PolarisError('RUN_REMOVED', detail);
   }
-  if (last === undefined && work.isAmend && !hasRun) throw nothingToAmend();
+  if (last === undefined && work.isAmend && !hasRun) throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
   if (last === undefined) return work;
   const isOwn = last === own && !isHandedOver && own.job.state !== 'cancelled';
   // The command's own job has its rules for other code and fields.

@@ -19,6 +19,7 @@ export function proofLine(job: JobJson, verified: VerifyJson, isStored = false):
   const notes = [
     ...doneBeforeNote(job),
     ...(verified.fieldChanges === undefined ? [] : [`; changed on the way: ${plainText(fieldChangesText(verified))}`]),
+    ...(!isStored && job.reused?.points === total ? ['; nothing ran now, all rows are from that job'] : []),
     ...(isStored ? [`; nothing ran now, the result is from ${job.finishedAt?.replace(/\.\d+Z$/, 'Z')}`] : []),
   ].join('');
   if (isProven(verified)) {
