@@ -6,7 +6,6 @@
  *   cluster.
  */
 
-export type { CompareRequest, ComparisonJson } from './api/reuse.ts';
 export type { AuditJson } from './api/audit.ts';
 export type { CacheJson, ClusterStatus, DiskJson, WorkerJson } from './api/cluster.ts';
 export type { CodeJson, VersionRangeJson } from './api/code.ts';
@@ -21,6 +20,7 @@ export type {
   RangeJson,
   RangesJson,
   ResultInfoJson,
+  ReusedJson,
   ScheduleJson,
   TrialJson,
   VerifyJson,
@@ -29,6 +29,7 @@ export type { LimitFields, LimitUseJson, NamedLimitJson } from './api/limits.ts'
 export type { NamespaceJson } from './api/namespaces.ts';
 export type { OutputLineJson } from './api/output-lines.ts';
 export type { PartitionJson } from './api/partitions.ts';
+export type { CompareRequest, ComparisonJson } from './api/reuse.ts';
 export type { AppendJson, ColumnChangeJson, StreamJson } from './api/streams.ts';
 export type { TableReading } from './api/table-reading.ts';
 export type { TokenJson } from './api/tokens.ts';

@@ -1,6 +1,8 @@
 /**
  * What clients and nodes agree on about the reuse of rows.
  */
+import type { Json } from '../base/types.ts';
+import { partOf } from './job-fields.ts';
 import type { JobJson } from './jobs.ts';
 
 /** A comparison reads both inputs and copies the answers, at about a million rows a second. */
@@ -34,15 +36,24 @@ export function isActive({ state, progress }: JobJson): boolean {
   return state === 'pending' || state === 'running' || progress.leased > 0;
 }
 
+/** Whether a job is unfinished, and no later one has taken over its rows. */
+export function isContinuable(job: JobJson): boolean {
+  return isUnfinished(job) && job.continuedBy === undefined;
+}
+
 interface Calling {
   readonly name: string;
-  readonly metadata?: unknown;
+  readonly metadata?: Json | undefined;
   readonly options?: { readonly delivery?: unknown } | undefined;
 }
 
-/** Whether a job says that a second call for a row would do harm: it is not at-least-once, or sends other requests than GET. */
+/** Whether a job is known to do harm if its rows run twice. */
 export function hasEffects({ name, metadata, options }: Calling): boolean {
-  if ((options?.delivery ?? 'at-least-once') !== 'at-least-once') return true;
-  const { method, body } = (metadata ?? {}) as { readonly method?: unknown; readonly body?: unknown };
-  return name === 'http' && (method ?? (body === undefined ? 'GET' : 'POST')) !== 'GET';
+  if (name === 'sql') return partOf(metadata, ['statement']) !== undefined || sendsChanges(partOf(metadata, ['http']));
+  return (options?.delivery ?? 'at-least-once') !== 'at-least-once' || (name === 'http' && sendsChanges(metadata));
+}
+
+function sendsChanges(http: Json | undefined): boolean {
+  const method = partOf(http, ['method']) ?? (partOf(http, ['body']) === undefined ? 'GET' : 'POST');
+  return method !== 'GET' && method !== 'HEAD';
 }

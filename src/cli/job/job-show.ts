@@ -194,7 +194,9 @@ function fieldsOf(job: JobJson, coloured: boolean): readonly (readonly [string, 
     ...(job.points === undefined ? [] : [['points', job.points] as const]),
     ...(job.input === null ? [] : [inputField(job.input)]),
     ...(job.stream === undefined ? [] : [streamField(job.stream)]),
-    ...(job.reused === undefined ? [] : [['reused', `${pointsOf(job.reused.points)} of job ${job.reused.job}`] as const]),
+    ...(job.reused === undefined
+      ? []
+      : [['reused', `${pointsOf(job.reused.points)} of job ${job.reused.job}`] as const]),
     ...(job.continuedBy === undefined ? [] : [['continued by', job.continuedBy] as const]),
     ['state', renderState(job, coloured)],
     ['run', String(job.run)],

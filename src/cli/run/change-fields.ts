@@ -3,6 +3,7 @@
  */
 import type { FieldDifference } from '../../api/job-fields.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { isContinuable } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { hasMaskedPassword } from '../../base/secrets.ts';
 import { plainText } from '../terminal/render.ts';
@@ -17,7 +18,6 @@ import {
   wishesOf,
 } from './amendments.ts';
 import type { Call } from './place.ts';
-import { isUnfinished } from './relatives.ts';
 
 /**
  * It comes before the retry or the resume, so that no row which is left runs with the old fields.
@@ -36,7 +36,7 @@ export async function changeFields({ io, place, engine, work }: Call, job: JobJs
   const wished = new Set(namesOf(wishesOf(job, request)));
   const isWished = (one: FieldDifference): boolean =>
     wished.has(one.path.join('.')) && (!needsConsent(one) || (adopted !== undefined && one.kind === 'tokens'));
-  if (!isUnfinished(job)) {
+  if (!isContinuable(job)) {
     const isUnchecked = all.some((one) => one.path.at(-1) === 'expect' && isWished(one));
     if (isUnchecked) printWarnings(io, { warnings: ['the job has ended, so this "expect" has checked no answer'] });
     return;

@@ -26,7 +26,8 @@ export async function withEarlierJob(place: Place, work: Work): Promise<Work> {
   const own = newestFirst.find(({ job }) => keyOfJob(job) === key);
   const isHandedOver = own?.job.continuedBy !== undefined;
   // The directory of a run proves nothing, since a crash may have left it without a job.
-  const hasRun = own !== undefined || (place.scope === null ? place.runs.isRemoved(key) : await place.runs.has(key, request.id));
+  const hasRun =
+    own !== undefined || (place.scope === null ? place.runs.isRemoved(key) : await place.runs.has(key, request.id));
   if (hasRun && !isReuse && !isHandedOver) return work;
   if (busy !== undefined) return besideBusy(work, busy);
 
@@ -50,7 +51,11 @@ export async function withEarlierJob(place: Place, work: Work): Promise<Work> {
   const isWanted =
     isHandedOver || (isReuse && (last.isSameSource || last === own || !isUnfinished(last.job) || hasEffects(last.job)));
   if (isWanted && obstacle?.refusal != null) throw obstacle.refusal;
-  return { ...work, earlier: { ...last, isWanted, obstacle }, ...(hasRun && { startsAnew: true, isOutdated: true }) };
+  const earlier = { ...last, isWanted, obstacle };
+  if (!hasRun) return { ...work, earlier };
+  // A new job has the fields of the command, so it cannot have the key of a run that began with others.
+  const { adopted, ...rest } = work;
+  return { ...rest, key: adopted?.ownKey ?? key, earlier, startsAnew: true, isOutdated: true };
 }
 
 /** Lists on stdin are often the parts of one task, which run side by side. @throws PolarisError ALREADY_RUNNING */

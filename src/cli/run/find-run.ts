@@ -6,6 +6,7 @@
  */
 import { partOf } from '../../api/job-fields.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { hasEffects, isContinuable } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { countOf, plainText, pointsOf } from '../terminal/render.ts';
@@ -16,7 +17,7 @@ import { hasOtherCode, isReplaceable, replacesLastJob } from './changed-code.ts'
 import { RunFolder } from './folder/run-folder.ts';
 import { formerKeyOf, keyOfJob } from './identity.ts';
 import type { Place } from './place.ts';
-import { hasEffects, isUnfinished, type Relative, relativesOf } from './relatives.ts';
+import { type Relative, relativesOf } from './relatives.ts';
 import type { Work } from './work.ts';
 
 export const NOTHING_TO_AMEND =
@@ -44,11 +45,12 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
   const removed = [key, formerKey].find((one) => runs.isRemoved(one));
   if (removed !== undefined) return { ...work, key: removed };
 
-  const unfinished = relatives.filter(({ job }) => isUnfinished(job));
+  const unfinished = relatives.filter(({ job }) => isContinuable(job));
   const [nearest] = unfinished;
   if (nearest === undefined) {
     // The command may have a job with another input. The database of a backfill may know the job, and check-fence.ts asks it.
-    if (isAmend && request.name !== 'sql' && work.source === null) throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
+    if (isAmend && request.name !== 'sql' && work.source === null)
+      throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
     return { ...work, isUnknown: true };
   }
   if (canAmend(nearest)) {
@@ -71,7 +73,7 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
 
 function isSameJob({ job, wishes, changes }: Relative): boolean {
   if (changes.length > 0) return false;
-  if (isUnfinished(job)) return wishes.every((wish) => isAmendable(job, wish));
+  if (isContinuable(job)) return wishes.every((wish) => isAmendable(job, wish));
   // Reading all rows once more is what another `expect` asks for.
   return hasEffects(job) || !wishes.some(({ path }) => path.at(-1) === 'expect');
 }

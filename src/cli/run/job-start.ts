@@ -21,13 +21,13 @@ import { refuseSecondBackfill, type Standing, standingOf, takenOver, withRunMark
 import { tableOf } from './backfills.ts';
 import { changedCodeError, hasOtherCode, isReplaceable } from './changed-code.ts';
 import { continueJob, waitsForOthers } from './continue-job.ts';
+import { RUN_LABEL } from './identity.ts';
 import type { Call, Engine, Start } from './place.ts';
 import { defaultOptions } from './program-defaults.ts';
 import { renewProgramLabel } from './run-labels.ts';
 import { submitAfterEarlier } from './take-over.ts';
 import type { Work } from './work.ts';
 
-const RUN_LABEL = 'polaris-run';
 /** Older jobs of a command are open only after a crash during `--again`, but a backfill has one for each of its databases. */
 const JOBS_SEEN = 1_000;
 /** The ids of the jobs of one command end alike, so a job to which the label was copied does not pass for one of them. */

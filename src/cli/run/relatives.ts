@@ -4,8 +4,10 @@
  * Nothing says for certain whether a command repairs an earlier one or is the next step over the same file. So a relative must use
  * the same service, table, program or function, and it only stands in the way if repeating its rows would repeat effects.
  */
+
 import { type FieldDifference, type Fields, isFields, partOf } from '../../api/job-fields.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { hasEffects } from '../../api/reuse.ts';
 import { hasMaskedPassword } from '../../base/secrets.ts';
 import type { Json } from '../../base/types.ts';
 import { isFunction } from '../../state/model/job-code.ts';
@@ -59,22 +61,6 @@ function relativeOf(work: Compared, namespace: string | undefined, job: JobJson)
   const isKnown = ['http', 'sql', 'exec'].includes(job.name) || isFunction(job.code);
   const repeatsEffects = hasEffects(job) && hasEffects({ ...job, metadata: request.metadata ?? {} });
   return { job, wishes, changes, isCertain, isInTheWay: isKnown && isSameTarget && repeatsEffects };
-}
-
-/** Failed and uncertain rows count, also after the end of the job. */
-export function isUnfinished({ state, progress }: JobJson): boolean {
-  return state !== 'cancelled' && (state !== 'done' || progress.failed + progress.uncertain > 0);
-}
-
-/** Whether the job is known to do harm if its rows run twice. */
-export function hasEffects({ name, metadata, options }: JobJson): boolean {
-  if (name === 'sql') return partOf(metadata, ['statement']) !== undefined || sendsChanges(partOf(metadata, ['http']));
-  return options.delivery !== 'at-least-once' || (name === 'http' && sendsChanges(metadata));
-}
-
-function sendsChanges(http: Json | undefined): boolean {
-  const method = partOf(http, ['method']) ?? (partOf(http, ['body']) === undefined ? 'GET' : 'POST');
-  return method !== 'GET' && method !== 'HEAD';
 }
 
 /** The plan of a backfill is added before its submit is stored. */

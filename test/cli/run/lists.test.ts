@@ -4,12 +4,8 @@ import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
-import { changedInputWarning } from '../../../src/cli/run/changed-input.ts';
 import { isOwnPath } from '../../../src/cli/run/folder/own-paths.ts';
-import { RunFolder, thisProcess } from '../../../src/cli/run/folder/run-folder.ts';
-import { processIo } from '../../../src/cli/terminal/io.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { ID, jobOf } from '../fake-io.ts';
 import { Call, lastLine } from './calls.ts';
 
 const RUN = `'${process.execPath}' '${PROGRAM}' run`;
@@ -29,7 +25,7 @@ test('the own state does not change a list, and a new file does so with a warnin
   expect(readFileSync(join(top, 'seen'), 'utf8')).toBe('./a\n./b\n./b\n');
 
   const [id] = /job [\da-f-]{36}/.exec(lastLine(first)) ?? [];
-  expect(await call('c')).toMatch(new RegExp(`all rows run again.* ${id}, which failed with 1 of 2 .*\nStarted: `));
+  expect(await call('c')).toMatch(new RegExp(`all 3 rows run; ${id} had done 1 of them, and --reuse .*\nStarted: `));
 });
 
 test('a run over a range leaves stdin to the next command', async () => {
@@ -68,28 +64,6 @@ test('the own state is recognised in any spelling, and nothing else is', () => {
     '\0/.polaris',
   ];
   expect([...own, ...other].filter((value) => isOwnPath(value, dir))).toEqual(own);
-});
-
-test('only the last run of the same command is named, and only if it is unfinished', async () => {
-  const folder = new RunFolder(testDirectory());
-  folder.create();
-  const add = (createdAt: number, command: string, state: 'running' | 'failed' | 'done'): string => {
-    const id = `${createdAt}${ID.slice(1)}`;
-    folder.createRun(id);
-    folder.write(id, 'run.json', { note: null, command, createdAt });
-    folder.write(id, 'jobs.json', { jobs: [jobOf({ id, state })] });
-    return id;
-  };
-  const warning = () => changedInputWarning(processIo(), folder, { id: 'new', command: 'same' });
-
-  add(1, 'other', 'failed');
-  expect(await warning()).toBeNull();
-  const stopped = add(2, 'same', 'running');
-  expect(await warning()).toContain(`job ${stopped}, which stopped`);
-  folder.write(stopped, 'node.json', { ...thisProcess(), url: '', token: '', isWorking: true });
-  expect(await warning()).toContain(`process ${process.pid} still works`);
-  add(3, 'same', 'done');
-  expect(await warning()).toBeNull();
 });
 
 test('the fields of a type of --jobs have the types of its schema', async () => {
