@@ -7,16 +7,16 @@
  * Invariant: none of these values has a credential, or is derived from one that is recognised.
  */
 import { derivedId } from '../base/derived-id.ts';
-import { withoutPasswordFields } from '../base/secrets.ts';
 import type { Json } from '../base/types.ts';
 import { canonicalJson } from '../state/model/job-spec.ts';
+import { type Fields, fieldDifferences, maskedAt, withoutCredentials } from './job-fields.ts';
 
 /** A table of one database, as two hashes. One survives a restart of the server, and the other one another name of its host. */
 export type DatabaseMark = { readonly address: string; readonly server: string };
 
 /** What tells the commands over one table apart. */
 export type CommandMark = {
-  /** The key of the run. */
+  /** The key that the command has by itself. */
   readonly key: string;
   /** A hash of the range or the points that the command names. */
   readonly range: string;
@@ -40,6 +40,8 @@ export type RunMark = CommandMark & {
 };
 
 export type FenceQuestion = CommandMark & {
+  /** The key of the run that it continues, and the one that older releases gave it. */
+  readonly otherKeys: readonly string[];
   /** As `fieldsHash` gives it. */
   readonly fields: string;
   /** The jobs of the command that the folder or cluster has, newest first. */
@@ -68,6 +70,8 @@ export type FenceAnswer = {
   readonly own: RecordedJob | null;
   /** The newest job of the table, if it is unfinished and belongs to another command. */
   readonly other: RecordedJob | null;
+  /** A job that has a key of the command as its id, and progress without a plan. */
+  readonly planless: string | null;
   /** The largest owner of any job of the table, and the largest epoch of `own`. */
   readonly ownerMax: number;
   readonly epochMax: number;
@@ -94,13 +98,19 @@ export function isSameDatabase(one: DatabaseMark, other: DatabaseMark): boolean 
   return one.address === other.address || one.server === other.server;
 }
 
-/** Stands for what a backfill does with a row. Headers, passwords, time-outs and speed do not count. */
+/** Fields that say where a backfill runs, and which checks it may fail. */
+const NOT_OF_ROWS = ['url', 'table', 'fenceSchema', 'allow'];
+/** A mask would make two statements look alike. */
+const SQL_FIELDS = ['select', 'statement', 'check'];
+
+/** Stands for what a backfill does with a row. Passwords, tokens, time-outs and speed do not count. */
 export function fieldsHash(metadata: object): string {
-  const { select, statement, check, key, session, http, command, transform, chunk, params } = metadata as Fields;
-  const { url, method, body, each, result, chunk: rows } = (http ?? {}) as Fields;
-  const step = withoutPasswordFields({ session, url, method, body, each, result, rows, command, transform, params });
-  const parts: Json = JSON.parse(JSON.stringify({ select, statement, check, key, chunk, step }));
+  const fields = metadata as Fields;
+  const parts = fieldDifferences('sql', fields['http'] === undefined ? {} : { http: {} }, fields)
+    .filter(({ kind, path: [field = ''] }) => kind === 'work' && !NOT_OF_ROWS.includes(field))
+    .map(({ path, after = null }): Json => {
+      const value = SQL_FIELDS.includes(path.join('.')) ? after : maskedAt(path, withoutCredentials(after));
+      return [path, value ?? null];
+    });
   return derivedId('fields of a backfill', canonicalJson(parts));
 }
-
-type Fields = { readonly [field: string]: Json };

@@ -27,6 +27,8 @@ export const INTERNAL_NAMES: readonly string[] = [
   `ARCHIVE_BYTES_MAX ARCHIVE_HEADER_BYTES_MAX CHECK_ANSWER_BYTES_MAX FILE_NAME_BYTES_MAX LABEL_LENGTH_MAX SETTABLE_MAX`,
   // The series of a function's calls, and its values.
   'FAILURES_PER_REPORT_MAX SERIES_CALLS_MAX SERIES_GROWTH_MAX',
+  // The jobs of a command that are named to its database, which finds the others by their records.
+  'JOBS_ASKED_MAX',
   // Repeats of a client, after which it reports the error.
   'MAP_IDS_MAX CODE_UPLOADS_MAX',
   // The Python client repeats these of the TypeScript one.

@@ -34,11 +34,12 @@ export function answerQuestion(metadata: SqlMetadata, question: FenceQuestion): 
   return withSession(place, async (session) => {
     const table = await tableHash(session, metadata.table);
     const database = await databaseMark(session, address, table);
-    const nothing = { database, held: null, own: null, other: null, ownerMax: 0, epochMax: 0 };
+    const nothing = { database, held: null, own: null, other: null, planless: null, ownerMax: 0, epochMax: 0 };
     const asked = { session, place, question };
     const read = async (): Promise<FenceAnswer> => ({
       database,
       held: await firstHeld(asked, table, database),
+      planless: await planless(asked),
       ...(await recorded(asked, table)),
     });
     return transaction(session, LIMITS, read).catch((thrown) => {
@@ -51,7 +52,12 @@ export function answerQuestion(metadata: SqlMetadata, question: FenceQuestion): 
 
 /** @throws Error unless the metadata leads to the database of that job, or to one that has its fence */
 export async function checkDatabaseOf(metadata: SqlMetadata, run: RunMark): Promise<void> {
-  const { database, held } = await answerQuestion(metadata, { ...run, fields: '', jobs: [{ id: run.job, run }] });
+  const { database, held } = await answerQuestion(metadata, {
+    ...run,
+    otherKeys: [],
+    fields: '',
+    jobs: [{ id: run.job, run }],
+  });
   if (held !== null || isSameDatabase(database, run.database)) return;
   throw new Error(
     `the url now leads to another database than that of job ${run.job}; set the variables that it ran with`,
@@ -77,12 +83,25 @@ async function firstHeld({ session, place, question }: Asked, table: string, dat
   return null;
 }
 
-async function recorded(asked: Asked, table: string): Promise<Omit<FenceAnswer, 'database' | 'held'>> {
+function keysOf({ key, otherKeys }: FenceQuestion): readonly string[] {
+  return [...new Set([key, ...otherKeys])];
+}
+
+async function planless({ session, place, question }: Asked): Promise<string | null> {
+  for (const id of keysOf(question)) {
+    const found = await locateFence(session, place, id);
+    if ((await progressOf(session, found, id)) === null) continue;
+    if (!(await (await RunRecords.open(session, found))?.ofJob(id))) return id;
+  }
+  return null;
+}
+
+async function recorded(asked: Asked, table: string): Promise<Omit<FenceAnswer, 'database' | 'held' | 'planless'>> {
   const { session, question } = asked;
   const place = await locateFence(session, asked.place, question.key);
   const records = (await (await RunRecords.open(session, place))?.ofTable(table)) ?? [];
   const isOwn = ({ key, range, fields, isAmended }: RunRecord): boolean =>
-    key === question.key || (isAmended === true && fields === question.fields && range === question.range);
+    keysOf(question).includes(key) || (isAmended === true && fields === question.fields && range === question.range);
   const [own, newest] = [
     await firstBegun({ ...asked, place }, records.filter(isOwn)),
     await firstBegun({ ...asked, place }, records),

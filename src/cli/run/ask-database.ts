@@ -13,8 +13,8 @@ import type { JobJson } from '../../api/jobs.ts';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
-import type { CliClient } from '../terminal/io.ts';
-import type { Work } from './work.ts';
+import { formerKeyOf, keyOf } from './identity.ts';
+import type { Call } from './place.ts';
 
 /** The fields that lead to the table and its fence. */
 const PLACE_FIELDS = ['url', 'session', 'table', 'fenceSchema'];
@@ -25,22 +25,20 @@ const OLDER_REFUSAL =
   /^(?:NOT_UNDERSTOOD|BAD_METADATA|BAD_OPTION|BAD_RANGE|BAD_REQUEST|UNKNOWN_JOB_TYPE):|needs a "statement"/;
 
 /** Null if the cluster cannot ask. @param known newest first @throws PolarisError BAD_PLAN if the database cannot be reached */
-export async function askDatabase(
-  client: CliClient,
-  work: Work,
-  known: readonly JobJson[],
-): Promise<FenceAnswer | null> {
+export async function askDatabase(call: Call, known: readonly JobJson[]): Promise<FenceAnswer | null> {
+  const { place, engine, work } = call;
   const fields = work.request.metadata ?? {};
   const jobs = known.slice(0, JOBS_ASKED_MAX).map((job) => {
     const run = runMarkOf(job);
     return { id: job.id, run: run && { origin: run.origin, database: run.database } };
   });
-  const ask: FenceQuestion = { ...commandMarkOf(work), fields: fieldsHash(fields), jobs };
-  const place = Object.fromEntries(Object.entries(fields).filter(([field]) => PLACE_FIELDS.includes(field)));
-  const metadata = { ...place, planned: { points: 'plain', ask: ask as Json } };
+  const otherKeys = [work.key, formerKeyOf(work.request, work.content, place.scope?.namespace)];
+  const ask: FenceQuestion = { ...commandMarkOf(call), otherKeys, fields: fieldsHash(fields), jobs };
+  const given = Object.fromEntries(Object.entries(fields).filter(([field]) => PLACE_FIELDS.includes(field)));
+  const metadata = { ...given, planned: { points: 'plain', ask: ask as Json } };
   try {
     // The preflight of a dry run is never postponed, not even for an approval.
-    await client.submit({ name: 'sql', metadata, options: { dryRun: true } });
+    await engine.client.submit({ name: 'sql', metadata, options: { dryRun: true } });
     return null;
   } catch (thrown) {
     if (!(thrown instanceof PolarisError)) throw thrown;
@@ -50,10 +48,10 @@ export async function askDatabase(
   }
 }
 
-export function commandMarkOf({ key, request }: Work): CommandMark {
+export function commandMarkOf({ place, work: { request, content } }: Call): CommandMark {
   const { start = null, end = null, points = null, metadata = {}, options = {}, code } = request;
   return {
-    key,
+    key: keyOf(request, content, place.scope?.namespace),
     range: derivedId('range of a backfill', JSON.stringify([start, end, points])),
     code: code?.version ?? null,
     isFenced: metadata['statement'] !== undefined && (options.delivery ?? 'exactly-once') === 'exactly-once',

@@ -2,7 +2,7 @@
  * What its database adds to the start of a command of `sql`: which of its jobs count, and the mark with which a job is submitted.
  */
 import { randomInt } from 'node:crypto';
-import { type FenceAnswer, type RecordedJob, type RunMark, runMarkOf } from '../../api/backfill-run.ts';
+import { type FenceAnswer, fieldsHash, type RecordedJob, type RunMark, runMarkOf } from '../../api/backfill-run.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
@@ -14,6 +14,7 @@ import { askDatabase, commandMarkOf } from './ask-database.ts';
 import { refuseUnfinished, tableOf } from './backfills.ts';
 import { chooseJob, isOf } from './database-jobs.ts';
 import type { Call, Start } from './place.ts';
+import { isUnfinished } from './relatives.ts';
 
 /** The jobs of a command, as the database that it reaches divides them. */
 export interface Standing {
@@ -42,7 +43,7 @@ export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<
   const { io, engine, work } = call;
   const unasked = { newest: jobs[0], known: jobs, elsewhere: [], lost: null, answer: null };
   if (work.request.name !== 'sql') return unasked;
-  let answer = await askDatabase(engine.client, work, jobs);
+  let answer = await askDatabase(call, jobs);
   if (answer === null) {
     const warning = 'this cluster cannot ask the database whether it has the job; polaris job verify --sink does';
     if (jobs[0]?.state === 'done' && !work.isAgain) printWarnings(io, { warnings: [warning] });
@@ -55,7 +56,7 @@ export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<
       : await shown(engine.client, answer.own.job);
   const all =
     named === null ? jobs : [named, ...jobs].sort((one, other) => other.createdAt.localeCompare(one.createdAt));
-  if (named !== null) answer = (await askDatabase(engine.client, work, all)) ?? answer;
+  if (named !== null) answer = (await askDatabase(call, all)) ?? answer;
   const { database, held } = answer;
   const choice = work.isAgain ? null : chooseJob(all, answer);
   const chosen = choice?.kind === 'known' ? choice.job : undefined;
@@ -83,6 +84,15 @@ function shown(client: CliClient, id: string): Promise<JobJson | null> {
   });
 }
 
+/** A command with changed fields finds its run by the newest job, which may be that of another database. */
+export function inThisDatabase(call: Call, { elsewhere }: Standing, job: JobJson): Call {
+  const { adopted, isAmend, request } = call.work;
+  if (adopted === undefined || !elsewhere.some(({ id }) => id === adopted.job)) return call;
+  const fits =
+    (isAmend && isUnfinished(job)) || fieldsHash(job.metadata as object) === fieldsHash(request.metadata ?? {});
+  return fits ? { ...call, work: { ...call.work, adopted: { ...adopted, job: job.id } } } : call;
+}
+
 /** Before a new job. @throws PolarisError WRONG_STATE if the folder, the cluster or the database has an unfinished one of its table */
 export async function refuseSecondBackfill({ place, work }: Call, { answer, elsewhere }: Standing): Promise<void> {
   const table = tableOf(work.request);
@@ -108,19 +118,14 @@ export async function refuseSecondBackfill({ place, work }: Call, { answer, else
 }
 
 /** The request for the job `id`, with its mark. */
-export function withRunMark(
-  { place, work }: Call,
-  { answer, lost }: Standing,
-  id: string,
-  request: Submission,
-): Submission {
+export function withRunMark(call: Call, { answer, lost }: Standing, id: string, request: Submission): Submission {
   if (answer === null) return request;
   const { database, ownerMax, epochMax } = answer;
   // Two machines that submit to one cluster at the same time must submit the same job.
-  const random = place.scope === null ? randomInt(EPOCH_STEP) : 0;
+  const random = call.place.scope === null ? randomInt(EPOCH_STEP) : 0;
   const owner = (lost === null ? ownerMax + 1 : Math.max(ownerMax, epochMax) + EPOCH_STEP) + random;
   const origin = lost?.origin ?? `${database.address}-${owner}`;
-  const run: RunMark = { ...commandMarkOf(work), job: id, database, origin, owner, ...(lost && { isTakeover: true }) };
+  const run: RunMark = { ...commandMarkOf(call), job: id, database, origin, owner, ...(lost && { isTakeover: true }) };
   const given = request.metadata?.['planned'] as { readonly [field: string]: Json } | undefined;
   return { ...request, metadata: { ...request.metadata, planned: { points: 'plain', ...given, run } } };
 }
@@ -141,5 +146,6 @@ export async function takenOver(
   );
   engine.startWork();
   const ended = await engine.client.wait(job.id, { signal, untilStalled: true, timeoutMs: CONFIRM_MS });
-  return { job: ended, how: ended.state === 'done' ? 'stored' : 'continued', retried: 0 };
+  if (ended.state !== 'done') return { job: ended, how: 'continued', retried: 0 };
+  return { job: { ...ended, finishedAt: doneAt ?? ended.finishedAt }, how: 'stored', retried: 0 };
 }

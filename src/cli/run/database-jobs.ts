@@ -43,6 +43,7 @@ export function chooseJob(known: readonly JobJson[], answer: FenceAnswer): Choic
     const namesake = known.find(({ id }) => id === own.job);
     if (namesake === undefined || runMarkOf(namesake)?.origin !== own.origin) return takeover(own, namesake);
   }
+  if (job === undefined && answer.planless !== null) throw planlessError(answer.planless);
   if (job === undefined) return withoutMarks(known);
   if (!hasFence(job) || isUnbegun) return { kind: 'known', job };
   const done = isHeld ? held.done : 0;
@@ -95,6 +96,13 @@ function withoutMarks(known: readonly JobJson[]): Choice {
     : 'its url leaves the database to the environment, and the job has no record of it';
   throw refusal(
     `job ${job.id} belongs to this command, but ${why}; nothing ran. If no row here has its change, ${AGAIN}`,
+  );
+}
+
+export function planlessError(id: string): PolarisError {
+  return refusal(
+    `the database has the progress of this backfill (job ${id}) without its plan, and its record is not here. ` +
+      `Repeat the command in the folder or on the cluster where it began, or ${AGAIN} once more`,
   );
 }
 

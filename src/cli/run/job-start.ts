@@ -16,10 +16,18 @@ import type { Submission } from '../job/job-request.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { countOf, pointsOf } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
-import { refuseSecondBackfill, type Standing, standingOf, takenOver, withRunMark } from './backfill-start.ts';
+import {
+  inThisDatabase,
+  refuseSecondBackfill,
+  type Standing,
+  standingOf,
+  takenOver,
+  withRunMark,
+} from './backfill-start.ts';
 import { tableOf } from './backfills.ts';
 import { changedCodeError, hasOtherCode, isReplaceable } from './changed-code.ts';
 import { continueJob, waitsForOthers } from './continue-job.ts';
+import { planlessError } from './database-jobs.ts';
 import type { Call, Engine, Start } from './place.ts';
 import { defaultOptions } from './program-defaults.ts';
 import type { Work } from './work.ts';
@@ -41,7 +49,7 @@ export async function startJob(call: Call): Promise<Start> {
   if (newest !== undefined && !work.isAgain) {
     if (!hasOtherCode(newest, work.request)) {
       await cancelOpen(io, client, older);
-      return continueJob(call, newest);
+      return continueJob(inThisDatabase(call, standing, newest), newest);
     }
     // `--id` names the one job that the command may have.
     const mayReplace = work.request.id === undefined && isReplaceable(newest, place.scope === null);
@@ -99,12 +107,7 @@ async function submitNew(call: Call, standing: Standing): Promise<JobJson> {
   } catch (thrown) {
     if (!(thrown instanceof PolarisError && isEarlierProgress(thrown.detail))) throw thrown;
     if (isAgain) return submit(laterId(key));
-    throw new PolarisError(
-      'WRONG_STATE',
-      `the database has the progress of this backfill (job ${id}) without its plan, and its record is not here. ` +
-        'Repeat the command in the folder or on the cluster where it began, or add --again to run it over all rows once more',
-      { cause: thrown },
-    );
+    throw planlessError(id);
   }
 }
 

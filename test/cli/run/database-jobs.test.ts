@@ -42,6 +42,7 @@ function choice(known: readonly JobJson[], answer: Partial<FenceAnswer>): string
       held: null,
       own: null,
       other: null,
+      planless: null,
       ownerMax: 0,
       epochMax: 0,
       ...answer,
@@ -65,6 +66,7 @@ test.each<[string, readonly JobJson[], Partial<FenceAnswer>, RegExp]>([
   ['a restore to before --again', [job('b', HERE, 100), job('a', HERE, 100)], has('a', 100), /job b.*restored/],
   ['a job that has not begun', [job('b', HERE, 0)], { ...has('a', 100), held: null }, /^job b/],
   ['a lost folder', [], { ...has('a', 40), held: null }, /^takeover/],
+  ['a lost folder of an older release', [], { planless: 'a' }, /without its plan/],
   ['a lost folder and other code', [], { ...has('a', 40, { obstacle: 'code' }), held: null }, /other code/],
   [
     'the same id with another plan',
@@ -87,7 +89,7 @@ test('the hash of the fields follows the statement, and no credential', () => {
       url: `postgres://app:${secret}@db/shop`,
       statement,
       params: { apiKey: secret },
-      http: { url: `https://api/embed?api_key=${secret}`, headers: { 'X-Own': secret } },
+      http: { url: `https://api/embed?api_key=${secret}`, headers: { 'X-Auth': secret } },
     });
   expect(hashWith('Hunter2-one')).toBe(hashWith('Hunter2-two'));
   expect(hashWith('Hunter2-one')).not.toBe(hashWith('Hunter2-one', 'DELETE'));

@@ -54,7 +54,7 @@ describeEach(ALL_SERVERS, (server) => {
   }
 
   function ask(metadata: SqlMetadata, key = metadata.table) {
-    return answerQuestion(metadata, { ...command(key), fields: fieldsHash(metadata), jobs: [] });
+    return answerQuestion(metadata, { ...command(key), otherKeys: [], fields: fieldsHash(metadata), jobs: [] });
   }
 
   /** As a submit of `polaris run` does. The job has the name of its table. */
