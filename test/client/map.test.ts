@@ -133,8 +133,8 @@ from polarisd import PolarisClient, mapping
 from polarisd.code.archive import pack
 polaris, old = PolarisClient(${JSON.stringify(urls()[0])}), pack("f.py:f")
 def start(archive, **options):
-    fields = {"metadata": {"map": True, "python": "absent"}, "labels": {}, "options": options}
-    return mapping.start(polaris, archive, ["0", "1"], fields, False)
+    fields = {"metadata": {"map": True, "python": "absent"}, "title": None, "labels": {}, "options": options}
+    return mapping.start(polaris, polaris._nodes, archive, ["0", "1"], fields, False, False)
 id = start(old)
 Path("f.py").write_text("def f(item): return 1")
 polaris.resume(id, code="f.py:f")
@@ -147,4 +147,47 @@ except Exception as error: print(error.code)`;
   const [python, ...flags] = barePython();
   const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
   expect(execFileSync(python, [...flags, '-c', program], { cwd, env, encoding: 'utf8' })).toBe('BAD_OPTION\n');
+});
+
+test('a corrected item runs alone, and with reuse only the items that the last call has not done', async () => {
+  const folder = project({
+    'twice.ts': `import { appendFileSync } from 'node:fs';
+      export default (item, { params, nonRetryable }) => {
+        if (item === 'bad') throw nonRetryable('bad');
+        appendFileSync(params.folder + '/calls', String(item));
+        return [item, item];
+      };`,
+  });
+  const call = async (items: readonly unknown[], reuse = false) => {
+    writeFileSync(join(folder, 'calls'), '');
+    const { answers } = await collect(connect().map(join(folder, 'twice.ts'), items, { params: { folder }, reuse }));
+    return { answers: answers.join(' '), calls: [...readFileSync(join(folder, 'calls'), 'utf8')].sort().join('') };
+  };
+  await call([1, 2, 'bad']);
+  expect(await call([1, 2, 3])).toEqual({ answers: '1,1 2,2 3,3', calls: '3' });
+  expect(await call([3, 4, 1, 1], true)).toEqual({ answers: '3,3 4,4 1,1 1,1', calls: '14' });
+  expect(await call([3, 4])).toEqual({ answers: '3,3 4,4', calls: '34' });
+});
+
+test('Python repairs and reuses the same way', needs('python3'), () => {
+  const cwd = project({
+    'f.py': 'def f(item, context):\n    open(context.params["log"], "a").write(str(item))\n    return 10 // item\n',
+  });
+  const program = `
+from pathlib import Path
+from polarisd import PolarisClient, RowFailed
+polaris, log = PolarisClient(${JSON.stringify(urls()[0])}), Path("calls").resolve()
+def call(rows, **more):
+    log.write_text("")
+    answers = list(polaris.map("f.py:f", rows, params={"log": str(log)}, options={"maxAttempts": 1}, **more))
+    print(answers, "".join(sorted(log.read_text())))
+try: call([1, 2, 0])
+except RowFailed: pass
+call([1, 2, 5])
+call([5, 3, 1], reuse=True)`;
+  const [python, ...flags] = barePython();
+  const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
+  expect(execFileSync(python, [...flags, '-c', program], { cwd, env, encoding: 'utf8' })).toBe(
+    '[10, 5, 2] 5\n[2, 3, 10] 3\n',
+  );
 });

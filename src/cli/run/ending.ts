@@ -18,7 +18,10 @@ import type { Call, Interruption, Start } from './place.ts';
 import { isProven, proofLine } from './proof.ts';
 
 /** For a job that has ended or paused itself. */
-export async function conclude(call: Call, { job, isWritten }: Followed, { how }: Start): Promise<number> {
+export async function conclude(call: Call, followed: Followed, start: Start): Promise<number> {
+  const [{ isWritten }, { how }] = [followed, start];
+  // The database of a backfill may know an earlier end than the job that has taken it over.
+  const job = how === 'stored' ? { ...followed.job, finishedAt: start.job.finishedAt } : followed.job;
   const { io, engine, signal } = call;
   const say = (line: string): unknown => io.stderr.write(`${hint(io, line)}\n`);
   const verified = await engine.client.verify(job.id);

@@ -101,8 +101,10 @@ async function openEngine(
     cores,
     checkOpenedFiles: (job, moment) => warnOfOpenedFiles(io, id, job, moment),
     withEarlier: (earlier, use) => (earlier.run === id ? use(run.client) : run.withOther(earlier.run!, use)),
-    inherit: (earlier, jobId) =>
-      inheritOpenedFiles({ runId: earlier.run!, jobId: earlier.job.id }, { runId: id, jobId }),
+    async inherit({ job, run: runId }, jobId) {
+      await warnOfOpenedFiles(io, runId!, job, 'continued');
+      inheritOpenedFiles({ runId: runId!, jobId: job.id }, { runId: id, jobId });
+    },
     async finish(stopped) {
       await awaitNotices(io, run.client, stopped);
       const [job] = work.adopted === undefined ? [] : await run.client.list({ limit: 1 });

@@ -38,7 +38,7 @@ export interface Engine {
   /** While `use` runs, `client` can compare and reuse the rows of the earlier job. `use` gets a client that has that job. */
   withEarlier<T>(earlier: Candidate, use: (client: CliClient) => Promise<T>): Promise<T>;
   /** The job with this id will reuse rows of the earlier one, so it depends on the files that the function has read for them. */
-  inherit?(earlier: Candidate, id: string): void;
+  inherit?(earlier: Candidate, id: string): Promise<void>;
   /** Puts the work down. Returns the job if it has stopped, and null if it goes on without this command. */
   stop(job: JobJson, cause: Interruption): Promise<JobJson | null>;
   /** After the end of the job: closes once its Master and its webhook have been notified. */

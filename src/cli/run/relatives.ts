@@ -5,6 +5,7 @@
  * the same service, table, program or function, and it only stands in the way if repeating its rows would repeat effects.
  */
 
+import { runMarkOf } from '../../api/backfill-run.ts';
 import { type FieldDifference, type Fields, isFields, partOf } from '../../api/job-fields.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { hasEffects } from '../../api/reuse.ts';
@@ -47,7 +48,9 @@ function relativeOf(work: Compared, namespace: string | undefined, job: JobJson)
   const { request, content } = work;
   if (job.name !== request.name || job.options.dryRun) return null;
   const submitted = { ...request, metadata: submittedFields(job) };
-  const isCertain = [keyOf, formerKeyOf].some((key) => key(submitted, content, namespace) === keyOfJob(job));
+  // The job of a second database has the key of the command that was amended in the first.
+  const keys = [keyOfJob(job), runMarkOf(job)?.key];
+  const isCertain = [keyOf, formerKeyOf].some((key) => keys.includes(key(submitted, content, namespace)));
   if (!isCertain && !(hasMaskedPassword(job.metadata) && seemsOverSameRows(work, job))) return null;
   const wishes = wishesOf(job, request);
   const changes = wishes.filter(needsConsent);

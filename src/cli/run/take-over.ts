@@ -52,7 +52,7 @@ export async function submitAfterEarlier(call: Call, request: Submission, submit
     const stopped = await stop(call, client, job.id);
     isSubmitting = true;
     const options = isUnfinished(stopped) ? continuedOptions(call, stopped) : request.options;
-    engine.inherit?.(earlier, must(request.id, 'the id is chosen first'));
+    await engine.inherit?.(earlier, must(request.id, 'the id is chosen first'));
     return submit(withOwnLabels(call, { ...request, ...(options && { options }), reuse: job.id }, earlier));
   };
   try {
