@@ -14,7 +14,7 @@ import { askDatabase, commandMarkOf } from './ask-database.ts';
 import { refuseUnfinished, tableOf } from './backfills.ts';
 import { chooseJob, isOf } from './database-jobs.ts';
 import type { Call, Start } from './place.ts';
-import { isUnfinished } from './relatives.ts';
+import { isContinuable } from '../../api/reuse.ts';
 
 /** The jobs of a command, as the database that it reaches divides them. */
 export interface Standing {
@@ -89,7 +89,7 @@ export function inThisDatabase(call: Call, { elsewhere }: Standing, job: JobJson
   const { adopted, isAmend, request } = call.work;
   if (adopted === undefined || !elsewhere.some(({ id }) => id === adopted.job)) return call;
   const fits =
-    (isAmend && isUnfinished(job)) || fieldsHash(job.metadata as object) === fieldsHash(request.metadata ?? {});
+    (isAmend && isContinuable(job)) || fieldsHash(job.metadata as object) === fieldsHash(request.metadata ?? {});
   return fits ? { ...call, work: { ...call.work, adopted: { ...adopted, job: job.id } } } : call;
 }
 
