@@ -9,8 +9,8 @@
  */
 import type { Data, Field, RecordBatch, Schema } from 'apache-arrow';
 import { fieldText, isLarge, kindOf } from '../data/arrow/column-type.ts';
-import { reader, type Value } from '../data/arrow/column-values.ts';
-import { writtenKind } from '../data/rows/input-values.ts';
+import { reader } from '../data/arrow/column-values.ts';
+import { plainReader, writtenKind } from '../data/rows/input-values.ts';
 import { hasWrittenJson, hasWrittenNumbers, meaningOf } from '../data/text/as-written.ts';
 import { cellWriter } from '../data/text/csv-writer.ts';
 
@@ -21,7 +21,8 @@ const FIXED_WIDTH: ReadonlySet<unknown> = new Set(['int', 'float', 'date', 'time
 interface PairedColumn {
   /** The same number in both tables. */
   readonly tag: number;
-  readonly asWritten: boolean;
+  /** `value` is for two types of numbers. */
+  readonly by: 'bytes' | 'value' | 'spelling';
 }
 
 export class RowDigester {
@@ -43,7 +44,7 @@ export class RowDigester {
       const isPaired = one !== undefined && other !== undefined;
       if (!isPaired) unpaired.push((one ?? other)!.name);
       else if (valueKind(one) !== valueKind(other)) retyped.push(one.name);
-      this.#columns.set(name, { tag: this.#columns.size, asWritten: !isPaired || storedAs(one) !== storedAs(other) });
+      this.#columns.set(name, { tag: this.#columns.size, by: isPaired ? comparedBy(one, other) : 'spelling' });
     }
     [this.unpaired, this.retyped] = [unpaired, retyped];
   }
@@ -53,9 +54,9 @@ export class RowDigester {
     const states = new Int32Array(numRows * DIGEST_WORDS);
     for (let at = 0; at < states.length; at++) states[at] = this.#key[at % DIGEST_WORDS]!;
     const own = byName(schema);
-    for (const [name, { tag, asWritten }] of this.#columns) {
+    for (const [name, paired] of this.#columns) {
       const column = own.get(name);
-      if (column !== undefined) addColumn(states, tag, column.field, data.children[column.at]!, asWritten);
+      if (column !== undefined) addColumn(states, paired, column.field, data.children[column.at]!);
     }
     if (files !== null) addBytes(states, this.#columns.size, files);
     return states;
@@ -72,6 +73,11 @@ function byName({ fields }: Schema): Map<string, { readonly field: Field; readon
   return columns;
 }
 
+function comparedBy(one: Field, other: Field): PairedColumn['by'] {
+  if (storedAs(one) === storedAs(other)) return 'bytes';
+  return [one, other].every(({ type }) => kindOf(type) === 'int' || kindOf(type) === 'float') ? 'value' : 'spelling';
+}
+
 function storedAs(field: Field): string {
   return `${fieldText(field.clone({ nullable: true }))} ${hasWrittenJson(field)} ${hasWrittenNumbers(field)}`;
 }
@@ -83,25 +89,40 @@ function valueKind(field: Field): string {
   return kind === 'int' || kind === 'float' || kind === 'decimal' ? 'number' : kind === 'bool' ? 'boolean' : `${kind}`;
 }
 
-function addColumn(states: Int32Array, tag: number, field: Field, data: Data, asWritten: boolean): void {
+function addColumn(states: Int32Array, { tag, by }: PairedColumn, field: Field, data: Data): void {
   const kind = kindOf(field.type);
   const hasBytes = FIXED_WIDTH.has(kind) || ((kind === 'utf8' || kind === 'binary') && !isLarge(field.type));
-  if (hasBytes && !asWritten) return addBytes(states, tag, data);
-  const [read, write] = [reader(data), writerOf(field)];
+  if (hasBytes && by === 'bytes') return addBytes(states, tag, data);
+  const textAt = textReader(field, data, by);
   for (let row = 0; row < data.length; row++) {
-    const value = read(row);
-    const text = value === null ? null : write(value);
+    const text = textAt(row);
     // An empty cell of CSV is null among numbers, and an empty text among texts.
-    if (text === null || (asWritten && text === '')) continue;
+    if (text === null || (by === 'spelling' && text === '')) continue;
     const bytes = Buffer.from(text);
     absorb(states, row * DIGEST_WORDS, tag, bytes, 0, bytes.length);
   }
 }
 
-function writerOf(field: Field): (value: Value) => string {
-  if (kindOf(field.type) !== 'utf8') return cellWriter(field);
-  if (!hasWrittenJson(field)) return String;
-  return (value) => (/^"[^\\]*"$/.test(String(value)) ? String(value).slice(1, -1) : String(value));
+function textReader(field: Field, data: Data, by: PairedColumn['by']): (row: number) => string | null {
+  const read = reader(data);
+  const write = by === 'value' || kindOf(field.type) === 'utf8' ? String : cellWriter(field);
+  const isJson = by === 'spelling' && (hasWrittenJson(field) || (field.type.children ?? []).length > 0);
+  const plainAt = isJson ? plainReader(field, data) : null;
+  return (row) => {
+    const value = read(row);
+    if (value === null) return null;
+    const plain = plainAt?.(row);
+    return typeof plain === 'string' ? plain : typeof plain === 'object' ? nestedText(plain) : write(value);
+  };
+}
+
+/** Keys are sorted, and those without a value are left out: an object has the keys of all other rows. */
+function nestedText(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(nestedText).join()}]`;
+  if (typeof value === 'number' || typeof value === 'bigint') return String(value);
+  if (typeof value !== 'object' || value === null || value instanceof Date) return JSON.stringify(value);
+  const present = Object.entries(value).filter(([, item]) => item !== null);
+  return `{${present.map(([key, item]) => `${JSON.stringify(key)}:${nestedText(item)}`).sort().join()}}`;
 }
 
 /** For a column of texts or of numbers. */

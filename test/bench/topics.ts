@@ -49,6 +49,13 @@ export const TOPICS: readonly Topic[] = [
     ],
   },
   {
+    title: 'The second command',
+    rows: ['reuse-rows', 'reuse-memory', 'reuse-files'],
+    notes: [
+      'Each sample is a whole `polaris run` of a JavaScript function, which reads all rows and writes the whole result. The memory is that of the process of the command, which has the nodes of both runs. All files are in the page cache.',
+    ],
+  },
+  {
     title: 'Sent code',
     rows: ['sent-code'],
     notes: [

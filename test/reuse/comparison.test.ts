@@ -42,7 +42,7 @@ const POST = { url: 'http://crm/', method: 'POST' };
 
 /** As a node stores the input of a run. */
 async function table(text: string, spoolDir: string, type = 'text/csv', origins?: string): Promise<Handle> {
-  const options = { format: formatOf(type), types: new Map(), spoolDir, limits: ANY_TABLE, asWritten: true };
+  const options = { format: formatOf(type), types: {}, spoolDir, limits: ANY_TABLE, asWritten: true };
   const stored = await readBody({}, sourceOf(Buffer.from(text)), options, (batches) =>
     storeRows(blobStore, batches, () => origins ?? null),
   );

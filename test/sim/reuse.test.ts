@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { runSeed } from './run.ts';
 
 it('the rows of a job are worked by one later job, which leases none that it has reused', () => {
-  const { failure, counts } = runSeed(SEED, { reuseChance: 1 });
+  const { failure, counts } = runSeed(3, { reuseChance: 1 });
   expect(failure).toBeNull();
   for (const kind of ['reuse: with a hand-over', 'reuse: refused']) expect(counts.get(kind), kind).toBeGreaterThan(0);
 });

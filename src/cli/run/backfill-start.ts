@@ -4,6 +4,7 @@
 import { randomInt } from 'node:crypto';
 import { type FenceAnswer, fieldsHash, type RecordedJob, type RunMark, runMarkOf } from '../../api/backfill-run.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { isContinuable } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
 import type { Submission } from '../job/job-request.ts';
@@ -13,8 +14,9 @@ import { printWarnings } from '../terminal/warnings.ts';
 import { askDatabase, commandMarkOf } from './ask-database.ts';
 import { refuseUnfinished, tableOf } from './backfills.ts';
 import { chooseJob, isOf } from './database-jobs.ts';
+import { NOTHING_TO_AMEND } from './find-run.ts';
 import type { Call, Start } from './place.ts';
-import { isContinuable } from '../../api/reuse.ts';
+import type { Work } from './work.ts';
 
 /** The jobs of a command, as the database that it reaches divides them. */
 export interface Standing {
@@ -38,13 +40,14 @@ const EPOCH_STEP = 2 ** 32;
 /** The longest wait for a takeover that has no work. It takes a few transactions. */
 const CONFIRM_MS = 120_000;
 
-/** @param jobs of the command, newest first @throws PolarisError WRONG_STATE, and as `askDatabase` */
+/** @param jobs of the command, newest first @throws PolarisError WRONG_STATE, JOB_NOT_FOUND, and as `askDatabase` */
 export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<Standing> {
   const { io, engine, work } = call;
   const unasked = { newest: jobs[0], known: jobs, elsewhere: [], lost: null, answer: null };
   if (work.request.name !== 'sql') return unasked;
   let answer = await askDatabase(call, jobs);
   if (answer === null) {
+    if (jobs.length === 0) refuseChangeOfNothing(work);
     const warning = 'this cluster cannot ask the database whether it has the job; polaris job verify --sink does';
     if (jobs[0]?.state === 'done' && !work.isAgain) printWarnings(io, { warnings: [warning] });
     return unasked;
@@ -59,6 +62,7 @@ export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<
   if (named !== null) answer = (await askDatabase(call, all)) ?? answer;
   const { database, held } = answer;
   const choice = work.isAgain ? null : chooseJob(all, answer);
+  if (choice?.kind === 'new') refuseChangeOfNothing(work);
   const chosen = choice?.kind === 'known' ? choice.job : undefined;
   const known = all.filter(
     (job) => isOf(database, job) || (runMarkOf(job) === null && (job === chosen || job.id === held?.job)),
@@ -75,6 +79,15 @@ export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<
     io.stderr.write(`The ${detail}, so this one gets a job of its own.\n`);
   }
   return { newest, known, elsewhere, lost: choice?.kind === 'takeover' ? choice.recorded : null, answer };
+}
+
+/** A command that is meant for an existing job starts none. That job would have the key of the first fields, or run all rows unasked. */
+function refuseChangeOfNothing({ adopted, isAmend, source }: Work): void {
+  if (adopted !== undefined) {
+    const detail = `job ${adopted.job}, which this command would continue, belongs to another database; nothing ran`;
+    throw new PolarisError('WRONG_STATE', `${detail}. Use --again to run it over all rows of this one`);
+  }
+  if (isAmend && source === null) throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
 }
 
 function shown(client: CliClient, id: string): Promise<JobJson | null> {

@@ -48,10 +48,10 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
   const unfinished = relatives.filter(({ job }) => isContinuable(job));
   const [nearest] = unfinished;
   if (nearest === undefined) {
-    // The command may have a job with another input. The database of a backfill may know the job, and check-fence.ts asks it.
+    // The command may have a job with another input. The database of a backfill may know the job.
     if (isAmend && request.name !== 'sql' && work.source === null)
       throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
-    return { ...work, isUnknown: true };
+    return work;
   }
   if (canAmend(nearest)) {
     const isOnlyTokens = nearest.changes.every(({ kind }) => kind === 'tokens');
@@ -68,7 +68,7 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
   if (obstacle !== undefined) throw new PolarisError('WRONG_STATE', refusalText(obstacle));
   const way = canAmend(nearest) ? '; with --amend, only the rows that are left would have run' : '';
   printWarnings(io, { warnings: [`${standingText(nearest)}. This is a new job over all rows${way}`] });
-  return { ...work, isUnknown: true };
+  return work;
 }
 
 function isSameJob({ job, wishes, changes }: Relative): boolean {

@@ -28,8 +28,8 @@ import {
 import { tableOf } from './backfills.ts';
 import { changedCodeError, hasOtherCode, isReplaceable } from './changed-code.ts';
 import { continueJob, waitsForOthers } from './continue-job.ts';
-import { RUN_LABEL } from './identity.ts';
 import { planlessError } from './database-jobs.ts';
+import { RUN_LABEL } from './identity.ts';
 import type { Call, Engine, Start } from './place.ts';
 import { defaultOptions } from './program-defaults.ts';
 import { renewProgramLabel } from './run-labels.ts';

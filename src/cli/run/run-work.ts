@@ -11,7 +11,6 @@ import { type CliArguments, durationOf, settingsOf } from '../terminal/command.t
 import type { CliIo } from '../terminal/io.ts';
 import { countOf, pointsOf } from '../terminal/render.ts';
 import { causeOf, exitAfter, type StopCause } from '../terminal/stops.ts';
-import { checkFence } from './check-fence.ts';
 import { clusterPlace } from './cluster-place.ts';
 import { withEarlierJob } from './earlier-job.ts';
 import { conclude, stop } from './ending.ts';
@@ -89,7 +88,6 @@ async function doWork(outside: CliIo, place: Place, work: Work, wishes: Wishes):
 async function runJob(call: Call, screen: RunScreen, wishes: Wishes): Promise<number> {
   const { io, engine, signal } = call;
   const beganAt = io.now();
-  await checkFence(call);
   const start = await startJob(call);
   if (signal.aborted) return stop(call, start, causeOf(signal));
   if (start.how === 'continued') await engine.checkOpenedFiles?.(start.job, 'continued');

@@ -34,8 +34,6 @@ export interface Work {
   readonly key: string;
   /** Set if `key` is that of a run which began with other fields: its job, and the key that the command has by itself. */
   readonly adopted?: { readonly job: string; readonly ownKey: string };
-  /** Set if the place has no run that the command continues. */
-  readonly isUnknown?: true;
   /** Stands for the content of the input in a key; null without an input. */
   readonly content: string | null;
   /** Null without an input, and for one that the cluster has. */

@@ -1,0 +1,32 @@
+/** The second command must not cost more than the cheapest first one. */
+import { always, type Benchmark } from '../benchmark.ts';
+import { reruns, runOverTable, writeTable } from '../changed-rows.ts';
+import { newFolder } from '../local-run.ts';
+
+const ROWS = 1_000_000;
+
+export const benchmark: Benchmark = {
+  title: '`--reuse` with 10 changed rows of 1,000,000',
+  unit: 'ms',
+  goal: ['at-most', 1],
+  polaris: {
+    name: 'Polaris',
+    missing: always,
+    async open(dir) {
+      const rerun = await reruns(dir, ROWS);
+      return { sample: async () => (await rerun()).ms, close: async () => undefined };
+    },
+  },
+  peer: {
+    name: 'a fresh run of a function that does nothing',
+    missing: always,
+    async open(dir) {
+      const sample = async (): Promise<number> => {
+        const folder = newFolder(dir);
+        await writeTable(folder, ROWS, 0);
+        return (await runOverTable(folder, [], 'Verified')).ms;
+      };
+      return { sample, close: async () => undefined };
+    },
+  },
+};
