@@ -22,6 +22,7 @@ const LAYERS = [
   'daemon',
   'data',
   'blobs',
+  'reuse',
   'output',
   'jobtype',
   'code',

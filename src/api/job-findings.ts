@@ -11,7 +11,7 @@ import type { JobJson, UndeliveredJson } from './jobs.ts';
 /** What the findings need of a job. */
 export interface ExaminedJob
   extends SummarizedJob,
-    Pick<JobJson, 'id' | 'title' | 'state' | 'reason' | 'undelivered' | 'acknowledgedAt'> {
+    Pick<JobJson, 'id' | 'title' | 'state' | 'reason' | 'undelivered' | 'acknowledgedAt' | 'continuedBy'> {
   readonly options: Pick<JobJson['options'], 'after' | 'at' | 'dryRun'>;
   readonly progress: Pick<JobJson['progress'], 'done' | 'failed' | 'uncertain'>;
   readonly partitions?: Pick<NonNullable<JobJson['partitions']>, 'failed'>;
@@ -61,6 +61,7 @@ type Advice = Pick<Finding, 'code' | 'next' | 'remedy'>;
 
 function workAdvice(job: ExaminedJob, now: number): Advice | null {
   const { id, state, reason, progress, options } = job;
+  if (job.continuedBy !== undefined) return null;
   // A dry run has shown its error to the user who waited for it.
   if (state === 'done' || state === 'cancelled' || (options.dryRun && state === 'failed')) return null;
   const [failures, show] = [`polaris job failures ${id}`, `polaris job show ${id}`];

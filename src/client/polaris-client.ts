@@ -360,7 +360,13 @@ export class PolarisClient {
     return this.#code.send(code, options, (named) => this.#warnedCall({ ...call, body: { ...job, id, ...named } }));
   }
 
-  /** Compares the rows of a dataset with the input of a job, as a submit with `reuse` would. It changes nothing. */
+  /**
+   * Compares the rows of a dataset with the input of a job, as a submit with `reuse` would. It changes nothing.
+   *
+   * ```ts
+   * const comparison = await client.compare(lastWeek.id, { input: 'customers-today' });
+   * ```
+   */
   compare(
     id: string,
     rows: CompareRequest,

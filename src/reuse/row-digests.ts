@@ -122,7 +122,10 @@ function nestedText(value: unknown): string {
   if (typeof value === 'number' || typeof value === 'bigint') return String(value);
   if (typeof value !== 'object' || value === null || value instanceof Date) return JSON.stringify(value);
   const present = Object.entries(value).filter(([, item]) => item !== null);
-  return `{${present.map(([key, item]) => `${JSON.stringify(key)}:${nestedText(item)}`).sort().join()}}`;
+  return `{${present
+    .map(([key, item]) => `${JSON.stringify(key)}:${nestedText(item)}`)
+    .sort()
+    .join()}}`;
 }
 
 /** For a column of texts or of numbers. */

@@ -17,7 +17,8 @@ export async function writeTable(dir: string, rows: number, version: number): Pr
   function* pieces(): Generator<string> {
     yield 'id,email,orders\n';
     for (let first = 0; first < rows; first += PIECE_ROWS) {
-      const lineOf = (id: number) => `${id},user${id}@example.org,${id % (rows / CHANGED_ROWS) === 7 ? version : id % 50}\n`;
+      const lineOf = (id: number) =>
+        `${id},user${id}@example.org,${id % (rows / CHANGED_ROWS) === 7 ? version : id % 50}\n`;
       yield Array.from({ length: PIECE_ROWS }, (_, at) => lineOf(first + at)).join('');
     }
   }
@@ -43,7 +44,10 @@ export async function runOverTable(dir: string, flags: readonly string[], expect
     const status = child.exitCode === null ? readFileSync(`/proc/${child.pid}/status`, 'utf8') : '';
     peakKib = Math.max(peakKib, Number(/VmHWM:\s*(\d+)/.exec(status)?.[1] ?? 0));
   }, LOOK_MS);
-  const [stderr, [code]] = await Promise.all([text(child.stderr!), once(child, 'exit').finally(() => clearInterval(looking))]);
+  const [stderr, [code]] = await Promise.all([
+    text(child.stderr!),
+    once(child, 'exit').finally(() => clearInterval(looking)),
+  ]);
   if (code !== 0 || !stderr.includes(expected)) throw new Error(`the run ended with ${code}: ${stderr}`);
   return { ms: performance.now() - begun, peakMib: peakKib / 1_024 };
 }

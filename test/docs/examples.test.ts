@@ -41,7 +41,7 @@ const PAGES = [
   ),
 ];
 /** Their reader begins without a cluster. */
-const LOCAL_PAGES = ['README.md', 'docs/guides/run.md', 'docs/guides/tutorial.md'];
+const LOCAL_PAGES = ['README.md', 'docs/guides/run.md', 'docs/guides/reruns.md', 'docs/guides/tutorial.md'];
 /** What a reader has installed besides Polaris. */
 const PACKAGES = ['apache-arrow', 'typescript', '@types', '.bin'];
 /** Each mark is an example that no test runs. */

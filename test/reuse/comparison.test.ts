@@ -125,7 +125,8 @@ test('after any edit, as many rows are reused as were done, each with the answer
     const reused = pointsIn(done);
     const doneRows = before.filter((_, at) => states[at] === 'd');
     const reusedRows = reused.map((point) => after[point]!);
-    for (const row of after) expect(countOf(reusedRows, row)).toBe(Math.min(countOf(after, row), countOf(doneRows, row)));
+    for (const row of after)
+      expect(countOf(reusedRows, row)).toBe(Math.min(countOf(after, row), countOf(doneRows, row)));
     const answers = await rowsOf(outputs);
     expect(answers.map(([point]) => point)).toEqual(reused);
     expect(answers.map(([, was]) => before[was!]! + states[was!])).toEqual(reusedRows.map((row) => `${row}d`));
@@ -238,7 +239,10 @@ test('a new column does not repeat all effects', async () => {
 test('the answer to a chunk is repeated for each of its pieces', async () => {
   const [earlier, rows] = await ofLetters('dddd', 'abcd', 'cdxab', { metadata: { ...POST, chunk: 4 } });
   const handle = await table('start,end,status\n0,4,200\n', rows.spoolDir);
-  const { outputs } = await takeRows({ ...earlier, job: { ...earlier.job, outputs: [{ start: 0, end: 4, handle }] } }, rows);
+  const { outputs } = await takeRows(
+    { ...earlier, job: { ...earlier.job, outputs: [{ start: 0, end: 4, handle }] } },
+    rows,
+  );
   expect(await rowsOf(outputs)).toEqual([
     [0, 2, 200],
     [3, 5, 200],
@@ -255,7 +259,9 @@ test('a shuffled input with several partitions and parts has each answer at its 
   const count = 80_000;
   const before = Array.from({ length: count }, (_, at) => `r${at}`);
   const after = before.map((_, at) => (at % 100 === 50 ? `new${at}` : `r${(at * 7_919) % count}`));
-  const { outputs } = await takeRows(...(await jobs({ states: 'd'.repeat(count), before: csv(before), after: csv(after) })));
+  const { outputs } = await takeRows(
+    ...(await jobs({ states: 'd'.repeat(count), before: csv(before), after: csv(after) })),
+  );
   const answers = await rowsOf(outputs);
   expect(outputs.length).toBeGreaterThan(1);
   expect(answers.map(([point, was]) => `${point} r${was}`).join()).toBe(

@@ -1,7 +1,7 @@
 /** Jobs that start with the rows of an earlier one, in the state machine. */
 import { expect, test } from 'vitest';
-import { FAILED_RANGES_MAX, FRAME_BYTES_MAX } from '../../src/base/limits.ts';
 import { KEPT_KEYS_MAX } from '../../src/base/kept-keys.ts';
+import { FAILED_RANGES_MAX, FRAME_BYTES_MAX } from '../../src/base/limits.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
 import type { Range } from '../../src/base/types.ts';
 import { rangeList } from '../../src/state/codec/range-shapes.ts';
@@ -110,7 +110,10 @@ test('the largest submit fits into a frame', () => {
   const handle = { hash: 'a'.repeat(64), bytes: 2 ** 33, rows: far, schema: 'b'.repeat(16) };
   // A distance takes three bytes from 256 on, and the rows of an input have room for so many of those.
   const wide = rangesOf(far / 512 - REUSED_RANGES_MAX / 256, 512, 256);
-  const narrow = rangesOf(REUSED_RANGES_MAX - wide.length, 2, 1).map(({ start }) => ({ start: far + start, end: far + start + 1 }));
+  const narrow = rangesOf(REUSED_RANGES_MAX - wide.length, 2, 1).map(({ start }) => ({
+    start: far + start,
+    end: far + start + 1,
+  }));
   const many = (count: number) => Array.from({ length: count }, () => ({ start: far, end: far + 1 }));
   const keys = many(KEPT_KEYS_MAX).map((range) => ({ ...range, job: jobId(1), from: far }));
   const bytes = encodeCommand({
@@ -119,7 +122,12 @@ test('the largest submit fits into a frame', () => {
     reused: {
       ...NOTHING,
       coverage: rangeList([...wide, ...narrow]),
-      uncertain: many(REUSED_UNCERTAIN_MAX).map((range) => ({ ...range, epoch: 2 ** 40, worker: 'w'.repeat(64), at: 2 ** 40 })),
+      uncertain: many(REUSED_UNCERTAIN_MAX).map((range) => ({
+        ...range,
+        epoch: 2 ** 40,
+        worker: 'w'.repeat(64),
+        at: 2 ** 40,
+      })),
       outputs: many(REUSED_OUTPUTS_MAX).map((range) => ({ ...range, handle, stamp: 2 ** 40 })),
     },
   });

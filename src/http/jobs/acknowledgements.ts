@@ -24,7 +24,7 @@ export function acknowledgedAt(api: NodeApi, table: StateView, job: JobView): nu
 }
 
 export function examinedJob(job: JobView, reason: string | null, undelivered: UndeliveredJson | null): ExaminedJob {
-  const { id, name, options, metadata, inputName } = job.spec;
+  const { id, name, options, metadata, inputName, continuedBy } = job.spec;
   return {
     id,
     name,
@@ -40,5 +40,6 @@ export function examinedJob(job: JobView, reason: string | null, undelivered: Un
     progress: { done: job.coveredPoints, failed: job.failedPoints, uncertain: job.uncertainPoints },
     ...(job.partitions !== null && { partitions: summaryJson(job.partitions) }),
     ...(undelivered !== null && { undelivered }),
+    ...(continuedBy !== undefined && { continuedBy }),
   };
 }

@@ -4,7 +4,7 @@
 import { HASH_LENGTH_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { type Fields, list, natural, nullable, optional, since, struct } from '../../base/shapes.ts';
-import { SPENT_UNITS_MAX } from '../job/spending.ts';
+import { SPENT_UNITS_MAX } from '../../base/spending.ts';
 import { RANGE_VERSIONS_MAX } from '../model/code-versions.ts';
 import type { StampedOutput } from '../model/job-types.ts';
 import {

@@ -4,12 +4,9 @@
  * A lease that ends without a final report is charged what was reserved for it, since it may have spent all of that. So the
  * spending of a job with a budget is never less than the truth, but for calls that cost more than their estimate and were lost.
  */
-import { addUnits, byUnit, maxUnits, NO_UNITS, UNITS_MAX, type Units } from '../../base/spending.ts';
+import { addUnits, byUnit, maxUnits, NO_UNITS, SPENT_UNITS_MAX, type Units } from '../../base/spending.ts';
 import type { Controls } from '../model/job-types.ts';
 import type { Task } from '../model/views.ts';
-
-/** Of a job, whose tasks may each name other units. Those of its budget are always among them. */
-export const SPENT_UNITS_MAX = 2 * UNITS_MAX;
 
 /** What a lease may have spent. */
 export function chargeOf({ spent = NO_UNITS, reserved }: Pick<Task, 'spent' | 'reserved'>): Units {

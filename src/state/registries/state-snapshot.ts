@@ -46,7 +46,7 @@ import {
   since,
   struct,
 } from '../../base/shapes.ts';
-import { NO_UNITS } from '../../base/spending.ts';
+import { NO_UNITS, SPENT_UNITS_MAX } from '../../base/spending.ts';
 import { atOnce, costOfValues, joined, type Steps } from '../../base/steps.ts';
 import type { LogIndex } from '../../base/types.ts';
 import type { Token } from '../access/token.ts';
@@ -95,7 +95,6 @@ import { MANY_FAILED_RANGES_MAX } from '../job/failed-ranges.ts';
 import type { JobImage } from '../job/job.ts';
 import type { Lease } from '../job/lease.ts';
 import { SKIPPED_RANGES_MAX } from '../job/skipped-rows.ts';
-import { SPENT_UNITS_MAX } from '../job/spending.ts';
 import { type Acknowledgement, TROUBLES_MAX } from '../model/acknowledgement.ts';
 import { NO_ANNOTATIONS } from '../model/annotations.ts';
 import type { Condemned } from '../model/blob-references.ts';

@@ -36,7 +36,8 @@ export const benchmark: Benchmark = {
     async open(dir) {
       const list = writeFiles(dir);
       writeFileSync(join(dir, 'nothing.js'), 'export default () => ({ ok: true });\n');
-      const run = () => runIn(dir, process.execPath, [POLARIS, 'run', './nothing.js', '--reuse', '--files', '{}'], list.join(''));
+      const run = () =>
+        runIn(dir, process.execPath, [POLARIS, 'run', './nothing.js', '--reuse', '--files', '{}'], list.join(''));
       await sleep(AGE_MS);
       await run();
       const sample = async (): Promise<number> => {
@@ -58,5 +59,6 @@ export const benchmark: Benchmark = {
       return { sample: () => timed(() => runIn(dir, 'xargs', ['sha256sum'], list)), close: async () => undefined };
     },
   },
-  remark: () => `read ${Math.round(readMax / 1e6)} MB in all, and the files have ${Math.round((FILES * FILE_BYTES) / 1e6)} MB`,
+  remark: () =>
+    `read ${Math.round(readMax / 1e6)} MB in all, and the files have ${Math.round((FILES * FILE_BYTES) / 1e6)} MB`,
 };

@@ -75,7 +75,10 @@ describe.each(['folder', 'cluster'] as const)('in a %s', (place) => {
     expect(calls()).toEqual(['a', 'b', 'c']);
     expect(stderr.split('\n')[0]).toContain(`job ${idIn(first)} had done 2 of them, and --reuse`);
     expect(lastLine(stderr)).toMatch(/^Verified: 3 of 3 .* had done 2 of these rows before, which --reuse/);
-    expect(await run(['--reuse', ...program], 'c\nx\na\na\n')).toMatchObject({ exit: 0, stdout: '<c>\n<x>\n<a>\n<a>\n' });
+    expect(await run(['--reuse', ...program], 'c\nx\na\na\n')).toMatchObject({
+      exit: 0,
+      stdout: '<c>\n<x>\n<a>\n<a>\n',
+    });
     expect(calls()).toEqual(['a', 'x']);
     // The first input has a stored result, but the last job has not done b.
     expect(await run(['--reuse', ...program], 'a\nb\n')).toMatchObject({ exit: 0, stdout: '<a>\n<b>\n' });
@@ -142,7 +145,14 @@ test('after random edits and kills, the output is that of a fresh run, and only 
 
 test('an uncertain row is not sent after an edit, and the repair stays at-most-once without the flag', async () => {
   const { dir, log, start, run, write, seen, calls } = folder();
-  const program = ['--input', 'to.txt', '-j', '1', '--', writeScript(dir, 'mail', `echo $1 >> ${log}; test $1 != c || exec sleep 600`)];
+  const program = [
+    '--input',
+    'to.txt',
+    '-j',
+    '1',
+    '--',
+    writeScript(dir, 'mail', `echo $1 >> ${log}; test $1 != c || exec sleep 600`),
+  ];
   write('to.txt', 'a\nb\nc\nd\ne\nf\ng\n');
   const killed = start(['--delivery', 'at-most-once', ...program]);
   await killed.until(() => seen().includes('c'));
@@ -154,25 +164,32 @@ test('an uncertain row is not sent after an edit, and the repair stays at-most-o
   expect([exit, lastLine(stderr)]).toEqual([3, expect.stringMatching(/^Incomplete: .* uncertain/)]);
 });
 
-test('a Python function gets the key that a row had before, also when its column becomes numbers', needs('python3'), async () => {
-  const { log, run, write, calls } = folder();
-  write(
-    'score.py',
-    `import os
+test(
+  'a Python function gets the key that a row had before, also when its column becomes numbers',
+  needs('python3'),
+  async () => {
+    const { log, run, write, calls } = folder();
+    write(
+      'score.py',
+      `import os
 def score(row, context):
     open(${JSON.stringify(log)}, "a").write(f"{row['n']} {context.idempotency_key}\\n")
     if row["n"] == "3": raise ValueError("not now")
     return {"twice": 2 * int(row["n"])}`,
-  );
-  const line = ['./score.py:score', '--input', 'rows.csv', '--option', 'maxAttempts=1'];
-  write('rows.csv', 'n\n1\nn/a\n3\n');
-  const first = await run(line);
-  calls();
-  write('rows.csv', 'n\n1\n2\n3\n');
-  const second = await run(line);
-  expect(calls()).toEqual([`2 ${idIn(second)}/1`, `3 ${idIn(first)}/2`]);
-  expect(second).toMatchObject({ stdout: 'n,twice\n1,2\n2,4\n3,6\n', stderr: expect.stringContaining('another type') });
-});
+    );
+    const line = ['./score.py:score', '--input', 'rows.csv', '--option', 'maxAttempts=1'];
+    write('rows.csv', 'n\n1\nn/a\n3\n');
+    const first = await run(line);
+    calls();
+    write('rows.csv', 'n\n1\n2\n3\n');
+    const second = await run(line);
+    expect(calls()).toEqual([`2 ${idIn(second)}/1`, `3 ${idIn(first)}/2`]);
+    expect(second).toMatchObject({
+      stdout: 'n,twice\n1,2\n2,4\n3,6\n',
+      stderr: expect.stringContaining('another type'),
+    });
+  },
+);
 
 test('--files reuses a file by its content, unless it changed during its call', async () => {
   const { dir, log, run, write, calls } = folder();
@@ -185,7 +202,10 @@ test('--files reuses a file by its content, unless it changed during its call', 
   write('c', 'new\n');
   expect(await run(line, 'a\nb\nc\n')).toMatchObject({ exit: 0, stdout: 'A\nB\nnew\n' });
   expect(calls()).toEqual(['b', 'c']);
-  expect(await run(line, 'a\nmissing\n')).toMatchObject({ stdout: '', stderr: expect.stringMatching(/FILE_FAILED.*missing/) });
+  expect(await run(line, 'a\nmissing\n')).toMatchObject({
+    stdout: '',
+    stderr: expect.stringMatching(/FILE_FAILED.*missing/),
+  });
   expect(calls()).toEqual([]);
 });
 
@@ -197,7 +217,10 @@ test('an edited script reuses nothing, and repeats no effects', async () => {
   await Promise.all([run(line, 'a\n'), run(plain, 'a\n')]);
   calls();
   script('new');
-  expect(await run(plain, 'a\n')).toMatchObject({ stdout: 'newa\n', stderr: expect.stringContaining('work has changed') });
+  expect(await run(plain, 'a\n')).toMatchObject({
+    stdout: 'newa\n',
+    stderr: expect.stringContaining('work has changed'),
+  });
   calls();
   expect((await run(line, 'a\nb\n')).stderr).toMatch(/WRONG_STATE: work has changed.*--amend/);
   expect((await run(['--amend', ...line], 'a\nb\n')).stdout).toBe('olda\nnewb\n');
@@ -206,7 +229,10 @@ test('an edited script reuses nothing, and repeats no effects', async () => {
 
 test('a changed model reuses nothing, also after a job that has not loaded the function', async () => {
   const { run, write } = folder();
-  write('f.ts', "import { readFileSync } from 'node:fs'; const model = readFileSync('model', 'utf8'); export default () => ({ model });");
+  write(
+    'f.ts',
+    "import { readFileSync } from 'node:fs'; const model = readFileSync('model', 'utf8'); export default () => ({ model });",
+  );
   const line = ['./f.ts', '--reuse'];
   write('model', 'one');
   await run(line, 'a\nb\n');

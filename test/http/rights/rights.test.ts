@@ -300,6 +300,15 @@ describe('fields and options of a job', () => {
     expect(await ask(cluster, owner.token('submit'), question)).toMatchObject({ outcome: 'ok' });
   });
 
+  test('reuse finds no job of another namespace, and takes rows that are left only with the role operate', async () => {
+    const [owner, other] = [await new Team(cluster).fill(), await new Team(cluster).fill()];
+    const body = { name: MAIL, input: NAMES.dataset, reuse: owner.job };
+    const question = { method: 'POST', path: '/v1/jobs', body };
+    expect(await outcomeOf(other.token('operate'), question)).toBe('JOB_NOT_FOUND');
+    expect(await outcomeOf(owner.token('submit'), question)).toBe('FORBIDDEN');
+    expect(await outcomeOf(owner.token('operate'), question)).toBe('WRONG_STATE');
+  });
+
   // Limits are a control, and a name finds only those of the job's namespace.
   const isFixed = (name: string) => name.startsWith('options.') && name !== 'options.limits';
   const unchangeable = having('runs', 'calls', 'refers').filter(([name]) => isFixed(name));

@@ -73,6 +73,8 @@ export class Team {
   /** Over the dataset, with a result, printed lines and a live task of the runner. */
   readonly job = jobId(teams);
   keyedJob = '';
+  /** Over the dataset, and done. */
+  endedJob = '';
   epoch = 0;
   /** Of the dataset. */
   version = 0;
@@ -112,8 +114,15 @@ export class Team {
       path: '/v1/jobs',
       body: { ...TEAM_JOB, id: this.job, input: NAMES.dataset },
     });
+    const ended = await this.#asAdmin({
+      method: 'POST',
+      path: '/v1/jobs',
+      body: { ...TEAM_JOB, input: NAMES.dataset },
+    });
+    this.endedJob = JSON.parse(ended).id;
     const worker = `@${this.namespace}/${NAMES.runner}`;
     pen.join(worker);
+    pen.complete(pen.grant(4, { worker, job: this.endedJob }));
     this.epoch = pen.grant(4, { worker, job: this.job });
     pen.progress(this.epoch, 1, 1, [{ start: 0, end: 1, handle, stamp: pen.table.appliedIndex }]);
     const line = { epoch: this.epoch, attempt: 1, worker, start: 0, end: 1, dropped: 0 };
@@ -128,7 +137,7 @@ export class Team {
   /** What of this team an answer has, but for what its question named. */
   tracesIn({ text }: Answer, question: Question): readonly string[] {
     const asked = JSON.stringify(question);
-    const traces = [CONTENT, this.namespace, this.job, this.keyedJob, ...Object.values(NAMES)];
+    const traces = [CONTENT, this.namespace, this.job, this.keyedJob, this.endedJob, ...Object.values(NAMES)];
     return traces.filter((trace) => text.includes(trace) && !asked.includes(trace));
   }
 

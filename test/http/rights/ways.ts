@@ -81,7 +81,7 @@ export const ROUTE_WAYS: Readonly<Record<RouteName, Way>> = {
   'POST /v1/jobs/:id/resume': object('operate'),
   'POST /v1/jobs/:id/cancel': object('operate'),
   'POST /v1/jobs/:id/approve': object('operate', { owner: 'WRONG_STATE' }),
-  'POST /v1/jobs/:id/compare': object('submit'),
+  'POST /v1/jobs/:id/compare': object('submit', { body: { input: NAMES.dataset } }),
   'POST /v1/jobs/:id/acknowledge': object('operate'),
   'POST /v1/jobs/:id/retry': object('operate', { owner: 'WRONG_STATE' }),
   'POST /v1/jobs/:id/skip': object('operate', { owner: 'WRONG_STATE' }),
@@ -277,6 +277,8 @@ export const FIELD_WAYS: Readonly<Record<string, FieldWay>> = {
   code: { effect: 'sends', job: () => CODE_JOB },
   id: refers(({ job }) => ({ ...TEAM_JOB, id: job, input: NAMES.dataset })),
   input: refers(() => ({ name: MAIL, input: NAMES.dataset })),
+  reuse: refers(({ endedJob }) => ({ name: MAIL, input: NAMES.dataset, reuse: endedJob })),
+  files: refers(() => ({ name: MAIL, input: NAMES.dataset, files: NAMES.dataset })),
   from: refers(() => ({ name: MAIL, input: NAMES.stream, from: 'first' })),
   planned: refers(({ version }) => ({
     name: MAIL,

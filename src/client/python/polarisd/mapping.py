@@ -96,7 +96,8 @@ def _earlier_job(client: PolarisClient, nodes: Nodes, archive: Archive, labels: 
     is_unfinished = "continuedBy" in job or job["state"] not in ("done", "cancelled") or (job["state"] == "done" and job["progress"]["uncertain"] > 0)
     if not is_unfinished:
         # A retry with other code has left answers of the former one.
-        return id if reuse and len(job.get("versions", ())) <= 1 else None
+        versions = job.get("versions")
+        return id if reuse and not (isinstance(versions, list) and len(versions) > 1) else None
     if not reuse and not _is_repair(nodes, id, dataset):
         return None
     # Another process may be reading its answers, so it runs to its end.
