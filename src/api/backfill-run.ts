@@ -11,14 +11,21 @@ import type { Json } from '../base/types.ts';
 import { canonicalJson } from '../state/model/job-spec.ts';
 import { type Fields, fieldDifferences, maskedAt, withoutCredentials } from './job-fields.ts';
 
-/** A table of one database, as two hashes. One survives a restart of the server, and the other one another name of its host. */
-export type DatabaseMark = { readonly address: string; readonly server: string };
+/** A table of one database, as hashes. */
+export type DatabaseMark = {
+  /** Survives a restart of the server. */
+  readonly address: string;
+  /** Survives another name of its host. */
+  readonly server: string;
+  /** Tells apart the servers behind one address, as that of a tunnel. Absent if the server does not show it. */
+  readonly data?: string;
+};
 
 /** What tells the commands over one table apart. */
 export type CommandMark = {
   /** The key that the command has by itself. */
   readonly key: string;
-  /** A hash of the range or the points that the command names. */
+  /** A hash of the range, the points, the input and the id that the command names. */
   readonly range: string;
   /** The version of the code that it sends; null without any. */
   readonly code: string | null;
@@ -44,6 +51,8 @@ export type FenceQuestion = CommandMark & {
   readonly otherKeys: readonly string[];
   /** As `fieldsHash` gives it. */
   readonly fields: string;
+  /** Whether a `twin` counts as the command's own job. */
+  readonly takesTwin?: boolean;
   /** The jobs of the command that the folder or cluster has, newest first. */
   readonly jobs: readonly { readonly id: string; readonly run: Pick<RunMark, 'origin' | 'database'> | null }[];
 };
@@ -58,6 +67,8 @@ export type RecordedJob = {
   readonly isDone: boolean;
   /** ISO 8601; null if its Master was not told of its end. */
   readonly doneAt: string | null;
+  /** Whether its first rows have had other fields. */
+  readonly isAmended?: boolean;
   /** Why this command cannot continue it; null if it can. */
   readonly obstacle: 'amended' | 'code' | 'delivery' | 'deleted' | null;
 };
@@ -68,9 +79,13 @@ export type FenceAnswer = {
   readonly held: { readonly job: string; readonly done: number } | null;
   /** The newest job of the command. */
   readonly own: RecordedJob | null;
+  /** The newest job with the same fields and rows, but another key: its command had another user, token or spelling of the place. */
+  readonly twin?: RecordedJob | null;
+  /** The jobs of the table that was there before it was created anew, emptied or rewritten, while their fence stayed. */
+  readonly outdated?: readonly string[];
   /** The newest job of the table, if it is unfinished and belongs to another command. */
   readonly other: RecordedJob | null;
-  /** A job that has a key of the command as its id, and progress without a plan. */
+  /** A job of the command that has progress without a plan. */
   readonly planless: string | null;
   /** The largest owner of any job of the table, and the largest epoch of `own`. */
   readonly ownerMax: number;
@@ -95,7 +110,8 @@ export function runMarkOf({ id, metadata }: { readonly id: string; readonly meta
 }
 
 export function isSameDatabase(one: DatabaseMark, other: DatabaseMark): boolean {
-  return one.address === other.address || one.server === other.server;
+  const hasOtherData = one.data !== undefined && other.data !== undefined && one.data !== other.data;
+  return one.server === other.server || (one.address === other.address && !hasOtherData);
 }
 
 /** Fields that say where a backfill runs, and which checks it may fail. */

@@ -3,7 +3,7 @@
  */
 import type { Json } from '../base/types.ts';
 import { partOf } from './job-fields.ts';
-import type { JobJson } from './jobs.ts';
+import type { JobJson, RangeJson } from './jobs.ts';
 
 /** A comparison reads both inputs and copies the answers, at about a million rows a second. */
 export const REUSE_WAIT_MS = 3_600_000;
@@ -14,6 +14,8 @@ export interface CompareRequest {
   readonly input: string;
   /** Name of a dataset with one text for each row of the input, which stands for the content of the files that the row names. */
   readonly files?: string;
+  /** Rows are also equal if they differ in the spelling of numbers and dates, or in columns and files that only one side has. */
+  readonly loose?: boolean;
 }
 
 /** How the rows of a dataset differ from the input of a job. */
@@ -21,6 +23,8 @@ export interface ComparisonJson {
   readonly rows: number;
   /** Rows that equal one that the job has done. */
   readonly done: number;
+  /** Where these are. Absent if that takes more than 10,000 ranges. */
+  readonly doneRanges?: readonly RangeJson[];
   /** Whether the dataset differs only in rows that the job has left, so that it continues the job. */
   readonly isRepair: boolean;
 }

@@ -12,7 +12,7 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FailuresJson, JobJson, RangeJson } from '../api/jobs.ts';
-import { type CompareRequest, type ComparisonJson, isActive, isUnfinished } from '../api/reuse.ts';
+import { type CompareRequest, type ComparisonJson, hasEffects, isUnfinished } from '../api/reuse.ts';
 import { abridged } from '../base/cut-text.ts';
 import { derivedId } from '../base/derived-id.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
@@ -36,7 +36,9 @@ const ITEMS_TTL_MS = 3_600_000;
 const MAP_IDS_MAX = 1_000;
 /** Equal for calls that differ only in their items. */
 const CALL_LABEL = 'map-call';
-/** Between two looks at a job whose end the call waits for. */
+/** Jobs of a call that are looked at. All but the last of them are running at the same time. */
+const CALLS_SEEN = 20;
+/** Between two looks at a job whose tasks end. */
 const LOOK_MS = 250;
 /** Of an item in the text of an error: a line. */
 const ITEM_TEXT_LENGTH = 200;
@@ -59,6 +61,8 @@ export interface MapItemsOptions extends Pick<CodeOptions, 'onCode'> {
   readonly again?: boolean;
   /** Run only the items that the last call with this code, these params and this title has not done. */
   readonly reuse?: boolean;
+  /** Keep the answers of the last call although the code has changed: with `reuse`, or if that call has items left. */
+  readonly amend?: boolean;
   /** Called with the job before the first answer. */
   readonly onJob?: (job: JobJson) => void;
   /** Aborts the call, which rejects with the signal's reason. The job continues. */
@@ -203,31 +207,48 @@ async function jobOf(
   throw new PolarisError('SPEC_CONFLICT', `${MAP_IDS_MAX} ids of this call are taken: change its params`);
 }
 
-/** The id of the last job of the call if its answers are taken over: on request, or because the items repair it. */
+/**
+ * The id of the last job of the call if its answers are taken over: on request, or because the items repair it.
+ *
+ * @throws PolarisError WRONG_STATE if items that it has done would take effect again
+ */
 async function earlierJob(
   jobs: Jobs,
   { code, labels, input }: Pick<MapRequest, 'code' | 'labels' | 'input'>,
-  { reuse, signal }: MapItemsOptions,
+  { reuse = false, amend = false, signal }: MapItemsOptions,
 ): Promise<string | undefined> {
-  let [job] = await jobs.list({ limit: 1, labels: { [CALL_LABEL]: labels[CALL_LABEL]! } });
-  if (job?.code?.version !== code.version) return undefined;
-  const isWanted = async (earlier: JobJson): Promise<boolean> => {
+  for (const job of await jobs.list({ limit: CALLS_SEEN, labels: { [CALL_LABEL]: labels[CALL_LABEL]! } })) {
+    // Another call may be reading its answers, so it goes on.
+    const isWorked = job.state === 'pending' || job.state === 'running';
     // A retry with other code has left answers of the former one.
-    if (!isUnfinished(earlier)) return reuse === true && (earlier.versions?.length ?? 0) <= 1;
-    if (reuse === true) return true;
-    const compared = await jobs
-      .compare(earlier.id, { input }, { ...(signal && { signal }) })
-      .catch(unless('NOT_UNDERSTOOD', 'NOT_FOUND'));
-    return compared?.isRepair === true;
-  };
-  if (!(await isWanted(job))) return undefined;
-  if (!isActive(job)) return job.id;
-  // Another process may be reading its answers, so it runs to its end.
-  while (isActive(job)) {
-    await sleep(LOOK_MS, undefined, { signal });
-    job = await jobs.show(job.id);
+    const isMixed = !isUnfinished(job) && !hasEffects(job) && (job.versions?.length ?? 0) > 1;
+    const hasOtherCode = !amend && (job.code?.version !== code.version || isMixed);
+    if (isWorked && !hasEffects(job)) continue;
+    if ((!reuse && !isUnfinished(job)) || (hasOtherCode && !hasEffects(job))) return undefined;
+    if (!reuse || isWorked || hasOtherCode) {
+      const compared = await jobs
+        .compare(job.id, { input }, { ...(signal && { signal }) })
+        .catch(unless('NOT_UNDERSTOOD', 'NOT_FOUND'));
+      const isWanted = reuse || compared?.isRepair === true;
+      if (isWanted && (isWorked || hasOtherCode) && (compared?.done ?? 0) + job.progress.uncertain > 0)
+        throw repeatError(job, isWorked);
+      if (isWorked) continue;
+      if (!isWanted || hasOtherCode) return undefined;
+    }
+    // The tasks of a job that was paused or cancelled end within seconds, or with the session of their worker.
+    for (let now = job; now.progress.leased > 0; now = await jobs.show(job.id))
+      await sleep(LOOK_MS, undefined, { signal });
+    return job.id;
   }
-  return job.id;
+  return undefined;
+}
+
+function repeatError({ id }: JobJson, isWorked: boolean): PolarisError {
+  const [why, way] = isWorked
+    ? ['is still running', `Wait for its end, or stop it with: polaris job pause ${id}`]
+    : ['has other code', 'Pass amend to keep its answers'];
+  const detail = `job ${id}, which has done some of these items, ${why}; nothing ran. ${way}. Or pass again to run all items`;
+  return new PolarisError('WRONG_STATE', detail);
 }
 
 /** Uncertain items may have taken effect, so only a user runs them again. A job that a user has paused is waited for. */

@@ -132,6 +132,8 @@ export interface SubmitRequest extends Omit<JobRequest, 'start' | 'end'> {
   readonly reuse?: string;
   /** Name of a dataset with one text for each row of the input, such as a digest of the files that it names. Rows with other texts differ. */
   readonly files?: string;
+  /** With `reuse`: the spelling of numbers and dates does not count, nor do columns and files that only one of the jobs has. */
+  readonly loose?: boolean;
 }
 
 /** A request whose code names the job: a file with a default export, `FILE.py:NAME`, or the folder of a job type. */

@@ -7,6 +7,7 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Data } from 'apache-arrow';
+import { partOf } from '../api/job-fields.ts';
 import { type ComparisonJson, hasEffects } from '../api/reuse.ts';
 import { must } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
@@ -20,6 +21,7 @@ import { isFunction } from '../state/model/job-code.ts';
 import type { JobSpec, StampedOutput } from '../state/model/job-types.ts';
 import { hasRowsLeft } from '../state/model/reuse.ts';
 import type { JobView } from '../state/model/views.ts';
+import { changeOfColumns, listed, unpairedColumns } from './column-changes.ts';
 import { matchRows, NO_ROW, type Side } from './match-rows.ts';
 import { differenceOf, type Matched, planReuse, type ReusePlan } from './reuse-plan.ts';
 import { reusedOutputs } from './reused-outputs.ts';
@@ -28,8 +30,6 @@ import { rowStates } from './row-states.ts';
 
 /** Of each input. Their comparison then takes 900 MB. */
 export const COMPARED_ROWS_MAX = 100_000_000;
-/** Columns that a message names. */
-const NAMES_SHOWN = 5;
 
 type Readable = Pick<ReplicatedBlobStore, 'open'>;
 
@@ -43,6 +43,8 @@ export interface NewRows {
   readonly input: Handle;
   /** Absent: the content of files does not count, whatever the earlier job has. */
   readonly files?: Handle | undefined;
+  /** As in a `CompareRequest`. */
+  readonly loose?: boolean | undefined;
   readonly blobStore: Readable & Pick<ReplicatedBlobStore, 'store'>;
   readonly spoolDir: string;
   readonly signal: AbortSignal;
@@ -57,11 +59,15 @@ export interface Taken extends Omit<ReusePlan, 'targets'> {
 export async function compareRows(earlier: EarlierJob, rows: NewRows): Promise<ComparisonJson> {
   const { job } = earlier;
   const matched = await match(earlier, rows, await digesterFor(earlier, rows));
-  const { done, equal, edit } = await run(differenceOf(matched, job.coveredPoints - job.uncertainPoints), rows);
+  const { done, doneRanges, equal, edit } = await run(
+    differenceOf(matched, job.coveredPoints - job.uncertainPoints),
+    rows,
+  );
   // Two inputs without a row in common are not related, unless a row must stay uncertain.
   const isRelated = equal > 0 || (edit === 'corrected' && job.uncertainPoints > 0);
   const isAllowed = edit === 'corrected' || (edit === 'shortened' && hasEffects(callingOf(job.spec)));
-  return { rows: rows.input.rows, done, isRepair: hasRowsLeft(job) && isRelated && isAllowed };
+  const isRepair = hasRowsLeft(job) && isRelated && isAllowed;
+  return { rows: rows.input.rows, done, ...(doneRanges && { doneRanges }), isRepair };
 }
 
 /** @throws as `compareRows`; PolarisError WRONG_STATE, BAD_SCHEMA, TOO_FEW_COPIES */
@@ -70,15 +76,13 @@ export async function takeRows(earlier: EarlierJob, rows: NewRows): Promise<Take
   const { id, name } = job.spec;
   const calling = callingOf(job.spec);
   const digester = await digesterFor(earlier, rows);
-  // Programs get text. Other code may answer otherwise for the number 7 than for the text "7".
-  const retyped = name === 'exec' ? [] : digester.retyped;
-  const changeOfTypes = `the values of ${listed(retyped)} have another type than in job ${id}`;
-  if (retyped.length > 0 && !hasRowsLeft(job) && !hasEffects(calling)) {
-    const warnings = [`${changeOfTypes}, so no row is reused; --types fixes the type of a column`];
+  const change = changeOfColumns(job.spec, digester.schemas);
+  if (change !== null && !hasRowsLeft(job) && !hasEffects(calling)) {
+    const warnings = [`${change} since job ${id}, so no row is reused`];
     return { done: [], uncertain: [], keys: [], reexecuted: 0, outputs: [], warnings };
   }
   const matched = await match(earlier, rows, digester);
-  const { unpaired } = digester;
+  const unpaired = unpairedColumns(digester.schemas);
   if (unpaired.length > 0 && hasEffects(calling) && matched.sources.every((source) => source === NO_ROW)) {
     throw new PolarisError(
       'BAD_SCHEMA',
@@ -86,15 +90,12 @@ export async function takeRows(earlier: EarlierJob, rows: NewRows): Promise<Take
     );
   }
   const hasKeys = name !== 'exec' && (name !== 'http' || hasEffects(calling));
-  const { targets, ...plan } = await run(planReuse(matched, job, hasKeys), rows);
+  const rowsPerKey = hasKeys && hasEffects(calling) ? Number(partOf(calling.metadata, ['chunk'])) || 1 : 1;
+  const { targets, ...plan } = await run(planReuse(matched, job, { hasKeys, rowsPerKey }), rows);
   const answers = { blobStore: earlier.blobStore, outputs: job.outputs, pointColumns: pointColumnsOf(job.spec) };
   const outputs = await reusedOutputs(answers, { targets, done: plan.done }, { ...rows, spoolPath: spoolPath(rows) });
-  const isStale = retyped.length > 0 && plan.done.length > 0;
-  return {
-    ...plan,
-    outputs,
-    warnings: isStale ? [`${changeOfTypes}, which has done its rows with the former type`] : [],
-  };
+  const isStale = change !== null && plan.done.length > 0;
+  return { ...plan, outputs, warnings: isStale ? [`${change} since job ${id}, whose rows keep their answers`] : [] };
 }
 
 function callingOf({ name, metadata, options }: JobSpec): Parameters<typeof hasEffects>[0] {
@@ -122,7 +123,7 @@ async function digesterFor(earlier: EarlierJob, rows: NewRows): Promise<RowDiges
     footerOf(rows.blobStore, rows.input, rows.signal),
   ]);
   const key = new Int32Array(Uint8Array.from(randomBytes(4 * DIGEST_WORDS)).buffer);
-  return new RowDigester(before.schema, after.schema, key);
+  return new RowDigester([before.schema, after.schema], key, rows.loose === true);
 }
 
 async function footerOf(blobStore: Readable, handle: Handle, signal: AbortSignal): Promise<ArrowFile> {
@@ -154,8 +155,9 @@ async function match(earlier: EarlierJob, rows: NewRows, digester: RowDigester):
     return { rows: input.rows, digests: digests() };
   };
   const states = rowStates(earlier.job);
-  const before = sideOf(earlier.blobStore, inputOf(earlier), rows.files && earlier.job.spec.files);
-  const after = sideOf(rows.blobStore, rows.input, rows.files);
+  const { files } = earlier.job.spec;
+  const before = sideOf(earlier.blobStore, inputOf(earlier), rows.files && files);
+  const after = sideOf(rows.blobStore, rows.input, rows.loose === true ? files && rows.files : rows.files);
   return { states, sources: await matchRows(before, after, { states, spoolPath: spoolPath(rows), signal }) };
 }
 
@@ -165,10 +167,4 @@ function spoolPath({ spoolDir }: NewRows): string {
 
 function run<T>(steps: Steps<T>, { signal }: NewRows): Promise<T> {
   return inTurns(steps, () => nextTurn(undefined, { signal }));
-}
-
-function listed(names: readonly string[]): string {
-  const shown = names.slice(0, NAMES_SHOWN).map((name) => JSON.stringify(name));
-  const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '';
-  return `the ${names.length === 1 ? 'column' : 'columns'} ${shown.join(', ')}${more}`;
 }

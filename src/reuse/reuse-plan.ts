@@ -17,6 +17,8 @@ import { BEGUN, DONE, LEFT } from './row-states.ts';
 /** Rows between two looks at the time. They cost about as much as one unit of `Steps`, each thousand. */
 const STEP_ROWS = 65_536;
 const STEP_COST = STEP_ROWS / 1_000;
+/** In the answer to a comparison, which then has 200 KB. */
+const DONE_RANGES_MAX = 10_000;
 
 export interface Matched {
   /** By earlier row. */
@@ -33,6 +35,8 @@ export type Edit = 'corrected' | 'shortened' | 'other';
 export interface Difference {
   /** New rows that equal a done one. */
   readonly done: number;
+  /** Null if there are too many. */
+  readonly doneRanges: readonly (readonly [start: Point, end: Point])[] | null;
   /** New rows that equal an earlier one. */
   readonly equal: number;
   readonly edit: Edit;
@@ -40,6 +44,7 @@ export interface Difference {
 
 export function* differenceOf({ states, sources }: Matched, doneBefore: number): Steps<Difference> {
   let [done, equal] = [0, 0];
+  const ranges: [Point, Point][] = [];
   // Rows may only have moved towards the start, each at least as far as the one before it.
   let [shift, isOrdered] = [0, true];
   for (let point = 0; point < sources.length; point++) {
@@ -49,12 +54,16 @@ export function* differenceOf({ states, sources }: Matched, doneBefore: number):
     equal++;
     if (states[source] !== DONE) continue;
     done++;
+    const last = ranges[ranges.length - 1];
+    if (last?.[1] === point) last[1]++;
+    else if (ranges.length <= DONE_RANGES_MAX) ranges.push([point, point + 1]);
     isOrdered &&= source - point >= shift;
     shift = source - point;
   }
   const removed = states.length - sources.length;
   const isRepair = done === doneBefore && isOrdered && removed >= shift;
-  return { done, equal, edit: !isRepair ? 'other' : removed === 0 ? 'corrected' : 'shortened' };
+  const doneRanges = ranges.length > DONE_RANGES_MAX ? null : ranges;
+  return { done, doneRanges, equal, edit: !isRepair ? 'other' : removed === 0 ? 'corrected' : 'shortened' };
 }
 
 export interface ReusePlan {
@@ -70,8 +79,15 @@ export interface ReusePlan {
 
 type Earlier = Pick<JobView, 'spec' | 'uncertain' | 'returned'>;
 
-/** @param hasKeys whether the calls of the job have idempotency keys. @throws PolarisError WRONG_STATE */
-export function* planReuse(matched: Matched, earlier: Earlier, hasKeys: boolean): Steps<ReusePlan> {
+export interface Calls {
+  /** Whether they have idempotency keys. */
+  readonly hasKeys: boolean;
+  /** How many rows take effect under one key. */
+  readonly rowsPerKey: number;
+}
+
+/** @throws PolarisError WRONG_STATE */
+export function* planReuse(matched: Matched, earlier: Earlier, { hasKeys, rowsPerKey }: Calls): Steps<ReusePlan> {
   const { states, sources } = matched;
   const targets = new Int32Array(states.length).fill(NO_ROW);
   const done: { start: Point; end: Point }[] = [];
@@ -91,7 +107,10 @@ export function* planReuse(matched: Matched, earlier: Earlier, hasKeys: boolean)
   }
   // A row that was cut off may have taken effect with its former cells. One that has failed has not.
   for (const { start, touched } of earlier.returned) {
-    for (let point = start; point < touched; point++) if (targets[point] === NO_ROW) reexecuted++;
+    for (let point = start; point < touched; point++) {
+      if (targets[point] === NO_ROW) reexecuted++;
+      else if ((targets[point]! - point) % rowsPerKey !== 0) throw movedToOtherChunk(earlier, point);
+    }
   }
   const uncertain = uncertainRows(matched, targets, earlier);
   return { targets, done, uncertain, keys: hasKeys ? yield* keptKeys(matched, earlier) : [], reexecuted };
@@ -160,6 +179,14 @@ function* keptKeys({ states, sources }: Matched, earlier: Earlier): Steps<readon
     mayExtend = true;
   }
   return keys;
+}
+
+function movedToOtherChunk({ spec }: Earlier, point: Point): PolarisError {
+  return new PolarisError(
+    'WRONG_STATE',
+    `row ${point} of job ${spec.id} may have been sent when that was interrupted, and would now be sent in another chunk, under another idempotency key. Nothing ran. ` +
+      'Let that job end with its own input first, and add, remove or move rows afterwards',
+  );
 }
 
 function tooScattered({ spec }: Earlier, state: string, rangesMax: number): PolarisError {

@@ -7,12 +7,14 @@
  * The digest is a CBC-MAC over the permutation of Chaskey (ISO/IEC 29192-6), which takes a tenth of the time of SHA-256 for short rows.
  * Each comparison has a random key, and no digest is stored or shown, so no input can be built to collide.
  */
-import type { Data, Field, RecordBatch, Schema } from 'apache-arrow';
+import type { Data, Field, RecordBatch } from 'apache-arrow';
 import { fieldText, isLarge, kindOf } from '../data/arrow/column-type.ts';
 import { reader } from '../data/arrow/column-values.ts';
-import { plainReader, writtenKind } from '../data/rows/input-values.ts';
-import { hasWrittenJson, hasWrittenNumbers, meaningOf } from '../data/text/as-written.ts';
+import { plainReader } from '../data/rows/input-values.ts';
+import { hasWrittenJson, hasWrittenNumbers } from '../data/text/as-written.ts';
 import { cellWriter } from '../data/text/csv-writer.ts';
+import { columnsOf, type Schemas } from './column-changes.ts';
+import { looseText } from './loose-text.ts';
 
 export const DIGEST_WORDS = 4;
 
@@ -22,38 +24,33 @@ interface PairedColumn {
   /** The same number in both tables. */
   readonly tag: number;
   /** `value` is for two types of numbers. */
-  readonly by: 'bytes' | 'value' | 'spelling';
+  readonly by: 'bytes' | 'value' | 'spelling' | 'meaning';
 }
 
 export class RowDigester {
-  /** Names of the columns that only one table has. */
-  readonly unpaired: readonly string[];
-  /** Names of the columns whose cells reach job code as another kind of value than before. */
-  readonly retyped: readonly string[];
+  readonly schemas: Schemas;
   readonly #key: Int32Array;
-  /** By the name of a column and the number of earlier ones with that name, in the order of their tags. */
+  /** By the keys of `columnsOf`, in the order of their tags. */
   readonly #columns = new Map<string, PairedColumn>();
 
-  /** @param key DIGEST_WORDS random words */
-  constructor(before: Schema, after: Schema, key: Int32Array) {
+  /** @param key DIGEST_WORDS random words. @param isLoose only the columns of both tables count, and not how they are spelled */
+  constructor(schemas: Schemas, key: Int32Array, isLoose: boolean) {
+    this.schemas = schemas;
     this.#key = key;
-    const [old, now] = [byName(before), byName(after)];
-    const [unpaired, retyped]: [string[], string[]] = [[], []];
-    for (const name of new Set([...old.keys(), ...now.keys()])) {
+    const [old, now] = [columnsOf(schemas[0]), columnsOf(schemas[1])];
+    const shared = isLoose ? [...old.keys()].filter((name) => now.has(name)) : [];
+    for (const name of shared.length > 0 ? shared : new Set([...old.keys(), ...now.keys()])) {
       const [one, other] = [old.get(name)?.field, now.get(name)?.field];
-      const isPaired = one !== undefined && other !== undefined;
-      if (!isPaired) unpaired.push((one ?? other)!.name);
-      else if (valueKind(one) !== valueKind(other)) retyped.push(one.name);
-      this.#columns.set(name, { tag: this.#columns.size, by: isPaired ? comparedBy(one, other) : 'spelling' });
+      const by = one === undefined || other === undefined ? 'spelling' : isLoose ? 'meaning' : comparedBy(one, other);
+      this.#columns.set(name, { tag: this.#columns.size, by });
     }
-    [this.unpaired, this.retyped] = [unpaired, retyped];
   }
 
   /** @param files a further column of the same rows, which both tables have or lack */
   digests({ schema, data, numRows }: RecordBatch, files: Data | null): Int32Array {
     const states = new Int32Array(numRows * DIGEST_WORDS);
     for (let at = 0; at < states.length; at++) states[at] = this.#key[at % DIGEST_WORDS]!;
-    const own = byName(schema);
+    const own = columnsOf(schema);
     for (const [name, paired] of this.#columns) {
       const column = own.get(name);
       if (column !== undefined) addColumn(states, paired, column.field, data.children[column.at]!);
@@ -61,16 +58,6 @@ export class RowDigester {
     if (files !== null) addBytes(states, this.#columns.size, files);
     return states;
   }
-}
-
-function byName({ fields }: Schema): Map<string, { readonly field: Field; readonly at: number }> {
-  const columns = new Map<string, { readonly field: Field; readonly at: number }>();
-  for (const [at, field] of fields.entries()) {
-    let repeats = 0;
-    while (columns.has(`${repeats} ${field.name}`)) repeats++;
-    columns.set(`${repeats} ${field.name}`, { field, at });
-  }
-  return columns;
 }
 
 function comparedBy(one: Field, other: Field): PairedColumn['by'] {
@@ -82,23 +69,16 @@ function storedAs(field: Field): string {
   return `${fieldText(field.clone({ nullable: true }))} ${hasWrittenJson(field)} ${hasWrittenNumbers(field)}`;
 }
 
-/** What a function gets for a cell (data/rows/input-values.ts). A decimal comma gives the same text another value. */
-function valueKind(field: Field): string {
-  const kind = writtenKind(field) ?? kindOf(field.type);
-  if (meaningOf(field) === 'comma-float') return 'comma-float';
-  return kind === 'int' || kind === 'float' || kind === 'decimal' ? 'number' : kind === 'bool' ? 'boolean' : `${kind}`;
-}
-
 function addColumn(states: Int32Array, { tag, by }: PairedColumn, field: Field, data: Data): void {
   const kind = kindOf(field.type);
   const hasBytes = FIXED_WIDTH.has(kind) || ((kind === 'utf8' || kind === 'binary') && !isLarge(field.type));
   if (hasBytes && by === 'bytes') return addBytes(states, tag, data);
-  const textAt = textReader(field, data, by);
+  const textAt = textReader(field, data, by === 'meaning' ? 'spelling' : by);
   for (let row = 0; row < data.length; row++) {
     const text = textAt(row);
     // An empty cell of CSV is null among numbers, and an empty text among texts.
-    if (text === null || (by === 'spelling' && text === '')) continue;
-    const bytes = Buffer.from(text);
+    if (text === null || (by !== 'bytes' && text === '')) continue;
+    const bytes = Buffer.from(by === 'meaning' ? looseText(text) : text);
     absorb(states, row * DIGEST_WORDS, tag, bytes, 0, bytes.length);
   }
 }

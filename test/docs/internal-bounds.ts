@@ -30,7 +30,7 @@ export const INTERNAL_NAMES: readonly string[] = [
   // The jobs of a command that are named to its database, which finds the others by their records.
   'JOBS_ASKED_MAX',
   // Of a comparison: more spills to disk or waits, and more answers or ranges make larger parts.
-  'HELD_BYTES_MAX REUSED_OUTPUTS_MAX SEPARATE_RANGES_MAX STORES_AT_ONCE',
+  'DONE_RANGES_MAX HELD_BYTES_MAX REUSED_OUTPUTS_MAX SEPARATE_RANGES_MAX STORES_AT_ONCE',
   // Repeats of a client, after which it reports the error.
   'MAP_IDS_MAX CODE_UPLOADS_MAX',
   // The Python client repeats these of the TypeScript one.

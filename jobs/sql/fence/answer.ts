@@ -17,7 +17,7 @@ import type { SqlMetadata } from '../settings.ts';
 import { type FencePlace, fenceState, locateFence, parseFenceSchema } from './fence-tables.ts';
 import { LIMITS, withSession } from './master-session.ts';
 import { Fence } from './range-fence.ts';
-import { databaseMark, type RunRecord, RunRecords, tableHash } from './run-records.ts';
+import { databaseMark, type RunRecord, RunRecords, storageOf, tableHash } from './run-records.ts';
 import { transaction } from './task-progress.ts';
 
 interface Asked {
@@ -33,14 +33,14 @@ export function answerQuestion(metadata: SqlMetadata, question: FenceQuestion): 
   const place = { address, fenceSchema: schema === undefined ? null : parseFenceSchema(schema, address.dialect) };
   return withSession(place, async (session) => {
     const table = await tableHash(session, metadata.table);
-    const database = await databaseMark(session, address, table);
+    const database = await databaseMark(session, address, metadata.table);
     const nothing = { database, held: null, own: null, other: null, planless: null, ownerMax: 0, epochMax: 0 };
     const asked = { session, place, question };
     const read = async (): Promise<FenceAnswer> => ({
       database,
       held: await firstHeld(asked, table, database),
-      planless: await planless(asked),
-      ...(await recorded(asked, table)),
+      planless: await planless(asked, table),
+      ...(await recorded(asked, table, metadata.table)),
     });
     return transaction(session, LIMITS, read).catch((thrown) => {
       // The preflight of a new job names the rights that this user lacks.
@@ -87,28 +87,45 @@ function keysOf({ key, otherKeys }: FenceQuestion): readonly string[] {
   return [...new Set([key, ...otherKeys])];
 }
 
-async function planless({ session, place, question }: Asked): Promise<string | null> {
+async function planless({ session, place, question }: Asked, table: string): Promise<string | null> {
   for (const id of keysOf(question)) {
     const found = await locateFence(session, place, id);
     if ((await progressOf(session, found, id)) === null) continue;
     if (!(await (await RunRecords.open(session, found))?.ofJob(id))) return id;
   }
-  return null;
+  return (await (await RunRecords.open(session, place))?.planless(table, question.fields)) ?? null;
 }
 
-async function recorded(asked: Asked, table: string): Promise<Omit<FenceAnswer, 'database' | 'held' | 'planless'>> {
+async function recorded(
+  asked: Asked,
+  table: string,
+  name: string,
+): Promise<Omit<FenceAnswer, 'database' | 'held' | 'planless'>> {
   const { session, question } = asked;
-  const place = await locateFence(session, asked.place, question.key);
-  const records = (await (await RunRecords.open(session, place))?.ofTable(table)) ?? [];
-  const isOwn = ({ key, range, fields, isAmended }: RunRecord): boolean =>
-    keysOf(question).includes(key) || (isAmended === true && fields === question.fields && range === question.range);
-  const [own, newest] = [
+  const recordsIn = async (place: FencePlace) => (await (await RunRecords.open(session, place))?.ofTable(table)) ?? [];
+  const located = await locateFence(session, asked.place, question.key);
+  // With one schema for each tenant, the job whose id is the key may be that of another one.
+  const found = await recordsIn(located);
+  const [place, records] =
+    found.length > 0 || located === asked.place ? [located, found] : [asked.place, await recordsIn(asked.place)];
+  const isTwin = ({ range, fields }: RunRecord): boolean => fields === question.fields && range === question.range;
+  const isOwn = (record: RunRecord): boolean =>
+    keysOf(question).includes(record.key) ||
+    (isTwin(record) && (record.isAmended ?? record.isShared ?? question.takesTwin) === true);
+  const storage = records.length === 0 ? [] : await storageOf(session, place, name);
+  // A fence that was restored or copied with its table has changed, too.
+  const isOutdated = ({ storage: [rows, fence] }: RunRecord): boolean => rows !== storage[0] && fence === storage[1];
+  const [own, twin, newest] = [
     await firstBegun({ ...asked, place }, records.filter(isOwn)),
+    await firstBegun({ ...asked, place }, records.filter(isTwin)),
     await firstBegun({ ...asked, place }, records),
   ];
   const isInTheWay = newest !== null && newest.found.job !== own?.found.job && !newest.found.isDone;
+  const isAsked = ({ job }: RunRecord): boolean => job === own?.found.job || question.jobs.some(({ id }) => id === job);
   return {
     own: own?.found ?? null,
+    twin: twin?.found ?? null,
+    outdated: records.filter((record) => isAsked(record) && isOutdated(record)).map(({ job }) => job),
     other: isInTheWay ? newest.found : null,
     ownerMax: Math.max(0, ...records.map(({ owner }) => owner)),
     epochMax: own?.epoch ?? 0,
@@ -123,11 +140,11 @@ async function firstBegun({ session, place, question }: Asked, records: readonly
     const { done = 0, epoch = 0, hasSegments = false } = progress ?? {};
     const total = record.end - record.start;
     const obstacle = hasSegments ? obstacleOf(record, question) : 'deleted';
-    const { job, origin, doneAt = null } = record;
+    const { job, origin, doneAt = null, isAmended = false } = record;
     const isDone = doneAt !== null || done === total;
     return {
       epoch,
-      found: { job, origin, done, total, isDone, doneAt, obstacle } satisfies RecordedJob,
+      found: { job, origin, done, total, isDone, doneAt, isAmended, obstacle } satisfies RecordedJob,
     };
   }
   return null;

@@ -3,6 +3,7 @@
  *
  * They are rows of `polaris_fence_key`, so they need no further table or right, and older workers do not read them. A record is one
  * row named `JOB:run-TABLE`, whose point orders the jobs of the table. A list of keys is compressed into rows named `JOB:plan`.
+ * A job of an earlier release has at most a row `JOB:of-TABLE` with the hash of its fields.
  *
  * Invariants: a record and its list commit together · a plan is replaced only while no task has opened the fence · a record has
  * no statement, address or credential.
@@ -29,9 +30,15 @@ export interface RunRecord extends Omit<CommandMark, 'isFenced'>, Range {
   readonly planned: Planned | null;
   readonly hasList: boolean;
   readonly isAmended?: true;
+  /** Set once a command with another key has continued it. Any command with its fields does so from then on. */
+  readonly isShared?: true;
+  readonly storage: Storage;
   /** When the job was first done, as ISO 8601. */
   readonly doneAt?: string;
 }
+
+/** Marks that change when the table of the job, and that of its fence, is created anew, emptied or rewritten. */
+export type Storage = readonly [table: string, fence: string];
 
 /** For each batch of a list of keys: where its points begin, and where the last one ends. */
 export type KeyList = readonly (readonly string[])[];
@@ -46,15 +53,51 @@ const SERVER = {
   mysql: "SELECT concat_ws(' ', @@hostname, @@port, @@datadir) AS server, '' AS name",
 };
 
+const STORAGE = {
+  postgres: `SELECT c.oid || ' ' || c.relfilenode AS mark FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+    WHERE n.nspname = ? AND c.relname = ?`,
+  mysql:
+    'SELECT unix_timestamp(create_time) AS mark FROM information_schema.tables WHERE table_schema = ? AND table_name = ?',
+};
+
 /** The same name leads to another table when the search path changes. */
 export async function tableHash(session: Session, table: string): Promise<string> {
   return shortHash(await resolvedName(session, table));
 }
 
-/** @param table as `tableHash` gives it */
-export async function databaseMark(session: Session, address: Address, table: string): Promise<DatabaseMark> {
+/** Requires that the session is in no transaction. */
+export async function databaseMark(session: Session, address: Address, name: string): Promise<DatabaseMark> {
+  const table = await tableHash(session, name);
   const [row] = (await session.query(SERVER[session.dialect])).rows;
-  return { address: shortHash([placeOf(address), table]), server: shortHash([row?.['server'], row?.['name'], table]) };
+  // MySQL has no id that outlives a failover or a new container.
+  const data = session.dialect === 'mysql' ? await storageMark(session, name) : await systemId(session);
+  return {
+    address: shortHash([placeOf(address), table]),
+    server: shortHash([row?.['server'], row?.['name'], table]),
+    ...(data !== '' && { data: shortHash([data]) }),
+  };
+}
+
+/** Empty if the server hides it. */
+async function systemId(session: Session): Promise<string> {
+  try {
+    return (
+      (await session.query('SELECT system_identifier FROM pg_control_system()')).rows[0]?.['system_identifier'] ?? ''
+    );
+  } catch (thrown) {
+    if (session.failureOf(thrown) === 'wrong' || session.failureOf(thrown) === 'rows') return '';
+    throw thrown;
+  }
+}
+
+export async function storageOf(session: Session, place: FencePlace, table: string): Promise<Storage> {
+  return [await storageMark(session, table), await storageMark(session, fenceNames(place).job)];
+}
+
+/** Empty for a view, and if there is no such table. */
+async function storageMark(session: Session, table: string): Promise<string> {
+  const [schema = '', name = ''] = await resolvedName(session, table);
+  return (await ask(session, STORAGE[session.dialect], [schema, name])).rows[0]?.['mark'] ?? '';
 }
 
 function shortHash(parts: readonly unknown[]): string {
@@ -103,6 +146,18 @@ export class RunRecords {
   async update(record: RunRecord): Promise<void> {
     const text = `UPDATE ${this.#key} SET first_key = ? WHERE job = ?`;
     await ask(this.#session, text, [JSON.stringify(record), nameOf(record)]);
+  }
+
+  /** For a job of an earlier release, whose id its command no longer leads to once it has other fields or another password. */
+  async notePlanless(job: JobId, table: string, fields: string): Promise<void> {
+    const name = `${job}:of-${table}`;
+    await ask(this.#session, `DELETE FROM ${this.#key} WHERE job = ?`, [name]);
+    await ask(this.#session, `INSERT INTO ${this.#key} (job, point, first_key) VALUES (?, 0, ?)`, [name, fields]);
+  }
+
+  async planless(table: string, fields: string): Promise<JobId | null> {
+    const text = `SELECT job FROM ${this.#key} WHERE job LIKE ? AND first_key = ? LIMIT 1`;
+    return (await ask(this.#session, text, [`%:of-${table}`, fields])).rows[0]?.['job']?.split(':')[0] ?? null;
   }
 
   /** Null if it is missing or damaged, which the checksum of its compression shows. */

@@ -17,7 +17,7 @@ import { readSettings, type Settings, type SqlMetadata } from '../settings.ts';
 import { fenceNames, locateFence, prepareFence } from './fence-tables.ts';
 import { LIMITS, withSession } from './master-session.ts';
 import { Fence } from './range-fence.ts';
-import { databaseMark, type KeyList, type RunRecord, RunRecords, tableHash } from './run-records.ts';
+import { databaseMark, type KeyList, type RunRecord, RunRecords, storageOf, tableHash } from './run-records.ts';
 import { transaction } from './task-progress.ts';
 
 interface Job {
@@ -68,7 +68,7 @@ async function claim({ id, metadata }: Job, run: RunMark, made: StoredPlan | nul
       if (made === null || (record?.origin === run.origin && record.owner === run.owner)) {
         if (record?.origin !== run.origin) return lost(id);
         if (record.owner > run.owner) throw new Error(`another process has just taken over the job ${id}`);
-        await records.update({ ...record, owner: run.owner });
+        await records.update({ ...record, owner: run.owner, ...(record.key !== run.key && { isShared: true }) });
         return { ...record, list: record.hasList ? ((await records.listOf(id)) ?? lost(id)) : null };
       }
       if ((await fence.newestEpoch(session)) !== null) {
@@ -76,8 +76,9 @@ async function claim({ id, metadata }: Job, run: RunMark, made: StoredPlan | nul
       }
       const { key, range, code, origin, owner } = run;
       const { list, ...plan } = made;
+      const storage = await storageOf(session, place, settings.table);
       const command = { key, range, code, fields: fieldsHash(metadata) };
-      await records.add({ job: id, table, origin, owner, ...command, ...plan, hasList: list !== null }, list);
+      await records.add({ job: id, table, origin, owner, ...command, ...plan, hasList: list !== null, storage }, list);
       return made;
     });
   });
@@ -98,14 +99,22 @@ export async function recordEnd(session: Session, settings: Settings, job: Job):
 /** Lets the command with the new fields continue the job. @throws Error if the session leads to another database than the job's */
 export async function recordChange(session: Session, settings: Settings, job: Job, isAmended: boolean): Promise<void> {
   const run = runMarkOf(job);
-  if (run === null) return;
+  if (run === null) return notePlanless(session, settings, job);
   const isRecorded = await changeRecord(session, settings, job, async (records, record) => {
     if (isAmended) await records.update({ ...record, fields: fieldsHash(job.metadata), isAmended });
   });
   if (isRecorded) return;
-  const mark = await databaseMark(session, settings.address, await tableHash(session, settings.table));
+  const mark = await databaseMark(session, settings.address, settings.table);
   if (!isSameDatabase(mark, run.database))
     throw new Error('the url now leads to another database than that of the job');
+}
+
+async function notePlanless(session: Session, settings: Settings, { id, metadata }: Job): Promise<void> {
+  const place = await locateFence(session, settings, id);
+  const records = await RunRecords.open(session, place);
+  if (records === null || (await new Fence(place, id, false).newestEpoch(session)) === null) return;
+  const table = await tableHash(session, settings.table);
+  await transaction(session, LIMITS, () => records.notePlanless(id, table, fieldsHash(metadata)));
 }
 
 /** @returns false if the database has no record of the job */

@@ -33,7 +33,13 @@ export async function askDatabase(call: Call, known: readonly JobJson[]): Promis
     return { id: job.id, run: run && { origin: run.origin, database: run.database } };
   });
   const otherKeys = [work.key, formerKeyOf(work.request, work.content, place.scope?.namespace)];
-  const ask: FenceQuestion = { ...commandMarkOf(call), otherKeys, fields: fieldsHash(fields), jobs };
+  const ask: FenceQuestion = {
+    ...commandMarkOf(call),
+    otherKeys,
+    fields: fieldsHash(fields),
+    takesTwin: work.isAmend,
+    jobs,
+  };
   const given = Object.fromEntries(Object.entries(fields).filter(([field]) => PLACE_FIELDS.includes(field)));
   const metadata = { ...given, planned: { points: 'plain', ask: ask as Json } };
   try {
@@ -49,10 +55,10 @@ export async function askDatabase(call: Call, known: readonly JobJson[]): Promis
 }
 
 export function commandMarkOf({ place, work: { request, content } }: Call): CommandMark {
-  const { start = null, end = null, points = null, metadata = {}, options = {}, code } = request;
+  const { start = null, end = null, points = null, id = null, metadata = {}, options = {}, code } = request;
   return {
     key: keyOf(request, content, place.scope?.namespace),
-    range: derivedId('range of a backfill', JSON.stringify([start, end, points])),
+    range: derivedId('range of a backfill', JSON.stringify([start, end, points, content, id])),
     code: code?.version ?? null,
     isFenced: metadata['statement'] !== undefined && (options.delivery ?? 'exactly-once') === 'exactly-once',
   };

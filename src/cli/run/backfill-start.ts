@@ -13,7 +13,7 @@ import { countOf, plainText, pointsOf } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { askDatabase, commandMarkOf } from './ask-database.ts';
 import { refuseUnfinished, tableOf } from './backfills.ts';
-import { chooseJob, isOf } from './database-jobs.ts';
+import { chooseJob, isOf, refuseOutdated, twinError } from './database-jobs.ts';
 import { NOTHING_TO_AMEND } from './find-run.ts';
 import type { Call, Start } from './place.ts';
 import type { Work } from './work.ts';
@@ -40,7 +40,7 @@ const EPOCH_STEP = 2 ** 32;
 /** The longest wait for a takeover that has no work. It takes a few transactions. */
 const CONFIRM_MS = 120_000;
 
-/** @param jobs of the command, newest first @throws PolarisError WRONG_STATE, JOB_NOT_FOUND, and as `askDatabase` */
+/** @param jobs of the command, newest first @throws RunOfOtherDatabase; PolarisError WRONG_STATE, JOB_NOT_FOUND, and as `askDatabase` */
 export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<Standing> {
   const { io, engine, work } = call;
   const unasked = { newest: jobs[0], known: jobs, elsewhere: [], lost: null, answer: null };
@@ -63,6 +63,7 @@ export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<
   const { database, held } = answer;
   const choice = work.isAgain ? null : chooseJob(all, answer);
   if (choice?.kind === 'new') refuseChangeOfNothing(work);
+  else if (choice !== null && !work.isAmend) refuseOutdated(choice, answer);
   const chosen = choice?.kind === 'known' ? choice.job : undefined;
   const known = all.filter(
     (job) => isOf(database, job) || (runMarkOf(job) === null && (job === chosen || job.id === held?.job)),
@@ -81,12 +82,12 @@ export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<
   return { newest, known, elsewhere, lost: choice?.kind === 'takeover' ? choice.recorded : null, answer };
 }
 
-/** A command that is meant for an existing job starts none. That job would have the key of the first fields, or run all rows unasked. */
+/** The run that a command with changed fields has found has no job in this database, so the command needs a run of its own. */
+export class RunOfOtherDatabase extends Error {}
+
+/** Before a new job. @throws RunOfOtherDatabase; PolarisError JOB_NOT_FOUND */
 function refuseChangeOfNothing({ adopted, isAmend, source }: Work): void {
-  if (adopted !== undefined) {
-    const detail = `job ${adopted.job}, which this command would continue, belongs to another database; nothing ran`;
-    throw new PolarisError('WRONG_STATE', `${detail}. Use --again to run it over all rows of this one`);
-  }
+  if (adopted !== undefined) throw new RunOfOtherDatabase();
   if (isAmend && source === null) throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
 }
 
@@ -97,31 +98,33 @@ function shown(client: CliClient, id: string): Promise<JobJson | null> {
   });
 }
 
-/** A command with changed fields finds its run by the newest job, which may be that of another database. */
+/** A command with changed fields finds its run by the newest job, which may be that of another database. @throws as `standingOf` */
 export function inThisDatabase(call: Call, { elsewhere }: Standing, job: JobJson): Call {
   const { adopted, isAmend, request } = call.work;
   if (adopted === undefined || !elsewhere.some(({ id }) => id === adopted.job)) return call;
   const fits =
     (isAmend && isContinuable(job)) || fieldsHash(job.metadata as object) === fieldsHash(request.metadata ?? {});
-  return fits ? { ...call, work: { ...call.work, adopted: { ...adopted, job: job.id } } } : call;
+  if (fits) return { ...call, work: { ...call.work, adopted: { ...adopted, job: job.id } } };
+  if (!isContinuable(job)) throw new RunOfOtherDatabase();
+  const detail = `this database has job ${job.id}, which is unfinished and has the earlier fields; nothing ran`;
+  throw new PolarisError('WRONG_STATE', `${detail}. Add --amend to apply the change to the rows that are left`);
 }
 
-/** Before a new job. @throws PolarisError WRONG_STATE if the folder, the cluster or the database has an unfinished one of its table */
+/** Before a new job. @throws PolarisError WRONG_STATE if the folder, the cluster or the database has an unfinished one of its table, or its twin */
 export async function refuseSecondBackfill({ place, work }: Call, { answer, elsewhere }: Standing): Promise<void> {
   const table = tableOf(work.request);
   if (table === null) return;
   const jobs = await place.backfills(table, work);
   const other = answer?.other ?? null;
+  const isCancelled = ({ job: id, origin }: RecordedJob): boolean =>
+    jobs.some((job) => job.state === 'cancelled' && runMarkOf(job)?.origin === origin && job.id === id);
   const isHere = (job: JobJson): boolean =>
     runMarkOf(job) === null
       ? !elsewhere.some(({ id }) => id === job.id)
       : answer === null || isOf(answer.database, job);
   refuseUnfinished(table, jobs.filter(isHere));
-  if (
-    other === null ||
-    jobs.some((job) => job.state === 'cancelled' && runMarkOf(job)?.origin === other.origin && job.id === other.job)
-  )
-    return;
+  if (answer?.twin != null && answer.own === null && !isCancelled(answer.twin)) throw twinError(answer.twin);
+  if (other === null || isCancelled(other)) return;
   const name = plainText(String(work.request.metadata?.['table']));
   throw new PolarisError(
     'WRONG_STATE',
@@ -147,8 +150,10 @@ export function withRunMark(call: Call, { answer, lost }: Standing, id: string, 
 export async function takenOver(
   { io, engine, signal }: Call,
   job: JobJson,
-  { done, isDone, doneAt }: RecordedJob,
+  { done, isDone, doneAt, isAmended }: RecordedJob,
 ): Promise<Start> {
+  if (isAmended === true)
+    printWarnings(io, { warnings: [`job ${job.id} was amended, so some of its rows have had earlier fields`] });
   if (!isDone || done < job.progress.total) {
     io.stderr.write(`Job ${job.id} is not known here, but the database has its plan and its progress.\n`);
     return { job: { ...job, progress: { ...job.progress, done } }, how: 'continued', retried: 0 };

@@ -62,6 +62,24 @@ export function chooseJob(known: readonly JobJson[], answer: FenceAnswer): Choic
   return { kind: 'known', job };
 }
 
+/** A dump has only the tables that were there when it was made, so its restore leaves a later fence. @throws PolarisError WRONG_STATE */
+export function refuseOutdated(choice: Exclude<Choice, { kind: 'new' }>, { outdated = [] }: FenceAnswer): void {
+  const job = choice.kind === 'known' ? choice.job.id : choice.recorded.job;
+  if (!outdated.includes(job)) return;
+  throw refusal(
+    `the table was created anew, emptied or rewritten since job ${job} began, and its fence was not; nothing ran. ` +
+      `If the table was restored, ${AGAIN}. If it still has the changes of that job, as after ALTER TABLE, add --amend`,
+  );
+}
+
+export function twinError({ job, done, total, isDone }: RecordedJob): PolarisError {
+  const standing = isDone ? 'all points' : `${countOf(done)} of ${pointsOf(total)}`;
+  return refusal(
+    `job ${job} has done ${standing} of the same backfill in this database, with another user, token or spelling of "url" or "table"; nothing ran. ` +
+      `Add --amend to make it the job of this command, or ${AGAIN} once more`,
+  );
+}
+
 /** Whether the mark of a job names this database. */
 export function isOf(database: DatabaseMark, job: JobJson): boolean {
   const run = runMarkOf(job);

@@ -9,15 +9,18 @@ import { hasEffects, isActive, isUnfinished } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { countOf, plainText, pointsOf } from '../terminal/render.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from './amendments.ts';
-import { changedCodeError, hasOtherCode, isReplaceable } from './changed-code.ts';
-import type { Candidate, Obstacle } from './earlier.ts';
+import { hasOtherCode, isReplaceable } from './changed-code.ts';
+import { type Candidate, type Earlier, INPUT_LABEL, type Obstacle } from './earlier.ts';
 import { NOTHING_TO_AMEND } from './find-run.ts';
 import { keyOfJob } from './identity.ts';
 import type { Place } from './place.ts';
 import { targetOf } from './relatives.ts';
 import type { Work } from './work.ts';
 
-/** Returns the work with its earlier job, if it has one. @throws PolarisError ALREADY_RUNNING, RUN_REMOVED, WRONG_STATE */
+/** Jobs with another name of the input that a command compares its rows with. In a folder, each takes about half a second. */
+const OTHER_INPUTS_MAX = 8;
+
+/** Returns the work with its earlier jobs, if it has any. @throws PolarisError ALREADY_RUNNING, RUN_REMOVED, WRONG_STATE */
 export async function withEarlierJob(place: Place, work: Work): Promise<Work> {
   const { key, request, isReuse } = work;
   if (work.isAgain || work.source === null) return work;
@@ -31,27 +34,31 @@ export async function withEarlierJob(place: Place, work: Work): Promise<Work> {
   if (hasRun && !isReuse && !isHandedOver) return work;
   if (busy !== undefined) return besideBusy(work, busy);
 
-  const related = newestFirst.filter((candidate) => isRelated(candidate, work));
-  const named = related.find((candidate) => candidate === own || candidate.isSameSource);
-  // A repaired file is often saved under another name, and so is the export of another week.
-  const first = isHandedOver ? own : (named ?? related.find(({ job }) => !isActive(job) || place.scope === null));
+  const related = relatedJobs(newestFirst, work, own);
+  const first = isHandedOver ? own : related.find((candidate) => candidate === own || isNamed(candidate, work));
   const last = first && successorOf(first, newestFirst, place);
-  if (isReuse && removedAt !== undefined && removedAt > (last?.job.finishedAt ?? last?.job.createdAt ?? '')) {
+  const others = otherJobs(related, last, place, work);
+  const newest = (last ?? others[0])?.job;
+  if (isReuse && removedAt !== undefined && removedAt > (newest?.finishedAt ?? newest?.createdAt ?? '')) {
     const detail = `the last job of this command ended at ${removedAt}, and was cleaned up, so no row can be reused; nothing ran`;
     throw new PolarisError('RUN_REMOVED', detail);
   }
-  if (last === undefined && work.isAmend && !hasRun) throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
-  if (last === undefined) return work;
-  const isOwn = last === own && !isHandedOver && own.job.state !== 'cancelled';
-  // The command's own job has its rules for other code and fields.
-  if (isOwn && hasOtherCode(last.job, request)) return work;
-  const obstacle = work.isAmend ? null : await obstacleOf(place, work, last, isOwn);
-  if (isOwn && obstacle === null) return work;
-  // Another file is not the place for the rows that this job has left, unless it repairs them.
-  const isWanted =
-    isHandedOver || (isReuse && (last.isSameSource || last === own || !isUnfinished(last.job) || hasEffects(last.job)));
-  if (isWanted && obstacle?.refusal != null) throw obstacle.refusal;
-  const earlier = { ...last, isWanted, obstacle };
+  if (newest === undefined && work.isAmend && !hasRun) throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
+  if (last === undefined && (hasRun || newest === undefined)) return work;
+  const earlier: Earlier[] = [];
+  if (last !== undefined) {
+    const isOwn = last === own && !isHandedOver && own.job.state !== 'cancelled';
+    // The command's own job has its rules for other code and fields.
+    if (isOwn && (work.isAmend || hasOtherCode(last.job, request))) return work;
+    const obstacle = await obstacleOf(place, work, last, isOwn);
+    if (isOwn && obstacle === null) return work;
+    const isWanted = isHandedOver || isReuse;
+    if (isWanted && obstacle?.refusal != null) throw obstacle.refusal;
+    earlier.push({ ...last, isWanted, obstacle });
+  }
+  for (const other of others) {
+    earlier.push({ ...other, isWanted: false, obstacle: await obstacleOf(place, work, other, false) });
+  }
   if (!hasRun) return { ...work, earlier };
   // A new job has the fields of the command, so it cannot have the key of a run that began with others.
   const { adopted, ...rest } = work;
@@ -66,14 +73,63 @@ function besideBusy(work: Work, busy: string): Work {
   throw new PolarisError('ALREADY_RUNNING', `${busy} has the same command with another input; end it first`);
 }
 
-/** Whether the job is of this command, or is an unfinished one that it may be meant to amend. */
-function isRelated({ job, isSameSource }: Candidate, { request, isAmend, key }: Work): boolean {
-  if (job.name !== request.name || job.input === null || job.options.dryRun) return false;
-  const changes = differencesOf(job, request).filter(({ kind }) => kind === 'work');
-  if (changes.length === 0 || keyOfJob(job) === key) return true;
-  const isSameTarget = targetOf(job.name, job.metadata) === targetOf(job.name, request.metadata ?? {});
-  if (!isSameSource || !isSameTarget || !changes.every((change) => isAmendable(job, change))) return false;
-  return isAmend || (isUnfinished(job) && hasEffects(job) && hasEffects({ ...job, metadata: request.metadata }));
+/** The jobs of this command, and those with other fields that it may be meant to amend. */
+function relatedJobs(all: readonly Candidate[], work: Work, own: Candidate | undefined): readonly Candidate[] {
+  const { request, isAmend } = work;
+  // An export that came out empty says nothing about the rows of the next one.
+  const comparable = all.filter(
+    (one) =>
+      one === own ||
+      (one.job.name === request.name &&
+        one.job.input !== null &&
+        !one.job.options.dryRun &&
+        one.job.progress.total > 0),
+  );
+  const hasHistory = comparable.some((one) => one.isSameSource && isSameWork(one, work));
+  const mayBeMeant = ({ job, isSameSource }: Candidate): boolean => {
+    if (targetOf(job.name, job.metadata) !== targetOf(job.name, request.metadata ?? {})) return false;
+    if (isAmend) return isSameSource || isUnfinished(job);
+    return !hasHistory && isUnfinished(job) && hasEffects(job) && hasEffects({ ...job, metadata: request.metadata });
+  };
+  return comparable.filter((one) => isSameWork(one, work) || mayBeMeant(one));
+}
+
+function isSameWork({ job }: Candidate, { request, key }: Work): boolean {
+  return keyOfJob(job) === key || differencesOf(job, request).every(({ kind }) => kind !== 'work');
+}
+
+function isNamed(candidate: Candidate, work: Work): boolean {
+  if (!candidate.isSameSource) return false;
+  const { job } = candidate;
+  const canAmend =
+    work.isAmend && differencesOf(job, work.request).every((one) => !needsConsent(one) || isAmendable(job, one));
+  return canAmend || isSameWork(candidate, work);
+}
+
+/**
+ * A repaired file is often saved under another name, and so is the export of another week. So the last job of each other name may
+ * have rows of this input, too.
+ */
+function otherJobs(
+  related: readonly Candidate[],
+  last: Candidate | undefined,
+  place: Place,
+  work: Work,
+): readonly Candidate[] {
+  const nameOf = ({ job }: Candidate): string => job.labels[INPUT_LABEL] ?? job.id;
+  const names = new Set(last === undefined ? [] : [nameOf(last)]);
+  const others: Candidate[] = [];
+  for (const one of related) {
+    const { job } = one;
+    if (names.has(nameOf(one)) || job.continuedBy !== undefined || (one.isSameSource && last !== undefined)) continue;
+    names.add(nameOf(one));
+    // On a cluster, another command may be waiting for it.
+    if (isActive(job) && place.scope !== null && !hasEffects(job)) continue;
+    const isNewer = last === undefined || job.createdAt > last.job.createdAt;
+    const isNeeded = isUnfinished(job) || (work.isReuse && (isNewer || hasEffects(job)));
+    if (isNeeded || (last === undefined && others.length === 0)) others.push(one);
+  }
+  return others.slice(0, OTHER_INPUTS_MAX);
 }
 
 /** The job that has the rows of this one now. A successor is missing if a crash has kept it from its submit. */
@@ -105,18 +161,19 @@ async function obstacleOf(place: Place, work: Work, earlier: Candidate, isOwn: b
     };
   };
   const changes = isOwn ? [] : differencesOf(job, request).filter(needsConsent);
+  const fixed = changes.filter((change) => change.kind === 'work' && !isAmendable(job, change));
+  if (fixed.length > 0) {
+    const text = `this command has another ${plainText(namesOf(fixed).join(', '))}`;
+    const way = '--amend cannot change that. Its own command continues it, and --again runs all rows';
+    return { text, refusal: new PolarisError('WRONG_STATE', `${text}, and ${standing}; nothing ran. ${way}`) };
+  }
+  if (work.isAmend) return null;
   const isOnlyTokens = changes.every(({ kind }) => kind === 'tokens');
   if (changes.length > 0 && !(isOnlyTokens && isOpen && (await place.runs.stoppedAtCredentials(job, earlier.run)))) {
     const why = isOnlyTokens ? ', which may be another account' : '';
     return blocked(`this command has another ${plainText(namesOf(changes).join(', '))}${why}`, hasEffects(job));
   }
-  if (hasOtherCode(job, request)) {
-    const isRefused = !isReplaceable(job, place.scope === null);
-    const text = 'the code has changed';
-    return isOpen && isRefused
-      ? { text, refusal: changedCodeError(job, request, work.codePaths) }
-      : blocked(text, isRefused);
-  }
+  if (hasOtherCode(job, request)) return blocked('the code has changed', !isReplaceable(job, place.scope === null));
   if (!work.isReuse) return null;
   const isRefused = hasEffects(job) || (isOpen && job.progress.done > 0);
   if (work.files !== null && job.hasFiles !== true)

@@ -41,7 +41,7 @@ export interface Obstacle {
 }
 
 export interface Earlier extends Candidate {
-  /** False: only if the input turns out to be a repair. */
+  /** Whether its rows are taken over whatever they are. Otherwise a comparison decides. */
   readonly isWanted: boolean;
   readonly obstacle: Obstacle | null;
 }

@@ -16,6 +16,7 @@ import { isReplaceable } from './changed-code.ts';
 import type { Followed } from './follow-job.ts';
 import type { Call, Interruption, Start } from './place.ts';
 import { isProven, proofLine } from './proof.ts';
+import { checkProgram } from './run-labels.ts';
 
 /** For a job that has ended or paused itself. */
 export async function conclude(call: Call, followed: Followed, start: Start): Promise<number> {
@@ -37,6 +38,7 @@ export async function conclude(call: Call, followed: Followed, start: Start): Pr
   if (how === 'stored') sayNothingRan(call, job);
   else if (job.state === 'cancelled') say('The job was cancelled. --again starts anew.');
   await engine.checkOpenedFiles?.(job, how === 'stored' ? 'stored' : 'ended');
+  if (how !== 'stored') await checkProgram(call, job);
   await call.work.files?.settle(io);
   // The clean-up of the folder may print a warning, and the proof is the last line.
   await engine.finish(signal);

@@ -47,14 +47,21 @@ export class FileDigests {
   readonly #cachePath: string;
   readonly #now: () => number;
   readonly #filesMax: number;
+  readonly #trustsContent: boolean;
   /** By the path as it was given, so that the folder may be moved. The most recently used file is last. */
   readonly #entries = new Map<string, Entry>();
   readonly #held = new Set<string>();
   /** The stamp of the cache file when this object last read or wrote it. */
   #cacheStamp: string | null = null;
 
-  /** Reads nothing yet. The directory of `cachePath` must exist. */
-  constructor(cachePath: string, { now = Date.now, filesMax = DIGESTED_FILES_MAX } = {}) {
+  /**
+   * Reads nothing yet. The directory of `cachePath` must exist.
+   *
+   * A held file with new times and its old content may have had another one in between. With `trustsContent` it counts as unchanged,
+   * for a job that must rather keep an answer than repeat an effect.
+   */
+  constructor(cachePath: string, { now = Date.now, filesMax = DIGESTED_FILES_MAX, trustsContent = false } = {}) {
+    this.#trustsContent = trustsContent;
     this.#cachePath = resolve(cachePath);
     this.#now = now;
     this.#filesMax = filesMax;
@@ -106,7 +113,7 @@ export class FileDigests {
     if (this.#held.size >= this.#filesMax) {
       throw new PolarisError('USAGE', `the rows name more than ${countOf(this.#filesMax)} files; split the input`);
     }
-    const hasChangedInCall = known !== undefined && known.holders.length > 0 && !isSame(known, content);
+    const hasChangedInCall = known !== undefined && known.holders.length > 0 && !this.#isSame(known, content);
     const others = otherHolders(known);
     const holders = others.length === 0 ? THIS_HOLDER : [...others, process.pid];
     this.#entries.delete(path);
@@ -117,12 +124,16 @@ export class FileDigests {
   /** Null if the file is no longer that of the entry. */
   async #contentAtEnd(path: string, entry: Entry): Promise<Content | null> {
     try {
-      if (stampOf(statSync(path, { bigint: true })) !== entry.stamp) return null;
+      if (!this.#trustsContent && stampOf(statSync(path, { bigint: true })) !== entry.stamp) return null;
       const content = await contentOf(path, entry, this.#now());
-      return isSame(entry, content) ? content : null;
+      return this.#isSame(entry, content) ? content : null;
     } catch {
       return null;
     }
+  }
+
+  #isSame(one: Content, other: Content): boolean {
+    return one.sha256 === other.sha256 && (this.#trustsContent || one.stamp === other.stamp);
   }
 
   /** Takes in what other commands have written. A damaged line costs one entry. */
@@ -217,10 +228,6 @@ function unreadable(path: string, cause: unknown): PolarisError {
 
 function stampOf({ size, mtimeNs, ino }: BigIntStats): string {
   return [size, mtimeNs, ino].join(' ');
-}
-
-function isSame(one: Content, other: Content): boolean {
-  return one.stamp === other.stamp && one.sha256 === other.sha256;
 }
 
 function digestOf({ sha256, generation }: Entry): string {

@@ -8,12 +8,14 @@ import { partOf } from '../../api/job-fields.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { hasEffects, isContinuable } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { LABELS_MAX } from '../../state/model/annotations.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { countOf, plainText, pointsOf } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { isAmendable, namesOf } from './amendments.ts';
 import { tableOf } from './backfills.ts';
 import { hasOtherCode, isReplaceable, replacesLastJob } from './changed-code.ts';
+import { DONE_BEFORE_LABEL } from './earlier.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { formerKeyOf, keyOfJob } from './identity.ts';
 import type { Place } from './place.ts';
@@ -51,7 +53,7 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
     // The command may have a job with another input. The database of a backfill may know the job.
     if (isAmend && request.name !== 'sql' && work.source === null)
       throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
-    return work;
+    return afterOtherToken(work, relatives);
   }
   if (canAmend(nearest)) {
     const isOnlyTokens = nearest.changes.every(({ kind }) => kind === 'tokens');
@@ -69,6 +71,15 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
   const way = canAmend(nearest) ? '; with --amend, only the rows that are left would have run' : '';
   printWarnings(io, { warnings: [`${standingText(nearest)}. This is a new job over all rows${way}`] });
   return work;
+}
+
+/** A token that is fetched for each call must not repeat a finished job in silence. With an input, its rows are compared. */
+function afterOtherToken(work: Work, relatives: readonly Relative[]): Work {
+  const { job } = relatives.find((one) => one.isInTheWay && one.changes.every(({ kind }) => kind === 'tokens')) ?? {};
+  if (job === undefined || job.progress.done === 0 || work.source !== null) return work;
+  const labels = { [DONE_BEFORE_LABEL]: `${job.progress.done} by ${job.id}`, ...work.request.labels };
+  const warning = `this command has another token, which may be another account, so all points run; job ${job.id} had done ${countOf(job.progress.done)} of them`;
+  return { ...work, warning, ...(Object.keys(labels).length < LABELS_MAX && { request: { ...work.request, labels } }) };
 }
 
 function isSameJob({ job, wishes, changes }: Relative): boolean {

@@ -105,7 +105,9 @@ async function submitNew(call: Call, standing: Standing): Promise<JobJson> {
   if (isOutdated || (isAgain && ((last ?? elsewhere[0]) !== undefined || tableOf(request) === null)))
     return submit(laterId(key));
   const id =
-    elsewhere.length > 0 ? laterId(key, derivedId('database', `${answer?.database.address}`)) : (request.id ?? key);
+    elsewhere.length > 0
+      ? laterId(key, derivedId('database', `${answer?.database.address} ${answer?.database.data}`))
+      : (request.id ?? key);
   try {
     return await submit(id);
   } catch (thrown) {

@@ -1,13 +1,13 @@
 /**
- * The code of a local job that is not sent with it: the script of a program, and the files that a function opens. Both count for
- * `--reuse`.
+ * The code of a local job that is not sent with it: the script of a program, the files that its command line names, and the files
+ * that a function opens. All count for `--reuse`.
  */
 import { statSync } from 'node:fs';
-import { relative } from 'node:path';
+import { relative, resolve } from 'node:path';
 import { plainText } from '../terminal/render.ts';
 import { type Candidate, PROGRAM_LABEL, SEVERAL_PROGRAMS } from './earlier.ts';
 import { changedOpenedFiles } from './opened-files.ts';
-import { programFiles } from './program-version.ts';
+import { argumentFiles, programFiles } from './program-version.ts';
 import type { Work } from './work.ts';
 
 const NAMES_SHOWN = 5;
@@ -16,6 +16,8 @@ const NAMES_SHOWN = 5;
 export async function otherLocalCode(work: Work, { job, run }: Candidate): Promise<string | null> {
   const opened = run === null ? [] : await changedOpenedFiles(run, job.id);
   if (opened.length > 0) return `${namesOf(opened)}, which the function has read, has changed`;
+  const named = changedArguments(work, job.finishedAt);
+  if (named.length > 0) return `${namesOf(named)}, which the command names, has changed`;
   const version = work.programVersion;
   if (version === null) return null;
   const files = programFiles(work.request.metadata);
@@ -27,6 +29,16 @@ export async function otherLocalCode(work: Work, { job, run }: Candidate): Promi
   // The jobs of earlier releases have no version.
   const isEdited = (file: string): boolean => statSync(file).ctimeMs > Date.parse(job.createdAt);
   return (former === undefined ? files.some(isEdited) : former !== version) ? `${scripts} has changed` : null;
+}
+
+/** What has changed before the end of the job may be its output. */
+function changedArguments({ request, input }: Work, finishedAt: string | null): readonly string[] {
+  if (request.name !== 'exec' || finishedAt === null) return [];
+  const isChanged = (file: string): boolean => Math.floor(statSync(file).ctimeMs) > Date.parse(finishedAt);
+  const files = argumentFiles(request.metadata).filter(
+    (file) => file !== resolve(input?.label ?? '') && isChanged(file),
+  );
+  return files.map((file) => relative('.', file));
 }
 
 function namesOf(paths: readonly string[]): string {

@@ -17,7 +17,7 @@ import { RunFolder } from './folder/run-folder.ts';
 import { jobsOfRun } from './folder/visit-run.ts';
 import { keyOf } from './identity.ts';
 import { noteOf, runsOfFolder } from './known-runs.ts';
-import { inheritOpenedFiles, warnOfOpenedFiles, watchOpenedFiles } from './opened-files.ts';
+import { changedOpenedFiles, inheritOpenedFiles, warnOfOpenedFiles, watchOpenedFiles } from './opened-files.ts';
 import type { Engine, Place } from './place.ts';
 import type { Work } from './work.ts';
 
@@ -103,13 +103,16 @@ async function openEngine(
     withEarlier: (earlier, use) => (earlier.run === id ? use(run.client) : run.withOther(earlier.run!, use)),
     async inherit({ job, run: runId }, jobId) {
       await warnOfOpenedFiles(io, runId!, job, 'continued');
-      inheritOpenedFiles({ runId: runId!, jobId: job.id }, { runId: id, jobId });
+      // The user is asked once about a change.
+      const accepted = work.isAmend ? await changedOpenedFiles(runId!, job.id) : [];
+      inheritOpenedFiles({ runId: runId!, jobId: job.id }, { runId: id, jobId }, accepted);
     },
     async finish(stopped) {
       await awaitNotices(io, run.client, stopped);
       const [job] = work.adopted === undefined ? [] : await run.client.list({ limit: 1 });
-      // The clean-up leaves a tombstone only for the command that began the run.
-      if (work.adopted !== undefined && job?.state === 'done') folder.writeTombstone(work.adopted.ownKey, job);
+      // The clean-up leaves a tombstone only for the command that began the run. A backfill may yet run in another database.
+      if (work.adopted !== undefined && job?.state === 'done' && job.name !== 'sql')
+        folder.writeTombstone(work.adopted.ownKey, job);
       await run.close();
     },
     async stop(job) {

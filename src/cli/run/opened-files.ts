@@ -7,6 +7,7 @@ import { dirname, join, resolve } from 'node:path';
 import type { JobJson } from '../../api/jobs.ts';
 import { MIB } from '../../base/units.ts';
 import {
+  markOf,
   OpenedRecord,
   type Opening,
   openedDirOf,
@@ -75,8 +76,12 @@ export async function changedOpenedFiles(runId: string, jobId: string): Promise<
   return changed;
 }
 
-/** For a job that takes over rows of another one. Call it before the new job works. @throws PolarisError FOLDER_UNUSABLE */
-export function inheritOpenedFiles(from: JobOfRun, to: JobOfRun): void {
+/**
+ * For a job that takes over rows of another one. Call it before the new job works.
+ *
+ * @param accepted files that count as if they had always had their present content. @throws PolarisError FOLDER_UNUSABLE
+ */
+export function inheritOpenedFiles(from: JobOfRun, to: JobOfRun, accepted: readonly string[] = []): void {
   if (!knowsOpenedFiles(from.runId, from.jobId)) return;
   const file = recordFileOf(to);
   usable(file, () => {
@@ -84,6 +89,16 @@ export function inheritOpenedFiles(from: JobOfRun, to: JobOfRun): void {
     // Only one line is kept for each content, so that the record does not grow from job to job.
     const readings = [...earlier.readings.keys()].flatMap((path) => {
       const among = earlier.selected.get(path) ?? null;
+      if (accepted.includes(path)) {
+        const mark = markOf(path);
+        return {
+          kind: 'read',
+          path,
+          among,
+          stamp: mark ?? stampOf(statSync(path, { bigint: true })),
+          sha256: mark,
+        } as const;
+      }
       return earlier.versionsOf(path).map((reading): Opening => ({ ...reading, among }));
     });
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
@@ -135,6 +150,8 @@ function recordFileOf({ runId, jobId }: JobOfRun): string {
 async function isUnchanged(record: OpenedRecord, path: string): Promise<boolean> {
   const [version, ...others] = record.versionsOf(path);
   if (version === undefined || others.length > 0) return false;
+  const mark = markOf(path);
+  if (mark !== null) return mark === version.sha256;
   const stats = statSync(path, { bigint: true });
   const stamp = stampOf(stats);
   const hasStamp = stamp === version.stamp;

@@ -1,7 +1,7 @@
 /**
  * The version of a local program: a digest of the files that its command line runs, as the program or as the script of an interpreter.
  *
- * Other arguments never count, since the command may write them. What a script imports or starts is not followed.
+ * Other arguments are no part of it, since the command may write them. What a script imports or starts is not followed.
  */
 import { createHash } from 'node:crypto';
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
@@ -43,19 +43,31 @@ export async function programVersion(metadata: Json | undefined): Promise<string
 
 /** Returns absolute paths, in the order of the command line. */
 export function programFiles(metadata: Json | undefined): string[] {
+  const { found, written } = searchOf(metadata);
+  return [...found].filter((file) => !written.has(file));
+}
+
+/** The other files that the command line names, such as a model. The command may read or write them. */
+export function argumentFiles(metadata: Json | undefined): string[] {
+  const { found, written, named } = searchOf(metadata);
+  return [...named].filter((file) => !found.has(file) && !written.has(file) && modeOf(file) !== null);
+}
+
+function searchOf(metadata: Json | undefined): Search {
   const { command, shell, cwd, env } = (metadata ?? {}) as { readonly [field: string]: Json };
-  if (typeof command !== 'string' && !Array.isArray(command)) return [];
-  const words = [command].flat().map(String);
+  const words = typeof command === 'string' || Array.isArray(command) ? [command].flat().map(String) : [];
   const search = new Search(resolve(typeof cwd === 'string' ? cwd : '.'), { ...process.env, ...(env as Environment) });
   if (shell === true) search.script(words.join(' '));
   else search.command(words);
-  return [...search.found].filter((file) => !search.written.has(file));
+  return search;
 }
 
 class Search {
   readonly found = new Set<string>();
   /** The targets of `>` and `-o`, as in `cc -o tool tool.c && ./tool`. */
   readonly written = new Set<string>();
+  /** Each argument, as if it were a path. */
+  readonly named = new Set<string>();
   readonly #environment: Environment;
   #cwd: string;
 
@@ -76,7 +88,7 @@ class Search {
         // Each inner script is shorter than this one, so the recursion ends.
         for (const [, inner = ''] of token.matchAll(/\$\(([^)]*)\)/g)) this.script(inner);
         if (redirection === null) words.push(this.#expanded(token));
-        else if (redirection.includes('>')) this.written.add(resolve(this.#cwd, this.#expanded(token)));
+        else (redirection.includes('>') ? this.written : this.named).add(resolve(this.#cwd, this.#expanded(token)));
         redirection = null;
       }
     }
@@ -86,7 +98,9 @@ class Search {
     const first = words.findIndex((word) => !BEFORE_PROGRAM.test(word));
     const [program, ...rest] = first < 0 ? [] : words.slice(first);
     if (program === undefined) return;
-    for (const [at, word] of rest.entries()) if (rest[at - 1] === '-o') this.written.add(resolve(this.#cwd, word));
+    for (const [at, word] of rest.entries()) {
+      (rest[at - 1] === '-o' ? this.written : this.named).add(resolve(this.#cwd, word.replace(/^-[\w-]+=/, '')));
+    }
     const name = basename(program);
     const inline = SHELLS.test(name) || STARTERS.test(name) ? findScript([program, ...rest]) : null;
     if (inline !== null) this.script(rest[inline.index - 1] ?? '');

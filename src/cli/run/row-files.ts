@@ -40,7 +40,7 @@ export async function readRowFiles(
   io: CliIo,
   input: Input,
   templates: readonly string[],
-  directory?: string,
+  { directory, trustsContent }: { readonly directory: string | undefined; readonly trustsContent: boolean },
 ): Promise<RowFiles> {
   const cells = await input.read(async (batches) => {
     const all: (string | null)[] = [];
@@ -58,7 +58,7 @@ export async function readRowFiles(
   });
   const folder = new RunFolder();
   folder.create();
-  const cache = new FileDigests(join(folder.runsDir, 'file-digests'));
+  const cache = new FileDigests(join(folder.runsDir, 'file-digests'), { trustsContent });
   const digests = (await cache.digestsOf(paths)).values();
   const words = cells.map((path, at) => {
     const digest = path === null ? NO_FILE : digests.next().value;

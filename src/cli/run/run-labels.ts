@@ -5,6 +5,7 @@ import type { JobJson } from '../../api/jobs.ts';
 import { hasEffects } from '../../api/reuse.ts';
 import { LABELS_MAX } from '../../state/model/annotations.ts';
 import type { Submission } from '../job/job-request.ts';
+import { printWarnings } from '../terminal/warnings.ts';
 import { type Earlier, INPUT_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from './earlier.ts';
 import type { Call } from './place.ts';
 
@@ -28,6 +29,16 @@ export async function renewProgramLabel(call: Call, job: JobJson): Promise<void>
   const isKnown = job.labels[PROGRAM_LABEL] !== undefined;
   if (isKnown && labels[PROGRAM_LABEL] !== job.labels[PROGRAM_LABEL])
     await call.engine.client.label(job.id, { labels });
+}
+
+/** At the end of a job. Each program has read the script anew, so an edit has reached the rows after it. */
+export async function checkProgram({ io, engine, work }: Call, job: JobJson): Promise<void> {
+  if (work.programVersion === null) return;
+  const { programVersion } = await import('./program-version.ts');
+  if ((await programVersion(work.request.metadata).catch(() => null)) === work.programVersion) return;
+  printWarnings(io, { warnings: ['the program was edited while the job ran, so its rows may be of two versions'] });
+  if (job.labels[PROGRAM_LABEL] === undefined || hasEffects(job)) return;
+  await engine.client.label(job.id, { labels: { [PROGRAM_LABEL]: SEVERAL_PROGRAMS } });
 }
 
 /** A job with effects keeps only its last version, since its rows are never run again for an edit. */

@@ -11,6 +11,7 @@ import { type CliArguments, durationOf, settingsOf } from '../terminal/command.t
 import type { CliIo } from '../terminal/io.ts';
 import { countOf, pointsOf } from '../terminal/render.ts';
 import { causeOf, exitAfter, type StopCause } from '../terminal/stops.ts';
+import { RunOfOtherDatabase } from './backfill-start.ts';
 import { clusterPlace } from './cluster-place.ts';
 import { withEarlierJob } from './earlier-job.ts';
 import { conclude, stop } from './ending.ts';
@@ -39,7 +40,12 @@ export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
   const work = await workOf(io, args, place.scope);
   try {
     if (work.isDryRun) return await tryWork(io, place, work, wishes);
-    return await doWork(io, place, await withEarlierJob(place, await findRun(io, place, work)), wishes);
+    return await doWork(io, place, await withEarlierJob(place, await findRun(io, place, work)), wishes).catch(
+      (thrown) => {
+        if (!(thrown instanceof RunOfOtherDatabase)) throw thrown;
+        return doWork(io, place, work, wishes);
+      },
+    );
   } catch (thrown) {
     // On a cluster, the job may go on.
     if (place.scope === null) await work.files?.settle(io).catch(() => {});

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobJson } from '../../api/jobs.ts';
-import { type CompareRequest, type ComparisonJson, hasEffects, isActive, isUnfinished } from '../../api/reuse.ts';
+import { hasEffects, isActive, isUnfinished } from '../../api/reuse.ts';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { SubmitOptions } from '../../client/polaris-client.ts';
@@ -16,6 +16,7 @@ import { DONE_BEFORE_LABEL, type Earlier } from './earlier.ts';
 import type { Call } from './place.ts';
 import { defaultOptions } from './program-defaults.ts';
 import { withOwnLabels } from './run-labels.ts';
+import { type Compared, chooseReused, compareWith } from './shared-rows.ts';
 
 /** Between two looks at a job whose tasks end. They do so within seconds of a pause, or with the session of their worker. */
 const LOOK_MS = 100;
@@ -24,47 +25,78 @@ type Submit = (request: Submission) => Promise<JobJson>;
 
 /** @param request with its id, and with the datasets that the engine has now. @throws as `submit` and `compare` */
 export async function submitAfterEarlier(call: Call, request: Submission, submit: Submit): Promise<JobJson> {
-  const { io, engine, work } = call;
-  const { earlier, warning } = work;
-  const runAll = (labels = {}) => submit(withOwnLabels(call, request, null, labels));
-  if (earlier === undefined) {
-    const none = work.isReuse && !work.isAgain ? 'no earlier job of this command is known, so all rows run' : undefined;
-    printWarnings(io, { warnings: [warning ?? none ?? []].flat() });
-    return runAll();
+  const { io, work } = call;
+  const { earlier = [], isReuse, isAmend } = work;
+  const runAll = (warning: string | undefined, labels = {}): Promise<JobJson> => {
+    printWarnings(io, { warnings: warning === undefined ? [] : [warning] });
+    return submit(withOwnLabels(call, request, null, labels));
+  };
+  const take = (one: Earlier, loose: boolean): Promise<JobJson> => {
+    if (one.obstacle === null) return takeOver(call, one, { ...request, ...(loose && { loose }) }, submit);
+    if (one.obstacle.refusal !== null) throw one.obstacle.refusal;
+    return runAll(`${one.obstacle.text}, so no row of job ${one.job.id} is reused; with --amend they are`);
+  };
+  const [last] = earlier;
+  if (last === undefined) {
+    const none = isReuse && !work.isAgain ? 'no earlier job of this command is known, so all rows run' : undefined;
+    return runAll(work.warning ?? none);
   }
-  const { job, obstacle, isWanted } = earlier;
-  if (isWanted && obstacle !== null) {
-    printWarnings(io, { warnings: [`${obstacle.text}, so no row of job ${job.id} is reused; with --amend they are`] });
-    return runAll();
-  }
-  if (!isUnfinished(job) && !isWanted && (job.progress.done === 0 || (obstacle !== null && !hasEffects(job))))
-    return runAll();
+  // The submit compares the rows once more, so they are compared here only if there is something to decide.
+  if (last.isWanted && earlier.length === 1 && !hasEffects(last.job) && !isAmend) return take(last, false);
 
-  let isSubmitting = false;
-  const takeOver = async (client: CliClient): Promise<JobJson> => {
-    const compared = isWanted ? null : await compare(call, client, earlier, request);
-    if (compared?.isRepair === true && obstacle?.refusal != null) throw obstacle.refusal;
-    if (compared !== null && !(compared.isRepair && obstacle === null)) {
-      if (work.isAmend) throw nothingToAmend(job);
-      isSubmitting = true;
-      return runAll(noteDoneBefore(call, earlier, compared));
+  const compared = await compareAll(call, earlier, request);
+  const isTaking = isReuse || last.isWanted;
+  const repaired = compared.find(
+    ({ isRepair, obstacle }) => isRepair && (obstacle === null || obstacle.refusal !== null),
+  );
+  const chosen = isTaking ? chooseReused(call, compared) : repaired;
+  if (chosen?.loose === true && chosen.obstacle === null && !isAmend) throw respelledError(chosen);
+  if (chosen !== undefined) return take(chosen, chosen.loose);
+  if (isTaking) return runAll('no earlier job of this command has these rows, so all rows run');
+  if (isAmend) throw nothingToAmend(last.job);
+  const [most] = compared.toSorted((one, other) => other.done - one.done);
+  if (most === undefined || most.done === 0)
+    return runAll(most?.isSameSource === true ? leftBehindText(most) : undefined);
+  const way = `${most.obstacle === null && !most.loose ? '--reuse' : '--reuse --amend'} runs only the others`;
+  const before = `${allRunText(most)}; job ${most.job.id} had done ${countOf(most.done)} of them, and ${way}`;
+  return runAll(before, { [DONE_BEFORE_LABEL]: `${most.done} by ${most.job.id}` });
+}
+
+/** Leaves out the jobs that have nothing to give, and those that cannot be compared unless their rows are wanted. */
+async function compareAll(call: Call, earlier: readonly Earlier[], request: Submission): Promise<readonly Compared[]> {
+  const compared: Compared[] = [];
+  for (const one of earlier) {
+    const { job, obstacle, isWanted } = one;
+    const isUseless = job.progress.done === 0 || (obstacle !== null && !hasEffects(job) && !call.work.isReuse);
+    if (isUseless && !isUnfinished(job) && !isWanted) continue;
+    try {
+      compared.push(await call.engine.withEarlier(one, () => compareWith(call, one, request)));
+    } catch (thrown) {
+      if (isWanted || !cannotCompare(thrown)) throw thrown;
+      if (!isUnfinished(job) || !(one.isSameSource || hasEffects(job))) continue;
+      const why = `the rows of ${standingOf(job)} cannot be compared (${thrown.detail})`;
+      printWarnings(call.io, { warnings: [`the input has changed, and ${why}, so this is a new job over all rows`] });
     }
+  }
+  return compared;
+}
+
+function takeOver(call: Call, earlier: Earlier, request: Submission, submit: Submit): Promise<JobJson> {
+  const { engine, work } = call;
+  const { job, isWanted, run } = earlier;
+  return engine.withEarlier(earlier, async (client) => {
     const stopped = await stop(call, client, job.id);
-    isSubmitting = true;
+    const isRepair = !isWanted && !work.isReuse;
+    if (isRepair && run === null && isActive(job) && !(await compareWith(call, earlier, request)).isRepair) {
+      throw new PolarisError(
+        'WRONG_STATE',
+        `job ${job.id} has meanwhile done rows that have changed, and was paused; nothing ran. Add --reuse to run the changed rows and the rest`,
+      );
+    }
     const options = isUnfinished(stopped) ? continuedOptions(call, stopped) : request.options;
     await engine.inherit?.(earlier, must(request.id, 'the id is chosen first'));
     return submit(withOwnLabels(call, { ...request, ...(options && { options }), reuse: job.id }, earlier));
-  };
-  try {
-    return await engine.withEarlier(earlier, takeOver);
-  } catch (thrown) {
-    if (isWanted || isSubmitting || !cannotCompare(thrown)) throw thrown;
-    if (isUnfinished(job)) {
-      const why = `the rows of ${standingOf(job)} cannot be compared (${thrown.detail})`;
-      printWarnings(io, { warnings: [`the input has changed, and ${why}, so this is a new job over all rows`] });
-    }
-    return runAll();
-  }
+  });
 }
 
 /** The cluster is of an earlier release, the job has no rows of its own or too many, or its run is damaged. */
@@ -79,30 +111,6 @@ function cannotCompare(thrown: unknown): thrown is PolarisError {
     'BLOB_MISSING',
   ];
   return thrown instanceof PolarisError && codes.includes(thrown.code);
-}
-
-/** A job that goes on is paused if the input repairs it, and compared again, since it may have done a corrected row meanwhile. */
-async function compare(call: Call, client: CliClient, earlier: Earlier, request: Submission): Promise<ComparisonJson> {
-  const { job, isSameSource, obstacle } = earlier;
-  const { input, files, start } = request;
-  const rows: CompareRequest = {
-    input: must(input, 'only a job with an input has an earlier one'),
-    ...(files && { files }),
-  };
-  const ask = async (): Promise<ComparisonJson> => {
-    const found = await call.engine.client.compare(job.id, rows, { signal: call.signal });
-    // Two files of which no row is done may just have a row in common.
-    return { ...found, isRepair: found.isRepair && start === undefined && (isSameSource || found.done > 0) };
-  };
-  const first = await ask();
-  if (!first.isRepair || obstacle !== null || earlier.run !== null || !isActive(job)) return first;
-  await stop(call, client, job.id);
-  const second = await ask();
-  if (second.isRepair) return second;
-  throw new PolarisError(
-    'WRONG_STATE',
-    `job ${job.id} has meanwhile done rows that have changed, and was paused; nothing ran. Add --reuse to run the changed rows and the rest`,
-  );
 }
 
 /** Returns the job once none of its tasks runs. */
@@ -134,15 +142,21 @@ function continuedOptions({ engine, work: { request } }: Call, job: JobJson): Su
   return { ...defaultOptions({ ...request, options }, engine.cores), ...options };
 }
 
-/** Returns the label from which the last line repeats the number. */
-function noteDoneBefore({ io }: Call, { job, obstacle }: Earlier, { rows, done }: ComparisonJson): object {
-  if (done === 0 && !isUnfinished(job)) return {};
-  const head = `${obstacle?.text ?? 'the input has changed'}, so all ${countOf(rows)} rows run`;
-  const way = `${obstacle === null ? '--reuse' : '--reuse --amend'} runs only the others`;
-  const before =
-    done === 0 ? `${standingOf(job)} stays unfinished` : `job ${job.id} had done ${countOf(done)} of them, and ${way}`;
-  printWarnings(io, { warnings: [`${head}; ${before}`] });
-  return done === 0 ? {} : { [DONE_BEFORE_LABEL]: `${done} by ${job.id}` };
+function allRunText({ obstacle, rows }: Compared): string {
+  return `${obstacle?.text ?? 'the input has changed'}, so all ${countOf(rows)} rows run`;
+}
+
+function leftBehindText(compared: Compared): string | undefined {
+  if (!isUnfinished(compared.job)) return undefined;
+  return `${allRunText(compared)}; ${standingOf(compared.job)} stays unfinished`;
+}
+
+function respelledError({ job, done }: Compared): PolarisError {
+  return new PolarisError(
+    'WRONG_STATE',
+    `job ${job.id} has done ${countOf(done)} of these rows, but with another spelling of numbers or dates, or with other columns or --files; nothing ran. ` +
+      'Add --amend to keep them as done, or --again (without --reuse) to run all rows',
+  );
 }
 
 function nothingToAmend(job: JobJson): PolarisError {

@@ -4,6 +4,7 @@
 
 import { existsSync, statSync } from 'node:fs';
 import { isResultName } from '../../api/job-tables.ts';
+import { hasEffects } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { SCRIPT_FILE } from '../../client/code/code-source.ts';
 import { isFunction } from '../../state/model/job-code.ts';
@@ -44,8 +45,8 @@ export interface Work {
   readonly files: RowFiles | null;
   /** The version of the script that a local program runs for each row; null if there is none. */
   readonly programVersion: string | null;
-  /** The last job of the command with another input. */
-  readonly earlier?: Earlier;
+  /** The last job of the command with another input of the same name, if there is one, and then those with other names. */
+  readonly earlier?: readonly Earlier[];
   /** The command has had this input before, and yet needs a new job. */
   readonly startsAnew?: boolean;
   /** What the user should know before a new job begins. */
@@ -131,7 +132,8 @@ async function filesOf(
   if (isDryRun) return null;
   const { cwd } = request.metadata ?? {};
   const { readRowFiles } = await import('./row-files.ts');
-  return readRowFiles(io, input, templates, request.name === 'exec' && typeof cwd === 'string' ? cwd : undefined);
+  const directory = request.name === 'exec' && typeof cwd === 'string' ? cwd : undefined;
+  return readRowFiles(io, input, templates, { directory, trustsContent: hasEffects(request) });
 }
 
 async function readRows(io: CliIo, args: CliArguments, source: string, scope: Scope | null): Promise<Input> {

@@ -54,8 +54,12 @@ const IDEMPOTENCY_KEY_LENGTH_MAX = 255;
 export function readSubmission(context: HttpContext, body: unknown, idempotencyKey: unknown): CheckedSubmission {
   const submission = parseSubmission(body);
   const id = chooseId(context, submission.id, idempotencyKey);
-  const { points, reuse, files } = submission;
-  const reusing = { ...(reuse !== undefined && { reuse }), ...(files !== undefined && { files }) };
+  const { points, reuse, files, loose } = submission;
+  const reusing = {
+    ...(reuse !== undefined && { reuse }),
+    ...(files !== undefined && { files }),
+    ...(loose && { loose }),
+  };
   const refusal = namesReuse(reusing) ? context.api.refusalBefore(SINCE.reuse) : null;
   if (refusal !== null) throw refusal;
   const sent = { id, ...requestBody(submission), ...reusing, ...(points && { points: points.text }) };

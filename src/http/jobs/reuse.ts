@@ -29,7 +29,7 @@ import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { change, readTable } from '../request/node-calls.ts';
-import { type CheckedSubmission, datasetName, expectNothing } from '../request/request-schema.ts';
+import { datasetName, expectNothing, type ReuseFields } from '../request/request-schema.ts';
 import { requesterOf, tokenOf } from '../request/requester.ts';
 import { jsonBody } from '../route/body.ts';
 import { perNamespace } from '../route/per-namespace.ts';
@@ -40,7 +40,9 @@ import { findDataset } from './job-plan.ts';
 export const COMPARISONS_MAX = 2;
 
 const comparisonsOf = perNamespace(() => ({ count: 0 }));
-const COMPARE_BODY = jsonBody(z.strictObject({ input: datasetName, files: datasetName.exactOptional() }));
+const COMPARE_BODY = jsonBody(
+  z.strictObject({ input: datasetName, files: datasetName.exactOptional(), loose: z.boolean().exactOptional() }),
+);
 
 export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
   rawRoute('POST /v1/jobs/:id/compare', {
@@ -60,7 +62,9 @@ export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
         const { handle: input } = await findDataset(context, body.input);
         const files = await filesOf(context, body.files, input);
         const { compareRows } = await import('../../reuse/comparison.ts');
-        return reply.send(await withEarlier(context, pathId(request), { input, files, signal }, compareRows));
+        return reply.send(
+          await withEarlier(context, pathId(request), { input, files, loose: body.loose, signal }, compareRows),
+        );
       });
     },
   }),
@@ -82,14 +86,14 @@ export async function withReuse(
   context: HttpContext,
   request: FastifyRequest,
   given: JobSpec,
-  { reuse, files: filesName, signal }: Pick<CheckedSubmission, 'reuse' | 'files'> & { readonly signal: AbortSignal },
+  { reuse, files: filesName, loose, signal }: ReuseFields & { readonly signal: AbortSignal },
 ): Promise<Reusing> {
   const { input } = given;
   if (input === null || !mayReuse(given)) throw new PolarisError('BAD_REQUEST', `reuse and files ${NEED_ROWS}`);
   const files = await filesOf(context, filesName, input);
   const spec = { ...given, ...(files && { files }) };
   if (reuse === undefined) return { spec };
-  return withEarlier(context, reuse, { input, files, signal }, async (earlier, rows, home) => {
+  return withEarlier(context, reuse, { input, files, loose, signal }, async (earlier, rows, home) => {
     const { job } = earlier;
     const { id } = job.spec;
     const isContinued = hasRowsLeft(job);
@@ -170,7 +174,7 @@ async function filesOf(context: HttpContext, name: string | undefined, input: Ha
 async function withEarlier<T>(
   context: HttpContext,
   given: JobId,
-  wanted: Pick<NewRows, 'input' | 'files' | 'signal'>,
+  wanted: Pick<NewRows, 'input' | 'files' | 'loose' | 'signal'>,
   use: (earlier: EarlierJob, rows: NewRows, home: Pick<HttpContext, 'api'>) => Promise<T>,
 ): Promise<T> {
   const home = context.earlierNode?.() ?? context;

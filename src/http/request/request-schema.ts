@@ -58,6 +58,7 @@ export interface ReuseFields {
   readonly reuse?: JobId;
   /** Name of the dataset that stands for the files of each row. */
   readonly files?: string;
+  readonly loose?: boolean;
 }
 
 /** The body of `POST /v1/jobs`. */
@@ -184,6 +185,7 @@ export const submissionSchema = jobSchema.extend({
   input: z.string('must be the name of a dataset or a stream').refine(isDatasetName, NAME_RULE).optional(),
   reuse: z.string('must be the id of a job').optional(),
   files: datasetName.optional(),
+  loose: z.boolean('must be true or false').optional(),
   from: z
     .union([z.literal(['first', 'end']), POINT.refine((row) => row >= 0)], 'must be first, end or the number of a row')
     .optional(),
@@ -212,6 +214,7 @@ export function parseSubmission(body: unknown): Submission {
     points,
     reuse,
     files,
+    loose,
     ...rest
   } = parse(submissionSchema, body, 'the body');
   const { metadata = {}, options = {}, name, code, title = null, labels = {} } = rest;
@@ -219,12 +222,14 @@ export function parseSubmission(body: unknown): Submission {
   const list = points === undefined ? null : readPointList(points);
   if (list !== null) checkPoints(list, given, input);
   if (from !== null && input === null) throw new PolarisError('BAD_REQUEST', 'from needs a stream as input');
+  if (loose === true && reuse === undefined) throw new PolarisError('BAD_REQUEST', 'loose needs reuse');
   const annotations = annotationsOf(title, labels);
   return {
     ...{ id: id === undefined ? null : parseJobId(id), name, metadata, options, annotations, input, from, planned },
     ...{ range: list?.range ?? given, points: list, ...codeOf(name, code) },
     ...(reuse !== undefined && { reuse: parseJobId(reuse) }),
     ...(files !== undefined && { files }),
+    ...(loose === true && { loose }),
   };
 }
 

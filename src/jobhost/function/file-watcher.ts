@@ -16,6 +16,7 @@ import type { UnpackedCode } from '../protocol/unpacked-code.ts';
 import type { Callee, Series } from './callee.ts';
 import { argumentsOf } from './local-callee.ts';
 import {
+  markOf,
   OPENED_FILES_MAX,
   OpenedRecord,
   type Reading,
@@ -55,7 +56,7 @@ export function watchFiles({ openedDir, manifest }: UnpackedCode, job: JobId): (
     return (callee) => callee;
   }
   const watcher = new FileWatcher(watch, record);
-  interceptOpens((path, isWrite) => watcher.notice(path, isWrite));
+  interceptOpens((path, use) => watcher.notice(path, use));
   return (callee) => ({ call: (series) => watcher.during(series, callee), abandon: () => callee.abandon() });
 }
 
@@ -80,12 +81,17 @@ class FileWatcher {
   }
 
   /** @throws errors of the record's disk: the call fails, since its answer could not be told from a stale one */
-  notice(given: string, isWrite: boolean): void {
+  notice(given: string, use: Use): void {
     const absolute = this.#watched(resolve(given));
     if (absolute === null) return;
     const [record, path] = [this.#record, relative(this.#watch.base, absolute)];
     if (record.written.has(path) || this.#recentWrites.has(path)) return;
-    if (!isWrite) this.#read(absolute, path);
+    if (use === 'list') {
+      // The folders of the command and of the code get outputs, too.
+      if (!this.#watch.folders.includes(absolute)) this.#mark(absolute, `${path}/`);
+    } else if (use !== 'write' && !fs.existsSync(absolute)) this.#mark(absolute, path);
+    else if (use === 'read') this.#read(absolute, path);
+    else if (use === 'test') return;
     else if (record.readings.has(path) || record.written.size < OPENED_FILES_MAX) {
       record.append({ kind: 'written', path });
     } else {
@@ -101,6 +107,15 @@ class FileWatcher {
     const real = isWithin(path, folders) ? path : unlessFailing(() => withRealFolder(path));
     if (real === null || isWithin(real, ignored)) return null;
     return folders.some((top) => isWithin(real, [top]) && !OF_TOOLS.test(real.slice(top.length - 1))) ? real : null;
+  }
+
+  /** For a file that is missing, and a folder that is listed. They leave half of the record to files. */
+  #mark(absolute: string, path: string): void {
+    const record = this.#record;
+    if (record.readings.has(path) || record.readings.size >= OPENED_FILES_MAX / 2) return;
+    const kind = this.#classify(absolute, path);
+    const mark = kind === null ? null : unlessFailing(() => markOf(join(this.#watch.base, path)));
+    if (kind !== null && mark !== null) record.append({ kind: 'read', path, ...kind, stamp: mark, sha256: mark });
   }
 
   #read(absolute: string, path: string): void {
@@ -177,8 +192,10 @@ function cellsOf(series: Series): ReadonlySet<string> {
   return cells;
 }
 
+type Use = 'read' | 'write' | 'list' | 'test';
+
 /** What a function of `node:fs` does with its first arguments. `flags` means that the second one says it. */
-const USES: Readonly<Record<string, readonly ('read' | 'write' | 'flags')[]>> = {
+const USES: Readonly<Record<string, readonly (Use | 'flags')[]>> = {
   open: ['flags'],
   readFile: ['read'],
   openAsBlob: ['read'],
@@ -188,10 +205,13 @@ const USES: Readonly<Record<string, readonly ('read' | 'write' | 'flags')[]>> = 
   rename: ['write', 'write'],
   unlink: ['write'],
   rm: ['write'],
+  readdir: ['list'],
+  opendir: ['list'],
+  access: ['test'],
 };
 
 /** Streams call `fs.open`. A native module calls none of these. */
-function interceptOpens(notice: (path: string, isWrite: boolean) => void): void {
+function interceptOpens(notice: (path: string, use: Use) => void): void {
   // The watcher opens files itself.
   let isNoticing = false;
   const intercept = (owner: object, name: string, uses: (typeof USES)[string]): void => {
@@ -201,7 +221,7 @@ function interceptOpens(notice: (path: string, isWrite: boolean) => void): void 
       try {
         for (const [at, use] of uses.entries()) {
           const path = pathOf(args[at]);
-          if (path !== null) notice(path, use === 'flags' ? writes(args[1]) : use === 'write');
+          if (path !== null) notice(path, use !== 'flags' ? use : writes(args[1]) ? 'write' : 'read');
         }
       } finally {
         isNoticing = false;
@@ -215,6 +235,7 @@ function interceptOpens(notice: (path: string, isWrite: boolean) => void): void 
     intercept(fs, `${name}Sync`, uses);
     intercept(fs.promises, name, uses);
   }
+  intercept(fs, 'existsSync', ['test']);
   syncBuiltinESMExports();
 }
 

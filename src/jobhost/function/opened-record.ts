@@ -4,7 +4,8 @@
  * Threads and Python processes append to it without a lock, and the command reads it. A line is written before the open that it
  * describes, so no answer outlives its line in a crash. polarisd/callee/opened_files.py has the same format.
  */
-import { appendFileSync, type BigIntStats, readFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { appendFileSync, type BigIntStats, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** Files of one job that are recorded: so many that are read, that cells select, and that are written. */
@@ -23,6 +24,7 @@ export interface Watch {
 
 export interface Reading {
   readonly kind: 'read';
+  /** That of a folder which was listed ends with a slash. */
   readonly path: string;
   /** The folder in which a cell has selected the file or its parent; null if no cell has. */
   readonly among: string | null;
@@ -53,7 +55,9 @@ export class OpenedRecord {
   /** The files that count as code. */
   get codeFiles(): string[] {
     const isData = (path: string) => this.#dataFolders.has(this.selected.get(path));
-    return [...this.readings.keys()].filter((path) => !this.written.has(path) && !isData(path));
+    const isOutput = (path: string) =>
+      this.written.has(path) || (path.endsWith('/') && [...this.written].some((file) => file.startsWith(path)));
+    return [...this.readings.keys()].filter((path) => !isOutput(path) && !isData(path));
   }
 
   /** Whether the files that cells select in this folder are data. */
@@ -105,6 +109,16 @@ export function watchFileOf(openedDir: string): string {
 
 export function stampOf({ size, mtimeNs, ctimeNs, ino }: BigIntStats): string {
   return `${size} ${mtimeNs} ${ctimeNs} ${ino}`;
+}
+
+/** The stamp and the digest of a missing file, and of the names in a listed folder. Null for a file. @throws errors of the disk */
+export function markOf(path: string): string | null {
+  if (!existsSync(path)) return 'absent';
+  if (!path.endsWith('/')) return null;
+  const names = readdirSync(path).filter((name) => !/^(?:\.|__pycache__$)/.test(name));
+  // In hex, Python sorts them alike.
+  const sorted = names.map((name) => Buffer.from(name).toString('hex')).sort();
+  return createHash('sha256').update(sorted.join('/')).digest('hex');
 }
 
 /** @throws errors of the disk */

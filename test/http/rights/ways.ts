@@ -278,6 +278,7 @@ export const FIELD_WAYS: Readonly<Record<string, FieldWay>> = {
   id: refers(({ job }) => ({ ...TEAM_JOB, id: job, input: NAMES.dataset })),
   input: refers(() => ({ name: MAIL, input: NAMES.dataset })),
   reuse: refers(({ endedJob }) => ({ name: MAIL, input: NAMES.dataset, reuse: endedJob })),
+  loose: refers(({ endedJob }) => ({ name: MAIL, input: NAMES.dataset, reuse: endedJob, loose: true })),
   files: refers(() => ({ name: MAIL, input: NAMES.dataset, files: NAMES.dataset })),
   from: refers(() => ({ name: MAIL, input: NAMES.stream, from: 'first' })),
   planned: refers(({ version }) => ({

@@ -71,14 +71,14 @@ export async function openRun(io: CliIo, options: RunOptions): Promise<OpenRun> 
   const settings = { ...options.settings, ...(slots !== undefined && { slots }) };
   const expectedType = again || known[0]?.state !== 'done' ? options.jobType : undefined;
   let other: PrivateNode | null = null;
-  let otherStopped: Promise<void> | undefined;
+  const othersStopped = new Map<string, Promise<void>>();
   const wish = { folder, settings, isWorking: true };
   const node = await takeNode(io, { ...wish, id, expectedType, earlierNode: () => other }, options.signal);
   const stop = async (): Promise<void> => {
     await node.stop((jobs) => {
       if (jobs.length === 0 || isTemporary) discard(folder, id);
     });
-    await otherStopped;
+    await Promise.all(othersStopped.values());
     await tidy(io, folder);
   };
   let stopped: Promise<void> | undefined;
@@ -94,6 +94,7 @@ export async function openRun(io: CliIo, options: RunOptions): Promise<OpenRun> 
       isNew: isEmpty && stored === null,
       pageOf: (job) => `${url}/run-${token}/#/jobs/${job}`,
       async withOther(otherId, use) {
+        await othersStopped.get(otherId);
         const opened = await takeNode(io, { ...wish, id: otherId }, options.signal);
         other = opened;
         try {
@@ -101,7 +102,10 @@ export async function openRun(io: CliIo, options: RunOptions): Promise<OpenRun> 
         } finally {
           other = null;
           // The new job need not wait for it. After a failure the log still has all, and the next command reads that.
-          otherStopped = opened.stop().catch(() => {});
+          othersStopped.set(
+            otherId,
+            opened.stop().catch(() => {}),
+          );
         }
       },
       startWork: node.startWork,

@@ -142,6 +142,7 @@ class PolarisClient:
         labels: Optional[Mapping[str, str]] = None,
         again: bool = False,
         reuse: bool = False,
+        amend: bool = False,
     ) -> Iterator[Any]:
         """Starts a job that calls `function` for each of `rows`, and yields the answers in order as they arrive.
 
@@ -152,6 +153,7 @@ class PolarisClient:
         The same call continues the same job: it yields from the first answer on, and only rows without one run. Other code or
         rows are another job, and so is `again` after a job has ended. A row that has failed raises `RowFailed` in its place.
         If only such rows were corrected, they run and no others. With `reuse`, only the rows run that the last call has not done.
+        `amend` keeps the answers of that call although the code has changed.
         """
         guard.refuse_map()
         archive, items = pack(function, folder), mapping.items_of(rows)
@@ -166,7 +168,7 @@ class PolarisClient:
             "title": title,
             "labels": labels or {},
         }
-        return mapping.answers(self._nodes, mapping.start(self, self._nodes, archive, items, fields, again, reuse), items)
+        return mapping.answers(self._nodes, mapping.start(self, self._nodes, archive, items, fields, again=again, reuse=reuse, amend=amend), items)
 
     def submit_batch(self, jobs: Sequence[Mapping[str, Any]]) -> List[dict[str, Any]]:
         """Submits many jobs with few requests. Each has the fields of `submit`, and a range, points or an input.

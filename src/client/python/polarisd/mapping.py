@@ -37,6 +37,8 @@ INPUT_SECONDS = 3600
 """Of the dataset with the values. It only has to outlast the submit, since a job keeps its rows."""
 MAP_IDS_MAX = 1000
 """Ids that are tried. One is taken by each job of this call that was deleted or got other code, and by each other namespace that made it."""
+CALLS_SEEN = 20
+"""Jobs of a call that are looked at. All but the last of them are running at the same time."""
 LOOK_SECONDS = 0.25
 STUCK_LOOKS = 2
 """An answer may be committed between the request for it and the look at the job."""
@@ -51,7 +53,9 @@ def items_of(rows: Iterable[Any]) -> list[str]:
     return [_item(at, row) for at, row in enumerate(rows if found is None else found)]
 
 
-def start(client: PolarisClient, nodes: Nodes, archive: Archive, items: Sequence[str], fields: Mapping[str, Any], again: bool, reuse: bool) -> str:
+def start(
+    client: PolarisClient, nodes: Nodes, archive: Archive, items: Sequence[str], fields: Mapping[str, Any], *, again: bool, reuse: bool, amend: bool
+) -> str:
     """The id of the job that has or will have the answers. @param fields for `submit`"""
     options = fields["options"]
     if options.get("dryRun"):
@@ -70,7 +74,7 @@ def start(client: PolarisClient, nodes: Nodes, archive: Archive, items: Sequence
         return _continue(client, last, options)
     dataset = f"map-{key}-{archive.version[:16]}"
     client.store(dataset, ({"item": item} for item in items), ttl=INPUT_SECONDS, types={"item": "utf8"})
-    earlier = None if again else _earlier_job(client, nodes, archive, labels, dataset, reuse or is_handed_over)
+    earlier = None if again else _earlier_job(client, nodes, archive, labels, dataset, reuse or is_handed_over, amend)
     # The id follows from that of the job before, so calls that run at the same time submit one job.
     id = "" if last is None else last["id"]
     for _ in range(MAP_IDS_MAX):
@@ -87,34 +91,51 @@ def start(client: PolarisClient, nodes: Nodes, archive: Archive, items: Sequence
     raise PolarisError("SPEC_CONFLICT", f"{MAP_IDS_MAX} ids of this call are taken: change its params")
 
 
-def _earlier_job(client: PolarisClient, nodes: Nodes, archive: Archive, labels: Mapping[str, str], dataset: str, reuse: bool) -> str | None:
+def _earlier_job(client: PolarisClient, nodes: Nodes, archive: Archive, labels: Mapping[str, str], dataset: str, reuse: bool, amend: bool) -> str | None:
     """The id of the last job of the call if its answers are taken over: on request, or because the values repair it."""
-    job = next(iter(client.list(limit=1, labels={CALL_LABEL: labels[CALL_LABEL]})), None)
-    if job is None or not _has_code(job, archive):
-        return None
-    id: str = job["id"]
-    is_unfinished = "continuedBy" in job or job["state"] not in ("done", "cancelled") or (job["state"] == "done" and job["progress"]["uncertain"] > 0)
-    if not is_unfinished:
+    for job in client.list(limit=CALLS_SEEN, labels={CALL_LABEL: labels[CALL_LABEL]}):
+        id, state, uncertain, versions = job["id"], job["state"], job["progress"]["uncertain"], job.get("versions")
+        has_effects = job["options"]["delivery"] != "at-least-once"
+        is_unfinished = "continuedBy" in job or state not in ("done", "cancelled") or (state == "done" and uncertain > 0)
+        # Another call may be reading its answers, so it goes on.
+        is_worked = state in ("pending", "running")
         # A retry with other code has left answers of the former one.
-        versions = job.get("versions")
-        return id if reuse and not (isinstance(versions, list) and len(versions) > 1) else None
-    if not reuse and not _is_repair(nodes, id, dataset):
-        return None
-    # Another process may be reading its answers, so it runs to its end.
-    while job["state"] in ("pending", "running") or job["progress"]["leased"] > 0:
-        time.sleep(LOOK_SECONDS)
-        job = client.show(id)
-    return id
+        is_mixed = not is_unfinished and not has_effects and isinstance(versions, list) and len(versions) > 1
+        has_other_code = not amend and (not _has_code(job, archive) or is_mixed)
+        if is_worked and not has_effects:
+            continue
+        if (not reuse and not is_unfinished) or (has_other_code and not has_effects):
+            return None
+        if not reuse or is_worked or has_other_code:
+            compared = _compare(nodes, id, dataset)
+            is_wanted = reuse or compared["isRepair"]
+            if is_wanted and (is_worked or has_other_code) and compared["done"] + uncertain > 0:
+                raise _repeat_error(id, is_worked)
+            if is_worked:
+                continue
+            if not is_wanted or has_other_code:
+                return None
+        # The tasks of a job that was paused or cancelled end within seconds, or with the session of their worker.
+        while client.show(id)["progress"]["leased"] > 0:
+            time.sleep(LOOK_SECONDS)
+        return id
+    return None
 
 
-def _is_repair(nodes: Nodes, id: str, dataset: str) -> bool:
+def _compare(nodes: Nodes, id: str, dataset: str) -> Mapping[str, Any]:
     try:
-        return bool(nodes.call("POST", f"/v1/jobs/{id}/compare", {"input": dataset}, timeout=REUSE_SECONDS, long=True).json()["isRepair"])
+        return dict(nodes.call("POST", f"/v1/jobs/{id}/compare", {"input": dataset}, timeout=REUSE_SECONDS, long=True).json())
     except PolarisError as error:
         # An older cluster compares no rows.
         if error.code not in ("NOT_UNDERSTOOD", "NOT_FOUND"):
             raise
-        return False
+        return {"isRepair": False, "done": 0}
+
+
+def _repeat_error(id: str, is_worked: bool) -> PolarisError:
+    why = "is still running" if is_worked else "has other code"
+    way = f"Wait for its end, or stop it with: polaris job pause {id}" if is_worked else "Pass amend=True to keep its answers"
+    return PolarisError("WRONG_STATE", f"job {id}, which has done some of these rows, {why}; nothing ran. {way}. Or pass again=True to run all rows")
 
 
 def _item(at: int, row: Any) -> str:

@@ -20,7 +20,7 @@ from typing import Any, Iterator, Mapping
 
 VARIABLE = "_POLARIS_WATCH"
 
-_EVENTS = frozenset({"open", "os.rename", "os.remove", "sqlite3.connect", "exec"})
+_EVENTS = frozenset({"open", "os.listdir", "os.scandir", "os.rename", "os.remove", "sqlite3.connect", "exec"})
 _NATIVE_MODELS = (".onnx", ".ort", ".safetensors", ".gguf", ".tflite", ".h5", ".keras", ".pb", ".pt", ".bin", ".ftz", ".ubj", ".cbm", ".model", ".faiss")
 """These endings are those of models that native libraries read. A text that names any other file may name an output."""
 _COMPILED = re.compile(r"__pycache__/([^/.]+)\.[^/]+\.pyc$")
@@ -86,6 +86,8 @@ class FileWatcher:
             return
         if event == "open":
             self._notice(args[0], is_write=bool(args[2] & (os.O_WRONLY | os.O_RDWR)))
+        elif event in ("os.listdir", "os.scandir"):
+            self._notice(args[0], is_write=False, is_listed=True)
         elif event == "exec":
             if isinstance(args[0], CodeType) and args[0].co_filename.startswith(self._root):
                 self.notice_models(args[0])
@@ -109,7 +111,7 @@ class FileWatcher:
         if self._relative(path) in self._readings:
             self._databases.setdefault(path, _state_of(path))
 
-    def _notice(self, given: Any, *, is_write: bool) -> None:
+    def _notice(self, given: Any, *, is_write: bool, is_listed: bool = False) -> None:
         """@raises errors of the record's disk: the call fails, since its answer could not be told from a stale one"""
         # The watcher opens files itself.
         if getattr(self._local, "is_noticing", False) or not isinstance(given, (str, bytes, os.PathLike)):
@@ -120,7 +122,13 @@ class FileWatcher:
             absolute = self._watched(os.fsdecode(given) if is_write else _COMPILED.sub(r"\1.py", os.fsdecode(given)))
             if absolute is None or (path := self._relative(absolute)) in self._written or path in self._recent_writes:
                 return
-            if not is_write:
+            if is_listed:
+                # The folders of the command and of the code get outputs, too.
+                if f"{absolute}/" not in self._folders:
+                    self._mark(absolute, f"{path}/")
+            elif not is_write and not os.path.exists(absolute):
+                self._mark(absolute, path)
+            elif not is_write:
                 self._read(absolute, path)
             elif path in self._readings or len(self._written) < self._watch["files"]:
                 self._append({"kind": "written", "path": path})
@@ -145,6 +153,14 @@ class FileWatcher:
 
     def _relative(self, path: str) -> str:
         return path[len(self._base) :] if path.startswith(self._base) else os.path.relpath(path, self._base)
+
+    def _mark(self, absolute: str, path: str) -> None:
+        """For a file that is missing, and a folder that is listed. They leave half of the record to files."""
+        if path in self._readings or len(self._readings) >= self._watch["files"] / 2:
+            return
+        is_recorded, among = self._classify(absolute, path)
+        if is_recorded and (mark := _mark_of(absolute)) is not None:
+            self._append({"kind": "read", "path": path, "among": among, "stamp": mark, "sha256": mark})
 
     def _read(self, absolute: str, path: str) -> None:
         is_code = path in self._readings and path not in self._selected
@@ -243,6 +259,19 @@ def _texts_in(value: object) -> Iterator[str]:
     elif isinstance(value, (list, tuple, dict)):
         for item in list(value.values() if isinstance(value, dict) else value):
             yield from _texts_in(item)
+
+
+def _mark_of(path: str) -> str | None:
+    """As `markOf` of opened-record.ts. None if the folder cannot be listed."""
+    if not os.path.exists(path):
+        return "absent"
+    import hashlib
+
+    try:
+        names = [name for name in os.listdir(path) if not name.startswith(".") and name != "__pycache__"]
+    except OSError:
+        return None
+    return hashlib.sha256("/".join(sorted(os.fsencode(name).hex() for name in names)).encode()).hexdigest()
 
 
 def _state_of(database: str) -> tuple[int, ...]:

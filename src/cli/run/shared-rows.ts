@@ -1,0 +1,92 @@
+/**
+ * Compares an input with the earlier jobs of its command, and chooses the one whose rows the new job takes over.
+ */
+import type { RangeJson } from '../../api/jobs.ts';
+import { type CompareRequest, type ComparisonJson, hasEffects, isUnfinished } from '../../api/reuse.ts';
+import { must } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Submission } from '../job/job-request.ts';
+import { countOf } from '../terminal/render.ts';
+import type { Earlier } from './earlier.ts';
+import type { Call } from './place.ts';
+
+export interface Compared extends Earlier, ComparisonJson {
+  /** Whether the rows are equal only loosely, as after a spreadsheet has saved them. */
+  readonly loose: boolean;
+}
+
+/** Requires `engine.withEarlier`. @throws as `compare` */
+export async function compareWith({ engine, signal }: Call, earlier: Earlier, request: Submission): Promise<Compared> {
+  const { job, isSameSource } = earlier;
+  const { input, files, start } = request;
+  const rows: CompareRequest = {
+    input: must(input, 'only a job with an input has an earlier one'),
+    ...(files && { files }),
+  };
+  const ask = async (loose: boolean): Promise<Compared> => {
+    const found = await engine.client.compare(job.id, { ...rows, ...(loose && { loose }) }, { signal });
+    // Two files of which no row is done may just have a row in common.
+    const isRepair = found.isRepair && start === undefined && (isSameSource || found.done > 0);
+    return { ...earlier, ...found, isRepair, loose };
+  };
+  const exact = await ask(false);
+  const lacksFiles = files !== undefined && job.hasFiles !== true;
+  const missing = job.progress.done - exact.done;
+  if (missing <= 0 || !(hasEffects(job) || lacksFiles)) return exact;
+  const loose = await ask(true);
+  // A few of many changed rows may look respelled by chance.
+  const respelled = loose.done - exact.done;
+  return respelled > 0 && (lacksFiles || respelled >= missing / 2) ? loose : exact;
+}
+
+/**
+ * For `--reuse`: the job that has done most of the rows. Undefined if none is related to them.
+ *
+ * @throws PolarisError WRONG_STATE if rows would take effect again that another of the jobs has done
+ */
+export function chooseReused({ work }: Call, all: readonly Compared[]): Compared | undefined {
+  // Another file is not the place for the rows that a job has left, unless it is a later version of the same list.
+  const mayTake = ({ job, isWanted, isRepair, done }: Compared): boolean =>
+    isWanted || isRepair || (done > 0 && (!isUnfinished(job) || done >= job.progress.done / 2));
+  // A row that went back to an older value has changed, so a list that a later job has mostly done no longer counts.
+  const isSuperseded = (one: Compared): boolean =>
+    all.some(
+      (other) =>
+        mayTake(other) &&
+        other.job.createdAt > one.job.createdAt &&
+        other.done > 0 &&
+        doneOnlyBy(one, other) <= one.done / 2,
+    );
+  const current = all.filter((one) => !isSuperseded(one));
+  const [chosen] = current.filter(mayTake).sort((one, other) => other.done - one.done);
+  for (const one of work.isAmend ? [] : current) {
+    const repeated = one === chosen || !hasEffects(one.job) ? 0 : doneOnlyBy(one, chosen);
+    if (repeated === 0) continue;
+    const why = chosen === undefined ? 'it is unfinished' : `only one job can be reused, which is ${chosen.job.id}`;
+    throw new PolarisError(
+      'WRONG_STATE',
+      `job ${one.job.id}, over another input, has done ${countOf(repeated)} of the rows that would run, and ${why}; nothing ran. ` +
+        'Remove them from this input, or add --amend to run them again',
+    );
+  }
+  return chosen;
+}
+
+/** A lower bound if the rows of one of them are too scattered to be listed. */
+function doneOnlyBy(one: Compared, other: Compared | undefined): number {
+  if (other === undefined) return one.done;
+  if (one.doneRanges === undefined || other.doneRanges === undefined) return Math.max(0, one.done - other.done);
+  return one.done - sharedPoints(one.doneRanges, other.doneRanges);
+}
+
+/** Both are ascending. */
+function sharedPoints(left: readonly RangeJson[], right: readonly RangeJson[]): number {
+  let shared = 0;
+  for (let [l, r] = [0, 0]; l < left.length && r < right.length; ) {
+    const [[leftStart, leftEnd], [rightStart, rightEnd]] = [left[l]!, right[r]!];
+    shared += Math.max(0, Math.min(leftEnd, rightEnd) - Math.max(leftStart, rightStart));
+    if (leftEnd < rightEnd) l++;
+    else r++;
+  }
+  return shared;
+}
