@@ -134,7 +134,7 @@ from polarisd.code.archive import pack
 polaris, old = PolarisClient(${JSON.stringify(urls()[0])}), pack("f.py:f")
 def start(archive, **options):
     fields = {"metadata": {"map": True, "python": "absent"}, "title": None, "labels": {}, "options": options}
-    return mapping.start(polaris, polaris._nodes, archive, ["0", "1"], fields, False, False)
+    return mapping.start(polaris, polaris._nodes, archive, ["0", "1"], fields, again=False, reuse=False, amend=False)
 id = start(old)
 Path("f.py").write_text("def f(item): return 1")
 polaris.resume(id, code="f.py:f")
@@ -169,25 +169,58 @@ test('a corrected item runs alone, and with reuse only the items that the last c
   expect(await call([3, 4])).toEqual({ answers: '3,3 4,4', calls: '34' });
 });
 
+test('other code repeats no item of an at-most-once call, and a job that waits does not hold up a corrected call', async () => {
+  const folder = project({});
+  const file = join(folder, 'mail.ts');
+  const write = (word: string) => writeFileSync(file, `export default (item) => '${word}' + item;`);
+  const client = connect();
+  const once = { reuse: true, options: { delivery: 'at-most-once' } } as const;
+  write('old');
+  await collect(client.map(file, ['a'], once));
+  write('new');
+  await expect(client.map(file, ['a', 'b'], once).next()).rejects.toThrow(/has other code; nothing ran/);
+  expect((await collect(client.map(file, ['a', 'b'], { ...once, amend: true }))).answers).toEqual(['olda', 'newb']);
+
+  // No worker has the tag, so this job never ends.
+  const left = new AbortController();
+  let stuck = '';
+  const onJob = ({ id }: { id: string }) => {
+    stuck = id;
+    left.abort();
+  };
+  await client
+    .map(file, ['a', 'c'], { options: { requires: ['absent'] }, onJob, signal: left.signal })
+    .next()
+    .catch(() => {});
+  expect((await collect(client.map(file, ['a', 'b']))).answers).toEqual(['newa', 'newb']);
+  await client.cancel(stuck);
+});
+
 test('Python repairs and reuses the same way', needs('python3'), () => {
   const cwd = project({
     'f.py': 'def f(item, context):\n    open(context.params["log"], "a").write(str(item))\n    return 10 // item\n',
   });
   const program = `
 from pathlib import Path
-from polarisd import PolarisClient, RowFailed
+from polarisd import PolarisClient, PolarisError, RowFailed
 polaris, log = PolarisClient(${JSON.stringify(urls()[0])}), Path("calls").resolve()
-def call(rows, **more):
+def call(rows, options={"maxAttempts": 1}, **more):
     log.write_text("")
-    answers = list(polaris.map("f.py:f", rows, params={"log": str(log)}, options={"maxAttempts": 1}, **more))
+    answers = list(polaris.map("f.py:f", rows, params={"log": str(log)}, options=options, **more))
     print(answers, "".join(sorted(log.read_text())))
 try: call([1, 2, 0])
 except RowFailed: pass
 call([1, 2, 5])
-call([5, 3, 1], reuse=True)`;
+call([5, 3, 1], reuse=True)
+once = {"delivery": "at-most-once"}
+call([1], once)
+Path("f.py").write_text(Path("f.py").read_text().replace("10", "20"))
+try: call([1, 2], once, reuse=True)
+except PolarisError as error: print(error.code)
+call([1, 2], once, reuse=True, amend=True)`;
   const [python, ...flags] = barePython();
   const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
   expect(execFileSync(python, [...flags, '-c', program], { cwd, env, encoding: 'utf8' })).toBe(
-    '[10, 5, 2] 5\n[2, 3, 10] 3\n',
+    '[10, 5, 2] 5\n[2, 3, 10] 3\n[10] 1\nWRONG_STATE\n[10, 10] 2\n',
   );
 });

@@ -165,7 +165,7 @@ describe('a repair', () => {
 
   test('removes no rows from a job without effects', async () => {
     const story = await ofLetters('dfd', 'abc', 'ac', { metadata: { url: 'http://crm/' } });
-    expect(await compareRows(...story)).toEqual({ rows: 2, done: 2, isRepair: false });
+    expect(await compareRows(...story)).toEqual({ rows: 2, done: 2, doneRanges: [[0, 2]], isRepair: false });
   });
 
   test('keeps the keys of an older job, and gives a corrected row a new one', async () => {
@@ -226,7 +226,7 @@ test('a column of another type is reused only where a second call would do harm'
   const story = { states: 'dd', before: csv(['1', '2']), after: csv(['1', '2', 'n/a']) };
   expect(await takeRows(...(await jobs({ ...story, metadata: { url: 'http://crm/' } })))).toMatchObject({
     done: [],
-    warnings: [expect.stringContaining('"value" have another type')],
+    warnings: [expect.stringContaining('the type of the column "value"')],
   });
   expect(await takeRows(...(await jobs(story)))).toMatchObject({ done: [{ start: 0, end: 2 }] });
 });
@@ -234,6 +234,37 @@ test('a column of another type is reused only where a second call would do harm'
 test('a new column does not repeat all effects', async () => {
   const story = await jobs({ states: 'dd', before: csv(['a', 'b']), after: csv(['a,1', 'b,2'], 'value,note') });
   await expect(takeRows(...story)).rejects.toThrow(/the column "note", so no row is equal/);
+});
+
+test.each([
+  ['1.50', '1.5', 1],
+  ['007', '7', 1],
+  ['"2,5"', '2.50', 1],
+  ['2026-01-05', '1/5/26', 1],
+  ['2026-01-05 09:30:00', '05.01.2026 9:30', 1],
+  ['true', 'TRUE', 1],
+  ['10', '1', 0],
+  ['1.05', '1.5', 0],
+  ['9007199254740993', '9007199254740992', 0],
+  ['2026-01-05', '2026-01-06', 0],
+  ['Ann', 'ann', 0],
+])('loosely, %s and %s have %i row in common', async (one, other, done) => {
+  const [earlier, rows] = await jobs({
+    states: 'd',
+    before: csv([one]),
+    after: csv([`${other},sent`], 'value,status'),
+  });
+  expect([
+    (await compareRows(earlier, rows)).done,
+    (await compareRows(earlier, { ...rows, loose: true })).done,
+  ]).toEqual([0, done]);
+});
+
+test('a row that was cut off moves only by whole chunks', async () => {
+  const metadata = { ...POST, chunk: 2, each: 'data' };
+  await expect(takeRows(...(await ofLetters('llcc', 'abcd', 'bcd', { metadata })))).rejects.toThrow(/another chunk/);
+  const { keys } = await takeRows(...(await ofLetters('llcc', 'abcd', 'cd', { metadata })));
+  expect(keys).toEqual([{ start: 0, end: 2, job: 'old', from: 2 }]);
 });
 
 test('the answer to a chunk is repeated for each of its pieces', async () => {

@@ -175,4 +175,26 @@ describe('a backfill', needs('postgres'), () => {
     const { stderr } = await folder.polaris('run', 'sql', ...wordsOf(metadata));
     expect([stderr, await valuesOf('b')]).toEqual([expect.stringContaining('has the progress of this'), '1,1,1']);
   });
+
+  test('of an earlier release is known by its fence once it has gone on with another password', async () => {
+    const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
+    await create('c');
+    const metadata = fieldsOf('c', 'first', '1');
+    const id = formerKeyOf({ name: 'sql', metadata }, null);
+    await cluster.polaris(
+      'job',
+      'submit',
+      'sql',
+      ...wordsOf(metadata),
+      '--id',
+      id,
+      '--option',
+      'pauseAfter=1',
+      '--wait',
+    );
+    const line = ['run', 'sql', ...wordsOf(fieldsOf('c', 'second', '1'))];
+    expect(idIn(await cluster.polaris(...line))).toBe(id);
+    const { stderr } = await folder.polaris(...line);
+    expect([stderr, await valuesOf('c')]).toEqual([expect.stringContaining('has the progress of this'), '1,1,1']);
+  });
 });

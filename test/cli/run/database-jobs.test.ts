@@ -1,6 +1,6 @@
 /** Which job a command of `sql` has, by the answer of its database. */
 import { expect, test } from 'vitest';
-import { type FenceAnswer, fieldsHash, type RecordedJob } from '../../../src/api/backfill-run.ts';
+import { type DatabaseMark, type FenceAnswer, fieldsHash, type RecordedJob } from '../../../src/api/backfill-run.ts';
 import type { JobJson } from '../../../src/api/jobs.ts';
 import { chooseJob } from '../../../src/cli/run/database-jobs.ts';
 import { jobOf } from '../fake-io.ts';
@@ -9,7 +9,7 @@ const HERE = { address: 'here', server: 'one' };
 const THERE = { address: 'there', server: 'two' };
 
 /** @param database null for a job of an older release */
-function job(id: string, database: typeof HERE | null, done: number, delivery = 'exactly-once'): JobJson {
+function job(id: string, database: DatabaseMark | null, done: number, delivery = 'exactly-once'): JobJson {
   const run = database && { job: id, database, origin: `origin of ${id}` };
   return jobOf({
     id,
@@ -93,4 +93,13 @@ test('the hash of the fields follows the statement, and no credential', () => {
     });
   expect(hashWith('Hunter2-one')).toBe(hashWith('Hunter2-two'));
   expect(hashWith('Hunter2-one')).not.toBe(hashWith('Hunter2-one', 'DELETE'));
+});
+
+test('an export is not the result of another server behind the same address', () => {
+  const known = [job('a', { ...HERE, data: 'staging' }, 100, 'at-least-once')];
+  const behind = (data: string | undefined) =>
+    choice(known, { database: { address: 'here', server: 'two', ...(data && { data }) } });
+  expect(behind('production')).toBe('new');
+  expect([behind('staging'), behind(undefined)]).toEqual([choice(known, {}), choice(known, {})]);
+  expect(choice(known, {})).not.toBe('new');
 });

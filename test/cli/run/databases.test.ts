@@ -67,6 +67,46 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     expect(await backfill(dir, 'missing')).toMatchObject({ exit: 2, stderr: expect.not.stringContaining('Verified') });
   });
 
+  test('runs in production after it was amended in staging', async () => {
+    const dir = testDirectory();
+    await create('first');
+    await create('second');
+    await backfill(dir, 'first', 1, ...TRIAL);
+    expect((await backfill(dir, 'first', 2, '--amend')).exit).toBe(0);
+    const exits = [await backfill(dir, 'second', 2), await backfill(dir, 'first', 2), await backfill(dir, 'second', 2)];
+    expect([exits.map(({ exit }) => exit), await counts('first'), await counts('second')]).toEqual([
+      [0, 0, 0],
+      ['40 x 1', '60 x 2'],
+      ['100 x 2'],
+    ]);
+  });
+
+  test('is refused once its table was restored beside its fence, or emptied and filled', async () => {
+    const dir = testDirectory();
+    await create('restored');
+    await backfill(dir, 'restored', 1, ...TRIAL);
+    await query('restored', 'ALTER TABLE t ALTER n TYPE bigint');
+    expect((await backfill(dir, 'restored')).stderr).toMatch(/created anew, emptied or rewritten.*--again.*--amend/);
+    expect([(await backfill(dir, 'restored', 1, '--amend')).exit, await counts('restored')]).toEqual([0, ['100 x 1']]);
+    await query('restored', 'TRUNCATE t; INSERT INTO t SELECT generate_series(1, 100), 0');
+    for (const place of [dir, testDirectory()])
+      expect((await backfill(place, 'restored')).stderr).toContain('created anew');
+    await backfill(dir, 'restored', 1, '--again');
+    expect([(await backfill(dir, 'restored')).exit, await counts('restored')]).toEqual([0, ['100 x 1']]);
+  });
+
+  test('is not repeated under another spelling of its url, which takes it over with --amend', async () => {
+    await create('spelled');
+    const fields = ['table=t', `statement=UPDATE t SET n = n + 1 ${RANGE}`];
+    const call = (url: string, ...flags: readonly string[]) =>
+      polaris(testDirectory(), [], 'run', 'sql', `url=${host()}/${url}`, ...fields, ...flags);
+    const trial = await call('spelled', ...TRIAL);
+    const other = 'spelled?application_name=pod';
+    expect((await call(other)).stderr).toMatch(/has done 40 of 100 points of the same backfill.*--amend/);
+    expect([idIn(await call(other, '--amend')), idIn(await call(other))]).toEqual([idIn(trial), idIn(trial)]);
+    expect(await counts('spelled')).toEqual(['100 x 1']);
+  });
+
   test('continues without its folder, also with the statement that job set gave it', async () => {
     const dir = testDirectory();
     await create('shop');

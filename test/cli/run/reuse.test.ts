@@ -86,6 +86,119 @@ describe.each(['folder', 'cluster'] as const)('in a %s', (place) => {
   });
 });
 
+describe('a command with effects', () => {
+  function mailing(place: 'folder' | 'cluster' = 'folder') {
+    const tools = folder(place);
+    const script = writeScript(tools.dir, 'mail', `test $1 != bad || exit 75; echo $1 >> ${tools.log}`);
+    const line = (name: string, flags: readonly string[]) => [
+      ...['--input', name, '--delivery', 'at-most-once', '-j', '1', '--option', 'maxAttempts=1', ...flags],
+      ...['--', script, '{row.to}'],
+    ];
+    /** Returns who got a mail, or the error. */
+    async function send(name: string, rows: string, ...flags: readonly string[]): Promise<string> {
+      tools.write(name, `${rows.includes(',') ? '' : 'to\n'}${rows.replaceAll(' ', '\n')}\n`);
+      const { exit, stderr } = await tools.run(line(name, flags));
+      return exit === 1 ? `${tools.calls().join('')}${stderr}` : tools.calls().join('');
+    }
+    return { ...tools, line, send };
+  }
+
+  test('finds the job that has its rows among those of other names', async () => {
+    const { send } = mailing();
+    expect([await send('spain.csv', 'a bad c'), await send('france.csv', 'x y')]).toEqual(['ac', 'xy']);
+    expect(await send('spain-fixed.csv', 'a b c')).toBe('b');
+    expect(await send('spain.csv', 'a b c d', '--reuse')).toBe('d');
+    expect(await send('spain.csv', '', '--reuse')).toBe('');
+    expect(await send('spain.csv', 'a b c d e', '--reuse')).toBe('e');
+    expect(await send('all.csv', 'a b c d e x y', '--reuse')).toMatch(
+      /^polaris: .* has done 2 of the rows that would run/,
+    );
+  });
+
+  test('asks before it takes rows that were saved with another spelling, or with --files', async () => {
+    const { send, write } = mailing();
+    await send('a.csv', 'to,sum a,1.50 bad,2.50');
+    const saved = 'to,sum,status a,1.5,sent b,2.5,';
+    expect(await send('a.csv', saved)).toMatch(/^polaris: .*another spelling.*--amend/);
+    expect(await send('a.csv', saved, '--amend')).toBe('b');
+    for (const name of 'abc') write(name, name);
+    const more = [`${saved} c,3,`, '--reuse', '--files', 'to'] as const;
+    expect(await send('a.csv', ...more)).toMatch(/^polaris: .*--files.*--amend/);
+    expect(await send('a.csv', ...more, '--amend')).toBe('c');
+  });
+
+  test.each(['folder', 'cluster'] as const)(
+    'in a %s, goes on after a kill with a renamed file and touched files',
+    async (place) => {
+      const { dir, log, start, line, send, seen, write } = mailing(place);
+      writeScript(dir, 'mail', `echo $1 >> ${log}; test $1 != b || until test -e ${dir}/go; do sleep 0.05; done`);
+      for (const name of 'abcdD') write(name, name);
+      write('a.csv', 'to\na\nb\nc\nd\n');
+      const killed = start(line('a.csv', ['--files', 'to']));
+      await killed.until(() => seen().includes('b'));
+      await killed.signalGroup('SIGKILL');
+      utimesSync(join(dir, 'a'), 1, 1);
+      write('b.csv', 'to\na\nb\nc\nD\n');
+      const repaired = start(line('b.csv', ['--files', 'to', '--reuse']));
+      write('go', '');
+      await repaired.ended;
+      expect((await send('b.csv', 'a b c D', '--files', 'to')).replace(/[cdD]/g, '')).toBe('ab');
+    },
+  );
+});
+
+test('a file that the command names, and a script that is edited during the job, are code', async () => {
+  const { dir, run, write } = folder();
+  const line = [
+    '--reuse',
+    '-j',
+    '1',
+    '--',
+    writeScript(dir, 'show', 'cat ${1#*=}; test $2 != c || echo >> $0'),
+    '--model=model',
+    '{}',
+  ];
+  write('model', 'one\n');
+  await run(line, 'a\n');
+  write('model', 'two\n');
+  expect((await run(line, 'a\nb\n')).stdout).toBe('two\ntwo\n');
+  expect((await run(line, 'a\nb\nc\n')).stderr).toMatch(/edited while the job ran.* 1 ran, 2 reused/s);
+  expect((await run(line, 'a\n')).stderr).toContain('show has changed during the earlier job');
+});
+
+test.each([
+  [
+    'f.mjs',
+    "import fs from 'node:fs'; const v = fs.readdirSync('rules').length + Number(fs.existsSync('extra')); export default () => ({ v });",
+  ],
+  [
+    'f.py:f',
+    "import glob\nV = len(glob.glob('rules/*'))\ntry: open('extra'); V += 1\nexcept OSError: pass\ndef f(row): return {'v': V}",
+  ],
+])('%s reuses nothing once a file appears that it has looked for', needs('python3'), async (entry, text) => {
+  const { dir, run, write } = folder();
+  write(entry.split(':')[0]!, text);
+  mkdirSync(join(dir, 'rules'));
+  write('rules/é', '');
+  const last = (rows: string) => run([`./${entry}`, '--reuse'], rows);
+  await last('a\n');
+  expect(lastLine((await last('a\nb\n')).stderr)).toContain('1 ran, 1 reused');
+  write('rules/second', '');
+  expect((await last('a\n')).stdout).toBe('line,v\na,2\n');
+  write('extra', '');
+  expect((await last('a\nb\n')).stdout).toBe('line,v\na,3\nb,3\n');
+});
+
+test('Python reuses no answer for an integer that is a float now', needs('python3'), async () => {
+  const { run, write } = folder();
+  write('f.py', "def f(row): return {'v': 'is ' + repr(row['n'])}");
+  const line = ['./f.py:f', '--input', 'n.csv', '--reuse'];
+  write('n.csv', 'n\n1\n');
+  await run(line);
+  write('n.csv', 'n\n1\n2.5\n');
+  expect((await run(line)).stdout).toBe('n,v\n1,is 1.0\n2.5,is 2.5\n');
+});
+
 test('after random edits and kills, the output is that of a fresh run, and only new rows and stated repeats are called', async () => {
   const { dir, log, start, write, seen, calls } = folder();
   write(
@@ -186,7 +299,7 @@ def score(row, context):
     expect(calls()).toEqual([`2 ${idIn(second)}/1`, `3 ${idIn(first)}/2`]);
     expect(second).toMatchObject({
       stdout: 'n,twice\n1,2\n2,4\n3,6\n',
-      stderr: expect.stringContaining('another type'),
+      stderr: expect.stringContaining('the type of the column "n"'),
     });
   },
 );

@@ -87,7 +87,9 @@ class FileWatcher:
         if event == "open":
             self._notice(args[0], is_write=bool(args[2] & (os.O_WRONLY | os.O_RDWR)))
         elif event in ("os.listdir", "os.scandir"):
-            self._notice(args[0], is_write=False, is_listed=True)
+            # An import lists each folder of the path, and opens the module that counts.
+            if not sys._getframe(1).f_code.co_filename.startswith("<frozen importlib"):
+                self._notice(args[0], is_write=False, is_listed=True)
         elif event == "exec":
             if isinstance(args[0], CodeType) and args[0].co_filename.startswith(self._root):
                 self.notice_models(args[0])
