@@ -125,8 +125,15 @@ export function fieldsHash(metadata: object): string {
   const parts = fieldDifferences('sql', fields['http'] === undefined ? {} : { http: {} }, fields)
     .filter(({ kind, path: [field = ''] }) => kind === 'work' && !NOT_OF_ROWS.includes(field))
     .map(({ path, after = null }): Json => {
-      const value = SQL_FIELDS.includes(path.join('.')) ? after : maskedAt(path, withoutCredentials(after));
+      const value = SQL_FIELDS.includes(path.join('.'))
+        ? withoutLayout(after)
+        : maskedAt(path, withoutCredentials(after));
       return [path, value ?? null];
     });
   return derivedId('fields of a backfill', canonicalJson(parts));
+}
+
+function withoutLayout(sql: Json): Json {
+  if (Array.isArray(sql)) return sql.map(withoutLayout);
+  return typeof sql === 'string' ? sql.replace(/\s+/g, ' ').replace(/^ | ?;? ?$/g, '') : sql;
 }

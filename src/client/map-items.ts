@@ -183,7 +183,18 @@ async function jobOf(
   const last = await newest();
   signal?.throwIfAborted();
   const isHandedOver = last?.continuedBy !== undefined;
-  if (last !== undefined && last.state !== 'cancelled' && !isHandedOver && !(again && hasEnded(last)))
+  // With `reuse`, an item that a later call has dropped or changed runs again.
+  const isOutdated = async (job: JobJson): Promise<boolean> =>
+    options.reuse === true &&
+    (await jobs.list({ limit: 1, labels: { [CALL_LABEL]: call.labels[CALL_LABEL]! } })).some(
+      (one) => one.createdAt > job.createdAt,
+    );
+  if (
+    last !== undefined &&
+    last.state !== 'cancelled' &&
+    !isHandedOver &&
+    !(hasEnded(last) && (again || (await isOutdated(last))))
+  )
     return continued(jobs, last, options);
   const input = `map-${call.labels['map']}-${version.slice(0, 16)}`;
   await jobs.store(input, { item }, { ttlMs: ITEMS_TTL_MS });

@@ -6,7 +6,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Data } from 'apache-arrow';
+import type { Data, RecordBatch } from 'apache-arrow';
 import { partOf } from '../api/job-fields.ts';
 import { type ComparisonJson, hasEffects } from '../api/reuse.ts';
 import { must } from '../base/assert.ts';
@@ -30,6 +30,8 @@ import { rowStates } from './row-states.ts';
 
 /** Of each input. Their comparison then takes 900 MB. */
 export const COMPARED_ROWS_MAX = 100_000_000;
+/** They show how a column writes its dates. */
+const SAMPLE_ROWS = 1_000;
 
 type Readable = Pick<ReplicatedBlobStore, 'open'>;
 
@@ -123,7 +125,20 @@ async function digesterFor(earlier: EarlierJob, rows: NewRows): Promise<RowDiges
     footerOf(rows.blobStore, rows.input, rows.signal),
   ]);
   const key = new Int32Array(Uint8Array.from(randomBytes(4 * DIGEST_WORDS)).buffer);
-  return new RowDigester([before.schema, after.schema], key, rows.loose === true);
+  const samples =
+    rows.loose === true
+      ? await Promise.all([
+          sampleOf(earlier.blobStore, inputOf(earlier), rows.signal),
+          sampleOf(rows.blobStore, rows.input, rows.signal),
+        ])
+      : null;
+  return new RowDigester([before.schema, after.schema], key, samples);
+}
+
+async function sampleOf(blobStore: Readable, handle: Handle, signal: AbortSignal): Promise<RecordBatch | undefined> {
+  for await (const batch of batchesOf(blobStore, { handle, start: 0, end: Math.min(handle.rows, SAMPLE_ROWS) }, signal))
+    return batch;
+  return undefined;
 }
 
 async function footerOf(blobStore: Readable, handle: Handle, signal: AbortSignal): Promise<ArrowFile> {

@@ -14,7 +14,7 @@ import { plainReader } from '../data/rows/input-values.ts';
 import { hasWrittenJson, hasWrittenNumbers } from '../data/text/as-written.ts';
 import { cellWriter } from '../data/text/csv-writer.ts';
 import { columnsOf, type Schemas } from './column-changes.ts';
-import { looseText } from './loose-text.ts';
+import { isIsoDate, looseText } from './loose-text.ts';
 
 export const DIGEST_WORDS = 4;
 
@@ -25,6 +25,8 @@ interface PairedColumn {
   readonly tag: number;
   /** `value` is for two types of numbers. */
   readonly by: 'bytes' | 'value' | 'spelling' | 'meaning';
+  /** Whether both tables write their dates as ISO 8601. */
+  readonly hasIsoDates: boolean;
 }
 
 export class RowDigester {
@@ -33,16 +35,24 @@ export class RowDigester {
   /** By the keys of `columnsOf`, in the order of their tags. */
   readonly #columns = new Map<string, PairedColumn>();
 
-  /** @param key DIGEST_WORDS random words. @param isLoose only the columns of both tables count, and not how they are spelled */
-  constructor(schemas: Schemas, key: Int32Array, isLoose: boolean) {
+  /**
+   * @param key DIGEST_WORDS random words
+   * @param samples the first rows of both tables, for a loose comparison: only the columns of both count, and not their spelling
+   */
+  constructor(schemas: Schemas, key: Int32Array, samples: readonly (RecordBatch | undefined)[] | null) {
+    const isLoose = samples !== null;
     this.schemas = schemas;
     this.#key = key;
     const [old, now] = [columnsOf(schemas[0]), columnsOf(schemas[1])];
     const shared = isLoose ? [...old.keys()].filter((name) => now.has(name)) : [];
     for (const name of shared.length > 0 ? shared : new Set([...old.keys(), ...now.keys()])) {
       const [one, other] = [old.get(name)?.field, now.get(name)?.field];
-      const by = one === undefined || other === undefined ? 'spelling' : isLoose ? 'meaning' : comparedBy(one, other);
-      this.#columns.set(name, { tag: this.#columns.size, by });
+      const by = one === undefined || other === undefined ? 'spelling' : comparedBy(one, other, isLoose);
+      this.#columns.set(name, {
+        tag: this.#columns.size,
+        by,
+        hasIsoDates: samples?.every((batch) => hasIsoDate(batch, name)) === true,
+      });
     }
   }
 
@@ -60,8 +70,17 @@ export class RowDigester {
   }
 }
 
-function comparedBy(one: Field, other: Field): PairedColumn['by'] {
-  if (storedAs(one) === storedAs(other)) return 'bytes';
+function hasIsoDate(batch: RecordBatch | undefined, name: string): boolean {
+  const at = batch && columnsOf(batch.schema).get(name)?.at;
+  if (batch === undefined || at === undefined) return false;
+  const read = reader(batch.data.children[at]!);
+  return Array.from({ length: batch.numRows }, (_, row) => read(row)).some(isIsoDate);
+}
+
+function comparedBy(one: Field, other: Field, isLoose: boolean): PairedColumn['by'] {
+  // A value of any other type than text has only one spelling.
+  if (storedAs(one) === storedAs(other) && !(isLoose && kindOf(one.type) === 'utf8')) return 'bytes';
+  if (isLoose) return 'meaning';
   return [one, other].every(({ type }) => kindOf(type) === 'int' || kindOf(type) === 'float') ? 'value' : 'spelling';
 }
 
@@ -69,7 +88,7 @@ function storedAs(field: Field): string {
   return `${fieldText(field.clone({ nullable: true }))} ${hasWrittenJson(field)} ${hasWrittenNumbers(field)}`;
 }
 
-function addColumn(states: Int32Array, { tag, by }: PairedColumn, field: Field, data: Data): void {
+function addColumn(states: Int32Array, { tag, by, hasIsoDates }: PairedColumn, field: Field, data: Data): void {
   const kind = kindOf(field.type);
   const hasBytes = FIXED_WIDTH.has(kind) || ((kind === 'utf8' || kind === 'binary') && !isLarge(field.type));
   if (hasBytes && by === 'bytes') return addBytes(states, tag, data);
@@ -78,7 +97,7 @@ function addColumn(states: Int32Array, { tag, by }: PairedColumn, field: Field, 
     const text = textAt(row);
     // An empty cell of CSV is null among numbers, and an empty text among texts.
     if (text === null || (by !== 'bytes' && text === '')) continue;
-    const bytes = Buffer.from(by === 'meaning' ? looseText(text) : text);
+    const bytes = Buffer.from(by === 'meaning' ? looseText(text, hasIsoDates) : text);
     absorb(states, row * DIGEST_WORDS, tag, bytes, 0, bytes.length);
   }
 }

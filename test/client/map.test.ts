@@ -167,6 +167,7 @@ test('a corrected item runs alone, and with reuse only the items that the last c
   expect(await call([1, 2, 3])).toEqual({ answers: '1,1 2,2 3,3', calls: '3' });
   expect(await call([3, 4, 1, 1], true)).toEqual({ answers: '3,3 4,4 1,1 1,1', calls: '14' });
   expect(await call([3, 4])).toEqual({ answers: '3,3 4,4', calls: '34' });
+  expect(await call([1, 2, 3], true)).toEqual({ answers: '1,1 2,2 3,3', calls: '12' });
 });
 
 test('other code repeats no item of an at-most-once call, and a job that waits does not hold up a corrected call', async () => {
@@ -212,6 +213,7 @@ try: call([1, 2, 0])
 except RowFailed: pass
 call([1, 2, 5])
 call([5, 3, 1], reuse=True)
+call([1, 2, 5], reuse=True)
 once = {"delivery": "at-most-once"}
 call([1], once)
 Path("f.py").write_text(Path("f.py").read_text().replace("10", "20"))
@@ -221,6 +223,6 @@ call([1, 2], once, reuse=True, amend=True)`;
   const [python, ...flags] = barePython();
   const env = { PYTHONPATH: join(PACKAGE_DIR, 'src/client/python'), PYTHONDONTWRITEBYTECODE: '1' };
   expect(execFileSync(python, [...flags, '-c', program], { cwd, env, encoding: 'utf8' })).toBe(
-    '[10, 5, 2] 5\n[2, 3, 10] 3\n[10] 1\nWRONG_STATE\n[10, 10] 2\n',
+    '[10, 5, 2] 5\n[2, 3, 10] 3\n[10, 5, 2] 2\n[10] 1\nWRONG_STATE\n[10, 10] 2\n',
   );
 });

@@ -9,6 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { JobJson } from '../../src/api/jobs.ts';
+import { PROTOCOL } from '../../src/base/protocol.ts';
 import { bearer, secretOf, tokenOf } from '../http/access/fixtures.ts';
 import { prepareCluster, voters, worker } from './harness.ts';
 
@@ -50,7 +51,7 @@ test('hooks keep to the rules, and neither their answers nor their secrets reach
       async () => wanted.exec(await ask(token, path).catch(() => ''))?.input ?? null,
     );
   await until('admin', '/v1/workers', /"w1"/);
-  await until('admin', '/v1/cluster', /"protocol":7/);
+  await until('admin', '/v1/cluster', new RegExp(`"protocol":${PROTOCOL}`));
   for (const [name, namespace, jobTypes] of [
     ['team', 'sales', ['*']],
     ['caller', 'sales', ['http']],

@@ -246,7 +246,7 @@ test.each([
   ['10', '1', 0],
   ['1.05', '1.5', 0],
   ['9007199254740993', '9007199254740992', 0],
-  ['2026-01-05', '2026-01-06', 0],
+  ['2026-01-05', '2026-05-01', 0],
   ['Ann', 'ann', 0],
 ])('loosely, %s and %s have %i row in common', async (one, other, done) => {
   const [earlier, rows] = await jobs({

@@ -17,7 +17,8 @@ import type { SqlMetadata } from '../settings.ts';
 import { type FencePlace, fenceState, locateFence, parseFenceSchema } from './fence-tables.ts';
 import { LIMITS, withSession } from './master-session.ts';
 import { Fence } from './range-fence.ts';
-import { databaseMark, type RunRecord, RunRecords, storageOf, tableHash } from './run-records.ts';
+import { databaseMark, type RunRecord, RunRecords, tableHash } from './run-records.ts';
+import { isTableReplaced, storageOf } from './storage-marks.ts';
 import { transaction } from './task-progress.ts';
 
 interface Asked {
@@ -112,9 +113,8 @@ async function recorded(
   const isOwn = (record: RunRecord): boolean =>
     keysOf(question).includes(record.key) ||
     (isTwin(record) && (record.isAmended ?? record.isShared ?? question.takesTwin) === true);
-  const storage = records.length === 0 ? [] : await storageOf(session, place, name);
-  // A fence that was restored or copied with its table has changed, too.
-  const isOutdated = ({ storage: [rows, fence] }: RunRecord): boolean => rows !== storage[0] && fence === storage[1];
+  const storage = records.length === 0 ? null : await storageOf(session, place, name);
+  const isOutdated = (record: RunRecord): boolean => storage !== null && isTableReplaced(record.storage, storage);
   const [own, twin, newest] = [
     await firstBegun({ ...asked, place }, records.filter(isOwn)),
     await firstBegun({ ...asked, place }, records.filter(isTwin)),

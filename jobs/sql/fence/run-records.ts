@@ -17,6 +17,7 @@ import { ask, type Session } from '../connection/session.ts';
 import type { Planned } from '../keys/points.ts';
 import { resolvedName } from '../keys/table.ts';
 import { type FencePlace, fenceNames, fenceState } from './fence-tables.ts';
+import { dataMark, type Storage } from './storage-marks.ts';
 
 export interface RunRecord extends Omit<CommandMark, 'isFenced'>, Range {
   readonly job: JobId;
@@ -37,9 +38,6 @@ export interface RunRecord extends Omit<CommandMark, 'isFenced'>, Range {
   readonly doneAt?: string;
 }
 
-/** Marks that change when the table of the job, and that of its fence, is created anew, emptied or rewritten. */
-export type Storage = readonly [table: string, fence: string];
-
 /** For each batch of a list of keys: where its points begin, and where the last one ends. */
 export type KeyList = readonly (readonly string[])[];
 
@@ -53,13 +51,6 @@ const SERVER = {
   mysql: "SELECT concat_ws(' ', @@hostname, @@port, @@datadir) AS server, '' AS name",
 };
 
-const STORAGE = {
-  postgres: `SELECT c.oid || ' ' || c.relfilenode AS mark FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-    WHERE n.nspname = ? AND c.relname = ?`,
-  mysql:
-    'SELECT unix_timestamp(create_time) AS mark FROM information_schema.tables WHERE table_schema = ? AND table_name = ?',
-};
-
 /** The same name leads to another table when the search path changes. */
 export async function tableHash(session: Session, table: string): Promise<string> {
   return shortHash(await resolvedName(session, table));
@@ -69,35 +60,12 @@ export async function tableHash(session: Session, table: string): Promise<string
 export async function databaseMark(session: Session, address: Address, name: string): Promise<DatabaseMark> {
   const table = await tableHash(session, name);
   const [row] = (await session.query(SERVER[session.dialect])).rows;
-  // MySQL has no id that outlives a failover or a new container.
-  const data = session.dialect === 'mysql' ? await storageMark(session, name) : await systemId(session);
+  const data = await dataMark(session, name);
   return {
     address: shortHash([placeOf(address), table]),
     server: shortHash([row?.['server'], row?.['name'], table]),
-    ...(data !== '' && { data: shortHash([data]) }),
+    ...(data !== undefined && { data: shortHash([data]) }),
   };
-}
-
-/** Empty if the server hides it. */
-async function systemId(session: Session): Promise<string> {
-  try {
-    return (
-      (await session.query('SELECT system_identifier FROM pg_control_system()')).rows[0]?.['system_identifier'] ?? ''
-    );
-  } catch (thrown) {
-    if (session.failureOf(thrown) === 'wrong' || session.failureOf(thrown) === 'rows') return '';
-    throw thrown;
-  }
-}
-
-export async function storageOf(session: Session, place: FencePlace, table: string): Promise<Storage> {
-  return [await storageMark(session, table), await storageMark(session, fenceNames(place).job)];
-}
-
-/** Empty for a view, and if there is no such table. */
-async function storageMark(session: Session, table: string): Promise<string> {
-  const [schema = '', name = ''] = await resolvedName(session, table);
-  return (await ask(session, STORAGE[session.dialect], [schema, name])).rows[0]?.['mark'] ?? '';
 }
 
 function shortHash(parts: readonly unknown[]): string {

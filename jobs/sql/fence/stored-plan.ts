@@ -17,7 +17,8 @@ import { readSettings, type Settings, type SqlMetadata } from '../settings.ts';
 import { fenceNames, locateFence, prepareFence } from './fence-tables.ts';
 import { LIMITS, withSession } from './master-session.ts';
 import { Fence } from './range-fence.ts';
-import { databaseMark, type KeyList, type RunRecord, RunRecords, storageOf, tableHash } from './run-records.ts';
+import { databaseMark, type KeyList, type RunRecord, RunRecords, tableHash } from './run-records.ts';
+import { storageOf } from './storage-marks.ts';
 import { transaction } from './task-progress.ts';
 
 interface Job {

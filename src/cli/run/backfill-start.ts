@@ -47,7 +47,7 @@ export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<
   if (work.request.name !== 'sql') return unasked;
   let answer = await askDatabase(call, jobs);
   if (answer === null) {
-    if (jobs.length === 0) refuseChangeOfNothing(work);
+    if (jobs.length === 0) refuseChangeOfNothing(work, null);
     const warning = 'this cluster cannot ask the database whether it has the job; polaris job verify --sink does';
     if (jobs[0]?.state === 'done' && !work.isAgain) printWarnings(io, { warnings: [warning] });
     return unasked;
@@ -62,7 +62,7 @@ export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<
   if (named !== null) answer = (await askDatabase(call, all)) ?? answer;
   const { database, held } = answer;
   const choice = work.isAgain ? null : chooseJob(all, answer);
-  if (choice?.kind === 'new') refuseChangeOfNothing(work);
+  if (choice?.kind === 'new') refuseChangeOfNothing(work, answer.other);
   else if (choice !== null && !work.isAmend) refuseOutdated(choice, answer);
   const chosen = choice?.kind === 'known' ? choice.job : undefined;
   const known = all.filter(
@@ -86,9 +86,15 @@ export async function standingOf(call: Call, jobs: readonly JobJson[]): Promise<
 export class RunOfOtherDatabase extends Error {}
 
 /** Before a new job. @throws RunOfOtherDatabase; PolarisError JOB_NOT_FOUND */
-function refuseChangeOfNothing({ adopted, isAmend, source }: Work): void {
+function refuseChangeOfNothing({ adopted, isAmend, source }: Work, unfinished: RecordedJob | null): void {
   if (adopted !== undefined) throw new RunOfOtherDatabase();
-  if (isAmend && source === null) throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
+  if (!isAmend || source !== null) return;
+  if (unfinished === null) throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
+  const detail = `only the database knows job ${unfinished.job}, the unfinished backfill of this table; nothing ran`;
+  throw new PolarisError(
+    'JOB_NOT_FOUND',
+    `${detail}. Take it over with its own command and --option pauseAfter=1, then repeat this one`,
+  );
 }
 
 function shown(client: CliClient, id: string): Promise<JobJson | null> {

@@ -75,7 +75,7 @@ export function refuseOutdated(choice: Exclude<Choice, { kind: 'new' }>, { outda
 export function twinError({ job, done, total, isDone }: RecordedJob): PolarisError {
   const standing = isDone ? 'all points' : `${countOf(done)} of ${pointsOf(total)}`;
   return refusal(
-    `job ${job} has done ${standing} of the same backfill in this database, with another user, token or spelling of "url" or "table"; nothing ran. ` +
+    `job ${job} has done ${standing} of the same backfill in this database, with another user, token or spelling of its fields; nothing ran. ` +
       `Add --amend to make it the job of this command, or ${AGAIN} once more`,
   );
 }

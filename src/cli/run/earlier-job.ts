@@ -5,7 +5,8 @@
  * command that cannot take over a job with effects is refused, where it would otherwise repeat them against the user's wish.
  */
 import { fieldDifferences } from '../../api/job-fields.ts';
-import { hasEffects, isActive, isUnfinished } from '../../api/reuse.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { hasEffects, isActive, isContinuable, isUnfinished } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { countOf, plainText, pointsOf } from '../terminal/render.ts';
 import { differencesOf, isAmendable, namesOf, needsConsent } from './amendments.ts';
@@ -14,7 +15,7 @@ import { type Candidate, type Earlier, INPUT_LABEL, type Obstacle } from './earl
 import { NOTHING_TO_AMEND } from './find-run.ts';
 import { keyOfJob } from './identity.ts';
 import type { Place } from './place.ts';
-import { targetOf } from './relatives.ts';
+import { historyOf, isSameWork, targetOf } from './relatives.ts';
 import type { Work } from './work.ts';
 
 /** Jobs with another name of the input that a command compares its rows with. In a folder, each takes about half a second. */
@@ -53,7 +54,8 @@ export async function withEarlierJob(place: Place, work: Work): Promise<Work> {
     const obstacle = await obstacleOf(place, work, last, isOwn);
     if (isOwn && obstacle === null) return work;
     const isWanted = isHandedOver || isReuse;
-    if (isWanted && obstacle?.refusal != null) throw obstacle.refusal;
+    // A second job may give a further reason to refuse, which --amend would override as well.
+    if (isWanted && obstacle?.refusal != null && others.length === 0) throw obstacle.refusal;
     earlier.push({ ...last, isWanted, obstacle });
   }
   for (const other of others) {
@@ -85,25 +87,27 @@ function relatedJobs(all: readonly Candidate[], work: Work, own: Candidate | und
         !one.job.options.dryRun &&
         one.job.progress.total > 0),
   );
-  const hasHistory = comparable.some((one) => one.isSameSource && isSameWork(one, work));
-  const mayBeMeant = ({ job, isSameSource }: Candidate): boolean => {
+  const history = historyOf(
+    work,
+    comparable.map(({ job }) => job),
+  );
+  const mayBeMeant = (job: JobJson): boolean => {
     if (targetOf(job.name, job.metadata) !== targetOf(job.name, request.metadata ?? {})) return false;
-    if (isAmend) return isSameSource || isUnfinished(job);
-    return !hasHistory && isUnfinished(job) && hasEffects(job) && hasEffects({ ...job, metadata: request.metadata });
+    const repeatsEffects = hasEffects(job) && hasEffects({ ...job, metadata: request.metadata });
+    if (isUnfinished(job)) return isAmend || repeatsEffects;
+    // After a finished job, another URL or command line is the next step over the same rows.
+    const changed = differencesOf(job, request).map(({ path }) => path[0]);
+    const isSameCall = job.name === 'http' && !changed.includes('url') && !changed.includes('method');
+    return isSameCall && (isAmend || (work.isReuse && repeatsEffects));
   };
-  return comparable.filter((one) => isSameWork(one, work) || mayBeMeant(one));
+  // A command that has run before is not a correction of another one.
+  return comparable.filter(({ job }) => (history.size > 0 ? history.has(job.id) : mayBeMeant(job)));
 }
 
-function isSameWork({ job }: Candidate, { request, key }: Work): boolean {
-  return keyOfJob(job) === key || differencesOf(job, request).every(({ kind }) => kind !== 'work');
-}
-
-function isNamed(candidate: Candidate, work: Work): boolean {
-  if (!candidate.isSameSource) return false;
-  const { job } = candidate;
+function isNamed({ job, isSameSource }: Candidate, work: Work): boolean {
   const canAmend =
     work.isAmend && differencesOf(job, work.request).every((one) => !needsConsent(one) || isAmendable(job, one));
-  return canAmend || isSameWork(candidate, work);
+  return isSameSource && (canAmend || isSameWork(job, work));
 }
 
 /**
@@ -126,7 +130,10 @@ function otherJobs(
     // On a cluster, another command may be waiting for it.
     if (isActive(job) && place.scope !== null && !hasEffects(job)) continue;
     const isNewer = last === undefined || job.createdAt > last.job.createdAt;
-    const isNeeded = isUnfinished(job) || (work.isReuse && (isNewer || hasEffects(job)));
+    // A row that has failed may have been sent from a file of its own since.
+    const mayHaveRepaired =
+      hasEffects(job) && related.some((other) => isContinuable(other.job) && other.job.createdAt < job.createdAt);
+    const isNeeded = isUnfinished(job) || mayHaveRepaired || (work.isReuse && (isNewer || hasEffects(job)));
     if (isNeeded || (last === undefined && others.length === 0)) others.push(one);
   }
   return others.slice(0, OTHER_INPUTS_MAX);

@@ -97,9 +97,8 @@ export class FileDigests {
       this.#entries.set(path, entryOf(content ?? { ...entry, ctime: '' }, generation, otherHolders(entry)));
     });
     await this.#save();
-    const names = [...this.#held].filter((path) => changed.has(path));
     this.#held.clear();
-    return names;
+    return [...changed].sort();
   }
 
   async #hold(path: string, signal: AbortSignal | undefined): Promise<void> {

@@ -19,7 +19,7 @@ import { DONE_BEFORE_LABEL } from './earlier.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { formerKeyOf, keyOfJob } from './identity.ts';
 import type { Place } from './place.ts';
-import { type Relative, relativesOf } from './relatives.ts';
+import { historyOf, type Relative, relativesOf } from './relatives.ts';
 import type { Work } from './work.ts';
 
 export const NOTHING_TO_AMEND =
@@ -47,7 +47,11 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
   const removed = [key, formerKey].find((one) => runs.isRemoved(one));
   if (removed !== undefined) return { ...work, key: removed };
 
-  const unfinished = relatives.filter(({ job }) => isContinuable(job));
+  const unfinished = await withoutOtherSteps(
+    place,
+    work,
+    relatives.filter(({ job }) => isContinuable(job)),
+  );
   const [nearest] = unfinished;
   if (nearest === undefined) {
     // The command may have a job with another input. The database of a backfill may know the job.
@@ -71,6 +75,20 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
   const way = canAmend(nearest) ? '; with --amend, only the rows that are left would have run' : '';
   printWarnings(io, { warnings: [`${standingText(nearest)}. This is a new job over all rows${way}`] });
   return work;
+}
+
+/** Commands with `--reuse` that each have had jobs of their own are steps over one file, and none corrects another. */
+async function withoutOtherSteps(
+  place: Place,
+  work: Work,
+  relatives: readonly Relative[],
+): Promise<readonly Relative[]> {
+  if (!work.isReuse || relatives.length === 0) return relatives;
+  const history = historyOf(
+    work,
+    (await place.earlierJobs(work)).jobs.map(({ job }) => job),
+  );
+  return history.size === 0 ? relatives : relatives.filter(({ job }) => history.has(job.id));
 }
 
 /** A token that is fetched for each call must not repeat a finished job in silence. With an input, its rows are compared. */

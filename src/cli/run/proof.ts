@@ -49,11 +49,11 @@ function reuseParts({ reused, progress }: JobJson): readonly string[] {
   return reused === undefined ? [] : [`${countOf(progress.done - reused.points)} ran`, reusedText(reused)];
 }
 
-function doneBeforeNote({ labels, input }: JobJson): readonly string[] {
+function doneBeforeNote({ labels, input, reused }: JobJson): readonly string[] {
   const [, count, job] = /^(\d+) by (\S+)$/.exec(labels[DONE_BEFORE_LABEL] ?? '') ?? [];
   if (job === undefined) return [];
   return [
-    `; but job ${shortId(plainText(job))} had done ${countOf(Number(count))} of these ${input === null ? 'points before' : 'rows before, which --reuse leaves out'}`,
+    `; but job ${shortId(plainText(job))} had done ${countOf(Number(count))} of these ${input === null || reused !== undefined ? 'points before' : 'rows before, which --reuse leaves out'}`,
   ];
 }
 

@@ -12,7 +12,7 @@ import { hasEffects } from '../../api/reuse.ts';
 import { hasMaskedPassword } from '../../base/secrets.ts';
 import type { Json } from '../../base/types.ts';
 import { isFunction } from '../../state/model/job-code.ts';
-import { needsConsent, wishesOf } from './amendments.ts';
+import { differencesOf, needsConsent, wishesOf } from './amendments.ts';
 import { tableOf } from './backfills.ts';
 import { formerKeyOf, keyOf, keyOfJob } from './identity.ts';
 import type { Work } from './work.ts';
@@ -64,6 +64,21 @@ function relativeOf(work: Compared, namespace: string | undefined, job: JobJson)
   const isKnown = ['http', 'sql', 'exec'].includes(job.name) || isFunction(job.code);
   const repeatsEffects = hasEffects(job) && hasEffects({ ...job, metadata: request.metadata ?? {} });
   return { job, wishes, changes, isCertain, isInTheWay: isKnown && isSameTarget && repeatsEffects };
+}
+
+/** Whether a job does with a row what the command does, perhaps with another token. */
+export function isSameWork(job: JobJson, { request, key }: Pick<Work, 'request' | 'key'>): boolean {
+  if (keyOfJob(job) === key) return true;
+  return job.name === request.name && differencesOf(job, request).every(({ kind }) => kind !== 'work');
+}
+
+/** The ids of the jobs that the command has had over any input, and of those that have taken their rows with amended fields. */
+export function historyOf(work: Pick<Work, 'request' | 'key'>, jobs: readonly JobJson[]): ReadonlySet<string> {
+  const ids = new Set<string>();
+  for (const job of jobs.toSorted((one, other) => one.createdAt.localeCompare(other.createdAt))) {
+    if (isSameWork(job, work) || ids.has(job.reused?.job ?? '')) ids.add(job.id);
+  }
+  return ids;
 }
 
 /** The plan of a backfill is added before its submit is stored. */

@@ -1,12 +1,10 @@
 /**
  * Compares an input with the earlier jobs of its command, and chooses the one whose rows the new job takes over.
  */
-import type { RangeJson } from '../../api/jobs.ts';
+import type { JobJson, RangeJson } from '../../api/jobs.ts';
 import { type CompareRequest, type ComparisonJson, hasEffects, isUnfinished } from '../../api/reuse.ts';
 import { must } from '../../base/assert.ts';
-import { PolarisError } from '../../base/errors.ts';
 import type { Submission } from '../job/job-request.ts';
-import { countOf } from '../terminal/render.ts';
 import type { Earlier } from './earlier.ts';
 import type { Call } from './place.ts';
 
@@ -39,16 +37,12 @@ export async function compareWith({ engine, signal }: Call, earlier: Earlier, re
   return respelled > 0 && (lacksFiles || respelled >= missing / 2) ? loose : exact;
 }
 
-/**
- * For `--reuse`: the job that has done most of the rows. Undefined if none is related to them.
- *
- * @throws PolarisError WRONG_STATE if rows would take effect again that another of the jobs has done
- */
-export function chooseReused({ work }: Call, all: readonly Compared[]): Compared | undefined {
+/** For `--reuse`: the job that has done most of the rows. Undefined if none is related to them. */
+export function chooseReused(all: readonly Compared[]): Compared | undefined {
   // Another file is not the place for the rows that a job has left, unless it is a later version of the same list.
   const mayTake = ({ job, isWanted, isRepair, done }: Compared): boolean =>
     isWanted || isRepair || (done > 0 && (!isUnfinished(job) || done >= job.progress.done / 2));
-  // A row that went back to an older value has changed, so a list that a later job has mostly done no longer counts.
+  // A row that went back to an older value has changed, so a later job over mostly the same list comes first.
   const isSuperseded = (one: Compared): boolean =>
     all.some(
       (other) =>
@@ -57,19 +51,21 @@ export function chooseReused({ work }: Call, all: readonly Compared[]): Compared
         other.done > 0 &&
         doneOnlyBy(one, other) <= one.done / 2,
     );
-  const current = all.filter((one) => !isSuperseded(one));
-  const [chosen] = current.filter(mayTake).sort((one, other) => other.done - one.done);
-  for (const one of work.isAmend ? [] : current) {
-    const repeated = one === chosen || !hasEffects(one.job) ? 0 : doneOnlyBy(one, chosen);
-    if (repeated === 0) continue;
-    const why = chosen === undefined ? 'it is unfinished' : `only one job can be reused, which is ${chosen.job.id}`;
-    throw new PolarisError(
-      'WRONG_STATE',
-      `job ${one.job.id}, over another input, has done ${countOf(repeated)} of the rows that would run, and ${why}; nothing ran. ` +
-        'Remove them from this input, or add --amend to run them again',
-    );
-  }
-  return chosen;
+  return all.filter((one) => mayTake(one) && !isSuperseded(one)).sort((one, other) => other.done - one.done)[0];
+}
+
+export interface Repetition {
+  readonly job: JobJson;
+  readonly rows: number;
+}
+
+/** The job that has done most of the rows that would take effect again, since only the chosen job is reused. */
+export function repetitionBeside(chosen: Compared | undefined, all: readonly Compared[]): Repetition | undefined {
+  return all
+    .filter((one) => one !== chosen && hasEffects(one.job))
+    .map((one) => ({ job: one.job, rows: doneOnlyBy(one, chosen) }))
+    .filter(({ rows }) => rows > 0)
+    .sort((one, other) => other.rows - one.rows)[0];
 }
 
 /** A lower bound if the rows of one of them are too scattered to be listed. */

@@ -10,13 +10,14 @@ import { PolarisError } from '../../base/errors.ts';
 import type { SubmitOptions } from '../../client/polaris-client.ts';
 import type { Submission } from '../job/job-request.ts';
 import type { CliClient } from '../terminal/io.ts';
-import { countOf, pointsOf } from '../terminal/render.ts';
+import { countOf, plainText, pointsOf } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
+import { differencesOf, namesOf } from './amendments.ts';
 import { DONE_BEFORE_LABEL, type Earlier } from './earlier.ts';
 import type { Call } from './place.ts';
 import { defaultOptions } from './program-defaults.ts';
 import { withOwnLabels } from './run-labels.ts';
-import { type Compared, chooseReused, compareWith } from './shared-rows.ts';
+import { type Compared, chooseReused, compareWith, type Repetition, repetitionBeside } from './shared-rows.ts';
 
 /** Between two looks at a job whose tasks end. They do so within seconds of a pause, or with the session of their worker. */
 const LOOK_MS = 100;
@@ -27,18 +28,23 @@ type Submit = (request: Submission) => Promise<JobJson>;
 export async function submitAfterEarlier(call: Call, request: Submission, submit: Submit): Promise<JobJson> {
   const { io, work } = call;
   const { earlier = [], isReuse, isAmend } = work;
-  const runAll = (warning: string | undefined, labels = {}): Promise<JobJson> => {
+  const labels: Record<string, string> = {};
+  const runAll = (warning: string | undefined): Promise<JobJson> => {
     printWarnings(io, { warnings: warning === undefined ? [] : [warning] });
     return submit(withOwnLabels(call, request, null, labels));
   };
   const take = (one: Earlier, loose: boolean): Promise<JobJson> => {
-    if (one.obstacle === null) return takeOver(call, one, { ...request, ...(loose && { loose }) }, submit);
+    if (one.obstacle === null)
+      return takeOver(call, one, withOwnLabels(call, { ...request, ...(loose && { loose }) }, one, labels), submit);
     if (one.obstacle.refusal !== null) throw one.obstacle.refusal;
     return runAll(`${one.obstacle.text}, so no row of job ${one.job.id} is reused; with --amend they are`);
   };
   const [last] = earlier;
   if (last === undefined) {
-    const none = isReuse && !work.isAgain ? 'no earlier job of this command is known, so all rows run' : undefined;
+    const none =
+      isReuse && !work.isAgain && !work.isOutdated
+        ? 'no earlier job of this command is known, so all rows run'
+        : undefined;
     return runAll(work.warning ?? none);
   }
   // The submit compares the rows once more, so they are compared here only if there is something to decide.
@@ -49,7 +55,13 @@ export async function submitAfterEarlier(call: Call, request: Submission, submit
   const repaired = compared.find(
     ({ isRepair, obstacle }) => isRepair && (obstacle === null || obstacle.refusal !== null),
   );
-  const chosen = isTaking ? chooseReused(call, compared) : repaired;
+  const chosen = isTaking ? chooseReused(compared) : repaired;
+  const repetition = isTaking || chosen !== undefined ? repetitionBeside(chosen, compared) : undefined;
+  if (repetition !== undefined) {
+    if (!isAmend) throw repetitionError(repetition, chosen);
+    printWarnings(io, { warnings: [`${repetitionText(repetition)}, and they run again`] });
+    labels[DONE_BEFORE_LABEL] = `${repetition.rows} by ${repetition.job.id}`;
+  }
   if (chosen?.loose === true && chosen.obstacle === null && !isAmend) throw respelledError(chosen);
   if (chosen !== undefined) return take(chosen, chosen.loose);
   if (isTaking) return runAll('no earlier job of this command has these rows, so all rows run');
@@ -59,7 +71,8 @@ export async function submitAfterEarlier(call: Call, request: Submission, submit
     return runAll(most?.isSameSource === true ? leftBehindText(most) : undefined);
   const way = `${most.obstacle === null && !most.loose ? '--reuse' : '--reuse --amend'} runs only the others`;
   const before = `${allRunText(most)}; job ${most.job.id} had done ${countOf(most.done)} of them, and ${way}`;
-  return runAll(before, { [DONE_BEFORE_LABEL]: `${most.done} by ${most.job.id}` });
+  labels[DONE_BEFORE_LABEL] = `${most.done} by ${most.job.id}`;
+  return runAll(before);
 }
 
 /** Leaves out the jobs that have nothing to give, and those that cannot be compared unless their rows are wanted. */
@@ -82,8 +95,13 @@ async function compareAll(call: Call, earlier: readonly Earlier[], request: Subm
 }
 
 function takeOver(call: Call, earlier: Earlier, request: Submission, submit: Submit): Promise<JobJson> {
-  const { engine, work } = call;
+  const { io, engine, work } = call;
   const { job, isWanted, run } = earlier;
+  const amended = namesOf(differencesOf(job, work.request).filter(({ kind }) => kind === 'work')).join(', ');
+  if (amended !== '')
+    printWarnings(io, {
+      warnings: [`the rows of job ${job.id} count as done, though it had another ${plainText(amended)}`],
+    });
   return engine.withEarlier(earlier, async (client) => {
     const stopped = await stop(call, client, job.id);
     const isRepair = !isWanted && !work.isReuse;
@@ -95,7 +113,7 @@ function takeOver(call: Call, earlier: Earlier, request: Submission, submit: Sub
     }
     const options = isUnfinished(stopped) ? continuedOptions(call, stopped) : request.options;
     await engine.inherit?.(earlier, must(request.id, 'the id is chosen first'));
-    return submit(withOwnLabels(call, { ...request, ...(options && { options }), reuse: job.id }, earlier));
+    return submit({ ...request, ...(options && { options }), reuse: job.id });
   });
 }
 
@@ -149,6 +167,17 @@ function allRunText({ obstacle, rows }: Compared): string {
 function leftBehindText(compared: Compared): string | undefined {
   if (!isUnfinished(compared.job)) return undefined;
   return `${allRunText(compared)}; ${standingOf(compared.job)} stays unfinished`;
+}
+
+function repetitionText({ job, rows }: Repetition): string {
+  return `job ${job.id}, over another input, has done ${countOf(rows)} of the rows that are left to run`;
+}
+
+function repetitionError(repetition: Repetition, chosen: Compared | undefined): PolarisError {
+  const why = chosen === undefined ? 'it is unfinished' : `only job ${chosen.job.id} can be reused`;
+  const also = chosen?.obstacle == null ? '' : ` Also, ${chosen.obstacle.text}.`;
+  const ways = 'Remove those rows from this input, or add --amend to run them again';
+  return new PolarisError('WRONG_STATE', `${repetitionText(repetition)}, and ${why}; nothing ran.${also} ${ways}`);
 }
 
 function respelledError({ job, done }: Compared): PolarisError {

@@ -2,7 +2,7 @@
 /** One command line of `polaris run sql` that reaches several databases, and one whose folder is moved or lost. */
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../jobs/sql/connection/connect.ts';
 import { parseAddress } from '../../../jobs/sql/connection/read-address.ts';
 import { type Database, SERVERS, startDatabase } from '../../jobs/sql/leases.ts';
@@ -118,6 +118,29 @@ describe('a backfill whose url names no database', needs('postgres'), () => {
     rmSync(join(dir, '.polaris'), { recursive: true });
     const rest = await backfill(dir, 'shop', 2);
     expect([rest.exit, idIn(rest), await counts('shop')]).toEqual([0, idIn(trial), ['40 x 1', '60 x 2']]);
+  });
+});
+
+describe.each(SERVERS)('$name', (kind) => {
+  test('notices that a partitioned table was emptied, and not that it got an index', needs(kind.need), async () => {
+    const server = await startDatabase(kind);
+    onTestFinished(() => server.stop());
+    const isPostgres = kind === SERVERS[0];
+    await server.query(
+      `CREATE TABLE t (id int PRIMARY KEY, n int) PARTITION BY HASH (id)${isPostgres ? '' : ' PARTITIONS 2'}`,
+    );
+    if (isPostgres) await server.query('CREATE TABLE part PARTITION OF t FOR VALUES WITH (MODULUS 1, REMAINDER 0)');
+    const dir = testDirectory();
+    const call = async (before: readonly string[], end = '') => {
+      for (const text of before) await server.query(text);
+      const statement = `statement=UPDATE t SET n = n + 1 ${RANGE}${end}`;
+      return (await polaris(dir, [], 'run', 'sql', `url=${server.url}`, 'table=t', statement)).stderr;
+    };
+    const fill = 'INSERT INTO t VALUES (1, 0), (2, 0)';
+    expect(await call([fill])).toContain('2 rows changed');
+    expect(await call(['CREATE INDEX of_n ON t (n)'])).toContain('NOTHING RAN');
+    expect(await call([], ' ;')).toContain('has done all points of the same backfill');
+    expect(await call(['TRUNCATE t', fill])).toContain('created anew, emptied or rewritten');
   });
 });
 

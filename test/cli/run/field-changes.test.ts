@@ -110,7 +110,7 @@ describe('a command beside earlier jobs', () => {
 
   async function outcomeOf(metadata: Fields, jobs: readonly JobJson[], isAmend = false): Promise<string> {
     const request = { name: jobs[0]?.name ?? '', metadata };
-    const work = { request, key: keyOf(request, null), content: null, input: null, isAmend } as Work;
+    const work = { request, key: keyOf(request, null), content: null, source: null, input: null, isAmend } as Work;
     const runs: Place['runs'] = {
       has: async (key) => jobs.some(({ id }) => id === key),
       isRemoved: () => false,

@@ -87,36 +87,71 @@ describe.each(['folder', 'cluster'] as const)('in a %s', (place) => {
 });
 
 describe('a command with effects', () => {
-  function mailing(place: 'folder' | 'cluster' = 'folder') {
-    const tools = folder(place);
-    const script = writeScript(tools.dir, 'mail', `test $1 != bad || exit 75; echo $1 >> ${tools.log}`);
-    const line = (name: string, flags: readonly string[]) => [
-      ...['--input', name, '--delivery', 'at-most-once', '-j', '1', '--option', 'maxAttempts=1', ...flags],
-      ...['--', script, '{row.to}'],
-    ];
-    /** Returns who got a mail, or the error. */
-    async function send(name: string, rows: string, ...flags: readonly string[]): Promise<string> {
-      tools.write(name, `${rows.includes(',') ? '' : 'to\n'}${rows.replaceAll(' ', '\n')}\n`);
-      const { exit, stderr } = await tools.run(line(name, flags));
-      return exit === 1 ? `${tools.calls().join('')}${stderr}` : tools.calls().join('');
+  /** The service refuses `/mail/bad`. */
+  async function mailing() {
+    const { run, write } = folder();
+    const requests: string[] = [];
+    const server = createServer(({ url = '' }, response) => {
+      if (url !== '/mail/bad') requests.push(url.replace('/mail/', ''));
+      response.writeHead(url === '/mail/bad' ? 422 : 200).end('{}');
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    onTestFinished(() => void server.close());
+    const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const post = (path: string, name: string, ...words: readonly string[]) =>
+      run(['http', '--input', name, '-j', '1', 'method=POST', `url=${origin}/${path}/{row.to}`, ...words]);
+    /** Returns who got a mail, and the error if there is one. */
+    async function send(name: string, rows: string, ...words: readonly string[]): Promise<string> {
+      write(name, `${rows.includes(',') ? '' : 'to\n'}${rows.replaceAll(' ', '\n')}\n`);
+      const { exit, stderr } = await post('mail', name, ...words);
+      return requests.splice(0).join('') + (exit === 1 ? stderr : '');
     }
-    return { ...tools, line, send };
+    return { write, post, send, requests };
   }
 
   test('finds the job that has its rows among those of other names', async () => {
-    const { send } = mailing();
+    const { send } = await mailing();
     expect([await send('spain.csv', 'a bad c'), await send('france.csv', 'x y')]).toEqual(['ac', 'xy']);
     expect(await send('spain-fixed.csv', 'a b c')).toBe('b');
     expect(await send('spain.csv', 'a b c d', '--reuse')).toBe('d');
     expect(await send('spain.csv', '', '--reuse')).toBe('');
     expect(await send('spain.csv', 'a b c d e', '--reuse')).toBe('e');
     expect(await send('all.csv', 'a b c d e x y', '--reuse')).toMatch(
-      /^polaris: .* has done 2 of the rows that would run/,
+      /^polaris: .* has done 2 of the rows that are left/,
     );
   });
 
+  test('repeats no row that a smaller file has sent, unless --amend says so, and then counts it', async () => {
+    const { send, post, requests } = await mailing();
+    await send('a.csv', 'a bad c');
+    await send('fix.csv', 'b');
+    expect(await send('a.csv', 'a b c')).toMatch(/^polaris: .* has done 1 of the rows that are left/);
+    expect(lastLine((await post('mail', 'a.csv', '--amend')).stderr)).toMatch(/1 ran, 2 reused.* had done 1 of these/);
+    expect(requests.splice(0)).toEqual(['b']);
+    expect(await send('urgent.csv', 'a b x', '--reuse')).toBe('x');
+    expect(await send('next.csv', 'a b c x y', '--reuse')).toMatch(/^polaris: .* has done 1 of the rows that are left/);
+  });
+
+  test('with jobs of its own never takes the rows of another step, finished or not', async () => {
+    const { send, post, requests } = await mailing();
+    for (const [week, rows] of ['a', 'a b', 'a b bad'].entries()) {
+      const words = ['--reuse', `headers.Authorization=${week}`, ...(week > 0 ? ['--amend'] : [])];
+      expect(await send('in.csv', rows, ...words)).toBe(['a', 'b', ''][week]);
+      await post('bill', 'in.csv', ...words);
+      expect(requests.splice(0)).toEqual([`/bill/${rows.split(' ').at(-1)}`]);
+    }
+  });
+
+  test('with --reuse sends no row again for another body', async () => {
+    const { send } = await mailing();
+    await send('one.csv', 'a', '--reuse', 'body.text=Helo');
+    const corrected = ['two.csv', 'a b', '--reuse', 'body.text=Hello'] as const;
+    expect(await send(...corrected)).toMatch(/^polaris: .*another body.*--amend/);
+    expect(await send(...corrected, '--amend')).toBe('b');
+  });
+
   test('asks before it takes rows that were saved with another spelling, or with --files', async () => {
-    const { send, write } = mailing();
+    const { send, write } = await mailing();
     await send('a.csv', 'to,sum a,1.50 bad,2.50');
     const saved = 'to,sum,status a,1.5,sent b,2.5,';
     expect(await send('a.csv', saved)).toMatch(/^polaris: .*another spelling.*--amend/);
@@ -130,19 +165,30 @@ describe('a command with effects', () => {
   test.each(['folder', 'cluster'] as const)(
     'in a %s, goes on after a kill with a renamed file and touched files',
     async (place) => {
-      const { dir, log, start, line, send, seen, write } = mailing(place);
+      const { dir, log, start, run, seen, write } = folder(place);
+      const flags = ['--delivery', 'at-most-once', '-j', '1', '--files', 'to'];
+      const line = (name: string, ...more: readonly string[]) => [
+        '--input',
+        name,
+        ...flags,
+        ...more,
+        '--',
+        join(dir, 'mail'),
+        '{row.to}',
+      ];
       writeScript(dir, 'mail', `echo $1 >> ${log}; test $1 != b || until test -e ${dir}/go; do sleep 0.05; done`);
       for (const name of 'abcdD') write(name, name);
       write('a.csv', 'to\na\nb\nc\nd\n');
-      const killed = start(line('a.csv', ['--files', 'to']));
+      const killed = start(line('a.csv'));
       await killed.until(() => seen().includes('b'));
       await killed.signalGroup('SIGKILL');
       utimesSync(join(dir, 'a'), 1, 1);
       write('b.csv', 'to\na\nb\nc\nD\n');
-      const repaired = start(line('b.csv', ['--files', 'to', '--reuse']));
+      const repaired = start(line('b.csv', '--reuse'));
       write('go', '');
       await repaired.ended;
-      expect((await send('b.csv', 'a b c D', '--files', 'to')).replace(/[cdD]/g, '')).toBe('ab');
+      await run(line('b.csv'));
+      expect(seen().filter((to) => 'ab'.includes(to))).toEqual(['a', 'b']);
     },
   );
 });
@@ -154,7 +200,7 @@ test('a file that the command names, and a script that is edited during the job,
     '-j',
     '1',
     '--',
-    writeScript(dir, 'show', 'cat ${1#*=}; test $2 != c || echo >> $0'),
+    writeScript(dir, 'show', 'cat model; test $2 != c || echo >> $0'),
     '--model=model',
     '{}',
   ];

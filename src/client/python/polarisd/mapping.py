@@ -70,8 +70,11 @@ def start(
     labels = {**fields["labels"], LABEL: key, CALL_LABEL: call}
     last = _newest(client, key, archive)
     is_handed_over = last is not None and "continuedBy" in last
-    if last is not None and last["state"] != "cancelled" and not is_handed_over and not (again and last["state"] in ("done", "failed")):
-        return _continue(client, last, options)
+    if last is not None and last["state"] != "cancelled" and not is_handed_over:
+        # With `reuse`, a row that a later call has dropped or changed runs again.
+        is_outdated = reuse and any(job["createdAt"] > last["createdAt"] for job in client.list(limit=1, labels={CALL_LABEL: call}))
+        if not ((again or is_outdated) and last["state"] in ("done", "failed")):
+            return _continue(client, last, options)
     dataset = f"map-{key}-{archive.version[:16]}"
     client.store(dataset, ({"item": item} for item in items), ttl=INPUT_SECONDS, types={"item": "utf8"})
     earlier = None if again else _earlier_job(client, nodes, archive, labels, dataset, reuse or is_handed_over, amend)
