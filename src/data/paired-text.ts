@@ -52,11 +52,13 @@ async function* withEmptyCells(batches: BatchSource): BatchSource {
 
 function emptyAsNull(data: Data): Data {
   if (kindOf(data.type) !== 'utf8') return data;
-  const values = valuesOf(data);
-  return values.includes('')
-    ? dataOf(
+  const offsets = data.valueOffsets;
+  for (let row = 0; row < data.length; row++) {
+    if (offsets[row] === offsets[row + 1])
+      return dataOf(
         data.type,
-        values.map((value) => value || null),
-      )
-    : data;
+        valuesOf(data).map((value) => value || null),
+      );
+  }
+  return data;
 }

@@ -1,7 +1,7 @@
 /**
  * Copies rows into new batches: some rows of one batch, or all rows of several.
  *
- * Text, binary and number columns without nulls are copied as bytes, without decoding their values. Invariant: the
+ * Text, binary, number and boolean columns without nulls are copied as bytes, without decoding their values. Invariant: the
  * bytes of a copy depend on its values alone, not on the batches that they came from.
  */
 import type { Data, DataType, RecordBatch } from 'apache-arrow';
@@ -35,10 +35,11 @@ export function concatBatches(batches: readonly RecordBatch[]): RecordBatch {
   return batchOf(schema, columns, length);
 }
 
-function layoutOf(type: DataType, parts: readonly Data[]): 'numbers' | 'bytes' | 'values' {
+function layoutOf(type: DataType, parts: readonly Data[]): 'numbers' | 'bits' | 'bytes' | 'values' {
   if (parts.some(({ nullCount }) => nullCount > 0)) return 'values';
   const kind = kindOf(type);
   if (NUMBER_KINDS.has(kind)) return 'numbers';
+  if (kind === 'bool') return 'bits';
   return (kind === 'utf8' || kind === 'binary') && !isLarge(type) ? 'bytes' : 'values';
 }
 
@@ -48,9 +49,19 @@ function take(source: Data, rows: readonly number[]): Data {
   const layout = layoutOf(type, [source]);
   if (layout === 'values') return dataOf(type, rows.map(reader(source)));
   if (layout === 'bytes') return takeBytes(source, rows);
+  if (layout === 'bits') {
+    const data = new Uint8Array((length + 7) >> 3);
+    for (let at = 0; at < length; at++) copyBit(source, rows[at]!, data, at);
+    return makeColumn({ type, length, nullCount: 0, data });
+  }
   const data = new type.ArrayType(length);
   for (let at = 0; at < length; at++) data[at] = source.values[rows[at]!];
   return makeColumn({ type, length, nullCount: 0, data });
+}
+
+function copyBit({ values, offset }: Data, row: number, bits: Uint8Array, at: number): void {
+  const from = offset + row;
+  bits[at >> 3]! |= ((values[from >> 3] >> (from & 7)) & 1) << (at & 7);
 }
 
 function takeBytes(source: Data, rows: readonly number[]): Data {
@@ -75,10 +86,11 @@ function concat(type: DataType, parts: readonly Data[], length: number): Data {
   const layout = layoutOf(type, parts);
   if (layout === 'values') return dataOf(type, parts.flatMap(valuesOf));
   if (layout === 'bytes') return concatBytes(type, parts, length);
-  const data = new type.ArrayType(length);
+  const data = layout === 'bits' ? new Uint8Array((length + 7) >> 3) : new type.ArrayType(length);
   let at = 0;
   for (const part of parts) {
-    data.set(part.values.subarray(0, part.length), at);
+    if (layout === 'bits') for (let row = 0; row < part.length; row++) copyBit(part, row, data, at + row);
+    else data.set(part.values.subarray(0, part.length), at);
     at += part.length;
   }
   return makeColumn({ type, length, nullCount: 0, data });

@@ -25,7 +25,11 @@ export function writeCsv(batches: BatchSource): ByteSource {
       const blank = ','.repeat(Math.max(0, columns.length - 1));
       const nulls = nullRow(batch.schema.fields);
       return (row) => {
-        const line = columns.map(({ read, write }) => cellOf(read(row), write)).join(',');
+        let line = '';
+        for (let at = 0; at < columns.length; at++) {
+          const { read, write } = columns[at]!;
+          line += at === 0 ? cellOf(read(row), write) : `,${cellOf(read(row), write)}`;
+        }
         return `${line === blank ? nulls : line}\n`;
       };
     },
