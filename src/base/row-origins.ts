@@ -49,6 +49,11 @@ export function encodeOrigins(start: Point, origins: Iterable<Origin>): string {
     .join(' ');
 }
 
+/** As `encodeOrigins` gives it for so many points with one row each, without an object for each of them. */
+export function oneRowEach(points: number): string {
+  return points === 1 ? '0:1:1' : `0:1:1*${points}`;
+}
+
 /** Without a valid text, the output as a whole is the only origin. Older nodes and runners write none. */
 export function* originsOf(text: string | null, output: Origin): Generator<Origin, void, void> {
   if (text === null || !describes(text, output)) return yield output;

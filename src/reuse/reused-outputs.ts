@@ -10,7 +10,7 @@ import { Field, Float64, type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../base/errors.ts';
 import { BATCH_ROWS } from '../base/limits.ts';
 import { rangeText } from '../base/range-text.ts';
-import { encodeOrigins, type Origin, originsOf } from '../base/row-origins.ts';
+import { encodeOrigins, type Origin, oneRowEach, originsOf } from '../base/row-origins.ts';
 import type { Point, Range } from '../base/types.ts';
 import { MIB } from '../base/units.ts';
 import { commonColumns } from '../blobs/common-columns.ts';
@@ -240,7 +240,7 @@ function moved(batch: RecordBatch, { rows, starts, ends, shifts }: Piece, places
     return dataOf(column.type, values);
   });
   const placed = [starts, ends].map((points) =>
-    makeColumn({ type: new Float64(), length: rows.length, nullCount: 0, data: Float64Array.from(points) }),
+    makeColumn({ type: new Float64(), length: rows.length, nullCount: 0, data: new Float64Array(points) }),
   );
   return batchOf(new Schema([...PLACE_FIELDS, ...schema.fields], schema.metadata), [...placed, ...columns]);
 }
@@ -275,9 +275,11 @@ async function storePart(
   function* origins(): Generator<Origin> {
     for (let row = 0; row < all.numRows; row++) yield { start: starts[row]!, end: ends[row]!, rows: 1 };
   }
+  const isDense = range.end - range.start === all.numRows && starts.every((point, row) => point === range.start + row);
+  const originsText = (): string => (isDense ? oneRowEach(all.numRows) : encodeOrigins(range.start, origins()));
   const { fields, metadata } = all.schema;
   const own = new Schema(fields.slice(PLACE_FIELDS.length), metadata);
   const rows = batchOf(own, all.data.children.slice(PLACE_FIELDS.length), all.numRows);
   const batches = sourceOf(...cutBatch(arePlain ? narrowed(rows) : rows));
-  return { ...range, ...(await storeRows(blobStore, batches, () => encodeOrigins(range.start, origins()))) };
+  return { ...range, ...(await storeRows(blobStore, batches, originsText)) };
 }

@@ -35,7 +35,7 @@ export class RowPoints {
   of(batch: RecordBatch): Range[] {
     const startAt = integers(batch, this.#isChunked ? 'start' : 'point');
     const endAt = this.#isChunked ? integers(batch, 'end') : null;
-    return Array.from({ length: batch.numRows }, (_, row) => {
+    const pointsOf = (row: number): Range => {
       if (this.#rowsLeft === 0) this.#nextOrigin();
       this.#rowsLeft--;
       const origin = this.#origin;
@@ -49,7 +49,10 @@ export class RowPoints {
         return { start, end };
       }
       throw unattributed(origin, 'their column "point" does not ascend within these points');
-    });
+    };
+    const points: Range[] = [];
+    for (let row = 0; row < batch.numRows; row++) points.push(pointsOf(row));
+    return points;
   }
 
   #nextOrigin(): void {

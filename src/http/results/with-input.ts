@@ -86,7 +86,8 @@ async function* paired(
     [inputRows, ownRows] = [[], []];
     return replaces === true ? merged(given, returned, partial) : sideBySide(given, returned);
   };
-  for (const [row, { start, end }] of points.entries()) {
+  for (let row = 0; row < points.length; row++) {
+    const { start, end } = points[row]!;
     for (let point = start; point < end; point++) {
       if (source === null || point < source.start || point >= source.start + source.batch.numRows) {
         if (source !== null && ownRows.length > 0) yield take(source);
@@ -105,7 +106,8 @@ async function* paired(
 
 /** Whether the last row is repeated so often that the copies may be too large: it may have all bytes of its batch. */
 function mayBeLarge(rows: readonly number[], bytes: number): boolean {
-  return rows.at(-2 - Math.floor((4 * BATCH_BYTES_TARGET) / bytes)) === rows.at(-1);
+  const earlier = rows.length - 2 - Math.floor((4 * BATCH_BYTES_TARGET) / bytes);
+  return earlier >= 0 && rows[earlier] === rows[rows.length - 1];
 }
 
 /** A column of the result whose name the input has takes its place. */
