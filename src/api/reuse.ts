@@ -25,6 +25,8 @@ export interface ComparisonJson {
   readonly done: number;
   /** Where these are. Absent if that takes more than 10,000 ranges. */
   readonly doneRanges?: readonly RangeJson[];
+  /** Rows that equal one that the job has begun and not done, so that it may have taken effect. */
+  readonly begun: number;
   /** Whether the dataset differs only in rows that the job has left, so that it continues the job. */
   readonly isRepair: boolean;
 }

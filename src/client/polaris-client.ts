@@ -366,7 +366,7 @@ export class PolarisClient {
    * Compares the rows of a dataset with the input of a job, as a submit with `reuse` would. It changes nothing.
    *
    * ```ts
-   * const comparison = await client.compare(lastWeek.id, { input: 'customers-today' });
+   * const comparison = await client.compare(id, { input: 'customers-today' });
    * ```
    */
   compare(

@@ -61,7 +61,7 @@ export interface Taken extends Omit<ReusePlan, 'targets'> {
 export async function compareRows(earlier: EarlierJob, rows: NewRows): Promise<ComparisonJson> {
   const { job } = earlier;
   const matched = await match(earlier, rows, await digesterFor(earlier, rows));
-  const { done, doneRanges, equal, edit } = await run(
+  const { done, doneRanges, begun, equal, edit } = await run(
     differenceOf(matched, job.coveredPoints - job.uncertainPoints),
     rows,
   );
@@ -69,7 +69,7 @@ export async function compareRows(earlier: EarlierJob, rows: NewRows): Promise<C
   const isRelated = equal > 0 || (edit === 'corrected' && job.uncertainPoints > 0);
   const isAllowed = edit === 'corrected' || (edit === 'shortened' && hasEffects(callingOf(job.spec)));
   const isRepair = hasRowsLeft(job) && isRelated && isAllowed;
-  return { rows: rows.input.rows, done, ...(doneRanges && { doneRanges }), isRepair };
+  return { rows: rows.input.rows, done, ...(doneRanges && { doneRanges }), begun, isRepair };
 }
 
 /** @throws as `compareRows`; PolarisError WRONG_STATE, BAD_SCHEMA, TOO_FEW_COPIES */

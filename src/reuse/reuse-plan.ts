@@ -37,13 +37,15 @@ export interface Difference {
   readonly done: number;
   /** Null if there are too many. */
   readonly doneRanges: readonly (readonly [start: Point, end: Point])[] | null;
+  /** New rows that equal one that has failed, was cut off or is uncertain. */
+  readonly begun: number;
   /** New rows that equal an earlier one. */
   readonly equal: number;
   readonly edit: Edit;
 }
 
 export function* differenceOf({ states, sources }: Matched, doneBefore: number): Steps<Difference> {
-  let [done, equal] = [0, 0];
+  let [done, begun, equal] = [0, 0, 0];
   const ranges: [Point, Point][] = [];
   // Rows may only have moved towards the start, each at least as far as the one before it.
   let [shift, isOrdered] = [0, true];
@@ -52,6 +54,7 @@ export function* differenceOf({ states, sources }: Matched, doneBefore: number):
     const source = sources[point]!;
     if (source === NO_ROW) continue;
     equal++;
+    if (states[source] !== DONE && states[source] !== LEFT) begun++;
     if (states[source] !== DONE) continue;
     done++;
     const last = ranges[ranges.length - 1];
@@ -63,7 +66,7 @@ export function* differenceOf({ states, sources }: Matched, doneBefore: number):
   const removed = states.length - sources.length;
   const isRepair = done === doneBefore && isOrdered && removed >= shift;
   const doneRanges = ranges.length > DONE_RANGES_MAX ? null : ranges;
-  return { done, doneRanges, equal, edit: !isRepair ? 'other' : removed === 0 ? 'corrected' : 'shortened' };
+  return { done, doneRanges, begun, equal, edit: !isRepair ? 'other' : removed === 0 ? 'corrected' : 'shortened' };
 }
 
 export interface ReusePlan {

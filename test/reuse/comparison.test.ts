@@ -165,7 +165,7 @@ describe('a repair', () => {
 
   test('removes no rows from a job without effects', async () => {
     const story = await ofLetters('dfd', 'abc', 'ac', { metadata: { url: 'http://crm/' } });
-    expect(await compareRows(...story)).toEqual({ rows: 2, done: 2, doneRanges: [[0, 2]], isRepair: false });
+    expect(await compareRows(...story)).toEqual({ rows: 2, done: 2, doneRanges: [[0, 2]], begun: 0, isRepair: false });
   });
 
   test('keeps the keys of an older job, and gives a corrected row a new one', async () => {
@@ -258,6 +258,10 @@ test.each([
     (await compareRows(earlier, rows)).done,
     (await compareRows(earlier, { ...rows, loose: true })).done,
   ]).toEqual([0, done]);
+});
+
+test('rows that were begun are counted, though none is done', async () => {
+  expect(await compareRows(...(await ofLetters('ucl', 'abc', 'abc')))).toMatchObject({ done: 0, begun: 2 });
 });
 
 test('a row that was cut off moves only by whole chunks', async () => {

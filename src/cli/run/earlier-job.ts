@@ -100,8 +100,9 @@ function relatedJobs(all: readonly Candidate[], work: Work, own: Candidate | und
     const isSameCall = job.name === 'http' && !changed.includes('url') && !changed.includes('method');
     return isSameCall && (isAmend || (work.isReuse && repeatsEffects));
   };
-  // A command that has run before is not a correction of another one.
-  return comparable.filter(({ job }) => (history.size > 0 ? history.has(job.id) : mayBeMeant(job)));
+  // A command that has run before corrects no other one, except an unfinished job beside which it would run all rows.
+  const mayCorrect = (job: JobJson): boolean => history.size === 0 || (!work.isReuse && isUnfinished(job));
+  return comparable.filter(({ job }) => history.has(job.id) || (mayCorrect(job) && mayBeMeant(job)));
 }
 
 function isNamed({ job, isSameSource }: Candidate, work: Work): boolean {
@@ -125,7 +126,9 @@ function otherJobs(
   const others: Candidate[] = [];
   for (const one of related) {
     const { job } = one;
-    if (names.has(nameOf(one)) || job.continuedBy !== undefined || (one.isSameSource && last !== undefined)) continue;
+    const isKnown = names.has(nameOf(one)) || (one.isSameSource && last !== undefined);
+    const hasOtherFields = one !== last && isUnfinished(job) && !isSameWork(job, work);
+    if (job.continuedBy !== undefined || (isKnown && !hasOtherFields)) continue;
     names.add(nameOf(one));
     // On a cluster, another command may be waiting for it.
     if (isActive(job) && place.scope !== null && !hasEffects(job)) continue;

@@ -24,7 +24,7 @@ export async function compareWith({ engine, signal }: Call, earlier: Earlier, re
   const ask = async (loose: boolean): Promise<Compared> => {
     const found = await engine.client.compare(job.id, { ...rows, ...(loose && { loose }) }, { signal });
     // Two files of which no row is done may just have a row in common.
-    const isRepair = found.isRepair && start === undefined && (isSameSource || found.done > 0);
+    const isRepair = found.isRepair && start === undefined && (isSameSource || isRelated(job, found));
     return { ...earlier, ...found, isRepair, loose };
   };
   const exact = await ask(false);
@@ -37,11 +37,18 @@ export async function compareWith({ engine, signal }: Call, earlier: Earlier, re
   return respelled > 0 && (lacksFiles || respelled >= missing / 2) ? loose : exact;
 }
 
+/** A job that was killed early may have no row done, and yet have sent some. */
+function isRelated(job: JobJson, { done, begun }: ComparisonJson): boolean {
+  return done > 0 || (begun > 0 && hasEffects(job));
+}
+
 /** For `--reuse`: the job that has done most of the rows. Undefined if none is related to them. */
 export function chooseReused(all: readonly Compared[]): Compared | undefined {
   // Another file is not the place for the rows that a job has left, unless it is a later version of the same list.
-  const mayTake = ({ job, isWanted, isRepair, done }: Compared): boolean =>
-    isWanted || isRepair || (done > 0 && (!isUnfinished(job) || done >= job.progress.done / 2));
+  const mayTake = (one: Compared): boolean =>
+    one.isWanted ||
+    one.isRepair ||
+    (isRelated(one.job, one) && (!isUnfinished(one.job) || one.done >= one.job.progress.done / 2));
   // A row that went back to an older value has changed, so a later job over mostly the same list comes first.
   const isSuperseded = (one: Compared): boolean =>
     all.some(

@@ -142,6 +142,14 @@ describe('a command with effects', () => {
     }
   });
 
+  test('does not start over beside its unfinished job with a mistyped body, also if it has run before', async () => {
+    const { send } = await mailing();
+    await send('a.csv', 'x', 'body.text=Hello');
+    expect(await send('a.csv', 'a bad', 'body.text=Helo')).toBe('a');
+    expect(await send('a.csv', 'a b', 'body.text=Hello')).toMatch(/^polaris: .*another body.*--amend/);
+    expect(await send('a.csv', 'a b', 'body.text=Hello', '--amend')).toBe('b');
+  });
+
   test('with --reuse sends no row again for another body', async () => {
     const { send } = await mailing();
     await send('one.csv', 'a', '--reuse', 'body.text=Helo');
