@@ -5,7 +5,7 @@
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import type { ClusterStatus, NodeSpec } from '../../chaos/cluster.ts';
 import { Links } from '../../chaos/links.ts';
 import type { DatasetJson } from '../../src/api/datasets.ts';
@@ -137,6 +137,8 @@ test('the answers about a dataset are linearizable while nodes are killed, pause
   await overLinks(async (fixture, links) => {
     const { cluster } = fixture;
     const clients = new DatasetClients(fixture);
+    // After a failure they would keep a core busy for the files that share this process.
+    onTestFinished(() => clients.stop());
     await clients.writeMore('without faults');
     const leader = await cluster.leader();
     await cluster.signal(leader, 'SIGKILL');
