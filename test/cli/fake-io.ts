@@ -215,7 +215,7 @@ export class FakeClient implements CliClient {
     return this.answer('verify', args, this.verified);
   }
   compare(...args: Parameters<CliClient['compare']>): ReturnType<CliClient['compare']> {
-    return this.answer('compare', args, { rows: 0, done: 0, isRepair: false });
+    return this.answer('compare', args, { rows: 0, done: 0, begun: 0, isRepair: false });
   }
   pause(...args: Parameters<CliClient['pause']>): Promise<JobJson> {
     return this.answer('pause', args, jobOf({ state: 'paused' }));
