@@ -9,7 +9,7 @@ export type Units = Readonly<Record<string, number>>;
 
 /** Of a call, a task, a limit or a budget. Each report of a task has all of its units. */
 export const UNITS_MAX = 8;
-/** Of a job, whose tasks may each name other units. Those of its budget are always among them. */
+/** Units of one job, whose tasks may each name others. Those of its budget are always among them. */
 export const SPENT_UNITS_MAX = 2 * UNITS_MAX;
 export const UNIT_LENGTH_MAX = 32;
 /** Sums stay finite, and whole amounts exact. */

@@ -28,9 +28,9 @@ import { reusedOutputs } from './reused-outputs.ts';
 import { DIGEST_WORDS, RowDigester } from './row-digests.ts';
 import { rowStates } from './row-states.ts';
 
-/** Of each input. Their comparison then takes 900 MB. */
+/** Rows of each input. Their comparison then takes 900 MB. */
 export const COMPARED_ROWS_MAX = 100_000_000;
-/** They show how a column writes its dates. */
+/** Rows that are read to see how a column writes its dates. */
 const SAMPLE_ROWS = 1_000;
 
 type Readable = Pick<ReplicatedBlobStore, 'open'>;

@@ -12,7 +12,7 @@ import { DONE } from './row-states.ts';
 
 export const NO_ROW = -1;
 
-/** Of both inputs in one partition, on average. Its table then fits into the cache of a core, and takes a few ms. */
+/** Rows of both inputs in one partition, on average. Its hash table then fits into the cache of a core. */
 const PARTITION_ROWS = 65_536;
 /** A digest and its point. */
 const RECORD_WORDS = DIGEST_WORDS + 1;
@@ -21,7 +21,7 @@ const STAGED_RECORDS = 256;
 
 export interface Side {
   readonly rows: number;
-  /** Of all rows, in their order. */
+  /** The digests of all rows, in their order. */
   readonly digests: AsyncIterable<Int32Array>;
 }
 

@@ -41,7 +41,7 @@ export interface RunRecord extends Omit<CommandMark, 'isFenced'>, Range {
 /** For each batch of a list of keys: where its points begin, and where the last one ends. */
 export type KeyList = readonly (readonly string[])[];
 
-/** Of one table, the newest. An older job is still recognised by its id, and refused. */
+/** Records of one table that are read, newest first. An older job is still recognised by its id, and refused. */
 const RECORDS_MAX = 10_000;
 /** Characters of one row of a list. A `text` of MySQL holds 65,535 bytes. */
 const PIECE_LENGTH = 60_000;

@@ -23,7 +23,7 @@ const POSTGRES = `WITH RECURSIVE parts AS (
   SELECT min(root::bigint) AS identity, min(nullif(relfilenode::bigint, 0)) AS files FROM parts JOIN pg_class USING (oid)`;
 const CREATED =
   'SELECT unix_timestamp(create_time) AS created FROM information_schema.tables WHERE table_schema = ? AND table_name = ?';
-/** Of MariaDB and of MySQL. Both need the privilege PROCESS. */
+/** The InnoDB catalogs of MariaDB and MySQL. Both need the privilege PROCESS. */
 const INNODB_VIEWS = ['innodb_sys_tables', 'innodb_tables'];
 
 export async function storageOf(session: Session, place: FencePlace, table: string): Promise<Storage> {

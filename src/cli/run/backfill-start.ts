@@ -22,9 +22,9 @@ import type { Work } from './work.ts';
 export interface Standing {
   /** The job that the command continues or prints. */
   readonly newest: JobJson | undefined;
-  /** Those that a newer job replaces, with `newest` unless that began in another database. */
+  /** The jobs that a newer one replaces, with `newest` unless that began in another database. */
   readonly known: readonly JobJson[];
-  /** Those of other databases, which must not be worked now. */
+  /** The jobs of other databases, which must not be worked now. */
   readonly elsewhere: readonly JobJson[];
   /** The job that only the database knows. */
   readonly lost: RecordedJob | null;

@@ -16,7 +16,7 @@ const INTERPRETERS =
   /^(?:python|pypy|node|nodejs|tsx|ts-node|deno|bun|ruby|perl|php|lua|luajit|Rscript|julia|java|go|pwsh|tclsh)[\d.]*$/;
 /** Their script is the value of `-f`, and their operands are data. */
 const WITH_SCRIPT_OPTION = /^(?:[gmn]?awk|g?sed|jq|psql|make)$/;
-/** They start a program or a script that one of their arguments names. */
+/** Wrappers, which start a program or a script that one of their arguments names. */
 const STARTERS =
   /^(?:env|exec|command|time|timeout|nice|ionice|nohup|setsid|stdbuf|taskset|flock|sudo|xargs|uv|uvx|poetry|pipenv|pdm|hatch|pixi|conda|mamba|micromamba|npx|pnpm|yarn|bundle)$/;
 const SCRIPT_NAME = /\.(?:py|[cm]?[jt]s|rb|pl|sh|R)$/;

@@ -24,7 +24,7 @@ export interface Watch {
 
 export interface Reading {
   readonly kind: 'read';
-  /** That of a folder which was listed ends with a slash. */
+  /** The path of a listed folder ends with a slash. */
   readonly path: string;
   /** The folder in which a cell has selected the file or its parent; null if no cell has. */
   readonly among: string | null;
