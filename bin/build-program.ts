@@ -1,6 +1,6 @@
 /**
- * Builds the program `polaris`. No job code runs in it, so it has everything in its own files. Those are CommonJS, because V8 can
- * cache only that (bin/launcher.ts).
+ * Builds the program `polaris`, the job host and the thread of a function. They share no class with job code, so they have everything
+ * in their own files. Those are CommonJS, because V8 can cache only that (bin/launcher.ts).
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join, relative } from 'node:path';
@@ -89,6 +89,23 @@ const laterMsgpackAddon: Plugin = {
   },
 };
 
+/** A cached script cannot call `import()`, so the launcher imports the user's code for it. */
+const importsByLauncher: Plugin = {
+  name: 'imports-by-launcher',
+  setup({ onLoad }) {
+    onLoad({ filter: /\/src\/jobhost\/.*\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll('import(pathToFileURL(', 'importUrl(pathToFileURL('),
+      loader: 'ts',
+    }));
+  },
+};
+
+/** Each is one file, since it needs most of its modules for its first task. */
+const WORKER_MAINS = {
+  'host-main': 'src/jobhost/process/host-main.ts',
+  'function-main': 'src/jobhost/thread/function-main.ts',
+};
+
 const LINE_LENGTH = 120;
 
 const COMMANDS = 'src/cli/commands.ts';
@@ -109,15 +126,36 @@ const JOINED_AFTER: { readonly [module: string]: readonly string[] } = {
   'src/http/datasets/table-bytes.ts': [COMMANDS, RUN_NODE, SERVER],
 };
 
-export async function buildProgram(): Promise<void> {
+export async function buildPrograms(): Promise<void> {
+  mkdirSync(builtPath('program'), { recursive: true });
+  await Promise.all([buildLaunchers(), buildPolaris(), buildWorkerMains()]);
+}
+
+async function buildLaunchers(): Promise<void> {
   await build({
     ...COMMON,
-    entryPoints: { 'bin/polaris': 'bin/launcher.ts' },
-    outdir: builtPath(''),
+    entryPoints: ['polaris', ...Object.keys(WORKER_MAINS)].map((out) => ({ in: 'bin/launcher.ts', out })),
+    outdir: builtPath('bin'),
     format: 'cjs',
     banner: { js: '#!/usr/bin/env node' },
   });
   writeFileSync(builtPath('bin/package.json'), '{ "type": "commonjs" }\n');
+}
+
+async function buildWorkerMains(): Promise<void> {
+  const { outputFiles } = await build({
+    ...COMMON,
+    entryPoints: WORKER_MAINS,
+    outdir: builtPath('program'),
+    format: 'esm',
+    write: false,
+    external: UNBUNDLED,
+    plugins: [withoutUnused, importsByLauncher],
+  });
+  for (const { path, text } of outputFiles) writeModules(path, [[path, await bodyOf(text)]]);
+}
+
+async function buildPolaris(): Promise<void> {
   const { outputFiles, metafile } = await build({
     ...COMMON,
     entryPoints: ['bin/polaris.ts'],
@@ -134,10 +172,9 @@ export async function buildProgram(): Promise<void> {
   for (const { path, text } of outputFiles) bodies.set(relative(PACKAGE_DIR, path), await bodyOf(text));
   const program = relative(PACKAGE_DIR, builtPath('program/polaris.js'));
   const atOnce = importsOf(program, metafile);
-  mkdirSync(builtPath('program'), { recursive: true });
   const write = (path: string, parts: Iterable<string>): void => {
-    const modules = Array.from(parts, (part) => `"./${basename(part)}":${bodies.get(part)}`);
-    writeFileSync(join(PACKAGE_DIR, path), inAscii(`({${modules.join(',\n')}})`));
+    const modules = Array.from(parts, (part) => [part, must(bodies.get(part), `${part} is built`)] as const);
+    writeModules(join(PACKAGE_DIR, path), modules);
   };
   const builtFrom = new Map(Object.entries(metafile.outputs).map(([path, { entryPoint }]) => [entryPoint, path]));
   const partsOf = (module: string) => [
@@ -150,6 +187,11 @@ export async function buildProgram(): Promise<void> {
     const loaded = new Set([...atOnce, ...(earlier ?? []).flatMap(partsOf)]);
     write(path, earlier === undefined ? [path] : [...importsOf(path, metafile)].filter((part) => !loaded.has(part)));
   }
+}
+
+function writeModules(file: string, modules: readonly (readonly [path: string, body: string])[]): void {
+  const properties = modules.map(([path, body]) => `"./${basename(path)}":${body}`);
+  writeFileSync(file, inAscii(`({${properties.join(',\n')}})`));
 }
 
 /** A built file, and all that it imports when it is loaded. */
@@ -177,7 +219,7 @@ async function bodyOf(text: string): Promise<string> {
     minifySyntax: true,
     lineLimit: LINE_LENGTH,
   });
-  return `function(exports,require,module,moduleUrl,spread){${code.replace(SPREAD, 'spread(')}}`;
+  return `function(exports,require,module,moduleUrl,spread,importUrl){${code.replace(SPREAD, 'spread(')}}`;
 }
 
 /** The launcher reads Latin-1. esbuild escapes other characters in strings, but not in regular expressions. */

@@ -1,5 +1,5 @@
 /**
- * Builds dist with esbuild: the library with all processes that run job code, and the program `polaris`.
+ * Builds dist with esbuild: the library with all processes that run job code, and the programs of bin/build-program.ts.
  *
  * Without bundling, a starting node or job host would open some 560 small files; bundled, it needs less than half of the
  * CPU time. All entries of the library are built as one graph, so a class exists only once: job code, its thread and the
@@ -12,14 +12,11 @@ import { builtPath, PACKAGE_DIR } from '../src/base/package.ts';
 import { describeBundled } from '../src/jobhost/node/type-loader.ts';
 import { BUNDLED_ENTRIES_DIR, CODE_ENTRIES } from '../src/jobhost/protocol/code-entries.ts';
 import { COMMON, UNBUNDLED, withoutUnused } from './build-options.ts';
-import { buildProgram } from './build-program.ts';
+import { buildPrograms } from './build-program.ts';
 import { buildWeb } from './build-web.ts';
 
 /** Processes that share no class with job code. Each is built alone: it loads fewer files, and starts a quarter sooner. */
 const ALONE = ['src/jobhost/process/describe-main.ts', 'src/query/engine-main.ts'];
-
-/** So is the job host, with Arrow in one file: it loads that for the rows and results of programs. */
-const HOST = 'src/jobhost/process/host-main.ts';
 
 /** Every other module that is started as a process or thread, or that users import. */
 const ENTRIES = [
@@ -96,9 +93,8 @@ rmSync(builtPath(''), { recursive: true, force: true });
 await Promise.all([
   buildLibrary(ENTRIES),
   ...ALONE.map((entry) => buildLibrary([entry])),
-  buildLibrary([HOST], { external: UNBUNDLED }),
   buildBundledTypes(),
-  buildProgram(),
+  buildPrograms(),
   buildTesting(),
   buildWeb(),
 ]);

@@ -1,16 +1,17 @@
 /**
- * Starts the built program with V8's code cache. Node.js 20 compiles all modules again in each process, which takes longer
- * than most commands.
+ * Starts a built program with V8's code cache. Node.js 20 compiles all modules again in each process and thread, which takes longer
+ * than most commands. The build makes a copy of this file for each program, under the name of that program.
  *
- * The first process that loads a file writes its cache when it ends or has run for a while, unless the installation is
- * read-only. V8 trusts a cache, so it must belong to the same source: each one begins with a copy of it.
+ * The first process that loads a file writes its cache when it ends, has run for a while or calls `saveCodeCache`, unless the
+ * installation is read-only. V8 trusts a cache, so it must belong to the same source: each one begins with a copy of it.
  *
  * This file is built as CommonJS, like the files that it loads.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';
+import { SAVE_CODE_CACHE } from '../src/base/compiled-code.ts';
 
 interface Loaded {
   exports: object;
@@ -22,6 +23,7 @@ type Body = (
   module: Loaded,
   moduleUrl: string,
   copy: typeof spread,
+  importUrl: (url: string) => Promise<unknown>,
 ) => void;
 /** What the build writes into a file: modules by their names. */
 type Bodies = Readonly<Record<string, Body>>;
@@ -59,7 +61,7 @@ function load(name: string): unknown {
   if (!bodies.has(name)) read(name);
   const module: Loaded = { exports: {} };
   loaded.set(name, module);
-  bodies.get(name)?.(module.exports, load, module, FOLDER_URL, spread);
+  bodies.get(name)?.(module.exports, load, module, FOLDER_URL, spread, (url) => import(url));
   return module.exports;
 }
 
@@ -126,7 +128,9 @@ function writeLater(delayMs: number): void {
   }, delayMs).unref();
 }
 
-process.once('exit', () => {
-  while (uncached.size > 0) writeCache();
-});
-load(`${CHUNK}polaris.js`);
+for (const event of ['exit', SAVE_CODE_CACHE]) {
+  process.once(event, () => {
+    while (uncached.size > 0) writeCache();
+  });
+}
+load(CHUNK + basename(__filename));

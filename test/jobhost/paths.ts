@@ -9,7 +9,7 @@ import { type LoadedType, type LoadedTypes, loadTypes } from '../../src/jobhost/
 import { readVersion } from '../../src/jobhost/node/type-version.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-export const HOST_ENTRY = join(ROOT, 'dist/src/jobhost/process/host-main.js');
+export const HOST_ENTRY = join(ROOT, 'dist/bin/host-main.js');
 export const DESCRIBER_ENTRY = join(ROOT, 'dist/src/jobhost/process/describe-main.js');
 export const BUNDLED_DIR = join(ROOT, 'dist/jobs');
 export const TYPES_DIR = join(ROOT, 'test/jobhost/types');

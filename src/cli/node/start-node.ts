@@ -44,7 +44,7 @@ import { openPort } from './node-port.ts';
 import { createNodeData, openBlobStore } from './node-storage.ts';
 
 const BUNDLED_JOBS = builtPath('jobs');
-const HOST_ENTRY = builtPath('src/jobhost/process/host-main.js');
+const HOST_ENTRY = builtPath('bin/host-main.js');
 /** Lines of a trace that wait for the disk: some seconds of a busy leader. */
 const TRACE_BYTES_WAITING_MAX = 16 * MIB;
 

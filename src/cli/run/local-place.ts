@@ -29,8 +29,20 @@ const SLOTS_MIN = 2;
 const NOTICE_WAIT_MS = 10_000;
 const NOTICE_POLL_MS = 20;
 
+/** Every local run needs these modules, in this order. They take a fifth of its start. */
+const NODE_MODULES = [
+  () => import('./folder/open-run.ts'),
+  () => import('../../http/server.ts'),
+  () => import('../../client/polaris-client.ts'),
+  () => import('../../http/datasets/table-bytes.ts'),
+];
+/** A command that waits for nothing opens its node within this time, and its job host then starts before the larger modules load. */
+const PRELOAD_PAUSE_MS = 2;
+
 export function localPlace(io: CliIo, settings: Settings): Place {
   const folder = new RunFolder();
+  let isOpened = false;
+  void preload(() => isOpened);
   return {
     scope: null,
     runs: runsOfFolder(io, folder),
@@ -59,8 +71,20 @@ export function localPlace(io: CliIo, settings: Settings): Place {
       }
       return jobs;
     },
-    open: (work, signal) => openEngine(io, { folder, settings, work, signal }),
+    open(work, signal) {
+      isOpened = true;
+      return openEngine(io, { folder, settings, work, signal });
+    },
   };
+}
+
+/** Loads the node while the command waits for its input, the bundler or the check of Python code. The node reports any error later. */
+async function preload(isOpened: () => boolean): Promise<void> {
+  for (const load of NODE_MODULES) {
+    await sleep(PRELOAD_PAUSE_MS, undefined, { ref: false });
+    if (isOpened()) return;
+    await load().catch(() => {});
+  }
 }
 
 function runIdOf({ request, key }: Work): string {

@@ -15,6 +15,7 @@
  */
 
 import { assert, must, unreachable } from '../../base/assert.ts';
+import { saveCodeCache } from '../../base/compiled-code.ts';
 import { errorText } from '../../base/errors.ts';
 import { HOST_MEMORY_CHECK_MS, PIPES_CLOSE_MS } from '../../base/limits.ts';
 import type { Epoch } from '../../base/types.ts';
@@ -273,6 +274,7 @@ class Host {
     this.#timers.delete(ending.epoch);
     this.#sampler.ended(ending.epoch);
     this.#warnOfWrites();
+    saveCodeCache();
     report({ type: 'ended', ending });
   }
 

@@ -2,7 +2,8 @@
  * The mains of the threads and processes that run job code. Each is built twice (bin/build.ts).
  *
  * A user's job type shares its classes and the package apache-arrow with them, and Node.js needs 160 ms to load the 130 files of
- * that. The bundled job types share them only with their own build, which has Arrow in one file. So does the loop that calls a function.
+ * that. The bundled job types share them only with their own build, which has Arrow in one file. A function shares no class with
+ * its thread, which therefore starts from V8's code cache (bin/build-program.ts).
  */
 import { builtPath } from '../../base/package.ts';
 import { isFunction } from '../../state/model/job-code.ts';
@@ -20,14 +21,13 @@ export const ANY_FUNCTION = '--any-function';
 /** This folder is in dist. */
 export const BUNDLED_ENTRIES_DIR = 'bundled';
 
+export const FUNCTION_ENTRY = builtPath('bin/function-main.js');
+
 export function codeEntry(
   role: keyof typeof CODE_ENTRIES,
   { module, code }: { readonly module: string | undefined; readonly code?: UnpackedCode | undefined },
 ): string {
+  if (role === 'task' && isFunction(code?.manifest)) return FUNCTION_ENTRY;
   const isBundled = module?.startsWith(builtPath('jobs/')) || isFunction(code?.manifest);
-  return isBundled ? bundledEntry(role) : builtPath(`${CODE_ENTRIES[role]}.js`);
-}
-
-export function bundledEntry(role: keyof typeof CODE_ENTRIES): string {
-  return builtPath(`${BUNDLED_ENTRIES_DIR}/${role}-main.js`);
+  return builtPath(isBundled ? `${BUNDLED_ENTRIES_DIR}/${role}-main.js` : `${CODE_ENTRIES[role]}.js`);
 }

@@ -6,9 +6,9 @@
  * thread. Orders can wait here, so that small tasks follow each other without a message for each.
  */
 
-import { once } from 'node:events';
-import { parentPort, workerData } from 'node:worker_threads';
+import { parentPort } from 'node:worker_threads';
 import { assert, must, unreachable } from '../../base/assert.ts';
+import { saveCodeCache } from '../../base/compiled-code.ts';
 import { errorText, PolarisError, waitReason } from '../../base/errors.ts';
 import { isNonRetryable } from '../../base/non-retryable.ts';
 import { TaskServices } from '../../base/services.ts';
@@ -19,7 +19,7 @@ import { type ClientClass, exportedType } from '../../jobtype/exported-type.ts';
 import { type PartitionType, requirePartitions, routingOf } from '../../jobtype/partition-type.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { maySetAside } from '../../state/model/width.ts';
-import type { JobThreadData, SetUpOrder, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
+import type { SetUpOrder, ThreadOrder, ThreadReport } from '../protocol/host-messages.ts';
 import { type KeptProcess, nodeStop } from '../protocol/node-stop.ts';
 import { openThreadSecrets } from '../protocol/revealed-secrets.ts';
 import { SendingMeter } from '../protocol/sending-meter.ts';
@@ -32,6 +32,7 @@ import { gaplessParts } from './gapless-parts.ts';
 import { RunningTask, type RunningTaskOptions } from './running-task.ts';
 import { ThreadData } from './task-data.ts';
 import { ThreadOutput } from './thread-output.ts';
+import { importsForBatches, importsForFunctions, threadStart } from './thread-start.ts';
 
 type RunOrder = Extract<ThreadOrder, { type: 'run' }>;
 type Ended = Extract<ThreadReport, { type: 'ended' }>;
@@ -43,7 +44,7 @@ interface Loaded {
 }
 
 const port = must(parentPort, 'this module is the main of a worker thread');
-const setup = (workerData ?? (await waitAsSpare())) as JobThreadData;
+const setup = must(threadStart.data, 'a spare thread loads this module when it has its data');
 const secrets = openThreadSecrets(setup.secrets, report);
 const output = new ThreadOutput(
   (line) => report({ type: 'line', ...line, points: running?.workedPoints }),
@@ -123,21 +124,6 @@ async function warmUp(job: JobId): Promise<void> {
   report({ type: 'warm' });
 }
 
-/** Resolves with the data of a spare thread (spare-threads.ts). Errors of the imports are left to the set-up. */
-async function waitAsSpare(): Promise<unknown> {
-  const imports = Promise.allSettled([importsForFunctions(), import('../function/python-callee.ts')]);
-  const [[data]] = await Promise.all([once(port, 'message'), imports]);
-  return data;
-}
-
-function importsForFunctions() {
-  return Promise.all([import('../function/function-type.ts'), ...importsForBatches()]);
-}
-
-function importsForBatches(): readonly Promise<unknown>[] {
-  return [import('./segment-writer.ts'), import('../../data/arrow/arrow-stream.ts')];
-}
-
 function leftSomething(): boolean {
   return process.getActiveResourcesInfo().some((name) => !QUIET.has(name));
 }
@@ -180,6 +166,7 @@ async function runAll(): Promise<void> {
       tookMs,
       isBusy,
     });
+    saveCodeCache();
     isOver ||= threw;
     if (isOver) break;
     // A task that only resolves promises never lets the event loop run.

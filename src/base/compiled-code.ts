@@ -1,0 +1,14 @@
+/**
+ * The link between a program and the code cache of its launcher (bin/launcher.ts).
+ */
+import type { EventEmitter } from 'node:events';
+
+export const SAVE_CODE_CACHE = 'polaris:save-code-cache';
+
+/**
+ * Writes the cache if there is none yet. Job hosts and threads are killed instead of exiting, so they call this after a task, when
+ * the functions that a task needs are compiled. Only the first call has an effect.
+ */
+export function saveCodeCache(): void {
+  (process as EventEmitter).emit(SAVE_CODE_CACHE);
+}
