@@ -7,7 +7,7 @@
  *
  * This file is built as CommonJS, like the files that it loads.
  */
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { accessSync, constants, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';
@@ -109,6 +109,8 @@ function writeCache(): void {
   const unfinished = join(CACHES, `${crypto.randomUUID()}.tmp`);
   try {
     mkdirSync(CACHES, { recursive: true });
+    // Each job host and thread of a read-only installation gets here, and should not make a cache in vain.
+    accessSync(CACHES, constants.W_OK);
     // Synced before it gets its name, because V8 crashes on a damaged cache.
     writeFileSync(unfinished, Buffer.concat([source, script.createCachedData()]), { flush: true });
     renameSync(unfinished, join(CACHES, name));

@@ -18,6 +18,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { SAVE_CODE_CACHE } from '../../src/base/compiled-code.ts';
 import { builtPath, PACKAGE_DIR } from '../../src/base/package.ts';
 
 const CACHES = `cached-${process.version}-${process.arch}`;
@@ -70,6 +71,13 @@ test('only a `run` that finds a file without a cache renews the caches of the fi
   const renewed = cacheAfter('run');
   expect(renewed).not.toBe(first);
   expect(cacheAfter('run')).toBe(renewed);
+});
+
+test('a job host, which is killed, has written its cache on request', () => {
+  const code = `process.emit('${SAVE_CODE_CACHE}'); process.kill(process.pid, 'SIGKILL');`;
+  writeFileSync(join(installation, 'dist/program/host-main.js'), `({ './host-main.js': function () { ${code} } })`);
+  spawnSync(process.execPath, [join(installation, 'dist/bin/host-main.js')], { env: {} });
+  expect(readdirSync(join(installation, 'dist/program', CACHES))).toEqual(['host-main.js']);
 });
 
 test('an installation that cannot be written works without a cache', () => {

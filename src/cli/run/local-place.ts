@@ -36,8 +36,8 @@ const NODE_MODULES = [
   () => import('../../client/polaris-client.ts'),
   () => import('../../http/datasets/table-bytes.ts'),
 ];
-/** A command that waits for nothing opens its node within this time, and its job host then starts before the larger modules load. */
-const PRELOAD_PAUSE_MS = 2;
+/** A short wait ends within this pause. The remaining modules then load while the job host starts, instead of delaying it. */
+const PRELOAD_PAUSE_MS = 10;
 
 export function localPlace(io: CliIo, settings: Settings): Place {
   const folder = new RunFolder();
