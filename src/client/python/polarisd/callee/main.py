@@ -8,9 +8,7 @@ if __name__ == "__main__":
         sys.exit("Python 3.8 or later is needed, and this is " + sys.version.split()[0])
     here = os.path.dirname(os.path.realpath(__file__))
     sys.path[:] = [sys.argv[1]] + [path for path in sys.path if os.path.realpath(path) != here]
-    was_set, sys.dont_write_bytecode = sys.dont_write_bytecode, True
     from polarisd.callee.serve import serve
 
-    sys.dont_write_bytecode = was_set
     sys.path.append(sys.path.pop(0))
     serve()
