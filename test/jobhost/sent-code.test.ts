@@ -11,6 +11,7 @@ import { ANY_FUNCTION } from '../../src/jobhost/protocol/code-entries.ts';
 import { MARK_VARIABLE } from '../../src/jobhost/protocol/started-processes.ts';
 import { describeExports } from '../../src/jobtype/exported-type.ts';
 import type { JobCode } from '../../src/state/model/job-code.ts';
+import { needs } from '../support/needs.ts';
 import { Bench, makeDataDir, shareBench } from './harness.ts';
 import { MemoryTaskBlobs } from './memory-task-blobs.ts';
 import { BUNDLED_DIR, DESCRIBER_ENTRY } from './paths.ts';
@@ -136,6 +137,36 @@ test('the import is neither the cost of a point nor part of taskTimeoutMs, in an
   expect(ending).toBe('complete');
   expect(workedUs).toBeLessThan(500_000);
 });
+
+test('the module of a function may await at its top level', async () => {
+  const code = compiled('function', 'const text = await "loaded"; export default () => console.log(text)');
+  expect(await bench().ending(bench().run('./x', { code, end: 1 }))).toMatchObject({ ending: 'complete' });
+  expect(bench().lines('stdout')).toEqual(['loaded']);
+});
+
+test(
+  'a second Python starts during the first import, and imports after it',
+  needs('python3', 'two cores'),
+  async () => {
+    const log = join(bench().dataDir, 'imports');
+    const source = `import glob, os, time
+def note(text):
+  with open(${JSON.stringify(log)}, "a") as file: file.write(text)
+def pythons():
+  return " ".join(open(path).read() for path in glob.glob(f"/proc/{os.getppid()}/task/*/children")).split()
+note("(")
+while len(pythons()) < 2: time.sleep(0.01)
+note(")")
+def f(point):
+  while open(${JSON.stringify(log)}).read().count(")") < 2: time.sleep(0.01)
+  print(len(pythons()))`;
+    const code = storeCode(blobs, { kind: 'python', entry: 'f.py:f', label: 'f.py:f' }, { 'f.py': source });
+    const metadata = { python: 'python3' };
+    const epochs = [0, 1].map((start) => bench().run('./x', { code, start, end: start + 1, metadata }));
+    for (const epoch of epochs) expect(await bench().ending(epoch)).toMatchObject({ ending: 'complete' });
+    expect([readFileSync(log, 'utf8'), bench().lines('stdout')]).toEqual(['()()', ['2', '2']]);
+  },
+);
 
 test('a claim that is committed while its task waits for a thread is not lost', async () => {
   const code = compiled('type', saying('claimed'));

@@ -15,6 +15,7 @@ import {
   postgresBinDir,
   redisServerPath,
 } from '../../chaos/servers.ts';
+import { availableCores } from '../../src/base/available-cores.ts';
 import { IS_QUICK, PROCESS_TAG } from './tiers.ts';
 
 declare module 'vitest' {
@@ -66,6 +67,7 @@ const REQUIREMENTS = {
     isMet: () => isWritable(CPU_GROUPS) && availableParallelism() >= 2,
     hint: `a writable ${CPU_GROUPS}, and two cores`,
   },
+  'two cores': { isMet: () => availableCores() >= 2 },
   autogroups: { isMet: () => existsSync('/proc/self/autogroup'), hint: 'a kernel with /proc/self/autogroup' },
   'I/O accounting': { isMet: () => existsSync('/proc/self/io'), hint: 'a kernel with /proc/self/io' },
   Linux: { isMet: () => process.platform === 'linux', startsNoProcess: true },

@@ -4,20 +4,37 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
+import { must } from '../../base/assert.ts';
 import type { JobId } from '../../base/types.ts';
 import type { FunctionCallee, FunctionMetadata } from '../../calls/function-callee.ts';
 import type { JobFunction } from '../../calls/function-context.ts';
 import { collecting } from '../../calls/generator-function.ts';
 import { argumentsOf, LocalCallee } from '../../calls/local-callee.ts';
+import { pythonEntry } from '../../code/manifest.ts';
 import type { ClientClass } from '../../jobtype/exported-type.ts';
 import type { UnpackedCode } from '../protocol/unpacked-code.ts';
 import { watchFiles } from './file-watcher.ts';
 import { FunctionLoop, type FunctionTask } from './function-loop.ts';
 import { mapped } from './mapped-function.ts';
+import { preparedCommand, pythonWords } from './python-command.ts';
+import { startAhead } from './python-process.ts';
 import { SeriesInput } from './series-input.ts';
 
 /** Arguments that a dry run shows: enough to see their types, and what changes from one to the next. */
 const ARGUMENTS_SHOWN = 3;
+
+/** Any other command, such as `uv run`, may install packages at its first start, and so must be alone then. */
+const PLAIN_PYTHON = /^(?:\S*\/)?python[\d.]*$/;
+
+/** Starts the interpreter that `functionType` will use with these arguments. It imports no job code yet. @throws errors of the disk */
+export function startPython(code: UnpackedCode, metadata: unknown, job: JobId): void {
+  const words = pythonWords(metadata as FunctionMetadata);
+  if (!PLAIN_PYTHON.test(words.join(' '))) return;
+  const { directory, manifest } = code;
+  const { file } = must(pythonEntry(manifest.entry), 'the entry of an archive is checked');
+  watchFiles(code, job);
+  startAhead({ command: preparedCommand(words, directory, file), directory });
+}
 
 /**
  * Resolves when the function is imported.

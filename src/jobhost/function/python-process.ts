@@ -52,6 +52,48 @@ export interface PythonOptions {
   readonly output: (source: 'stdout' | 'stderr', bytes: Buffer) => void;
 }
 
+interface Started {
+  readonly child: ChildProcess;
+  readonly counters: number;
+  readonly mark: string;
+}
+
+type Command = Pick<PythonOptions, 'command' | 'directory'>;
+
+/** This process waits for its setup message, and has run no job code. */
+let ahead: Started | undefined;
+
+/** Starts the process that the next PythonProcess of this thread takes. Both must have the same command. @throws errors of the disk */
+export function startAhead(command: Command): void {
+  ahead = start(command);
+  // A process that has failed is not taken, and the one that replaces it reports the error.
+  ahead.child.on('error', () => {});
+}
+
+function takeAhead(): Started | undefined {
+  const taken = ahead;
+  ahead = undefined;
+  if (taken === undefined || runningPid(taken.child) !== null) return taken;
+  closeSync(taken.counters);
+  return undefined;
+}
+
+function start({ command: [program = '', ...args], directory }: Command): Started {
+  const counters = openCounters(directory);
+  const mark = `${process.env[MARK_VARIABLE] ?? ''}python-${randomUUID()}/`;
+  const child = spawn(program, args, {
+    cwd: directory,
+    env: { ...process.env, [MARK_VARIABLE]: mark },
+    stdio: ['ignore', 'pipe', 'pipe', 'pipe', counters],
+  });
+  lowerProgram(child);
+  return { child, counters, mark };
+}
+
+function runningPid({ pid, exitCode, signalCode }: ChildProcess): number | null {
+  return exitCode === null && signalCode === null ? (pid ?? null) : null;
+}
+
 export class PythonProcess {
   /** With the cause, such as `killed by SIGSEGV`. */
   readonly ended: Promise<string>;
@@ -59,7 +101,7 @@ export class PythonProcess {
   readonly #child: ChildProcess;
   readonly #channel: Duplex | undefined;
   readonly #counters: number;
-  readonly #mark = `${process.env[MARK_VARIABLE] ?? ''}python-${randomUUID()}/`;
+  readonly #mark: string;
   readonly #tail: string[] = [];
   /** Of the line that is arriving. */
   #pieces: Buffer[] = [];
@@ -73,16 +115,11 @@ export class PythonProcess {
 
   /** @throws errors of the disk */
   constructor(options: PythonOptions) {
-    const { command, directory } = options;
-    const [program = '', ...args] = command;
+    const { child, counters, mark } = takeAhead() ?? start(options);
     this.#options = options;
-    this.#counters = openCounters(directory);
-    this.#child = spawn(program, args, {
-      cwd: directory,
-      env: { ...process.env, [MARK_VARIABLE]: this.#mark },
-      stdio: ['ignore', 'pipe', 'pipe', 'pipe', this.#counters],
-    });
-    lowerProgram(this.#child);
+    this.#child = child;
+    this.#counters = counters;
+    this.#mark = mark;
     // Without file descriptors, a child has no `stdio`.
     this.#channel = this.#child.stdio?.[3] as Duplex | undefined;
     this.#channel?.on('data', (bytes: Buffer) => this.#receive(bytes)).on('error', () => {});
@@ -117,7 +154,7 @@ export class PythonProcess {
 
   /** Lets Python exit by itself within the grace. @param isBusy whether calls are in progress, which SIGTERM interrupts */
   end(isBusy: boolean): void {
-    const pid = this.#runningPid;
+    const pid = runningPid(this.#child);
     if (pid === null || this.#graceTimer !== undefined) return;
     if (isBusy) this.#seen = terminateTree(pid);
     const { graceMs } = nodeStop;
@@ -125,24 +162,19 @@ export class PythonProcess {
     this.send(JSON.stringify({ type: 'end', graceMs }));
     this.#graceTimer = setTimeout(() => {
       const cause = `Python did not exit within the ${graceMs} ms of --stop-grace-ms, and was killed`;
-      if (this.#runningPid !== null)
+      if (runningPid(this.#child) !== null)
         this.#options.output('stderr', Buffer.from(`${cause}; its files may be incomplete\n`));
       this.kill(cause);
     }, graceMs);
   }
 
   kill(cause: string): void {
-    const pid = this.#runningPid;
+    const pid = runningPid(this.#child);
     this.#killed ??= cause;
     if (pid === null) return;
     this.#seen = [...this.#seen, ...seenBelow(pid)];
     killTree(pid);
     this.#child.kill('SIGKILL');
-  }
-
-  get #runningPid(): number | null {
-    const { pid = null, exitCode, signalCode } = this.#child;
-    return exitCode === null && signalCode === null ? pid : null;
   }
 
   async #watch(): Promise<string> {

@@ -6,10 +6,14 @@
  *
  * A new thread of sent code gets its first task when it has loaded the code. Until then that task can go to any other thread.
  *
+ * The first thread loads sent code alone, since an import may download a model or fill a cache. The interpreters of further threads
+ * start meanwhile, and wait.
+ *
  * Invariants: no more tasks run than there are lanes · tasks begin in the order in which they came · threads that run at
  * the same time belong to one job.
  */
 import { must } from '../../base/assert.ts';
+import { availableCores } from '../../base/available-cores.ts';
 import type { Epoch, JobId, Point } from '../../base/types.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer } from '../protocol/data-messages.ts';
@@ -118,6 +122,10 @@ export class JobThreads {
   #endedCount = 0;
   /** Threads that load sent code, and are not among the others yet. */
   #loadingCount = 0;
+  /** This order is set while the first thread imports a Python function. */
+  #firstImport: Omit<SetUpOrder, 'type'> | null = null;
+  /** These threads have started Python, and are set up after that import. */
+  readonly #ahead = new Set<JobThread>();
   #withdrawTimer: NodeJS.Timeout | null = null;
 
   constructor(options: JobThreadsOptions) {
@@ -127,6 +135,7 @@ export class JobThreads {
   /** Tasks that may run at the same time. */
   set lanes(count: number) {
     this.#lanes = count;
+    this.#startAhead();
     this.#assign();
   }
 
@@ -144,8 +153,33 @@ export class JobThreads {
     else thread.warm(job, done);
   }
 
-  /** Starts a thread that loads the sent code. Calls back once, in a later turn. */
+  /** Starts the first thread of sent code. Calls back once, in a later turn. After a failure the node ends the host. */
   setUp(order: Omit<SetUpOrder, 'type'>, done: (failed: FailedSetUp | null) => void): void {
+    this.#load(order, (failed) => {
+      this.#firstImport = null;
+      done(failed);
+      if (failed !== null) return;
+      for (const thread of this.#ahead) this.#load(order, (later) => this.#releaseFirst(later), thread);
+      this.#ahead.clear();
+    });
+    if (this.#options.setup.code?.manifest.kind === 'python') this.#firstImport = order;
+    this.#startAhead();
+  }
+
+  /** More interpreters than cores would delay the first one. */
+  #startAhead(): void {
+    if (this.#firstImport === null) return;
+    const { job, metadata } = this.#firstImport;
+    const count = Math.min(this.#lanes, availableCores()) - 1;
+    while (this.#ahead.size < count) {
+      const thread = this.#start();
+      this.#ahead.add(thread);
+      thread.post({ type: 'start-python', job, metadata });
+    }
+  }
+
+  /** Has a new thread load the sent code. Calls back once, in a later turn. */
+  #load(order: Omit<SetUpOrder, 'type'>, done: (failed: FailedSetUp | null) => void, ahead?: JobThread): void {
     const { restore, setUpMs } = must(this.#options.sent, 'only sent code is set up');
     const ended = (failed: FailedSetUp | null): void => {
       this.#loadingCount -= 1;
@@ -154,8 +188,11 @@ export class JobThreads {
     };
     this.#loadingCount += 1;
     const unrestored = restore();
-    if (unrestored !== null) return void setImmediate(ended, unrestored);
-    const thread = this.#start();
+    if (unrestored !== null) {
+      ahead?.retire();
+      return void setImmediate(ended, unrestored);
+    }
+    const thread = ahead ?? this.#start();
     thread.setUp(order, setUpMs, (failed) => {
       if (failed === null) this.#threads.add(thread);
       ended(failed);
@@ -203,7 +240,7 @@ export class JobThreads {
     if (this.#options.sent === undefined) return;
     const busyCount = [...this.#threads].filter((thread) => thread.load > 0).length;
     while (this.#loadingCount < Math.min(this.#lanes - busyCount, this.#waiting.size)) {
-      this.setUp(order, (failed) => this.#releaseFirst(failed));
+      this.#load(order, (failed) => this.#releaseFirst(failed));
     }
   }
 
@@ -245,6 +282,7 @@ export class JobThreads {
       },
       exited: () => {
         this.#threads.delete(thread);
+        this.#ahead.delete(thread);
         this.#withdraw(thread);
         this.#assign();
       },

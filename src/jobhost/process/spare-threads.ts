@@ -10,7 +10,7 @@ import { FUNCTION_ENTRY } from '../protocol/code-entries.ts';
 import { threadMark } from '../protocol/started-processes.ts';
 import { startWorker } from './job-thread.ts';
 
-/** Each takes some 20 MB, and the job may need only one. Any further threads start when the first has loaded the function. */
+/** Each takes some 20 MB, and the job may need only one. */
 const SPARE_THREADS = 2;
 
 export interface SpareThread {

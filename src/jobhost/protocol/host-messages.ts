@@ -210,7 +210,9 @@ export type ThreadOrder =
   /** The committed cursor moved while the thread was waiting for it. */
   | { readonly type: 'wake' }
   | { readonly type: 'warm'; readonly job: JobId }
-  /** The first order to a thread of sent code, which gets no task before it has answered. */
+  /** May precede the set-up of a Python function, which then has the same fields. It has no answer. */
+  | ({ readonly type: 'start-python' } & Omit<SetUpOrder, 'type'>)
+  /** A thread of sent code gets no task before it has answered this order. */
   | SetUpOrder
   | StopOrder
   | { readonly type: 'stop'; readonly epoch: Epoch };

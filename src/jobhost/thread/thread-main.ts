@@ -108,6 +108,14 @@ async function setUpCode({ job, metadata }: SetUpOrder): Promise<void> {
   }
 }
 
+/** Errors are left to the set-up, which then starts Python itself. */
+async function startPython({ job, metadata }: Omit<SetUpOrder, 'type'>): Promise<void> {
+  const code = must(setup.code, 'a Python function was sent');
+  await importsForFunctions()
+    .then(([functions]) => functions.startPython(code, JSON.parse(metadata), job))
+    .catch(() => {});
+}
+
 /** `job set` may change the fields between two tasks. */
 async function openPython(metadata: FunctionMetadata): Promise<FunctionCallee> {
   const fields = JSON.stringify([metadata.python, metadata.params, metadata.chunk !== undefined]);
@@ -287,6 +295,9 @@ function receive(order: ThreadOrder): void {
       break;
     case 'warm':
       void warmUp(order.job);
+      break;
+    case 'start-python':
+      void startPython(order);
       break;
     case 'set-up':
       void setUpCode(order);
