@@ -32,11 +32,20 @@ export const exec = {
         description:
           'The program and its arguments, or with shell a script. {job}, {start}, {end} and {epoch} are replaced everywhere.',
       },
-      shell: { type: 'boolean', description: 'The command is a script for sh.' },
+      shell: { type: 'boolean', description: 'The command is a script for sh, or for bash if it has syntax of bash.' },
       perPoint: {
         type: 'boolean',
         description:
           'One program per point. {} is the value of its row, {.} without extension, {/} without folder; also {row.COLUMN}, {point} and {slot}.',
+      },
+      numberedFrom: {
+        type: 'integer',
+        description:
+          'With perPoint, {#} counts the programs, and is 1 at this point. The command line sets it for {#}.',
+      },
+      tag: {
+        anyOf: [{ type: 'boolean' }, { type: 'string' }],
+        description: 'With perPoint, each printed line begins with its row, or with a text such as {/}, and a tab.',
       },
       stdout: {
         enum: ['log', 'bytes', 'jsonl'],

@@ -6,7 +6,9 @@
 const OF_TASK = 'job|start|end|epoch|slot';
 /** The value of a row and its parts, in the spelling of GNU parallel, and columns. They may be any text. */
 const OF_DATA = String.raw`|\.|/|//|/\.|row\.[^{}\n]+`;
-const NAME = `${OF_TASK}|point|${OF_DATA}`;
+/** The number of a program, from 1. It is a placeholder only in a job with `numberedFrom`, since earlier releases passed it on. */
+export const NUMBER = '#';
+const NAME = `${OF_TASK}|point|${NUMBER}|${OF_DATA}`;
 
 /** Group 1: a placeholder in a second pair of braces, which stands for its own text. Group 2: the name of any other. */
 export const PLACEHOLDER_SOURCE = String.raw`\{(\{(?:${NAME})\})\}|\{(${NAME})\}`;
@@ -22,7 +24,7 @@ export function isOfPoint(name: string): boolean {
 
 /** Whether its value comes from the input. */
 export function isOfData(name: string): boolean {
-  return name !== 'point' && isOfPoint(name);
+  return name !== 'point' && name !== NUMBER && isOfPoint(name);
 }
 
 /** Null for any placeholder but `{row.COLUMN}`. */
@@ -30,10 +32,11 @@ export function columnOf(name: string): string | null {
   return name.startsWith('row.') ? name.slice('row.'.length) : null;
 }
 
-/** The names of the placeholders that a command seems to have. */
+/** The names of the placeholders that a command seems to have, other than `{#}`. */
 export function placeholdersIn(command: string | readonly string[]): readonly string[] {
   const words = typeof command === 'string' ? [command] : command;
-  return words.flatMap((word) => [...word.matchAll(NOT_AFTER_DOLLAR)].flatMap(([, , name]) => name ?? []));
+  const names = words.flatMap((word) => [...word.matchAll(NOT_AFTER_DOLLAR)].flatMap(([, , name]) => name ?? []));
+  return names.filter((name) => name !== NUMBER);
 }
 
 /** Whether a command is written for one program per point: `perPoint` in the metadata. */

@@ -96,9 +96,13 @@ async function report(io: CliIo, argv: readonly string[], thrown: unknown): Prom
 }
 
 async function adviceFor(io: CliIo, argv: readonly string[], code: ErrorCode): Promise<string | null> {
-  if (code === 'USAGE') {
+  if (code === 'USAGE' || code === 'BAD_OPTION') {
     const { path } = findCommand((await import('./commands.ts')).COMMANDS, argv);
-    return `See ${['polaris', ...path, '--help'].join(' ')}`;
+    const name = path.join(' ');
+    const { flagAdvice } = await import('./terminal/parallel-flags.ts');
+    const flags = name === 'run' || name === 'job submit' ? flagAdvice(argv.slice(path.length), name === 'run') : [];
+    if (code === 'USAGE' || flags.length > 0)
+      return [...flags, `See ${['polaris', ...path, '--help'].join(' ')}`].join('\n  ');
   }
   const advice = (await import('./terminal/advice.ts')).ADVICE[code];
   return advice === undefined ? null : hint(io, advice);

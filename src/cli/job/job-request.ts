@@ -65,6 +65,7 @@ export const SUBMIT_OPTIONS: { readonly [name: string]: Options } = {
     describe: 'In place of the range: 1,5,9:100:10, or @FILE with one point per line, or - for stdin',
   },
   ...INPUT_OPTIONS,
+  tag: { type: 'boolean', describe: 'Begin each line that a program prints with its row and a tab' },
   from: {
     type: 'string',
     requiresArg: true,

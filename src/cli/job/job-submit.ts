@@ -3,15 +3,16 @@
  * its key.
  */
 
+import { placeholdersIn } from '../../api/program-placeholders.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
+import { defaultOptions, needsDefaults, withNumbers, withProgramDefaults } from '../run/program-defaults.ts';
 import {
   type CliArguments,
   type CliCommand,
   clientOf,
   durationOf,
   outputOption,
-  requiredArgument,
   settingOptions,
   textOf,
   wantsJson,
@@ -24,7 +25,7 @@ import { renderJson } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { codePathsOf, reportingCode } from './job-code.ts';
 import { dryRun } from './job-dry-run.ts';
-import { fileOptionOf, missingInput, namesFile, readInput } from './job-input.ts';
+import { fileOptionOf, type Input, missingInput, namesFile, readInput } from './job-input.ts';
 import {
   FIELDS,
   NAME_TEXT,
@@ -37,15 +38,16 @@ import {
 } from './job-request.ts';
 import { createOutputView } from './output-view.ts';
 import { clusterTypes } from './request/known-types.ts';
+import { namesType, needsStdin, type ProgramLine, programLineOf, warnOfProgram } from './request/program-line.ts';
 
 export const jobSubmit: CliCommand = {
-  command: 'submit <name> [fields..]',
+  command: 'submit [name] [fields..]',
   describe: 'Submit a job and print its id',
   takesProgram: true,
   describesType: true,
   build: (parser) =>
     parser
-      .positional('name', requiredArgument(NAME_TEXT))
+      .positional('name', { type: 'string', describe: `${NAME_TEXT}; none for a program as in polaris run` })
       .positional('fields', FIELDS)
       .options({
         ...REQUEST_OPTIONS,
@@ -65,25 +67,50 @@ export const jobSubmit: CliCommand = {
       })
       .example('$0 job submit exec --start 0 --end 100 --wait -- echo {start} {end}', 'run a program')
       .example("$0 job submit http --input customers.csv url='http://crm/customers/{row.id}'", 'a request for each row')
+      .example('$0 job submit --input list.txt -- gzip {}', 'a program for each line, as with polaris run')
       .example('$0 job submit ./score.py:score --input customers.csv', 'a function for each row; its code is sent')
       .example('$0 job submit ./jobs/resize --input photos', 'a job type in a folder, which no node has')
       .example('$0 job submit exec --code . --input photos -- ./tag.sh {row.path}', 'a program, with its folder')
       .example('$0 job submit sql --help', 'the fields of a job type')
       .example('$0 job submit mail --start 0 --end 1000 subject=Hello text=@mail.txt', 'run a job type of your own')
       .example('$0 job submit mail --start 0 --end 1000 --every "0 3 * * *" --key nightly', 'run it every night at 3'),
-  async run(io, args) {
-    checkCombination(args);
+  async run(io, given) {
+    if (!namesType(given) && [given['--'] ?? []].flat().length === 0)
+      throw new PolarisError('USAGE', 'Missing: <name>');
+    checkCombination(given);
+    const line = await programLineOf(io, given);
+    const { args, lists } = line;
     const timeoutMs = durationOf(args, 'timeout');
     const cron = textOf(args, 'every');
-    if (cron !== null) return schedule(io, args, cron);
+    if (cron !== null) return schedule(io, line, cron, !namesType(given));
     const client = await clientOf(io, args);
-    const request = await withStart(io, args, client, await submissionOf(io, args, clusterTypes(client)));
+    const typed = await withStart(io, args, client, await submissionOf(io, args, clusterTypes(client)));
+    const isPiped = lists === null && readsStdin(io, typed);
+    const fileOption = fileOptionOf(args);
+    if (fileOption !== null && typed.input === undefined && !isPiped)
+      throw new PolarisError('USAGE', `--${fileOption} needs --input FILE, or --input - for stdin`);
+    const hasOwnRows = isPiped || lists !== null;
+    const request = asProgram(
+      io,
+      line,
+      typed,
+      hasOwnRows || typed.input !== undefined,
+      hasOwnRows || !namesType(given),
+    );
+    const withRows = async <T>(submit: (complete: Submission) => Promise<T>): Promise<T> => {
+      if (!hasOwnRows) return withInput(io, args, client, request, submit);
+      const input = await (lists?.read(io) ?? readInput(io, args, '-'));
+      // A script that has forgotten its range must not get an empty job.
+      if (isPiped && input.rows === 0)
+        return input.dispose().then(() => Promise.reject(new PolarisError('BAD_RANGE', NO_POINTS)));
+      return withStored(client, input, request, submit);
+    };
     if (args['dry-run'] === true) {
-      return withInput(io, args, client, request, (complete) => dryRun(io, client, complete, timeoutMs));
+      return withRows((complete) => dryRun(io, client, complete, timeoutMs));
     }
     const traceparent = io.environment['TRACEPARENT'];
     const options = { ...(traceparent !== undefined && { traceparent }), ...reportingCode(io, request.code) };
-    const job = await withInput(io, args, client, request, (complete) => client.submit(complete, options));
+    const job = await withRows((complete) => client.submit(complete, options));
     printWarnings(io, job);
     io.stdout.write(wantsJson(args) ? renderJson(job) : `${job.id}\n`);
     if (args['wait'] !== true) return 0;
@@ -99,6 +126,44 @@ export const jobSubmit: CliCommand = {
   },
 };
 
+const NO_POINTS = 'stdin is empty, and the job has no other points; give --input FILE, or --start A --end B';
+
+/** As with `polaris run`, a list may be piped in. A command with `{start}` has rather forgotten its range. */
+function readsStdin(io: CliIo, request: Submission): boolean {
+  if (!needsStdin(request) || io.isStdinTerminal?.() === true) return false;
+  return !placeholdersIn(JSON.stringify(request.metadata ?? {})).some((name) => name === 'start' || name === 'end');
+}
+
+/**
+ * Gives a program the defaults of `polaris run`, unless the line had another meaning in earlier releases.
+ *
+ * @param isLineOfRun whether those releases refused the line, as one without a job type or without points
+ */
+function asProgram(
+  io: CliIo,
+  line: ProgramLine,
+  typed: Submission,
+  hasRows: boolean,
+  isLineOfRun: boolean,
+): Submission {
+  if (typed.name !== 'exec') return typed;
+  const { command = [], perPoint, stdin, stays } = typed.metadata ?? {};
+  if (isLineOfRun || needsDefaults(typed, hasRows)) {
+    const request = withProgramDefaults(withNumbers(typed, hasRows), hasRows, line.lists?.row);
+    warnOfProgram(io, line, request);
+    return { ...request, options: { ...defaultOptions(request, null), ...request.options } };
+  }
+  warnOfProgram(io, line, typed);
+  if (perPoint === true) return withNumbers(typed, hasRows);
+  const names = placeholdersIn([command].flat().map(String));
+  const isLost = names.every((name) => name !== 'start' && name !== 'end') && (hasRows || names.includes(''));
+  if (isLost && perPoint === undefined && stdin === undefined && stays !== true) {
+    const advice = 'for one program per row or point, leave out the word exec, or set perPoint=true and write {}';
+    printWarnings(io, { warnings: [`the program runs once per range, and no argument says which; ${advice}`] });
+  }
+  return typed;
+}
+
 /** @throws PolarisError USAGE */
 function checkCombination(args: CliArguments): void {
   const refuse = (detail: string): never => {
@@ -108,7 +173,9 @@ function checkCombination(args: CliArguments): void {
   if (isGiven('dry-run') && isGiven('every')) refuse('--dry-run cannot be combined with --every');
   if (isGiven('timeout') && !isGiven('wait') && !isGiven('dry-run')) refuse('--timeout needs --wait');
   const fileOption = fileOptionOf(args);
-  if (fileOption !== null && !isGiven('input')) refuse(`--${fileOption} needs --input FILE, or --input - for stdin`);
+  const mayPipe = ['start', 'end', 'points', 'every'].every((name) => !isGiven(name));
+  if (fileOption !== null && !isGiven('input') && !mayPipe)
+    refuse(`--${fileOption} needs --input FILE, or --input - for stdin`);
   if (!isGiven('every')) {
     const lone = ['key', 'time-zone'].find(isGiven);
     if (lone !== undefined) refuse(`--${lone} needs --every CRON`);
@@ -119,12 +186,14 @@ function checkCombination(args: CliArguments): void {
   if (wrong !== undefined) refuse(`--${wrong} cannot be combined with --every`);
 }
 
-async function schedule(io: CliIo, args: CliArguments, cron: string): Promise<number> {
+async function schedule(io: CliIo, line: ProgramLine, cron: string, isLineOfRun: boolean): Promise<number> {
+  const { args, lists } = line;
+  if (lists !== null) throw new PolarisError('USAGE', '::: cannot be combined with --every');
   const timeZone = textOf(args, 'time-zone');
   const client = await clientOf(io, args);
   const wanted = {
     cron,
-    job: await requestOf(io, args, clusterTypes(client)),
+    job: asProgram(io, line, await requestOf(io, args, clusterTypes(client)), false, isLineOfRun),
     ...(timeZone === null ? {} : { timeZone }),
   };
   const put = await client.putSchedule(textOf(args, 'key') ?? '', wanted, reportingCode(io, wanted.job.code));
@@ -152,7 +221,15 @@ async function withInput<T>(
       return submit(request);
     }
   }
-  const input = await readInput(io, args, given);
+  return withStored(client, await readInput(io, args, given), request, submit);
+}
+
+async function withStored<T>(
+  client: CliClient,
+  input: Input,
+  request: Submission,
+  submit: (request: Submission) => Promise<T>,
+): Promise<T> {
   try {
     return await input.store(client, (name) => submit({ ...request, input: name }));
   } finally {

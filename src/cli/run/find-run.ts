@@ -17,7 +17,7 @@ import { tableOf } from './backfills.ts';
 import { hasOtherCode, isReplaceable, replacesLastJob } from './changed-code.ts';
 import { DONE_BEFORE_LABEL } from './earlier.ts';
 import { RunFolder } from './folder/run-folder.ts';
-import { formerKeyOf, keyOfJob } from './identity.ts';
+import { formerKeyOf, keyOf, keyOfJob } from './identity.ts';
 import type { Place } from './place.ts';
 import { historyOf, type Relative, relativesOf } from './relatives.ts';
 import type { Work } from './work.ts';
@@ -36,6 +36,8 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
     return { ...work, key: formerKey, isOutdated };
   }
   if (work.isAgain) return work;
+  const unnumbered = await unnumberedRun(io, place, work);
+  if (unnumbered !== null) return unnumbered;
 
   // Changed code starts such a job anew whatever its fields are, and must do so under the command's own key.
   const relatives = relativesOf(work, scope?.namespace, await runs.candidates(work)).filter(
@@ -75,6 +77,24 @@ export async function findRun(io: CliIo, place: Place, work: Work): Promise<Work
   const way = canAmend(nearest) ? '; with --amend, only the rows that are left would have run' : '';
   printWarnings(io, { warnings: [`${standingText(nearest)}. This is a new job over all rows${way}`] });
   return work;
+}
+
+/** Releases up to protocol version 7 passed `{#}` on as text, and a run that they began goes on that way. */
+async function unnumberedRun(io: CliIo, { runs, scope }: Place, work: Work): Promise<Work | null> {
+  let request: Work['request'] | undefined;
+  try {
+    request = work.unnumbered?.();
+  } catch (thrown) {
+    // Those releases refused such a command.
+    if (!(thrown instanceof PolarisError)) throw thrown;
+  }
+  if (request === undefined) return null;
+  const key = keyOf(request, work.content, scope?.namespace);
+  if (!runs.isRemoved(key) && !(await runs.has(key, request.id))) return null;
+  const warning =
+    'the run of this command has passed {#} on as text, and keeps that. For numbers, add --again to run all rows';
+  printWarnings(io, { warnings: [warning] });
+  return { ...work, request, key };
 }
 
 /** Commands with `--reuse` that each have had jobs of their own are steps over one file, and none corrects another. */

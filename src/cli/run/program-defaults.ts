@@ -1,35 +1,84 @@
 /**
  * The metadata and options with which a program behaves as in the loop that `polaris run` replaces.
  */
-import { isOfPoint } from '../../api/program-placeholders.ts';
+import { isOfData, isOfPoint, placeholdersIn } from '../../api/program-placeholders.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { SubmitOptions, SubmitRequest } from '../../client/polaris-client.ts';
 import { findScript, takesArgument } from '../../jobhost/process/program-shell.ts';
 import { CommandTemplate } from '../../jobhost/process/program-template.ts';
 import type { Submission } from '../job/job-request.ts';
+import { startsParallel } from '../job/request/program-words.ts';
 
 /** One word that no program is called, such as `grep x {} | wc -l`. */
 const SCRIPT = /^(?=.*\s).*[{|&;<>$]/s;
 
-/** @param hasRows whether the job has an input. @throws PolarisError BAD_METADATA */
-export function withProgramDefaults(request: Submission, hasRows: boolean): Submission {
+/** In `${#}` the braces belong to the shell. */
+const HAS_NUMBER = /(?<!\$)\{#\}/;
+
+/** Makes `{#}` a placeholder if the command has it. @throws PolarisError USAGE */
+export function withNumbers(request: Submission, hasRows: boolean): Submission {
+  const { metadata = {}, start = 0, points } = request;
+  const { command = [], env, tag, perPoint, stays } = metadata;
+  if (perPoint === false || stays === true || !HAS_NUMBER.test(JSON.stringify([command, env, tag]))) return request;
+  if (startsParallel([command].flat().map(String))) return request;
+  if (points !== undefined && !hasRows)
+    throw new PolarisError('USAGE', '{#} cannot count a list of --points; write {point}');
+  // The rows of an input keep their numbers in a job over some of them.
+  return { ...request, metadata: { numberedFrom: hasRows ? 0 : Number(start), ...metadata } };
+}
+
+/**
+ * Whether `job submit exec` gives a program the defaults of `polaris run`. Earlier releases passed `{}` on as it is, so this holds only
+ * for a command that could not have worked that way.
+ */
+export function needsDefaults({ metadata = {}, code }: Submission, hasRows: boolean): boolean {
+  const { command = [], shell, stdin, perPoint, tag } = metadata;
+  const words = [command].flat().map(String);
+  if (tag !== undefined || (shell === undefined && isScript(words))) return true;
+  if (perPoint !== undefined || code !== undefined) return false;
+  const names = placeholdersIn(words);
+  if (names.some((name) => name.startsWith('row.'))) return true;
+  // A program that has its range or its rows may have braces of its own, as `find -exec` and JSON do.
+  if (
+    stdin !== undefined ||
+    names.includes('start') ||
+    names.includes('end') ||
+    /POLARIS_(START|END)/.test(words.join(' '))
+  )
+    return false;
+  return HAS_NUMBER.test(words.join(' ')) || names.some((name) => name === 'point' || (hasRows && isOfData(name)));
+}
+
+function isScript(words: string | readonly string[]): boolean {
+  return words.length === 1 && SCRIPT.test(words[0] ?? '');
+}
+
+/**
+ * @param hasRows whether the job has an input
+ * @param row the placeholders for all values of the lists behind `:::`, if there are any
+ * @throws PolarisError BAD_METADATA
+ */
+export function withProgramDefaults(request: Submission, hasRows: boolean, row?: readonly string[]): Submission {
   const { metadata: given = {} } = request;
   const { command: words, stdin, stays } = given;
   const isText = (word: unknown): word is string => typeof word === 'string';
   // The node says what is wrong with any other command.
   if (!isText(words) && !(Array.isArray(words) && words.every(isText))) return request;
   if (stays === true) return request;
-  const isScript = given['shell'] ?? (words.length === 1 && SCRIPT.test(words[0] ?? ''));
+  // Beside lists, as with parallel, `'gzip -9'` is a script too.
+  const isPhrase = row !== undefined && words.length === 1 && /^[^/\s]+\s/.test(words[0] ?? '');
+  const isShell = (given['shell'] ?? (isScript(words) || isPhrase)) === true;
   const isPerRange = given['perPoint'] === false;
   // Read as a worker will read it, so that exactly the placeholders count that are filled in.
-  const { names } = new CommandTemplate([words].flat(), isScript === true, isPerRange ? 'task' : 'point');
+  const placeholders = isPerRange ? 'task' : given['numberedFrom'] === undefined ? 'point' : 'numbered';
+  const { names } = new CommandTemplate([words].flat(), isShell, placeholders);
   const namesWork = names.some((name) => isOfPoint(name) || name === 'start' || name === 'end');
   // As with parallel and xargs, a command that names no row gets it as its last argument.
   const lacksRow = hasRows && stdin === undefined && !isPerRange && !namesWork;
-  const command = lacksRow ? withLastArgument(words, isScript === true) : words;
+  const command = lacksRow ? withLastArguments(words, isShell, row ?? ['{}']) : words;
   const defaults = {
     stdout: 'bytes',
-    ...(isScript === true && { shell: true }),
+    ...(isShell && { shell: true }),
     ...((lacksRow || names.some(isOfPoint)) && { perPoint: true }),
   };
   return { ...request, metadata: { ...defaults, ...given, command } };
@@ -51,17 +100,22 @@ export function defaultOptions({ name, metadata, options }: SubmitRequest, cores
   };
 }
 
-function withLastArgument(command: string | readonly string[], isScript: boolean): string | readonly string[] {
+function withLastArguments(
+  command: string | readonly string[],
+  isShell: boolean,
+  row: readonly string[],
+): string | readonly string[] {
   const words = [command].flat();
-  if (!isScript) {
+  if (!isShell) {
     // The word after the script of `sh -c` is only its `$0`.
     const isLost = findScript(words)?.index === words.length - 1 && !/\$\{?0/.test(words.at(-1) ?? '');
     if (isLost) throw noPlaceForRow('a shell does not pass it to the commands after -c');
-    return typeof command === 'string' ? `${command} {}` : [...words, '{}'];
+    return typeof command === 'string' ? [command, ...row].join(' ') : [...words, ...row];
   }
   const script = words.join(' ').trimEnd();
   if (!takesArgument(script)) throw noPlaceForRow('no argument can follow its end');
-  return typeof command === 'string' ? `${script} {}` : [`${script} {}`];
+  const complete = [script, ...row].join(' ');
+  return typeof command === 'string' ? complete : [complete];
 }
 
 function noPlaceForRow(why: string): PolarisError {

@@ -2,7 +2,7 @@
  * Which commands may have `--reuse`: those whose answer for a row follows from that row, wherever it stands in the input.
  */
 import { partOf } from '../../api/job-fields.ts';
-import { placeholdersIn } from '../../api/program-placeholders.ts';
+import { NUMBER, placeholdersIn } from '../../api/program-placeholders.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import type { Submission } from '../job/job-request.ts';
@@ -32,9 +32,10 @@ function whyNot(
   const headers = Object.entries(metadata['headers'] ?? {}).flatMap(([header, value]) =>
     /idempoten/i.test(header) ? [] : [value],
   );
-  const fields = name === 'http' ? ['url', 'body', 'result'] : name === 'exec' ? ['command', 'env'] : [];
+  const fields = name === 'http' ? ['url', 'body', 'result'] : name === 'exec' ? ['command', 'env', 'tag'] : [];
   const texts = JSON.stringify([...fields.map((field) => partOf(metadata, [field])), headers]);
-  const position = placeholdersIn(texts).find((placeholder) => POSITIONS.includes(placeholder));
+  const isNumbered = name === 'exec' && metadata['numberedFrom'] !== undefined;
+  const position = isNumbered ? NUMBER : placeholdersIn(texts).find((placeholder) => POSITIONS.includes(placeholder));
   if (position === undefined) return null;
   return `cannot be combined with {${position}}, which changes when a row moves; use a column of the row instead`;
 }

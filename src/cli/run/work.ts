@@ -7,12 +7,12 @@ import { isResultName } from '../../api/job-tables.ts';
 import { hasEffects } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { SCRIPT_FILE } from '../../client/code/code-source.ts';
-import { isFunction } from '../../state/model/job-code.ts';
 import { UUID_V4 } from '../../state/model/options.ts';
 import { codePathsOf, namesCode, outputLabels } from '../job/job-code.ts';
 import { fileOptionOf, type Input, namesFile, readInput } from '../job/job-input.ts';
 import { type Submission, submissionOf, withStart } from '../job/job-request.ts';
 import { clusterTypes, localTypes } from '../job/request/known-types.ts';
+import { namesType, needsStdin, programLineOf, warnOfProgram } from '../job/request/program-line.ts';
 import { type CliArguments, settingsOf, textOf } from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import type { CodePaths } from '../terminal/job-explanation.ts';
@@ -23,7 +23,7 @@ import { type Earlier, sourceName } from './earlier.ts';
 import { isOwnPath } from './folder/own-paths.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { keyOf } from './identity.ts';
-import { withProgramDefaults } from './program-defaults.ts';
+import { withNumbers, withProgramDefaults } from './program-defaults.ts';
 import { checkReusable } from './reusable.ts';
 import type { RowFiles } from './row-files.ts';
 
@@ -37,6 +37,8 @@ export interface Work {
   readonly adopted?: { readonly job: string; readonly ownKey: string };
   /** The keys that the command had before dots made lists. The database of a backfill may know a job by one of them. */
   readonly formerKeys?: readonly string[];
+  /** Returns the request as releases without `{#}` made it; set only if the command has that placeholder. */
+  readonly unnumbered?: () => Submission;
   /** Stands for the content of the input in a key; null without an input. */
   readonly content: string | null;
   /** Null without an input, and for one that the cluster has. */
@@ -67,8 +69,6 @@ export interface Scope {
   readonly namespace: string;
 }
 
-/** Job types that have no points of their own. */
-const READ_STDIN = ['exec', 'http'];
 /** Each run of a folder has a node of its own. */
 const NO_OTHER_JOBS = {
   show: () => Promise.reject(new PolarisError('USAGE', '--after needs a cluster; here, join two commands with &&')),
@@ -83,20 +83,27 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
   const id = textOf(args, 'id')?.toLowerCase();
   if (id !== undefined && isAgain) throw new PolarisError('USAGE', '--again needs a new id: leave out --id');
   if (id !== undefined && !UUID_V4.test(id)) throw new PolarisError('USAGE', '--id must be a UUIDv4');
-  const named = withType(args);
+  checkOperands(args);
+  const line = await programLineOf(io, args);
+  const { args: named, lists } = line;
   const types = scope === null ? localTypes(settingsOf(io, args)) : clusterTypes(scope.client);
   const submission = await submissionOf(io, named, types);
   const codePaths = codePathsOf(named);
   const typed = await withStart(io, { ...args, id }, scope?.client ?? NO_OTHER_JOBS, submission);
-  const source = typed.input ?? defaultSource(io, typed);
-  const complete = typed.name === 'exec' ? withProgramDefaults(typed, source !== null) : typed;
+  const source = lists === null ? (typed.input ?? defaultSource(io, typed)) : '-';
+  const withDefaults = (program: Submission) => withProgramDefaults(program, source !== null, lists?.row);
+  const numbered = typed.name === 'exec' ? withNumbers(typed, source !== null) : typed;
+  const complete = typed.name === 'exec' ? withDefaults(numbered) : typed;
+  warnOfProgram(io, line, complete);
   const outputs = codePaths === null ? {} : outputLabels(io, codePaths);
   const request =
     Object.keys(outputs).length === 0 ? complete : { ...complete, labels: { ...complete.labels, ...outputs } };
   const isFile = source !== null && (scope === null || namesFile(source));
   const fileOption = isFile ? null : fileOptionOf(args);
   if (fileOption !== null) throw new PolarisError('USAGE', `--${fileOption} needs a file or stdin as input`);
-  const input = isFile ? ((await resultOfFolder(io, source)) ?? (await readRows(io, args, source, scope))) : null;
+  const input = isFile
+    ? ((await lists?.read(io)) ?? (await resultOfFolder(io, source)) ?? (await readRows(io, args, source, scope)))
+    : null;
   try {
     const stored = input !== null || source === null || scope === null ? null : await contentOf(scope.client, source);
     const name = input?.label ?? (stored?.startsWith('dataset ') === true ? source : null);
@@ -105,13 +112,14 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
     const programVersion = isLocalProgram
       ? await (await import('./program-version.ts')).programVersion(request.metadata)
       : null;
-    const files = await filesOf(io, args, request, input, isDryRun);
+    const files = await filesOf(io, named, request, input, isDryRun);
     const content = files?.content ?? input?.hash ?? stored;
     const key = keyOf(request, content, scope?.namespace);
     const isOutdated = scope === null && codePaths !== null && replacesLastJob(new RunFolder(), key, request);
     return {
       ...{ request, codePaths, key, content, input, files, programVersion, source: name && sourceName(name) },
       ...{ isAgain, isAmend, isReuse, isOutdated, isDryRun },
+      ...(numbered !== typed && { unnumbered: () => withDefaults(typed) }),
     };
   } catch (thrown) {
     await input?.dispose();
@@ -148,22 +156,20 @@ async function readRows(io: CliIo, args: CliArguments, source: string, scope: Sc
   return input;
 }
 
-/** A program is a job of `exec`, and `run stdout=jsonl -- ./x` begins with a field. @throws PolarisError USAGE */
-function withType(args: CliArguments): CliArguments {
-  const first = textOf(args, 'name');
+/** @throws PolarisError USAGE */
+function checkOperands(args: CliArguments): void {
+  const first = textOf(args, 'name') ?? '';
   const rest = Array.isArray(args['fields']) ? args['fields'].map(String) : [];
   const hasProgram = Array.isArray(args['--']) && args['--'].length > 0;
-  const isType = first !== null && !first.includes('=');
   if (
     !hasProgram &&
-    (!isType || (/[/ ]/.test(first) && !isCodeOrFolder(first)) || rest.some((word) => !word.includes('=')))
+    (!namesType(args) || (/[/ ]/.test(first) && !isCodeOrFolder(first)) || rest.some((word) => !word.includes('=')))
   ) {
     throw new PolarisError(
       'USAGE',
       'put a program behind --, as in `polaris run -- gzip {}`, or name a function, or a job type and its fields, as in `polaris run ./score.ts` and `polaris run sql table=users …`',
     );
   }
-  return isType ? args : { ...args, name: 'exec', fields: first === null ? rest : [first, ...rest] };
 }
 
 /** `polaris run ./mail.sh` has forgotten the `--`. */
@@ -173,9 +179,8 @@ function isCodeOrFolder(word: string): boolean {
 }
 
 /** @throws PolarisError USAGE in place of a silent wait for the keyboard */
-function defaultSource(io: CliIo, { name, code, start, points }: Submission): string | null {
-  if (start !== undefined || points !== undefined) return null;
-  if (!READ_STDIN.includes(name) && !isFunction(code?.manifest)) return null;
+function defaultSource(io: CliIo, request: Submission): string | null {
+  if (!needsStdin(request)) return null;
   if (io.isStdinTerminal?.() !== true) return '-';
   throw new PolarisError(
     'USAGE',

@@ -217,10 +217,10 @@ export class PointPrograms implements Attempt {
 
   /** Returns null if the programs need no row. */
   async #rowAt(point: Point): Promise<ProgramRow | null> {
-    const { stdin, dataNames } = metadataOf(this.order);
+    const { stdin, dataNames, tag } = metadataOf(this.order);
     const hasInput = this.order.input !== null || this.order.slices !== undefined;
     if (stdin !== null && !hasInput) throw new Error(NEEDS_INPUT);
-    if (!hasInput || (stdin === null && dataNames.length === 0)) return null;
+    if (!hasInput || (stdin === null && dataNames.length === 0 && tag !== true)) return null;
     // Arrow is loaded here, since few programs need it.
     this.#rows ??= new (await import('./program-rows.ts')).ProgramRows(this.order, this.#reader);
     return this.#rows.at(point);
@@ -251,9 +251,9 @@ export class PointPrograms implements Attempt {
       .finally(() => this.#freeSlots.push(slot));
   }
 
-  #succeeded({ output }: ProgramRun, points: Range, place: Point): Outcome<PointsOutput> {
+  #succeeded({ output, tag }: ProgramRun, points: Range, place: Point): Outcome<PointsOutput> {
     if (output === null || output.bytes === 0) return { kind: 'done', result: null };
-    const result = { points, place, output };
+    const result = { points, place, output, tag };
     this.#outputs.add(result);
     return { kind: 'done', result };
   }

@@ -2,7 +2,7 @@
  * The command of a job of the kind `program`, from its metadata.
  */
 
-import { isOfData } from '../../api/program-placeholders.ts';
+import { isOfData, NUMBER } from '../../api/program-placeholders.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Point } from '../../base/types.ts';
 import { ownSecrets } from '../../secrets/job-secrets.ts';
@@ -32,6 +32,8 @@ export interface ProgramCommand {
   readonly env: Readonly<Record<string, string>>;
   /** The variables of the metadata, in which a placeholder of a secret stays one. */
   readonly shownEnv: Readonly<Record<string, string>>;
+  /** This text, which ends with a tab, begins each line that the program prints. */
+  readonly tag?: string;
 }
 
 /** A program that stays for many ranges. */
@@ -52,6 +54,10 @@ export interface ProgramMetadata {
   readonly placeholders: Placeholders;
   /** The values of these placeholders come from the input. */
   readonly dataNames: readonly string[];
+  /** `{#}` is 1 at this point. */
+  readonly numberedFrom: number;
+  /** `true` stands for all values of the row, and `false` for no tag. */
+  readonly tag: boolean | readonly Part[];
   /** How the program gets its rows on stdin; null: it gets none. */
   readonly stdin: InputFormat | null;
   readonly stdout: StdoutUse;
@@ -75,8 +81,14 @@ export function commandOf(order: TaskOrder, slot: number): ProgramCommand {
 /** The program of one point. @throws PolarisError BAD_METADATA; NonRetryableError; RulesError */
 export function pointCommandOf(order: TaskOrder, slot: number, point: Point, row: TextRow | null): ProgramCommand {
   const fixed = { job: order.job, start: point, end: point + 1, epoch: order.epoch, slot, point };
+  const { numberedFrom, tag } = metadataOf(order);
   const others = valuesOf(fixed);
-  return fillCommand(order, fixed, (name) => (isOfData(name) ? dataText(name, point, row) : others(name)));
+  const values: Values = (name) =>
+    isOfData(name) ? dataText(name, point, row) : name === NUMBER ? String(point - numberedFrom + 1) : others(name);
+  const command = fillCommand(order, fixed, values);
+  if (tag === false) return command;
+  const text = tag === true ? (row?.columns.map((_, at) => row.text(at)).join(' ') ?? point) : fillParts(tag, values);
+  return { ...command, tag: `${text}\t` };
 }
 
 /**
@@ -147,7 +159,8 @@ function parseMetadata(name: string, text: string): ProgramMetadata {
   const { command: given, shell = false, stdin = null } = metadata;
   const { cwd, env = {}, stays = false, line = '{start} {end}', linePoints = 1 } = metadata;
   // Other job types of this kind may have their own fields with these names.
-  const { perPoint, stdout } = traitsOfName(name).runsPrograms ? metadata : { perPoint: undefined, stdout: undefined };
+  const ofExec: typeof metadata = traitsOfName(name).runsPrograms ? metadata : {};
+  const { perPoint, stdout, numberedFrom, tag = false } = ofExec;
   const refuse = (rule: string): never => {
     throw new PolarisError('BAD_METADATA', `metadata.${rule}`);
   };
@@ -172,15 +185,31 @@ function parseMetadata(name: string, text: string): ProgramMetadata {
   if (use === undefined) return refuse(`stdout must be one of ${STDOUT_USES.join(', ')}`);
   if (stays && perPoint === true) return refuse('perPoint starts a program for each point, so none stays');
   if (stays && use !== 'log') return refuse('stdout must be log for a program that stays');
+  if (numberedFrom !== undefined && !Number.isSafeInteger(numberedFrom))
+    return refuse('numberedFrom must be an integer');
+  if (typeof tag !== 'boolean' && typeof tag !== 'string') return refuse('tag must be true, false or a text');
+  if (tag !== false && perPoint !== true)
+    return refuse('tag needs one program per row: name the row with {}, or set perPoint=true');
+  if (tag !== false && use === 'jsonl') return refuse('tag would break the lines of stdout=jsonl; use --with-input');
   const isFirst = stays || (perPoint === undefined && stdout === undefined);
-  const placeholders = isFirst ? 'first' : perPoint === true ? 'point' : 'task';
+  const placeholders = isFirst
+    ? 'first'
+    : perPoint !== true
+      ? 'task'
+      : numberedFrom === undefined
+        ? 'point'
+        : 'numbered';
+  const tagParts = typeof tag === 'string' ? partsOf(tag, placeholders) : [];
   const command = new CommandTemplate(words, shell, placeholders);
   const variables = Object.entries(env).map(
     ([variable, value]) => [variable, isFirst ? [String(value)] : partsOf(value, placeholders)] as const,
   );
   return {
     ...{ command, cwd, env: variables, placeholders },
-    dataNames: [...command.names, ...variables.flatMap(([, parts]) => namesIn(parts))].filter(isOfData),
+    dataNames: [...command.names, ...variables.flatMap(([, parts]) => namesIn(parts)), ...namesIn(tagParts)].filter(
+      isOfData,
+    ),
+    ...{ numberedFrom: Number(numberedFrom ?? 0), tag: typeof tag === 'string' ? tagParts : tag },
     ...{ stdin: format ?? null, stdout: use },
     ...{ stays, line: partsOf(line, 'first'), linePoints: Number(linePoints) },
   };

@@ -16,6 +16,7 @@ import { readLines } from '../../data/text/line-reader.ts';
 import type { SealedSegment } from '../protocol/data-messages.ts';
 import { SegmentWriter } from '../thread/segment-writer.ts';
 import { type ProgramOutput, rowOf } from './program-output.ts';
+import { taggedLines } from './tagged-lines.ts';
 
 const POINT = new Field('point', new Int64(), false);
 const STDOUT = new Field('stdout', new Binary(), false);
@@ -28,6 +29,8 @@ export interface PointsOutput {
   readonly place: Point;
   /** The output is not empty. */
   readonly output: ProgramOutput;
+  /** The tag is added here, after the masking: a secret may span several lines. */
+  readonly tag?: string | undefined;
 }
 
 export class ProgramResults {
@@ -97,8 +100,8 @@ function* bytesOf(outputs: readonly PointsOutput[], range: Range): Generator<rea
     return [batchOf(BYTES_SCHEMA, columns), range];
   };
   let bytes = 0;
-  for (const { points: own, output } of outputs) {
-    for (const piece of output.pieces()) {
+  for (const { points: own, output, tag } of outputs) {
+    for (const piece of tag === undefined ? output.pieces() : taggedLines(output.pieces(), tag)) {
       points.push(BigInt(own.start));
       pieces.push(piece);
       bytes += piece.length;

@@ -4,6 +4,7 @@
  * Invariants: the output of a run is kept only if it succeeded · a run that was signalled has not, whatever its exit code.
  */
 
+import { abridged } from '../../base/cut-text.ts';
 import { errorText } from '../../base/errors.ts';
 import { isNonRetryable } from '../../base/non-retryable.ts';
 import type { ServiceRefusal } from '../../base/services.ts';
@@ -22,6 +23,8 @@ import type { ProgramResults } from './program-results.ts';
 
 /** EX_TEMPFAIL of sysexits.h. */
 const EXIT_TRY_AGAIN = 75;
+/** A row may have a megabyte, which no line of a log can hold. */
+const LOG_TAG_LENGTH = 200;
 
 /** How an attempt ends at points whose program has not succeeded. */
 export type Setback = Pick<AttemptEnding, 'error' | 'nonRetryable' | 'services'> & {
@@ -55,6 +58,8 @@ export interface RunOptions {
 export class ProgramRun {
   /** The output is null if stdout is the log. */
   readonly output: ProgramOutput | null;
+  /** Each line that the program prints gets this text before it. */
+  readonly tag: string | undefined;
   /** A stop of the process releases the points. */
   readonly process: ProgramProcess;
   readonly #order: TaskOrder;
@@ -71,6 +76,8 @@ export class ProgramRun {
     const { job, epoch } = order;
     const output = stdout === 'log' ? null : new ProgramOutput(stdout, stdoutFile(spool, points.start));
     this.output = output;
+    this.tag = command.tag;
+    const logTag = abridged(command.tag ?? '', LOG_TAG_LENGTH);
     this.#order = order;
     this.#mayDefer = placeholders !== 'first';
     this.process = new ProgramProcess({
@@ -79,7 +86,8 @@ export class ProgramRun {
       isAsked: stdin !== null,
       hasPipes: placeholders !== 'first',
       awaitsChildren: placeholders !== 'first',
-      line: (source, line, dropped) => events.line({ type: 'line', job, epoch, source, line, dropped, points }),
+      line: (source, line, dropped) =>
+        events.line({ type: 'line', job, epoch, source, line: logTag + line, dropped, points }),
       ...(output !== null && { stdout: (chunk) => output.write(chunk) }),
       closed: (end) => {
         const setback = this.#interruption ?? this.#setbackOf(end);

@@ -7,8 +7,16 @@
  * integers. What a command does with its text, as in `echo {} | sh`, is not followed.
  */
 import { basename } from 'node:path';
-import { isOfData, PLACEHOLDER_SOURCE } from '../../api/program-placeholders.ts';
+import { isOfData, NUMBER, PLACEHOLDER_SOURCE, placeholdersIn } from '../../api/program-placeholders.ts';
 import { PolarisError } from '../../base/errors.ts';
+import {
+  BASH_ARITHMETIC,
+  BASH_BRACES,
+  BASH_EXPANSION,
+  BASH_OPERATOR,
+  BASH_VARIABLE,
+  bashCommand,
+} from './bash-syntax.ts';
 
 /** The words after `--` on a command line are one script, as with ssh. */
 export function shellCommand(words: readonly string[]): readonly [string, ...string[]] {
@@ -65,6 +73,8 @@ export interface Script {
   readonly parts: readonly Part[];
   /** By the name of their placeholder. */
   readonly variables: ReadonlyMap<string, ScriptVariable>;
+  /** Whether the script calls `echo`, and has no escape that `echo` is meant to read. */
+  readonly echoesText?: boolean;
 }
 
 /** @param isFilled whether a placeholder has a value in this job. @throws PolarisError BAD_METADATA */
@@ -73,6 +83,23 @@ export function readScript(text: string, isFilled: (name: string) => boolean): S
   reader.commands(null);
   return reader;
 }
+
+/** Returns the parts of a script that need bash. @throws PolarisError BAD_METADATA */
+export function bashSyntaxIn(text: string): readonly string[] {
+  const reader = new ScriptReader(text, () => false);
+  reader.commands(null);
+  return [...reader.bashSyntax];
+}
+
+/** Does the same for a command, if it is a script or begins with `sh -c`. The shell of `docker run` and the like is not ours to choose. */
+export function bashSyntaxOf(command: readonly string[], isScript: boolean): readonly string[] {
+  const words = isScript ? shellCommand(command) : command;
+  const index = words[0] === 'sh' ? scriptOperand(words, 1) : -1;
+  return index < 0 ? [] : bashSyntaxIn(words[index] ?? '');
+}
+
+/** The `echo` of dash reads escapes, so it would print `C:\new` as two lines. This one takes its place before a script. */
+export const PLAIN_ECHO = String.raw`echo() (IFS=' '; if [ $# -gt 0 ] && [ "$1" = -n ]; then shift; printf %s "$*"; else printf '%s\n' "$*"; fi); `;
 
 /** Whether one more word would be an operand of the script's last command, and not a command, a comment or an error. */
 export function takesArgument(text: string): boolean {
@@ -112,6 +139,9 @@ const PATTERN_OPERATOR = /!?(?:\w+|[@*])(?:\[[^\]]*\])?[#%/^,]/y;
 /** Operands of a numeric comparison, and subscripts and offsets in `${…}`. */
 const BEFORE_INTEGER = /(?:\[\[.*\s-(?:eq|ne|[lg][te])\s+["']?|\$\{\w+(?:\[|:(?![-=?+]))[^}]*)$/;
 const AFTER_INTEGER = /^["']?\s+-(?:eq|ne|[lg][te])\s.*\]\]/;
+/** What follows a placeholder in the subscript of an assignment. */
+const AFTER_SUBSCRIPT = /^[^\]\s]*\]\+?=/;
+const ECHO_ESCAPE = /\\[abcefnrtv0\\]/;
 /** Characters around a placeholder that are searched for those. */
 const CONTEXT_CHARACTERS = 200;
 /** Of substitutions: far beyond any script, far below a stack overflow. */
@@ -129,6 +159,8 @@ interface HereDocument {
 class ScriptReader implements Script {
   readonly parts: Part[] = [];
   readonly variables = new Map<string, ScriptVariable>();
+  readonly bashSyntax = new Set<string>();
+  echoesText = false;
   readonly #text: string;
   readonly #isFilled: (name: string) => boolean;
   #at = 0;
@@ -168,19 +200,47 @@ class ScriptReader implements Script {
       if (word !== '' && this.#redirection === null && !isDescriptor) this.#words.push(word.replace(/["'\\]/g, ''));
       if (word !== '') this.#redirection = null;
       if (next === closer && (next === '`' || parentheses + cases <= 0)) break;
+      this.#noteBash(BASH_OPERATOR);
       if (this.#take('((')) this.#arithmetic('(', ')', 2);
       else if (!this.#redirectionOperator() && !this.#hereOperator()) {
         this.#copy(1);
         if (next === '(' || next === ')') parentheses = Math.max(0, parentheses + (next === '(' ? 1 : -1));
-        if (/[\n;&|()]/.test(next)) this.#words = [];
+        if (/[\n;&|()]/.test(next)) this.#endCommand();
         if (next === '\n') for (const document of this.#hereDocuments.splice(0)) this.#hereBody(document);
       }
       this.#wordAt = this.#at;
     }
     const isOpen = this.#wordAt === this.#at && this.#name !== undefined && !CLOSER.test(this.#name);
+    if (this.#at >= this.#text.length && this.#redirection === null) this.#words.push(this.#text.slice(this.#wordAt));
+    this.#endCommand();
     this.#copy(1);
     [this.#words, this.#wordAt, this.#redirection] = outer;
     return isOpen;
+  }
+
+  #endCommand(): void {
+    const name = this.#name;
+    const syntax = bashCommand(this.#words, name);
+    if (syntax !== null) this.bashSyntax.add(syntax);
+    if (name === 'echo') this.echoesText ||= !ECHO_ESCAPE.test(this.#text);
+    this.#words = [];
+  }
+
+  #noteBash(pattern: RegExp): void {
+    const [syntax, variable] = this.#match(pattern) ?? [];
+    // A script may have a variable of its own with such a name.
+    if (syntax !== undefined && (variable === undefined || !this.#text.includes(`${variable}=`)))
+      this.bashSyntax.add(syntax);
+  }
+
+  /** bash expands braces before variables, so a value cannot be a bound of a range. */
+  #noteBraces(): void {
+    const braces = this.#match(PLACEHOLDER) === null ? this.#match(BASH_BRACES) : null;
+    if (braces === null) return;
+    this.bashSyntax.add(braces[0]);
+    const name = placeholdersIn(braces.groups?.['range'] ?? '').find((each) => isOfData(each) && this.#isFilled(each));
+    if (name === undefined) return;
+    throw new PolarisError('BAD_METADATA', `metadata.command has {${name}} as a bound of ${braces[0]}; use $(seq …)`);
   }
 
   /** Of the present command; undefined before it is complete. */
@@ -190,9 +250,14 @@ class ScriptReader implements Script {
 
   #wordPart(): void {
     if (this.#take("'")) this.#quoted("'", 'single');
-    else if (this.#take("$'")) this.#quoted("'", 'dollarSingle');
-    else if (this.#take('"')) this.#quoted('"', 'double');
-    else this.#step('bare');
+    else if (this.#take("$'")) {
+      this.bashSyntax.add("$'");
+      this.#quoted("'", 'dollarSingle');
+    } else if (this.#take('"')) this.#quoted('"', 'double');
+    else {
+      if (this.#text[this.#at] === '{') this.#noteBraces();
+      this.#step('bare');
+    }
   }
 
   #quoted(closer: string, quoting: Quoting): void {
@@ -206,6 +271,8 @@ class ScriptReader implements Script {
     if (!isLiteral && this.#text[this.#at] === '\\') return this.#copy(2);
     if (isLiteral || quoting === 'dollarSingle') return this.#copy(1);
     if (++this.#nesting > NESTING_MAX) throw new PolarisError('BAD_METADATA', 'metadata.command is nested too deeply');
+    if (quoting === 'arithmetic') this.#noteBash(BASH_ARITHMETIC);
+    if (this.#text[this.#at] === '$') for (const pattern of [BASH_EXPANSION, BASH_VARIABLE]) this.#noteBash(pattern);
     if (this.#take('$((')) this.#arithmetic('(', ')', 2);
     else if (this.#take('$[')) this.#arithmetic('[', ']', 1);
     else if (this.#take('$(')) this.commands(')');
@@ -276,6 +343,7 @@ class ScriptReader implements Script {
   #placeholder(quoting: Quoting): boolean {
     const [written, escaped, name = ''] = this.#match(PLACEHOLDER) ?? [];
     if (written === undefined || (escaped === undefined && !this.#isFilled(name))) return false;
+    if (escaped === `{${NUMBER}}` && !this.#isFilled(NUMBER)) return false;
     const isData = escaped === undefined && isOfData(name);
     // A quoted `${end}` is for the language of another program.
     if (!isData && escaped === undefined && this.#text[this.#at - 1] === '$') return false;
@@ -292,7 +360,9 @@ class ScriptReader implements Script {
     const before = this.#text.slice(Math.max(0, this.#at - CONTEXT_CHARACTERS), this.#at);
     const after = this.#text.slice(this.#at + `{${name}}`.length).slice(0, CONTEXT_CHARACTERS);
     const isOperand = this.#name === 'let' || BEFORE_INTEGER.test(before) || AFTER_INTEGER.test(after);
-    known.needsInteger ||= quoting === 'arithmetic' || isOperand;
+    const isSubscript = this.#name === undefined && quoting === 'bare' && AFTER_SUBSCRIPT.test(after);
+    const isDeclared = /^(?:declare|typeset|local) -\w*i/.test(this.#words.join(' '));
+    known.needsInteger ||= quoting === 'arithmetic' || isOperand || isSubscript || isDeclared;
     const [opening, closing] = QUOTES[quoting];
     return `${opening}\${${known.variable}}${closing}`;
   }

@@ -4,14 +4,17 @@
  * Invariants: a value never changes the number of words · a value is never searched for placeholders.
  */
 import { posix } from 'node:path';
-import { columnOf, isOfData, isOfPoint, PLACEHOLDER_SOURCE } from '../../api/program-placeholders.ts';
+import { columnOf, isOfData, isOfPoint, NUMBER, PLACEHOLDER_SOURCE } from '../../api/program-placeholders.ts';
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { NonRetryableError } from '../../base/non-retryable.ts';
+import { shellFor } from './bash-syntax.ts';
 import {
   assignment,
+  bashSyntaxOf,
   findScript,
   type Part,
+  PLAIN_ECHO,
   readScript,
   type Script,
   shellCommand,
@@ -27,8 +30,8 @@ export interface TextRow {
   text(column: number): string;
 }
 
-/** Which placeholders a job has: the first four in a job with neither `perPoint` nor `stdout`, those of a task, or all. */
-export type Placeholders = 'first' | 'task' | 'point';
+/** Which placeholders a job has: the first four without `perPoint` and `stdout`, those of a task, those of a point, or also `{#}`. */
+export type Placeholders = 'first' | 'task' | 'point' | 'numbered';
 
 const FIRST = /\{(job|start|end|epoch)\}/g;
 /** In `${end}` the braces belong to the shell. */
@@ -44,7 +47,8 @@ export class CommandTemplate {
 
   /** @throws PolarisError BAD_METADATA */
   constructor(command: readonly string[], isScript: boolean, placeholders: Placeholders) {
-    const words = isScript ? shellCommand(command) : command;
+    const given = isScript ? shellCommand(command) : command;
+    const words = given[0] === 'sh' ? [...shellFor(bashSyntaxOf(given, false)), ...given.slice(1)] : given;
     const script = findScript(words);
     this.#words = words.map((word, index): Script => {
       const plain = { parts: partsOf(word, placeholders), variables: new Map() };
@@ -52,7 +56,10 @@ export class CommandTemplate {
       // In `sh -c {}` the values are scripts on purpose.
       const isValue = !isScript && plain.parts.length === 1 && typeof plain.parts[0] === 'object';
       if (index !== script?.index || isValue) return plain;
-      if (script.isPosix) return readScript(word, (name) => placeholders === 'point' || !isOfPoint(name));
+      if (script.isPosix) {
+        const { parts, variables, echoesText = false } = readScript(word, (name) => isFilled(name, placeholders));
+        return { parts, variables, echoesText: echoesText && words[0] === 'sh' };
+      }
       const name = namesIn(plain.parts).find(isOfData);
       if (name !== undefined) throw unsafePlace(name, 'in a script for a shell that does not quote as sh does');
       return plain;
@@ -66,16 +73,18 @@ export class CommandTemplate {
 
   /** @throws NonRetryableError when a value does not fit its place; errors of `values` */
   fill(values: Values): readonly string[] {
-    return this.#words.map(({ parts, variables }) => {
+    return this.#words.map(({ parts, variables, echoesText = false }) => {
       let assignments = '';
+      let hasBackslash = false;
       for (const [name, { variable, needsInteger }] of variables) {
         const value = values(name);
         if (needsInteger && !/^[-+]?\d+$/.test(value)) {
           throw new NonRetryableError(`the script calculates with {${name}}, but ${quoted(value)} is not an integer`);
         }
         assignments += assignment(variable, value);
+        hasBackslash ||= value.includes('\\');
       }
-      return assignments + fillParts(parts, values);
+      return (echoesText && hasBackslash ? PLAIN_ECHO : '') + assignments + fillParts(parts, values);
     });
   }
 }
@@ -86,11 +95,18 @@ export function partsOf(text: string, placeholders: Placeholders): readonly Part
   const parts: Part[] = [];
   let done = 0;
   for (const { 0: written, 1: escaped, 2: name = '', index } of text.matchAll(PLACEHOLDER)) {
-    if (escaped === undefined && placeholders === 'task' && isOfPoint(name)) continue;
+    if (
+      escaped === undefined ? !isFilled(name, placeholders) : escaped === `{${NUMBER}}` && placeholders !== 'numbered'
+    )
+      continue;
     parts.push(text.slice(done, index), escaped ?? { name });
     done = index + written.length;
   }
   return [...parts, text.slice(done)].filter((part) => part !== '');
+}
+
+function isFilled(name: string, placeholders: Placeholders): boolean {
+  return name === NUMBER ? placeholders === 'numbered' : placeholders !== 'task' || !isOfPoint(name);
 }
 
 function split(text: string, pattern: RegExp): readonly Part[] {
@@ -131,6 +147,11 @@ export function dataText(name: string, point: number, row: TextRow | null): stri
   if (value.includes('\0')) {
     throw new NonRetryableError(`{${name}} is ${quoted(value)}, and no argument can have a NUL character`);
   }
+  return pathPart(name, value);
+}
+
+/** Returns the part of a path that `.`, `/`, `/.` or `//` names, and the whole value for any other name. */
+export function pathPart(name: string, value: string): string {
   const withoutExtension = (path: string): string => path.replace(/\.[^/.]*$/, '');
   const file = value.slice(value.lastIndexOf('/') + 1);
   switch (name) {

@@ -4,8 +4,19 @@
 import { columnOf, placeholdersIn } from '../../../api/program-placeholders.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import { SINCE } from '../../../base/protocol.ts';
+import { bashSyntaxOf } from '../../../jobhost/process/program-shell.ts';
 import { arrowFileOf } from '../../../query/query-tables.ts';
-import { hasSecret, newFields, type Rules } from './rules.ts';
+import type { JsonObject } from '../../request/request-schema.ts';
+import { type Feature, hasSecret, newFields, type Rules } from './rules.ts';
+
+/** This version brought `tag`, `numberedFrom`, and scripts that bash runs. */
+const SINCE_SHELL = 8;
+
+/** An older worker would run the script with `sh`. */
+function bashFeatures({ command = [], shell }: JsonObject): readonly Feature[] {
+  const [syntax] = bashSyntaxOf([command].flat().map(String), shell === true);
+  return syntax === undefined ? [] : [{ what: `a script with ${syntax} (without bash -c)`, since: SINCE_SHELL }];
+}
 
 export const EXEC: Rules = {
   provesFields: true,
@@ -13,6 +24,8 @@ export const EXEC: Rules = {
   features: (metadata) => [
     ...newFields(metadata, ['shell', 'stdin'], SINCE.execFields),
     ...newFields(metadata, ['perPoint', 'stdout'], SINCE.programResults),
+    ...newFields(metadata, ['tag', 'numberedFrom'], SINCE_SHELL),
+    ...bashFeatures(metadata),
     ...(hasSecret(metadata['env']) ? [{ what: 'a secret in metadata.env', since: SINCE.secrets }] : []),
   ],
 
@@ -27,7 +40,7 @@ export const EXEC: Rules = {
         `{${column}} needs one program per row: set perPoint=true; for the text itself, set perPoint=false and write {{${column}}}`,
       );
     }
-    if (perPoint === undefined && stdout === undefined) return;
+    if (perPoint === undefined && stdout === undefined && metadata['tag'] === undefined) return;
     (await import('../../../jobhost/process/program-command.ts')).metadataOf(spec);
   },
 
