@@ -177,3 +177,13 @@ test('without perPoint, {} stays as it is', () => {
   expect(filled({})).toEqual(['find', '{}', '{{}}', '{slot}', '1']);
   expect(filled({ stdout: 'bytes' })).toEqual(['find', '{}', '{}', '1', '1']);
 });
+
+test('echo prints the backslashes of a value', () => {
+  expect(printed(['sh', '-c', 'echo -n {}; echo "" {} | cat'], String.raw`C:\new\c`)).toBe('C:\\new\\c C:\\new\\c\n');
+});
+
+test('a script with syntax of bash means what it means in bash, and its values stay text', () => {
+  expect(printed(['sh', '-c', 'false &> /dev/null || printf %s {}{1,2}'], HOSTILE)).toBe(`${HOSTILE}1${HOSTILE}2`);
+  for (const script of ['a[{}]=1', 'a=([{}]=1)', 'declare -i n={}'])
+    expect(() => printed(['sh', '-c', script], 'b[$(echo x)]')).toThrow('is not an integer');
+});

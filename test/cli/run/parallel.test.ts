@@ -1,0 +1,200 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are variables of the shell
+/**
+ * The command lines of a user of GNU parallel, from the words that are typed to the programs that a worker would start.
+ */
+import { Readable } from 'node:stream';
+import { expect, test } from 'vitest';
+import { COMMANDS } from '../../../src/cli/commands.ts';
+import { parseCall } from '../../../src/cli/parser.ts';
+import { findRun } from '../../../src/cli/run/find-run.ts';
+import { keyOf } from '../../../src/cli/run/identity.ts';
+import type { Place } from '../../../src/cli/run/place.ts';
+import { workOf } from '../../../src/cli/run/work.ts';
+import { type CliIo, processIo } from '../../../src/cli/terminal/io.ts';
+import type { SubmitRequest } from '../../../src/client/polaris-client.ts';
+import { EXEC } from '../../../src/http/jobs/bundled/exec.ts';
+import { pointCommandOf } from '../../../src/jobhost/process/program-command.ts';
+import { bashSyntaxIn } from '../../../src/jobhost/process/program-shell.ts';
+import { taggedLines } from '../../../src/jobhost/process/tagged-lines.ts';
+import type { TaskOrder } from '../../../src/wire/messages.ts';
+import { FakeClient, jobOf, run } from '../fake-io.ts';
+
+const wordsOf = (line: string): string[] =>
+  Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word);
+const piped = (text: string) => Readable.from([Buffer.from(text)]);
+
+async function read(line: string, stdin = 'a\nb\n') {
+  const stderr: string[] = [];
+  const io: CliIo = {
+    ...processIo(),
+    environment: {},
+    stdin: () => piped(stdin),
+    isStdinTerminal: () => false,
+    stderr: { write: (text: string) => stderr.push(text) > 0 } as CliIo['stderr'],
+  };
+  const call = await parseCall(COMMANDS, io, ['run', ...wordsOf(line)]);
+  return { io, stderr, work: await workOf(io, call?.args ?? {}, null) };
+}
+
+/** Returns each program as its tag and its words, with `|` between the words. */
+async function programs(line: string, stdin?: string): Promise<string[]> {
+  const { request, input } = (await read(line, stdin)).work;
+  const rows = await input?.read(async (batches) => {
+    const all = [];
+    for await (const batch of batches) {
+      const columns = batch.schema.fields.map(({ name }) => name);
+      for (let at = 0; at < batch.numRows; at++)
+        all.push({ columns, text: (column: number) => String(batch.getChildAt(column)?.get(at)) });
+    }
+    return all;
+  });
+  await input?.dispose();
+  const order = { name: 'exec', job: 'j', epoch: 1, metadata: JSON.stringify(request.metadata) } as TaskOrder;
+  return (rows ?? [null, null]).map((row, at) => {
+    const { program, args, tag = '' } = pointCommandOf(order, 0, Number(request.start ?? 0) + at, row);
+    return tag + [program, ...args].join('|');
+  });
+}
+
+test.each<[string, string[]]>([
+  ["-- p ::: 007 '' '{1} $x'", ['p|007', 'p|', 'p|{1} $x']],
+  ['-- p ::: a b ::: 1.10 2', ['p|a|1.10', 'p|a|2', 'p|b|1.10', 'p|b|2']],
+  ['-- p {2}-{1/.} {-1} {/} ::: d/a.c ::: e/f', ['p|e/f-a|e/f|a.c|f']],
+  ['-- p {1.} {{1}} {{}} ${1} {2} ::: a.c', ['p|a|{1}|{}|${1}|{2}']],
+  ['-- p ::: a b :::+ 1 2 ::: x y', ['p|a|1|x', 'p|a|1|y', 'p|b|2|x', 'p|b|2|y']],
+  ['-- p {2} {1} ::: x :::: -', ['p|a|x', 'p|b|x']],
+  ['-- p ::: a :::', []],
+  ['-- p {1} {}', ['p|{1}|a', 'p|{1}|b']],
+  ['-- p {#} {{#}}', ['p|1|{#}', 'p|2|{#}']],
+  ['--start 5 --end 7 -- p {#} {}', ['p|1|5', 'p|2|6']],
+  ['--tag -- p {1/} ::: d/a ::: 1', ['d/a 1\tp|a']],
+  ['--tag --type csv -- p {#}', ['b\tp|1']],
+  ['tag={2} -- p {1} ::: a ::: b', ['b\tp|a']],
+  ['--input - -- p ::: x', ['p|:::|x|a', 'p|:::|x|b']],
+  ['-- p ::: {}', ['p|:::|a', 'p|:::|b']],
+  ['-- parallel p {#} {} ::: x', ['parallel|p|{#}|a|:::|x', 'parallel|p|{#}|b|:::|x']],
+  ["-- 'p -9' ::: a", [`sh|-c|polaris_1='a'; p -9 "\${polaris_1}"`]],
+  ["-- 'p {} &> log' ::: a", [`bash|--norc|-c|polaris_1='a'; p "\${polaris_1}" &> log`]],
+])('polaris run %s', async (line, expected) => {
+  expect(await programs(line, line.includes('csv') ? 'name\nb\n' : undefined)).toEqual(expected);
+});
+
+test.each([
+  ['-- p ::: a b :::+ 1', 'they have 1 and 2 values'],
+  ['-- ::: a', 'needs a program before it'],
+  [`-- p${' ::: 0 1 2 3 4 5 6 7 8 9'.repeat(8)}`, 'more than 10,000,000 combinations'],
+  ['--reuse -- p {#} {}', 'cannot be combined with {#}'],
+  ["-- 'for i in {1..{}}; do p; done'", 'use $(seq …)'],
+])('polaris run %s is refused', (line, error) => expect(read(line)).rejects.toThrow(error));
+
+test.each([
+  ...['{%}', '{1}', '{2/.}', '{= s/a// =}', '{..}', '{+.}', '{name}'].map((word) => [
+    `p {} '${word}'`,
+    `${word} is no`,
+  ]),
+  ['p {3} ::: a ::: b', '{3} is no placeholder'],
+  ['p {} > out', '> is passed to p as an argument'],
+  ["timeout 5 sh -c 'p {} &> log'", 'sh may misread &>'],
+  ...["awk '{print}' {}", "grep '[0-9]{3}' {}", "'p ${1} ${x%.c} {}'", 'p {{1}} ::: a', "cut -d '|' {}"].map((line) => [
+    line,
+    '',
+  ]),
+])('the warning for %s is "%s"', async (line = '', warning = '') => {
+  const stderr = (await read(`-- ${line}`)).stderr.join('');
+  if (warning === '') expect(stderr).toBe('');
+  else expect(stderr).toContain(warning);
+});
+
+test('a run that passed {#} on as text is continued that way', async () => {
+  const { io, work, stderr } = await read('-- p {#}');
+  const metadata = { stdout: 'bytes', perPoint: true, command: ['p', '{#}', '{}'] };
+  const key = keyOf({ name: 'exec', metadata }, work.content);
+  const runs = { has: async (known: string) => known === key, isRemoved: () => false };
+  expect(await findRun(io, { runs, scope: null } as unknown as Place, work)).toMatchObject({
+    key,
+    request: { metadata },
+  });
+  expect(stderr.join('')).toContain('add --again');
+});
+
+test.each([
+  ['run -k --retries 3 -- p', 'For --retries of GNU parallel: write --option maxAttempts=N'],
+  ['run -n1 -- p', 'For -n of GNU parallel'],
+  ['run --timeout 10 -- p', 'taskTimeoutMs'],
+  ['run gzip -v ::: a', 'Put -- before the program'],
+  ['job submit --halt=now,fail=1 -- p', 'tolerate=N'],
+  ['job submit --reuse -- p', '--reuse is for polaris run'],
+])('the error of polaris %s names the equivalent', async (line, advice) => {
+  expect(await run(wordsOf(line))).toMatchObject({ exit: 2, stderr: expect.stringContaining(advice) });
+});
+
+async function submitted(line: string): Promise<SubmitRequest | undefined> {
+  const requests: SubmitRequest[] = [];
+  const client = Object.assign(new FakeClient(), {
+    datasets: { put: async () => ({ version: 1 }), drop: async () => {} },
+    submit: async (request: SubmitRequest) => requests.push(request) && jobOf(),
+  });
+  await run(['job', 'submit', ...wordsOf(line)], { client, stdin: piped('a\nb\n') });
+  return requests[0];
+}
+
+test.each([
+  '-- p',
+  '-0 -- p {#}',
+  'exec -- p {}',
+  'exec --input - -- p {.}',
+  "exec --start 0 --end 2 -- 'p {start} | q'",
+  '--tag -- p {2} ::: a ::: b',
+])('job submit %s makes the job of polaris run', async (line) => {
+  expect((await submitted(line))?.metadata).toEqual((await read(line)).work.request.metadata);
+});
+
+test.each(['--start 0 --end 2 -- find . -exec p {} +', '--input - -- curl -d {} h/{start}'])(
+  'job submit exec %s passes the braces on as earlier releases did',
+  async (line) => {
+    expect((await submitted(`exec ${line}`))?.metadata).toEqual({ command: line.split(' -- ')[1]?.split(' ') });
+  },
+);
+
+test.each([
+  ...[
+    'p &> log',
+    'p &>> log',
+    'p >& log',
+    'p |& q',
+    'p <<< a',
+    'diff <(p) a',
+    '[[ -f a ]] && p',
+    '((n > 1))',
+    'a=(1 2)',
+  ],
+  ...['cp a{,.bak}', 'p {}.{a,b}', 'p {1..3}', "p $'\\t'", 'p "${a/b/c}"', 'p ${a:1}', 'p ${a^^}', 'p $((2**3))'],
+  ...['p $RANDOM', 'source a', 'p; echo -e a', 'set -euo pipefail; p', '[ a == b ]', 'a+=b', 'p $(echo -e)', 'let a'],
+])('%j needs bash', (script) => {
+  expect(bashSyntaxIn(script)).not.toEqual([]);
+  expect(EXEC.features?.({ command: script, shell: true }).map(({ since }) => since)).toContain(8);
+});
+
+test.each([
+  ...[
+    'p > log 2>&1 & wait',
+    'p >&2',
+    `p '&>' "|&" \\{a,b} # &>`,
+    'p <<E\n&> {a,b}\nE',
+    "awk '{a,b}'",
+    'p {"a":1,"b":2}',
+  ],
+  ...[
+    'p ${a:-1} ${a%/*} ${#} $((1 - 2))',
+    'UID=1; p $UID',
+    'p source -e',
+    'echo -n a',
+    '{ p; }',
+    'case a in b) ;; esac',
+  ],
+])('%j stays with sh', (script) => expect(bashSyntaxIn(script)).toEqual([]));
+
+test('a line that spans two pieces gets one tag', () => {
+  const pieces = ['a\nb', 'c\n', '\nd'].map((text) => Buffer.from(text));
+  expect(Buffer.concat([...taggedLines(pieces, 't\t')]).toString()).toBe('t\ta\nt\tbc\nt\t\nt\td');
+});
