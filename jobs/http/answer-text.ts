@@ -24,7 +24,7 @@ export function answerText({ headers, body }: Pick<Answer, 'headers' | 'body'>, 
 /** Shared, since a new decoder costs more than a small answer. */
 const UTF_8 = new TextDecoder();
 
-const BYTE_ORDER_MARKS = { '\xef\xbb\xbf': 'utf-8', '\xff\xfe': 'utf-16le', '\xfe\xff': 'utf-16be' };
+const BYTE_ORDER_MARKS = Object.entries({ '\xef\xbb\xbf': 'utf-8', '\xff\xfe': 'utf-16le', '\xfe\xff': 'utf-16be' });
 /** HTML has to declare its character set within so many bytes. */
 const HEAD_BYTES = 1_024;
 
@@ -33,7 +33,7 @@ function charsetOf(body: Buffer, type: string): string {
   const head = body.toString('latin1', 0, HEAD_BYTES);
   const declaration = /html/i.test(type) ? /<meta[^>]+charset=["']?([\w-]+)/i : /^<\?xml[^>]+encoding=["']([\w-]+)/;
   return (
-    Object.entries(BYTE_ORDER_MARKS).find(([mark]) => head.startsWith(mark))?.[1] ??
+    BYTE_ORDER_MARKS.find(([mark]) => head.startsWith(mark))?.[1] ??
     /charset="?([^";\s]+)/i.exec(type)?.[1] ??
     // What can be read as ASCII is not UTF-16, whatever it says.
     declaration.exec(head)?.[1]?.replace(/^utf-16.*/i, 'utf-8') ??

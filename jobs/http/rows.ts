@@ -11,6 +11,8 @@ import type { InputRow } from './calls.ts';
 export class RowReader {
   readonly #batches: AsyncIterator<RecordBatch>;
   #rows: InputRow[] = [];
+  /** The rows before this one were taken. */
+  #next = 0;
   #isOver = false;
 
   constructor(batches: AsyncIterable<RecordBatch>) {
@@ -19,14 +21,15 @@ export class RowReader {
 
   /** @throws PolarisError BAD_DATA when there are fewer */
   async take(count: number): Promise<readonly InputRow[]> {
-    while (this.#rows.length < count && !this.#isOver) {
+    while (this.#rows.length - this.#next < count && !this.#isOver) {
       const { done, value } = await this.#batches.next();
       if (done === true) this.#isOver = true;
-      else this.#rows = [...this.#rows, ...rowsOf(value)];
+      else [this.#rows, this.#next] = [this.#rows.slice(this.#next).concat(rowsOf(value)), 0];
     }
-    if (this.#rows.length < count)
+    if (this.#rows.length - this.#next < count)
       throw new PolarisError('BAD_DATA', 'the input has fewer rows than the job has points');
-    return this.#rows.splice(0, count);
+    this.#next += count;
+    return this.#rows.slice(this.#next - count, this.#next);
   }
 
   async close(): Promise<void> {

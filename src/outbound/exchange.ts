@@ -106,6 +106,7 @@ class Exchange {
   #reject: (error: Error) => void = () => {};
   #isSent = false;
   #isReset = false;
+  #isSettled = false;
   #response: http.IncomingMessage | null = null;
   readonly #parts: Buffer[] = [];
   #bytes = 0;
@@ -137,7 +138,8 @@ class Exchange {
 
   #listen(isSecure: boolean): void {
     const request = this.#request;
-    request.once('socket', (socket) => {
+    // Each of these events comes at most once, and `once` would cost a wrapper and its removal.
+    request.on('socket', (socket) => {
       const isOpen = !socket.connecting && !('secureConnecting' in socket && socket.secureConnecting === true);
       if (isOpen) this.#isSent = true;
       else
@@ -148,18 +150,18 @@ class Exchange {
     request.on('error', (error) => this.#fail(error));
     // After a 101, and after any answer to CONNECT, Node.js hands the connection over and emits no `response`.
     for (const event of ['upgrade', 'connect']) {
-      request.once(event, (response: http.IncomingMessage, socket: Duplex) => {
+      request.on(event, (response: http.IncomingMessage, socket: Duplex) => {
         this.#response = response;
         socket.destroy();
         this.#end(null);
       });
     }
-    request.once('response', (response) => {
+    request.on('response', (response) => {
       this.#response = response;
       response.on('data', (part: Buffer) => this.#add(part));
-      response.once('end', () => this.#end(null));
-      response.once('error', (error) => this.#end(errorText(error)));
-      response.once('close', () => this.#end('the connection was closed'));
+      response.on('end', () => this.#end(null));
+      response.on('error', (error) => this.#end(errorText(error)));
+      response.on('close', () => this.#end('the connection was closed'));
     });
   }
 
@@ -196,7 +198,7 @@ class Exchange {
 
   #end(broken: string | null): void {
     const response = this.#response;
-    if (response === null) return;
+    if (response === null || this.#isSettled) return;
     this.#settle(() => {
       const { statusCode: status = 0, statusMessage: statusText = '', headers } = response;
       // Node.js gives each byte as a character, which a URL would take for Latin-1 and encode again.
@@ -206,6 +208,7 @@ class Exchange {
   }
 
   #settle(report: () => void): void {
+    this.#isSettled = true;
     for (const timer of this.#timers) clearTimeout(timer);
     if (this.#options.signal) aborts(this.#options.signal).delete(this.#abort);
     report();
