@@ -232,14 +232,15 @@ async function metadataOf(io: CliIo, args: CliArguments, name: string, types: Ty
   return metadata;
 }
 
-/** The words after `--` are the `command`. */
+/** The words after `--` are the `command`. A field `tag` says more than `--tag`, so it is kept. */
 function withCommand(metadata: Assigned, args: CliArguments): Assigned {
   const command = args['--'];
   if (!Array.isArray(command) || command.length === 0) return metadata;
   if (Object.hasOwn(metadata, 'command')) {
     throw new PolarisError('USAGE', 'the command is given twice: in the metadata and after --');
   }
-  return { ...metadata, command: command.map(String) };
+  const { tag } = args;
+  return { ...((tag === true || typeof tag === 'string') && { tag }), ...metadata, command: command.map(String) };
 }
 
 function parseMetadata(given: string): Assigned {

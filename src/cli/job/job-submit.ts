@@ -6,7 +6,6 @@
 import { placeholdersIn } from '../../api/program-placeholders.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
-import { defaultOptions, needsDefaults, withNumbers, withProgramDefaults } from '../run/program-defaults.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -37,8 +36,9 @@ import {
   withStart,
 } from './job-request.ts';
 import { createOutputView } from './output-view.ts';
+import { defaultOptions, needsDefaults, withNumbers, withProgramDefaults } from './program-defaults.ts';
+import { namesType, needsStdin, type ProgramLine, programLineOf, warnOfProgram } from './program-line.ts';
 import { clusterTypes } from './request/known-types.ts';
-import { namesType, needsStdin, type ProgramLine, programLineOf, warnOfProgram } from './request/program-line.ts';
 
 export const jobSubmit: CliCommand = {
   command: 'submit [name] [fields..]',
@@ -87,8 +87,7 @@ export const jobSubmit: CliCommand = {
     const typed = await withStart(io, args, client, await submissionOf(io, args, clusterTypes(client)));
     const isPiped = lists === null && readsStdin(io, typed);
     const fileOption = fileOptionOf(args);
-    if (fileOption !== null && typed.input === undefined && !isPiped)
-      throw new PolarisError('USAGE', `--${fileOption} needs --input FILE, or --input - for stdin`);
+    if (fileOption !== null && typed.input === undefined && !isPiped) throw noInput(fileOption);
     const hasOwnRows = isPiped || lists !== null;
     const request = asProgram(
       io,
@@ -101,9 +100,9 @@ export const jobSubmit: CliCommand = {
       if (!hasOwnRows) return withInput(io, args, client, request, submit);
       const input = await (lists?.read(io) ?? readInput(io, args, '-'));
       // A script that has forgotten its range must not get an empty job.
-      if (isPiped && input.rows === 0)
-        return input.dispose().then(() => Promise.reject(new PolarisError('BAD_RANGE', NO_POINTS)));
-      return withStored(client, input, request, submit);
+      if (!isPiped || input.rows !== 0) return withStored(client, input, request, submit);
+      await input.dispose();
+      throw noInput(fileOption);
     };
     if (args['dry-run'] === true) {
       return withRows((complete) => dryRun(io, client, complete, timeoutMs));
@@ -126,7 +125,14 @@ export const jobSubmit: CliCommand = {
   },
 };
 
-const NO_POINTS = 'stdin is empty, and the job has no other points; give --input FILE, or --start A --end B';
+function noInput(fileOption: string | null): PolarisError {
+  if (fileOption !== null)
+    return new PolarisError('USAGE', `--${fileOption} needs --input FILE, or --input - for stdin`);
+  return new PolarisError(
+    'BAD_RANGE',
+    'start and end are missing, and stdin is empty; give --start A --end B, or --input FILE',
+  );
+}
 
 /** As with `polaris run`, a list may be piped in. A command with `{start}` has rather forgotten its range. */
 function readsStdin(io: CliIo, request: Submission): boolean {
@@ -147,7 +153,7 @@ function asProgram(
   isLineOfRun: boolean,
 ): Submission {
   if (typed.name !== 'exec') return typed;
-  const { command = [], perPoint, stdin, stays } = typed.metadata ?? {};
+  const { command, perPoint, stdin, stays } = typed.metadata ?? {};
   if (isLineOfRun || needsDefaults(typed, hasRows)) {
     const request = withProgramDefaults(withNumbers(typed, hasRows), hasRows, line.lists?.row);
     warnOfProgram(io, line, request);
@@ -155,9 +161,9 @@ function asProgram(
   }
   warnOfProgram(io, line, typed);
   if (perPoint === true) return withNumbers(typed, hasRows);
-  const names = placeholdersIn([command].flat().map(String));
+  const names = placeholdersIn([command ?? []].flat().map(String));
   const isLost = names.every((name) => name !== 'start' && name !== 'end') && (hasRows || names.includes(''));
-  if (isLost && perPoint === undefined && stdin === undefined && stays !== true) {
+  if (isLost && command !== undefined && perPoint === undefined && stdin === undefined && stays !== true) {
     const advice = 'for one program per row or point, leave out the word exec, or set perPoint=true and write {}';
     printWarnings(io, { warnings: [`the program runs once per range, and no argument says which; ${advice}`] });
   }
@@ -174,8 +180,7 @@ function checkCombination(args: CliArguments): void {
   if (isGiven('timeout') && !isGiven('wait') && !isGiven('dry-run')) refuse('--timeout needs --wait');
   const fileOption = fileOptionOf(args);
   const mayPipe = ['start', 'end', 'points', 'every'].every((name) => !isGiven(name));
-  if (fileOption !== null && !isGiven('input') && !mayPipe)
-    refuse(`--${fileOption} needs --input FILE, or --input - for stdin`);
+  if (fileOption !== null && !isGiven('input') && !mayPipe) throw noInput(fileOption);
   if (!isGiven('every')) {
     const lone = ['key', 'time-zone'].find(isGiven);
     if (lone !== undefined) refuse(`--${lone} needs --every CRON`);

@@ -9,13 +9,13 @@ import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { SubmitOptions } from '../../client/polaris-client.ts';
 import type { Submission } from '../job/job-request.ts';
+import { defaultOptions } from '../job/program-defaults.ts';
 import type { CliClient } from '../terminal/io.ts';
 import { countOf, plainText, pointsOf } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { differencesOf, namesOf } from './amendments.ts';
 import { DONE_BEFORE_LABEL, type Earlier } from './earlier.ts';
 import type { Call } from './place.ts';
-import { defaultOptions } from './program-defaults.ts';
 import { withOwnLabels } from './run-labels.ts';
 import { type Compared, chooseReused, compareWith, type Repetition, repetitionBeside } from './shared-rows.ts';
 

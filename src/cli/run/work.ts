@@ -11,8 +11,9 @@ import { UUID_V4 } from '../../state/model/options.ts';
 import { codePathsOf, namesCode, outputLabels } from '../job/job-code.ts';
 import { fileOptionOf, type Input, namesFile, readInput } from '../job/job-input.ts';
 import { type Submission, submissionOf, withStart } from '../job/job-request.ts';
+import { withNumbers, withProgramDefaults } from '../job/program-defaults.ts';
+import { namesType, needsStdin, programLineOf, warnOfProgram } from '../job/program-line.ts';
 import { clusterTypes, localTypes } from '../job/request/known-types.ts';
-import { namesType, needsStdin, programLineOf, warnOfProgram } from '../job/request/program-line.ts';
 import { type CliArguments, settingsOf, textOf } from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import type { CodePaths } from '../terminal/job-explanation.ts';
@@ -23,7 +24,6 @@ import { type Earlier, sourceName } from './earlier.ts';
 import { isOwnPath } from './folder/own-paths.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { keyOf } from './identity.ts';
-import { withNumbers, withProgramDefaults } from './program-defaults.ts';
 import { checkReusable } from './reusable.ts';
 import type { RowFiles } from './row-files.ts';
 

@@ -25,7 +25,7 @@ const OF_PARALLEL: readonly (readonly [flags: RegExp, advice: string])[] = [
   [/^--(tag-?string|ctag)$/, "write --tag, or a field such as tag='{/}'"],
   [
     /^(-[nNLlXm]|--max-(args|lines|replace-args)|--xargs)$/,
-    'write stdin=text --option taskSize=N -- xargs PROGRAM, for N rows per program',
+    "write stdin=text --option taskSize=N -- xargs -d '\\n' PROGRAM, for N rows per program",
   ],
   [
     /^--(pipe|pipe-?part|spreadstdin|block(-size)?)$/,

@@ -3,7 +3,7 @@
  * A command of `polaris run` gets its row once, as an argument, or is refused.
  */
 import { expect, test } from 'vitest';
-import { withProgramDefaults } from '../../../src/cli/run/program-defaults.ts';
+import { withProgramDefaults } from '../../../src/cli/job/program-defaults.ts';
 
 const metadataFor = (...command: string[]) =>
   withProgramDefaults({ name: 'exec', metadata: { command } }, true).metadata;

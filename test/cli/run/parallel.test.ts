@@ -4,6 +4,7 @@
  */
 import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
+import { PROGRAM } from '../../../chaos/cluster.ts';
 import { COMMANDS } from '../../../src/cli/commands.ts';
 import { parseCall } from '../../../src/cli/parser.ts';
 import { findRun } from '../../../src/cli/run/find-run.ts';
@@ -17,7 +18,9 @@ import { pointCommandOf } from '../../../src/jobhost/process/program-command.ts'
 import { bashSyntaxIn } from '../../../src/jobhost/process/program-shell.ts';
 import { taggedLines } from '../../../src/jobhost/process/tagged-lines.ts';
 import type { TaskOrder } from '../../../src/wire/messages.ts';
+import { testDirectory } from '../../support/test-directory.ts';
 import { FakeClient, jobOf, run } from '../fake-io.ts';
+import { Call } from './calls.ts';
 
 const wordsOf = (line: string): string[] =>
   Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word);
@@ -69,7 +72,6 @@ test.each<[string, string[]]>([
   ['--start 5 --end 7 -- p {#} {}', ['p|1|5', 'p|2|6']],
   ['--tag -- p {1/} ::: d/a ::: 1', ['d/a 1\tp|a']],
   ['--tag --type csv -- p {#}', ['b\tp|1']],
-  ['tag={2} -- p {1} ::: a ::: b', ['b\tp|a']],
   ['--input - -- p ::: x', ['p|:::|x|a', 'p|:::|x|b']],
   ['-- p ::: {}', ['p|:::|a', 'p|:::|b']],
   ['-- parallel p {#} {} ::: x', ['parallel|p|{#}|a|:::|x', 'parallel|p|{#}|b|:::|x']],
@@ -197,4 +199,11 @@ test.each([
 test('a line that spans two pieces gets one tag', () => {
   const pieces = ['a\nb', 'c\n', '\nd'].map((text) => Buffer.from(text));
   expect(Buffer.concat([...taggedLines(pieces, 't\t')]).toString()).toBe('t\ta\nt\tbc\nt\t\nt\td');
+});
+
+test('a run tags both outputs, and a failure behind &> fails its row', { tags: 'process' }, async () => {
+  const line = "run tag={#}:{2} -- 'echo {1} >&2; seq {1}; test {1} = 2 &> log' ::: 1 2 ::: x";
+  const { exit, stdout, stderr } = await new Call(testDirectory(), [process.execPath, PROGRAM, ...wordsOf(line)]).ended;
+  expect({ exit, stdout }).toEqual({ exit: 3, stdout: '2:x\t1\n2:x\t2\n' });
+  expect(stderr).toContain('1:x\t1\n');
 });

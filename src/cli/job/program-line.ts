@@ -2,15 +2,15 @@
  * The parts of a command line that `run` and `job submit` read alike: a program without a job type, its lists, `--tag`, and stdin
  * as the input of a job that has no other.
  */
-import { PolarisError } from '../../../base/errors.ts';
-import { isFunction } from '../../../state/model/job-code.ts';
-import { type CliArguments, textOf } from '../../terminal/command.ts';
-import type { CliIo } from '../../terminal/io.ts';
-import { printWarnings } from '../../terminal/warnings.ts';
-import { fileOptionOf } from '../job-input.ts';
-import type { Submission } from '../job-request.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { isFunction } from '../../state/model/job-code.ts';
+import { type CliArguments, textOf } from '../terminal/command.ts';
+import type { CliIo } from '../terminal/io.ts';
+import { printWarnings } from '../terminal/warnings.ts';
 import type { ArgumentLists } from './argument-lists.ts';
-import { LIST_MARK, startsParallel, warningsFor } from './program-words.ts';
+import { fileOptionOf } from './job-input.ts';
+import type { Submission } from './job-request.ts';
+import { LIST_MARK, startsParallel, warningsFor } from './request/program-words.ts';
 
 export interface ProgramLine {
   readonly args: CliArguments;
@@ -40,8 +40,7 @@ export async function programLineOf(io: CliIo, given: CliArguments): Promise<Pro
   }
   const lists = await listsOf(io, named);
   const args = lists?.args ?? named;
-  if (given['tag'] !== true || fields.some((field) => field.startsWith('tag='))) return { args, lists };
-  return { args: { ...args, fields: [...wordsOf(args, 'fields'), `tag=${lists?.row.join(' ') ?? true}`] }, lists };
+  return { args: lists !== null && args['tag'] === true ? { ...args, tag: lists.row.join(' ') } : args, lists };
 }
 
 async function listsOf(io: CliIo, args: CliArguments): Promise<ArgumentLists | null> {

@@ -6,8 +6,8 @@ import { PolarisError } from '../../base/errors.ts';
 import type { SubmitOptions, SubmitRequest } from '../../client/polaris-client.ts';
 import { findScript, takesArgument } from '../../jobhost/process/program-shell.ts';
 import { CommandTemplate } from '../../jobhost/process/program-template.ts';
-import type { Submission } from '../job/job-request.ts';
-import { startsParallel } from '../job/request/program-words.ts';
+import type { Submission } from './job-request.ts';
+import { startsParallel } from './request/program-words.ts';
 
 /** One word that no program is called, such as `grep x {} | wc -l`. */
 const SCRIPT = /^(?=.*\s).*[{|&;<>$]/s;

@@ -4,15 +4,15 @@
  *
  * Invariant: a value reaches its program as it was typed.
  */
-import { PolarisError } from '../../../base/errors.ts';
-import type { ByteSource } from '../../../data/arrow/sources.ts';
-import { pathPart } from '../../../jobhost/process/program-template.ts';
-import { type CliArguments, STDOUT_FILE } from '../../terminal/command.ts';
-import { openSource } from '../../terminal/file-source.ts';
-import type { CliIo } from '../../terminal/io.ts';
-import { countOf } from '../../terminal/render.ts';
-import { type Input, readInput } from '../job-input.ts';
-import { LIST_MARK } from './program-words.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { ByteSource } from '../../data/arrow/sources.ts';
+import { pathPart } from '../../jobhost/process/program-template.ts';
+import { type CliArguments, STDOUT_FILE } from '../terminal/command.ts';
+import { openSource } from '../terminal/file-source.ts';
+import type { CliIo } from '../terminal/io.ts';
+import { countOf } from '../terminal/render.ts';
+import { type Input, readInput } from './job-input.ts';
+import { LIST_MARK } from './request/program-words.ts';
 
 /** A few short lists multiply to more rows than a disk holds. Ten million programs take hours. */
 export const COMBINATIONS_MAX = 10_000_000;
@@ -148,7 +148,7 @@ function listsIn(words: readonly string[]): readonly List[] {
 }
 
 async function linesOf(io: CliIo, file: string): Promise<readonly string[]> {
-  const { readValues } = await import('./lines.ts');
+  const { readValues } = await import('./request/lines.ts');
   const { source } = openSource(io, file === '-' ? STDOUT_FILE : file);
   const lines: string[] = [];
   try {
