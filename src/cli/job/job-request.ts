@@ -179,7 +179,8 @@ async function typeOf(
 ): Promise<Packed<Pick<JobRequest, 'name' | 'metadata'>> & { readonly options: Assigned }> {
   const options = optionsOf(args);
   const [name, paths] = [positionalOf(args, 'name'), codePathsOf(args)];
-  const fieldsBy = async (source: TypeSource) => withCommand(await metadataOf(io, args, name, source), args);
+  const fieldsBy = async (source: TypeSource) =>
+    withTag(withCommand(await metadataOf(io, args, name, source), args), args);
   if (name === 'sql' && paths?.entry === undefined) {
     const metadata = await fieldsBy(types);
     const code = await packForSql(paths, metadata);
@@ -232,15 +233,19 @@ async function metadataOf(io: CliIo, args: CliArguments, name: string, types: Ty
   return metadata;
 }
 
-/** The words after `--` are the `command`. A field `tag` says more than `--tag`, so it is kept. */
+/** The words after `--` are the `command`. */
 function withCommand(metadata: Assigned, args: CliArguments): Assigned {
   const command = args['--'];
   if (!Array.isArray(command) || command.length === 0) return metadata;
   if (Object.hasOwn(metadata, 'command')) {
     throw new PolarisError('USAGE', 'the command is given twice: in the metadata and after --');
   }
-  const { tag } = args;
-  return { ...((tag === true || typeof tag === 'string') && { tag }), ...metadata, command: command.map(String) };
+  return { ...metadata, command: command.map(String) };
+}
+
+/** A field `tag` says more than `--tag`, so it is kept. Beside lists, the option has become their placeholders. */
+function withTag(metadata: Assigned, { tag }: CliArguments): Assigned {
+  return tag === true || typeof tag === 'string' ? { tag, ...metadata } : metadata;
 }
 
 function parseMetadata(given: string): Assigned {
