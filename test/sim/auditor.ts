@@ -339,7 +339,8 @@ export class Auditor {
     this.calls.granted(epoch, view);
     if (lease.width > 1) this.#trace.count('task granted with a width');
     const list = this.#leasesOfJob.get(job) ?? [];
-    const overlaps = ({ start, end }: Range): boolean => start < lease.end && lease.start < end;
+    // A lease that only waits for overtaken points has none behind its cursor.
+    const overlaps = ({ start, end }: Range): boolean => Math.max(start, lease.start) < Math.min(end, lease.end);
     const other = list.find(
       ({ endedAt, cursor, end, overtaken }) =>
         endedAt === null && [{ start: cursor, end }, ...overtaken.ranges].some(overlaps),
