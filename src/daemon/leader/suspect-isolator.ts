@@ -46,7 +46,7 @@ export class SuspectIsolator {
   admits(worker: WorkerView, job: JobView): boolean {
     const { table, inFlightOf, isBehind } = this.#options;
     if (runsSuspects(table, worker)) return false;
-    const reservedFor = this.#reserved.get(worker.id);
+    const reservedFor = this.#reservationOf(worker.id);
     if (reservedFor !== undefined && reservedFor !== job.spec.id) return false;
     if (job.suspectPoints === 0 || worker.leaseCount + inFlightOf(worker.id) === 0) return true;
     const { maxConcurrency, parallel, pointsPerSecond, rate, limits } = job.controls;
@@ -87,6 +87,12 @@ export class SuspectIsolator {
       this.#reserved.delete(former);
       freed(former);
     }
+  }
+
+  /** A reservation ends with the grant of the last suspects, which may go to another worker, and not only at the next tick. */
+  #reservationOf(worker: NodeId): JobId | undefined {
+    const job = this.#reserved.get(worker);
+    return job !== undefined && (this.#options.table.job(job)?.suspectPoints ?? 0) > 0 ? job : undefined;
   }
 
   #mayBeGranted(job: JobView): boolean {
