@@ -121,7 +121,7 @@ export function runSeed(seed: number, options: RunOptions = {}): RunResult {
 }
 
 function play(world: World, plan: SeedPlan, options: RunOptions): void {
-  const { bugs, livenessMs = LIVENESS_MS_MAX, startChance, floodChance = FLOOD_CHANCE } = options;
+  const { bugs, livenessMs = LIVENESS_MS_MAX + copyingMs(plan), startChance, floodChance = FLOOD_CHANCE } = options;
   for (const { spec, model } of plan.jobs) world.models.set(spec.id, model);
   const codeClient = plan.sendsCode === true ? new CodeClient(world, createPrng(plan.seed ^ 0xc0d2)) : null;
   codeClient?.start();
@@ -205,6 +205,13 @@ function play(world: World, plan: SeedPlan, options: RunOptions): void {
   namespaceClient.stop();
   annotationClient.stop();
   settle(world, { operator, namespaceClient, datasetClient, streamClient, keyedClient, livenessMs });
+}
+
+/** Every other block of points is an output of less than a KiB, and on a slow link their copies take longer than the work. */
+function copyingMs({ jobs, link }: SeedPlan): number {
+  const outputsOf = ({ spec, model: { data } }: SeedPlan['jobs'][number]) =>
+    data === undefined ? 0 : (spec.end - spec.start) / (2 * data.blockPoints);
+  return link.bulkMsPerKib * jobs.reduce((sum, job) => sum + outputsOf(job), 0);
 }
 
 /** With a PRNG of its own, so that other random numbers of the seed do not change. */
