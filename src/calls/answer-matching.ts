@@ -9,6 +9,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isRow } from '../data/rows/plain-rows.ts';
+import { Spelled } from '../data/rows/spelled-cell.ts';
 import { type Json, type JsonObject, keysOf, propertyOf } from '../data/text/json-parser.ts';
 import { follow, ITSELF } from '../data/text/json-paths.ts';
 
@@ -128,6 +129,7 @@ function keyOf(value: unknown): Key {
   // A number beyond 2^53 may have been rounded to the id of another row.
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER ? String(value) : null;
   if (value instanceof Date) return value.toJSON();
+  if (value instanceof Spelled) return keyOf(value.toJSON());
   return value instanceof Uint8Array ? `0x${Buffer.from(value).toString('hex')}` : null;
 }
 

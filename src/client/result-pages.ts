@@ -8,7 +8,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RecordBatch } from 'apache-arrow';
 import type { RangeJson } from '../api/jobs.ts';
-import { MEDIA_TYPES } from '../api/media-types.ts';
+import { type FormatName, MEDIA_TYPES } from '../api/media-types.ts';
 import { type ErrorCode, PolarisError } from '../base/errors.ts';
 import { CLIENT_LOAD_TRIES_MAX } from '../base/limits.ts';
 import type { JobState } from '../state/model/job-types.ts';
@@ -21,6 +21,8 @@ export interface ResultFollowOptions {
   readonly range?: RangeJson;
   /** Begin each row with the columns of the input row that it was made of. */
   readonly withInput?: boolean;
+  /** The format in which the rows will be written. For CSV and JSON lines, a value whose type would lose its spelling is text. */
+  readonly shownAs?: FormatName;
   /** Of a job with partitions: begin each row with the columns `partition` and `row`. */
   readonly numbered?: boolean;
   /** Also yield an empty batch whenever it waits for further rows, so that a writer can flush; false by default. */
@@ -57,7 +59,7 @@ const REPEATED: readonly ErrorCode[] = ['TRANSFER_BROKEN', 'BLOB_MISSING'];
 export async function* followPages(
   retries: Retries,
   path: string,
-  { range, withInput = false, beats = false, stop, signal }: ResultFollowOptions,
+  { range, withInput = false, beats = false, shownAs, stop, signal }: ResultFollowOptions,
 ): AsyncGenerator<RecordBatch, FollowEnd | null, void> {
   let from: string | undefined;
   /** Rows from `from` on that were yielded. */
@@ -74,7 +76,10 @@ export async function* followPages(
       rest: flag(rest),
     });
     try {
-      const page = await requestPage(retries, `${path}/page${query}`, { signal, stop: rest ? undefined : stop });
+      const page = await requestPage(retries, `${path}/page${query}`, arrowFor(shownAs), {
+        signal,
+        stop: rest ? undefined : stop,
+      });
       if (page === null) continue;
       if (known > 0 && blob !== undefined && page.state !== null && page.blob !== blob) {
         for await (const _ of page.body) break;
@@ -102,10 +107,16 @@ export async function* followPages(
   }
 }
 
+/** The media type of Arrow for rows that the client writes in another format. Older nodes ignore the parameter. */
+export function arrowFor(format: FormatName | undefined): string {
+  return format === undefined ? MEDIA_TYPES.arrow : `${MEDIA_TYPES.arrow}; shown-as=${format}`;
+}
+
 /** Null if `stop` ends the wait. It does not end the transfer of rows. */
 async function requestPage(
   retries: Retries,
   path: string,
+  accept: string,
   { signal: aborted, stop }: { readonly [name in 'signal' | 'stop']: AbortSignal | undefined },
 ): Promise<(Content & PageHeading) | null> {
   aborted?.throwIfAborted();
@@ -118,7 +129,7 @@ async function requestPage(
   try {
     const page = await retries.run(
       { signal, isLong: true, retriesUnreachable: true, finals: UNSUPPORTED },
-      (node, tryMs) => download(node, tryMs, { path, headers: { accept: MEDIA_TYPES.arrow }, signal }, pageHeading),
+      (node, tryMs) => download(node, tryMs, { path, headers: { accept }, signal }, pageHeading),
     );
     if (page === null) throw new PolarisError('INTERNAL', 'unexpected response 304 for a result');
     return { ...page, body: thenCall(page.body, release) };

@@ -12,7 +12,7 @@ import { errorText, PolarisError } from '../base/errors.ts';
 import { CLIENT_LOAD_TRIES_MAX } from '../base/limits.ts';
 import type { JobState } from '../state/model/job-types.ts';
 import type { ReadOptions } from './datasets.ts';
-import { type FollowEnd, followPages, type ResultFollowOptions } from './result-pages.ts';
+import { arrowFor, type FollowEnd, followPages, type ResultFollowOptions } from './result-pages.ts';
 import { queryText } from './transport/answers.ts';
 import { type Content, download } from './transport/download.ts';
 import type { Call, Retries } from './transport/retries.ts';
@@ -85,7 +85,7 @@ export class Results {
    */
   async get(id: string, options: ResultGetOptions = {}): Promise<ResultContent> {
     const { accept = MEDIA_TYPES.arrow, follow = false, numbered = false, from, range, consistency, signal } = options;
-    if (follow && accept !== MEDIA_TYPES.arrow) return this.#encoded(id, options, accept);
+    if (follow && accept.split(';')[0] !== MEDIA_TYPES.arrow) return this.#encoded(id, options, accept);
     const query = queryText({
       consistency,
       range: rangeText(range),
@@ -237,13 +237,13 @@ export class Results {
   /** Every node sends the same rows in the same order, so after a reconnect the known ones are skipped by count. */
   async *#followedOutputs(
     id: string,
-    { partial: _, beats = false, ...rest }: ResultLoadOptions,
+    { partial: _, beats = false, shownAs, ...rest }: ResultLoadOptions & Pick<ResultFollowOptions, 'shownAs'>,
   ): AsyncGenerator<RecordBatch> {
     const { readArrowStream } = await import('../data/arrow/arrow-stream.ts');
     let yielded = 0;
     for (let tries = 1; ; tries++) {
       try {
-        const { body } = await this.get(id, { ...rest, accept: MEDIA_TYPES.arrow });
+        const { body } = await this.get(id, { ...rest, accept: arrowFor(shownAs) });
         let received = 0;
         for await (const batch of readArrowStream(body, { keepsEmpty: beats })) {
           const known = Math.min(batch.numRows, yielded - received);
@@ -268,7 +268,7 @@ export class Results {
     const { readArrowStream } = await import('../data/arrow/arrow-stream.ts');
     const { name, write, mediaTypes } = formatFor(accept);
     if (write === null) throw new PolarisError('NOT_ACCEPTABLE', `${name} can be read but not written`);
-    const content = await this.get(id, { ...options, accept: MEDIA_TYPES.arrow });
+    const content = await this.get(id, { ...options, accept: arrowFor(name) });
     const body = write(readArrowStream(content.body, { keepsEmpty: true }));
     return { ...content, contentType: mediaTypes[0] ?? accept, body };
   }

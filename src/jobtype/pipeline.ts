@@ -270,7 +270,8 @@ class Run<M> {
     }
     if (gathered.length === 0) return;
     const { batchesOfRows } = await import('../data/rows/row-batches.ts');
-    yield* batchesOfRows(() => gathered);
+    const { typedBatch } = await import('../data/rows/shown-columns.ts');
+    for (const batch of batchesOfRows(() => gathered)) yield typedBatch(batch);
   }
 
   #checkRows({ name, output }: Stage<M>, bytes: number, expected: Schema | null): void {

@@ -27,8 +27,14 @@ import { formatNamed } from '../../src/data/formats.ts';
 import { pairedFor } from '../../src/data/paired-text.ts';
 import { rowReader } from '../../src/data/rows/input-values.ts';
 import { PlainRows } from '../../src/data/rows/plain-rows.ts';
-import { replacedColumn, resultColumns } from '../../src/data/rows/replaced-column.ts';
+import {
+  isDecidedByTypes,
+  ReplacementSurvey,
+  replacedColumn,
+  resultColumns,
+} from '../../src/data/rows/replaced-column.ts';
 import { asOrdinary, batchesOfRows, fitted, withCleared } from '../../src/data/rows/row-batches.ts';
+import { shownAs } from '../../src/data/rows/shown-columns.ts';
 import { storeTable } from '../../src/data/store-table.ts';
 import { readCsv } from '../../src/data/text/csv-reader.ts';
 import { writeCsv } from '../../src/data/text/csv-writer.ts';
@@ -56,7 +62,9 @@ const valuesOf = (batch: RecordBatch): unknown[] => rowsOf(batch).map((row) => r
 
 async function textOf(batch: RecordBatch, format: 'csv' | 'jsonl'): Promise<string> {
   const write = format === 'csv' ? writeCsv : writeJsonLines;
-  return Buffer.from(await bytesOfAll(write(pairedFor(format, false, batchesOf(batch))))).toString();
+  return Buffer.from(
+    await bytesOfAll(write(shownAs(formatNamed(format)!, pairedFor(format, false, batchesOf(batch))))),
+  ).toString();
 }
 
 /** The result of a function that returns the columns of its input. */
@@ -69,9 +77,16 @@ function returned(input: RecordBatch, change: (row: Row) => Row = (row) => ({ ..
     field: schema.fields[at]!,
     data: data.children[at]!,
   });
-  const columns = input.schema.fields.map((_, at) =>
-    replacedColumn(columnAt(input, at), resultColumns(result)[at]!, false),
-  );
+  const survey = new ReplacementSurvey(input.schema.fields);
+  survey.add(result);
+  const columns = resultColumns(result).map((column, at) => {
+    const given = columnAt(input, at);
+    return replacedColumn(
+      given,
+      column,
+      isDecidedByTypes(given.field, column.field) ? null : survey.of(column.field.name),
+    );
+  });
   return batchOf(
     new Schema(columns.map(({ field }) => field)),
     columns.map(({ data }) => data),

@@ -1,6 +1,7 @@
 /** The result of a function beside its input. */
 import { tableFromArrays } from 'apache-arrow';
 import { expect, test } from 'vitest';
+import { ReplacementSurvey } from '../../src/data/rows/replaced-column.ts';
 import { writeCsv } from '../../src/data/text/csv-writer.ts';
 import type { JobInput } from '../../src/http/results/job-input.ts';
 import { shapeOf } from '../../src/http/results/result-shape.ts';
@@ -27,6 +28,6 @@ test.each([
   async function* rows() {
     yield { batch: batchOf({ c: [7], a: [20] }), points: [{ start: 1, end: 2 }] };
   }
-  const paired = withInput(rows(), input as unknown as JobInput, pairing!, async () => new Set());
+  const paired = withInput(rows(), input as unknown as JobInput, pairing!, async () => new ReplacementSurvey([]));
   expect(Buffer.from(await bytesOfAll(writeCsv(paired))).toString()).toBe(csv);
 });

@@ -225,7 +225,7 @@ function structColumns(fields: readonly Field[], values: Values): Data[] {
 }
 
 /** Rounds to the nearest binary16, ties to even. */
-function numberToHalf(value: number): number {
+export function numberToHalf(value: number): number {
   const sign = value < 0 || Object.is(value, -0) ? 0x8000 : 0;
   const size = Math.abs(value);
   if (Number.isNaN(value)) return 0x7e00;

@@ -10,6 +10,7 @@ import { valuesOf } from '../arrow/column-values.ts';
 import { takeRows } from '../arrow/row-copies.ts';
 import { nullableSchema } from '../arrow/table-schema.ts';
 import { type PlainRows, unpacked } from '../rows/plain-rows.ts';
+import { typedBatch } from '../rows/shown-columns.ts';
 import { columnNamed } from './named-columns.ts';
 
 const PARTITION = new Field('polaris.partition', new Uint16(), false);
@@ -21,8 +22,9 @@ export interface Routing {
   readonly partitionOf: (key: string) => number;
 }
 
-/** @param batch with plain types. @throws Error for a row without a valid key */
-export function withPartitions(batch: RecordBatch, { key, partitionOf }: Routing): RecordBatch {
+/** @param emitted with plain types. @throws Error for a row without a valid key */
+export function withPartitions(emitted: RecordBatch, { key, partitionOf }: Routing): RecordBatch {
+  const batch = typedBatch(emitted);
   const column = columnNamed(batch, key);
   if (!KEY_KINDS.has(kindOf(column.type)))
     throw new Error(`the key "${key}" must be text or a number, not ${typeText(column.type)}`);

@@ -9,7 +9,7 @@ import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
 import { bitsOf, elementOf, kindOf, unitOf } from '../arrow/column-type.ts';
 import { reader, type StructValue, type Value } from '../arrow/column-values.ts';
 import { hasWrittenJson, hasWrittenNumbers, meaningOf } from '../text/as-written.ts';
-import { entriesOf, isObject, type Json, parseJson } from '../text/json-parser.ts';
+import { entriesOf, isJson, isObject, type Json, parseJson } from '../text/json-parser.ts';
 import { parseCell } from '../text/text-cells.ts';
 import { shortestOf, textOf } from '../text/value-text.ts';
 
@@ -150,7 +150,9 @@ function dateOf(ms: number, text: string): Date | string {
   return Object.defineProperty(date, 'toJSON', { value: toJSON });
 }
 
-function jsonValue(text: string): unknown {
+/** A text that is no JSON stands for itself. */
+export function jsonValue(text: string): unknown {
+  if (!/^\s*["[{]/.test(text) && !isJson(text)) return text;
   try {
     return ordinary(parseJson(text));
   } catch {

@@ -9,11 +9,22 @@ import { BATCH_BYTES_MAX, COLUMNS_MAX, SCHEMA_DEPTH_MAX } from '../../base/limit
 import { className, classOf, hidesContent } from '../../base/object-kinds.ts';
 import { pauseText } from '../../base/task-pause.ts';
 import { GROWING_KEYS, KeyGrowth } from '../text/key-growth.ts';
+import { momentCell, Spelled, type SpelledCell } from './spelled-cell.ts';
 
 /** One row, such as `{ id: 7, name: 'Ada' }`, or a list of rows. */
 export type Rows = object | readonly object[];
 
-export type Cell = null | boolean | number | bigint | string | Date | Uint8Array | readonly Cell[] | CopiedRow;
+export type Cell =
+  | null
+  | boolean
+  | number
+  | bigint
+  | string
+  | Date
+  | Uint8Array
+  | SpelledCell
+  | readonly Cell[]
+  | CopiedRow;
 export type CopiedRow = ReadonlyMap<string, Cell>;
 
 /** Rows without an object for each: collecting those would cost more than the function that returns them. */
@@ -79,6 +90,8 @@ export class PlainRows implements PackedRows {
   #bytes = 0;
   /** The keys that lead to the value that is being copied. */
   readonly #path: string[] = [];
+  /** Only the rows of a function have dates of an input, which keep their kind. */
+  #areOfFunction = false;
 
   /** @throws PolarisError BAD_DATA, BATCH_TOO_LARGE */
   constructor(given: Rows) {
@@ -105,6 +118,7 @@ export class PlainRows implements PackedRows {
    * @throws PolarisError BAD_DATA, BATCH_TOO_LARGE
    */
   add(row: object, offset: number, point: number | null, inputColumns: readonly string[] = []): void {
+    this.#areOfFunction = true;
     this.#addRow(row, point, inputColumns);
     this.offsets.push(offset);
   }
@@ -185,6 +199,10 @@ export class PlainRows implements PackedRows {
   }
 
   #copyObject(value: object, depth: number): Cell {
+    if (value instanceof Spelled) {
+      this.#bytes += value.text.length;
+      return value;
+    }
     if (depth >= SCHEMA_DEPTH_MAX) throw this.#refusal(`more than ${SCHEMA_DEPTH_MAX} levels of nesting, or a cycle`);
     const name = classOf(value);
     const { toJSON } = value as { readonly toJSON?: unknown };
@@ -192,6 +210,8 @@ export class PlainRows implements PackedRows {
       if (Number.isNaN(Number(value))) throw this.#refusal('an invalid Date');
       // A date of the input may have an exact text (input-values.ts).
       if (!Object.hasOwn(value, 'toJSON')) return new Date(Number(value));
+      const text: unknown = this.#areOfFunction && typeof toJSON === 'function' ? toJSON.call(value) : null;
+      if (typeof text === 'string') return this.#copy(momentCell(text), depth);
     }
     if (name === 'Uint8Array') {
       this.#bytes += (value as Uint8Array).length;

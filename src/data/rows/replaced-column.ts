@@ -1,22 +1,27 @@
 /**
  * A column of a result that takes the place of the input's column of its name, as after `{ ...row, score }`.
  *
- * A function gets values, and `1.50` comes back as 1.5.
+ * A function gets values, so `1.50` comes back as 1.5, and an int32 or a date as a number or a `Date`.
  *
- * Invariants: a value that came back unchanged is written as in the input · a row keeps its input cell unless its own answer names
- * that column.
+ * Invariants: a value that came back unchanged is written as in the input · the column has the type of the input if all its values
+ * fit that · a row keeps its input cell unless its own answer names that column.
  */
-import { type Data, type Field, type RecordBatch, Utf8 } from 'apache-arrow';
+import { type Data, type Decimal, type Field, type RecordBatch, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { dataOf } from '../arrow/column-builder.ts';
 import { kindOf, typeText } from '../arrow/column-type.ts';
 import { reader, type Value } from '../arrow/column-values.ts';
-import { fieldOf, hasWrittenNumbers, jsonField, meaningOf, returnedField } from '../text/as-written.ts';
+import { fieldOf, hasPlainJson, hasWrittenNumbers, meaningOf, returnedField } from '../text/as-written.ts';
+import { cellWriter } from '../text/csv-writer.ts';
+import { jsonWriter } from '../text/json-writer.ts';
 import { textOf } from '../text/value-text.ts';
-import { plainReader, writtenKind } from './input-values.ts';
+import { exactValue } from './exact-values.ts';
+import { jsonValue, plainReader, writtenKind } from './input-values.ts';
 import { type Cell, CLEARED_COLUMN, cellOf } from './plain-rows.ts';
-import { cellText, jsonText, loaderFor } from './row-batches.ts';
-import { kindOfField } from './row-shape.ts';
+import { cellText, loaderFor, mixedText } from './row-batches.ts';
+import { decimalField, kindOfField, leafField } from './row-shape.ts';
+import { typedField } from './shown-fields.ts';
+import { decimalCell, isSpelled, momentCell, Spelled } from './spelled-cell.ts';
 
 export interface Column {
   readonly field: Field;
@@ -57,31 +62,109 @@ export function resultColumns({ schema, data }: RecordBatch): ResultColumn[] {
     .filter(({ field }) => field.name !== CLEARED_COLUMN);
 }
 
-/** Whether the type of `replacedColumn` depends on `isPartial`. */
-export function mayNeedText(input: Field, result: Field): boolean {
-  return !keepsSpelling(input, result) && !hasInputType(input, result);
+/** What all answers that are sent together have in a column of the input. Its type follows from this, so all batches get the same. */
+export interface Replacement {
+  /** Some row keeps its input cell. */
+  readonly isPartial: boolean;
+  /** The type of the input has all returned values. */
+  readonly fits: boolean;
+}
+
+/** Whether the types of both columns tell the type of `replacedColumn`, so that no survey is needed. */
+export function isDecidedByTypes(input: Field, result: Field): boolean {
+  return hasInputType(input, result) || (keepsSpelling(input, result) && kindOf(input.type) !== 'decimal');
+}
+
+/** Finds the `Replacement` of each column of the input that the answers name. */
+export class ReplacementSurvey {
+  readonly #input: ReadonlyMap<string, Field>;
+  readonly #found = new Map<string, { isPartial: boolean; isExact: boolean; isFormatted: boolean }>();
+
+  constructor(input: readonly Field[]) {
+    this.#input = new Map(input.map((field) => [field.name, field]));
+  }
+
+  add(answers: RecordBatch): void {
+    for (const column of resultColumns(answers)) {
+      const { field, data } = column;
+      const input = this.#input.get(field.name);
+      if (input === undefined || isDecidedByTypes(input, field)) continue;
+      const found = this.#found.get(field.name) ?? { isPartial: false, isExact: true, isFormatted: true };
+      this.#found.set(field.name, found);
+      found.isPartial ||= column.unnamed.size > 0;
+      const [returned, load, exact] = [
+        reader(data),
+        loaderFor(field),
+        exactValue({ type: input.type, nullable: true }),
+      ];
+      for (let row = 0; row < data.length && found.isExact; row++) {
+        const cell = load(returned(row));
+        found.isExact = exact(cell) !== undefined;
+        found.isFormatted &&= cell === null || isFormatted(cell, input);
+      }
+    }
+  }
+
+  /** A column in which the function has turned every date or decimal into a string is text. */
+  of(name: string): Replacement {
+    const { isPartial = false, isExact = false, isFormatted = false } = this.#found.get(name) ?? {};
+    return { isPartial, fits: isExact && !isFormatted };
+  }
+}
+
+/** Whether this is a string for a value that no function gets as one. */
+function isFormatted(cell: Cell, { type }: Field): boolean {
+  if (typeof cell !== 'string') return false;
+  const kind = kindOf(type);
+  return kind === 'decimal'
+    ? isSpelled(decimalCell(cell))
+    : (kind === 'date' || kind === 'timestamp') && isSpelled(momentCell(cell));
 }
 
 /**
- * Both have the same rows. The type of the answer depends on their types and on `isPartial` alone, so all batches get the same.
+ * Both have the same rows.
  *
- * @param isPartial whether a row of any batch keeps its input cell
- * @throws PolarisError BAD_SCHEMA if one does although that was not known, and does not fit
+ * @param replacement null if the types decide
+ * @throws PolarisError BAD_SCHEMA if these rows came after the survey, and do not fit it
  */
-export function replacedColumn(input: Column, result: ResultColumn, isPartial: boolean): Column {
+export function replacedColumn(input: Column, result: ResultColumn, replacement: Replacement | null): Column {
   const { unnamed } = result;
-  if (keepsSpelling(input.field, result.field)) return spelledColumn(input, result, unnamed);
-  if (hasInputType(input.field, result.field)) {
-    const isNull = kindOfField(result.field) === 'none';
-    const field = (isNull || hasWrittenNumbers(input.field) ? input.field : result.field).clone({ nullable: true });
-    if (unnamed.size === 0 && !isNull) return { field, data: result.data };
+  const fits = replacement?.fits ?? hasInputType(input.field, result.field);
+  if (keepsSpelling(input.field, result.field) || (fits && kindOf(input.field.type) === 'decimal')) {
+    const spelled = spelledColumn(input, result, unnamed);
+    if (!fits || kindOf(input.field.type) !== 'decimal') return spelled;
+    exactValues(input, result, unnamed);
+    return { ...spelled, field: decimalField(spelled.field, input.field.type as Decimal) };
+  }
+  if (fits) {
+    const field = input.field.clone({ nullable: true });
+    const isWhole = replacement === null && unnamed.size === 0 && kindOfField(result.field) !== 'none';
     const [given, returned] = [reader(input.data), reader(result.data)];
+    if (isWhole) return { field, data: result.data };
+    if (replacement !== null) return { field, data: dataOf(field.type, exactValues(input, result, unnamed)) };
     const values = Array.from({ length: result.data.length }, (_, row) => (unnamed.has(row) ? given : returned)(row));
     return { field, data: dataOf(field.type, values) };
   }
-  if (isPartial) return mixedColumn(input, result, unnamed);
-  if (unnamed.size === 0) return result;
-  throw new PolarisError('BAD_SCHEMA', `later rows have values of another type in column "${result.field.name}"`);
+  const kind = kindOfField(result.field);
+  if (replacement?.isPartial === true || (kind === 'mixed' && kindOf(input.field.type) !== 'utf8'))
+    return mixedColumn(input, result, unnamed);
+  if (unnamed.size > 0) throw otherType(result);
+  return kind === 'number' || kind === 'float' ? numberColumn(input, result) : result;
+}
+
+function otherType({ field }: Column): PolarisError {
+  return new PolarisError('BAD_SCHEMA', `later rows have values of another type in column "${field.name}"`);
+}
+
+/** @throws PolarisError BAD_SCHEMA */
+function exactValues(input: Column, result: Column, unnamed: ReadonlySet<number>): Value[] {
+  const [given, returned, load] = [reader(input.data), reader(result.data), loaderFor(result.field)];
+  const exact = exactValue({ type: input.field.type, nullable: true });
+  return Array.from({ length: result.data.length }, (_, row) => {
+    const value = unnamed.has(row) ? given(row) : exact(load(returned(row)), given(row));
+    if (value === undefined) throw otherType(result);
+    return value;
+  });
 }
 
 function spelledKind(field: Field): ReturnType<typeof writtenKind> {
@@ -95,63 +178,100 @@ export function isNumeric({ type }: Field): boolean {
 function keepsSpelling(input: Field, result: Field): boolean {
   const [written, kind] = [spelledKind(input), kindOf(result.type)];
   const mayBeUnchanged = { number: isNumeric(result), boolean: kind === 'bool', json: true };
-  if (meaningOf(input) !== null && kindOfField(result) === 'none') return true;
   return written !== null && (mayBeUnchanged[written] || kind === 'utf8');
 }
 
+/** Whether the result stores its values as the input does. */
 function hasInputType(input: Field, result: Field): boolean {
-  return kindOfField(result) === 'none' || typeText(input.type) === typeText(result.type);
+  return (
+    kindOfField(result) === 'none' || (typeText(input.type) === typeText(result.type) && typedField(result) === result)
+  );
 }
 
-/** Values of two types are text, and numbers of two types are marked as such. */
+/** Whole numbers are spelled as they would be if all rows fitted the type of the input. */
+function numberColumn(input: Column, result: Column): Column {
+  if (!isNumeric(input.field)) return result;
+  const hasNoPoint = kindOf(input.field.type) === 'int' || hasWrittenNumbers(input.field);
+  return { field: fieldOf(result.field.name, result.field.type, hasNoPoint), data: result.data };
+}
+
+/** Values of several types are text. Those that the type of the input has are spelled as it spells them. */
 function mixedColumn(input: Column, result: Column, unnamed: ReadonlySet<number>): Column {
-  const given = kindOf(input.field.type) === 'utf8' ? reader(input.data) : plainReader(input.field, input.data);
-  const [returned, load] = [reader(result.data), loaderFor(result.field)];
+  const { name, type } = input.field;
+  const [given, returned, load] = [reader(input.data), reader(result.data), loaderFor(result.field)];
+  const [exact, spelled] = [exactValue({ type, nullable: false }), spelledLike(input.field)];
+  const isNumbers = isNumeric(input.field) && isNumeric(typedField(result.field));
   const texts = Array.from({ length: result.data.length }, (_, row) => {
-    const cell = unnamed.has(row) ? cellOf(given(row)) : load(returned(row));
-    return cell === null ? null : cellText(cell);
+    const cell = unnamed.has(row) ? null : load(returned(row));
+    const value = unnamed.has(row) ? given(row) : cell === null ? null : exact(cell, given(row));
+    if (value === null) return null;
+    return (isNumbers ? cellText : mixedText)(value === undefined ? cell : spelled(value));
   });
-  const isNumbers = isNumeric(input.field) && isNumeric(result.field);
-  return { field: fieldOf(result.field.name, new Utf8(), isNumbers), data: dataOf(new Utf8(), texts) };
+  return {
+    field: isNumbers ? fieldOf(name, new Utf8(), true) : leafField(name, 'mixed'),
+    data: dataOf(new Utf8(), texts),
+  };
+}
+
+function spelledLike(field: Field): (value: Value) => Cell {
+  const { type } = field;
+  if (kindOf(type) === 'utf8') return (value) => value as string;
+  if (kindOf(type) !== 'float') {
+    const [text, json] = [textOf(type), jsonWriter(type)];
+    return text ?? ((value) => (typeof value === 'bigint' ? value : new Spelled('json', json(value))));
+  }
+  const write = cellWriter(field);
+  return (value) => new Spelled('json', write(value));
 }
 
 function spelledColumn(input: Column, result: Column, unnamed: ReadonlySet<number>): Column {
-  const [written, kind] = [spelledKind(input.field), kindOf(result.field.type)];
+  const [written, kind] = [spelledKind(input.field), kindOfField(result.field)];
   const [given, spelled] = [plainReader(input.field, input.data), reader(input.data)];
   const spelling: (value: Value) => string = textOf(input.field.type) ?? String;
   const [returned, load] = [reader(result.data), loaderFor(result.field)];
-  const changed = written === 'json' ? jsonText : textLike(input.field);
+  const changed = written === 'json' ? mixedText : textLike(input.field);
+  // Outputs of earlier releases have plain text for values of several types.
+  const isStrict = written === 'json' && (kind !== 'text' || hasPlainJson(input.field));
+  const isDecimal = kindOf(input.field.type) === 'decimal';
   const texts = Array.from({ length: result.data.length }, (_, row) => {
     if (unnamed.has(row)) return spelled(row) === null ? null : spelling(spelled(row));
     const cell = load(returned(row));
     const before = given(row);
     if (cell === null) return before === null && spelled(row) === '' ? '' : null;
-    return before !== null && isSame(cell, before) ? spelling(spelled(row)) : changed(cell);
+    // Python has all digits of a decimal, and may have changed only the last.
+    const isKept =
+      before !== null && !(isDecimal && isSpelled(cell) && cell.kind === 'decimal') && isSame(cell, before, isStrict);
+    return isKept ? spelling(spelled(row)) : changed(cell);
   });
-  const { name } = result.field;
-  const isNumbers = written === 'number' && meaningOf(input.field) === null;
-  const ofText = written === 'json' ? jsonField(name) : fieldOf(name, new Utf8(), isNumbers);
-  const hasText = kind === 'utf8' && kindOfField(result.field) !== 'none';
-  return {
-    field: !hasText && meaningOf(input.field) !== null ? returnedField(input.field) : ofText,
-    data: dataOf(new Utf8(), texts),
-  };
+  return { field: spelledField(input.field, result.field), data: dataOf(new Utf8(), texts) };
+}
+
+function spelledField(input: Field, result: Field): Field {
+  const { name } = result;
+  const written = spelledKind(input);
+  if (written === 'json') return leafField(name, 'mixed');
+  if (meaningOf(input) === null) return fieldOf(name, new Utf8(), written === 'number');
+  return kindOfField(result) === 'text' ? fieldOf(name, new Utf8(), false) : returnedField(input);
 }
 
 /** One column does not get both a decimal comma and a point. */
 function textLike(field: Field): (cell: Cell) => string {
   if (meaningOf(field) !== 'comma-float') return cellText;
-  return (cell) => (typeof cell === 'number' ? String(cell).replace('.', ',') : cellText(cell));
+  return (cell) => (typeof plainCell(cell) === 'number' ? cellText(cell).replace('.', ',') : cellText(cell));
 }
 
-/** As far as a stored result tells: it has text for a column of mixed types, and null for a missing key. */
-function isSame(returned: Cell, given: unknown): boolean {
-  if (typeof given !== 'object') return typeof returned !== 'object' && String(returned) === String(given);
-  const cell = cellOf(given);
-  return typeof returned === 'string' ? returned === cellText(cell) : hasSameValues(returned, cell);
+/** @param isStrict whether a string differs from the number or the boolean that it spells */
+function isSame(stored: Cell, given: unknown, isStrict: boolean): boolean {
+  const returned = plainCell(stored);
+  if (typeof given === 'object') return hasSameValues(returned, cellOf(given));
+  if (isStrict && typeof given !== 'bigint' && (typeof returned === 'string') !== (typeof given === 'string'))
+    return false;
+  return typeof returned !== 'object' && String(returned) === String(given);
 }
 
-function hasSameValues(returned: Cell, given: Cell): boolean {
+/** A stored result has null for a missing key. */
+function hasSameValues(stored: Cell, given: Cell): boolean {
+  const returned = plainCell(stored);
   if (returned instanceof Map && given instanceof Map) {
     const keys = new Set([...returned.keys(), ...given.keys()]);
     return [...keys].every((key) => hasSameValues(returned.get(key) ?? null, given.get(key) ?? null));
@@ -159,4 +279,10 @@ function hasSameValues(returned: Cell, given: Cell): boolean {
   if (Array.isArray(returned) && Array.isArray(given))
     return returned.length === given.length && returned.every((item, at) => hasSameValues(item, given[at]));
   return returned === null || given === null ? returned === given : cellText(returned) === cellText(given);
+}
+
+/** The value as a JavaScript function would have returned it. */
+function plainCell(cell: Cell): Cell {
+  if (!isSpelled(cell)) return cell;
+  return cell.kind === 'json' || cell.kind === 'float' ? cellOf(jsonValue(cell.text)) : cell.text;
 }

@@ -1,18 +1,22 @@
 /**
  * Makes batches of plain rows, and gives the batches of different outputs their common columns (row-shape.ts).
  *
- * Invariant: a value keeps its type, or becomes the text that CSV would show for it. A missing key is null.
+ * Invariant: a value keeps its type, or becomes the text that CSV would show for it. In a `mixed` column, a string that could be
+ * taken for another JSON value has quotes. A missing key is null.
  */
 import { Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import { batchOf, dataOf } from '../arrow/column-builder.ts';
-import { elementOf, fieldText, kindOf } from '../arrow/column-type.ts';
+import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { type StructValue, structOf, type Value, valuesOf } from '../arrow/column-values.ts';
-import { INFERRED_KEY, sameSchema } from '../arrow/table-schema.ts';
+import { INFERRED_KEY } from '../arrow/table-schema.ts';
+import { isJson } from '../text/json-parser.ts';
 import { textOf } from '../text/value-text.ts';
 import { type Cell, CLEARED_COLUMN, type CopiedRow, type PackedRows } from './plain-rows.ts';
-import { kindOfField, narrowField, RowShape } from './row-shape.ts';
+import { kindOfField, leafField, RowShape } from './row-shape.ts';
+import { typedField } from './shown-fields.ts';
+import { floatCell, isSpelled, Spelled } from './spelled-cell.ts';
 
 /** A null takes as many bytes as a number. */
 const NULL_BYTES = 8;
@@ -121,20 +125,41 @@ function shapeOf(fields: readonly Field[]): RowShape {
 }
 
 /** @param common of all outputs that are read together. @throws PolarisError BAD_SCHEMA if this one came later and does not fit */
-export function fitted(batch: RecordBatch, common: Schema): RecordBatch {
-  const { schema, data, numRows } = batch;
-  if (sameSchema(common, schema)) return batchOf(common, data.children, numRows);
-  if (!sameSchema(common, widenedFor(common, schema)))
-    throw new PolarisError('BAD_SCHEMA', 'later rows have further columns, or wider ones');
+export function fitted({ schema, data, numRows }: RecordBatch, common: Schema): RecordBatch {
   const places = new Map(schema.fields.map(({ name }, at) => [name, at]));
+  const names = new Set(common.fields.map(({ name }) => name));
+  if ((isInferred(common) ? schema.fields : shownFields(schema)).some(({ name }) => !names.has(name)))
+    throw widerRows();
   const columns = common.fields.map((field) => {
     const at = places.get(field.name) ?? -1;
     const [own, column] = [schema.fields[at], data.children[at]];
-    if (own === undefined || column === undefined) return dataOf(field.type, new Array<null>(numRows).fill(null));
-    if (fieldText(own) === fieldText(field)) return column;
+    if (own !== undefined && column !== undefined && isStoredAlike(own, field)) return column;
+    if (own === undefined || column === undefined || (kindOfField(own) === 'none' && field.nullable))
+      return dataOf(field.type, new Array<null>(numRows).fill(null));
+    if (!holds(field, own, isInferred(common) ? 'output' : 'result')) throw widerRows();
     return dataOf(field.type, valuesOf(column).map(loaderFor(own)).map(storerFor(field)));
   });
   return batchOf(common, columns, numRows);
+}
+
+/** Whether each value of `own` is stored in the same way in `field`. */
+function isStoredAlike(own: Field, field: Field): boolean {
+  if (typeText(own.type) !== typeText(field.type) || (own.nullable && !field.nullable)) return false;
+  const children: readonly Field[] = field.type.children ?? [];
+  if (kindOf(field.type) !== 'utf8') return children.every((child, at) => isStoredAlike(own.type.children[at], child));
+  const [from, to] = [kindOfField(own), kindOfField(field)];
+  return from === 'none' || (from === to && typeText(typedField(own).type) === typeText(typedField(field).type));
+}
+
+/** Whether every format has room in this column for the values of the other. Plain text has room for any. */
+function holds(field: Field, other: Field, use: 'output' | 'result'): boolean {
+  const wider = shapeOf([field, other]).schema(use).fields[0]!;
+  const type = typeText(typedField(field).type);
+  return field.nullable && [wider, typedField(wider)].some((one) => typeText(one.type) === type);
+}
+
+function widerRows(): PolarisError {
+  return new PolarisError('BAD_SCHEMA', 'later rows have further columns, or wider ones');
 }
 
 /**
@@ -145,13 +170,13 @@ export function narrowed({ schema, data, numRows }: RecordBatch): RecordBatch {
   const columns = schema.fields.map((field, at) => {
     const column = data.children[at]!;
     if (column.nullCount === numRows) {
-      const none = narrowField(field.name, 'none');
+      const none = leafField(field.name, 'none');
       return { field: none, column: dataOf(none.type, new Array<null>(numRows).fill(null)) };
     }
     const isWhole = (value: number, row: number): boolean =>
       (Number.isSafeInteger(value) && !Object.is(value, -0)) || !column.getValid(row);
     const hasNoFraction = kindOfField(field) === 'number' && column.values.subarray(0, numRows).every(isWhole);
-    return { field: hasNoFraction ? narrowField(field.name, 'whole') : field, column };
+    return { field: hasNoFraction ? leafField(field.name, 'whole') : field, column };
   });
   const fields = columns.map(({ field }) => field);
   return batchOf(
@@ -170,20 +195,21 @@ export function objectsOf({ schema, data, numRows }: RecordBatch): Record<string
 }
 
 function objectOf(cell: Cell): unknown {
+  if (isSpelled(cell)) return cell.kind === 'json' ? JSON.parse(cell.text) : new Spelled(cell.kind, cell.text).toJSON();
   if (cell instanceof Map) return Object.fromEntries(Array.from(cell, ([name, item]) => [name, objectOf(item)]));
   return Array.isArray(cell) ? cell.map(objectOf) : cell;
 }
 
 /** Converts a value to what `dataOf` takes for this field. */
-function storerFor(field: Field): (cell: Cell) => Value {
+export function storerFor(field: Field): (cell: Cell) => Value {
   const nullOr = (store: (cell: Cell) => Value) => (cell: Cell) => (cell === null ? null : store(cell));
   switch (kindOf(field.type)) {
     case 'utf8':
-      return nullOr(cellText);
+      return nullOr(kindOfField(field) === 'mixed' ? mixedText : cellText);
     case 'int':
       return nullOr((cell) => BigInt(cell as number | bigint));
     case 'float':
-      return (cell) => (cell === null ? null : Number(cell));
+      return (cell) => (cell === null || typeof cell === 'number' ? cell : Number(isSpelled(cell) ? cell.text : cell));
     case 'timestamp':
       return nullOr((cell) => BigInt(Number(cell)));
     case 'list': {
@@ -203,7 +229,18 @@ function storerFor(field: Field): (cell: Cell) => Value {
 /** The inverse of `storerFor`. */
 export function loaderFor(field: Field): (value: Value) => Cell {
   const nullOr = (load: (value: Value) => Cell) => (value: Value) => (value === null ? null : load(value));
-  switch (kindOfField(field)) {
+  const kind = kindOfField(field);
+  switch (kind) {
+    case 'float':
+      return nullOr((value) => floatCell(value as number));
+    case 'numerals':
+    case 'mixed':
+      return nullOr((value) => mixedCell(value as string));
+    case 'day':
+    case 'local':
+    case 'instant':
+    case 'decimal':
+      return nullOr((value) => new Spelled(kind, value as string));
     case 'date':
       return nullOr((value) => new Date(Number(value)));
     case 'text':
@@ -223,8 +260,29 @@ export function loaderFor(field: Field): (value: Value) => Cell {
   }
 }
 
+/** JSON lines have an integer beyond 2^53 as a string, whatever stands beside it. */
+export function mixedText(cell: Cell): string {
+  const text = cellText(cell);
+  if (typeof cell === 'bigint') return Number.isSafeInteger(Number(cell)) ? text : `"${text}"`;
+  const isString =
+    typeof cell === 'string' || cell instanceof Uint8Array || (isSpelled(cell) && cell.kind === 'decimal');
+  return isString && isJson(text) ? JSON.stringify(text) : text;
+}
+
+/** The inverse of `mixedText`. A list or an object stays JSON. */
+export function mixedCell(text: string): Cell {
+  if (!isJson(text)) return text;
+  if (text.startsWith('"')) return JSON.parse(text);
+  if (text === 'true' || text === 'false') return text === 'true';
+  const number = Number(text);
+  if (String(number) === text) return number;
+  const float = floatCell(number);
+  return isSpelled(float) && float.text === text ? float : new Spelled('json', text);
+}
+
 export function cellText(cell: Cell): string {
   if (typeof cell !== 'object') return String(cell);
+  if (isSpelled(cell)) return cell.text;
   if (cell instanceof Date) return cell.toISOString();
   return cell instanceof Uint8Array ? Buffer.from(cell).toString('base64') : jsonText(cell);
 }
@@ -236,6 +294,7 @@ export function jsonText(cell: Cell): string {
     const present = [...(cell as CopiedRow)].filter(([, item]) => item !== null);
     return `{${present.map(([name, item]) => `${JSON.stringify(name)}:${jsonText(item)}`).join(',')}}`;
   }
+  if (isSpelled(cell) && (cell.kind === 'float' || cell.kind === 'json')) return cell.text;
   const isLiteral = cell === null || typeof cell === 'boolean' || typeof cell === 'bigint' || Number.isFinite(cell);
   return isLiteral ? String(cell) : JSON.stringify(cellText(cell));
 }

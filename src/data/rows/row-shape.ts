@@ -4,14 +4,16 @@
  * Any two shapes have a common one, so no row fails because of another. Integers and fractions are float64, integers of both kinds
  * int64, and all other mixtures text. Outputs store numbers as float64, so that a Master always gets numbers; a reader of the result gets
  * int64 if all are whole, as from a JSON file. An Arrow type does not say all that is known of its values, so a field has the rest in its
- * metadata.
+ * metadata. shown-columns.ts turns that into what each format can have.
  *
- * Invariant: the common shape does not depend on how the rows are divided among outputs.
+ * Invariants: the common shape does not depend on how the rows are divided among outputs · the text of a number, a boolean or a string
+ * in CSV and JSON does not depend on the other rows.
  */
 import {
   Binary,
   Bool,
   type DataType,
+  Decimal,
   Field,
   Float64,
   Int64,
@@ -24,17 +26,32 @@ import {
 import { COLUMNS_MAX } from '../../base/limits.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
+import { fieldOf, floatsField, jsonField } from '../text/as-written.ts';
+import { DECIMAL_DIGITS_MAX } from '../text/text-cells.ts';
 import { type Cell, type PackedRows, tooManyColumns } from './plain-rows.ts';
+import { isSpelled, type SpelledCell } from './spelled-cell.ts';
 
 /** A nested object with more keys is a dictionary of data. As columns, nearly all its cells would be null, so it is JSON text. */
 const NESTED_KEYS_MAX = 256;
 
-/** `none` has had only nulls, and `whole` only safe integers. */
+/**
+ * `none` has had only nulls, `whole` only safe integers, and `fraction` no whole number. `number` may have both. `float` has whole floats
+ * such as `2.0` and no integers, and `numerals` has both, which only their text tells apart. `mixed` has values that JSON tells apart,
+ * such as numbers and strings. The first kind of each type is that of a column without metadata.
+ */
 const LEAVES = {
   text: new Utf8(),
   none: new Utf8(),
+  mixed: new Utf8(),
+  numerals: new Utf8(),
+  day: new Utf8(),
+  local: new Utf8(),
+  instant: new Utf8(),
+  decimal: new Utf8(),
   number: new Float64(),
   whole: new Float64(),
+  fraction: new Float64(),
+  float: new Float64(),
   bigint: new Int64(),
   bool: new Bool(),
   date: new TimestampMillisecond('UTC'),
@@ -44,14 +61,30 @@ const LEAVES = {
 type Leaf = keyof typeof LEAVES;
 const LEAF_TYPES = Object.entries(LEAVES).map(([leaf, type]) => [leaf as Leaf, typeText(type)] as const);
 
-type Kind = Leaf | 'list' | 'object';
+export type Kind = Leaf | 'list' | 'object';
 
-/** In the metadata of a field: `none`, `whole`, or `object` for objects without keys, which Parquet could not store. */
+/** JSON has these as strings. */
+const STRINGS: ReadonlySet<Kind> = new Set(['text', 'day', 'local', 'instant', 'decimal', 'date', 'bytes']);
+/** Each kind of numbers, with what it may have: integers (1) and whole floats (2). */
+const NUMBERS: ReadonlyMap<Kind, number> = new Map([
+  ['fraction', 0],
+  ['whole', 1],
+  ['number', 1],
+  ['float', 2],
+  ['numerals', 3],
+]);
+const COMMON_NUMBERS = ['fraction', 'number', 'float', 'numerals'] as const;
+
+/** In the metadata of a field: a leaf that its type does not tell, or `object` for objects without keys, which Parquet could not store. */
 const KIND_KEY = 'polaris.kind';
+/** In the metadata of a `decimal`: its precision, its scale and its bits, such as `38,2,128`. */
+const DIGITS_KEY = 'polaris.digits';
 const ELEMENT = 'item';
 
 export class RowShape {
   #kind: Kind = 'none';
+  /** The most digits that a decimal has behind its point. */
+  #scale = 0;
   readonly #children = new Map<string, RowShape>();
 
   addRows({ keys, cells }: PackedRows): void {
@@ -72,6 +105,8 @@ export class RowShape {
     } else if (kind === 'object') {
       for (const [name, item] of value as ReadonlyMap<string, Cell>) this.#child(name).#add(item);
       this.#bound();
+    } else if (kind === 'decimal') {
+      this.#scale = Math.max(this.#scale, (value as SpelledCell).text.split('.')[1]?.length ?? 0);
     }
   }
 
@@ -85,7 +120,7 @@ export class RowShape {
   schema(use: 'output' | 'result' = 'output'): Schema {
     const columns = [...this.#children.values()];
     if (columns.length >= COLUMNS_MAX) throw tooManyColumns();
-    if (this.count > COLUMNS_MAX) for (const column of columns) if (column.#children.size > 0) column.#widen('text');
+    if (this.count > COLUMNS_MAX) for (const column of columns) if (column.#children.size > 0) column.#widen('mixed');
     return use === 'result'
       ? new Schema(this.#fields(LEAVES.bigint))
       : new Schema(this.#fields(LEAVES.whole), new Map([[INFERRED_KEY, 'true']]));
@@ -102,6 +137,7 @@ export class RowShape {
 
   #addField(field: Field): void {
     const kind = this.#widen(kindOfField(field));
+    if (kind === 'decimal') this.#scale = Math.max(this.#scale, decimalOf(field).scale);
     if (kind === 'list' && kindOf(field.type) === 'list') this.#child(ELEMENT).#addField(elementOf(field.type));
     if (kind !== 'object' || kindOf(field.type) !== 'struct') return;
     this.#addFields(field.type.children);
@@ -111,12 +147,12 @@ export class RowShape {
   #widen(other: Kind): Kind {
     if (other === this.#kind) return other;
     this.#kind = commonKind(this.#kind, other);
-    if (this.#kind === 'text') this.#children.clear();
+    if (this.#kind === 'mixed') this.#children.clear();
     return this.#kind;
   }
 
   #bound(): void {
-    if (this.#children.size > NESTED_KEYS_MAX) this.#widen('text');
+    if (this.#children.size > NESTED_KEYS_MAX) this.#widen('mixed');
   }
 
   #child(name: string): RowShape {
@@ -135,21 +171,56 @@ export class RowShape {
     const kind = this.#kind;
     const noted = (type: DataType) => new Field(name, type, true, new Map([[KIND_KEY, kind]]));
     if (kind === 'list') return new Field(name, new List(this.#child(ELEMENT).#field(ELEMENT, whole)), true);
-    if (kind === 'none' || kind === 'whole') return noted(kind === 'whole' ? whole : LEAVES.none);
-    if (kind !== 'object') return new Field(name, LEAVES[kind], true);
+    if (kind === 'whole') return noted(whole);
+    if (kind === 'decimal')
+      return decimalField(leafField(name, 'text'), new Decimal(this.#scale, DECIMAL_DIGITS_MAX, 128));
+    if (kind !== 'object') return leafField(name, kind);
     return this.#children.size === 0 ? noted(new Utf8()) : new Field(name, new Struct(this.#fields(whole)), true);
   }
 }
 
-/** The column of an output that has had only nulls, or only integers. */
-export function narrowField(name: string, kind: 'none' | 'whole'): Field {
-  return new Field(name, LEAVES[kind], true, new Map([[KIND_KEY, kind]]));
+/** The column of an output whose values have this kind, with the marks by which CSV and JSON spell them. */
+export function leafField(name: string, kind: Exclude<Leaf, 'decimal'>): Field {
+  switch (kind) {
+    case 'text':
+    case 'bigint':
+    case 'bool':
+    case 'date':
+    case 'bytes':
+      return new Field(name, LEAVES[kind], true);
+    case 'mixed':
+      return withMarks(jsonField(name), [KIND_KEY, kind]);
+    case 'float':
+      return withMarks(floatsField(name), [KIND_KEY, kind]);
+    default:
+      return withMarks(fieldOf(name, LEAVES[kind], kind === 'number' || kind === 'numerals'), [KIND_KEY, kind]);
+  }
+}
+
+/** Marks a column of text whose values all fit this type. */
+export function decimalField(field: Field, { precision, scale, bitWidth }: Decimal): Field {
+  return withMarks(field, [KIND_KEY, 'decimal'], [DIGITS_KEY, `${precision},${scale},${bitWidth}`]);
+}
+
+/** The type that the values of a `decimal` fit. */
+export function decimalOf({ metadata }: Field): Decimal {
+  const [, precision = DECIMAL_DIGITS_MAX, scale = 0, bits = 128] =
+    /^(\d\d?),(-?\d\d?),(128|256)$/.exec(metadata.get(DIGITS_KEY) ?? '') ?? [];
+  return new Decimal(Number(scale), Number(precision), Number(bits));
+}
+
+function withMarks({ name, type, metadata }: Field, ...marks: readonly (readonly [string, string])[]): Field {
+  return new Field(name, type, true, new Map([...metadata, ...marks]));
 }
 
 function commonKind(one: Kind, other: Kind): Kind {
   if (one === 'none' || other === 'none') return one === 'none' ? other : one;
-  const beside = one === 'whole' ? other : other === 'whole' ? one : null;
-  return beside === 'number' || beside === 'bigint' ? beside : 'text';
+  const [first, second] = [NUMBERS.get(one), NUMBERS.get(other)];
+  if (first !== undefined && second !== undefined) return COMMON_NUMBERS[first | second]!;
+  const isPair = (kind: Kind, beside: Kind) => (one === kind && other === beside) || (other === kind && one === beside);
+  if (isPair('whole', 'bigint')) return 'bigint';
+  if (isPair('date', 'instant')) return 'instant';
+  return STRINGS.has(one) && STRINGS.has(other) ? 'text' : 'mixed';
 }
 
 function kindOfCell(value: NonNullable<Cell>): Kind {
@@ -157,6 +228,7 @@ function kindOfCell(value: NonNullable<Cell>): Kind {
     case 'string':
       return 'text';
     case 'number':
+      if (!Number.isInteger(value)) return 'fraction';
       return Number.isSafeInteger(value) && !Object.is(value, -0) ? 'whole' : 'number';
     case 'bigint':
       return BigInt.asIntN(64, value) === value ? 'bigint' : 'text';
@@ -165,6 +237,7 @@ function kindOfCell(value: NonNullable<Cell>): Kind {
     default:
       if (value instanceof Map) return 'object';
       if (value instanceof Date) return 'date';
+      if (isSpelled(value)) return value.kind === 'json' ? 'mixed' : value.kind;
       return value instanceof Uint8Array ? 'bytes' : 'list';
   }
 }

@@ -3,10 +3,11 @@
  *
  * A column has a type only if that loses no spelling, so `1.50` and `TRUE` are text. What a type cannot say is a mark in the
  * metadata of the column: that its values were numbers. The writers then put no quotes around `1.50` in JSON, and no `.0`
- * behind `2` in CSV. Another mark says that each text is JSON, which is written into JSON as it is. A third one says what all cells of
+ * behind `2` in CSV. Another mark says that each text is JSON, which is written into JSON as it is; a text that is no JSON
+ * stands for that string. A third one says what all cells of
  * a text column of CSV mean; only functions, which get values, look at it. A fourth says that a function has returned these values.
  */
-import { type DataType, Field, Utf8 } from 'apache-arrow';
+import { type DataType, Field, Float64, Utf8 } from 'apache-arrow';
 import type { TableReading } from '../../api/table-reading.ts';
 import type { PartSpellings } from './column-spelling.ts';
 import type { CellType, GivenTypes } from './text-cells.ts';
@@ -15,6 +16,7 @@ const MARK = 'polaris:numbers-as-written';
 const JSON_MARK = 'polaris:json-as-written';
 const MEANING_MARK = 'polaris:meaning';
 const RETURNED_MARK = 'polaris:returned';
+const FLOATS_MARK = 'polaris:floats';
 
 const MEANINGS = ['float', 'comma-float', 'bool'] as const;
 export type Meaning = (typeof MEANINGS)[number];
@@ -74,8 +76,22 @@ export function isReturned({ metadata }: Field): boolean {
   return metadata.has(RETURNED_MARK);
 }
 
-export function jsonField(name: string): Field {
-  return new Field(name, new Utf8(), true, new Map([[JSON_MARK, 'true']]));
+/** @param values `plain` if the column has no lists or objects, and its strings have no quotes */
+export function jsonField(name: string, values: 'any' | 'plain' = 'any'): Field {
+  return new Field(name, new Utf8(), true, new Map([[JSON_MARK, values === 'any' ? 'true' : values]]));
+}
+
+export function hasPlainJson({ metadata }: Field): boolean {
+  return metadata.get(JSON_MARK) === 'plain';
+}
+
+/** A column of floats that a job has returned as such, so that JSON has `2.0`. */
+export function floatsField(name: string): Field {
+  return new Field(name, new Float64(), true, new Map([[FLOATS_MARK, 'true']]));
+}
+
+export function hasWrittenFloats({ metadata }: Field): boolean {
+  return metadata.has(FLOATS_MARK);
 }
 
 export function hasWrittenJson({ metadata }: Field): boolean {

@@ -12,6 +12,8 @@ export interface ChangedCell {
   readonly cell: string;
   /** The text of its value. */
   readonly read: string;
+  /** The table keeps its spelling, so only functions get the value. */
+  readonly isKept?: true;
 }
 
 /** Null if the cell is the text of its value. */
@@ -28,19 +30,85 @@ export function changedCell(
   return isSame ? null : { column, type, line: lines[row]!, cell, read };
 }
 
+const [POINT, ZERO, NINE] = [0x2e, 0x30, 0x39];
+/** Programs write an exponent with a sign or after a point. */
+const CODE = /^\d+[eE]\d+$/;
+
+/**
+ * Finds a number that may be a code, in a column that is kept as written. Amounts such as `1.50` are far more common than codes, so
+ * only two signs count: a cell such as `12E3`, and a final zero as in `1.10` beside a shorter fraction, which no fixed format explains.
+ */
+export class CodeFinder {
+  readonly #column: string;
+  readonly #at: number;
+  #shortestFraction = Number.POSITIVE_INFINITY;
+  /** The first cell with the longest fraction that ends with a zero. Programs write `2.0`, so it has at least two digits. */
+  #padded: ChangedCell | null = null;
+  #paddedFraction = 1;
+
+  constructor(column: string, at: number) {
+    this.#column = column;
+    this.#at = at;
+  }
+
+  /** Returns the first such cell, once the rows so far show it. */
+  add({ bytes, bounds, width, count, lines }: CsvRows): ChangedCell | null {
+    for (let row = 0, bound = 2 * this.#at; row < count; row++, bound += 2 * width) {
+      const [from, to] = [bounds[bound]!, bounds[bound + 1]!];
+      let last = to - 1;
+      while (last >= from && bytes[last]! >= ZERO && bytes[last]! <= NINE) last--;
+      if (last <= from) continue;
+      if (bytes[last] !== POINT) {
+        const cell = bytes.toString('latin1', from, to);
+        if (CODE.test(cell)) return this.#changed(cell, lines[row]!);
+        continue;
+      }
+      const fraction = to - last - 1;
+      this.#shortestFraction = Math.min(this.#shortestFraction, fraction);
+      if (bytes[to - 1] === ZERO && fraction > this.#paddedFraction)
+        [this.#padded, this.#paddedFraction] = [
+          this.#changed(bytes.toString('latin1', from, to), lines[row]!),
+          fraction,
+        ];
+      if (this.#shortestFraction < this.#paddedFraction && this.#padded !== null) return this.#padded;
+    }
+    return null;
+  }
+
+  #changed(cell: string, line: number): ChangedCell {
+    return { column: this.#column, type: 'float64', line, cell, read: String(Number(cell)), isKept: true };
+  }
+}
+
 /** Keeps a warning to a few lines, whatever the number of columns. */
 const CELLS_SHOWN = 5;
 
 /** @param isTyped whether the table had its column types before, as a stream has after its first append. */
 export function changeWarning(cells: readonly ChangedCell[], isTyped: boolean): string {
-  const shown = cells.slice(0, CELLS_SHOWN);
-  const examples = shown.map(({ column, line, cell, read }) => {
-    return `${excerpt(cell)} as ${read} (line ${line}, column ${excerpt(column)})`;
-  });
-  const more = cells.length > shown.length ? `, and cells of ${cells.length - shown.length} more columns` : '';
-  const typesOf = (type?: CellType) => shown.map((cell) => excerpt(`${cell.column}:${type ?? cell.type}`).slice(1, -1));
   const advice = isTyped
-    ? `These are the types of the stream; confirm them with --types "${typesOf()}"`
-    : `Keep the text with --types "${typesOf('utf8')}", or confirm the values with --types "${typesOf()}"`;
-  return `CSV is read with other spellings: ${examples.join(', ')}${more}. ${advice} (types in HTTP and the SDK).`;
+    ? `These are the types of the stream; confirm them with --types "${typesOf(cells)}"`
+    : `Keep the text with --types "${typesOf(cells, 'utf8')}", or confirm the values with --types "${typesOf(cells)}"`;
+  const reader = cells.every(({ isKept }) => isKept) ? ' for functions' : '';
+  return `CSV is read with other spellings${reader}: ${examplesOf(cells)}. ${advice} (types in HTTP and the SDK).`;
+}
+
+/** For numbers and booleans of JSON that stand beside strings such as `"5"`. */
+export function blurredWarning(cells: readonly ChangedCell[]): string {
+  const advice = `Confirm the text with --types "${typesOf(cells)}", or give another type there`;
+  return `JSON is read with other types, since some strings look like numbers or booleans: ${examplesOf(cells, String)}. ${advice} (types in HTTP and the SDK).`;
+}
+
+function examplesOf(cells: readonly ChangedCell[], shown: (cell: string) => string = excerpt): string {
+  const examples = cells
+    .slice(0, CELLS_SHOWN)
+    .map(({ column, line, cell, read }) => `${shown(cell)} as ${read} (line ${line}, column ${excerpt(column)})`);
+  const more = cells.length > CELLS_SHOWN ? `, and cells of ${cells.length - CELLS_SHOWN} more columns` : '';
+  return examples.join(', ') + more;
+}
+
+function typesOf(cells: readonly ChangedCell[], type?: CellType): string {
+  return cells
+    .slice(0, CELLS_SHOWN)
+    .map((cell) => excerpt(`${cell.column}:${type ?? cell.type}`).slice(1, -1))
+    .join();
 }

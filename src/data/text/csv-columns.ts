@@ -6,7 +6,7 @@ import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { asMeaning, type Meaning } from './as-written.ts';
 import { COMMA, POINT, shortDecimal, shortInteger } from './cell-numbers.ts';
-import { type ChangedCell, changedCell } from './changed-cells.ts';
+import { type ChangedCell, CodeFinder, changedCell } from './changed-cells.ts';
 import { booleanData, type CellReader, floatData, integerData, textData } from './csv-data.ts';
 import type { CsvRows } from './csv-records.ts';
 import { LateTypeError } from './late-type.ts';
@@ -109,6 +109,7 @@ export class CsvColumn implements CellReader {
   readonly #hasCommas: boolean;
   readonly #hasNullTexts: boolean;
   readonly #strays: StrayCells | null;
+  readonly #codes: CodeFinder | null;
   #kind: CellKind;
   #meant: CellKind;
   /** The first cell whose comma may mean two things. */
@@ -125,6 +126,7 @@ export class CsvColumn implements CellReader {
     this.meaning = asMeaning(this.#meant);
     this.#strays =
       asWritten && this.type === 'utf8' && this.meaning === null ? new StrayCells(name, at, hasSemicolons) : null;
+    this.#codes = this.meaning === 'float' ? new CodeFinder(name, at) : null;
     this.#separator = separator;
     this.#kind = kind;
     this.#hasCommas = hasCommas;
@@ -158,6 +160,7 @@ export class CsvColumn implements CellReader {
       case 'utf8':
         this.#requireText(rows);
         this.#strays?.add(rows);
+        this.changed ??= this.#codes?.add(rows) ?? null;
         return textData(rows, this.#at, this.#hasNullTexts);
     }
   }

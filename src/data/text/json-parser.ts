@@ -44,6 +44,26 @@ export function parseForTypes(text: string): Json | null {
   }
 }
 
+/** Like `parseJson`, but a number with a fraction or an exponent is what `floatOf` makes of it. Null if none of them is whole. */
+export function parseWithFloats(text: string, floatOf: (value: number) => unknown): Json | null {
+  return MAY_BE_WHOLE_FLOAT.test(text)
+    ? new JsonParser(text, (digits) => floatOf(Number(digits)) as Json).whole()
+    : null;
+}
+
+const JSON_SCALAR = /^[ \t\r\n]*(-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?|true|false|null|NaN|-?Infinity)[ \t\r\n]*$/;
+
+/** Whether `parseJson` reads this text. Most texts are decided without an exception, which takes microseconds. */
+export function isJson(text: string): boolean {
+  if (!/^[ \t\r\n]*["[{]/.test(text)) return JSON_SCALAR.test(text);
+  try {
+    parseJson(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 /** A number with a fraction or an exponent, or text that looks so. */
 const MAY_BE_FLOAT = /\d[.eE]/;
 
@@ -78,16 +98,12 @@ export function writtenValues(object: string): ReadonlyMap<string, string> {
 
 class JsonParser {
   readonly #text: string;
-  readonly #floatOf: (text: string) => number | string;
+  readonly #floatOf: (text: string) => Json;
   /** Gets the text of each value of the outermost object. */
   readonly #onValue: ((key: string, text: string) => void) | undefined;
   #at = 0;
 
-  constructor(
-    text: string,
-    floatOf: (text: string) => number | string = Number,
-    onValue?: (key: string, text: string) => void,
-  ) {
+  constructor(text: string, floatOf: (text: string) => Json = Number, onValue?: (key: string, text: string) => void) {
     this.#text = text;
     this.#floatOf = floatOf;
     this.#onValue = onValue;
@@ -189,7 +205,7 @@ class JsonParser {
     return value;
   }
 
-  #number(): number | bigint | string {
+  #number(): Json {
     const found = this.#match(NUMBER);
     if (found === null) throw new SyntaxError('a value is missing');
     const [text, fraction, exponent] = found;

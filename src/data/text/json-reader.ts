@@ -15,6 +15,7 @@ import type { Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { checkSchema } from '../arrow/table-schema.ts';
 import { fieldOf, jsonField, type Reading } from './as-written.ts';
+import { blurredWarning, type ChangedCell } from './changed-cells.ts';
 import { peekLines, readElements } from './json-elements.ts';
 import {
   entriesOf,
@@ -48,6 +49,7 @@ import {
   fitsWritten,
   isNumbers,
   isShape,
+  looksLikeOther,
   type Spellings,
   spellingsOf,
   withWritten,
@@ -75,12 +77,26 @@ export async function* readJsonLines(
 ): BatchSource {
   const { asWritten = false } = reading;
   let columns: Columns | null = null;
+  const changed = new Map<string, ChangedCell>();
   for await (const chunk of chunksOf(readRows(source, asWritten))) {
     columns ??= columnsOf(types, inferred ?? new Inference(types).add(chunk).shapes, asWritten);
+    if (asWritten) noteBlurred(changed, columns.shapes, chunk);
     const rowsMax = Math.floor(BATCH_CELLS_MAX / Math.max(1, columns.count));
     for (let at = 0; at < chunk.length; at += rowsMax) yield batch(columns, chunk.slice(at, at + rowsMax), reading);
   }
   if (columns === null) yield emptyBatch(columnsOf(types, new Map(), asWritten).schema);
+  reading.onWarnings?.(changed.size === 0 ? [] : [blurredWarning([...changed.values()])]);
+}
+
+/** Adds the first number or boolean of each column that has only strings for job code. */
+function noteBlurred(changed: Map<string, ChangedCell>, shapes: JsonShapes, rows: readonly JsonRow[]): void {
+  for (const [column, { kind }] of shapes) {
+    if (kind !== 'blurred' || changed.has(column)) continue;
+    const found = rows.find(({ row }) => typeof (propertyOf(row, column) ?? '') !== 'string');
+    if (found === undefined) continue;
+    const cell = found.spellings?.get(column) ?? jsonText(propertyOf(found.row, column) ?? null);
+    changed.set(column, { column, type: 'utf8', line: found.line, cell, read: JSON.stringify(cell) });
+  }
 }
 
 export async function inferJson(
@@ -157,6 +173,8 @@ class Inference {
   readonly shapes = new Map<string, ColumnShape>();
   readonly #types: GivenTypes;
   readonly #growth = new KeyGrowth();
+  /** The columns that have had a string such as `"5"`. */
+  readonly #withLookalikes = new Set<string>();
   #count = 0;
 
   constructor(types: GivenTypes) {
@@ -190,7 +208,9 @@ class Inference {
         spellings === undefined && isShape(known)
           ? mergeShapes(known, shapeOf(json))
           : withWritten(known, json, spellings?.has(name) === true);
-      const shape = givenType(types, name) === undefined ? withLocation(line, name, merged) : UNKNOWN;
+      let shape = givenType(types, name) === undefined ? withLocation(line, name, merged) : UNKNOWN;
+      if (spellings !== undefined && looksLikeOther(json)) this.#withLookalikes.add(name);
+      if (shape.kind === 'mixed' && this.#withLookalikes.has(name)) shape = { kind: 'blurred' };
       if (shape === before) continue;
       this.shapes.set(name, shape);
       this.#count += countOf(shape) - (before === undefined ? 0 : countOf(before));
@@ -208,6 +228,7 @@ function columnsOf(types: GivenTypes, shapes: JsonShapes, asWritten: boolean): C
   const fields = Array.from(names, (name, at) => {
     const [cells, shape = UNKNOWN] = [given[at], shapes.get(name)];
     if (shape.kind === 'json') return jsonField(name);
+    if (shape.kind === 'mixed') return jsonField(name, 'plain');
     const type = cells === undefined && isShape(shape) ? shapeType(shape) : cellDataType(cells ?? 'utf8');
     return fieldOf(name, type, asWritten && isNumbers(shape));
   });

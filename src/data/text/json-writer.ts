@@ -9,7 +9,8 @@ import type { DataType, Field } from 'apache-arrow';
 import { elementOf, kindOf } from '../arrow/column-type.ts';
 import { type StructValue, transientReader, type Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
-import { hasWrittenJson, hasWrittenNumbers } from './as-written.ts';
+import { floatText as withPoint } from '../rows/spelled-cell.ts';
+import { hasWrittenFloats, hasWrittenJson, hasWrittenNumbers } from './as-written.ts';
 import { textSource } from './text-writer.ts';
 import { shortestOf, textOf } from './value-text.ts';
 
@@ -31,6 +32,7 @@ export function fieldWriter(field: Field): (value: Value) => string {
   const write = jsonWriter(field.type);
   // Any table may have a mark, whatever its values are.
   if (hasWrittenJson(field)) return (value) => (isJsonLine(value) ? value : write(value));
+  if (hasWrittenFloats(field)) return (value) => (Number.isFinite(value) ? withPoint(value as number) : write(value));
   if (!hasWrittenNumbers(field)) return write;
   return (value) => {
     const isNumber = typeof value === 'bigint' || (typeof value === 'string' && JSON_NUMBER.test(value));
@@ -40,6 +42,7 @@ export function fieldWriter(field: Field): (value: Value) => string {
 
 function isJsonLine(value: Value): value is string {
   if (typeof value !== 'string' || /^\s|[\r\n]/.test(value)) return false;
+  if (!/^["[{]/.test(value)) return JSON_NUMBER.test(value) || ['true', 'false', 'null'].includes(value);
   try {
     JSON.parse(value);
     return true;
@@ -71,7 +74,7 @@ function nonNullWriter(type: DataType): (value: Value) => string {
       return JSON.stringify as (value: Value) => string;
     case 'list':
     case 'fixed-list': {
-      const item = jsonWriter(elementOf(type).type);
+      const item = fieldWriter(elementOf(type));
       return (value) => `[${(value as readonly Value[]).map(item).join(',')}]`;
     }
     case 'map': {
@@ -80,10 +83,10 @@ function nonNullWriter(type: DataType): (value: Value) => string {
       return (value) => `[${(value as readonly Value[][]).map(pair).join(',')}]`;
     }
     default: {
-      const fields = ((type.children ?? []) as Field[]).map(({ name, type: field }) => ({
-        name,
-        key: `${JSON.stringify(name)}:`,
-        write: jsonWriter(field),
+      const fields = ((type.children ?? []) as Field[]).map((field) => ({
+        name: field.name,
+        key: `${JSON.stringify(field.name)}:`,
+        write: fieldWriter(field),
       }));
       return (value) =>
         `{${fields.map(({ name, key, write }) => key + write((value as StructValue)[name]!)).join(',')}}`;

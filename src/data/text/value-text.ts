@@ -54,8 +54,8 @@ export function shortestOf(type: DataType): (value: number) => number {
 }
 
 /** PostgreSQL and DuckDB have infinite dates and timestamps, which DuckDB exports as the largest integer. */
-const DATE_INFINITY = 2 ** 31 - 1;
-const TIMESTAMP_INFINITY = 2n ** 63n - 1n;
+export const DATE_INFINITY = 2 ** 31 - 1;
+export const TIMESTAMP_INFINITY = 2n ** 63n - 1n;
 
 function infinityText<T extends number | bigint>(value: T, infinity: T): string | null {
   if (value === infinity) return 'infinity';

@@ -7,6 +7,7 @@ import { must } from '../../base/assert.ts';
 import { COLUMNS_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
 import {
   entriesOf,
+  isJson,
   isObject,
   type Json,
   type JsonObject,
@@ -18,10 +19,11 @@ import { jsonText, mergeShapes, type Shape, ShapeError, shapeOf, UNKNOWN } from 
 import { isInt64 } from './text-cells.ts';
 
 /**
- * Three more shapes are stored as text: numbers of which one is `spelled` in a way that no type keeps, `mixed` plain values,
- * and `json` with lists or objects that no type keeps.
+ * Four more shapes are stored as text: numbers of which one is `spelled` in a way that no type keeps, `mixed` plain values,
+ * and `json` with lists or objects that no type keeps. The strings of a mixed column have no quotes, since programs and URLs get
+ * them as they are. So a column that also has a string such as `"5"` is `blurred`: all its values are strings.
  */
-export type ColumnShape = Shape | { readonly kind: 'spelled' | 'mixed' | 'json' };
+export type ColumnShape = Shape | { readonly kind: 'spelled' | 'mixed' | 'blurred' | 'json' };
 
 export type Spellings = ReadonlyMap<string, string>;
 const NO_SPELLINGS: Spellings = new Map();
@@ -42,12 +44,17 @@ export function isNumbers({ kind }: ColumnShape): boolean {
 }
 
 export function isShape(shape: ColumnShape): shape is Shape {
-  return shape.kind !== 'spelled' && shape.kind !== 'mixed' && shape.kind !== 'json';
+  return shape.kind !== 'spelled' && shape.kind !== 'mixed' && shape.kind !== 'blurred' && shape.kind !== 'json';
 }
 
 /** The JSON of a value without a spelling of its own. NaN and the infinities are strings, as the writers have them. */
 export function writtenText(json: Json): string {
   return typeof json === 'number' && !Number.isFinite(json) ? `"${json}"` : jsonText(json);
+}
+
+/** Whether this is a string that would be read as another value without its quotes. */
+export function looksLikeOther(json: Json): boolean {
+  return typeof json === 'string' && isJson(json);
 }
 
 function isNested(json: Json): boolean {
@@ -84,7 +91,7 @@ export function withWritten(known: ColumnShape, json: Json, isSpelled: boolean):
   if (json === null || known.kind === 'json') return known;
   if (isNested(json)) return (isShape(known) && !isSpelled ? withNested(known, json) : null) ?? { kind: 'json' };
   if (known.kind === 'list' || known.kind === 'struct') return { kind: 'json' };
-  if (known.kind === 'mixed') return known;
+  if (known.kind === 'mixed' || known.kind === 'blurred') return known;
   const isNumber = typeof json === 'number' || typeof json === 'bigint';
   if (known.kind !== 'unknown' && isNumbers(known) !== isNumber) return { kind: 'mixed' };
   try {
@@ -128,7 +135,8 @@ function withNested(known: Shape, json: Json, depth = 1): Shape | null {
 export function fitsWritten(shape: ColumnShape, json: Json, isSpelled: boolean): boolean {
   if (json === null || shape.kind === 'json') return true;
   if (isNested(json)) return withWritten(shape, json, isSpelled).kind !== 'json';
-  if (shape.kind === 'mixed') return true;
+  if (shape.kind === 'blurred') return true;
+  if (shape.kind === 'mixed') return !looksLikeOther(json);
   const isNumber = typeof json === 'number' || typeof json === 'bigint';
   return isNumber === isNumbers(shape) && (!isSpelled || shape.kind === 'spelled');
 }

@@ -12,6 +12,7 @@ import type { Handle } from '../../base/handle.ts';
 import { joinBatches } from '../../data/arrow/batch-joiner.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { stdoutAsText } from '../../data/program-output.ts';
+import { typedBatch } from '../../data/rows/shown-columns.ts';
 import type { DataContext, DataPlane, HttpContext } from '../request/context.ts';
 import { change, readTable } from '../request/node-calls.ts';
 import { perNamespace } from '../route/per-namespace.ts';
@@ -27,7 +28,7 @@ const copiesOf = perNamespace(() => new Map<string, Promise<Handle>>());
 export function resultBatches(blobStore: DataPlane['blobStore'], { handles, raw }: ResultTableJson): BatchSource {
   async function* stored(): BatchSource {
     const read = await commonReader(blobStore, handles);
-    for (const handle of handles) yield* read(handle);
+    for (const handle of handles) for await (const batch of read(handle)) yield typedBatch(batch);
   }
   return joinBatches(raw ? stdoutAsText(stored(), { isStrict: true }) : stored());
 }

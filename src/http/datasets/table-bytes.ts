@@ -21,10 +21,11 @@ import { typeText } from '../../data/arrow/column-type.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { schemaHash } from '../../data/arrow/table-schema.ts';
 import { schemaWithRules, withColumnRules } from '../../data/changed-columns.ts';
-import { charsetOf, type Format, formatFor, formatOf, requireSheets } from '../../data/formats.ts';
+import { charsetOf, type Format, formatFor, formatNamed, formatOf, requireSheets } from '../../data/formats.ts';
 import { decodeBody } from '../../data/gunzip.ts';
 import { readWarnings } from '../../data/read-warnings.ts';
 import { asOrdinary, fitted, isInferred, widenedFor } from '../../data/rows/row-batches.ts';
+import { shownAs } from '../../data/rows/shown-columns.ts';
 import { storeTable } from '../../data/store-table.ts';
 import { ANY_TABLE, type TableLimits, withinLimits } from '../../data/table-limits.ts';
 import type { Reading } from '../../data/text/as-written.ts';
@@ -186,13 +187,20 @@ interface TableWriter extends Pick<Format, 'name'> {
 
 /** With `beats`, empty batches are heartbeats, if the format has them. @throws PolarisError NOT_ACCEPTABLE */
 export function writerFor(accept: string | undefined, beats = false): TableWriter {
-  const { name, write, mediaTypes } = formatFor(accept);
+  const format = formatFor(accept);
+  const { name, write, mediaTypes } = format;
   const [contentType] = mediaTypes;
   if (write === null || contentType === undefined) {
     throw new PolarisError('NOT_ACCEPTABLE', `${name} can be read but not written`);
   }
-  if (!beats || name !== 'arrow') return { name, contentType, write };
-  return { name, contentType, write: (batches) => writeArrowStream(batches, undefined, { keepsEmpty: true }) };
+  if (name !== 'arrow') return { name, contentType, write: (batches) => write(shownAs(format, batches)) };
+  // A client that follows a result gets Arrow, and names the format that it writes.
+  const final = formatNamed(/;\s*shown-as=([\w-]+)/.exec(accept ?? '')?.[1] ?? name) ?? format;
+  return {
+    name,
+    contentType,
+    write: (batches) => writeArrowStream(shownAs(final, batches), undefined, { keepsEmpty: beats }),
+  };
 }
 
 /** Whether a response is one complete blob, which need not be decoded. */

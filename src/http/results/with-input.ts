@@ -13,7 +13,13 @@ import { joinBatches } from '../../data/arrow/batch-joiner.ts';
 import { batchOf } from '../../data/arrow/column-builder.ts';
 import { takeRows } from '../../data/arrow/row-copies.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
-import { type Column, mayNeedText, replacedColumn, resultColumns } from '../../data/rows/replaced-column.ts';
+import {
+  type Column,
+  isDecidedByTypes,
+  ReplacementSurvey,
+  replacedColumn,
+  resultColumns,
+} from '../../data/rows/replaced-column.ts';
 import { type BlobOpener, openFile, type Part, readPart } from '../datasets/table-bytes.ts';
 import type { InputBatch, JobInput } from './job-input.ts';
 import type { Pairing } from './result-shape.ts';
@@ -37,21 +43,18 @@ export async function* attributed(
   for await (const batch of joinBatches(read(part))) yield { batch, points: points.of(batch) };
 }
 
-/** The columns that some answer of a function does not name, among all rows that are sent together. */
-export type PartialColumns = () => Promise<ReadonlySet<string>>;
+/** Says what the answers of a function have in each column of its input, among all rows that are sent together. */
+export type PartialColumns = (input: Schema) => Promise<Pick<ReplacementSurvey, 'of'>>;
 
 /** Reads the rows once, and only if it is called. */
 export function partialColumns(read: () => BatchSource): PartialColumns {
-  let found: Promise<ReadonlySet<string>> | undefined;
-  const find = async () => {
-    const names = new Set<string>();
-    for await (const batch of read()) {
-      for (const column of resultColumns(batch))
-        if (!names.has(column.field.name) && column.unnamed.size > 0) names.add(column.field.name);
-    }
-    return names;
+  let found: Promise<ReplacementSurvey> | undefined;
+  const find = async ({ fields }: Schema) => {
+    const survey = new ReplacementSurvey(fields);
+    for await (const batch of read()) survey.add(batch);
+    return survey;
   };
-  return () => (found ??= find());
+  return (input) => (found ??= find(input));
 }
 
 /** Nothing for a source without rows. @throws PolarisError BAD_REQUEST, BAD_SCHEMA, ROWS_DROPPED */
@@ -115,9 +118,9 @@ async function merged(input: RecordBatch, own: RecordBatch, partial: PartialColu
   for (const column of resultColumns(own)) {
     const { name } = column.field;
     const replaced = columns.get(name);
-    const isPartial =
-      replaced !== undefined && mayNeedText(replaced.field, column.field) && (await partial()).has(name);
-    columns.set(name, replaced === undefined ? column : replacedColumn(replaced, column, isPartial));
+    const isDecided = replaced === undefined || isDecidedByTypes(replaced.field, column.field);
+    const replacement = isDecided ? null : (await partial(input.schema)).of(name);
+    columns.set(name, replaced === undefined ? column : replacedColumn(replaced, column, replacement));
   }
   const all = [...columns.values()];
   return batchOf(

@@ -293,7 +293,7 @@ class Interpreter {
     // No call begins after the signal, so only the last one can have been in progress. It is settled when the process has ended.
     for (const [at, value] of (this.#isSignalled ? values.slice(0, -1) : values).entries()) {
       const thrown = errors[at];
-      if (thrown === undefined) series.returned(isTagged ? untagged(value) : value);
+      if (thrown === undefined) series.returned(isTagged ? untagged(value, series.given === undefined) : value);
       else series.threw(errorOf(thrown, series.task));
       open.answered += 1;
     }

@@ -7,6 +7,7 @@ import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
 import { elementOf, kindOf, type Unit, unitOf } from '../../data/arrow/column-type.ts';
 import { reader, type StructValue, type Value } from '../../data/arrow/column-values.ts';
 import { plainReader, writtenKind } from '../../data/rows/input-values.ts';
+import { decimalCell, floatCell, floatText, momentCell } from '../../data/rows/spelled-cell.ts';
 import { shortestOf, textOf } from '../../data/text/value-text.ts';
 
 type Writer = (value: Value) => string;
@@ -107,10 +108,7 @@ function structWriter(fields: readonly Field[]): Writer {
 
 /** With a point, so that a whole one is a float there too. */
 function floatJson(value: number): string {
-  if (!Number.isFinite(value)) return `{"$float":"${value}"}`;
-  if (!Number.isInteger(value)) return String(value);
-  const text = Object.is(value, -0) ? '-0' : String(value);
-  return /[.e]/.test(text) ? text : `${text}.0`;
+  return Number.isFinite(value) ? floatText(value) : `{"$float":"${value}"}`;
 }
 
 function integerJson(value: bigint): string {
@@ -134,22 +132,36 @@ export function hasTags(line: string): boolean {
   return line.includes('{"$');
 }
 
-/** What a function returned, as `emit` takes it. It has only the tags of values that a table can store. */
-export function untagged(value: unknown): unknown {
+/**
+ * What a function returned, as `emit` takes it. It has only the tags of values that a table can store, which are replaced in place.
+ *
+ * @param keepsKinds false for a backfill, whose database has its own types
+ */
+export function untagged(value: unknown, keepsKinds: boolean): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map(untagged);
-  const entries = Object.entries(value);
-  const [tag, content] = (entries.length === 1 && entries[0]) || [];
+  const items = value as Record<string | number, unknown>;
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length; at++) items[at] = untagged(items[at], keepsKinds);
+    return value;
+  }
+  const keys = Object.keys(value);
+  const tag = keys.length === 1 ? keys[0]! : '';
+  const content = items[tag] as string;
   switch (tag) {
     case '$int':
       return content.startsWith('-') ? -BigInt(`0x${content.slice(1)}`) : BigInt(`0x${content}`);
     case '$float':
-      return Number(content);
+      return keepsKinds ? floatCell(Number(content)) : Number(content);
+    case '$moment':
+      return keepsKinds ? momentCell(content) : content;
+    case '$decimal':
+      return keepsKinds ? decimalCell(content) : content;
     case '$bytes':
       return Buffer.from(content, 'base64');
-    default: {
-      const pairs: [string, unknown][] = tag === '$dict' ? content : entries;
-      return Object.fromEntries(pairs.map(([key, item]) => [key, untagged(item)]));
-    }
+    case '$dict':
+      return Object.fromEntries(untagged(content, keepsKinds) as [string, unknown][]);
+    default:
+      for (const key of keys) if (typeof items[key] === 'object') items[key] = untagged(items[key], keepsKinds);
+      return value;
   }
 }

@@ -14,6 +14,7 @@ import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import { nullableIn, plainBatch } from '../../data/arrow/plain-columns.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { plainSchema } from '../../data/arrow/table-schema.ts';
+import { typedBatch } from '../../data/rows/shown-columns.ts';
 import { rangeReader, writeAll } from '../../data/spool.ts';
 import type { Batches, CollectedTask, CollectingJob, Master } from '../../jobtype/master.ts';
 import { batchesIn } from '../thread/plain-batches.ts';
@@ -39,7 +40,7 @@ export async function collectOutput(
 ): Promise<void> {
   await withFile(path, async (file) => {
     for await (const batch of file.batches()) {
-      if (batch.numRows > 0) await master.collect?.(batch, task);
+      if (batch.numRows > 0) await master.collect?.(typedBatch(batch), task);
       progressed();
     }
   });

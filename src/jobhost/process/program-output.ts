@@ -13,7 +13,8 @@ import { BLOB_BYTES_MAX, LINE_BYTES_MAX } from '../../base/limits.ts';
 import { NonRetryableError } from '../../base/non-retryable.ts';
 import { GIB, KIB, MIB } from '../../base/units.ts';
 import { PlainRows } from '../../data/rows/plain-rows.ts';
-import { entriesOf, isObject, type Json, parseJson } from '../../data/text/json-parser.ts';
+import { floatCell, Spelled } from '../../data/rows/spelled-cell.ts';
+import { entriesOf, isObject, type Json, parseJson, parseWithFloats } from '../../data/text/json-parser.ts';
 import { ownSecrets } from '../../secrets/job-secrets.ts';
 import { MaskedStream } from '../../secrets/mask.ts';
 import { refusalOfData } from '../../store/disk-room.ts';
@@ -194,15 +195,15 @@ class JsonLines {
   }
 }
 
-/** A line as a plain object, with all digits of its integers. @throws SyntaxError */
+/** A line as a plain object, with all digits of its integers, and with `2.0` as a float. @throws SyntaxError */
 export function rowOf(line: string): object {
-  const json = parseJson(line);
-  if (!isObject(json)) throw new SyntaxError('it is not an object');
+  const json = parseWithFloats(line, floatCell) ?? parseJson(line);
+  if (!isObject(json) || json instanceof Spelled) throw new SyntaxError('it is not an object');
   return json instanceof Map ? (withoutMaps(json) as object) : json;
 }
 
 function withoutMaps(json: Json): unknown {
-  if (isObject(json))
+  if (json instanceof Map)
     return Object.fromEntries(Array.from(entriesOf(json), ([key, value]) => [key, withoutMaps(value)]));
   return Array.isArray(json) ? json.map(withoutMaps) : json;
 }

@@ -15,7 +15,7 @@ import math
 from collections.abc import Mapping
 from typing import Any, Callable
 
-from .values import Unstorable, classes_of, plain
+from .values import Digits, Moment, Unstorable, classes_of, plain
 
 SAFE_INTEGER = 2**53 - 1
 _PARAMS = "$params"
@@ -47,6 +47,23 @@ def tag(value: Any, convert: Callable[[Any], Any] = plain) -> Any:
     if kind in (set, frozenset):
         return {f"${kind.__name__}": sorted((tag(item, convert) for item in value), key=to_json)}
     return _tag_scalar(value) or tag(_as_builtin(convert(value)), convert)
+
+
+def tag_cells(value: Any) -> Any:
+    """Tags what `plain` has made, for a table. JavaScript would take a whole float for an integer, and a date for a text."""
+    kind = type(value)
+    if kind in _AS_THEY_ARE:
+        return value
+    if isinstance(value, float):
+        return {"$float": repr(float(value))} if value.is_integer() else tag(float(value))
+    if kind is list:
+        return [tag_cells(item) for item in value]
+    if kind is dict:
+        cells = {key: tag_cells(item) for key, item in value.items()}
+        return {"$dict": list(cells.items())} if _looks_tagged(value) else cells
+    if kind is Moment or kind is Digits:
+        return {"$moment" if kind is Moment else "$decimal": value}
+    return tag(value)
 
 
 def _tag_scalar(value: Any) -> dict[str, Any] | None:

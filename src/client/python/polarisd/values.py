@@ -18,7 +18,7 @@ from typing import Any
 _KEPT = frozenset({type(None), str, int, float, bool, bytes})
 _EXACT_TEXTS = frozenset(
     {
-        *("builtins.complex", "datetime.timedelta", "decimal.Decimal", "fractions.Fraction", "uuid.UUID"),
+        *("builtins.complex", "datetime.timedelta", "fractions.Fraction", "uuid.UUID"),
         *("ipaddress._IPAddressBase", "pandas.Interval", "pandas.Period", "bson.ObjectId", "bson.Decimal128"),
         *("httpx.URL", "pydantic.AnyUrl", "pydantic_core.Url", "yarl.URL"),
     }
@@ -32,6 +32,14 @@ _PLAIN_EXTENSIONS = frozenset({"arrow.json", "arrow.fixed_shape_tensor", "arrow.
 
 class Unstorable(TypeError, ValueError):
     """A value that would lose something on its way into a table."""
+
+
+class Moment(str):
+    """A date or a time in ISO 8601. The result of a function gives it its type again."""
+
+
+class Digits(str):
+    """A decimal. The result of a function gives it its type again."""
 
 
 def has(module: str) -> bool:
@@ -74,7 +82,9 @@ def plain(value: Any) -> Any:
     if not classes.isdisjoint(("pandas.NAType", "pandas.NaTType")):
         return None
     if hasattr(type(value), "isoformat"):
-        return value.isoformat()
+        return Moment(value.isoformat())
+    if "decimal.Decimal" in classes:
+        return Digits(value)
     if not classes.isdisjoint(_EXACT_TEXTS):
         return str(value)
     if isinstance(value, os.PathLike):
@@ -97,7 +107,7 @@ def _of_numpy(value: Any) -> Any:
         return {name: plain(value[name]) for name in value.dtype.names}
     listed = value.tolist()
     if value.dtype.kind in "mM" and isinstance(listed, int):
-        return str(value)
+        return Moment(value)
     # numpy.longdouble returns itself.
     if type(listed) is type(value):
         if value.dtype.kind != "f" or abs(float(value) - value) > 0:
@@ -144,7 +154,7 @@ def _name(key: Any) -> str:
         return str(tuple(name))
     if isinstance(name, (bytes, list, dict)):
         raise Unstorable(f"a key of type {type(key).__name__} cannot name a column: convert it to a text")
-    return name if isinstance(name, str) else json.dumps(name)
+    return str.__str__(name) if isinstance(name, str) else json.dumps(name)
 
 
 def _require_unique(keys: Iterable[Any]) -> None:

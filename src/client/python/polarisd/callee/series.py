@@ -17,7 +17,7 @@ from collections.abc import Iterator as AnyIterator
 from typing import Any, Awaitable, Callable, Iterator, Mapping, NamedTuple
 
 from ..errors import RETRY_AFTER_MAX, NonRetryable, RetryAfter, ServiceUnavailable, decisive
-from ..tagged import SAFE_INTEGER, from_json, tag, to_json
+from ..tagged import SAFE_INTEGER, from_json, tag, tag_cells, to_json
 from ..values import Unstorable, plain, without_labels
 from .channel import Channel, flush_output
 from .context import Context
@@ -63,8 +63,9 @@ class Series:
             try:
                 made = call(argument, None) if is_plain else self._call(argument)
                 # The usual case, without the calls below, each of which costs as much as a short function.
-                if is_plain and type(made) is dict and _is_flat(made) and not channel.is_forked:
-                    self._values.append(made.copy())
+                row = _flat(made) if is_plain and type(made) is dict else None
+                if row is not None and not channel.is_forked:
+                    self._values.append(row)
                     continue
                 if type(made) not in _RESOLVED and (inspect.isawaitable(made) or inspect.isasyncgen(made)):
                     made = wait(_resolve(made))
@@ -164,7 +165,7 @@ async def _resolve(made: Any) -> Any:
 def _snapshot(item: Any) -> Any:
     """A generator may fill the same object again. What cannot be copied is refused when it is converted."""
     try:
-        return item.copy() if type(item) is dict and _is_flat(item) else copy.deepcopy(item)
+        return item.copy() if type(item) is dict and _flat(item) is not None else copy.deepcopy(item)
     except Exception:
         return item
 
@@ -196,27 +197,32 @@ def _mapped(made: Any) -> dict[str, str]:
 
 def _stored(made: Any) -> Any:
     """As the cells of a table can have it."""
-    if type(made) is dict and _is_flat(made):
-        return made.copy()
+    row = _flat(made) if type(made) is dict else None
+    if row is not None:
+        return row
     # The items of a tuple may have different types, and those of a list column may not.
     if type(made) is tuple:
         items = plain(made)
         is_rows = all(isinstance(item, dict) for item in items)
-        return tag(items if is_rows else {f"result_{at}": item for at, item in enumerate(items)})
-    return tag(plain(made))
+        return tag_cells(items if is_rows else {f"result_{at}": item for at, item in enumerate(items)})
+    return tag_cells(plain(made))
 
 
-def _is_flat(row: dict[Any, Any]) -> bool:
-    """Whether JSON has it as it is. Most rows are so, and this takes a fifth of the time of a conversion."""
+def _flat(row: dict[Any, Any]) -> dict[str, Any] | None:
+    """A tagged copy of a row that has only values of JSON, or None. Most rows are so, and this takes a fifth of the time of a conversion."""
     # Only a single key can be a tag.
     is_single = len(row) == 1
+    cells = row.copy()
     for key, item in row.items():
         kind = type(item)
         if type(key) is not str or (is_single and key[:1] == "$"):
-            return False
-        if kind not in _FLAT and not ((kind is int or kind is float) and abs(item) <= SAFE_INTEGER):
-            return False
-    return True
+            return None
+        if kind not in _FLAT:
+            if not ((kind is int or kind is float) and abs(item) <= SAFE_INTEGER):
+                return None
+            if kind is float and item.is_integer():
+                cells[key] = {"$float": repr(item)}
+    return cells
 
 
 def described(error: BaseException, root: str) -> dict[str, str]:

@@ -1,0 +1,39 @@
+/**
+ * The type that a column of a result has in a format with types. Outputs keep some values as text, for their spelling (row-shape.ts).
+ */
+import { type DataType, DateDay, Field, Float64, List, Struct, TimestampMicrosecond } from 'apache-arrow';
+import { kindOf } from '../arrow/column-type.ts';
+import { decimalOf, kindOfField } from './row-shape.ts';
+
+/** Returns the same field if it is stored with its type. */
+export function typedField(field: Field): Field {
+  const type = typeOf(field);
+  return type === null ? field : new Field(field.name, type, field.nullable);
+}
+
+function typeOf(field: Field): DataType | null {
+  const { type } = field;
+  if (kindOf(type) === 'list' || kindOf(type) === 'struct') {
+    const stored: readonly Field[] = type.children;
+    const typed = stored.map(typedField);
+    if (typed.every((one, at) => one === stored[at])) return null;
+    return kindOf(type) === 'list' ? new List(typed[0]!) : new Struct(typed);
+  }
+  if (kindOf(type) !== 'utf8' || field.metadata.size === 0) return null;
+  switch (kindOfField(field)) {
+    case 'mixed':
+      return type;
+    case 'numerals':
+      return new Float64();
+    case 'day':
+      return new DateDay();
+    case 'local':
+      return new TimestampMicrosecond();
+    case 'instant':
+      return new TimestampMicrosecond('UTC');
+    case 'decimal':
+      return decimalOf(field);
+    default:
+      return null;
+  }
+}
