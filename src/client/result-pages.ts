@@ -8,7 +8,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RecordBatch } from 'apache-arrow';
 import type { RangeJson } from '../api/jobs.ts';
-import { type FormatName, MEDIA_TYPES } from '../api/media-types.ts';
+import { MEDIA_TYPES, type SourceFormat } from '../api/media-types.ts';
 import { type ErrorCode, PolarisError } from '../base/errors.ts';
 import { CLIENT_LOAD_TRIES_MAX } from '../base/limits.ts';
 import type { JobState } from '../state/model/job-types.ts';
@@ -22,7 +22,7 @@ export interface ResultFollowOptions {
   /** Begin each row with the columns of the input row that it was made of. */
   readonly withInput?: boolean;
   /** The format in which the rows will be written. For CSV and JSON lines, a value whose type would lose its spelling is text. */
-  readonly shownAs?: FormatName;
+  readonly shownAs?: SourceFormat;
   /** Of a job with partitions: begin each row with the columns `partition` and `row`. */
   readonly numbered?: boolean;
   /** Also yield an empty batch whenever it waits for further rows, so that a writer can flush; false by default. */
@@ -108,7 +108,7 @@ export async function* followPages(
 }
 
 /** The media type of Arrow for rows that the client writes in another format. Older nodes ignore the parameter. */
-export function arrowFor(format: FormatName | undefined): string {
+export function arrowFor(format: SourceFormat | undefined): string {
   return format === undefined ? MEDIA_TYPES.arrow : `${MEDIA_TYPES.arrow}; shown-as=${format}`;
 }
 

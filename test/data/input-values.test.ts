@@ -267,10 +267,10 @@ test.each<[DataType, Value[], unknown[]]>([
   expect(await textOf(returned(input), 'csv')).toBe(await textOf(input, 'csv'));
 });
 
-test('a date that the function has changed is no longer written as that of the input', async () => {
+test('a date that the function has changed is written as the new date', async () => {
   const later = (row: Row) => {
     (row['v'] as Date).setUTCFullYear(2025);
     return row;
   };
-  expect(await textOf(returned(columnOf(new DateDay(), [19_727]), later), 'csv')).toBe('v\n2025-01-05T00:00:00.000Z\n');
+  expect(await textOf(returned(columnOf(new DateDay(), [19_727]), later), 'csv')).toBe('v\n2025-01-05\n');
 });

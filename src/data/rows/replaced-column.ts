@@ -89,7 +89,11 @@ export class ReplacementSurvey {
       const { field, data } = column;
       const input = this.#input.get(field.name);
       if (input === undefined || isDecidedByTypes(input, field)) continue;
-      const found = this.#found.get(field.name) ?? { isPartial: false, isExact: true, isFormatted: true };
+      const found = this.#found.get(field.name) ?? {
+        isPartial: false,
+        isExact: true,
+        isFormatted: kindOfField(field) === 'text',
+      };
       this.#found.set(field.name, found);
       found.isPartial ||= column.unnamed.size > 0;
       const [returned, load, exact] = [

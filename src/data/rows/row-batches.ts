@@ -4,7 +4,7 @@
  * Invariant: a value keeps its type, or becomes the text that CSV would show for it. In a `mixed` column, a string that could be
  * taken for another JSON value has quotes. A missing key is null.
  */
-import { Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
+import { type Data, Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
 import { batchOf, dataOf } from '../arrow/column-builder.ts';
@@ -12,7 +12,8 @@ import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { type StructValue, structOf, type Value, valuesOf } from '../arrow/column-values.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
 import { isJson } from '../text/json-parser.ts';
-import { textOf } from '../text/value-text.ts';
+import { shortestOf, textOf } from '../text/value-text.ts';
+import { exactValue } from './exact-values.ts';
 import { type Cell, CLEARED_COLUMN, type CopiedRow, type PackedRows } from './plain-rows.ts';
 import { kindOfField, leafField, RowShape } from './row-shape.ts';
 import { typedField } from './shown-fields.ts';
@@ -136,7 +137,7 @@ export function fitted({ schema, data, numRows }: RecordBatch, common: Schema): 
     if (own !== undefined && column !== undefined && isStoredAlike(own, field)) return column;
     if (own === undefined || column === undefined || (kindOfField(own) === 'none' && field.nullable))
       return dataOf(field.type, new Array<null>(numRows).fill(null));
-    if (!holds(field, own, isInferred(common) ? 'output' : 'result')) throw widerRows();
+    if (!holds(field, own, isInferred(common) ? 'output' : 'result')) return exactNumbers(column, field);
     return dataOf(field.type, valuesOf(column).map(loaderFor(own)).map(storerFor(field)));
   });
   return batchOf(common, columns, numRows);
@@ -156,6 +157,15 @@ function holds(field: Field, other: Field, use: 'output' | 'result'): boolean {
   const wider = shapeOf([field, other]).schema(use).fields[0]!;
   const type = typeText(typedField(field).type);
   return field.nullable && [wider, typedField(wider)].some((one) => typeText(one.type) === type);
+}
+
+/** A page whose numbers all fit the type of the input has that type, also after a page that needed another. @throws PolarisError BAD_SCHEMA */
+function exactNumbers(column: Data, field: Field): Data {
+  if (kindOf(column.type) !== 'int' && typeText(column.type) !== 'float32') throw widerRows();
+  const [exact, shortest] = [exactValue(field), shortestOf(column.type)];
+  const values = valuesOf(column).map((value) => exact(value === null ? null : shortest(value as number)));
+  if (values.includes(undefined)) throw widerRows();
+  return dataOf(field.type, values);
 }
 
 function widerRows(): PolarisError {

@@ -36,7 +36,7 @@ const NESTED_KEYS_MAX = 256;
 
 /**
  * `none` has had only nulls, `whole` only safe integers, and `fraction` no whole number. `number` may have both. `float` has whole floats
- * such as `2.0` and no integers, and `numerals` has both, which only their text tells apart. `mixed` has values that JSON tells apart,
+ * such as `2.0` and no integers, and `numerals` has both, which only their text tells apart. `mixed` has values of other kinds together,
  * such as numbers and strings. The first kind of each type is that of a column without metadata.
  */
 const LEAVES = {
@@ -63,8 +63,6 @@ const LEAF_TYPES = Object.entries(LEAVES).map(([leaf, type]) => [leaf as Leaf, t
 
 export type Kind = Leaf | 'list' | 'object';
 
-/** JSON has these as strings. */
-const STRINGS: ReadonlySet<Kind> = new Set(['text', 'day', 'local', 'instant', 'decimal', 'date', 'bytes']);
 /** Each kind of numbers, with what it may have: integers (1) and whole floats (2). */
 const NUMBERS: ReadonlyMap<Kind, number> = new Map([
   ['fraction', 0],
@@ -220,7 +218,7 @@ function commonKind(one: Kind, other: Kind): Kind {
   const isPair = (kind: Kind, beside: Kind) => (one === kind && other === beside) || (other === kind && one === beside);
   if (isPair('whole', 'bigint')) return 'bigint';
   if (isPair('date', 'instant')) return 'instant';
-  return STRINGS.has(one) && STRINGS.has(other) ? 'text' : 'mixed';
+  return 'mixed';
 }
 
 function kindOfCell(value: NonNullable<Cell>): Kind {

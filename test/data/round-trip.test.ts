@@ -1,0 +1,383 @@
+/**
+ * Tables on their way through a function: read as the input of a job, answered in several outputs, put beside their input, and written.
+ */
+import { randomUUID } from 'node:crypto';
+import { realpathSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { DateDay, Decimal, Float32, Int8, type RecordBatch, TimestampMicrosecond } from 'apache-arrow';
+import fc from 'fast-check';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import type { CallingTask, FunctionCallee } from '../../src/calls/function-callee.ts';
+import { LocalCallee } from '../../src/calls/local-callee.ts';
+import { readArrowFile, writeArrowFile } from '../../src/data/arrow/arrow-file.ts';
+import { typeText } from '../../src/data/arrow/column-type.ts';
+import { batchValues } from '../../src/data/arrow/column-values.ts';
+import { concatBatches } from '../../src/data/arrow/row-copies.ts';
+import { withFirstColumns, writeFollowedCsv } from '../../src/data/first-columns.ts';
+import { type FormatName, formatNamed } from '../../src/data/formats.ts';
+import { pairedFor } from '../../src/data/paired-text.ts';
+import { readWarnings } from '../../src/data/read-warnings.ts';
+import { rowReader } from '../../src/data/rows/input-values.ts';
+import { PlainRows } from '../../src/data/rows/plain-rows.ts';
+import { asOrdinary, batchesOfRows, fitted, withCleared } from '../../src/data/rows/row-batches.ts';
+import { RowShape } from '../../src/data/rows/row-shape.ts';
+import { shownAs, typedBatch } from '../../src/data/rows/shown-columns.ts';
+import { storeTable } from '../../src/data/store-table.ts';
+import type { GivenTypes } from '../../src/data/text/text-cells.ts';
+import type { JobInput } from '../../src/http/results/job-input.ts';
+import { partialColumns, withInput } from '../../src/http/results/with-input.ts';
+import { openPython } from '../../src/jobhost/function/python-callee.ts';
+import { rowOf } from '../../src/jobhost/process/program-output.ts';
+import { needs } from '../support/needs.ts';
+import { barePython } from '../support/python-interpreter.ts';
+import { testDirectory } from '../support/test-directory.ts';
+import { batchesOf, bytesOfAll, collect, inPieces, KINDS, rangesOf, SEED, tableOf, tables } from './arbitrary.ts';
+import { rowsOf, styled, workbookOf } from './xlsx/workbooks.ts';
+
+type Row = Record<string, unknown>;
+
+/** FC_RUNS sets more for a long search. */
+const RUNS = Number(process.env['FC_RUNS'] ?? 12);
+
+async function read(format: FormatName, file: Uint8Array | string, types: GivenTypes = {}) {
+  const { listeners, all } = readWarnings(types);
+  const options = { ...listeners, types, asWritten: true, spoolPath: join(tmpdir(), randomUUID()), spoolBytesMax: 1e7 };
+  const batches = await storeTable(formatNamed(format)!, inPieces(Buffer.from(file), 4_096), options, collect);
+  return { input: await stored(batches), warnings: all() };
+}
+
+async function stored(batches: Iterable<RecordBatch>): Promise<RecordBatch> {
+  const bytes = await bytesOfAll(writeArrowFile(batchesOf(...batches)));
+  return concatBatches(await collect((await readArrowFile(rangesOf(bytes).read, bytes.length)).batches()));
+}
+
+/** Calls the function for each row, and stores one output for each `size` rows. */
+async function outputsOf(callee: FunctionCallee, input: RecordBatch, size: number): Promise<RecordBatch[]> {
+  const task = { job: 'job', attempts: 0, delivery: 'at-least-once', metadata: {} } as unknown as CallingTask;
+  const names = input.schema.fields.map(({ name }) => name);
+  const outputs: RecordBatch[] = [];
+  for (let start = 0; start < input.numRows; start += size) {
+    const [end, rows, errors] = [Math.min(start + size, input.numRows), new PlainRows([]), [] as unknown[]];
+    await callee.call({
+      ...{ task, start, end, width: 1, budgetMs: 1e9, signal: new AbortController().signal },
+      batches: [input.slice(start, end)],
+      take: () => expect.unreachable(),
+      returned: (row) => rows.add(row as object, rows.count, null, names),
+      threw: (thrown) => errors.push(thrown),
+      lost: () => expect.unreachable(),
+    });
+    expect(errors).toEqual([]);
+    outputs.push(await stored(batchesOfRows(() => [rows])));
+  }
+  return outputs;
+}
+
+/** The rows of one response, which has these outputs from the point `start` on. */
+async function* pageOf(format: FormatName, input: RecordBatch, outputs: readonly RecordBatch[], start = 0) {
+  const shape = new RowShape();
+  for (const { schema } of outputs) shape.addFields(schema.fields);
+  const columns = withCleared(asOrdinary(shape.schema()));
+  const answers = outputs.map((output) => fitted(output, columns));
+  let point = start;
+  async function* attributed() {
+    for (const batch of answers)
+      yield { batch, points: Array.from({ length: batch.numRows }, () => ({ start: point, end: ++point })) };
+  }
+  const source = { batchWith: async () => ({ start: 0, batch: input }) } as unknown as JobInput;
+  const survey = partialColumns(() => batchesOf(...answers));
+  const paired = withInput(attributed(), source, { isChunked: false, hidden: [], replaces: true }, survey);
+  yield* pairedFor(format, false, shownAs(formatNamed(format)!, paired));
+}
+
+/** What a finished run prints. */
+function printed(format: FormatName, input: RecordBatch, outputs: readonly RecordBatch[]): Promise<Uint8Array> {
+  return bytesOfAll(formatNamed(format)!.write!(pageOf(format, input, outputs)));
+}
+
+/** What a run prints that gets each output as soon as it is committed. */
+function followed(format: 'csv' | 'jsonl', input: RecordBatch, outputs: readonly RecordBatch[]): Promise<Uint8Array> {
+  async function* pages() {
+    for (let [at, start] = [0, 0]; at < outputs.length; start += outputs[at++]!.numRows)
+      yield* pageOf(format, input, [outputs[at]!], start);
+  }
+  return bytesOfAll(format === 'csv' ? writeFollowedCsv(pages()) : formatNamed(format)!.write!(pages()));
+}
+
+const textOf = (bytes: Uint8Array) => Buffer.from(bytes).toString();
+const typesOf = ({ schema }: RecordBatch) => schema.fields.map(({ name, type }) => `${name}: ${typeText(type)}`);
+const contentOf = (table: RecordBatch) => ({ types: typesOf(table), values: batchValues(table) });
+
+async function python(body: string): Promise<FunctionCallee> {
+  const directory = realpathSync(testDirectory());
+  writeFileSync(
+    join(directory, 'f.py'),
+    `from datetime import *\nfrom decimal import Decimal\ndef f(row):\n    ${body}\n`,
+  );
+  const manifest = { kind: 'python', entry: 'f.py:f', label: 'f.py' } as const;
+  const surroundings = { memoryMb: 1_024, output: () => {} };
+  const callee = await openPython(
+    { directory, cwd: directory, manifest, version: '' },
+    { python: barePython() },
+    surroundings,
+  );
+  onTestFinished(() => callee.close());
+  return callee;
+}
+
+const javaScript = (called: (row: Row) => unknown) => new LocalCallee(called as never);
+
+// ---- random files ----
+
+/** Each column draws its cells from one or two families. */
+function grids<Cell>(families: readonly fc.Arbitrary<Cell>[]): fc.Arbitrary<Cell[][]> {
+  const column = fc.shuffledSubarray([...families], { minLength: 1, maxLength: 2 }).map((some) => fc.oneof(...some));
+  return fc
+    .array(column, { minLength: 4, maxLength: 8 })
+    .chain((columns) => fc.array(fc.tuple(...columns), { minLength: 1, maxLength: 8 }));
+}
+
+const among = fc.constantFrom;
+const NUMBERS = [
+  fc.integer().map(String),
+  fc.double({ noNaN: true, noDefaultInfinity: true }).map(String),
+  among('1.50', '2.0', '1.10', '12E3', '1e-7', '-0', '0.10000000000000001'),
+  among('9007199254740993', '-9223372036854775808', '12345678901234567890123'),
+];
+const WORDS = among('Ada', 'ä 😀', 'a,b', 'a;b', '27"', 'two\nlines', '007', '+49', '2026-01-05', 'n/a', '=1+1');
+const CSV_CELLS = [...NUMBERS, WORDS, among(''), among('true', 'false'), among('TRUE', 'False'), among('NaN', '-inf')];
+const JSON_CELLS = [
+  ...[...NUMBERS, WORDS.map((word) => JSON.stringify(word)), among('null'), among('true', 'false'), among('""')],
+  among('[]', '[1,2]', '[1.0,2.5]', '[1,"a",null]', '[[true],[]]', '["5",5]'),
+  among('{}', '{"a":1,"b":"x"}', '{"b":"y","a":2.0}', '{"a":null}', '{"a":{"c":[1.50]}}', '{"$int":"ff"}'),
+];
+const SHEET_CELLS = [
+  ...[fc.integer(), fc.double({ min: -1e9, max: 1e9, noNaN: true }), WORDS, among(null)],
+  fc.integer({ min: 100, max: 60_000 }).map((day) => styled(day, 1)),
+  fc.integer({ min: 100_000, max: 6_000_000 }).map((time) => styled(time / 96, 2)),
+  among('<c t="b"><v>0</v></c>', '<c t="b"><v>1</v></c>'),
+] as fc.Arbitrary<string | number | null>[];
+
+const headed = <Cell>(rows: Cell[][]) => [
+  ['id', ...rows[0]!.map((_, at) => `c${at}`)],
+  ...rows.map((row, at) => [at, ...row]),
+];
+
+function separated(separator: string): fc.Arbitrary<string> {
+  const quoted = (cell: unknown) =>
+    new RegExp(`["\n${separator}]`).test(`${cell}`) ? `"${`${cell}`.replaceAll('"', '""')}"` : cell;
+  return grids(CSV_CELLS).map((rows) =>
+    headed(rows)
+      .map((row) => `${row.map(quoted).join(separator)}\n`)
+      .join(''),
+  );
+}
+
+function typed(format: FormatName): fc.Arbitrary<Promise<Uint8Array>> {
+  return fc
+    .shuffledSubarray(Object.entries(KINDS), { minLength: 12, maxLength: 12 })
+    .chain((kinds) => tables(Object.fromEntries(kinds), { minRows: 1, maxRows: 6 }))
+    .map(({ batch }) => bytesOfAll(formatNamed(format)!.write!(batchesOf(batch))));
+}
+
+interface Sample {
+  readonly name: string;
+  readonly format: FormatName;
+  /** The format that is written, if it is another. */
+  readonly written?: FormatName;
+  readonly files: fc.Arbitrary<string | Uint8Array | Promise<Uint8Array>>;
+  /** The same bytes come back, and not only the same table. */
+  readonly isVerbatim?: true;
+}
+
+const SAMPLES: readonly Sample[] = [
+  { name: 'CSV', format: 'csv', files: separated(','), isVerbatim: true },
+  { name: 'TSV', format: 'csv', files: separated('\t') },
+  {
+    name: 'JSON lines',
+    format: 'jsonl',
+    files: grids(JSON_CELLS).map((rows) =>
+      rows.map((row) => `{${row.map((cell, at) => `"c${at}":${cell}`)}}\n`).join(''),
+    ),
+    isVerbatim: true,
+  },
+  { name: 'Parquet', format: 'parquet', files: typed('parquet') },
+  { name: 'Arrow', format: 'arrow', files: typed('arrow') },
+  { name: 'an Arrow file', format: 'arrow-file', files: typed('arrow-file') },
+  {
+    name: 'xlsx',
+    format: 'xlsx',
+    written: 'arrow',
+    files: grids(SHEET_CELLS).map((rows) =>
+      workbookOf({ sheets: { one: rowsOf(...headed(rows)) }, formats: [14, 22] }),
+    ),
+  },
+];
+
+describe.each([
+  { language: 'JavaScript', options: {}, open: async () => javaScript((row) => ({ ...row })) },
+  { language: 'Python', options: needs('python3'), open: () => python('return {**row}') },
+])('a function in $language that returns its row', ({ options, open }) => {
+  test.for(SAMPLES)(
+    'gives back any table of $name',
+    options,
+    async ({ format, written = format, files, isVerbatim }) => {
+      const callee = await open();
+      const property = fc.asyncProperty(files, fc.integer({ min: 1, max: 8 }), async (drawn, size) => {
+        const file = await drawn;
+        const { input } = await read(format, file);
+        const outputs = await outputsOf(callee, input, size);
+        const result = await printed(written, input, outputs);
+        if (isVerbatim) expect(textOf(result)).toBe(file);
+        else expect(contentOf((await read(written, result)).input)).toEqual(contentOf(input));
+        for (const text of ['csv', 'jsonl'] as const)
+          expect(textOf(await followed(text, input, outputs))).toBe(textOf(await printed(text, input, outputs)));
+      });
+      await fc.assert(property, { seed: SEED, numRuns: RUNS });
+    },
+  );
+});
+
+// ---- values that a function has made ----
+
+/** The column `v` of a result, which is the same in CSV and JSON lines however the rows are divided among outputs. */
+async function columnV(callee: FunctionCallee, input: RecordBatch) {
+  const outputs = await outputsOf(callee, input, input.numRows);
+  const single = await outputsOf(callee, input, 1);
+  const [csv, jsonl] = [textOf(await printed('csv', input, outputs)), textOf(await printed('jsonl', input, outputs))];
+  for (const print of [printed, followed]) {
+    expect(textOf(await print('csv', input, single))).toBe(csv);
+    expect(textOf(await print('jsonl', input, single))).toBe(jsonl);
+  }
+  const { input: table } = await read('parquet', await printed('parquet', input, single));
+  return {
+    csv: csv
+      .trim()
+      .split('\n')
+      .slice(1)
+      .map((line) => line.replace(/^\d+,/, ''))
+      .join(' '),
+    json: Array.from(jsonl.matchAll(/"v":(.*)\}/g), ([, value]) => value).join(' '),
+    type: typeText(table.schema.fields.at(-1)!.type),
+  };
+}
+
+const counted = async (count: number) =>
+  (await read('csv', `n\n${Array.from({ length: count }, (_, n) => n).join('\n')}`)).input;
+
+test.each<[unknown[], string, string, string]>([
+  [[2, 2.5], '2 2.5', '2 2.5', 'float64'],
+  [[false, '5', 5, 'x'], 'false 5 5 x', 'false "5" 5 "x"', 'utf8'],
+  [[[1, 'a'], ['2']], '"[1,""a""]" "[""2""]"', '[1,"a"] ["2"]', 'list<utf8>'],
+])('the JavaScript values %j each keep their spelling', async (values, csv, json, type) => {
+  const callee = javaScript(({ n }) => ({ v: values[n as number] }));
+  expect(await columnV(callee, await counted(values.length))).toEqual({ csv, json, type });
+});
+
+test('the floats, dates and decimals of Python keep their spelling and their type', needs('python3'), async () => {
+  const cases: [values: string[], csv: string, type: string][] = [
+    [['2.0', '3.0'], '2.0 3.0', 'float64'],
+    [['0', '2.0', '2.5'], '0 2.0 2.5', 'float64'],
+    [['date(2026, 1, 5)'], '2026-01-05', 'date32'],
+    [['date(2026, 1, 5)', "'7'"], '2026-01-05 7', 'utf8'],
+    [['datetime(2026, 1, 5, 9, 30)'], '2026-01-05T09:30:00', 'timestamp(us)'],
+    [['datetime(2026, 1, 5, tzinfo=timezone(timedelta(hours=2)))'], '2026-01-05T00:00:00+02:00', 'timestamp(us, UTC)'],
+    [['Decimal(3) / 2', 'Decimal(1) / 8'], '1.5 0.125', 'decimal128(38, 3)'],
+  ];
+  const callee = await python(`return {'v': [${cases.flatMap(([values]) => values)}][row['n']]}`);
+  let n = 0;
+  for (const [values, csv, type] of cases) {
+    const { input } = await read('csv', ['n', ...values.map(() => n++)].join('\n'));
+    expect(await columnV(callee, input)).toMatchObject({ csv, type });
+  }
+});
+
+test('a whole float that a program prints stays a float', async () => {
+  const rows = new PlainRows(['{"a":2.0,"b":2}', '{"a":3.0,"b":3}'].map(rowOf));
+  const output = await stored(batchesOfRows(() => [rows]));
+  expect(typesOf(typedBatch(fitted(output, asOrdinary(output.schema))))).toEqual(['a: float64', 'b: int64']);
+});
+
+const TYPED = {
+  small: { type: new Int8(), values: [1, 2] },
+  single: { type: new Float32(), values: [1, 2] },
+  day: { type: new DateDay(), values: [0, null] },
+  time: { type: new TimestampMicrosecond(), values: [1n, null] },
+  price: { type: new Decimal(2, 10, 128), values: [150n, 200n] },
+};
+
+test.each<[keyof typeof TYPED, (value: never) => unknown, string, string]>([
+  ['small', (value: number) => value * 2, '2 4', 'int8'],
+  ['small', (value: number) => value * 100, '100 200', 'int64'],
+  ['small', (value: number) => value / 2, '0.5 1', 'float64'],
+  ['single', (value: number) => (value === 1 ? value : 1 / 3), '1.0 0.3333333333333333', 'float64'],
+  ['day', (value: Date | null) => value ?? new Date('2026-01-05'), '1970-01-01 2026-01-05', 'date32'],
+  ['day', (value: Date | null) => (value ?? new Date(0)).toISOString().slice(0, 10), '1970-01-01 1970-01-01', 'utf8'],
+  [
+    'time',
+    (value: Date | null) => value ?? new Date(0),
+    '1970-01-01T00:00:00.000001 1970-01-01T00:00:00.000000',
+    'timestamp(us)',
+  ],
+  ['price', (value: number) => (value === 2 ? 2.25 : value), '1.50 2.25', 'decimal128(10, 2)'],
+  ['price', (value: number) => (value === 2 ? 2.125 : value), '1.50 2.125', 'utf8'],
+])('the column %s, changed by %s, keeps its type only if all values fit', async (name, change, csv, type) => {
+  const callee = javaScript(({ v }) => ({ v: change(v as never) }));
+  expect(await columnV(callee, tableOf({ v: TYPED[name] }).batch)).toMatchObject({ csv, type });
+});
+
+test('a followed table takes later integers into the column that its first fractions needed', async () => {
+  const { batch } = tableOf({ v: TYPED.small });
+  const [first, second] = await outputsOf(
+    javaScript(({ v }) => ({ v: Number(v) / 2 })),
+    batch,
+    1,
+  );
+  const pages = [await collect(pageOf('arrow', batch, [first!])), await collect(pageOf('arrow', batch, [second!], 1))];
+  const table = concatBatches(await collect(withFirstColumns(batchesOf(...pages.flat()))));
+  expect(contentOf(table)).toEqual({ types: ['v: float64'], values: [[0.5, 1]] });
+});
+
+test('a date of the input is a date under another name too', async () => {
+  const { batch } = tableOf({ day: { type: new DateDay(), values: [1] } });
+  expect(
+    await columnV(
+      javaScript(({ day }) => ({ v: day })),
+      batch,
+    ),
+  ).toMatchObject({ type: 'date32' });
+});
+
+// ---- what a function gets ----
+
+test('a function gets each value of a JSON key that has several types, and may change its type', async () => {
+  const { input, warnings } = await read('jsonl', '{"v":false}\n{"v":"2026-01-05"}\n{"v":5}\n');
+  expect({ values: [0, 1, 2].map((at) => rowReader(input)(at)['v']), warnings }).toEqual({
+    values: [false, '2026-01-05', 5],
+    warnings: [],
+  });
+  expect(
+    await columnV(
+      javaScript(({ v }) => ({ v: String(v) })),
+      input,
+    ),
+  ).toEqual({
+    csv: 'false 2026-01-05 5',
+    json: '"false" "2026-01-05" "5"',
+    type: 'utf8',
+  });
+});
+
+test.each<[FormatName, string, string | null, GivenTypes?]>([
+  ['csv', 'v 4711 12E3', '"12E3" as 12000 (line 3, column "v")'],
+  ['csv', 'v 1.10 1.9', '"1.10" as 1.1 (line 2, column "v")'],
+  ['csv', 'v 1.10 1.9', null, { v: 'utf8' }],
+  ['csv', 'v 1.50 2.25 3', null],
+  ['csv', 'v 2.0 2.25 1e-07', null],
+  ['jsonl', '{"v":"6"} {"v":5}', '5 as "5" (line 2, column "v")'],
+  ['jsonl', '{"v":"6"} {"v":5}', null, { v: 'utf8' }],
+])('the %s lines %s give the warning: %s', async (format, lines, warning, types) => {
+  const { warnings } = await read(format, lines.replaceAll(' ', '\n'), types);
+  expect(warnings).toEqual(warning === null ? [] : [expect.stringContaining(warning)]);
+  for (const text of warnings) expect(text).toContain('--types "v:utf8"');
+});
