@@ -9,9 +9,9 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isRow } from '../data/rows/plain-rows.ts';
-import { Spelled } from '../data/rows/spelled-cell.ts';
 import { type Json, type JsonObject, keysOf, propertyOf } from '../data/text/json-parser.ts';
 import { follow, ITSELF } from '../data/text/json-paths.ts';
+import { Spelled } from '../data/text/spelled-cell.ts';
 
 /** A text is the name of the key in both the row and the answer. With `false`, answers go by their place and are not checked. */
 export type Match = string | false | MatchFields;

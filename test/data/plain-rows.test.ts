@@ -8,6 +8,7 @@ import { describeSchema } from '../../src/data/arrow/table-schema.ts';
 import { ColumnNames, PlainRows, type Rows } from '../../src/data/rows/plain-rows.ts';
 import { batchesOfRows, fitted, objectsOf } from '../../src/data/rows/row-batches.ts';
 import { RowShape } from '../../src/data/rows/row-shape.ts';
+import { typedBatch } from '../../src/data/rows/shown-columns.ts';
 
 /** Stores each list as an output of its own, and reads all as one table. */
 async function resultOf(...outputs: Rows[]): Promise<{ readonly columns: string; readonly rows: unknown[] }> {
@@ -24,7 +25,8 @@ async function resultOf(...outputs: Rows[]): Promise<{ readonly columns: string;
   }
   const common = shape.schema();
   const rows = [];
-  for (const file of files) for await (const batch of file.batches()) rows.push(...objectsOf(fitted(batch, common)));
+  for (const file of files)
+    for await (const batch of file.batches()) rows.push(...objectsOf(typedBatch(fitted(batch, common))));
   return { columns: describeSchema(common), rows };
 }
 

@@ -185,7 +185,7 @@ test('outputs of plain rows have their common columns, and a follower gets those
   expect(await nextRows()).toBeUndefined();
   expect(await lines.text()).toBe('{"id":1,"error":null}\n{"id":2.5,"error":404,"retry":true}\n');
   const csv = await (await ask(0, '', { accept: 'text/csv' })).text();
-  expect(csv.split(/\r?\n/)).toEqual(['id,error,retry', '1.0,,', '2.5,404,true', '']);
+  expect(csv.split(/\r?\n/)).toEqual(['id,error,retry', '1,,', '2.5,404,true', '']);
 });
 
 describe('a followed result', () => {

@@ -9,9 +9,9 @@ import { numberToHalf } from '../arrow/column-builder.ts';
 import { bitsOf, elementOf, kindOf, unitOf } from '../arrow/column-type.ts';
 import { halfToNumber, type StructValue, structOf, type Value } from '../arrow/column-values.ts';
 import { unscaled } from '../text/spelled/numbers.ts';
+import { isSpelled } from '../text/spelled-cell.ts';
 import { DATE_INFINITY, shortestOf, TIMESTAMP_INFINITY, textOf } from '../text/value-text.ts';
 import type { Cell, CopiedRow } from './plain-rows.ts';
-import { isSpelled } from './spelled-cell.ts';
 
 /**
  * Returns undefined if the type does not have the value.

@@ -9,7 +9,7 @@ import { BATCH_BYTES_MAX, COLUMNS_MAX, SCHEMA_DEPTH_MAX } from '../../base/limit
 import { className, classOf, hidesContent } from '../../base/object-kinds.ts';
 import { pauseText } from '../../base/task-pause.ts';
 import { GROWING_KEYS, KeyGrowth } from '../text/key-growth.ts';
-import { momentCell, Spelled, type SpelledCell } from './spelled-cell.ts';
+import { momentCell, Spelled, type SpelledCell } from '../text/spelled-cell.ts';
 
 /** One row, such as `{ id: 7, name: 'Ada' }`, or a list of rows. */
 export type Rows = object | readonly object[];

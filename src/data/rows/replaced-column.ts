@@ -14,6 +14,7 @@ import { reader, type Value } from '../arrow/column-values.ts';
 import { fieldOf, hasPlainJson, hasWrittenNumbers, meaningOf, returnedField } from '../text/as-written.ts';
 import { cellWriter } from '../text/csv-writer.ts';
 import { jsonWriter } from '../text/json-writer.ts';
+import { decimalCell, isSpelled, momentCell, Spelled } from '../text/spelled-cell.ts';
 import { textOf } from '../text/value-text.ts';
 import { exactValue } from './exact-values.ts';
 import { jsonValue, plainReader, writtenKind } from './input-values.ts';
@@ -21,7 +22,6 @@ import { type Cell, CLEARED_COLUMN, cellOf } from './plain-rows.ts';
 import { cellText, loaderFor, mixedText } from './row-batches.ts';
 import { decimalField, kindOfField, leafField } from './row-shape.ts';
 import { typedField } from './shown-fields.ts';
-import { decimalCell, isSpelled, momentCell, Spelled } from './spelled-cell.ts';
 
 export interface Column {
   readonly field: Field;

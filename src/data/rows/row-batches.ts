@@ -12,12 +12,12 @@ import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { type StructValue, structOf, type Value, valuesOf } from '../arrow/column-values.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
 import { isJson } from '../text/json-parser.ts';
+import { floatCell, isSpelled, Spelled } from '../text/spelled-cell.ts';
 import { shortestOf, textOf } from '../text/value-text.ts';
 import { exactValue } from './exact-values.ts';
 import { type Cell, CLEARED_COLUMN, type CopiedRow, type PackedRows } from './plain-rows.ts';
 import { kindOfField, leafField, RowShape } from './row-shape.ts';
 import { typedField } from './shown-fields.ts';
-import { floatCell, isSpelled, Spelled } from './spelled-cell.ts';
 
 /** A null takes as many bytes as a number. */
 const NULL_BYTES = 8;
@@ -196,7 +196,7 @@ export function narrowed({ schema, data, numRows }: RecordBatch): RecordBatch {
   );
 }
 
-/** The rows of such a batch as plain objects again. */
+/** The rows of such a batch, after `typedBatch`, as plain objects again. */
 export function objectsOf({ schema, data, numRows }: RecordBatch): Record<string, unknown>[] {
   const columns = schema.fields.map((field, at) => valuesOf(data.children[at]!).map(loaderFor(field)));
   return Array.from({ length: numRows }, (_, row) =>
@@ -205,7 +205,6 @@ export function objectsOf({ schema, data, numRows }: RecordBatch): Record<string
 }
 
 function objectOf(cell: Cell): unknown {
-  if (isSpelled(cell)) return cell.kind === 'json' ? JSON.parse(cell.text) : new Spelled(cell.kind, cell.text).toJSON();
   if (cell instanceof Map) return Object.fromEntries(Array.from(cell, ([name, item]) => [name, objectOf(item)]));
   return Array.isArray(cell) ? cell.map(objectOf) : cell;
 }

@@ -27,9 +27,9 @@ import { COLUMNS_MAX } from '../../base/limits.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
 import { fieldOf, floatsField, jsonField } from '../text/as-written.ts';
+import { isSpelled, type SpelledCell } from '../text/spelled-cell.ts';
 import { DECIMAL_DIGITS_MAX } from '../text/text-cells.ts';
 import { type Cell, type PackedRows, tooManyColumns } from './plain-rows.ts';
-import { isSpelled, type SpelledCell } from './spelled-cell.ts';
 
 /** A nested object with more keys is a dictionary of data. As columns, nearly all its cells would be null, so it is JSON text. */
 const NESTED_KEYS_MAX = 256;

@@ -9,14 +9,16 @@ import { batchOf, dataOf } from '../arrow/column-builder.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { type StructValue, structOf, type Value, valuesOf } from '../arrow/column-values.ts';
 import type { BatchSource } from '../arrow/sources.ts';
-import type { Format } from '../formats.ts';
 import { exactValue } from './exact-values.ts';
 import { cellText, loaderFor, mixedCell } from './row-batches.ts';
 import { kindOfField } from './row-shape.ts';
 import { typedField } from './shown-fields.ts';
 
 /** @throws PolarisError BAD_DATA as `typedBatch` */
-export async function* shownAs(format: Pick<Format, 'name' | 'isText'>, batches: BatchSource): BatchSource {
+export async function* shownAs(
+  format: { readonly name: string; readonly isText?: true },
+  batches: BatchSource,
+): BatchSource {
   if (format.name === 'jsonl') return yield* batches;
   for await (const batch of batches) yield format.isText === true ? converted(batch, unquotedField) : typedBatch(batch);
 }

@@ -9,8 +9,8 @@ import type { DataType, Field } from 'apache-arrow';
 import { elementOf, kindOf } from '../arrow/column-type.ts';
 import { type StructValue, transientReader, type Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
-import { floatText as withPoint } from '../rows/spelled-cell.ts';
 import { hasWrittenFloats, hasWrittenJson, hasWrittenNumbers } from './as-written.ts';
+import { floatText as withPoint } from './spelled-cell.ts';
 import { textSource } from './text-writer.ts';
 import { shortestOf, textOf } from './value-text.ts';
 

@@ -7,7 +7,7 @@ import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
 import { elementOf, kindOf, type Unit, unitOf } from '../../data/arrow/column-type.ts';
 import { reader, type StructValue, type Value } from '../../data/arrow/column-values.ts';
 import { plainReader, writtenKind } from '../../data/rows/input-values.ts';
-import { decimalCell, floatCell, floatText, momentCell } from '../../data/rows/spelled-cell.ts';
+import { decimalCell, floatCell, floatText, momentCell } from '../../data/text/spelled-cell.ts';
 import { shortestOf, textOf } from '../../data/text/value-text.ts';
 
 type Writer = (value: Value) => string;
