@@ -20,7 +20,8 @@ export async function* shownAs(
   batches: BatchSource,
 ): BatchSource {
   if (format.name === 'jsonl') return yield* batches;
-  for await (const batch of batches) yield format.isText === true ? converted(batch, unquotedField) : typedBatch(batch);
+  const shownField = format.isText === true ? unquotedField : format.name === 'xlsx' ? sheetField : typedField;
+  for await (const batch of batches) yield converted(batch, shownField);
 }
 
 /** The batch as job code and queries get it. @throws PolarisError BAD_DATA if a value does not fit the mark of its column */
@@ -30,7 +31,16 @@ export function typedBatch(batch: RecordBatch): RecordBatch {
 
 /** CSV writes a list or an object as JSON, so only a whole cell loses its quotes. */
 function unquotedField(field: Field): Field {
-  return field.metadata.size > 0 && kindOfField(field) === 'mixed' ? typedField(field) : field;
+  return isMixed(field) ? typedField(field) : field;
+}
+
+/** Each cell of a sheet has its own type. */
+function sheetField(field: Field): Field {
+  return isMixed(field) ? field : typedField(field);
+}
+
+function isMixed(field: Field): boolean {
+  return field.metadata.size > 0 && kindOfField(field) === 'mixed';
 }
 
 function converted(batch: RecordBatch, shownField: (field: Field) => Field): RecordBatch {
