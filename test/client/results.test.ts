@@ -131,7 +131,7 @@ test('a followed result in another format is requested as Arrow, whose heartbeat
   let text = '';
   for await (const chunk of body) text += Buffer.from(chunk).toString();
   expect({ contentType, text }).toEqual({ contentType: 'text/csv', text: `n\n${numbers(100).join('\n')}\n` });
-  expect(accepted).toEqual(['application/vnd.apache.arrow.stream']);
+  expect(accepted).toEqual(['application/vnd.apache.arrow.stream; shown-as=csv']);
 });
 
 describe('a followed result whose node is lost', () => {
