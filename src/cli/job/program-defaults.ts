@@ -1,0 +1,124 @@
+/**
+ * The metadata and options with which a program behaves as in the loop that `polaris run` replaces.
+ */
+import { isOfData, isOfPoint, placeholdersIn } from '../../api/program-placeholders.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { SubmitOptions, SubmitRequest } from '../../client/polaris-client.ts';
+import { findScript, takesArgument } from '../../jobhost/process/program-shell.ts';
+import { CommandTemplate } from '../../jobhost/process/program-template.ts';
+import type { Submission } from './job-request.ts';
+import { startsParallel } from './request/program-words.ts';
+
+/** One word that no program is called, such as `grep x {} | wc -l`. */
+const SCRIPT = /^(?=.*\s).*[{|&;<>$]/s;
+
+/** In `${#}` the braces belong to the shell. */
+const HAS_NUMBER = /(?<!\$)\{#\}/;
+
+/** Makes `{#}` a placeholder if the command has it. @throws PolarisError USAGE */
+export function withNumbers(request: Submission, hasRows: boolean): Submission {
+  const { metadata = {}, start = 0, points } = request;
+  const { command = [], env, tag, perPoint, stays } = metadata;
+  if (perPoint === false || stays === true || !HAS_NUMBER.test(JSON.stringify([command, env, tag]))) return request;
+  if (startsParallel([command].flat().map(String))) return request;
+  if (points !== undefined && !hasRows)
+    throw new PolarisError('USAGE', '{#} cannot count a list of --points; write {point}');
+  // The rows of an input keep their numbers in a job over some of them.
+  return { ...request, metadata: { numberedFrom: hasRows ? 0 : Number(start), ...metadata } };
+}
+
+/**
+ * Whether `job submit exec` gives a program the defaults of `polaris run`. Earlier releases passed `{}` on as it is, so this holds only
+ * for a command that could not have worked that way.
+ */
+export function needsDefaults({ metadata = {}, code }: Submission, hasRows: boolean): boolean {
+  const { command = [], shell, stdin, perPoint, tag } = metadata;
+  const words = [command].flat().map(String);
+  if (tag !== undefined || (shell === undefined && isScript(words))) return true;
+  if (perPoint !== undefined || code !== undefined) return false;
+  const names = placeholdersIn(words);
+  if (names.some((name) => name.startsWith('row.'))) return true;
+  // A program that has its range or its rows may have braces of its own, as `find -exec` and JSON do.
+  if (
+    stdin !== undefined ||
+    names.includes('start') ||
+    names.includes('end') ||
+    /POLARIS_(START|END)/.test(words.join(' '))
+  )
+    return false;
+  return HAS_NUMBER.test(words.join(' ')) || names.some((name) => name === 'point' || (hasRows && isOfData(name)));
+}
+
+function isScript(words: string | readonly string[]): boolean {
+  return words.length === 1 && SCRIPT.test(words[0] ?? '');
+}
+
+/**
+ * @param hasRows whether the job has an input
+ * @param row the placeholders for all values of the lists behind `:::`, if there are any
+ * @throws PolarisError BAD_METADATA
+ */
+export function withProgramDefaults(request: Submission, hasRows: boolean, row?: readonly string[]): Submission {
+  const { metadata: given = {} } = request;
+  const { command: words, stdin, stays } = given;
+  const isText = (word: unknown): word is string => typeof word === 'string';
+  // The node says what is wrong with any other command.
+  if (!isText(words) && !(Array.isArray(words) && words.every(isText))) return request;
+  if (stays === true) return request;
+  // Beside lists, as with parallel, `'gzip -9'` is a script too.
+  const isPhrase = row !== undefined && words.length === 1 && /^[^/\s]+\s/.test(words[0] ?? '');
+  const isShell = (given['shell'] ?? (isScript(words) || isPhrase)) === true;
+  const isPerRange = given['perPoint'] === false;
+  // Read as a worker will read it, so that exactly the placeholders count that are filled in.
+  const placeholders = isPerRange ? 'task' : given['numberedFrom'] === undefined ? 'point' : 'numbered';
+  const { names } = new CommandTemplate([words].flat(), isShell, placeholders);
+  const namesWork = names.some((name) => isOfPoint(name) || name === 'start' || name === 'end');
+  // As with parallel and xargs, a command that names no row gets it as its last argument.
+  const lacksRow = hasRows && stdin === undefined && !isPerRange && !namesWork;
+  const command = lacksRow ? withLastArguments(words, isShell, row ?? ['{}']) : words;
+  const defaults = {
+    stdout: 'bytes',
+    ...(isShell && { shell: true }),
+    ...((lacksRow || names.some(isOfPoint)) && { perPoint: true }),
+  };
+  return { ...request, metadata: { ...defaults, ...given, command } };
+}
+
+/**
+ * Options of a new job that its command does not give. A program per point runs once, as in a loop: the next call repeats what failed,
+ * and exit code 75 asks for a retry. With at-most-once a crash makes all claimed points uncertain, so few are claimed ahead.
+ *
+ * @param cores of the local node; null on a cluster
+ */
+export function defaultOptions({ name, metadata, options }: SubmitRequest, cores: number | null): SubmitOptions {
+  if (name !== 'exec' || metadata?.['perPoint'] !== true) return {};
+  const commitEvery = 2 * (Number(options?.parallel) || cores || 1);
+  return {
+    maxAttempts: 1,
+    ...(cores !== null && { parallel: cores }),
+    ...(options?.delivery === 'at-most-once' && { commitEvery }),
+  };
+}
+
+function withLastArguments(
+  command: string | readonly string[],
+  isShell: boolean,
+  row: readonly string[],
+): string | readonly string[] {
+  const words = [command].flat();
+  if (!isShell) {
+    // The word after the script of `sh -c` is only its `$0`.
+    const isLost = findScript(words)?.index === words.length - 1 && !/\$\{?0/.test(words.at(-1) ?? '');
+    if (isLost) throw noPlaceForRow('a shell does not pass it to the commands after -c');
+    return typeof command === 'string' ? [command, ...row].join(' ') : [...words, ...row];
+  }
+  const script = words.join(' ').trimEnd();
+  if (!takesArgument(script)) throw noPlaceForRow('no argument can follow its end');
+  const complete = [script, ...row].join(' ');
+  return typeof command === 'string' ? complete : [complete];
+}
+
+function noPlaceForRow(why: string): PolarisError {
+  const advice = 'write {} where the row belongs, or pass it on stdin with stdin=text';
+  return new PolarisError('BAD_METADATA', `the script has no placeholder for the row, and ${why}; ${advice}`);
+}
