@@ -8,6 +8,9 @@ export type DateOrder = (typeof DATE_ORDERS)[number];
 export const DECIMAL_MARKS = ['point', 'comma'] as const;
 export type DecimalMark = (typeof DECIMAL_MARKS)[number];
 
+/** Skipped lines stay as empty ones in the sample from which the layout of CSV is detected, and must leave room for rows. */
+export const SKIP_ROWS_MAX = 10_000;
+
 export interface TableReading {
   /** Column types for formats that carry none, such as `zip:utf8,amount:decimal(12,2),day:date`. */
   readonly types?: string | undefined;
@@ -21,10 +24,15 @@ export interface TableReading {
   readonly decimalMark?: DecimalMark | undefined;
   /** The sheet of a workbook. */
   readonly sheet?: string | undefined;
+  /** Lines of CSV, or rows of a sheet, that stand above the table. */
+  readonly skipRows?: number | undefined;
+  /** Whether `"` encloses cells of CSV. By default it does, and TSV in which it seems to join rows is refused. */
+  readonly quotes?: boolean | undefined;
 }
 
 /** Only the options that are set, in a fixed order: older nodes refuse names that they do not know. */
-export function readingOf({ types, header, detect, dateOrder, decimalMark, sheet }: TableReading): TableReading {
-  const options = Object.entries({ types, header, detect, dateOrder, decimalMark, sheet });
+export function readingOf(reading: TableReading): TableReading {
+  const { types, header, detect, dateOrder, decimalMark, sheet, skipRows, quotes } = reading;
+  const options = Object.entries({ types, header, detect, dateOrder, decimalMark, sheet, skipRows, quotes });
   return Object.fromEntries(options.filter(([, value]) => value !== undefined));
 }

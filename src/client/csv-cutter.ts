@@ -25,9 +25,11 @@ export class CsvCutter {
   #hasRow = false;
   #isFirst = true;
   readonly #hasHeader: boolean;
+  readonly #hasQuotes: boolean;
 
   /** Without a header, the first row shows the separator, and `headerBytes` stays 0. */
-  constructor(hasHeader: boolean) {
+  constructor(hasHeader: boolean, hasQuotes: boolean) {
+    this.#hasQuotes = hasQuotes;
     this.#hasHeader = hasHeader;
   }
 
@@ -57,7 +59,7 @@ export class CsvCutter {
     }
     if (isHeader && SEPARATORS.has(byte)) this.#separators.add(byte);
     if (isHeader && byte === SPACE && place === 'start' && !this.#isBlank) this.#isSpaced = true;
-    if (byte === QUOTE && place !== 'plain') this.#place = 'quoted';
+    if (byte === QUOTE && place !== 'plain' && this.#hasQuotes) this.#place = 'quoted';
     else if (byte === LINE_FEED || this.#separators.has(byte)) this.#place = 'start';
     else if (byte !== SPACE || place !== 'start' || !this.#isSpaced) this.#place = 'plain';
     return byte === LINE_FEED;

@@ -7,6 +7,7 @@ import type { AppendJson } from '../api/streams.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { ByteSource } from '../data/arrow/sources.ts';
 import { lineFeedsIn } from '../data/text/line-reader.ts';
+import { withEmptiedLines } from '../data/text/skipped-lines.ts';
 import { RecordCutter, recordGroups } from './record-groups.ts';
 import { isMisfit, type SendOptions, type StreamProducer } from './stream-producer.ts';
 
@@ -20,16 +21,20 @@ export async function* appendGroups(
   options: SendOptions,
 ): AsyncGenerator<AppendJson, void, void> {
   const isCsv = options.contentType.startsWith(MEDIA_TYPES.csv);
-  const cutter = new RecordCutter(isCsv, options.header);
+  const cutter = new RecordCutter(isCsv, options.header, options.quotes);
+  // Only the pipe begins with lines to skip, and its groups do not.
+  const { skipRows = 0, ...ofGroups } = options;
+  const rows = isCsv && skipRows > 0 ? withEmptiedLines(source, skipRows) : source;
+  const sent = isCsv ? ofGroups : options;
   let spellings = isCsv ? 'none' : undefined;
   let linesBefore = 0;
-  for await (const group of recordGroups(source, cutter)) {
+  for await (const group of recordGroups(rows, cutter)) {
     const headerLines = lineFeedsIn(group.subarray(0, cutter.headerBytes));
     const inPipe = (message: string): string =>
       message.replace(LINE_NUMBER, (found, word?: string, line?: string) =>
         Number(line) > headerLines ? `${word} ${Number(line) + linesBefore}` : found,
       );
-    const { spellings: shown, ...answer } = await producer.send(group, { ...options, spellings }).catch((cause) => {
+    const { spellings: shown, ...answer } = await producer.send(group, { ...sent, spellings }).catch((cause) => {
       throw isMisfit(cause) ? new PolarisError(cause.code, inPipe(cause.detail), { cause }) : cause;
     });
     yield answer.warnings === undefined ? answer : { ...answer, warnings: answer.warnings.map(inPipe) };

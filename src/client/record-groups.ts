@@ -25,8 +25,8 @@ export class RecordCutter {
   #complete = 0;
   #bytes = 0;
 
-  constructor(isCsv: boolean, hasHeader = true) {
-    this.#csv = isCsv ? new CsvCutter(hasHeader) : null;
+  constructor(isCsv: boolean, hasHeader = true, hasQuotes = true) {
+    this.#csv = isCsv ? new CsvCutter(hasHeader, hasQuotes) : null;
   }
 
   /** Of the header that each further group begins with. */

@@ -8,6 +8,7 @@ import { batchOf, dataOf, emptyBatch } from './arrow/column-builder.ts';
 import { type BatchSource, type ByteSource, bytesOf, sourceOf } from './arrow/sources.ts';
 import { sameSchema } from './arrow/table-schema.ts';
 import { fitted } from './rows/row-batches.ts';
+import type { CsvStyle } from './text/csv-style.ts';
 import { writeCsv } from './text/csv-writer.ts';
 
 /** @throws PolarisError BAD_SCHEMA at a further column or a wider type */
@@ -25,17 +26,26 @@ export async function* withFirstColumns(batches: BatchSource): BatchSource {
   }
 }
 
-/** CSV has no types, so these may change. @throws PolarisError BAD_SCHEMA at a further column */
-export async function* writeFollowedCsv(batches: BatchSource): ByteSource {
-  let first: { readonly schema: Schema; readonly headerBytes: number } | null = null;
+/** CSV and sheets have no types of columns, so these may change. @throws PolarisError BAD_SCHEMA at a further column */
+export async function* withFirstNames(batches: BatchSource): BatchSource {
+  let first: Schema | null = null;
   for await (const batch of batches) {
-    if (first === null) {
-      const header = await bytesOf(writeCsv(sourceOf(emptyBatch(batch.schema))));
-      first = { schema: batch.schema, headerBytes: header.length };
+    first ??= batch.schema;
+    yield withNames(batch, first);
+  }
+}
+
+/** Each batch is written before the next is requested. @throws PolarisError BAD_SCHEMA at a further column */
+export async function* writeFollowedCsv(batches: BatchSource, style?: CsvStyle): ByteSource {
+  let headerBytes: number | null = null;
+  for await (const batch of withFirstNames(batches)) {
+    if (headerBytes === null) {
+      const header = await bytesOf(writeCsv(sourceOf(emptyBatch(batch.schema)), style));
+      headerBytes = header.length;
       yield header;
     }
-    let skipped = first.headerBytes;
-    for await (const bytes of writeCsv(sourceOf(withNames(batch, first.schema)))) {
+    let skipped = headerBytes;
+    for await (const bytes of writeCsv(sourceOf(batch), style)) {
       if (bytes.length > skipped) yield bytes.subarray(skipped);
       skipped = Math.max(0, skipped - bytes.length);
     }

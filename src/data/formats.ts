@@ -128,10 +128,16 @@ async function* readWorkbook(source: ByteSource, options: FormatOptions): BatchS
   yield* readXlsx(source, options);
 }
 
-/** @throws PolarisError BAD_REQUEST, since the rows would not be those that were asked for */
-export function requireSheets({ name }: Format, { sheet }: Pick<Reading, 'sheet'>): void {
-  if (sheet !== undefined && name !== 'xlsx')
-    throw new PolarisError('BAD_REQUEST', `sheet is only for xlsx, and this table is ${name}`);
+/** Checks the options that choose a sheet or its rows. @throws PolarisError BAD_REQUEST, since the rows would not be those that were asked for */
+export function requireSheets({ name }: Format, reading: Reading): void {
+  const formatsOf = { sheet: ['xlsx'], skipRows: ['csv', 'xlsx'], quotes: ['csv'] };
+  for (const [option, formats] of Object.entries(formatsOf)) {
+    if (reading[option as keyof typeof formatsOf] !== undefined && !formats.includes(name))
+      throw new PolarisError(
+        'BAD_REQUEST',
+        `${option} is only for ${formats.join(' and ')}, and this table is ${name}`,
+      );
+  }
 }
 
 export function formatNamed(name: string): Format | undefined {

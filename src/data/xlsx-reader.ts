@@ -15,6 +15,7 @@ import { type Spool, spool } from './spool.ts';
 import type { Reading } from './text/as-written.ts';
 import type { ChangedCell } from './text/changed-cells.ts';
 import { inferCsv, readCsv } from './text/csv-reader.ts';
+import { nothingBelow } from './text/skipped-lines.ts';
 import { excerpt, type GivenTypes } from './text/text-cells.ts';
 import { Archive } from './xlsx/archive.ts';
 import { type SheetCell, type SheetRow, SheetRows } from './xlsx/sheet-rows.ts';
@@ -58,6 +59,8 @@ export async function* readXlsx(source: ByteSource, options: XlsxOptions): Batch
     const scan = new SheetScan({ archive, workbook, bytes: file.bytes }, sheet, options);
     await using rows = await spool(scan.groups(), `${spoolPath}.rows`, Number.POSITIVE_INFINITY);
     const table = scan.table();
+    if (table === null && scan.hasSkipped)
+      throw nothingBelow(`row ${options.skipRows} of the sheet ${excerpt(sheet.name)}`);
     if (table === null) continue;
     const others = candidates.slice(at + 1);
     const choice = `The sheet ${excerpt(sheet.name)} is read, and not ${namesOf(others)}; choose one with --sheet (sheet in HTTP and the SDK).`;
@@ -103,12 +106,14 @@ function titleWarnings({ titles, firstRow }: SheetTable): string[] {
   const rows =
     first === last ? `Row ${first.number} (${text}) is` : `Rows ${first.number} (${text}) to ${last.number} are`;
   return [
-    `${rows} skipped as a title, and the table begins in row ${firstRow}. If it begins earlier, add --no-header, or fill the empty cells of its header.`,
+    `${rows} skipped as a title, and the table begins in row ${firstRow}. If it begins earlier, add --no-header, or fill the empty cells of its header; otherwise confirm it with --skip-rows ${firstRow - 1}.`,
   ];
 }
 
 /** One pass over the XML of a sheet. */
 class SheetScan {
+  /** Whether `skipRows` has passed over a row with values. */
+  hasSkipped = false;
   readonly #opened: Opened;
   readonly #sheet: Sheet;
   readonly #options: XlsxOptions;
@@ -147,6 +152,10 @@ class SheetScan {
 
   #add(row: SheetRow): void {
     const { number, cells } = row;
+    if (number <= (this.#options.skipRows ?? 0)) {
+      this.hasSkipped = true;
+      return;
+    }
     const [first, last] = [cells[0]!.column, cells.at(-1)!.column];
     let [text, column] = ['', first];
     for (const cell of cells) {

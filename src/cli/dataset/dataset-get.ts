@@ -1,10 +1,10 @@
 /**
  * polaris dataset get NAME [FILE|-]
  */
-import { MEDIA_TYPES } from '../../api/media-types.ts';
 import { type CliCommand, clientOf, positionalOf, settingOptions } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
-import { FILE_ARGUMENT, FORMAT_OPTION, tableTarget, writeWithProgress } from '../terminal/table-output.ts';
+import { acceptOf, inForm } from '../terminal/table-form.ts';
+import { FILE_ARGUMENT, FORMAT_OPTION, noteArrow, tableTarget, writeWithProgress } from '../terminal/table-output.ts';
 
 export const datasetGet: CliCommand = {
   command: 'get <name> [file]',
@@ -18,10 +18,11 @@ export const datasetGet: CliCommand = {
       .example('$0 dataset get words -o csv | head', 'CSV on stdout'),
   async run(io, args) {
     const name = positionalOf(args, 'name');
-    const { file, format } = tableTarget(io, args);
+    const target = tableTarget(io, args);
     const { datasets } = await clientOf(io, args);
-    const { body, rows } = await datasets.get(name, { accept: MEDIA_TYPES[format] });
-    await writeWithProgress(io, { file, name, rows }, body);
+    const { body, rows } = await datasets.get(name, { accept: acceptOf(target) });
+    noteArrow(io, target);
+    await writeWithProgress(io, { file: target.file, name, rows }, inForm(target, body));
     return 0;
   },
 };

@@ -5,7 +5,7 @@
  * the query runs as a job over ranges of rows, on all workers.
  */
 import type { DatasetJson, PlanJson } from '../../api/datasets.ts';
-import { FORMAT_NAMES, MEDIA_TYPES } from '../../api/media-types.ts';
+import { MEDIA_TYPES } from '../../api/media-types.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Content } from '../../client/transport/download.ts';
 import {
@@ -18,18 +18,18 @@ import {
   textOf,
 } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
-import { targetFormat } from '../terminal/dataset-formats.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';
 import { renderFields, renderJson, renderTable } from '../terminal/render.ts';
-import { FILE_ARGUMENT, writeOutput } from '../terminal/table-output.ts';
+import { acceptOf, inForm, OUTPUT_FORMATS, STYLE_OPTIONS } from '../terminal/table-form.ts';
+import { FILE_ARGUMENT, noteArrow, type TableTarget, tableTarget, writeOutput } from '../terminal/table-output.ts';
 
 /** Rows of an aligned table, which is buffered to compute the column widths. */
 export const QUERY_TABLE_ROWS_MAX = 1_000;
 
 const OWN_FORMATS = ['table', 'json'] as const;
-const FORMATS = [...OWN_FORMATS, ...FORMAT_NAMES.filter((name) => name !== 'text')];
+const FORMATS = [...OWN_FORMATS, ...OUTPUT_FORMATS.filter((name) => name !== 'text')];
 
 export const query: CliCommand = {
   command: 'query <sql> [file]',
@@ -49,6 +49,7 @@ export const query: CliCommand = {
           describe: 'Output format',
           defaultDescription: 'by file extension; on stdout table for a terminal, otherwise arrow',
         },
+        ...STYLE_OPTIONS,
         plan: { type: 'boolean', default: false, describe: 'Print how the query would run, without running it' },
         job: { type: 'boolean', default: false, describe: 'Run on all workers, as a job over ranges of rows' },
         into: { type: 'string', describe: 'Store the answer as this dataset instead of printing it' },
@@ -78,7 +79,7 @@ export const query: CliCommand = {
       const request = { sql, file, form: formOf(io, args, file), signal };
       if (args['job'] === true) return await runAsJob(io, client, { ...request, into });
       if (into !== null) return printStored(io, await client.datasets.putQuery(into, sql, { signal }));
-      await writeRows(io, request, await client.queries.get(sql, { accept: acceptOf(request), signal }));
+      await writeRows(io, request, await client.queries.get(sql, { accept: mediaTypeOf(request), signal }));
       return 0;
     } finally {
       release();
@@ -94,14 +95,19 @@ async function sqlOf(io: CliIo, args: CliArguments): Promise<string> {
   return Buffer.concat(chunks).toString('utf8');
 }
 
-/** `table`, `json` or a media type. @throws PolarisError USAGE */
-function formOf(io: CliIo, args: CliArguments, file: string): string {
+type Form = (typeof OWN_FORMATS)[number] | TableTarget;
+
+/** @throws PolarisError USAGE */
+function formOf(io: CliIo, args: CliArguments, file: string): Form {
   const asked = textOf(args, 'output');
   const own = OWN_FORMATS.find((form) => form === asked);
+  const hasStyle = Object.keys(STYLE_OPTIONS).some((name) => args[name] !== undefined);
+  if (own !== undefined && hasStyle)
+    throw new PolarisError('USAGE', `--output-separator and --output-decimal-mark are for csv and tsv, not for ${own}`);
   if (own !== undefined) return own;
-  const isTerminal = io.stdout.isTTY === true;
-  if (asked === null && file === STDOUT_FILE && isTerminal) return 'table';
-  return MEDIA_TYPES[targetFormat(args, file, isTerminal)];
+  return asked === null && !hasStyle && file === STDOUT_FILE && io.stdout.isTTY === true
+    ? 'table'
+    : tableTarget(io, args);
 }
 
 function planText({ datasets, plan, reason }: PlanJson): string {
@@ -118,7 +124,7 @@ function planText({ datasets, plan, reason }: PlanJson): string {
 interface QueryOutput {
   readonly sql: string;
   readonly file: string;
-  readonly form: string;
+  readonly form: Form;
   readonly signal: AbortSignal;
 }
 
@@ -143,7 +149,7 @@ async function runAsJob(
   const { exit } = await waitForJob(io, client, id, { timeoutMs: null, view });
   if (exit !== 0) return exit;
   if (into !== null) return printStored(io, await client.datasets.putResult(into, id));
-  const { rows, ...content } = await client.results.get(id, { accept: acceptOf(output), signal });
+  const { rows, ...content } = await client.results.get(id, { accept: mediaTypeOf(output), signal });
   await writeRows(io, output, { ...content, rows: rows ?? 0 });
   return 0;
 }
@@ -154,13 +160,15 @@ function printStored(io: CliIo, { name, version, handle: { rows } }: DatasetJson
   return 0;
 }
 
-function acceptOf({ form }: QueryOutput): string {
-  return form === 'table' ? MEDIA_TYPES.csv : form === 'json' ? MEDIA_TYPES.jsonl : form;
+function mediaTypeOf({ form }: QueryOutput): string {
+  return form === 'table' ? MEDIA_TYPES.csv : form === 'json' ? MEDIA_TYPES.jsonl : acceptOf(form);
 }
 
 function writeRows(io: CliIo, { file, form }: QueryOutput, content: Rows): Promise<void> {
-  const body = form === 'table' ? alignedTable(io, content) : form === 'json' ? jsonArray(content) : content.body;
-  return writeOutput(io, file, body);
+  if (form === 'table') return writeOutput(io, file, alignedTable(io, content));
+  if (form === 'json') return writeOutput(io, file, jsonArray(content));
+  noteArrow(io, form);
+  return writeOutput(io, file, inForm(form, content.body));
 }
 
 async function* alignedTable(io: CliIo, { body, rows, cancel }: Rows): AsyncGenerator<Uint8Array> {

@@ -29,6 +29,7 @@ import {
 } from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
+import type { TableForm } from '../terminal/table-form.ts';
 import { createTransferView } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { KeptBytes } from './request/kept-bytes.ts';
@@ -64,6 +65,8 @@ export interface Input {
   store<T>(client: Pick<CliClient, 'datasets'>, submit: (name: string) => Promise<T>): Promise<T>;
   /** Parses it here as a node would. `use` is called a second time if later rows need other types. */
   read<T>(use: (batches: BatchSource) => Promise<T>): Promise<T>;
+  /** How the file is written; null for a list. */
+  form(): Promise<TableForm | null>;
   dispose(): Promise<void>;
 }
 
@@ -74,8 +77,8 @@ interface Content {
   readonly options: Pick<PutOptions, 'contentType' | 'asWritten' | keyof TableReading>;
   readonly rows?: () => number;
   readonly leftOut?: () => number;
-  /** Whether the first value of a list might be the header of CSV. */
-  readonly mayBeCsv?: () => boolean;
+  /** The first values of a list. */
+  readonly first?: readonly string[];
 }
 
 /** Whether a value of a list is left out. */
@@ -103,7 +106,7 @@ export function missingInput(given: string, cause: unknown): unknown {
 
 /** The first option of this call that needs a file as input; null if there is none. */
 export function fileOptionOf(args: CliArguments): string | null {
-  return FILE_OPTIONS.find((name) => args[name] !== undefined && (args[name] !== false || name === 'header')) ?? null;
+  return FILE_OPTIONS.find((name) => args[name] !== undefined && (args[name] !== false || name !== 'null')) ?? null;
 }
 
 /** @param given a path, or `-`. @throws PolarisError USAGE, FILE_FAILED, BAD_DATA */
@@ -114,7 +117,7 @@ export async function readInput(
   leavesOut: LeavesOut = () => false,
 ): Promise<Input> {
   const [file, label] = isStdin(given) ? [STDOUT_FILE, 'stdin'] : [given, given];
-  const { source, again, options, rows, leftOut, mayBeCsv } = await contentOf(io, args, file, leavesOut);
+  const { source, again, options, rows, leftOut, first = [] } = await contentOf(io, args, file, leavesOut);
   const newHash = (): Hash => createHash('sha256').update(`${JSON.stringify(options)}\n`);
   const [kept, hashing] = [new KeptBytes(), newHash()];
   let bytes = 0;
@@ -129,6 +132,7 @@ export async function readInput(
     await kept.close();
     throw withLabel(label, thrown);
   }
+  if (args['type'] === undefined && args['null'] !== true) await warnOfTable(io, label, first);
   const hash = hashing.digest('hex');
   const name = inputName(hash);
   async function* verified(): ByteSource {
@@ -153,12 +157,25 @@ export async function readInput(
     ...{ hash, name, label, rows: rows?.() ?? null, leftOut: leftOut?.() ?? 0 },
     store: (client, submit) =>
       whileStored(client, name, put, submit).catch((thrown: unknown) => {
-        throw mayBeCsv?.() === true ? withCsvAdvice(label, thrown) : thrown;
+        throw /[,;\t]/.test(first[0] ?? '') ? withCsvAdvice(label, thrown) : thrown;
       }),
     read: (use) =>
       readHere(verified(), options, use).catch((thrown: unknown) => Promise.reject(withLabel(label, thrown))),
+    form: async () => (await import('./request/input-form.ts')).formOfInput(formatOf(args, file), verified(), args),
     dispose: () => kept.close(),
   };
+}
+
+/** Most lists are names of files. Their first lines have none of these signs, so the reader of CSV is not loaded for them. */
+const TABLE_SIGN = /[,;\t|{]|^[\w "]+\n(.*[@:]|[-\d"]|[\da-f]{8}-)/;
+
+async function warnOfTable(io: CliIo, label: string, first: readonly string[]): Promise<void> {
+  if (!TABLE_SIGN.test(first.slice(0, 2).join('\n'))) return;
+  const format = (await import('../../data/text/list-or-table.ts')).tableFormatOf(first);
+  if (format === null) return;
+  const found = format === 'csv' ? 'a table, whose header would be worked as a row' : 'JSON';
+  const advice = `add --type ${format} to read its columns, or --type text to confirm the lines`;
+  printWarnings(io, { warnings: [`${label} is read as a list of lines, but looks like ${found}; ${advice}`] });
 }
 
 async function readHere<T>(
@@ -220,7 +237,7 @@ async function contentOf(io: CliIo, args: CliArguments, file: string, leavesOut:
   };
 }
 
-/** A list has no header, so `--no-header` is true of it. */
+/** A list has neither a header nor quotes, so `--no-header` and `--no-quotes` are true of it. */
 function requireNoTableOption(args: CliArguments): void {
   const option = Object.keys(READING_OPTIONS).find((name) => args[name] !== undefined && args[name] !== false);
   if (option === undefined) return;
@@ -237,22 +254,25 @@ function formatOf(args: CliArguments, file: string): SourceFormat {
   return isList ? 'text' : sourceFormat(args, file);
 }
 
-/** Sent as JSON lines, in which a value may have line ends. */
+/** So many values show whether a list is a table. */
+const FIRST_VALUES = 20;
+
+/** A list is sent as JSON lines, in which a value may have line ends. */
 async function listOf(text: ByteSource, args: CliArguments, leavesOut: LeavesOut): Promise<Content> {
   const { readValues } = await import('./request/lines.ts');
-  let mayBeCsv = false;
+  const first: string[] = [];
   let [rows, leftOut] = [0, 0];
   async function* source(): ByteSource {
     for await (const read of readValues(text, args['null'] === true)) {
       const values = read.filter((value) => !leavesOut(value));
       leftOut += read.length - values.length;
-      if (rows === 0) mayBeCsv = /[,;\t]/.test(values[0] ?? '');
+      first.push(...values.slice(0, FIRST_VALUES - first.length));
       rows += values.length;
       yield Buffer.from(values.map((line) => `${JSON.stringify({ line })}\n`).join(''));
     }
   }
   const options = { contentType: MEDIA_TYPES.jsonl, types: 'line:utf8' };
-  return { source: source(), options, rows: () => rows, leftOut: () => leftOut, mayBeCsv: () => mayBeCsv };
+  return { source: source(), options, rows: () => rows, leftOut: () => leftOut, first };
 }
 
 function withCsvAdvice(label: string, cause: unknown): unknown {

@@ -2,7 +2,6 @@
  * polaris job keys ID [KEY]
  */
 
-import { FORMAT_NAMES, MEDIA_TYPES } from '../../api/media-types.ts';
 import { PolarisError } from '../../base/errors.ts';
 import {
   type CliArguments,
@@ -14,6 +13,7 @@ import {
   textOf,
 } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
+import { acceptOf, inForm, OUTPUT_FORMATS, STYLE_OPTIONS } from '../terminal/table-form.ts';
 import { tableTarget, writeOutput } from '../terminal/table-output.ts';
 
 export const jobKeys: CliCommand = {
@@ -24,18 +24,19 @@ export const jobKeys: CliCommand = {
       .positional('id', JOB_ID)
       .positional('key', { type: 'string', describe: 'Only this key; exit code 1 if it has no value' })
       .options({
-        output: { alias: 'o', choices: FORMAT_NAMES, default: 'csv', describe: 'Output format' },
+        output: { alias: 'o', choices: OUTPUT_FORMATS, default: 'csv', describe: 'Output format' },
+        ...STYLE_OPTIONS,
         ...settingOptions(CLIENT_KEYS),
       })
       .example('$0 job keys 0b5b whale', 'the value of one key, as JSON text')
       .example('$0 job keys 0b5b -o parquet > keys.parquet', 'all keys, at one row of the input'),
   async run(io, args) {
-    const { file, format } = tableTarget(io, args);
+    const target = tableTarget(io, args);
     const key = keyOf(args);
     const { keys } = await clientOf(io, args);
-    const options = { accept: MEDIA_TYPES[format], ...(key !== null && { key }) };
+    const options = { accept: acceptOf(target), ...(key !== null && { key }) };
     const { body, position } = await keys.get(positionalOf(args, 'id'), options);
-    await writeOutput(io, file, body);
+    await writeOutput(io, target.file, inForm(target, body));
     io.stderr.write(`The state before row ${position} of the input.\n`);
     return 0;
   },

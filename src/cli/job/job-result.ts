@@ -4,7 +4,7 @@
  * Of a running job it writes the rows that exist, and the exit code says that the result is incomplete. With --follow it
  * writes rows as they are committed, passing over failed points, until the job ends.
  */
-import { type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
+import { MEDIA_TYPES } from '../../api/media-types.ts';
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import type { ResultContent } from '../../client/results.ts';
 import { sourceOf } from '../../data/arrow/sources.ts';
@@ -22,10 +22,18 @@ import { CLIENT_KEYS } from '../terminal/config.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { hint } from '../terminal/io.ts';
 import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
-import { FILE_ARGUMENT, FORMAT_OPTION, tableTarget, writeWithProgress } from '../terminal/table-output.ts';
+import { acceptOf, inForm, STYLE_OPTIONS } from '../terminal/table-form.ts';
+import {
+  FILE_ARGUMENT,
+  FORMAT_OPTION,
+  noteArrow,
+  type TableTarget,
+  tableTarget,
+  writeWithProgress,
+} from '../terminal/table-output.ts';
 import { INSECURE_OPTION, sendOverTcp, type TcpAddress, tcpAddressOf } from '../terminal/tcp.ts';
 import { parseRange } from './job-retry.ts';
-import { formOf, RESULT_OPTIONS, ResultFollower, type ResultForm } from './result-output.ts';
+import { formOf, JOB_RESULT_OPTIONS, ResultFollower, type ResultForm } from './result-output.ts';
 
 export const jobResult: CliCommand = {
   command: 'result <id> [file]',
@@ -35,9 +43,9 @@ export const jobResult: CliCommand = {
       .positional('id', JOB_ID)
       .positional('file', FILE_ARGUMENT)
       .options({
-        ...RESULT_OPTIONS,
+        ...JOB_RESULT_OPTIONS,
         output: {
-          ...RESULT_OPTIONS.output,
+          ...JOB_RESULT_OPTIONS.output,
           defaultDescription: `what programs print, unchanged; a table ${FORMAT_OPTION.output.defaultDescription}`,
         },
         follow: { type: 'boolean', default: false, describe: 'Write rows as they are committed, until the job ends' },
@@ -69,15 +77,13 @@ export const jobResult: CliCommand = {
 };
 
 /** Programs may print CSV or JSON lines themselves, so of the extensions only these ask for a table. */
-const BINARY_TABLE = /\.(parquet|arrows?|feather)$/i;
+const BINARY_TABLE = /\.(parquet|arrows?|feather|xlsx)$/i;
 
-interface Target {
-  readonly file: string;
+interface Target extends TableTarget {
   /** In place of the file. */
   readonly tcp: TcpAddress | null;
   readonly withInput: boolean;
-  /** Unless the result is the stdout of programs and `mayBeRaw` is set. */
-  readonly format: FormatName;
+  /** Whether the stdout of programs is written as it is, and not in the format. */
   readonly mayBeRaw: boolean;
 }
 
@@ -88,8 +94,9 @@ function targetOf(io: CliIo, args: CliArguments): Target {
   const file = textOf(args, 'file') ?? STDOUT_FILE;
   const withInput = args['with-input'] === true;
   const output = textOf(args, 'output');
-  const { format } = tableTarget(io, tcp === null ? args : { ...args, output: output ?? 'jsonl' });
-  return { file, tcp, withInput, format, mayBeRaw: output === null && !withInput && !BINARY_TABLE.test(file) };
+  const hasStyle = Object.keys(STYLE_OPTIONS).some((name) => args[name] !== undefined);
+  const table = tableTarget(io, tcp === null || hasStyle ? args : { ...args, output: output ?? 'jsonl' });
+  return { ...table, tcp, withInput, mayBeRaw: output === null && !hasStyle && !withInput && !BINARY_TABLE.test(file) };
 }
 
 async function writeResult(io: CliIo, args: CliArguments, target: Target, signal: AbortSignal): Promise<number> {
@@ -100,7 +107,8 @@ async function writeResult(io: CliIo, args: CliArguments, target: Target, signal
   const info = await client.results.info(positionalOf(args, 'id'), { signal, ...range });
   const { job, raw: isRaw = false } = info;
   const format = isRaw && target.mayBeRaw ? 'raw' : target.format;
-  const form = formOf({ format, withInput, isRaw });
+  const form = formOf({ ...target, format, isRaw });
+  if (format !== 'raw') noteArrow(io, target);
   const options = { signal, withInput, numbered: args['numbered'] === true, ...range };
   const write = (rows: number | null, body: AsyncIterable<Uint8Array>) =>
     tcp === null ? writeWithProgress(io, { file, name: job, rows }, body) : sendOverTcp(tcp, body);
@@ -114,10 +122,10 @@ async function writeResult(io: CliIo, args: CliArguments, target: Target, signal
   }
   // Raw bytes have no mark at their end, so they travel as a table.
   const content = await client.results.get(job, {
-    accept: MEDIA_TYPES[format === 'raw' ? 'arrow' : format],
+    accept: format === 'raw' ? MEDIA_TYPES.arrow : acceptOf(target),
     ...options,
   });
-  if (format !== 'raw') await write(content.rows, content.body);
+  if (format !== 'raw') await write(content.rows, inForm(target, content.body, form));
   else await write(null, form((await import('../../data/arrow/arrow-stream.ts')).readArrowStream(content.body)));
   return exitOf(io, content);
 }

@@ -5,45 +5,59 @@
  */
 import type { RecordBatch } from 'apache-arrow';
 import type { JobJson } from '../../api/jobs.ts';
-import { FORMAT_NAMES, type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
 import { stdoutOf } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { FollowEnd, ResultFollowOptions } from '../../client/result-pages.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from '../terminal/command.ts';
-import { targetFormat } from '../terminal/dataset-formats.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { RepeatableOutput } from '../terminal/repeatable-output.ts';
+import {
+  acceptOf,
+  askedForm,
+  inForm,
+  isMadeHere,
+  OUTPUT_FORMATS,
+  STYLE_OPTIONS,
+  type TableForm,
+  writeHere,
+} from '../terminal/table-form.ts';
 
 /** `raw` is the stdout of programs as they wrote it. */
-export type ResultFormat = FormatName | 'raw';
+export type ResultFormat = TableForm['format'] | 'raw';
 
-export const RESULT_OPTIONS = {
+export const JOB_RESULT_OPTIONS = {
   output: {
     alias: 'o',
-    choices: FORMAT_NAMES,
+    choices: OUTPUT_FORMATS,
     describe: 'Format of the result',
     defaultDescription: 'what programs print; otherwise csv',
   },
+  ...STYLE_OPTIONS,
   'with-input': { type: 'boolean', describe: 'Begin each row of the result with its input row' },
 } as const;
 
-export interface ResultChoice {
+/** Only `run` has the file of the input at hand. */
+export const RESULT_OPTIONS = {
+  ...JOB_RESULT_OPTIONS,
+  'like-input': { type: 'boolean', describe: 'Write the format of the input, with its separator and decimal mark' },
+} as const;
+
+export interface ResultChoice extends Pick<TableForm, 'style'> {
   /** By default only for functions and the job type `http`. */
   readonly withInput?: boolean | null | undefined;
   /** By default what programs have printed, and otherwise CSV. */
   readonly format?: ResultFormat | null | undefined;
 }
 
-/** Of RESULT_OPTIONS, for stdout. @throws PolarisError USAGE */
-export function resultOptionsOf(io: CliIo, args: CliArguments): ResultChoice {
+/** Reads RESULT_OPTIONS, for stdout. @param model the form of the input. @throws PolarisError USAGE */
+export function resultOptionsOf(io: CliIo, args: CliArguments, model?: TableForm): ResultChoice {
   const given = args['with-input'];
   const withInput = typeof given === 'boolean' ? given : null;
-  const name = textOf(args, 'output');
-  if (name === null) return { withInput, format: null };
-  if (name === 'text') throw new PolarisError('USAGE', 'text can be read but not written; use -o csv');
-  return { withInput, format: targetFormat(args, STDOUT_FILE, io.stdout.isTTY === true) };
+  if (textOf(args, 'output') === 'text')
+    throw new PolarisError('USAGE', 'text can be read but not written; use -o csv');
+  return { withInput, format: null, ...askedForm(io, args, STDOUT_FILE, model) };
 }
 
 interface Following {
@@ -76,7 +90,7 @@ export async function followResult(
   const hasInput = job.input !== null || job.stream !== undefined;
   const withInput = choice.withInput ?? ((job.name === 'http' || isFunction(job.code)) && hasInput);
   const format = choice.format ?? (stdout === 'jsonl' ? stdout : stdout === 'bytes' && !withInput ? 'raw' : 'csv');
-  const form = formOf({ format, withInput, isRaw: stdout === 'bytes' });
+  const form = formOf({ ...choice, format, withInput, isRaw: stdout === 'bytes' });
   const [stopped, ended] = [new AbortController(), new AbortController()];
   const ending = signal === undefined ? ended.signal : AbortSignal.any([signal, ended.signal]);
   // If the wait fails, the cluster is lost for the follower, too.
@@ -100,8 +114,9 @@ export async function followResult(
     io.stderr.write('Later rows have other columns, so the whole result is written when the job has ended.\n');
     await waited;
     if (!output.canRepeat) throw thrown;
-    const whole = await client.results.get(job.id, { accept: MEDIA_TYPES[format], withInput, signal: ending });
-    await untilAborted(ending, output.repeat(whole.body));
+    const table = { ...choice, format };
+    const whole = await client.results.get(job.id, { accept: acceptOf(table), withInput, signal: ending });
+    await untilAborted(ending, output.repeat(inForm(table, whole.body, form)));
     return { rows: whole.rows ?? follower.rows, complete: whole.complete === true };
   } finally {
     ended.abort();
@@ -120,17 +135,23 @@ function untilAborted(signal: AbortSignal, work: Promise<void>): Promise<void> {
 export type ResultForm = (batches: BatchSource) => ByteSource;
 
 /** The form throws PolarisError NOT_ACCEPTABLE, BAD_SCHEMA. */
-export function formOf(wish: {
-  readonly format: ResultFormat;
-  readonly withInput: boolean;
-  readonly isRaw: boolean;
-}): ResultForm {
+export function formOf(
+  wish: Pick<TableForm, 'style'> & {
+    readonly format: ResultFormat;
+    readonly withInput: boolean;
+    readonly isRaw: boolean;
+  },
+): ResultForm {
   const { format, withInput, isRaw } = wish;
   return async function* (batches) {
     if (format === 'raw') return yield* (await import('../../data/program-output.ts')).stdoutBytes(batches);
-    const { withFirstColumns, writeFollowedCsv } = await import('../../data/first-columns.ts');
-    const rows = withInput ? (await import('../../data/paired-text.ts')).pairedFor(format, isRaw, batches) : batches;
-    if (format === 'csv') return yield* writeFollowedCsv(rows);
+    const table = { ...wish, format };
+    // A sheet shows the same cells as CSV.
+    const shown = format === 'xlsx' ? 'csv' : format;
+    const isShaped = withInput || (isRaw && isMadeHere(table));
+    const rows = isShaped ? (await import('../../data/paired-text.ts')).pairedFor(shown, isRaw, batches) : batches;
+    if (shown === 'csv') return yield* writeHere(table, rows);
+    const { withFirstColumns } = await import('../../data/first-columns.ts');
     if (format === 'arrow') {
       const { writeArrowStream } = await import('../../data/arrow/arrow-stream.ts');
       return yield* writeArrowStream(withFirstColumns(rows), undefined, { keepsEmpty: true });

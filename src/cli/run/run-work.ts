@@ -5,12 +5,14 @@
  * and that stdout has all of it.
  */
 
+import { PolarisError } from '../../base/errors.ts';
 import { dryRun } from '../job/job-dry-run.ts';
 import { resultOptionsOf } from '../job/result-output.ts';
 import { type CliArguments, durationOf, settingsOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { countOf, pointsOf } from '../terminal/render.ts';
 import { causeOf, exitAfter, type StopCause } from '../terminal/stops.ts';
+import type { TableForm } from '../terminal/table-form.ts';
 import { RunOfOtherDatabase } from './backfill-start.ts';
 import { clusterPlace } from './cluster-place.ts';
 import { withEarlierJob } from './earlier-job.ts';
@@ -36,11 +38,12 @@ const STOPPING: { readonly [cause in StopCause]: string } = {
 
 /** Returns the exit code. */
 export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
-  const wishes = { result: resultOptionsOf(io, args), timeoutMs: durationOf(args, 'timeout') };
+  let wishes = { result: resultOptionsOf(io, args), timeoutMs: durationOf(args, 'timeout') };
   const settings = settingsOf(io, args);
   const place = settings.url === undefined ? localPlace(io, settings) : await clusterPlace(io, settings);
   let work = await workOf(io, args, place.scope);
   try {
+    if (args['like-input'] === true) wishes = { ...wishes, result: resultOptionsOf(io, args, await formOfInput(work)) };
     work = await withFormerBody(io, args, place, work);
     if (work.isDryRun) return await tryWork(io, place, work, wishes);
     return await doWork(io, place, await withEarlierJob(place, await findRun(io, place, work)), wishes).catch(
@@ -57,6 +60,13 @@ export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
     await work.files?.digests.dispose();
     await work.input?.dispose();
   }
+}
+
+/** @throws PolarisError USAGE */
+async function formOfInput({ input }: Work): Promise<TableForm> {
+  const form = await input?.form();
+  if (form != null) return form;
+  throw new PolarisError('USAGE', '--like-input needs a table in a file, or on stdin with --type');
 }
 
 async function tryWork(io: CliIo, place: Place, work: Work, { timeoutMs }: Wishes): Promise<number> {

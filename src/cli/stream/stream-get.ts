@@ -1,13 +1,13 @@
 /**
  * polaris stream get NAME [FILE|-]
  */
-import { MEDIA_TYPES } from '../../api/media-types.ts';
 import { type CliCommand, clientOf, positionalOf, STDOUT_FILE, settingOptions, textOf } from '../terminal/command.ts';
 import { CLIENT_KEYS } from '../terminal/config.ts';
 import { writeConfirmed } from '../terminal/confirmed-output.ts';
 import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
 import { startOf } from '../terminal/row-start.ts';
-import { FILE_ARGUMENT, FORMAT_OPTION, tableTarget, writeWithProgress } from '../terminal/table-output.ts';
+import { acceptOf, inForm } from '../terminal/table-form.ts';
+import { FILE_ARGUMENT, FORMAT_OPTION, noteArrow, tableTarget, writeWithProgress } from '../terminal/table-output.ts';
 
 export const streamGet: CliCommand = {
   command: 'get <name> [file]',
@@ -40,7 +40,8 @@ export const streamGet: CliCommand = {
       .example('$0 stream get orders new.csv --reader export', 'only the rows since the last time'),
   async run(io, args) {
     const name = positionalOf(args, 'name');
-    const { file, format } = tableTarget(io, args);
+    const target = tableTarget(io, args);
+    const { file, format } = target;
     const options = {
       from: startOf(args),
       follow: args['follow'] === true,
@@ -50,9 +51,16 @@ export const streamGet: CliCommand = {
     const { signal, release } = io.interruptible();
     try {
       const isConfirmed = file === STDOUT_FILE && options.reader !== undefined;
-      // A file counts only once it is in place, also with --follow.
-      const autoCommit = isConfirmed && options.follow;
-      const { body, commit } = await streams.get(name, { ...options, accept: MEDIA_TYPES[format], autoCommit, signal });
+      // A file counts only once it is in place, also with --follow, and a workbook only once it is complete.
+      const autoCommit = isConfirmed && options.follow && format !== 'xlsx';
+      const { body: sent, commit } = await streams.get(name, {
+        ...options,
+        accept: acceptOf(target),
+        autoCommit,
+        signal,
+      });
+      const body = inForm(target, sent);
+      noteArrow(io, target);
       if (isConfirmed) await writeConfirmed(io.stdout, body, autoCommit ? 'each' : 'end');
       else await writeWithProgress(io, { file, name, rows: null }, body);
       await commit();

@@ -2,15 +2,9 @@
  * Dataset formats on the command line, selected by name or by file extension.
  */
 import type { Options } from 'yargs';
-import { formatOfFile, formatOfTarget, isOtherWorkbook } from '../../api/input-files.ts';
-import {
-  FORMAT_NAMES,
-  type FormatName,
-  SOURCE_FORMATS,
-  SOURCE_TYPES,
-  type SourceFormat,
-} from '../../api/media-types.ts';
-import { DATE_ORDERS, DECIMAL_MARKS, readingOf, type TableReading } from '../../api/table-reading.ts';
+import { formatOfFile, isOtherWorkbook } from '../../api/input-files.ts';
+import { SOURCE_FORMATS, SOURCE_TYPES, type SourceFormat } from '../../api/media-types.ts';
+import { DATE_ORDERS, DECIMAL_MARKS, readingOf, SKIP_ROWS_MAX, type TableReading } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from './command.ts';
 
@@ -31,6 +25,8 @@ export const READING_OPTIONS = {
     describe: 'Sheet of a workbook, by its name or position',
     defaultDescription: 'the first',
   },
+  'skip-rows': { type: 'string', requiresArg: true, describe: 'Lines of CSV or rows of a sheet above the table' },
+  quotes: { type: 'boolean', describe: 'Quotes enclose cells of CSV and TSV; --no-quotes: they are ordinary text' },
 } as const satisfies { readonly [name: string]: Options };
 
 /** How a file is read. */
@@ -59,10 +55,17 @@ export function readingFrom(args: CliArguments): TableReading {
     dateOrder: choice('date-order', DATE_ORDERS),
     decimalMark: choice('decimal-mark', DECIMAL_MARKS),
     sheet: textOf(args, 'sheet') ?? undefined,
+    skipRows: skipRowsOf(args),
+    quotes: typeof args['quotes'] === 'boolean' ? args['quotes'] : undefined,
   });
 }
 
-const BINARY: readonly FormatName[] = ['arrow', 'arrow-file', 'parquet'];
+function skipRowsOf(args: CliArguments): number | undefined {
+  const text = textOf(args, 'skip-rows');
+  if (text === null) return undefined;
+  if (/^\d+$/.test(text) && Number(text) <= SKIP_ROWS_MAX) return Number(text);
+  throw new PolarisError('USAGE', `--skip-rows must be an integer from 0 to ${SKIP_ROWS_MAX}, not "${text}"`);
+}
 
 /** Null if the option is absent. */
 export function formatOf<T extends string>(args: CliArguments, option: string, names: readonly T[]): T | null {
@@ -87,13 +90,4 @@ export function sourceFormat(args: CliArguments, file: string): SourceFormat {
 export function contentTypeOf(args: CliArguments, format: SourceFormat): string {
   const charset = textOf(args, 'charset');
   return `${SOURCE_TYPES[format]}${charset === null ? '' : `; charset=${charset}`}`;
-}
-
-/** The format to write: CSV on a terminal, Arrow for programs. @throws PolarisError USAGE for binary data on a terminal */
-export function targetFormat(args: CliArguments, file: string, isTerminal: boolean): FormatName {
-  const format = formatOf(args, 'output', FORMAT_NAMES) ?? formatOfTarget(file);
-  if (file !== STDOUT_FILE || !isTerminal) return format ?? 'arrow';
-  if (format === null) return 'csv';
-  if (!BINARY.includes(format)) return format;
-  throw new PolarisError('USAGE', `${format} is binary; name a file, redirect stdout, or use -o csv`);
 }

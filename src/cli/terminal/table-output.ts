@@ -5,10 +5,9 @@
  * A file is replaced only once all data has arrived. On stdout a reader learns from the exit code whether the data is
  * complete.
  */
-import { FORMAT_NAMES, type FormatName } from '../../api/media-types.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from './command.ts';
-import { targetFormat } from './dataset-formats.ts';
 import { type CliIo, writeAll } from './io.ts';
+import { askedForm, OUTPUT_FORMATS, STYLE_OPTIONS, type TableForm } from './table-form.ts';
 import { createTransferView } from './transfer-progress.ts';
 
 export const FILE_ARGUMENT = {
@@ -20,21 +19,31 @@ export const FILE_ARGUMENT = {
 export const FORMAT_OPTION = {
   output: {
     alias: 'o',
-    choices: FORMAT_NAMES,
+    choices: OUTPUT_FORMATS,
     describe: 'Output format',
     defaultDescription: 'by file extension; on stdout csv for a terminal, otherwise arrow',
   },
+  ...STYLE_OPTIONS,
 } as const;
 
-export interface TableTarget {
+export interface TableTarget extends TableForm {
   readonly file: string;
-  readonly format: FormatName;
+  /** Whether the format is Arrow only because nothing names another. */
+  readonly isUnasked: boolean;
 }
 
-/** @throws PolarisError USAGE */
+/** By default the format is CSV on a terminal, and Arrow for programs. @throws PolarisError USAGE */
 export function tableTarget(io: CliIo, args: CliArguments): TableTarget {
   const file = textOf(args, 'file') ?? STDOUT_FILE;
-  return { file, format: targetFormat(args, file, io.stdout.isTTY === true) };
+  const form = askedForm(io, args, file);
+  if (form !== null) return { ...form, file, isUnasked: false };
+  const isShown = file === STDOUT_FILE && io.stdout.isTTY === true;
+  return { format: isShown ? 'csv' : 'arrow', file, isUnasked: !isShown };
+}
+
+/** A user who writes `| head` or `> out.csv` expects text. */
+export function noteArrow(io: CliIo, { isUnasked }: TableTarget): void {
+  if (isUnasked) io.stderr.write('polaris: writing binary Arrow; add -o csv for text, or -o arrow to confirm it\n');
 }
 
 /** @throws PolarisError FILE_FAILED, and any error of the source */

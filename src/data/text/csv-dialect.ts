@@ -32,7 +32,12 @@ export interface Headless {
   readonly width: number | undefined;
 }
 
-export function detectLayout(sample: Buffer, isWhole: boolean, headless: Headless | null = null): CsvLayout {
+export function detectLayout(
+  sample: Buffer,
+  isWhole: boolean,
+  headless: Headless | null = null,
+  hasQuotes = true,
+): CsvLayout {
   const lineEnd = !sample.includes('\n') && sample.includes('\r') ? '\r' : '\n';
   const text = sample.toString('utf8');
   if (CODE_FENCE.test(text)) {
@@ -46,17 +51,23 @@ export function detectLayout(sample: Buffer, isWhole: boolean, headless: Headles
   const named = SEPARATOR_LINE.exec(text)?.[1];
   const candidates = (named === undefined ? SEPARATORS : [named]).map((separator) => {
     const measured = (isSpaced: boolean): Measures => {
-      const { rows, isBroken } = firstRows(sample, { separator, lineEnd, isSpaced }, isWhole);
+      const { rows, isBroken } = firstRows(sample, { separator, lineEnd, isSpaced, hasQuotes }, isWhole);
       const table = named === undefined ? rows : rows.filter((row) => row.line > 1);
       const measures =
         headless?.width === undefined ? measure(table, hasComments) : measureFrom(table, nextFilled(table, 0));
       return isBroken && measures.fit > 0 ? { ...measures, fit: 1 } : measures;
     };
     const plain = measured(false);
-    if (!plain.isSpaced) return { separator, lineEnd, ...plain } as const;
+    if (!plain.isSpaced) return { separator, lineEnd, hasQuotes, ...plain } as const;
     const spaced = measured(true);
     // Spaces that are still there are quoted.
-    return { separator, lineEnd, ...(spaced.isSpaced ? plain : spaced), isSpaced: !spaced.isSpaced } as const;
+    return {
+      separator,
+      lineEnd,
+      hasQuotes,
+      ...(spaced.isSpaced ? plain : spaced),
+      isSpaced: !spaced.isSpaced,
+    } as const;
   });
   const best = (some: typeof candidates) => some.reduce((one, other) => (isBetter(other, one) ? other : one));
   if (headless === null) return best(candidates);

@@ -31,14 +31,33 @@ const FILE_OR_DOMAIN =
 
 /** @throws PolarisError BAD_DATA if the first row looks like the rows below it */
 export function requireHeader(first: Cells, line: number, rows: readonly Cells[]): void {
-  const votes = votesOf(first, rows);
-  const at = votes.includes('value') ? votes.indexOf('value') : votes.includes('name') ? -1 : votes.indexOf('alike');
+  const at = dataCellOf(first, rows);
   if (at < 0) return;
   throw new PolarisError(
     'BAD_DATA',
     `Line ${line} looks like data, not like column names: it has ${first[at] === '' ? `an empty cell in column ${at + 1}` : excerpt(first[at]!)}. ` +
       'Add --no-header if it is a row, or --header if it names the columns (header=false or header=true in HTTP and the SDK).',
   );
+}
+
+export function looksLikeData(first: Cells, rows: readonly Cells[]): boolean {
+  return dataCellOf(first, rows) >= 0;
+}
+
+/** The position of the cell that speaks against a header; -1 if none does. */
+function dataCellOf(first: Cells, rows: readonly Cells[]): number {
+  const votes = votesOf(first, rows);
+  return votes.includes('value') ? votes.indexOf('value') : votes.includes('name') ? -1 : votes.indexOf('alike');
+}
+
+/** Names of files are not among these forms, since a listing may begin with `README`. */
+const LISTED_FORMS = ['address', 'url', 'uuid', 'number', 'date'];
+
+/** Whether the first line of a list is a word above values, such as `email` above addresses. */
+export function isAboveValues(first: string, below: readonly string[]): boolean {
+  const values = below.slice(0, COMPARED_ROWS);
+  const areListed = values.every((cell) => formsOf(cell).some((form) => LISTED_FORMS.includes(form)));
+  return areListed && voteOf(first, values) === 'name';
 }
 
 function votesOf(first: Cells, rows: readonly Cells[]): readonly Vote[] {
@@ -55,12 +74,12 @@ export function headerWarning(first: Cells, line: number, rows: readonly Cells[]
   const lower = lowerHeaderIn(first, rows);
   if (lower >= 0) {
     const found = `Line ${lines[lower]} (${excerpt(rows[lower]!.join(','))}) looks like the header, but is read as a row`;
-    return `${found}; remove the lines above it, or ${confirm}`;
+    return `${found}; pass over the lines above it with --skip-rows ${lines[lower]! - 1}, or ${confirm}`;
   }
   const separator = first.length === 1 ? separatorIn(rows) : undefined;
   if (separator !== undefined) {
     const found = `The table is read as one column, although the lines from ${lines[0]} on have ${excerpt(separator)} between cells`;
-    return `${found}; if line ${line} is a title, remove it, or ${confirm}`;
+    return `${found}; if line ${line} is a title, add --skip-rows ${line}, or ${confirm}`;
   }
   const votes = votesOf(first, rows);
   // Years are common names.

@@ -3,7 +3,7 @@
  *
  * A quoted cell may contain separators, line ends and doubled quotes. Rows end with LF or CRLF, or with CR in files
  * without LF. An empty line is a row without cells. A quote inside an unquoted cell is an ordinary character, as in
- * common spreadsheets.
+ * common spreadsheets; in a dialect without quotes, every quote is.
  *
  * Cells are positions in the received bytes, so that numbers and texts become columns without a string for each cell.
  * A row is searched once it is complete. An incomplete rest is searched again only after it has doubled, so the work is
@@ -62,12 +62,16 @@ export interface Dialect {
   readonly lineEnd: '\n' | '\r';
   /** Whether spaces after a separator belong to it. */
   readonly isSpaced: boolean;
+  /** Whether a quote at the start of a cell encloses it. */
+  readonly hasQuotes: boolean;
 }
 
 const [LF, CR, SPACE, QUOTE] = [0x0a, 0x0d, 0x20, 0x22];
 
+export const NO_QUOTES_ADVICE = 'add --no-quotes if quotes are ordinary characters (quotes=false in HTTP and the SDK)';
+
 /** RFC 4180, as Polaris writes it. */
-const STANDARD: Dialect = { separator: ',', lineEnd: '\n', isSpaced: false };
+const STANDARD: Dialect = { separator: ',', lineEnd: '\n', isSpaced: false, hasQuotes: true };
 
 /** Yields complete rows as texts. */
 export async function* readRecords(source: ByteSource): AsyncGenerator<Row<Cells>[]> {
@@ -136,6 +140,8 @@ export class CsvRecords {
   readonly #separator: number;
   readonly #lineEnd: number;
   readonly #isSpaced: boolean;
+  /** No byte has this value in a dialect without quotes. */
+  readonly #quote: number;
   #filled = 0;
   /** Where the next row begins. */
   #at = 0;
@@ -148,10 +154,16 @@ export class CsvRecords {
   #searchFrom = 0;
   #isWhole = false;
 
-  constructor({ separator, lineEnd, isSpaced }: Dialect) {
+  constructor({ separator, lineEnd, isSpaced, hasQuotes }: Dialect) {
     this.#separator = separator.charCodeAt(0);
     this.#lineEnd = lineEnd.charCodeAt(0);
     this.#isSpaced = isSpaced;
+    this.#quote = hasQuotes ? QUOTE : -1;
+  }
+
+  /** Whether a quoted cell of the last row has a line end. */
+  get spansLines(): boolean {
+    return this.#linesInRow > 0;
   }
 
   /** Bytes of the held rows with their line ends. */
@@ -226,11 +238,12 @@ export class CsvRecords {
     const { bytes } = this;
     const [separator, lineEnd, filled, isSpaced] = [this.#separator, this.#lineEnd, this.#filled, this.#isSpaced];
     const view = this.#view;
+    const quote = this.#quote;
     const [separators, lineEnds] = [separator * EACH_BYTE, lineEnd * EACH_BYTE];
     bytes[filled] = lineEnd;
     for (let at = start; ; at++) {
       while (isSpaced && at > start && bytes[at] === SPACE) at++;
-      if (bytes[at] === QUOTE) {
+      if (bytes[at] === quote) {
         at = this.#quotedCell(at + 1);
         if (at === UNFINISHED) return UNFINISHED;
       } else {
@@ -266,7 +279,7 @@ export class CsvRecords {
       to++;
     }
     if (to === filled) {
-      if (this.#isWhole) throw this.#error('a quoted cell of this row has no closing quote');
+      if (this.#isWhole) throw this.#error(`a quoted cell of this row has no closing quote; ${NO_QUOTES_ADVICE}`);
       this.#linesInRow = Math.max(1, this.#linesInRow);
       return UNFINISHED;
     }
@@ -275,7 +288,9 @@ export class CsvRecords {
     while (at < filled && bytes[at] === CR && lineEnd === LF) at++;
     if (at === filled && !this.#isWhole) return UNFINISHED;
     if (at < filled && bytes[at] !== this.#separator && bytes[at] !== lineEnd)
-      throw this.#error('there is text after the closing quote of a cell; write quotes inside a cell twice');
+      throw this.#error(
+        `there is text after the closing quote of a cell; write quotes inside a cell twice, or ${NO_QUOTES_ADVICE}`,
+      );
     if (isDoubled) this.#doubled.push(this.cells);
     this.hold(from, to);
     return at;
@@ -306,7 +321,7 @@ export class CsvRecords {
 
   #requireLength(bytes: number): void {
     if (bytes <= ROW_BYTES_MAX) return;
-    const open = this.#linesInRow > 0 ? '; a closing quote may be missing' : '';
+    const open = this.#linesInRow > 0 ? `; a closing quote may be missing, or ${NO_QUOTES_ADVICE}` : '';
     throw this.#error(`the row has more than ${ROW_BYTES_MAX} bytes${open}`);
   }
 

@@ -8,12 +8,14 @@ import type { ByteSource } from '../arrow/sources.ts';
 import type { Reading } from './as-written.ts';
 import { type CsvLayout, detectLayout, LAYOUT_SAMPLE_BYTES, SEPARATOR_LINE } from './csv-dialect.ts';
 import { HEADER_SAMPLE_ROWS, headerWarning, requireHeader } from './csv-header.ts';
-import { type Cells, CsvRecords, type CsvRows, isEmptyText } from './csv-records.ts';
+import { type Cells, CsvRecords, type CsvRows, isEmptyText, NO_QUOTES_ADVICE } from './csv-records.ts';
+import { JoinedLines } from './joined-lines.ts';
 import { lineFeedsIn, requireUtf8, withoutByteOrderMark } from './line-reader.ts';
 import { INFER_ROWS_MAX } from './row-chunks.ts';
+import { nothingBelow, withEmptiedLines } from './skipped-lines.ts';
 import { excerpt, type GivenTypes, missingColumn } from './text-cells.ts';
 
-const SHEET_LAYOUT: CsvLayout = { separator: ',', lineEnd: '\r', isSpaced: false, headerLine: 1 };
+const SHEET_LAYOUT: CsvLayout = { separator: ',', lineEnd: '\r', isSpaced: false, hasQuotes: true, headerLine: 1 };
 /** Needs no quotes. */
 const PLAIN_NAME = /^[\p{L}\d_]+( [\p{L}\d_]+)*$/u;
 const [TAB, SPACE] = [0x09, 0x20];
@@ -29,6 +31,8 @@ export class CsvTable {
   #names: Cells = [];
   #hasQuotedNames = false;
   #isChecked = false;
+  /** Null if the user has said what quotes mean. */
+  #joined: JoinedLines | null = null;
   /** Lines with text above the header: the first with its text, and the last. */
   #skipped: { readonly first: number; readonly text: string; readonly last: number } | null = null;
   readonly #lines = new Int32Array(BATCH_ROWS);
@@ -49,14 +53,18 @@ export class CsvTable {
     return this.#layout?.separator ?? ',';
   }
 
-  /** A warning, since only the user knows whether these lines were rows; null if there are none. */
+  /** A warning about lines that gave no row, since only the user knows whether they were rows; null if there are none. */
   get skipped(): string | null {
+    return [this.#skippedTitles, this.#joined?.warning].filter((warning) => warning != null).join(' ') || null;
+  }
+
+  get #skippedTitles(): string | null {
     if (this.#skipped === null || this.#header === null) return null;
     const { first, text, last } = this.#skipped;
     const lines =
       first === last ? `Line ${first} (${excerpt(text)}) is` : `Lines ${first} (${excerpt(text)}) to ${last} are`;
     const header = `line ${this.#header.line} (${excerpt(this.#header.cells.join(','))})`;
-    return `${lines} skipped as a title or comment, and ${header} is ${this.#firstRow}. If the table begins earlier, remove the empty row or the # there.`;
+    return `${lines} skipped as a title or comment, and ${header} is ${this.#firstRow}. If the table begins earlier, remove the empty row or the # there; otherwise confirm it with --skip-rows ${this.#header.line - 1}.`;
   }
 
   get #isSheet(): boolean {
@@ -71,16 +79,18 @@ export class CsvTable {
   async *rows(source: ByteSource): AsyncGenerator<CsvRows> {
     let records: CsvRecords | null = null;
     let sample = Buffer.alloc(0);
+    const { header, names, sheetTypes, quotes, skipRows = 0 } = this.#reading;
     const begin = (isWhole: boolean): CsvRecords => {
-      const { header, names, sheetTypes } = this.#reading;
       const headless = header === false ? { width: names?.length } : null;
-      this.#layout = sheetTypes === undefined ? detectLayout(sample, isWhole, headless) : SHEET_LAYOUT;
+      this.#layout = sheetTypes === undefined ? detectLayout(sample, isWhole, headless, quotes) : SHEET_LAYOUT;
+      if (quotes === undefined && sheetTypes === undefined) this.#joined = new JoinedLines(this.#layout);
       const begun = new CsvRecords(this.#layout);
       begun.add(sample);
       return begun;
     };
     const lineFeeds = (): number => records?.lineFeeds ?? lineFeedsIn(sample);
-    for await (const piece of requireUtf8(withoutByteOrderMark(source), lineFeeds)) {
+    const text = skipRows === 0 || this.#isSheet ? source : withEmptiedLines(source, skipRows);
+    for await (const piece of requireUtf8(withoutByteOrderMark(text), lineFeeds)) {
       if (records === null) {
         sample = Buffer.concat([sample, piece]);
         if (sample.byteLength < LAYOUT_SAMPLE_BYTES) continue;
@@ -91,9 +101,11 @@ export class CsvTable {
     records ??= begin(true);
     records.end();
     yield* this.#groups(records, true);
+    this.#joined?.requireRows();
     if (this.#header !== null) return this.#checkNames(records);
     // A pipe without a header may send a group of empty rows.
     if (this.#reading.header === false && this.#reading.names !== undefined) this.#names = this.#reading.names;
+    else if (skipRows > 0) throw nothingBelow(`line ${skipRows} of the file`);
     else if (this.#reading.header === false) throw new PolarisError('BAD_DATA', 'The file is empty.');
     else throw new PolarisError('BAD_DATA', 'The file is empty; CSV must begin with a line of column names.');
   }
@@ -139,10 +151,18 @@ export class CsvTable {
     const bytesMax = BATCH_BYTES_TARGET;
     while (this.#count < this.#countMax && records.heldBytes < bytesMax) {
       if (!records.next()) return false;
+      if (records.spansLines) this.#noteLines(records, this.#count * width);
       if (this.#isRow(records, width)) this.#lines[this.#count++] = records.line;
       else records.cells = this.#count * width;
     }
     return true;
+  }
+
+  /** Looks at the last record, which has several lines and begins with the cell `first`. */
+  #noteLines(records: CsvRecords, first: number): void {
+    if (this.#joined === null || this.#joined.isSettled) return;
+    const cells = Array.from({ length: records.cells - first }, (_, at) => records.text(first + at));
+    this.#joined.add(cells, records.line);
   }
 
   /** Skips what stands above the header. @returns the number of columns, or null if the header is not complete. */
@@ -163,6 +183,7 @@ export class CsvTable {
         records.release();
         continue;
       }
+      if (records.spansLines) this.#noteLines(records, 0);
       this.#header = { line, cells };
       this.#names = isHeadless ? this.#namesByPosition(count, line) : namesOf(cells);
       this.#hasQuotedNames =
@@ -208,7 +229,9 @@ export class CsvTable {
     const advice =
       found > width && width > 1 && this.#isBlank(records, first + width, false)
         ? 'the line ends with a separator. If all rows do, add it to the header too; otherwise quote the cell that contains one'
-        : 'check for missing separators or quotes, and remove text above the header';
+        : records.spansLines
+          ? `a quote joins several lines there, so close it, or ${NO_QUOTES_ADVICE}`
+          : 'check for missing separators or quotes, and pass over text above the header with --skip-rows';
     throw new PolarisError('BAD_DATA', `Line ${records.line} has ${cellsText(found)}, but ${headerText}; ${advice}.`);
   }
 

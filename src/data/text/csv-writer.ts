@@ -1,56 +1,96 @@
 /**
- * Writes CSV (RFC 4180) with a header line and LF.
+ * Writes CSV (RFC 4180) with a header line and LF, or in another style.
  *
  * Null is an empty cell and empty text is `""`, which many readers distinguish. One cell of a row of nulls is `""`
  * too, because the row would be skipped. Floats always have a point or an exponent, so that readers infer a float
  * again. Lists, structs and maps are JSON in a cell.
+ *
+ * TSV has quotes only where a reader needs them, since `cut` and `awk` know none. Its empty text is an empty cell.
  */
 import type { Field } from 'apache-arrow';
+import { PolarisError } from '../../base/errors.ts';
 import { kindOf } from '../arrow/column-type.ts';
 import { transientReader, type Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { hasWrittenNumbers } from './as-written.ts';
+import type { CsvStyle } from './csv-style.ts';
 import { jsonWriter } from './json-writer.ts';
+import { excerpt } from './text-cells.ts';
 import { textSource } from './text-writer.ts';
 import { shortestOf, textOf } from './value-text.ts';
+import { writtenDigits } from './written-numbers.ts';
 
-export function writeCsv(batches: BatchSource): ByteSource {
+/** @throws PolarisError BAD_DATA for a cell that needs quotes in a style without them */
+export function writeCsv(batches: BatchSource, style: CsvStyle = {}): ByteSource {
+  const { separator = ',', lineEnd = '\n', hasQuotes = true, hasByteOrderMark = false } = style;
   return textSource(
     batches,
     (batch) => {
       const columns = batch.schema.fields.map((field, at) => ({
         read: transientReader(batch.data.children[at]!),
-        write: cellWriter(field),
+        write: styledWriter(field, style),
       }));
-      const blank = ','.repeat(Math.max(0, columns.length - 1));
-      const nulls = nullRow(batch.schema.fields);
+      const blank = separator.repeat(Math.max(0, columns.length - 1));
+      const nulls = hasQuotes ? nullRow(batch.schema.fields).join(separator) : blank;
       return (row) => {
         let line = '';
         for (let at = 0; at < columns.length; at++) {
           const { read, write } = columns[at]!;
-          line += at === 0 ? cellOf(read(row), write) : `,${cellOf(read(row), write)}`;
+          line += at === 0 ? cellOf(read(row), write) : `${separator}${cellOf(read(row), write)}`;
         }
-        return `${line === blank ? nulls : line}\n`;
+        return `${line === blank ? nulls : line}${lineEnd}`;
       };
     },
-    (schema) => `${schema.fields.map((field) => quotedName(field.name)).join(',')}\n`,
+    ({ fields }) => {
+      const names = fields.map(({ name }) => (hasQuotes ? quotedName(name) : quoterOf(name, style)(name)));
+      return `${hasByteOrderMark ? '\ufeff' : ''}${names.join(separator)}${lineEnd}`;
+    },
   );
 }
 
 /** Readers skip a line of separators alone, so one cell has quotes: if possible, one that cannot be taken for empty text. */
-function nullRow(fields: readonly Field[]): string {
+function nullRow(fields: readonly Field[]): string[] {
   const quotedAt = Math.max(
     0,
     fields.findIndex(({ type }) => kindOf(type) !== 'utf8'),
   );
-  return fields.map((_, at) => (at === quotedAt ? '""' : '')).join(',');
+  return fields.map((_, at) => (at === quotedAt ? '""' : ''));
 }
 
 function cellOf(value: Value, write: (value: Value) => string): string {
   return value === null ? '' : write(value);
 }
 
-export function cellWriter(field: Field): (value: Value) => string {
+function styledWriter(field: Field, style: CsvStyle): (value: Value) => string {
+  const { decimalMark = 'point', respells = false } = style;
+  const quote = quoterOf(field.name, style);
+  const marked = (digits: string): string => quote(decimalMark === 'comma' ? digits.replace('.', ',') : digits);
+  const digitsOf = respells ? writtenDigits(field) : null;
+  if (digitsOf !== null) {
+    return (value) => {
+      const digits = digitsOf(value as string);
+      return digits === null ? quote(value as string) : marked(digits);
+    };
+  }
+  const write = cellWriter(field, quote);
+  const isFraction = kindOf(field.type) === 'float' || kindOf(field.type) === 'decimal';
+  const getsComma = isFraction && decimalMark === 'comma' && (respells || !hasWrittenNumbers(field));
+  return getsComma ? (value) => marked(write(value)) : write;
+}
+
+function quoterOf(column: string, { separator = ',', hasQuotes = true }: CsvStyle): (text: string) => string {
+  if (separator === ',' && hasQuotes) return quoted;
+  const breaks = (text: string): boolean => text.includes(separator) || /[\r\n]/.test(text);
+  const special = separator === '\t' ? /^ *"|^ +$/ : /"|^[ \t]*$/;
+  if (hasQuotes) return (text) => (breaks(text) || special.test(text) ? inQuotes(text) : text);
+  return (text) => {
+    if (!breaks(text)) return text;
+    const found = `Column ${excerpt(column)} has ${excerpt(text)}, whose separator or line end needs quotes`;
+    throw new PolarisError('BAD_DATA', `${found}, and the input has none; use -o csv without --like-input.`);
+  };
+}
+
+export function cellWriter(field: Field, quote = quoted): (value: Value) => string {
   const { type } = field;
   const text = textOf(type);
   if (text !== null) return text;
@@ -64,10 +104,10 @@ export function cellWriter(field: Field): (value: Value) => string {
       return hasWrittenNumbers(field) ? String : (value) => floatCell(shortest(value as number));
     }
     case 'utf8':
-      return (value) => quoted(value as string);
+      return (value) => quote(value as string);
     default: {
       const json = jsonWriter(type);
-      return (value) => quoted(json(value));
+      return (value) => quote(json(value));
     }
   }
 }
@@ -85,5 +125,9 @@ function quotedName(name: string): string {
 
 /** Quotes text with special characters, and empty or blank text, which would otherwise read as null. */
 function quoted(text: string): string {
-  return /[",\r\n]|^[ \t]*$/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+  return /[",\r\n]|^[ \t]*$/.test(text) ? inQuotes(text) : text;
+}
+
+function inQuotes(text: string): string {
+  return `"${text.replaceAll('"', '""')}"`;
 }

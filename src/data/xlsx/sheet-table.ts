@@ -93,7 +93,7 @@ function startOf(rows: readonly SheetRow[], isConfirmed: boolean): number {
     throw new PolarisError(
       'BAD_DATA',
       `${first} may be the header, or a title above the header in row ${number}. ` +
-        `Add --header if it is the header (header=true in HTTP and the SDK), or ${isApart ? 'remove' : 'insert an empty row below'} the title.`,
+        `Add --header if it is the header (header=true in HTTP and the SDK), or --skip-rows ${number - 1} if it is a title.`,
     );
   }
   return 0;

@@ -3,7 +3,7 @@
  */
 import { z } from 'zod';
 import { MEDIA_TYPES } from '../../api/media-types.ts';
-import { DATE_ORDERS, DECIMAL_MARKS, type TableReading } from '../../api/table-reading.ts';
+import { DATE_ORDERS, DECIMAL_MARKS, SKIP_ROWS_MAX, type TableReading } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { type Handle, isBlobHash, isSchemaHash } from '../../base/handle.ts';
 import { BLOB_BYTES_MAX, DATASET_NAME_LENGTH_MAX, DATASET_TTL_MS_MAX } from '../../base/limits.ts';
@@ -39,6 +39,13 @@ export const READING_FIELDS = {
   dateOrder: z.enum(DATE_ORDERS, `must be one of ${DATE_ORDERS.join(', ')}`).optional(),
   decimalMark: z.enum(DECIMAL_MARKS, `must be ${DECIMAL_MARKS.join(' or ')}`).optional(),
   sheet: z.string('may be given only once').optional(),
+  skipRows: z
+    .string('may be given only once')
+    .regex(/^[0-9]{1,5}$/, `must be an integer from 0 to ${SKIP_ROWS_MAX}`)
+    .transform(Number)
+    .refine((rows) => rows <= SKIP_ROWS_MAX, `must be an integer from 0 to ${SKIP_ROWS_MAX}`)
+    .optional(),
+  quotes: switchText.optional(),
 };
 export const putQuerySchema = z.strictObject({
   ttlMs: z
@@ -111,6 +118,8 @@ const tableSchema = z.strictObject({
   ...READING_FIELDS,
   types: z.string('must be a string').nullable().default(null),
   header: z.boolean('must be true or false').optional(),
+  skipRows: NATURAL.max(SKIP_ROWS_MAX).optional(),
+  quotes: z.boolean('must be true or false').optional(),
   ...retentionFields,
 });
 

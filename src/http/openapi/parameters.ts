@@ -50,6 +50,8 @@ const MEANINGS: { readonly [name: string]: string } = {
   dateOrder: 'Order of day, month and year in dates such as `01/02/2026`.',
   decimalMark: 'Decimal mark of numbers such as `1,200`.',
   sheet: 'The sheet of a workbook.',
+  skipRows: 'Lines of CSV, or rows of a sheet, that stand above the table.',
+  quotes: 'Whether `"` encloses cells of CSV. By default it does, and TSV in which it seems to join rows is refused.',
   until: 'Before this.',
   verbose: 'Lists all checks.',
   version: 'SHA-256 of the archive of the code.',

@@ -1,0 +1,48 @@
+/**
+ * `--like-input`: finds the form of an input file from its first rows.
+ */
+import type { SourceFormat } from '../../../api/media-types.ts';
+import { BLOB_BYTES_MAX } from '../../../base/limits.ts';
+import { MIB } from '../../../base/units.ts';
+import type { ByteSource } from '../../../data/arrow/sources.ts';
+import { decodeText } from '../../../data/decode-text.ts';
+import { styleOf } from '../../../data/text/csv-style.ts';
+import { withoutByteOrderMark } from '../../../data/text/line-reader.ts';
+import { withEmptiedLines } from '../../../data/text/skipped-lines.ts';
+import { type CliArguments, textOf } from '../../terminal/command.ts';
+import { readingFrom } from '../../terminal/dataset-formats.ts';
+import type { TableForm } from '../../terminal/table-form.ts';
+
+/** The style of CSV is taken from so many bytes, which are searched in a few milliseconds. */
+const SAMPLE_BYTES = 1 * MIB;
+/** The byte order marks of UTF-8 and UTF-16. */
+const MARKS = /^(efbbbf|fffe|feff)/;
+
+/** Null for a list. @throws PolarisError BAD_DATA */
+export async function formOfInput(
+  format: SourceFormat,
+  file: ByteSource,
+  args: CliArguments,
+): Promise<TableForm | null> {
+  if (format !== 'csv') return format === 'text' ? null : { format };
+  const [charset, reading] = [textOf(args, 'charset'), readingFrom(args)];
+  let start = '';
+  async function* seen(): ByteSource {
+    for await (const piece of file) {
+      if (start.length < 6) start += Buffer.from(piece.subarray(0, 3)).toString('hex');
+      yield piece;
+    }
+  }
+  const text = withoutByteOrderMark(decodeText(seen(), { charset, bytesMax: BLOB_BYTES_MAX }));
+  const pieces: Uint8Array[] = [];
+  let bytes = 0;
+  for await (const piece of withEmptiedLines(text, reading.skipRows ?? 0)) {
+    pieces.push(Buffer.from(piece));
+    bytes += piece.length;
+    if (bytes >= SAMPLE_BYTES) break;
+  }
+  const style = styleOf(Buffer.concat(pieces), bytes < SAMPLE_BYTES, reading);
+  // The result is UTF-8, which the program that wrote another encoding recognizes only by the mark.
+  const hasByteOrderMark = MARKS.test(start) || !/^utf-?8$/i.test(charset ?? 'utf8');
+  return { format, style: { ...style, hasByteOrderMark } };
+}

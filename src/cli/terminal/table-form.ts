@@ -1,0 +1,98 @@
+/**
+ * TableForm: the format in which a command writes a table, from `-o`, the extension of the file and the options for CSV.
+ *
+ * Nodes write the formats of MEDIA_TYPES. TSV, other styles of CSV and workbooks are made here from Arrow, so they need no newer node.
+ */
+import type { Options } from 'yargs';
+import { formatOfTarget } from '../../api/input-files.ts';
+import { FORMAT_NAMES, type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
+import { DECIMAL_MARKS } from '../../api/table-reading.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import type { CsvStyle } from '../../data/text/csv-style.ts';
+import { type CliArguments, STDOUT_FILE } from './command.ts';
+import { formatOf } from './dataset-formats.ts';
+import type { CliIo } from './io.ts';
+
+export const OUTPUT_FORMATS = [...FORMAT_NAMES, 'tsv', 'xlsx'] as const;
+
+const SEPARATORS = { comma: ',', semicolon: ';', tab: '\t', pipe: '|' } as const;
+const SEPARATOR_NAMES = Object.keys(SEPARATORS) as (keyof typeof SEPARATORS)[];
+
+export const STYLE_OPTIONS = {
+  'output-separator': { choices: SEPARATOR_NAMES, describe: 'Separator of the CSV that is written' },
+  'output-decimal-mark': { choices: DECIMAL_MARKS, describe: 'Decimal mark of the CSV or TSV that is written' },
+} as const satisfies { readonly [name: string]: Options };
+
+export interface TableForm {
+  readonly format: FormatName | 'xlsx';
+  /** Only CSV has a style. TSV is CSV with tabs. */
+  readonly style?: CsvStyle;
+}
+
+const BINARY: readonly TableForm['format'][] = ['arrow', 'arrow-file', 'parquet', 'xlsx'];
+
+/**
+ * Null if nothing names a format.
+ *
+ * @param model the form of the input, which applies where the options say nothing.
+ * @throws PolarisError USAGE, also for binary data on a terminal
+ */
+export function askedForm(io: CliIo, args: CliArguments, file: string, model?: TableForm): TableForm | null {
+  const style = askedStyle(args);
+  const name = formatOf(args, 'output', OUTPUT_FORMATS) ?? nameOfFile(file) ?? (style === null ? model?.format : 'csv');
+  if (name === undefined) return null;
+  if (name === 'csv' || name === 'tsv') {
+    // The quotes of a TSV input that are ordinary characters come back as such.
+    const tabs = name === 'tsv' ? { separator: '\t', hasQuotes: args['quotes'] !== false } : null;
+    const all = { ...model?.style, ...tabs, ...style };
+    return Object.keys(all).length === 0 ? { format: 'csv' } : { format: 'csv', style: all };
+  }
+  if (style !== null)
+    throw new PolarisError(
+      'USAGE',
+      `--output-separator and --output-decimal-mark are for csv and tsv, not for ${name}`,
+    );
+  if (file === STDOUT_FILE && io.stdout.isTTY === true && BINARY.includes(name))
+    throw new PolarisError('USAGE', `${name} is binary; name a file, redirect stdout, or use -o csv`);
+  return { format: name };
+}
+
+function askedStyle(args: CliArguments): CsvStyle | null {
+  const separator = formatOf(args, 'output-separator', SEPARATOR_NAMES);
+  const decimalMark = formatOf(args, 'output-decimal-mark', DECIMAL_MARKS);
+  if (separator === null && decimalMark === null) return null;
+  return {
+    ...(separator !== null && { separator: SEPARATORS[separator] }),
+    ...(decimalMark !== null && { decimalMark, respells: true }),
+  };
+}
+
+function nameOfFile(file: string): (typeof OUTPUT_FORMATS)[number] | null {
+  return /\.(tsv|tab)$/i.test(file) ? 'tsv' : /\.xlsx$/i.test(file) ? 'xlsx' : formatOfTarget(file);
+}
+
+export function isMadeHere({ format, style }: TableForm): boolean {
+  return format === 'xlsx' || style !== undefined;
+}
+
+/** The media type to request from a node. */
+export function acceptOf({ format, style }: TableForm): string {
+  return MEDIA_TYPES[format === 'xlsx' || style !== undefined ? 'arrow' : format];
+}
+
+/** Turns the answer to `acceptOf` into the form. @param write if the rows need more than `writeHere`. */
+export async function* inForm(
+  form: TableForm,
+  body: ByteSource,
+  write = (batches: BatchSource): ByteSource => writeHere(form, batches),
+): ByteSource {
+  yield* isMadeHere(form) ? write((await import('../../data/arrow/arrow-stream.ts')).readArrowStream(body)) : body;
+}
+
+/** Writes CSV or a workbook, whose later batches may have other types. @throws PolarisError BAD_SCHEMA, BAD_DATA */
+export async function* writeHere({ format, style }: TableForm, batches: BatchSource): ByteSource {
+  const { withFirstNames, writeFollowedCsv } = await import('../../data/first-columns.ts');
+  if (format !== 'xlsx') return yield* writeFollowedCsv(batches, style);
+  yield* (await import('../../data/xlsx/xlsx-writer.ts')).writeXlsx(withFirstNames(batches));
+}

@@ -1,0 +1,56 @@
+/**
+ * JoinedLines: notices quoted cells that may have swallowed rows.
+ *
+ * Many programs write TSV without quoting. A cell that begins with `"` and a later `27"` then read as one cell with all lines between
+ * them. The sign is that each of these lines has as many cells as the header. Real cells of several lines seldom do, and then not all.
+ */
+import { PolarisError } from '../../base/errors.ts';
+import type { Cells, Dialect } from './csv-records.ts';
+
+const ADVICE =
+  'Add --no-quotes if quotes are ordinary characters in this file, or --quotes if they enclose cells (quotes=false or quotes=true in HTTP and the SDK).';
+
+export class JoinedLines {
+  readonly #dialect: Dialect;
+  /** The first record whose lines look like rows. */
+  #doubtful: { readonly first: number; readonly last: number } | null = null;
+  /** Whether a record has shown that the file quotes cells of several lines. */
+  #hasLongCells = false;
+
+  constructor(dialect: Dialect) {
+    this.#dialect = dialect;
+  }
+
+  /** Whether further records can change nothing. */
+  get isSettled(): boolean {
+    return this.#hasLongCells && (this.#doubtful !== null || !this.#isTsv);
+  }
+
+  get warning(): string | null {
+    if (this.#doubtful === null || (this.#hasLongCells && !this.#isTsv)) return null;
+    const { first, last } = this.#doubtful;
+    return `A quote in line ${first} makes one row of lines ${first} to ${last}, although each looks like a row. ${ADVICE}`;
+  }
+
+  get #isTsv(): boolean {
+    return this.#dialect.separator === '\t';
+  }
+
+  /** Adds a record of several lines. */
+  add(cells: Cells, line: number): void {
+    const { separator, lineEnd } = this.#dialect;
+    const lines = cells.join(separator).split(lineEnd);
+    const areRows = lines.every((text) => text.trim() === '' || text.split(separator).length === cells.length);
+    // Any text fits one column, and an address often fits two, so there only an inch mark counts.
+    const isTelling =
+      this.#isTsv || cells.length > 2 || cells.some((cell) => cell.includes(lineEnd) && /\d$/.test(cell));
+    if (areRows && isTelling) this.#doubtful ??= { first: line, last: line + lines.length - 1 };
+    else this.#hasLongCells = true;
+  }
+
+  /** Call it after the last row. Other separators than tabs are common in texts, so they get only the warning. @throws PolarisError BAD_DATA */
+  requireRows(): void {
+    const { warning } = this;
+    if (warning !== null && this.#isTsv && !this.#hasLongCells) throw new PolarisError('BAD_DATA', warning);
+  }
+}

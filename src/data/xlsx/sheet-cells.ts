@@ -1,0 +1,102 @@
+/**
+ * The cells of a sheet that is written: which values become numbers, dates and booleans there.
+ *
+ * Invariant: a value that a spreadsheet would round or change is text. Text is never a formula, a number or a date.
+ */
+import type { Field } from 'apache-arrow';
+import { kindOf } from '../arrow/column-type.ts';
+import type { Value } from '../arrow/column-values.ts';
+import { meaningOf } from '../text/as-written.ts';
+import { jsonWriter } from '../text/json-writer.ts';
+import { parseCell } from '../text/text-cells.ts';
+import { shortestOf, textOf } from '../text/value-text.ts';
+import { writtenDigits } from '../text/written-numbers.ts';
+
+/** Excel keeps so many digits of a number. */
+const DIGITS_MAX = 15;
+
+const FIXED_FORMATS = Array.from({ length: DIGITS_MAX + 1 }, (_, places) => (0).toFixed(places));
+const [GENERAL, DATE, SECONDS, MILLISECONDS] = [
+  'General',
+  'yyyy-mm-dd',
+  'yyyy-mm-dd hh:mm:ss',
+  'yyyy-mm-dd hh:mm:ss.000',
+];
+/** This format keeps a cell text when it is edited. */
+export const TEXT_FORMAT = '@';
+/** All number formats of cells. The position of each is its style. */
+export const CELL_FORMATS: readonly string[] = [GENERAL, TEXT_FORMAT, DATE, SECONDS, MILLISECONDS, ...FIXED_FORMATS];
+
+/** A string is text. `length` is the number of characters that a spreadsheet shows. */
+export type WrittenCell =
+  | string
+  | boolean
+  | { readonly digits: string; readonly format: string; readonly length: number };
+
+export function sheetCellOf(field: Field): (value: Value) => WrittenCell {
+  const { type } = field;
+  const text = textOf(type) ?? String;
+  switch (kindOf(type)) {
+    case 'bool':
+      return (value) => value as boolean;
+    case 'int':
+    case 'duration':
+    case 'decimal':
+      return (value) => fixedCell(text(value)) ?? text(value);
+    case 'float': {
+      const shortest = shortestOf(type);
+      return (value) => floatCell(shortest(value as number));
+    }
+    case 'date':
+    case 'timestamp':
+      return (value) => dateCell(text(value)) ?? text(value);
+    case 'utf8':
+      return textCellOf(field) as (value: Value) => WrittenCell;
+    default:
+      return textOf(type) ?? jsonWriter(type);
+  }
+}
+
+/** The number `1.50` of an input gets a format that shows it so. */
+function textCellOf(field: Field): (text: string) => WrittenCell {
+  if (meaningOf(field) === 'bool') return (text) => (parseCell('bool', text) as boolean | null | undefined) ?? text;
+  const digitsOf = writtenDigits(field);
+  if (digitsOf === null) return (text) => text;
+  return (text) => {
+    const digits = digitsOf(text);
+    if (digits === null) return text;
+    const isFloat = /[.e]/.test(digits) && String(Number(digits)) === digits;
+    return fixedCell(digits) ?? (isFloat ? floatCell(Number(digits)) : text);
+  };
+}
+
+/** Null for an exponent or too many digits. */
+function fixedCell(digits: string): WrittenCell | null {
+  const [, whole, fraction = ''] = /^-?(\d+)(?:\.(\d+))?$/.exec(digits) ?? [];
+  if (whole === undefined) return null;
+  const significant = `${whole}${fraction.replace(/0+$/, '')}`.replace(/^0+/, '');
+  if (significant.length > DIGITS_MAX) return null;
+  return { digits, format: FIXED_FORMATS[fraction.length] ?? GENERAL, length: digits.length };
+}
+
+/** The general format rounds what it shows to so many characters. */
+const GENERAL_LENGTH = 11;
+
+function floatCell(value: number): WrittenCell {
+  const digits = String(value);
+  return Number.isFinite(value) ? { digits, format: GENERAL, length: Math.min(digits.length, GENERAL_LENGTH) } : digits;
+}
+
+const DAY_MS = 86_400_000;
+const EPOCH_1900 = Date.UTC(1899, 11, 30);
+/** Excel counts a 29 February 1900, so spreadsheets disagree about the days before this one. */
+const FIRST_DAY = '1900-03-01';
+
+/** Null for what a sheet lacks: time zones, parts of a millisecond, and years outside 1900 to 9999. */
+function dateCell(iso: string): WrittenCell | null {
+  const [, day, time, ms = ''] = /^(\d{4}-\d\d-\d\d)(?:(T[\d:]{8})(?:(\.\d{3})0*)?)?$/.exec(iso) ?? [];
+  if (day === undefined || day < FIRST_DAY) return null;
+  const days = (Date.parse(`${day}${time ?? 'T00:00'}${ms}Z`) - EPOCH_1900) / DAY_MS;
+  const format = time === undefined ? DATE : Number(ms) === 0 ? SECONDS : MILLISECONDS;
+  return { digits: String(days), format, length: format.length };
+}
