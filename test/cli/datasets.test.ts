@@ -68,6 +68,19 @@ describe('dataset put', () => {
     expect(Buffer.from(stdout, 'latin1').toString()).toBe('{"id":1,"city":"Köln"}\n');
   });
 
+  test('reads back the TSV, the workbook and the CSV with decimal commas that dataset get writes', async () => {
+    const csv = 'zip,price\n007,1.5\n';
+    await dataset(`put a ${file('a.csv', Buffer.from(csv))}`);
+    const german = '--output-separator semicolon --output-decimal-mark comma';
+    expect((await dataset(`get a ${german}`)).stdout).toBe('zip;price\n007;1,5\n');
+    expect(await dataset(`get a -o parquet ${german}`)).toMatchObject({ exit: 2, stdout: '' });
+    for (const path of [join(directory, 'b.tsv'), join(directory, 'b.xlsx')]) {
+      await dataset(`get a ${path}`);
+      expect(await dataset(`put b ${path}`)).toMatchObject({ exit: 0, stderr: '' });
+      expect((await dataset('get b -o csv')).stdout).toBe(csv);
+    }
+  });
+
   test('warns of cells that lose their spelling, until their types are given', async () => {
     const path = file('items.csv', Buffer.from('sku,price,zip\n12E3,10.50,007\n'));
     expect((await dataset(`put a ${path}`)).stderr).toBe(

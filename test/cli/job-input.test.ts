@@ -91,6 +91,13 @@ test.each<[string[], string | Uint8Array, string]>([
   expect(await submit(words, stdin)).toMatchObject({ input: '', stderr: expect.stringContaining(detail) });
 });
 
+test('a table on stdin stays a list, with a warning that --type text confirms', async () => {
+  const csv = 'id,name\n1,Ada\n';
+  const rows = [{ line: 'id,name' }, { line: '1,Ada' }];
+  expect(await submit(['--input', '-'], csv)).toMatchObject({ rows, stderr: expect.stringContaining('--type csv') });
+  expect(await submit(['--input', '-', '--type', 'text'], csv)).toMatchObject({ rows, stderr: '' });
+});
+
 test('a table keeps its values, is named after its content, and leaves no dataset', async () => {
   const content = 'id,n,price\n007,1,1.50\n';
   const first = await submit(['--input', file('a.csv', content)]);

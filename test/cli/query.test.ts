@@ -57,6 +57,12 @@ test('writes a file in the format of its extension, and only if the query succee
   expect((await query(GROUPS, '-o', 'csv')).stdout).toBe('region,n\nsouth,1\nnorth,2\n');
 });
 
+test('says that it writes Arrow into a pipe, unless that was asked for', { tags: 'process' }, async () => {
+  expect((await query(GROUPS)).stderr).toContain('add -o csv');
+  expect((await query(GROUPS, '-o', 'arrow')).stderr).toBe('');
+  expect(await query(GROUPS, '-o', 'tsv')).toMatchObject({ stdout: 'region\tn\nsouth\t1\nnorth\t2\n', stderr: '' });
+});
+
 test('stores the answer as a dataset', { tags: 'process' }, async () => {
   const { stdout, stderr } = await query(GROUPS, '--into', 'regions');
   const { version } = await client.datasets.info('regions');

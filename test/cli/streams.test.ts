@@ -47,6 +47,15 @@ test('stream append stores a file or the rows of a pipe, and says how many', asy
   expect((await stream('get orders -o jsonl --from 2')).stdout).toBe('{"article":"pen","quantity":5}\n');
 });
 
+test('--skip-rows counts from the start of a pipe, and --no-quotes holds no rows back', async () => {
+  const stdin = new PassThrough();
+  const appended = stream('append items - --type csv --skip-rows 1 --no-quotes', { stdin });
+  stdin.write('A note\nid\ttitle\n1\t"lamp\n');
+  await expect.poll(async () => (await stream('get items -o tsv')).stdout).toBe('id\ttitle\n1\t"""lamp"\n');
+  stdin.end('2\tscreen 27"\n');
+  expect(await appended).toMatchObject({ exit: 0, stdout: '2 rows appended\n', stderr: '' });
+});
+
 test('stream append warns of cells that lose their spelling, also to the types of the stream', async () => {
   const append = async (cells: string, options = '') =>
     (await stream(`append items - --type csv${options}`, { stdin: pipe(`zip,price\n${cells}\n`) })).stderr;

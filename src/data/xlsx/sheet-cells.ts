@@ -6,7 +6,7 @@
 import type { Field } from 'apache-arrow';
 import { kindOf } from '../arrow/column-type.ts';
 import type { Value } from '../arrow/column-values.ts';
-import { meaningOf } from '../text/as-written.ts';
+import { hasWrittenJson, meaningOf } from '../text/as-written.ts';
 import { jsonWriter } from '../text/json-writer.ts';
 import { parseCell } from '../text/text-cells.ts';
 import { shortestOf, textOf } from '../text/value-text.ts';
@@ -60,14 +60,22 @@ export function sheetCellOf(field: Field): (value: Value) => WrittenCell {
 /** The number `1.50` of an input gets a format that shows it so. */
 function textCellOf(field: Field): (text: string) => WrittenCell {
   if (meaningOf(field) === 'bool') return (text) => (parseCell('bool', text) as boolean | null | undefined) ?? text;
+  if (hasWrittenJson(field)) return jsonCell;
   const digitsOf = writtenDigits(field);
   if (digitsOf === null) return (text) => text;
-  return (text) => {
-    const digits = digitsOf(text);
-    if (digits === null) return text;
-    const isFloat = /[.e]/.test(digits) && String(Number(digits)) === digits;
-    return fixedCell(digits) ?? (isFloat ? floatCell(Number(digits)) : text);
-  };
+  return (text) => writtenCell(digitsOf(text) ?? '') ?? text;
+}
+
+/** A column of JSON may mix numbers and booleans with other values. */
+function jsonCell(text: string): WrittenCell {
+  if (text === 'true' || text === 'false') return text === 'true';
+  return (/^-?(0(?!\d)|[1-9])/.test(text) ? writtenCell(text) : null) ?? text;
+}
+
+/** Null unless a number keeps this spelling, which `12E3` would lose. */
+function writtenCell(digits: string): WrittenCell | null {
+  const isFloat = /[.e]/.test(digits) && String(Number(digits)) === digits;
+  return fixedCell(digits) ?? (isFloat ? floatCell(Number(digits)) : null);
 }
 
 /** Null for an exponent or too many digits. */

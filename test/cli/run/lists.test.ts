@@ -28,6 +28,15 @@ test('the own state does not change a list, and a new file does so with a warnin
   expect(await call('c')).toMatch(new RegExp(`all 3 rows run; ${id} had done 1 of them, and --reuse .*\nStarted: `));
 });
 
+test('--like-input gives a table back with its separator, decimal mark, line ends and byte order mark', async () => {
+  const dir = testDirectory();
+  writeFileSync(join(dir, 'half.mjs'), 'export default (row) => ({ half: row.price / 2 });');
+  writeFileSync(join(dir, 'in.csv'), '\ufeffPrices\r\nzip;price\r\n007;2,50\r\n');
+  const { stdout } = await new Call(dir, ['sh', '-c', `${RUN} ./half.mjs --input in.csv --skip-rows 1 --like-input`])
+    .ended;
+  expect(stdout).toBe('\xef\xbb\xbfzip;price;half\r\n007;2,50;1,25\r\n');
+});
+
 test('a run over a range leaves stdin to the next command', async () => {
   const line = `${RUN} --start 0 --end 2 -- echo {}; cat`;
   const { stdout } = await new Call(testDirectory(), ['sh', '-c', line], { stdin: 'x\n' }).ended;
