@@ -134,10 +134,11 @@ describe('dataset get', () => {
     await client.datasets.put('a', arrowOf(100));
   });
 
-  test('gives the bytes on stdout and nothing else, anywhere', async () => {
+  test('gives only the bytes on stdout, and names Arrow on stderr unless it was asked for', async () => {
     for (const words of ['get a', 'get a -', 'get a -o arrow']) {
       const { exit, stdout, stderr } = await dataset(words);
-      expect([exit, stderr, rowsOf(Buffer.from(stdout, 'latin1'))]).toEqual([0, '', 100]);
+      const note = words.includes('-o') ? '' : expect.stringContaining('add -o csv');
+      expect([exit, stderr, rowsOf(Buffer.from(stdout, 'latin1'))]).toEqual([0, note, 100]);
     }
   });
 

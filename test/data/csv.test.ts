@@ -158,14 +158,14 @@ describe('reading CSV', () => {
     ['', 'The file is empty; CSV must begin with a line of column names.'],
     [
       'a,b\n1,2\n3\n',
-      'Line 3 has 1 cell, but the header in line 1 ("a,b") has 2; check for missing separators or quotes, and remove text above the header.',
+      'Line 3 has 1 cell, but the header in line 1 ("a,b") has 2; check for missing separators or quotes, and pass over text above the header with --skip-rows.',
     ],
     [
       'Report\na,b\n1,2\n',
-      'Line 2 has 2 cells, but the header in line 1 ("Report") has 1; check for missing separators or quotes, and remove text above the header.',
+      'Line 2 has 2 cells, but the header in line 1 ("Report") has 1; check for missing separators or quotes, and pass over text above the header with --skip-rows.',
     ],
-    ['a,b\n1,"2\n\n', 'Line 2: a quoted cell of this row has no closing quote.'],
-    ['a,b\n\n1,"2" 3\n', 'Line 3: there is text after the closing quote of a cell; write quotes inside a cell twice.'],
+    ['a,b\n1,"2\n\n', 'Line 2: a quoted cell of this row has no closing quote; add --no-quotes if quotes are ordinary characters (quotes=false in HTTP and the SDK).'],
+    ['a,b\n\n1,"2" 3\n', 'Line 3: there is text after the closing quote of a cell; write quotes inside a cell twice, or add --no-quotes if quotes are ordinary characters (quotes=false in HTTP and the SDK).'],
   ])('%j is refused with the line number', async (text, detail) => {
     for (const size of [1, 3, 100])
       await expect(read(text, {}, size)).rejects.toMatchObject({ code: 'BAD_DATA', detail });
@@ -368,7 +368,7 @@ describe('reading CSV', () => {
     await expect(read(`a\n${long}x\n`, {}, 1 << 16)).rejects.toMatchObject({ code: 'BAD_DATA' });
     await expect(read(`a\n"${'x\n'.repeat(LINE_BYTES_MAX)}`, {}, 1 << 16)).rejects.toMatchObject({
       code: 'BAD_DATA',
-      detail: expect.stringMatching(/^Line 2: .* a closing quote may be missing\.$/),
+      detail: expect.stringMatching(/^Line 2: .* a closing quote may be missing, or add --no-quotes/),
     });
   });
 

@@ -170,8 +170,8 @@ describe('a workbook that is written', () => {
       { minLength: 1 },
     );
     const isKept = async (cells: string[]): Promise<void> => {
-      const batch = batchOf({ note: [new Utf8(), cells] });
-      expect((await read(await xlsxOf(batch), { header: true })).rows.flat()).toEqual(cells);
+      const batch = batchOf({ note: [new Utf8(), cells], id: [new Int64(), cells.map(() => 1n)] });
+      expect((await read(await xlsxOf(batch), { header: true })).rows.map(([note]) => note)).toEqual(cells);
     };
     await fc.assert(fc.asyncProperty(texts, isKept), { seed: SEED, numRuns: 20 });
   });

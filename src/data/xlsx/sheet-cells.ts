@@ -13,9 +13,9 @@ import { shortestOf, textOf } from '../text/value-text.ts';
 import { writtenDigits } from '../text/written-numbers.ts';
 
 /** Excel keeps so many digits of a number. */
-const DIGITS_MAX = 15;
+const EXCEL_DIGITS = 15;
 
-const FIXED_FORMATS = Array.from({ length: DIGITS_MAX + 1 }, (_, places) => (0).toFixed(places));
+const FIXED_FORMATS = Array.from({ length: EXCEL_DIGITS + 1 }, (_, places) => (0).toFixed(places));
 const [GENERAL, DATE, SECONDS, MILLISECONDS] = [
   'General',
   'yyyy-mm-dd',
@@ -83,7 +83,7 @@ function fixedCell(digits: string): WrittenCell | null {
   const [, whole, fraction = ''] = /^-?(\d+)(?:\.(\d+))?$/.exec(digits) ?? [];
   if (whole === undefined) return null;
   const significant = `${whole}${fraction.replace(/0+$/, '')}`.replace(/^0+/, '');
-  if (significant.length > DIGITS_MAX) return null;
+  if (significant.length > EXCEL_DIGITS) return null;
   return { digits, format: FIXED_FORMATS[fraction.length] ?? GENERAL, length: digits.length };
 }
 
