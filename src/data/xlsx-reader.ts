@@ -16,8 +16,9 @@ import type { Reading } from './text/as-written.ts';
 import type { ChangedCell } from './text/changed-cells.ts';
 import { inferCsv, readCsv } from './text/csv-reader.ts';
 import { nothingBelow } from './text/skipped-lines.ts';
-import { excerpt, type GivenTypes } from './text/text-cells.ts';
+import { excerpt, type GivenTypes, givenType } from './text/text-cells.ts';
 import { Archive } from './xlsx/archive.ts';
+import { mixWarnings, withMarks } from './xlsx/mixed-columns.ts';
 import { type SheetCell, type SheetRow, SheetRows } from './xlsx/sheet-rows.ts';
 import { type SheetTable, TableFinder } from './xlsx/sheet-table.ts';
 import { namesOf, readWorkbook, type Sheet, sheetNamed, type Workbook } from './xlsx/workbook.ts';
@@ -84,10 +85,17 @@ async function* readTable(
     // Detection is for what was typed as text.
     return type === 'utf8' && detect === 'all' ? undefined : type;
   });
-  const onWarnings = (more: readonly string[]): void => options.onWarnings?.([...warnings, ...more]);
   // Only texts have a spelling, and their columns are `utf8` now.
-  const reading = { ...options, asWritten: false, sheetTypes, onWarnings };
-  yield* readCsv(csv(), options.types, await inferCsv(csv(), options.types, reading), options.onChanged, reading);
+  const reading = { ...options, asWritten: false, sheetTypes };
+  const kinds = await inferCsv(csv(), options.types, reading);
+  const names = kinds.map(({ name }) => name);
+  const isMixed = (name: string, at: number): boolean =>
+    keepsTexts && table.types[at] === undefined && givenType(options.types ?? {}, name) === undefined;
+  const mixes = names.map((name, at) => (isMixed(name, at) ? table.mixes[at] : undefined));
+  const onWarnings = (more: readonly string[]): void =>
+    options.onWarnings?.([...warnings, ...mixWarnings(names, mixes), ...more]);
+  const batches = readCsv(csv(), options.types, kinds, options.onChanged, { ...reading, onWarnings });
+  for await (const batch of batches) yield withMarks(batch, mixes);
 }
 
 /** The limits of all compressed input. @throws PolarisError BODY_TOO_LARGE, BAD_DATA */

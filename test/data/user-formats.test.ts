@@ -87,6 +87,34 @@ describe('a stray quote', () => {
   );
 });
 
+describe('each variant of a sample gives its values', () => {
+  const CELLS = [
+    ['id', 'name', 'amount', 'zip'],
+    ['1', 'Chloé', '1200.5', '02134'],
+    ['2', 'Bob', '7.25', '10115'],
+  ];
+  const VALUES = [
+    [1, 'Chloé', 1200.5, '02134'],
+    [2, 'Bob', 7.25, '10115'],
+  ];
+  const joined = (separator: string, end = '\n'): string => CELLS.map((row) => row.join(separator) + end).join('');
+
+  test.each<[string, string, Reading]>([
+    ['semicolons and decimal commas', joined(';').replaceAll('.', ','), {}],
+    ['tabs, CRLF and a byte order mark', `\ufeff${joined('\t', '\r\n')}`, { quotes: false }],
+    ['a title and an empty row', `Sales\n\n${joined('\t')}`, {}],
+    ['a header of two rows', `Details,,Values,\n${joined(',')}`, { skipRows: 1 }],
+  ])('%s', async (_, file, reading) => {
+    expect((await read(file, reading)).rows).toEqual(VALUES);
+  });
+
+  test('a header of two rows without the option names it', async () => {
+    expect((await read(`Details,,Values,\n${joined(',')}`)).warnings).toEqual([
+      expect.stringContaining('--skip-rows 1'),
+    ]);
+  });
+});
+
 describe('skipRows', () => {
   const NOTES = 'Account;"4711\nPeriod;2026;Q1\nid;name\n1;Ada\n';
 
@@ -214,6 +242,17 @@ describe('a workbook that is written', () => {
     expect((await read(book)).rows).toEqual([['007', 1200.5, true]]);
     // The first entry has its time and date here, which are the start of 1980.
     expect(Buffer.from(book).toString('hex', 10, 14)).toBe('00002100');
+  });
+
+  test('has the numbers of a sheet again that one text has made text for the job', async () => {
+    const book = workbookOf({ sheets: { A: rowsOf(['amount', 'sku'], [1.5, 100], ['n/a', '200'], [2, 300]) } });
+    const { batches, rows, warnings } = await read(book, { asWritten: true });
+    expect(rows[0]).toEqual(['1.5', '100']);
+    expect(warnings).toEqual([
+      expect.stringMatching(/"amount" has the text "n\/a" in row 3.*--types "amount:utf8,sku:utf8"/),
+    ]);
+    const again = await read(await xlsxOf(...batches), { asWritten: true });
+    expect(again.warnings).toEqual([expect.stringContaining('--types "amount:utf8"')]);
   });
 
   test('is refused with the cell that Excel would cut', async () => {

@@ -11,6 +11,7 @@ import { jsonWriter } from '../text/json-writer.ts';
 import { parseCell } from '../text/text-cells.ts';
 import { shortestOf, textOf } from '../text/value-text.ts';
 import { writtenDigits } from '../text/written-numbers.ts';
+import { hasSheetValues } from './mixed-columns.ts';
 
 /** Excel keeps so many digits of a number. */
 const EXCEL_DIGITS = 15;
@@ -61,6 +62,7 @@ export function sheetCellOf(field: Field): (value: Value) => WrittenCell {
 function textCellOf(field: Field): (text: string) => WrittenCell {
   if (meaningOf(field) === 'bool') return (text) => (parseCell('bool', text) as boolean | null | undefined) ?? text;
   if (hasWrittenJson(field)) return jsonCell;
+  if (hasSheetValues(field)) return (text) => dateCell(text) ?? jsonCell(text);
   const digitsOf = writtenDigits(field);
   if (digitsOf === null) return (text) => text;
   return (text) => writtenCell(digitsOf(text) ?? '') ?? text;
@@ -105,6 +107,7 @@ function dateCell(iso: string): WrittenCell | null {
   const [, day, time, ms = ''] = /^(\d{4}-\d\d-\d\d)(?:(T[\d:]{8})(?:(\.\d{3})0*)?)?$/.exec(iso) ?? [];
   if (day === undefined || day < FIRST_DAY) return null;
   const days = (Date.parse(`${day}${time ?? 'T00:00'}${ms}Z`) - EPOCH_1900) / DAY_MS;
+  if (Number.isNaN(days)) return null;
   const format = time === undefined ? DATE : Number(ms) === 0 ? SECONDS : MILLISECONDS;
   return { digits: String(days), format, length: format.length };
 }

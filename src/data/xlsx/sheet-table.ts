@@ -6,6 +6,7 @@
 import { PolarisError } from '../../base/errors.ts';
 import { type CellType, excerpt } from '../text/text-cells.ts';
 import type { ValueKind } from './cell-values.ts';
+import { ColumnMix, type Mixes } from './mixed-columns.ts';
 import type { SheetRow } from './sheet-rows.ts';
 
 /** Rows with values that may stand above the header. */
@@ -19,6 +20,7 @@ export interface SheetTable {
   readonly firstColumn: number;
   /** Of each column; undefined if its cells differ. */
   readonly types: readonly (CellType | undefined)[];
+  readonly mixes: Mixes;
 }
 
 type Kinds = (Set<ValueKind> | undefined)[];
@@ -28,10 +30,22 @@ export class TableFinder {
   readonly #head: SheetRow[] = [];
   /** By column, of all other rows. */
   readonly #kinds: Kinds = [];
+  readonly #mixes: (ColumnMix | undefined)[] = [];
 
   add(row: SheetRow): void {
     if (this.#head.length <= TITLE_ROWS_MAX + 1) this.#head.push(withShortTexts(row));
-    else addKinds(this.#kinds, row);
+    else this.#addData(row);
+  }
+
+  #addData({ number, cells }: SheetRow): void {
+    for (const cell of cells) {
+      const { column, kind, text } = cell;
+      this.#kinds[column] ??= new Set();
+      if (text.trim() === '') continue;
+      this.#kinds[column].add(kind);
+      this.#mixes[column] ??= new ColumnMix();
+      this.#mixes[column].add(cell, number);
+    }
   }
 
   /** After the last row; null if there was none. @param header as the user says. @throws PolarisError BAD_DATA */
@@ -41,11 +55,17 @@ export class TableFinder {
     const [first, ...others] = this.#head.slice(start);
     if (first === undefined) return null;
     const kinds = this.#kinds;
-    for (const row of hasHeader ? others : [first, ...others]) addKinds(kinds, row);
+    for (const row of hasHeader ? others : [first, ...others]) this.#addData(row);
     for (const { column } of first.cells) kinds[column] ??= new Set();
     const firstColumn = kinds.findIndex((kind) => kind !== undefined);
     const types = Array.from(kinds.slice(firstColumn), typeOf);
-    return { firstRow: first.number, titles: this.#head.slice(0, start), firstColumn, types };
+    return {
+      firstRow: first.number,
+      titles: this.#head.slice(0, start),
+      firstColumn,
+      types,
+      mixes: this.#mixes.slice(firstColumn),
+    };
   }
 }
 
@@ -54,13 +74,6 @@ const HELD_TEXT_LENGTH = 100;
 
 function withShortTexts({ number, cells }: SheetRow): SheetRow {
   return { number, cells: cells.map((cell) => ({ ...cell, text: cell.text.slice(0, HELD_TEXT_LENGTH) })) };
-}
-
-function addKinds(kinds: Kinds, { cells }: SheetRow): void {
-  for (const { column, kind, text } of cells) {
-    kinds[column] ??= new Set();
-    if (text.trim() !== '') kinds[column].add(kind);
-  }
 }
 
 /**

@@ -1,0 +1,73 @@
+/**
+ * Columns of a sheet with texts beside numbers, dates or booleans, such as `n/a` or `Total` among amounts.
+ *
+ * In the input of a job such a column is text. A warning says so, and a mark in its metadata lets a workbook get its values back.
+ *
+ * Invariant: a column has the mark only if none of its texts looks like a value, so a text never comes back as a number.
+ */
+import { Field, type RecordBatch, Schema } from 'apache-arrow';
+import { batchOf } from '../arrow/column-builder.ts';
+import { excerpt } from '../text/text-cells.ts';
+import type { SheetCell } from './sheet-rows.ts';
+
+const MARK = 'polaris:sheet-values';
+/** Keeps a warning to a few lines. */
+const COLUMNS_NAMED = 5;
+/** All numbers, dates and booleans of a sheet are spelled so. */
+const VALUE_FORM = /^(-?\d[-+.:\dTe]*|true|false)$/;
+
+/** Counts the cells of one column, in any order. */
+export class ColumnMix {
+  #values = 0;
+  #texts = 0;
+  #hasLookalike = false;
+  #first: { readonly row: number; readonly text: string } | null = null;
+
+  add({ kind, text }: SheetCell, row: number): void {
+    if (kind !== 'text') this.#values++;
+    else {
+      this.#texts++;
+      this.#hasLookalike ||= VALUE_FORM.test(text);
+      if (this.#first === null || row < this.#first.row) this.#first = { row, text };
+    }
+  }
+
+  /** The first text, unless most cells are texts. */
+  get stray(): { readonly row: number; readonly text: string } | null {
+    return this.#values >= this.#texts ? this.#first : null;
+  }
+
+  get canBeRestored(): boolean {
+    return this.#values > 0 && !this.#hasLookalike;
+  }
+}
+
+/** By position, the columns that are text although the user has not said so. */
+export type Mixes = readonly (ColumnMix | undefined)[];
+
+export function mixWarnings(names: readonly string[], mixes: Mixes): string[] {
+  const strays = names.flatMap((name, at) => (mixes[at]?.stray == null ? [] : [{ name, ...mixes[at].stray }]));
+  if (strays.length === 0) return [];
+  const shown = strays.slice(0, COLUMNS_NAMED);
+  const places = shown.map(
+    ({ name, row, text }) => `column ${excerpt(name)} has the text ${excerpt(text)} in row ${row}`,
+  );
+  const more = strays.length > shown.length ? `, and ${strays.length - shown.length} more columns have such cells` : '';
+  const types = shown.map(({ name }) => excerpt(`${name}:utf8`).slice(1, -1));
+  return [
+    `Numbers, dates or booleans are read as text, since ${places.join(', ')}${more}. Correct or empty such cells, or confirm the text with --types "${types}".`,
+  ];
+}
+
+export function withMarks(batch: RecordBatch, mixes: Mixes): RecordBatch {
+  const { schema, data, numRows } = batch;
+  if (!mixes.some((mix) => mix?.canBeRestored)) return batch;
+  const fields = schema.fields.map((field, at) =>
+    mixes[at]?.canBeRestored ? new Field(field.name, field.type, true, new Map([[MARK, 'true']])) : field,
+  );
+  return batchOf(new Schema(fields), data.children, numRows);
+}
+
+export function hasSheetValues({ metadata }: Field): boolean {
+  return metadata.has(MARK);
+}
