@@ -65,6 +65,7 @@ export const SUBMIT_OPTIONS: { readonly [name: string]: Options } = {
     describe: 'In place of the range: 1,5,9:100:10, or @FILE with one point per line, or - for stdin',
   },
   ...INPUT_OPTIONS,
+  tag: { type: 'boolean', describe: 'Begin each line that a program prints with its row and a tab' },
   from: {
     type: 'string',
     requiresArg: true,
@@ -178,7 +179,8 @@ async function typeOf(
 ): Promise<Packed<Pick<JobRequest, 'name' | 'metadata'>> & { readonly options: Assigned }> {
   const options = optionsOf(args);
   const [name, paths] = [positionalOf(args, 'name'), codePathsOf(args)];
-  const fieldsBy = async (source: TypeSource) => withCommand(await metadataOf(io, args, name, source), args);
+  const fieldsBy = async (source: TypeSource) =>
+    withTag(withCommand(await metadataOf(io, args, name, source), args), args);
   if (name === 'sql' && paths?.entry === undefined) {
     const metadata = await fieldsBy(types);
     const code = await packForSql(paths, metadata);
@@ -239,6 +241,11 @@ function withCommand(metadata: Assigned, args: CliArguments): Assigned {
     throw new PolarisError('USAGE', 'the command is given twice: in the metadata and after --');
   }
   return { ...metadata, command: command.map(String) };
+}
+
+/** A field `tag` says more than `--tag`, so it is kept. Beside lists, the option has become their placeholders. */
+function withTag(metadata: Assigned, { tag }: CliArguments): Assigned {
+  return tag === true || typeof tag === 'string' ? { tag, ...metadata } : metadata;
 }
 
 function parseMetadata(given: string): Assigned {
