@@ -240,7 +240,7 @@ test('a reader of stdout that has seen enough is no failure', { tags: 'process' 
   endless.listen(0, '127.0.0.1');
   await once(endless, 'listening');
   const url = `http://127.0.0.1:${(endless.address() as AddressInfo).port}`;
-  const child = spawn(process.execPath, [PROGRAM, 'dataset', 'get', 'a', '--url', url], {
+  const child = spawn(process.execPath, [PROGRAM, 'dataset', 'get', 'a', '-o', 'arrow', '--url', url], {
     stdio: ['ignore', 'pipe', 'pipe'] as const,
     env: { PATH: process.env['PATH'] ?? '', ...NO_CLOUD },
   });
