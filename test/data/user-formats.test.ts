@@ -240,6 +240,9 @@ describe('a workbook that is written', () => {
     const { batches } = await read('zip;price;ok\n007;1.200,50;TRUE\n', { asWritten: true });
     const book = await xlsxOf(...batches);
     expect((await read(book)).rows).toEqual([['007', 1200.5, true]]);
+    expect(await xlsxOf(batchOf({ n: [new Float64(), [2]] }))).toEqual(
+      await xlsxOf(batchOf({ n: [new Int64(), [2n]] })),
+    );
     // The first entry has its time and date here, which are the start of 1980.
     expect(Buffer.from(book).toString('hex', 10, 14)).toBe('00002100');
   });

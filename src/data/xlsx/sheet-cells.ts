@@ -92,8 +92,11 @@ function fixedCell(digits: string): WrittenCell | null {
 /** The general format rounds what it shows to so many characters. */
 const GENERAL_LENGTH = 11;
 
+/** A whole float is written like an integer, since a followed result has either, depending on the other rows of a batch. */
 function floatCell(value: number): WrittenCell {
   const digits = String(value);
+  const whole = Number.isInteger(value) ? fixedCell(digits) : null;
+  if (whole !== null) return whole;
   return Number.isFinite(value) ? { digits, format: GENERAL, length: Math.min(digits.length, GENERAL_LENGTH) } : digits;
 }
 
