@@ -68,6 +68,19 @@ describe('dataset put', () => {
     expect(Buffer.from(stdout, 'latin1').toString()).toBe('{"id":1,"city":"Köln"}\n');
   });
 
+  test('reads back the TSV, the workbook and the CSV with decimal commas that dataset get writes', async () => {
+    const csv = 'zip,price\n007,1.5\n';
+    await dataset(`put a ${file('a.csv', Buffer.from(csv))}`);
+    const german = '--output-separator semicolon --output-decimal-mark comma';
+    expect((await dataset(`get a ${german}`)).stdout).toBe('zip;price\n007;1,5\n');
+    expect(await dataset(`get a -o parquet ${german}`)).toMatchObject({ exit: 2, stdout: '' });
+    for (const path of [join(directory, 'b.tsv'), join(directory, 'b.xlsx')]) {
+      await dataset(`get a ${path}`);
+      expect(await dataset(`put b ${path}`)).toMatchObject({ exit: 0, stderr: '' });
+      expect((await dataset('get b -o csv')).stdout).toBe(csv);
+    }
+  });
+
   test('warns of cells that lose their spelling, until their types are given', async () => {
     const path = file('items.csv', Buffer.from('sku,price,zip\n12E3,10.50,007\n'));
     expect((await dataset(`put a ${path}`)).stderr).toBe(
@@ -121,10 +134,11 @@ describe('dataset get', () => {
     await client.datasets.put('a', arrowOf(100));
   });
 
-  test('gives the bytes on stdout and nothing else, anywhere', async () => {
+  test('gives only the bytes on stdout, and names Arrow on stderr unless it was asked for', async () => {
     for (const words of ['get a', 'get a -', 'get a -o arrow']) {
       const { exit, stdout, stderr } = await dataset(words);
-      expect([exit, stderr, rowsOf(Buffer.from(stdout, 'latin1'))]).toEqual([0, '', 100]);
+      const note = words.includes('-o') ? '' : expect.stringContaining('add -o csv');
+      expect([exit, stderr, rowsOf(Buffer.from(stdout, 'latin1'))]).toEqual([0, note, 100]);
     }
   });
 
@@ -226,7 +240,7 @@ test('a reader of stdout that has seen enough is no failure', { tags: 'process' 
   endless.listen(0, '127.0.0.1');
   await once(endless, 'listening');
   const url = `http://127.0.0.1:${(endless.address() as AddressInfo).port}`;
-  const child = spawn(process.execPath, [PROGRAM, 'dataset', 'get', 'a', '--url', url], {
+  const child = spawn(process.execPath, [PROGRAM, 'dataset', 'get', 'a', '-o', 'arrow', '--url', url], {
     stdio: ['ignore', 'pipe', 'pipe'] as const,
     env: { PATH: process.env['PATH'] ?? '', ...NO_CLOUD },
   });
