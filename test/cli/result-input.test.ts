@@ -90,7 +90,7 @@ describe('the result of a function', () => {
     ['name', [{ name: 'Z' }, {}, { name: null }, {}], ['Z', 'Bob, Jr.', null, 'Di']],
     ['id', [{}, { id: null }, {}, {}], [7, null, 9, 10]],
     ['id', [{}, {}, { id: null }, { id: 0.5 }], [7, -8, null, 0.5]],
-    ['name', [{ name: 1 }, { name: 2 }, { name: 3 }, {}], ['1', '2', '3', 'Di']],
+    ['name', [{ name: 1 }, { name: 2 }, { name: 3 }, {}], [1, 2, 3, 'Di']],
     ['name', [{ name: 1 }, { name: 2 }, { name: 3 }, { name: null }], [1, 2, 3, null]],
   ])('has the input cell of %s unless the answer names it, wherever outputs end: %j', async (name, answers, cells) => {
     const rows = answers.map((row) => ({ ...row, ok: true }));

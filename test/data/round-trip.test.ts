@@ -12,7 +12,7 @@ import type { CallingTask, FunctionCallee } from '../../src/calls/function-calle
 import { LocalCallee } from '../../src/calls/local-callee.ts';
 import { readArrowFile, writeArrowFile } from '../../src/data/arrow/arrow-file.ts';
 import { typeText } from '../../src/data/arrow/column-type.ts';
-import { batchValues } from '../../src/data/arrow/column-values.ts';
+import { batchValues, valuesOf } from '../../src/data/arrow/column-values.ts';
 import { concatBatches } from '../../src/data/arrow/row-copies.ts';
 import { withFirstColumns, writeFollowedCsv } from '../../src/data/first-columns.ts';
 import { type FormatName, formatNamed } from '../../src/data/formats.ts';
@@ -24,7 +24,11 @@ import { asOrdinary, batchesOfRows, fitted, withCleared } from '../../src/data/r
 import { RowShape } from '../../src/data/rows/row-shape.ts';
 import { shownAs, typedBatch } from '../../src/data/rows/shown-columns.ts';
 import { storeTable } from '../../src/data/store-table.ts';
+import type { CsvStyle } from '../../src/data/text/csv-style.ts';
+import { writeCsv } from '../../src/data/text/csv-writer.ts';
 import type { GivenTypes } from '../../src/data/text/text-cells.ts';
+import { sheetCellOf } from '../../src/data/xlsx/sheet-cells.ts';
+import { writeXlsx } from '../../src/data/xlsx/xlsx-writer.ts';
 import type { JobInput } from '../../src/http/results/job-input.ts';
 import { partialColumns, withInput } from '../../src/http/results/with-input.ts';
 import { openPython } from '../../src/jobhost/function/python-callee.ts';
@@ -91,8 +95,15 @@ async function* pageOf(format: FormatName, input: RecordBatch, outputs: readonly
 }
 
 /** What a finished run prints. */
-function printed(format: FormatName, input: RecordBatch, outputs: readonly RecordBatch[]): Promise<Uint8Array> {
-  return bytesOfAll(formatNamed(format)!.write!(pageOf(format, input, outputs)));
+function printed(
+  format: FormatName,
+  input: RecordBatch,
+  outputs: readonly RecordBatch[],
+  style?: CsvStyle,
+): Promise<Uint8Array> {
+  const rows = pageOf(format, input, outputs);
+  if (format === 'xlsx') return bytesOfAll(writeXlsx(rows));
+  return bytesOfAll(format === 'csv' ? writeCsv(rows, style) : formatNamed(format)!.write!(rows));
 }
 
 /** What a run prints that gets each output as soon as it is committed. */
@@ -183,8 +194,7 @@ function typed(format: FormatName): fc.Arbitrary<Promise<Uint8Array>> {
 interface Sample {
   readonly name: string;
   readonly format: FormatName;
-  /** The format that is written, if it is another. */
-  readonly written?: FormatName;
+  readonly style?: CsvStyle;
   readonly files: fc.Arbitrary<string | Uint8Array | Promise<Uint8Array>>;
   /** The same bytes come back, and not only the same table. */
   readonly isVerbatim?: true;
@@ -192,7 +202,7 @@ interface Sample {
 
 const SAMPLES: readonly Sample[] = [
   { name: 'CSV', format: 'csv', files: separated(','), isVerbatim: true },
-  { name: 'TSV', format: 'csv', files: separated('\t') },
+  { name: 'TSV', format: 'csv', files: separated('\t'), style: { separator: '\t' } },
   {
     name: 'JSON lines',
     format: 'jsonl',
@@ -207,7 +217,6 @@ const SAMPLES: readonly Sample[] = [
   {
     name: 'xlsx',
     format: 'xlsx',
-    written: 'arrow',
     files: grids(SHEET_CELLS).map((rows) =>
       workbookOf({ sheets: { one: rowsOf(...headed(rows)) }, formats: [14, 22] }),
     ),
@@ -218,24 +227,20 @@ describe.each([
   { language: 'JavaScript', options: {}, open: async () => javaScript((row) => ({ ...row })) },
   { language: 'Python', options: needs('python3'), open: () => python('return {**row}') },
 ])('a function in $language that returns its row', ({ options, open }) => {
-  test.for(SAMPLES)(
-    'gives back any table of $name',
-    options,
-    async ({ format, written = format, files, isVerbatim }) => {
-      const callee = await open();
-      const property = fc.asyncProperty(files, fc.integer({ min: 1, max: 8 }), async (drawn, size) => {
-        const file = await drawn;
-        const { input } = await read(format, file);
-        const outputs = await outputsOf(callee, input, size);
-        const result = await printed(written, input, outputs);
-        if (isVerbatim) expect(textOf(result)).toBe(file);
-        else expect(contentOf((await read(written, result)).input)).toEqual(contentOf(input));
-        for (const text of ['csv', 'jsonl'] as const)
-          expect(textOf(await followed(text, input, outputs))).toBe(textOf(await printed(text, input, outputs)));
-      });
-      await fc.assert(property, { seed: SEED, numRuns: RUNS });
-    },
-  );
+  test.for(SAMPLES)('gives back any table of $name', options, async ({ format, style, files, isVerbatim }) => {
+    const callee = await open();
+    const property = fc.asyncProperty(files, fc.integer({ min: 1, max: 8 }), async (drawn, size) => {
+      const file = await drawn;
+      const { input } = await read(format, file);
+      const outputs = await outputsOf(callee, input, size);
+      const result = await printed(format, input, outputs, style);
+      if (isVerbatim) expect(textOf(result)).toBe(file);
+      else expect(contentOf((await read(format, result)).input)).toEqual(contentOf(input));
+      for (const text of ['csv', 'jsonl'] as const)
+        expect(textOf(await followed(text, input, outputs))).toBe(textOf(await printed(text, input, outputs)));
+    });
+    await fc.assert(property, { seed: SEED, numRuns: RUNS });
+  });
 });
 
 // ---- values that a function has made ----
@@ -290,6 +295,19 @@ test('the floats, dates and decimals of Python keep their spelling and their typ
     const { input } = await read('csv', ['n', ...values.map(() => n++)].join('\n'));
     expect(await columnV(callee, input)).toMatchObject({ csv, type });
   }
+});
+
+test('computed numbers get a decimal comma, and a sheet has each value of a mixed column with its type', async () => {
+  const input = await counted(2);
+  const outputs = await outputsOf(
+    javaScript(({ n }) => ({ half: Number(n) / 2, v: n === 0 ? '5' : 5 })),
+    input,
+    2,
+  );
+  const style = { separator: ';', decimalMark: 'comma' } as const;
+  expect(textOf(await printed('csv', input, outputs, style))).toBe('n;half;v\n0;0;5\n1;0,5;5\n');
+  const { schema, data } = concatBatches(await collect(pageOf('xlsx', input, outputs)));
+  expect(valuesOf(data.children[2]!).map(sheetCellOf(schema.fields[2]!))).toMatchObject(['5', { digits: '5' }]);
 });
 
 test('a whole float that a program prints stays a float', async () => {

@@ -113,7 +113,8 @@ async function writeResult(io: CliIo, args: CliArguments, target: Target, signal
   const write = (rows: number | null, body: AsyncIterable<Uint8Array>) =>
     tcp === null ? writeWithProgress(io, { file, name: job, rows }, body) : sendOverTcp(tcp, body);
   if (args['follow'] === true) {
-    await write(null, followed(new ResultFollower(client, job, options), { form, job, mayBeEmpty: format === 'raw' }));
+    const follower = new ResultFollower(client, job, { ...options, ...(format !== 'raw' && { shownAs: format }) });
+    await write(null, followed(follower, { form, job, mayBeEmpty: format === 'raw' }));
     return 0;
   }
   if (format === 'raw' && info.rows === 0) {

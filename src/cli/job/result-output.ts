@@ -101,6 +101,7 @@ export async function followResult(
   );
   const follower = new ResultFollower(client, job.id, {
     withInput,
+    ...(format !== 'raw' && { shownAs: format }),
     stop: stopped.signal,
     signal: ending,
   });

@@ -8,6 +8,7 @@ import { formatOfTarget } from '../../api/input-files.ts';
 import { FORMAT_NAMES, type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
 import { DECIMAL_MARKS } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { arrowFor } from '../../client/result-pages.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import type { CsvStyle } from '../../data/text/csv-style.ts';
 import { type CliArguments, STDOUT_FILE } from './command.ts';
@@ -78,7 +79,7 @@ export function isMadeHere({ format, style }: TableForm): boolean {
 
 /** The media type to request from a node. */
 export function acceptOf({ format, style }: TableForm): string {
-  return MEDIA_TYPES[format === 'xlsx' || style !== undefined ? 'arrow' : format];
+  return format === 'xlsx' || style !== undefined ? arrowFor(format) : MEDIA_TYPES[format];
 }
 
 /** Turns the answer to `acceptOf` into the form. @param write if the rows need more than `writeHere`. */

@@ -11,7 +11,14 @@ import { PolarisError } from '../../base/errors.ts';
 import { dataOf } from '../arrow/column-builder.ts';
 import { kindOf, typeText } from '../arrow/column-type.ts';
 import { reader, type Value } from '../arrow/column-values.ts';
-import { fieldOf, hasPlainJson, hasWrittenNumbers, meaningOf, returnedField } from '../text/as-written.ts';
+import {
+  computedField,
+  fieldOf,
+  hasPlainJson,
+  hasWrittenNumbers,
+  meaningOf,
+  returnedField,
+} from '../text/as-written.ts';
 import { cellWriter } from '../text/csv-writer.ts';
 import { jsonWriter } from '../text/json-writer.ts';
 import { decimalCell, isSpelled, momentCell, Spelled } from '../text/spelled-cell.ts';
@@ -196,7 +203,7 @@ function hasInputType(input: Field, result: Field): boolean {
 function numberColumn(input: Column, result: Column): Column {
   if (!isNumeric(input.field)) return result;
   const hasNoPoint = kindOf(input.field.type) === 'int' || hasWrittenNumbers(input.field);
-  return { field: fieldOf(result.field.name, result.field.type, hasNoPoint), data: result.data };
+  return { field: computedField(fieldOf(result.field.name, result.field.type, hasNoPoint)), data: result.data };
 }
 
 /** Values of several types are text. Those that the type of the input has are spelled as it spells them. */

@@ -26,7 +26,7 @@ import {
 import { COLUMNS_MAX } from '../../base/limits.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
-import { fieldOf, floatsField, jsonField } from '../text/as-written.ts';
+import { computedField, fieldOf, floatsField, jsonField } from '../text/as-written.ts';
 import { isSpelled, type SpelledCell } from '../text/spelled-cell.ts';
 import { DECIMAL_DIGITS_MAX } from '../text/text-cells.ts';
 import { type Cell, type PackedRows, tooManyColumns } from './plain-rows.ts';
@@ -190,14 +190,17 @@ export function leafField(name: string, kind: Exclude<Leaf, 'decimal'>): Field {
       return withMarks(jsonField(name), [KIND_KEY, kind]);
     case 'float':
       return withMarks(floatsField(name), [KIND_KEY, kind]);
+    case 'number':
+    case 'numerals':
+      return withMarks(computedField(fieldOf(name, LEAVES[kind], true)), [KIND_KEY, kind]);
     default:
-      return withMarks(fieldOf(name, LEAVES[kind], kind === 'number' || kind === 'numerals'), [KIND_KEY, kind]);
+      return withMarks(new Field(name, LEAVES[kind]), [KIND_KEY, kind]);
   }
 }
 
 /** Marks a column of text whose values all fit this type. */
 export function decimalField(field: Field, { precision, scale, bitWidth }: Decimal): Field {
-  return withMarks(field, [KIND_KEY, 'decimal'], [DIGITS_KEY, `${precision},${scale},${bitWidth}`]);
+  return withMarks(computedField(field), [KIND_KEY, 'decimal'], [DIGITS_KEY, `${precision},${scale},${bitWidth}`]);
 }
 
 /** The type that the values of a `decimal` fit. */

@@ -16,6 +16,7 @@ const MARK = 'polaris:numbers-as-written';
 const JSON_MARK = 'polaris:json-as-written';
 const MEANING_MARK = 'polaris:meaning';
 const RETURNED_MARK = 'polaris:returned';
+const COMPUTED_MARK = 'polaris:computed';
 const FLOATS_MARK = 'polaris:floats';
 
 const MEANINGS = ['float', 'comma-float', 'bool'] as const;
@@ -92,6 +93,15 @@ export function floatsField(name: string): Field {
 
 export function hasWrittenFloats({ metadata }: Field): boolean {
   return metadata.has(FLOATS_MARK);
+}
+
+/** Marks numbers that a job has computed. They have a spelling, but no decimal mark of their own. */
+export function computedField({ name, type, metadata }: Field): Field {
+  return new Field(name, type, true, new Map([...metadata, [COMPUTED_MARK, 'true']]));
+}
+
+export function isComputed({ metadata }: Field): boolean {
+  return metadata.has(COMPUTED_MARK);
 }
 
 export function hasWrittenJson({ metadata }: Field): boolean {

@@ -12,7 +12,7 @@ import { PolarisError } from '../../base/errors.ts';
 import { kindOf } from '../arrow/column-type.ts';
 import { transientReader, type Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
-import { hasWrittenNumbers } from './as-written.ts';
+import { hasWrittenNumbers, isComputed } from './as-written.ts';
 import type { CsvStyle } from './csv-style.ts';
 import { jsonWriter } from './json-writer.ts';
 import { excerpt } from './text-cells.ts';
@@ -74,7 +74,8 @@ function styledWriter(field: Field, style: CsvStyle): (value: Value) => string {
   }
   const write = cellWriter(field, quote);
   const isFraction = kindOf(field.type) === 'float' || kindOf(field.type) === 'decimal';
-  const getsComma = isFraction && decimalMark === 'comma' && (respells || !hasWrittenNumbers(field));
+  const getsComma =
+    decimalMark === 'comma' && (isComputed(field) || (isFraction && (respells || !hasWrittenNumbers(field))));
   return getsComma ? (value) => marked(write(value)) : write;
 }
 

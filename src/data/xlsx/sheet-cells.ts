@@ -7,6 +7,7 @@ import type { Field } from 'apache-arrow';
 import { kindOf } from '../arrow/column-type.ts';
 import type { Value } from '../arrow/column-values.ts';
 import { hasWrittenJson, meaningOf } from '../text/as-written.ts';
+import { isJson } from '../text/json-parser.ts';
 import { jsonWriter } from '../text/json-writer.ts';
 import { parseCell } from '../text/text-cells.ts';
 import { shortestOf, textOf } from '../text/value-text.ts';
@@ -71,6 +72,7 @@ function textCellOf(field: Field): (text: string) => WrittenCell {
 /** A column of JSON may mix numbers and booleans with other values. */
 function jsonCell(text: string): WrittenCell {
   if (text === 'true' || text === 'false') return text === 'true';
+  if (text.startsWith('"') && isJson(text)) return JSON.parse(text);
   return (/^-?(0(?!\d)|[1-9])/.test(text) ? writtenCell(text) : null) ?? text;
 }
 
