@@ -14,6 +14,7 @@ export type { LiveEvent } from './api/events.ts';
 export type { JobMapJson } from './api/job-map.ts';
 export type { JobTypeJson } from './api/job-types.ts';
 export type {
+  AnswersJson,
   FailuresJson,
   JobJson,
   ProgressJson,

@@ -124,8 +124,6 @@ const MAY_HAVE_ERROR = new RegExp(
 
 /** Why a 2xx body or an item is an error; null if it may be a result. */
 export function errorIn(text: string, paths: readonly string[]): string | null {
-  // A gateway or a login page answers in HTML, where no path can be found.
-  if (paths.length > 0 && /^\s*[^\s[{]/.test(text) && jsonOf(text) === undefined) return `it is not JSON${ACCEPTED_BY}`;
   const body = MAY_HAVE_ERROR.test(text) ? jsonOf(text) : undefined;
   if (body === undefined || !isObject(body) || !isEmpty(valueAt(body, 'data'))) return null;
   return isError(body, [...keysOf(body)], paths) ? `it reports an error${ACCEPTED_BY}` : null;

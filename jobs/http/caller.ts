@@ -24,6 +24,7 @@ import {
 } from '../../src/outbound/exchange.ts';
 import type { Delivery } from '../../src/state/model/job-types.ts';
 import {
+  ACCEPTED_BY,
   type AnswerRule,
   errorIn,
   errorInStream,
@@ -37,7 +38,7 @@ import {
 import { answerText, excerptOf } from './answer-text.ts';
 import type { Call } from './calls.ts';
 import { unmet } from './expectation.ts';
-import { contentOf, pathsOf } from './fields.ts';
+import { type Content, contentOf, pathsOf } from './fields.ts';
 import { answerBytesMax, type HttpMetadata, needsBody, TIMEOUT_MS_DEFAULT } from './metadata.ts';
 import type { Pace } from './pace.ts';
 import { isReplay, KEYS_MAX, withKey } from './replays.ts';
@@ -123,6 +124,8 @@ export interface CallerOptions extends Omit<Parameters<typeof exchange>[1], 'tim
   readonly credentials?: {
     exchange(call: Call, outgoing: Outgoing, options: ExchangeOptions, isOwn: boolean): Promise<Answer>;
   };
+  /** Parses a body, and keeps it for the results of its call. */
+  readonly contentOf?: (answer: Answer) => Content;
   /** Hides secrets in a text. */
   readonly mask: (text: string) => string;
   readonly log: (line: string) => void;
@@ -421,8 +424,7 @@ export class Caller {
     // Another status that the metadata counts as done, such as 409, has another body.
     const expect = action === 'done' && answer.status < 300 ? metadata.expect : undefined;
     const isStreamed = STREAMED.test(answer.headers['content-type'] ?? '');
-    const mayBeError =
-      action === 'done' && answer.status !== 207 && !isChosen && expect === undefined && metadata.each === undefined;
+    const mayBeError = action === 'done' && !isChosen && expect === undefined && metadata.each === undefined;
     const rows = call.end - call.start;
     if (rules.length === 0 && !isGraphQl && expect === undefined && !mayBeError) return reading;
     let text = '';
@@ -447,6 +449,11 @@ export class Caller {
     const complaint =
       (expect === undefined ? null : unmet(expect, text)) ?? (ofErrors === null ? null : 'it has errors and no data');
     if (complaint !== null || !mayBeError) return { ...reading, complaint };
+    // No path can be found in a login page, or in JSON that is cut off.
+    const needsJson = this.#paths.length > 0 && !isStreamed && /\S/.test(text);
+    if (needsJson && (this.#options.contentOf?.(answer) ?? contentOf(text)).json === undefined)
+      return { ...reading, complaint: `it is not JSON${ACCEPTED_BY}` };
+    if (answer.status === 207) return reading;
     const error = isStreamed ? errorInStream(text) : errorIn(text, this.#paths);
     return { ...reading, complaint: error, isPerRow: error !== null && rows > 1 && listsRows(text, rows) };
   }

@@ -113,6 +113,7 @@ export class Service {
       ...{ environment: { ...environment }, delivery: task.delivery, ...calling },
       addresses: localRules(rules.allowed, environment),
       credentials: this.#credentials,
+      contentOf,
       mask: this.#mask,
       log: (line) => task.log(line),
       stop: task.signal,
@@ -256,6 +257,8 @@ export class Service {
   }
 
   #parsed(answer: Answer): Content {
+    const known = this.#contents.get(answer);
+    if (known !== undefined) return known;
     try {
       const content = contentOf(answerText(answer, answerBytesMax(this.#metadata)));
       this.#contents.set(answer, content);

@@ -355,6 +355,18 @@ export interface ResultInfoJson {
   readonly index: number;
 }
 
+/** The counts are about functions, programs per point, and `http` with fields in `result`. Any other job has only `done`. */
+export interface AnswersJson {
+  /** The number of done points, reused ones included. */
+  readonly done: number;
+  /** For so many of them the function has returned nothing, the program has printed nothing, or all fields of `result` are empty. */
+  readonly unanswered: number;
+  /** The number of answers. Each row that a function returns is one. */
+  readonly answers: number;
+  /** The fields that are null or an empty text in some answers, except those that the input has. */
+  readonly emptyFields: readonly { readonly name: string; readonly empty: number }[];
+}
+
 /** Jobs that one request may submit: their checks keep the leader busy for some milliseconds. */
 export const JOBS_PER_REQUEST_MAX = 100;
 

@@ -68,6 +68,14 @@ export function* originsOf(text: string | null, output: Origin): Generator<Origi
   }
 }
 
+/** The number of points that have emitted rows. Points that emitted together all count. */
+export function pointsWithRows(text: string | null, output: Origin): number {
+  if (text === null || !describes(text, output)) return Math.min(output.rows, output.end - output.start);
+  let count = 0;
+  for (const { points, times } of runsOf(text)) count += points * times;
+  return count;
+}
+
 /** How many rows precede those of the points from `point` on; null if one origin has points on both sides. */
 export function rowsBefore(origins: Iterable<Origin>, point: Point): number | null {
   let rows = 0;

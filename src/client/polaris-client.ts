@@ -14,7 +14,15 @@ import type { DatasetJson } from '../api/datasets.ts';
 import type { LiveEvent } from '../api/events.ts';
 import type { JobMapJson } from '../api/job-map.ts';
 import type { JobTypeJson } from '../api/job-types.ts';
-import type { FailuresJson, JobJson, RangeJson, RangesJson, ScheduleJson, VerifyJson } from '../api/jobs.ts';
+import type {
+  AnswersJson,
+  FailuresJson,
+  JobJson,
+  RangeJson,
+  RangesJson,
+  ScheduleJson,
+  VerifyJson,
+} from '../api/jobs.ts';
 import { JOBS_PER_REQUEST_MAX, type SubmitResultJson } from '../api/jobs.ts';
 import type { OutputLineJson } from '../api/output-lines.ts';
 import type { PartitionJson, PartitionsJson } from '../api/partitions.ts';
@@ -545,6 +553,22 @@ export class PolarisClient {
     const path = `${jobPath(id)}/verify`;
     if (!sink) return this.#call({ method: 'GET', path });
     return this.#call({ method: 'POST', path, isLong: true, timeoutMs: this.#timeoutMs + 2 * MASTER_CALL_MS });
+  }
+
+  /**
+   * Counts the done points of a job that have no answer, and the empty fields of its answers. The node reads the whole result for that.
+   *
+   * ```ts
+   * const { unanswered, emptyFields } = await client.answers(id);
+   * ```
+   *
+   * @throws PolarisError JOB_NOT_FOUND
+   */
+  answers(id: string, { signal }: { readonly signal?: AbortSignal } = {}): Promise<AnswersJson> {
+    // A large result takes minutes to read. Errors are repeated only as long as for any other call.
+    const patience = { isLong: true, timeoutMs: this.#timeoutMs + 600_000, lasting: [] };
+    const finals = ['NOT_FOUND', 'NOT_UNDERSTOOD'] as const;
+    return this.#call({ method: 'GET', path: `${jobPath(id)}/answers`, ...patience, finals, signal });
   }
 
   /**

@@ -211,6 +211,9 @@ export class FakeClient implements CliClient {
   ranges(...args: Parameters<CliClient['ranges']>): Promise<RangesJson> {
     return this.answer('ranges', args, { done: [], pending: [], tasks: [], failed: this.failed });
   }
+  answers(...args: Parameters<CliClient['answers']>): ReturnType<CliClient['answers']> {
+    return this.answer('answers', args, { done: 0, unanswered: 0, answers: 0, emptyFields: [] });
+  }
   verify(...args: Parameters<CliClient['verify']>): Promise<VerifyJson> {
     return this.answer('verify', args, this.verified);
   }

@@ -7,6 +7,7 @@ import type { JobJson } from '../../api/jobs.ts';
 import { ERRORS } from '../../base/errors.ts';
 import { pointsText } from '../../base/range-text.ts';
 import { hasCause, isPausedFor } from '../../state/model/reasons.ts';
+import { answerParts } from '../terminal/answer-counts.ts';
 import { styled } from '../terminal/escape-codes.ts';
 import { colours, hint } from '../terminal/io.ts';
 import { exitOf } from '../terminal/job-exit.ts';
@@ -34,7 +35,10 @@ export async function conclude(call: Call, followed: Followed, start: Start): Pr
   const job = how === 'stored' ? { ...followed.job, finishedAt: start.job.finishedAt } : followed.job;
   const { io, engine, signal } = call;
   const say = (line: string): unknown => io.stderr.write(`${hint(io, line)}\n`);
-  const verified = await engine.client.verify(job.id);
+  const [verified, answers] = await Promise.all([
+    engine.client.verify(job.id),
+    answerParts(engine.client, job, signal),
+  ]);
   // Changed code replaces such a job by itself.
   const codePaths = isReplaceable(job, call.place.scope === null) ? null : call.work.codePaths;
   await explainEnd(io, engine.client, job, { next: adviceFor(call, job), codePaths });
@@ -52,7 +56,7 @@ export async function conclude(call: Call, followed: Followed, start: Start): Pr
   // The clean-up of the folder may print a warning, and the proof is the last line.
   await engine.finish(signal);
   if (start.hidesTruncate === true) say(TRUNCATE_UNCHECKED);
-  say(proofLine(job, verified, how === 'stored'));
+  say(proofLine(job, verified, how === 'stored', answers));
   return exitOf(job) || (isProven(verified) && isWritten ? 0 : ERRORS.FAILED_RANGES.exit);
 }
 

@@ -14,8 +14,16 @@ export function isProven({ covered, failed, uncertain, skipped = [] }: VerifyJso
   return covered && failed.length === 0 && uncertain.length === 0 && skipped.length === 0;
 }
 
-/** @param isStored the command has run nothing */
-export function proofLine(job: JobJson, verified: VerifyJson, isStored = false): string {
+/**
+ * @param isStored the command has run nothing
+ * @param answers what the answers of the done points lack
+ */
+export function proofLine(
+  job: JobJson,
+  verified: VerifyJson,
+  isStored = false,
+  answers: readonly string[] = [],
+): string {
   const { total, done, failed, uncertain } = job.progress;
   const notes = [
     ...doneBeforeNote(job),
@@ -26,6 +34,7 @@ export function proofLine(job: JobJson, verified: VerifyJson, isStored = false):
   if (isProven(verified)) {
     const parts = [
       `${countOf(total)} of ${pointsOf(total)} done`,
+      ...answers,
       ...reuseParts(job),
       repeatsOf(job, verified),
       changedText(verified.sink),
@@ -38,7 +47,7 @@ export function proofLine(job: JobJson, verified: VerifyJson, isStored = false):
   const { confirmedAt, unwritten = 0 } = verified.sink ?? {};
   const counted = unwritten > 0 ? [unwrittenText(unwritten)] : [];
   const ofSink = confirmedAt === null ? ['not confirmed by the sink'] : counted;
-  const parts = [`${countOf(done)} of ${pointsOf(total)} done`, ...reuseParts(job), ...lacking, ...ofSink];
+  const parts = [`${countOf(done)} of ${pointsOf(total)} done`, ...answers, ...reuseParts(job), ...lacking, ...ofSink];
   return `Incomplete: ${parts.join(', ')}${notes} (job ${job.id})`;
 }
 

@@ -44,6 +44,7 @@ export type CliClient = Pick<
   | 'show'
   | 'ranges'
   | 'verify'
+  | 'answers'
   | 'logs'
   | 'events'
   | 'label'

@@ -24,6 +24,7 @@ import { parse } from '../request/request-schema.ts';
 import { sendBytes } from '../request/send-bytes.ts';
 import { JSON_TYPE } from '../request/state-reads.ts';
 import { type Route, rawRoute } from '../route/route.ts';
+import { ANSWER_ROUTES } from './answers.ts';
 import { followOutputs } from './result-follow.ts';
 import { onReplica } from './result-relay.ts';
 import { shapeOf } from './result-shape.ts';
@@ -40,6 +41,7 @@ const resultSchema = infoSchema.extend({
 });
 
 export const RESULT_ROUTES: readonly Route<DatasetContext>[] = [
+  ...ANSWER_ROUTES,
   rawRoute('GET /v1/jobs/:id/result', {
     id: 'readResult',
     summary: 'Streams the rows that a job has made, in the accepted format',

@@ -71,6 +71,7 @@ export const ROUTE_WAYS: Readonly<Record<RouteName, Way>> = {
   'GET /v1/jobs/:id/verify': object('read'),
   'GET /v1/jobs/:id/failures': object('read'),
   'GET /v1/jobs/:id/logs': object('read'),
+  'GET /v1/jobs/:id/answers': object('read'),
   'GET /v1/jobs/:id/result': object('read'),
   'GET /v1/jobs/:id/result/info': object('read'),
   'GET /v1/jobs/:id/result/page': object('read'),

@@ -237,6 +237,13 @@ describe('a 2xx answer', () => {
     expect(await answered(page, { result: 'body' })).toEqual(DONE);
   });
 
+  test.each(['{"score": 0.', '[error] try later', '{{ page }}'])(
+    'that only begins like JSON fails: %s',
+    async (body) => {
+      expect((await answered({ kind: 'answer', body }, { result })).error).toMatch(/it is not JSON/);
+    },
+  );
+
   const stream = (type: string, body: string): Behaviour => ({
     kind: 'answer',
     headers: { 'content-type': type },

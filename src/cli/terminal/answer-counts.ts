@@ -1,0 +1,41 @@
+/**
+ * What the last line of a run says about the answers of its job.
+ */
+import type { AnswersJson, JobJson } from '../../api/jobs.ts';
+import { abridged } from '../../base/cut-text.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { traitsOf } from '../../state/model/job-traits.ts';
+import type { CliClient } from './io.ts';
+import { countOf, plainText } from './render.ts';
+
+/** A field is named if it is empty in this share of the answers. Fewer gaps are usual in real data. */
+const EMPTY_SHARE_MIN = 0.1;
+/** So many fields with names of this length fit into a line. */
+const FIELDS_SHOWN = 3;
+const NAME_LENGTH_MAX = 40;
+
+/** A failed count does not hide the proof, and the proof does not hide that it has failed. */
+export async function answerParts(client: CliClient, job: JobJson, signal: AbortSignal): Promise<readonly string[]> {
+  const { callPoints, runsPrograms } = traitsOf({ ...job, code: job.code, metadata: JSON.stringify(job.metadata) });
+  if (callPoints === null || job.progress.done === 0) return [];
+  try {
+    const counts = await client.answers(job.id, { signal });
+    // A program such as `gzip {}` is run for its effect, and never prints.
+    return runsPrograms && counts.answers === 0 ? [] : partsOf(counts);
+  } catch (thrown) {
+    if (!(thrown instanceof PolarisError)) throw thrown;
+    // A cluster with nodes of an older release cannot count.
+    return ['NOT_FOUND', 'NOT_UNDERSTOOD'].includes(thrown.code) ? [] : [`answers not counted (${thrown.code})`];
+  }
+}
+
+function partsOf({ unanswered, answers, emptyFields }: AnswersJson): readonly string[] {
+  const often = emptyFields.filter(({ empty }) => empty >= EMPTY_SHARE_MIN * answers);
+  const shown = often.toSorted((one, other) => other.empty - one.empty).slice(0, FIELDS_SHOWN);
+  const more = often.length - shown.length;
+  return [
+    ...(unanswered > 0 ? [`${countOf(unanswered)} without an answer`] : []),
+    ...shown.map(({ name, empty }) => `"${plainText(abridged(name, NAME_LENGTH_MAX))}" empty in ${countOf(empty)}`),
+    ...(more > 0 ? [`${countOf(more)} more ${more === 1 ? 'field' : 'fields'} often empty`] : []),
+  ];
+}

@@ -1,0 +1,123 @@
+/**
+ * Counts the points of a job that have an answer, and the empty cells of each field.
+ *
+ * The counts come from the stored outputs, so they also hold for a repeated command and for reused rows. The module is loaded on
+ * demand, because it needs Arrow.
+ *
+ * Invariant: one batch is in memory.
+ */
+import type { Data, RecordBatch } from 'apache-arrow';
+import type { AnswersJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { pointsWithRows } from '../../base/row-origins.ts';
+import type { JobId } from '../../base/types.ts';
+import { kindOf } from '../../data/arrow/column-type.ts';
+import { reader } from '../../data/arrow/column-values.ts';
+import { CLEARED_COLUMN } from '../../data/rows/plain-rows.ts';
+import { openFile, readPart } from '../datasets/table-bytes.ts';
+import type { AnswerShape } from './answer-shape.ts';
+import { type InputContext, JobInput } from './job-input.ts';
+import type { OutputPart } from './result-state.ts';
+
+export interface CountedJob {
+  readonly id: JobId;
+  readonly shape: AnswerShape;
+  readonly done: number;
+  readonly hasInput: boolean;
+  readonly parts: readonly OutputPart[];
+}
+
+/** @throws PolarisError BLOB_MISSING; the reason of the signal */
+export async function countAnswers(context: InputContext, job: CountedJob, signal: AbortSignal): Promise<AnswersJson> {
+  const { blobStore } = context.data;
+  const { shape, done, parts } = job;
+  const tally = new Tally();
+  for (const part of parts) {
+    if (shape.kind === 'rows') tally.points += pointsWithRows((await openFile(blobStore, part)).origins, part);
+    for await (const batch of readPart(blobStore, part)) {
+      signal.throwIfAborted();
+      if (shape.kind === 'rows') tally.addRows(batch);
+      else if (shape.kind === 'bytes') tally.addBytes(batch);
+      else tally.addFields(batch, shape);
+    }
+  }
+  const { points, answers, filled } = tally;
+  const partial = [...filled].filter(([, count]) => count < answers);
+  // A function that returns `{ ...row, score }` also returns the empty cells of its input.
+  const given = shape.kind === 'rows' && job.hasInput && partial.length > 0 ? await inputColumns(context, job) : [];
+  const emptyFields = partial.flatMap(([name, count]) =>
+    given.includes(name) ? [] : { name, empty: answers - count },
+  );
+  return { done, unanswered: Math.max(0, done - points), answers, emptyFields };
+}
+
+class Tally {
+  /** These points have an answer. */
+  points = 0;
+  /** A point for which a function has returned several rows has several answers. */
+  answers = 0;
+  /** The number of answers with a value, by field. */
+  readonly filled = new Map<string, number>();
+  #lastPoint: unknown = null;
+
+  addRows({ schema, data, numRows }: RecordBatch): void {
+    this.answers += numRows;
+    for (const [at, { name }] of schema.fields.entries())
+      if (name !== CLEARED_COLUMN) this.#fill(name, filledCount(data.children[at]!));
+  }
+
+  addBytes(batch: RecordBatch): void {
+    const pointAt = reader(columnOf(batch, 'point')!);
+    for (let row = 0; row < batch.numRows; row++) {
+      if (pointAt(row) === this.#lastPoint) continue;
+      this.#lastPoint = pointAt(row);
+      this.points++;
+      this.answers++;
+    }
+  }
+
+  addFields(batch: RecordBatch, { fields, isChunked }: Extract<AnswerShape, { kind: 'fields' }>): void {
+    const columns = fields.map((name) => ({ name, data: columnOf(batch, name) }));
+    const [startAt, endAt] = isChunked ? ['start', 'end'].map((name) => reader(columnOf(batch, name)!)) : [];
+    for (let row = 0; row < batch.numRows; row++) {
+      if (!columns.some(({ data }) => isFilled(data, row))) continue;
+      const points = startAt === undefined || endAt === undefined ? 1 : Number(endAt(row)) - Number(startAt(row));
+      this.points += points;
+      this.answers += points;
+      for (const { name, data } of columns) this.#fill(name, isFilled(data, row) ? points : 0);
+    }
+  }
+
+  #fill(name: string, count: number): void {
+    this.filled.set(name, (this.filled.get(name) ?? 0) + count);
+  }
+}
+
+function columnOf({ schema, data }: RecordBatch, name: string): Data | undefined {
+  return data.children[schema.fields.findIndex((field) => field.name === name)];
+}
+
+/** CSV shows an empty text like a null, so both are empty. */
+function isFilled(data: Data | undefined, row: number): boolean {
+  return data?.getValid(row) === true && data.valueOffsets[row] !== data.valueOffsets[row + 1];
+}
+
+function filledCount(data: Data): number {
+  if (kindOf(data.type) !== 'utf8') return data.length - data.nullCount;
+  let count = 0;
+  for (let row = 0; row < data.length; row++) if (isFilled(data, row)) count++;
+  return count;
+}
+
+/** A stream may have dropped the rows, and then no column is known. */
+async function inputColumns(context: InputContext, { id, parts }: CountedJob): Promise<readonly string[]> {
+  const input = new JobInput(context, id);
+  try {
+    return (await input.batchWith(parts.at(-1)!.start)).batch.schema.fields.map(({ name }) => name);
+  } catch (thrown) {
+    if (thrown instanceof PolarisError && thrown.code === 'ROWS_DROPPED') return [];
+    throw thrown;
+  } finally {
+    await input.close();
+  }
+}

@@ -1,0 +1,52 @@
+// @module-tag process
+/** The last line of `polaris run` counts the rows that are done without an answer. */
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { PROGRAM } from '../../../chaos/cluster.ts';
+import { testDirectory } from '../../support/test-directory.ts';
+import { Call, lastLine } from './calls.ts';
+
+function folder() {
+  const dir = testDirectory();
+  return {
+    run: (words: readonly string[], stdin = '') =>
+      new Call(dir, [process.execPath, PROGRAM, 'run', ...words], { stdin }).ended,
+    write: (name: string, text: string) => writeFileSync(join(dir, name), text),
+  };
+}
+
+const BODIES: Readonly<Record<string, string>> = { full: '{"a":1,"b":2}', half: '{"a":1}', page: '{"a":', empty: '' };
+
+test('empty answers of a service are counted, also when their rows are reused and when nothing runs', async () => {
+  const { run, write } = folder();
+  const server = createServer(({ url = '' }, response) => response.end(BODIES[url.slice(1)])).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close());
+  const url = `url=http://127.0.0.1:${(server.address() as AddressInfo).port}/{row.kind}`;
+  const words = ['http', '--input', 'in.csv', url, 'result.a=a', 'result.b=b', 'result.sent={row.id}'];
+  const line = async () => lastLine((await run(words)).stderr);
+  write('in.csv', 'id,kind\n1,full\n2,empty\n3,half\n4,empty\n5,page\n');
+  expect(await line()).toMatch(/^Incomplete: 4 of 5 \w+ done, 2 without an answer, "b" empty in 1, 1 failed/);
+  write('in.csv', 'id,kind\n1,full\n2,empty\n3,half\n4,empty\n5,full\n');
+  expect(await line()).toMatch(/^Verified: 5 of 5 \w+ done, 2 without an answer, "b" empty in 1, 1 ran, 4 reused/);
+  expect(await line()).toMatch(/2 without an answer, .*nothing ran now/);
+});
+
+test('a function that returns several rows for some points does not hide those without any', async () => {
+  const { run, write } = folder();
+  const answers = '[[{ ...row, tag: "a" }, { tag: null }, { tag: "c" }], [], null, { tag: "d" }]';
+  write('tags.mjs', `export default (row) => ${answers}[row.id];`);
+  write('in.csv', 'id,note\n0,\n1,\n2,\n3,x\n');
+  const { exit, stderr } = await run(['./tags.mjs', '--input', 'in.csv']);
+  expect(lastLine(stderr)).toMatch(/^Verified: 4 of 4 \w+ done, 2 without an answer, "tag" empty in 1, none ran twice/);
+  expect(exit).toBe(0);
+});
+
+test('programs that print nothing are counted if others print', async () => {
+  const { stderr } = await folder().run(['--', 'test {} = b || echo {}'], 'a\nb\nc\n');
+  expect(lastLine(stderr)).toMatch(/^Verified: 3 of 3 \w+ done, 1 without an answer, none ran twice/);
+});
