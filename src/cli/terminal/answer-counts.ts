@@ -4,6 +4,7 @@
 import type { AnswersJson, JobJson } from '../../api/jobs.ts';
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { CliClient } from './io.ts';
 import { countOf, plainText } from './render.ts';
@@ -16,8 +17,9 @@ const NAME_LENGTH_MAX = 40;
 
 /** A failed count does not hide the proof, and the proof does not hide that it has failed. */
 export async function answerParts(client: CliClient, job: JobJson, signal: AbortSignal): Promise<readonly string[]> {
-  const { callPoints, runsPrograms } = traitsOf({ ...job, code: job.code, metadata: JSON.stringify(job.metadata) });
-  if (callPoints === null || job.progress.done === 0) return [];
+  const { callPoints, runsPrograms } = traitsOf({ name: job.name, metadata: JSON.stringify(job.metadata) });
+  const makesCalls = callPoints !== null || isFunction(job.code);
+  if (!makesCalls || job.progress.done === 0) return [];
   try {
     const counts = await client.answers(job.id, { signal });
     // A program such as `gzip {}` is run for its effect, and never prints.
