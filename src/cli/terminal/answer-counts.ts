@@ -13,7 +13,7 @@ import { countOf, plainText } from './render.ts';
 const EMPTY_SHARE_MIN = 0.1;
 /** So many fields with names of this length fit into a line. */
 const FIELDS_SHOWN = 3;
-const NAME_LENGTH_MAX = 40;
+const NAME_CHARACTERS_SHOWN = 40;
 
 /** A failed count does not hide the proof, and the proof does not hide that it has failed. */
 export async function answerParts(client: CliClient, job: JobJson, signal: AbortSignal): Promise<readonly string[]> {
@@ -37,7 +37,9 @@ function partsOf({ unanswered, answers, emptyFields }: AnswersJson): readonly st
   const more = often.length - shown.length;
   return [
     ...(unanswered > 0 ? [`${countOf(unanswered)} without an answer`] : []),
-    ...shown.map(({ name, empty }) => `"${plainText(abridged(name, NAME_LENGTH_MAX))}" empty in ${countOf(empty)}`),
+    ...shown.map(
+      ({ name, empty }) => `"${plainText(abridged(name, NAME_CHARACTERS_SHOWN))}" empty in ${countOf(empty)}`,
+    ),
     ...(more > 0 ? [`${countOf(more)} more ${more === 1 ? 'field' : 'fields'} often empty`] : []),
   ];
 }
