@@ -9,8 +9,8 @@ import type { PolarisError } from '../../base/errors.ts';
 import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
 import { plainText } from '../terminal/render.ts';
 
-/** Has the name of the input. */
-export const INPUT_LABEL = 'polaris-input';
+export { INPUT_LABEL } from '../../api/point-names.ts';
+
 /** Has the version of the script that a local program has run, or SEVERAL_PROGRAMS. */
 export const PROGRAM_LABEL = 'polaris-program';
 export const SEVERAL_PROGRAMS = 'several';

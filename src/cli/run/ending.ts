@@ -9,21 +9,22 @@ import { pointsText } from '../../base/range-text.ts';
 import { hasCause, isPausedFor } from '../../state/model/reasons.ts';
 import { answerParts } from '../terminal/answer-counts.ts';
 import { styled } from '../terminal/escape-codes.ts';
-import { colours, hint } from '../terminal/io.ts';
+import { type CliClient, colours, hint } from '../terminal/io.ts';
 import { exitOf } from '../terminal/job-exit.ts';
 import { explainEnd } from '../terminal/job-explanation.ts';
-import { countOf, plainText, pointsOf, renderSeconds } from '../terminal/render.ts';
+import { countOf, plainText, renderSeconds } from '../terminal/render.ts';
 import { exitAfter } from '../terminal/stops.ts';
 import { amendAdvice } from './change-fields.ts';
 import { isReplaceable } from './changed-code.ts';
 import type { CutOff } from './folder/cut-off-rows.ts';
 import type { Followed } from './follow-job.ts';
 import type { Call, Interruption, Start } from './place.ts';
-import { isProven, proofLine } from './proof.ts';
+import { isProven, proofLine, stoppedText } from './proof.ts';
 import { checkProgram } from './run-labels.ts';
 
 /** Ranges that fit into a line or two. */
 const RANGES_SHOWN = 20;
+const STOP_COUNT_MS = 2_000;
 const TRUNCATE_UNCHECKED =
   'NOT CHECKED: whether the table was emptied with TRUNCATE since the job began. The server shows that only to a user who has ' +
   'the privilege PROCESS, then and now. If it was, its rows lack the change, and --again runs over all of them.';
@@ -76,21 +77,28 @@ function adviceFor(call: Call, job: JobJson): string {
 export async function stop(call: Call, start: Start, cause: Interruption, cutOff: CutOff | null): Promise<number> {
   const { io, engine } = call;
   const [same, { id }] = [sameCommand(call), start.job];
+  // A local node is closed by the stop. The job of a cluster may go on, and the cluster may not answer.
+  const answers = engine.drain === undefined ? [] : await answersBeforeStop(engine.client, id);
   const job = await engine.stop(start.job, cause);
   if (job !== null) await call.work.files?.settle(io);
   if (job === null) {
     io.stderr.write(hint(io, `The job goes on, and ${same} follows it again. To end it: polaris job cancel ${id}\n`));
   } else if (start.how === 'stored') sayNothingRan(call, job);
   else {
-    const { done, total } = job.progress;
     const next = job.state === 'done' ? 'prints the result' : 'continues';
     if (cutOff !== null && cutOff.count > 0) io.stderr.write(cutOffText(job, cutOff));
-    io.stderr.write(`Stopped: ${countOf(done)} of ${pointsOf(total)} done; ${same} ${next} (job ${id})\n`);
+    io.stderr.write(`${stoppedText(job, answers, cutOff?.count ?? 0)}; ${same} ${next} (job ${id})\n`);
   }
   if (cause === 'timeout') return ERRORS.TIMED_OUT.exit;
   // As for every command, it is no error that `head` has seen enough of a complete result.
   const isComplete = job !== null && exitOf(job) === 0 && job.progress.uncertain === 0;
   return cause === 'SIGPIPE' && isComplete ? 0 : exitAfter(cause);
+}
+
+/** A stop does not wait for a large result to be read. The same command counts again at its end. */
+async function answersBeforeStop(client: CliClient, id: string): Promise<readonly string[]> {
+  const counting = async () => answerParts(client, await client.show(id), AbortSignal.timeout(STOP_COUNT_MS));
+  return counting().catch(() => ['answers not counted']);
 }
 
 export function cutOffText({ options }: Pick<JobJson, 'options'>, cutOff: CutOff): string {

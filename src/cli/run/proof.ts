@@ -4,6 +4,7 @@
 
 import { codeChangeText, shortVersion } from '../../api/code.ts';
 import { fieldChangesText, type JobJson, type ReusedJson, type VerifyJson } from '../../api/jobs.ts';
+import { inputNameOf, unitOf } from '../../api/point-names.ts';
 import { changedText, unwrittenText } from '../../api/sink-text.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import { countOf, plainText, pointsOf, shortId } from '../terminal/render.ts';
@@ -24,8 +25,9 @@ export function proofLine(
   isStored = false,
   answers: readonly string[] = [],
 ): string {
-  const { total, done, failed, uncertain } = job.progress;
+  const { total, done } = job.progress;
   const notes = [
+    ...emptyNote(job),
     ...doneBeforeNote(job),
     ...(verified.fieldChanges === undefined ? [] : [`; changed on the way: ${plainText(fieldChangesText(verified))}`]),
     ...(!isStored && job.reused?.points === total ? ['; nothing ran now, all rows are from that job'] : []),
@@ -42,13 +44,39 @@ export function proofLine(
     ];
     return `Verified: ${parts.filter((part) => part !== null).join(', ')}${notes} (job ${job.id})`;
   }
-  const counts = { failed, uncertain, skipped: job.partitions?.skipped ?? 0, left: total - done - failed - uncertain };
-  const lacking = Object.entries(counts).flatMap(([what, count]) => (count > 0 ? [`${countOf(count)} ${what}`] : []));
   const { confirmedAt, unwritten = 0 } = verified.sink ?? {};
   const counted = unwritten > 0 ? [unwrittenText(unwritten)] : [];
   const ofSink = confirmedAt === null ? ['not confirmed by the sink'] : counted;
-  const parts = [`${countOf(done)} of ${pointsOf(total)} done`, ...answers, ...reuseParts(job), ...lacking, ...ofSink];
+  const parts = [
+    `${countOf(done)} of ${pointsOf(total)} done`,
+    ...answers,
+    ...reuseParts(job),
+    ...lackingParts(job),
+    ...ofSink,
+  ];
   return `Incomplete: ${parts.join(', ')}${notes} (job ${job.id})`;
+}
+
+/** Says what became of all points of a job that was stopped. @param cutOff the number of points whose calls were in progress */
+export function stoppedText(job: JobJson, answers: readonly string[], cutOff: number): string {
+  const { done, total } = job.progress;
+  const parts = [...answers, ...reuseParts(job), ...lackingParts(job, cutOff)];
+  return [`Stopped: ${countOf(done)} of ${pointsOf(total)} done`, ...parts].join(', ');
+}
+
+function lackingParts({ progress, partitions, options }: JobJson, cutOffCount = 0): readonly string[] {
+  const { total, done, failed, uncertain } = progress;
+  const open = total - done - failed - uncertain;
+  // With at-most-once, the calls that are cut off are among the uncertain ones.
+  const cutOff = options.delivery === 'at-most-once' ? 0 : Math.min(open, cutOffCount);
+  const counts = { failed, uncertain, skipped: partitions?.skipped ?? 0, 'cut off': cutOff, left: open - cutOff };
+  return Object.entries(counts).flatMap(([what, count]) => (count > 0 ? [`${countOf(count)} ${what}`] : []));
+}
+
+/** A `find` that has found nothing, or an export that has failed, looks like success. */
+function emptyNote(job: JobJson): readonly string[] {
+  if (job.progress.total > 0 || unitOf(job) !== 'row' || job.input?.handle.rows !== 0) return [];
+  return [`; the input was empty: ${plainText(inputNameOf(job) ?? 'it')} has no rows`];
 }
 
 export function reusedText({ job, points }: ReusedJson): string {

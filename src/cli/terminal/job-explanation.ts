@@ -8,6 +8,7 @@ import { groupErrors } from '../../api/error-groups.ts';
 import { hasFailures } from '../../api/job-findings.ts';
 import type { FailedJson, FailuresJson, JobJson } from '../../api/jobs.ts';
 import { partitionFailureRows } from '../../api/partitions.ts';
+import { unitOf } from '../../api/point-names.ts';
 import { noChangeWarning } from '../../api/sink-text.ts';
 import { spendingText, trialLines } from '../../api/spending-text.ts';
 import { abridged } from '../../base/cut-text.ts';
@@ -98,7 +99,7 @@ export async function errorsText(client: CliClient, job: JobJson): Promise<strin
     ...(await Promise.all(lines)),
     more > 0 ? `  and ${more} other ${more === 1 ? 'error' : 'errors'}\n` : '',
     uncertain > 0
-      ? `${uncertain} ${uncertain === 1 ? 'point is uncertain: it' : 'points are uncertain: they'} ran once or not at all.\n`
+      ? `${uncertain} ${unitOf(job)}${uncertain === 1 ? ' is uncertain: it' : 's are uncertain: they'} ran once or not at all.\n`
       : '',
   ].join('');
 }
@@ -140,7 +141,7 @@ export function nextSteps(io: CliIo, job: JobJson, { next, codePaths }: ExplainO
   const budget = Object.keys(job.controls.budget ?? {}).map((unit) => `${unit}:AMOUNT`);
   const remedies = [
     isAtBudget && budget.length > 0 ? `${step('To raise the budget', 'set').trimEnd()} budget=${budget.join()}\n` : '',
-    failed > 0 ? step('To run the failed points again', 'retry') : '',
+    failed > 0 ? step(`To run the failed ${unitOf(job)}s again`, 'retry') : '',
     mayResume ? step(failed > 0 ? 'To continue with the others' : 'To continue', 'resume') : '',
   ].join('');
   const repair = `${commandLine(own, 'To go on with repaired code', failed > 0 ? 'retry' : 'resume', id).trimEnd()} ${codeOptionText(job, codePaths)}\n`;

@@ -3,6 +3,7 @@
  */
 
 import type { JobJson } from '../../api/jobs.ts';
+import { unitOf } from '../../api/point-names.ts';
 import { changedText } from '../../api/sink-text.ts';
 import { headOf } from '../../base/cut-text.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
@@ -36,8 +37,8 @@ function progressText(job: JobJson, coloured: boolean): string {
     plainText(job.reason ?? ''),
   ].filter((note) => note !== '');
   const share = job.options.dryRun
-    ? `of ${total} ${total === 1 ? 'point' : 'points'}, none worked`
-    : `${percentOf(job)} ${done}/${total}`;
+    ? `of ${total} ${unitOf(job)}${total === 1 ? '' : 's'}, none worked`
+    : `${percentOf(job)} ${done}/${total}${unitOf(job) === 'row' ? ' rows' : ''}`;
   const counts = `${renderState(job, coloured)} ${share}`;
   // A finished job has neither a rate nor an estimated end.
   const speed = job.finishedAt === null ? [`${renderRate(job)} eta ${renderSeconds(job.progress.etaSeconds)}`] : [];

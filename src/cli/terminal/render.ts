@@ -4,6 +4,7 @@
 
 import { type CodeJson, shortVersion } from '../../api/code.ts';
 import type { JobJson, RangeJson } from '../../api/jobs.ts';
+import { unitOf } from '../../api/point-names.ts';
 import { withControlsSpelled } from '../../base/control-characters.ts';
 import { secondsText } from '../../base/duration-text.ts';
 import { rangeText } from '../../base/range-text.ts';
@@ -85,8 +86,9 @@ export function plainText(text: string): string {
   return withoutPasswords(text).replace(/\p{Cc}/gu, ' ');
 }
 
-export function pointsOf(count: number): string {
-  return `${countOf(count)} ${count === 1 ? 'point' : 'points'}`;
+/** The points of a job over rows are called rows. */
+export function pointsOf(count: number, job: Parameters<typeof unitOf>[0] = {}): string {
+  return `${countOf(count)} ${unitOf(job)}${count === 1 ? '' : 's'}`;
 }
 
 /** `toLocaleString` would load the locale data, which takes 20 ms of the start. */

@@ -57,8 +57,9 @@ export class WaitNotes {
     );
   }
 
-  async #pointsLeft({ id, points, progress: { leased, pending } }: JobJson): Promise<string> {
-    const count = pointsOf(leased + pending);
+  async #pointsLeft(job: JobJson): Promise<string> {
+    const { id, points, progress } = job;
+    const count = pointsOf(progress.leased + progress.pending, job);
     // The ranges of a job with only some points include their gaps.
     if (points !== undefined) return count;
     try {

@@ -5,6 +5,7 @@
 import type { JSX } from 'preact';
 import { codeText, shortVersion, versionsText } from '../../api/code.ts';
 import type { JobJson, VerifyJson } from '../../api/jobs.ts';
+import { inputNameOf, unitOf } from '../../api/point-names.ts';
 import { noChangeWarning } from '../../api/sink-text.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { shellLine } from '../../base/shell.ts';
@@ -36,7 +37,7 @@ export function Proof({ job }: { readonly job: JobJson }): JSX.Element | null {
         {sink?.confirmedAt
           ? `The sink confirmed them at ${clock(sink.confirmedAt)}.`
           : 'Workers acknowledged them; no sink confirmed them.'}
-        {sink?.lostPoints ? ` It had lost ${plural(sink.lostPoints, 'point')}, which ran again.` : ''}
+        {sink?.lostPoints ? ` It had lost ${plural(sink.lostPoints, unitOf(job))}, which ran again.` : ''}
       </p>
       {versions.length === 0 ? null : <p>Versions: {versionsText(versions)}.</p>}
       {warning === null ? null : <p class="reason">{warning}</p>}
@@ -45,8 +46,9 @@ export function Proof({ job }: { readonly job: JobJson }): JSX.Element | null {
 }
 
 function proofTitle(job: JobJson, covered: boolean): string {
-  if (job.start === job.end) return 'There was no point to work';
-  return covered ? `Every point was worked: ${scopeText(job)}` : `Some points are missing from ${scopeText(job)}`;
+  const unit = unitOf(job);
+  if (job.start === job.end) return `There was no ${unit} to work`;
+  return covered ? `Every ${unit} was worked: ${scopeText(job)}` : `Some ${unit}s are missing from ${scopeText(job)}`;
 }
 
 export function Facts({ job }: { readonly job: JobJson }): JSX.Element {
@@ -70,13 +72,13 @@ export function Facts({ job }: { readonly job: JobJson }): JSX.Element {
             <dd>{versions.map(shortVersion).join(', ')}</dd>
           </>
         )}
-        <dt>Points</dt>
+        <dt>{unitOf(job) === 'row' ? 'Rows' : 'Points'}</dt>
         <dd>{job.start === job.end ? 'none' : (job.points ?? rangeText(job.start, job.end))}</dd>
         {input === null ? null : (
           <>
             <dt>Input</dt>
             <dd>
-              {input.dataset ?? 'planned'}, {count(input.handle.rows)} rows
+              {inputNameOf(job) ?? input.dataset ?? 'planned'}, {count(input.handle.rows)} rows
             </dd>
           </>
         )}

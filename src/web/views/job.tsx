@@ -7,6 +7,7 @@ import { useRef, useState } from 'preact/hooks';
 import type { JobMapJson } from '../../api/job-map.ts';
 import { summaryOf } from '../../api/job-summary.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { inputNameOf, unitOf } from '../../api/point-names.ts';
 import { noChangeWarning, unwrittenText } from '../../api/sink-text.ts';
 import { spendingText, trialLines } from '../../api/spending-text.ts';
 import { reasonText } from '../../state/model/reasons.ts';
@@ -202,6 +203,7 @@ function viewOf({ from, to }: Query, whole: View): View {
 function Head({ job }: { readonly job: JobJson }): JSX.Element {
   const may = useMay();
   const summary = summaryOf(job);
+  const inputName = inputNameOf(job);
   const { dryRun } = job.options;
   const cancel = (): Promise<boolean> =>
     ask({
@@ -222,6 +224,7 @@ function Head({ job }: { readonly job: JobJson }): JSX.Element {
           <JobMark job={job} />
         </h1>
         {job.title === null ? null : <code class="does whole">{summary}</code>}
+        {inputName === null || summary?.includes(inputName) ? null : <p class="quiet">for the rows of {inputName}</p>}
         <p class="quiet">
           {jobName(job) === job.name ? '' : `${job.name}, `}
           <code>{job.id}</code>, submitted <Ago at={job.createdAt} />
@@ -280,14 +283,14 @@ function Figures({ job }: { readonly job: JobJson }): JSX.Element {
   const now = job.state === 'running' ? speed(job.progress) : null;
   const left = remaining(job);
   const { changed = null, unwritten = 0 } = job.sink ?? {};
-  const [failures, unit] = failed > 0 ? [failed, 'point'] : [job.partitions?.failed ?? 0, 'partition'];
+  const [failures, unit] = failed > 0 ? [failed, unitOf(job)] : [job.partitions?.failed ?? 0, 'partition'];
   return (
     <dl class="figures">
       <div class="first">
         <dt>Done</dt>
         <dd>{percent(done + uncertain, total)}</dd>
         <dd class="quiet">
-          {count(done + uncertain)} of {plural(total, 'point')}
+          {count(done + uncertain)} of {plural(total, unitOf(job))}
         </dd>
       </div>
       {job.state !== 'running' ? null : (

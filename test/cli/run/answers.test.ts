@@ -50,3 +50,8 @@ test('programs that print nothing are counted if others print', async () => {
   const { stderr } = await folder().run(['--', 'test {} = b || echo {}'], 'a\nb\nc\n');
   expect(lastLine(stderr)).toMatch(/^Verified: 3 of 3 \w+ done, 1 without an answer, none ran twice/);
 });
+
+test('an empty list says that it was empty', async () => {
+  const { exit, stderr } = await folder().run(['--', 'echo', '{}']);
+  expect([exit, lastLine(stderr)]).toEqual([0, expect.stringContaining('the input was empty: stdin has no rows')]);
+});

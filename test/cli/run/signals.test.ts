@@ -70,4 +70,7 @@ test.each([
   expect(stderr).toContain(
     `${opening} any files of this point may be half written:\n  lecture (point 1)\nStopped: 1 of 3`,
   );
+  expect(lastLine(stderr)).toMatch(
+    delivery === 'at-most-once' ? /done, 1 uncertain, 1 left;/ : /done, 1 cut off, 1 left;/,
+  );
 });
