@@ -24,6 +24,7 @@ import type {
   VerifyJson,
 } from '../api/jobs.ts';
 import { JOBS_PER_REQUEST_MAX, type SubmitResultJson } from '../api/jobs.ts';
+import { MEDIA_TYPES } from '../api/media-types.ts';
 import type { OutputLineJson } from '../api/output-lines.ts';
 import type { PartitionJson, PartitionsJson } from '../api/partitions.ts';
 import { type CompareRequest, type ComparisonJson, REUSE_WAIT_MS } from '../api/reuse.ts';
@@ -73,6 +74,8 @@ export type { SubmitOptions };
 const BACKUP_WAIT_MS = SNAPSHOT_TRANSFER_MS_MAX;
 /** Poll interval of `wait`. */
 const WATCH_INTERVAL_MS = 250;
+/** A node without a route answers like this, and so does a cluster with such members. */
+const OF_OLDER_NODES = ['NOT_FOUND', 'NOT_UNDERSTOOD'] as const;
 /** The tasks of a job that has paused itself still report their last points. `wait` gives them so long, since a call may hang. */
 const LAST_REPORTS_MS = 5_000;
 
@@ -567,8 +570,26 @@ export class PolarisClient {
   answers(id: string, { signal }: { readonly signal?: AbortSignal } = {}): Promise<AnswersJson> {
     // A large result takes minutes to read. Errors are repeated only as long as for any other call.
     const patience = { isLong: true, timeoutMs: this.#timeoutMs + 600_000, lasting: [] };
-    const finals = ['NOT_FOUND', 'NOT_UNDERSTOOD'] as const;
-    return this.#call({ method: 'GET', path: `${jobPath(id)}/answers`, ...patience, finals, signal });
+    return this.#call({ method: 'GET', path: `${jobPath(id)}/answers`, ...patience, finals: OF_OLDER_NODES, signal });
+  }
+
+  /**
+   * Reads every input row of a job with its answer and a column `error`, by default as an Arrow stream.
+   *
+   * ```ts
+   * const { body } = await client.rows(id, { accept: 'text/csv' });
+   * ```
+   *
+   * @throws PolarisError JOB_NOT_FOUND, NO_RESULT, NOT_ACCEPTABLE, ROWS_DROPPED, BAD_REQUEST for an input that cannot be shown
+   */
+  async rows(id: string, options: { readonly accept?: string; readonly signal?: AbortSignal } = {}): Promise<Content> {
+    const { accept = MEDIA_TYPES.arrow, signal } = options;
+    const wanted = { path: `${jobPath(id)}/rows`, headers: { accept }, signal };
+    const content = await this.#retries.run({ signal, isLong: true, finals: OF_OLDER_NODES }, (node, tryMs) =>
+      download(node, tryMs, wanted, (headers) => (headers['polaris-job'] === undefined ? null : {})),
+    );
+    if (content === null) throw new PolarisError('INTERNAL', 'unexpected response 304 for the rows of a job');
+    return content;
   }
 
   /**

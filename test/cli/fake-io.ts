@@ -214,6 +214,9 @@ export class FakeClient implements CliClient {
   answers(...args: Parameters<CliClient['answers']>): ReturnType<CliClient['answers']> {
     return this.answer('answers', args, { done: 0, unanswered: 0, answers: 0, emptyFields: [] });
   }
+  rows(): never {
+    throw new Error('the fake client has no rows');
+  }
   verify(...args: Parameters<CliClient['verify']>): Promise<VerifyJson> {
     return this.answer('verify', args, this.verified);
   }

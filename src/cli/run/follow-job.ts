@@ -4,6 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { writeAllRows } from '../job/all-rows.ts';
 import { followResult, type ResultChoice } from '../job/result-output.ts';
 import { withHintedReason } from '../terminal/io.ts';
 import { causeOf } from '../terminal/stops.ts';
@@ -19,6 +20,8 @@ const RARE_LOOK_MS = 1_000;
 
 export interface Wishes {
   readonly result: ResultChoice;
+  /** Every input row is written at the end of the job, in place of its result. */
+  readonly allRows?: boolean;
   readonly timeoutMs: number | null;
 }
 
@@ -68,7 +71,8 @@ export async function followJob(
     ...(wishes.timeoutMs !== null && { timeoutMs: wishes.timeoutMs }),
   });
   // The end of the result is the first sign of the end of the job. It may come during a look that does not show it yet.
-  const written = followResult(io, engine.client, id, { ...wishes.result, signal, waited: ended }).finally(() => {
+  const write = wishes.allRows === true ? writeAllRows : followResult;
+  const written = write(io, engine.client, id, { ...wishes.result, signal, waited: ended }).finally(() => {
     isLookDue = true;
     lookNow();
   });

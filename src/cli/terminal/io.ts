@@ -45,6 +45,7 @@ export type CliClient = Pick<
   | 'ranges'
   | 'verify'
   | 'answers'
+  | 'rows'
   | 'logs'
   | 'events'
   | 'label'

@@ -1,19 +1,27 @@
 /**
- * GET /v1/jobs/:id/answers: how many done points have no answer, and which fields of the answers are empty.
+ * The routes that account for the rows that a result lacks: `/answers` counts the done points without an answer, and `/rows` lists
+ * every input row.
  */
 import type { AnswersJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
-import { countPoints } from '../../state/model/selection.ts';
+import { firstIndex } from '../../base/search.ts';
+import type { Point } from '../../base/types.ts';
+import { countPoints, pointsOf } from '../../state/model/selection.ts';
+import type { JobView } from '../../state/model/views.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
+import { TABLE } from '../openapi/operation.ts';
 import { caughtUp, readJob } from '../request/caught-up.ts';
 import { JOB_ERRORS } from '../request/find-job.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { readSchema } from '../request/query-parameters.ts';
 import { parse } from '../request/request-schema.ts';
+import { sendBytes } from '../request/send-bytes.ts';
 import { type Route, rawRoute } from '../route/route.ts';
+import type { ListedJob } from './all-rows.ts';
 import { answerShapeOf } from './answer-shape.ts';
 import { onReplica } from './result-relay.ts';
-import { hasInput } from './result-shape.ts';
+import { hasInput, shapeOf } from './result-shape.ts';
 import { partOf, resultState } from './result-state.ts';
 
 export const ANSWER_ROUTES: readonly Route<DatasetContext>[] = [
@@ -47,4 +55,47 @@ export const ANSWER_ROUTES: readonly Route<DatasetContext>[] = [
       });
     },
   }),
+  rawRoute('GET /v1/jobs/:id/rows', {
+    id: 'readAllRows',
+    summary: 'Streams every input row of a job with its answer and its error, in the accepted format',
+    access: { role: 'read', namespace: 'request', showsMetadata: false },
+    since: SINCE.answerCounts,
+    query: readSchema,
+    answer: { 200: TABLE },
+    errors: [...JOB_ERRORS, 'NO_RESULT', 'NOT_ACCEPTABLE', 'ROWS_DROPPED'],
+    handle(context, request, reply) {
+      const { consistency } = parse(readSchema, request.query, 'the query');
+      return onReplica(context, request, reply, async () => {
+        const job = await readJob(context, await caughtUp(context, request, consistency), listedJob);
+        const { giveAllRows } = await import('./result-bytes.ts');
+        const { contentType, open } = giveAllRows(context, job, request.headers.accept);
+        reply.type(contentType).headers({ vary: 'accept', 'polaris-job': job.id });
+        if (request.method === 'HEAD') return reply.send();
+        context.streams.enter(context, reply);
+        return sendBytes(
+          context.data,
+          reply,
+          job.parts.map(({ hash }) => hash),
+          open,
+        );
+      });
+    },
+  }),
 ];
+
+/** The lists of the state are never modified in place, so they can be kept. @throws PolarisError BAD_REQUEST, NO_RESULT */
+function listedJob(job: JobView): ListedJob {
+  const { spec, end, coverage, failures, uncertain } = job;
+  const { id, isRaw, pairing } = shapeOf(spec, true);
+  if (pairing === null || spec.start >= end) throw new PolarisError('NO_RESULT', `job ${id} has no rows`);
+  const doubted = uncertain.toSorted((one, other) => one.start - other.start);
+  const errorAt = (point: Point): string | null => {
+    const next = doubted[firstIndex(doubted.length, (at) => doubted[at]!.end > point)];
+    if (next !== undefined && next.start <= point) return 'uncertain: it ran once or not at all';
+    const failed = failures.find(point);
+    if (failed !== undefined) return failed.error || 'failed';
+    return coverage.find(point) === undefined ? 'not done' : null;
+  };
+  const parts = resultState(job, null).outputs.map(partOf);
+  return { id, start: spec.start, end, points: pointsOf(spec), pairing, isRaw, parts, errorAt };
+}

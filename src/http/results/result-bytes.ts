@@ -16,6 +16,7 @@ import { stdoutBytes } from '../../data/program-output.ts';
 import { withCleared } from '../../data/rows/row-batches.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { type BlobOpener, commonReader, type GivenOut, giveOut, readPart, writerFor } from '../datasets/table-bytes.ts';
+import { allRows, type ListedJob } from './all-rows.ts';
 import { JobInput } from './job-input.ts';
 import type { Pairing, ResultShape } from './result-shape.ts';
 import { firstParts, type OutputPart } from './result-state.ts';
@@ -53,6 +54,16 @@ export function giveResult(
     await checkPoints(blobStore, beats ? [first] : firstParts([first, ...rest]), pairing);
     const rows = await begun(pairedBatches(context, { id: shape.id, pairing, blobStore }, parts));
     return write(pairedFor(name, shape.isRaw, rows));
+  };
+  return { contentType, open };
+}
+
+/** @throws PolarisError as `giveResult` */
+export function giveAllRows(context: DatasetContext, job: ListedJob, accept: string | undefined): GivenOut {
+  const { name, contentType, write } = writerFor(accept);
+  const open = async (): Promise<ByteSource> => {
+    await checkPoints(context.data.blobStore, firstParts(job.parts), job.pairing);
+    return write(pairedFor(name, false, await begun(allRows(context, job))));
   };
   return { contentType, open };
 }

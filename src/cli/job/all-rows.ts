@@ -1,0 +1,58 @@
+/**
+ * `--all-rows`: every input row of a job with its answer and its error, for `run` and `job result`.
+ */
+import { once } from 'node:events';
+import type { JobJson } from '../../api/jobs.ts';
+import { stdoutOf } from '../../api/program-result.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { ByteSource } from '../../data/arrow/sources.ts';
+import { writeConfirmed } from '../terminal/confirmed-output.ts';
+import type { CliClient, CliIo } from '../terminal/io.ts';
+import { formOf, type ResultChoice } from './result-output.ts';
+
+export const ALL_ROWS_OPTION = {
+  'all-rows': {
+    type: 'boolean',
+    default: false,
+    describe: 'Write every input row at the end, also without an answer, and a column `error`',
+  },
+} as const;
+
+/** @throws PolarisError USAGE */
+function requireRows({ id, input, stream }: JobJson): void {
+  if (input === null && stream === undefined)
+    throw new PolarisError('USAGE', `--all-rows needs a job with an input, and job ${id} has none`);
+}
+
+/** @throws PolarisError as `client.rows` */
+export async function* allRowsBytes(
+  client: CliClient,
+  job: JobJson,
+  choice: ResultChoice,
+  signal: AbortSignal,
+): ByteSource {
+  requireRows(job);
+  if (job.progress.total === 0) return;
+  const format = choice.format ?? (stdoutOf(job) === 'jsonl' ? 'jsonl' : 'csv');
+  const { readArrowStream } = await import('../../data/arrow/arrow-stream.ts');
+  const { body } = await client.rows(job.id, { signal });
+  // The node has already turned what programs have printed into text.
+  yield* formOf({ ...choice, format, withInput: true, isRaw: false })(readArrowStream(body));
+}
+
+/** Writes to stdout once the job has ended or paused itself: until then a failed row may yet succeed. @throws as `allRowsBytes` */
+export async function writeAllRows(
+  io: CliIo,
+  client: CliClient,
+  id: string,
+  { signal, waited, ...choice }: ResultChoice & { readonly signal: AbortSignal; readonly waited: Promise<JobJson> },
+): Promise<{ readonly complete: boolean }> {
+  requireRows(await client.show(id));
+  const job = await waited;
+  signal.throwIfAborted();
+  const written = writeConfirmed(io.stdout, allRowsBytes(client, job, choice, signal), 'end');
+  // A write to a full pipe does not end by itself.
+  await Promise.race([written, once(signal, 'abort')]);
+  signal.throwIfAborted();
+  return { complete: true };
+}
