@@ -4,7 +4,6 @@
 import { once } from 'node:events';
 import type { JobJson } from '../../api/jobs.ts';
 import { stdoutOf } from '../../api/program-result.ts';
-import { PolarisError } from '../../base/errors.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { writeConfirmed } from '../terminal/confirmed-output.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
@@ -13,16 +12,9 @@ import { formOf, type ResultChoice } from './result-output.ts';
 export const ALL_ROWS_OPTION = {
   'all-rows': {
     type: 'boolean',
-    default: false,
     describe: 'Write every input row at the end, also without an answer, and a column `error`',
   },
 } as const;
-
-/** @throws PolarisError USAGE */
-function requireRows({ id, input, stream }: JobJson): void {
-  if (input === null && stream === undefined)
-    throw new PolarisError('USAGE', `--all-rows needs a job with an input, and job ${id} has none`);
-}
 
 /** @throws PolarisError as `client.rows` */
 export async function* allRowsBytes(
@@ -31,7 +23,6 @@ export async function* allRowsBytes(
   choice: ResultChoice,
   signal: AbortSignal,
 ): ByteSource {
-  requireRows(job);
   if (job.progress.total === 0) return;
   const format = choice.format ?? (stdoutOf(job) === 'jsonl' ? 'jsonl' : 'csv');
   const { readArrowStream } = await import('../../data/arrow/arrow-stream.ts');
@@ -44,10 +35,8 @@ export async function* allRowsBytes(
 export async function writeAllRows(
   io: CliIo,
   client: CliClient,
-  id: string,
   { signal, waited, ...choice }: ResultChoice & { readonly signal: AbortSignal; readonly waited: Promise<JobJson> },
 ): Promise<{ readonly complete: boolean }> {
-  requireRows(await client.show(id));
   const job = await waited;
   signal.throwIfAborted();
   const written = writeConfirmed(io.stdout, allRowsBytes(client, job, choice, signal), 'end');

@@ -71,8 +71,10 @@ export async function followJob(
     ...(wishes.timeoutMs !== null && { timeoutMs: wishes.timeoutMs }),
   });
   // The end of the result is the first sign of the end of the job. It may come during a look that does not show it yet.
-  const write = wishes.allRows === true ? writeAllRows : followResult;
-  const written = write(io, engine.client, id, { ...wishes.result, signal, waited: ended }).finally(() => {
+  const choice = { ...wishes.result, signal, waited: ended };
+  const writing =
+    wishes.allRows === true ? writeAllRows(io, engine.client, choice) : followResult(io, engine.client, id, choice);
+  const written = writing.finally(() => {
     isLookDue = true;
     lookNow();
   });
