@@ -28,7 +28,7 @@ test('errors are grouped, the largest group first, each with its input row', asy
       '  1 × postgres://app:***@db refuses',
       '    for row-2 (point 2)',
       `To list all failures: polaris job failures ${ID}`,
-      `To run the failed points again: polaris job retry ${ID}`,
+      `To run the failed rows again: polaris job retry ${ID}`,
       '',
     ],
   ]);

@@ -199,7 +199,7 @@ describe('the web page', needs('chromium'), () => {
     await page().getByRole('link', { name: 'Run again with changes' }).click();
     await command.fill('echo {row.zip}');
     await click('Submit');
-    await page().getByText('Every point was worked: all 2 rows of the input').waitFor();
+    await page().getByText('Every row was worked: all 2 rows of the input').waitFor();
     expect(await downloaded(page(), 'stdout')).toBe('007\n1.10\n');
     await click('Show the first rows');
     await page().getByRole('region', { name: 'Result' }).getByText('007 1.10').waitFor();
@@ -220,15 +220,15 @@ describe('the web page', needs('chromium'), () => {
       return isGone ? route.abort() : route.continue({ url: url.replace(`/${secret}/`, '/') });
     });
     await tab.goto(resultPlace.replace('/#', `/${secret}/#`));
-    await tab.getByText('Every point was worked').waitFor();
+    await tab.getByText('Every row was worked').waitFor();
     expect(tab.url()).toBe(resultPlace);
     await tab.reload();
-    await tab.getByText('Every point was worked').waitFor();
+    await tab.getByText('Every row was worked').waitFor();
     expect(paths.filter((path) => path.startsWith('/v1/'))).toEqual([]);
     isGone = true;
     await tab.evaluate("document.dispatchEvent(new Event('visibilitychange'))");
     await tab.getByText('The run has ended').waitFor();
-    await tab.getByText('Every point was worked').waitFor();
+    await tab.getByText('Every row was worked').waitFor();
     paths.length = 0;
     await tab.getByRole('link', { name: 'Workers' }).click();
     await tab.getByText('This cannot be shown.').waitFor();

@@ -104,8 +104,10 @@ function isFilled(data: Data | undefined, row: number): boolean {
 
 function filledCount(data: Data): number {
   if (kindOf(data.type) !== 'utf8') return data.length - data.nullCount;
+  // The builder of these columns gives a null no bytes, so the offsets suffice.
+  const { valueOffsets: offsets, length } = data;
   let count = 0;
-  for (let row = 0; row < data.length; row++) if (isFilled(data, row)) count++;
+  for (let row = 0; row < length; row++) if (offsets[row] !== offsets[row + 1]) count++;
   return count;
 }
 
