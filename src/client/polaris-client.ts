@@ -14,8 +14,17 @@ import type { DatasetJson } from '../api/datasets.ts';
 import type { LiveEvent } from '../api/events.ts';
 import type { JobMapJson } from '../api/job-map.ts';
 import type { JobTypeJson } from '../api/job-types.ts';
-import type { FailuresJson, JobJson, RangeJson, RangesJson, ScheduleJson, VerifyJson } from '../api/jobs.ts';
+import type {
+  AnswersJson,
+  FailuresJson,
+  JobJson,
+  RangeJson,
+  RangesJson,
+  ScheduleJson,
+  VerifyJson,
+} from '../api/jobs.ts';
 import { JOBS_PER_REQUEST_MAX, type SubmitResultJson } from '../api/jobs.ts';
+import { MEDIA_TYPES } from '../api/media-types.ts';
 import type { OutputLineJson } from '../api/output-lines.ts';
 import type { PartitionJson, PartitionsJson } from '../api/partitions.ts';
 import { type CompareRequest, type ComparisonJson, REUSE_WAIT_MS } from '../api/reuse.ts';
@@ -65,6 +74,8 @@ export type { SubmitOptions };
 const BACKUP_WAIT_MS = SNAPSHOT_TRANSFER_MS_MAX;
 /** Poll interval of `wait`. */
 const WATCH_INTERVAL_MS = 250;
+/** A node without a route answers like this, and so does a cluster with such members. */
+const OF_OLDER_NODES = ['NOT_FOUND', 'NOT_UNDERSTOOD'] as const;
 /** The tasks of a job that has paused itself still report their last points. `wait` gives them so long, since a call may hang. */
 const LAST_REPORTS_MS = 5_000;
 
@@ -545,6 +556,40 @@ export class PolarisClient {
     const path = `${jobPath(id)}/verify`;
     if (!sink) return this.#call({ method: 'GET', path });
     return this.#call({ method: 'POST', path, isLong: true, timeoutMs: this.#timeoutMs + 2 * MASTER_CALL_MS });
+  }
+
+  /**
+   * Counts the done points of a job that have no answer, and the empty fields of its answers. The node reads the whole result for that.
+   *
+   * ```ts
+   * const { unanswered, emptyFields } = await client.answers(id);
+   * ```
+   *
+   * @throws PolarisError JOB_NOT_FOUND
+   */
+  answers(id: string, { signal }: { readonly signal?: AbortSignal } = {}): Promise<AnswersJson> {
+    // A large result takes minutes to read. Errors are repeated only as long as for any other call.
+    const patience = { isLong: true, timeoutMs: this.#timeoutMs + 600_000, lasting: [] };
+    return this.#call({ method: 'GET', path: `${jobPath(id)}/answers`, ...patience, finals: OF_OLDER_NODES, signal });
+  }
+
+  /**
+   * Reads every input row of a job with its answer and a column `error`, by default as an Arrow stream.
+   *
+   * ```ts
+   * const { body } = await client.rows(id, { accept: 'text/csv' });
+   * ```
+   *
+   * @throws PolarisError JOB_NOT_FOUND, NO_RESULT, NOT_ACCEPTABLE, ROWS_DROPPED, BAD_REQUEST for an input that cannot be shown
+   */
+  async rows(id: string, options: { readonly accept?: string; readonly signal?: AbortSignal } = {}): Promise<Content> {
+    const { accept = MEDIA_TYPES.arrow, signal } = options;
+    const wanted = { path: `${jobPath(id)}/rows`, headers: { accept }, signal };
+    const content = await this.#retries.run({ signal, isLong: true, finals: OF_OLDER_NODES }, (node, tryMs) =>
+      download(node, tryMs, wanted, (headers) => (headers['polaris-job'] === undefined ? null : {})),
+    );
+    if (content === null) throw new PolarisError('INTERNAL', 'unexpected response 304 for the rows of a job');
+    return content;
   }
 
   /**

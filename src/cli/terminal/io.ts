@@ -44,6 +44,8 @@ export type CliClient = Pick<
   | 'show'
   | 'ranges'
   | 'verify'
+  | 'answers'
+  | 'rows'
   | 'logs'
   | 'events'
   | 'label'
