@@ -139,6 +139,8 @@ export const SINCE = {
   pythonTransforms: 8,
   /** Before the first progress of a job, it takes many lost sessions of nodes to cost an attempt. */
   killedWorkers: 8,
+  /** The fields `tag` and `numberedFrom` of `exec`, and scripts that bash runs. */
+  programTags: 8,
   /** The done points without an answer are counted, and listed among all input rows. */
   answerCounts: 8,
 } as const;

@@ -164,8 +164,14 @@ describe('reading CSV', () => {
       'Report\na,b\n1,2\n',
       'Line 2 has 2 cells, but the header in line 1 ("Report") has 1; check for missing separators or quotes, and pass over text above the header with --skip-rows.',
     ],
-    ['a,b\n1,"2\n\n', 'Line 2: a quoted cell of this row has no closing quote; add --no-quotes if quotes are ordinary characters (quotes=false in HTTP and the SDK).'],
-    ['a,b\n\n1,"2" 3\n', 'Line 3: there is text after the closing quote of a cell; write quotes inside a cell twice, or add --no-quotes if quotes are ordinary characters (quotes=false in HTTP and the SDK).'],
+    [
+      'a,b\n1,"2\n\n',
+      'Line 2: a quoted cell of this row has no closing quote; add --no-quotes if quotes are ordinary characters (quotes=false in HTTP and the SDK).',
+    ],
+    [
+      'a,b\n\n1,"2" 3\n',
+      'Line 3: there is text after the closing quote of a cell; write quotes inside a cell twice, or add --no-quotes if quotes are ordinary characters (quotes=false in HTTP and the SDK).',
+    ],
   ])('%j is refused with the line number', async (text, detail) => {
     for (const size of [1, 3, 100])
       await expect(read(text, {}, size)).rejects.toMatchObject({ code: 'BAD_DATA', detail });

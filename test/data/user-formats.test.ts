@@ -278,3 +278,9 @@ test.each([
 ])('the lines %j look like %s', (lines, format) => {
   expect(tableFormatOf(lines.split('\n'))).toBe(format);
 });
+
+test('the input of a job warns of a last row with totals', async () => {
+  const { rows, warnings } = await read('name,amount\nAda,2\nBo,3\nTotal,5\n', { asWritten: true });
+  expect(rows).toHaveLength(3);
+  expect(warnings).toEqual([expect.stringMatching(/^Line 4 .* totals of the others/)]);
+});

@@ -57,6 +57,7 @@ export const run: CliCommand = {
       .example('$0 run ./score.ts --input customers.csv --reuse', 'only the rows that are new or changed')
       .example('find photos -type f | $0 run --reuse --files {} -- sha256sum {}', 'only new and changed files')
       .example('$0 run --input ID.result -- ./notify {row.score}', 'for each row of the result of the job ID')
+      .example('$0 run --tag -- ./train {1} {2} ::: 0.1 0.01 ::: 1 2 3', 'for each combination, as with GNU parallel')
       .example('$0 run --start 0 --end 1e6 -- ./reindex {start} {end}', 'for each part of a range')
       .example(
         `$0 run sql url=postgres://app@db/shop table=users statement="UPDATE users SET plan = 'free' WHERE id >= :start AND id < :end"`,
@@ -68,7 +69,7 @@ export const run: CliCommand = {
       )
       .epilogue(
         [
-          'In a program: {} is the line, {.} without its extension, {/} without its folder, {/.} without both; {row.COLUMN}, {point}, {slot}.',
+          'In a program: {} is the line, {.} without its extension, {/} without its folder, {/.} without both; {row.COLUMN}, {#}, {point}, {slot}; {1} and {2} beside :::.',
           'After Ctrl-C, a crash or failed points, the same command continues. It runs here and keeps its state in .polaris/, or on the cluster of --url.',
           'Exit codes: 0 verified, 3 failed or uncertain points, 1 cancelled, 7 paused itself, 6 timed out, 130 Ctrl-C.',
         ].join('\n'),

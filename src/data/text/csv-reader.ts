@@ -209,7 +209,8 @@ class BatchReader {
       profile.add(rows);
       if (!this.#withEmpty.has(profile.at) && hasEmptyCell(rows, profile.at)) this.#withEmpty.add(profile.at);
     }
-    if (this.#reading.detect !== undefined) this.#total.add(rows);
+    const { detect, asWritten = false, sheetTypes } = this.#reading;
+    if (detect !== undefined || asWritten || sheetTypes !== undefined) this.#total.add(rows);
     return batchOf(this.schema, data, rows.count);
   }
 

@@ -9,13 +9,10 @@ import { arrowFileOf } from '../../../query/query-tables.ts';
 import type { JsonObject } from '../../request/request-schema.ts';
 import { type Feature, hasSecret, newFields, type Rules } from './rules.ts';
 
-/** This version brought `tag`, `numberedFrom`, and scripts that bash runs. */
-const SINCE_SHELL = 8;
-
 /** An older worker would run the script with `sh`. */
 function bashFeatures({ command = [], shell }: JsonObject): readonly Feature[] {
   const [syntax] = bashSyntaxOf([command].flat().map(String), shell === true);
-  return syntax === undefined ? [] : [{ what: `a script with ${syntax} (without bash -c)`, since: SINCE_SHELL }];
+  return syntax === undefined ? [] : [{ what: `a script with ${syntax} (without bash -c)`, since: SINCE.programTags }];
 }
 
 export const EXEC: Rules = {
@@ -24,7 +21,7 @@ export const EXEC: Rules = {
   features: (metadata) => [
     ...newFields(metadata, ['shell', 'stdin'], SINCE.execFields),
     ...newFields(metadata, ['perPoint', 'stdout'], SINCE.programResults),
-    ...newFields(metadata, ['tag', 'numberedFrom'], SINCE_SHELL),
+    ...newFields(metadata, ['tag', 'numberedFrom'], SINCE.programTags),
     ...bashFeatures(metadata),
     ...(hasSecret(metadata['env']) ? [{ what: 'a secret in metadata.env', since: SINCE.secrets }] : []),
   ],
