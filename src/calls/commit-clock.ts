@@ -48,7 +48,7 @@ export class CommitClock {
 
   /** Resolves when the next call may begin, or the task must stop. It may block the thread, and with it the timer. */
   async turn(window: ThreadWindow): Promise<void> {
-    if (this.#hasSettled && (this.#leftMs <= 0 || this.#failures >= this.#failuresMax)) this.#report(window);
+    if (this.#hasSettled && (this.leftMs <= 0 || this.#failures >= this.#failuresMax)) this.#report(window);
     if (!this.#lastButOne()) await window.until(this.#lastButOne);
   }
 
@@ -58,13 +58,14 @@ export class CommitClock {
     this.#timer = null;
   }
 
-  get #leftMs(): number {
+  /** The time until the next report is due, which may be negative. */
+  get leftMs(): number {
     return this.#reportedAt + this.#intervalMs - performance.now();
   }
 
   #settled(window: ThreadWindow): void {
     this.#hasSettled = true;
-    this.#timer ??= setTimeout(() => this.#report(window), Math.max(0, this.#leftMs));
+    this.#timer ??= setTimeout(() => this.#report(window), Math.max(0, this.leftMs));
   }
 
   #report(window: ThreadWindow): void {

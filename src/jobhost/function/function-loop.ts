@@ -22,8 +22,13 @@ import { WorkTimer } from '../protocol/work-timer.ts';
 import { OpenSeries, type Returned, type SeriesTask } from './open-series.ts';
 import { SeriesInput } from './series-input.ts';
 
-/** A series costs up to a millisecond, mostly to wake threads and processes. A stop ends it after the present call. */
-const SOLE_SERIES_MS = 100;
+/**
+ * A series costs more than a millisecond, mostly to wake threads and processes. A stop ends it after the present call. It is not
+ * longer, since its points cannot be split off, and a Python process that ends loses all its answers.
+ */
+const SOLE_SERIES_MS = 250;
+/** A series that is in progress when a report is due misses or delays that report, which adds its time to what a crash repeats. */
+const OVERLAPPING_SERIES_MS = 100;
 /** Series that run beside each other are shorter, since a slow call holds up the rest of its series and all later ones. */
 const SERIES_MS = 10;
 /** A call may exceed its `taskTimeoutMs` by the time of its series, so that time is at most this part of the limit. */
@@ -41,14 +46,17 @@ const FEW_SUSPECTS = 256;
 /** Without `taskTimeoutMs`, a call that takes so long is named in the log. */
 const LONG_CALL_MS = 60_000;
 
+/** The series after this one has a single call. */
+const UNMEASURED = { calls: 0, callsPerMs: 0 };
+
 export type FunctionTask = BundledTask<FunctionMetadata>;
 
 export class FunctionLoop {
   readonly callee: FunctionCallee;
   /** The folder of the user's files. */
   readonly directory: string;
-  /** Calls of the next series. */
-  seriesCalls = 1;
+  /** The next series is sized by this one. */
+  lastSeries = UNMEASURED;
   /** The function has called `take`. */
   takesItself = false;
   /** The parts of a lease with gaps are tasks of their own, and may each be shorter than an interval. */
@@ -65,7 +73,7 @@ export class FunctionLoop {
     if (this.#lease?.epoch !== epoch) {
       this.#lease = { epoch, clock: new CommitClock(attempts > 0 ? suspectMs : REPORT_INTERVAL_MS) };
       // Its points may be those that another task has found slow.
-      this.seriesCalls = 1;
+      this.lastSeries = UNMEASURED;
     }
     await new TaskCalls(this, task, this.#lease.clock).run();
     // Calls that returned after the signal are settled as well.
@@ -98,11 +106,9 @@ class TaskCalls {
     this.#window = task.attempts > 0 ? { ...window, width: 1 } : window;
     this.#input = SeriesInput.of(task, window.start);
     this.#turns = new CallTurns(task, loop);
-    const seriesMs = this.#window.width === 1 ? SOLE_SERIES_MS : SERIES_MS;
     this.#shared = {
       task,
       width: this.#window.width,
-      budgetMs: Math.min(seriesMs, TIMEOUT_PART * (window.timeoutMs ?? LONG_CALL_MS)),
       stop: task.signal,
       noticeStop: () => void task.stopped,
       directory: loop.directory,
@@ -164,6 +170,13 @@ class TaskCalls {
     return !this.#task.stopped && !this.#hasTimedOut && this.#interruption === null;
   }
 
+  /** No call of a series that begins now begins after this time. */
+  get #budgetMs(): number {
+    const { width, timeoutMs } = this.#window;
+    const soleMs = Math.min(SOLE_SERIES_MS, Math.max(OVERLAPPING_SERIES_MS, this.#clock.leftMs));
+    return Math.min(width === 1 ? soleMs : SERIES_MS, TIMEOUT_PART * (timeoutMs ?? LONG_CALL_MS));
+  }
+
   #isSlow({ start, end }: Range): boolean {
     const now = performance.now();
     if (this.#backlog?.end !== end) this.#backlog = { start, end, at: now };
@@ -179,11 +192,15 @@ class TaskCalls {
     if (attempts > 0 || this.#turns.isImplicit) return 1;
     // All that may be in progress get points, and half of the window is left for those that wait for their commit.
     const share = Math.min(end - start, commitEvery / 2) / this.#window.width;
-    return Math.max(1, Math.floor(Math.min(this.#loop.seriesCalls, share)));
+    const { calls, callsPerMs } = this.#loop.lastSeries;
+    // It aims at four fifths, so that most series reach all their points.
+    const fitting = 0.8 * this.#budgetMs * callsPerMs;
+    return Math.max(1, Math.floor(Math.min(fitting, SERIES_GROWTH_MAX * calls, SERIES_CALLS_MAX, share)));
   }
 
   async #call(range: Range): Promise<readonly Ended<Returned>[]> {
-    const { stop, interrupt, budgetMs } = this.#shared;
+    const { stop, interrupt } = this.#shared;
+    const budgetMs = this.#budgetMs;
     const { timeoutMs } = this.#window;
     const timeout = timeoutMs === null ? null : new AbortController();
     const abort = () => timeout?.abort(stop.reason);
@@ -191,6 +208,7 @@ class TaskCalls {
     // Its last call begins within the budget.
     const timer = new WorkTimer((timeoutMs ?? LONG_CALL_MS) + budgetMs, () => this.#tookLong(series, timeout));
     const series = new OpenSeries(this.#shared, range, {
+      budgetMs,
       batches: this.#input?.rows(range) ?? null,
       signal: timeout?.signal ?? stop,
       take: this.#turns.begin(timer),
@@ -204,7 +222,10 @@ class TaskCalls {
     const parts = series.finish();
     this.#input?.release({ start: range.start, end: series.current.start });
     this.#leave(series);
-    this.#measure(series.current.start - range.start, performance.now() - begunAt);
+    const [calls, tookMs] = [series.current.start - range.start, performance.now() - begunAt];
+    // A series that ends far beyond its budget has ended with a slow call, which an average hides.
+    const isLate = tookMs - budgetMs > Math.min(budgetMs, OVERLAPPING_SERIES_MS);
+    this.#loop.lastSeries = isLate ? UNMEASURED : { calls, callsPerMs: calls / Math.max(tookMs, Number.EPSILON) };
     // A rejection that a call left unhandled ends the thread now, while its point is not acknowledged.
     await nextTurn();
     return parts;
@@ -224,13 +245,5 @@ class TaskCalls {
   /** Calls that have timed out are given up only after all others have ended, since they may share a process. */
   #leave(series: OpenSeries): void {
     if (this.#timely.delete(series) && this.#timely.size === 0 && this.#hasTimedOut) this.#loop.callee.abandon();
-  }
-
-  #measure(calls: number, tookMs: number): void {
-    const loop = this.#loop;
-    const { budgetMs } = this.#shared;
-    // It aims at four fifths, so that most series reach all their points. A far longer one has ended with a slow call, which an average hides.
-    const fitting = tookMs > 2 * budgetMs ? 1 : Math.floor((0.8 * budgetMs * calls) / Math.max(tookMs, Number.EPSILON));
-    loop.seriesCalls = Math.max(1, Math.min(fitting, SERIES_GROWTH_MAX * calls, SERIES_CALLS_MAX));
   }
 }

@@ -24,7 +24,7 @@ export interface Returned extends Range {
 }
 
 /** What the series of a task share. */
-export interface SeriesTask extends Pick<Series, 'task' | 'width' | 'budgetMs'> {
+export interface SeriesTask extends Pick<Series, 'task' | 'width'> {
   /** Aborts when the task must stop. */
   readonly stop: AbortSignal;
   /** Aborts `stop` if that is due. A thread that calls block reads no message meanwhile. */
@@ -44,6 +44,7 @@ export class OpenSeries implements Series {
   readonly signal: AbortSignal;
   readonly take: Series['take'];
   readonly #shared: SeriesTask;
+  readonly #budgetMs: number;
   readonly #isChunk: boolean;
   readonly #inputColumns: readonly string[];
   readonly #column: string;
@@ -58,7 +59,7 @@ export class OpenSeries implements Series {
   constructor(
     shared: SeriesTask,
     { start, end }: Range,
-    { batches, signal, take }: Pick<Series, 'batches' | 'signal' | 'take'>,
+    { budgetMs, batches, signal, take }: Pick<Series, 'budgetMs' | 'batches' | 'signal' | 'take'>,
   ) {
     const { chunk, map = false } = shared.task.metadata;
     this.start = start;
@@ -69,6 +70,7 @@ export class OpenSeries implements Series {
     this.signal = signal;
     this.take = take;
     this.#shared = shared;
+    this.#budgetMs = budgetMs;
     this.#isChunk = chunk !== undefined;
     this.#inputColumns = batches?.[0]?.schema.fields.map(({ name }) => name) ?? [];
     this.#column = valueColumn(this.#inputColumns);
@@ -84,7 +86,7 @@ export class OpenSeries implements Series {
 
   /** The rows of a series are in memory, so it has no time left once they fill an output. */
   get budgetMs(): number {
-    return this.#rows.bytes < OUTPUT_SEAL_BYTES ? this.#shared.budgetMs : Number.NEGATIVE_INFINITY;
+    return this.#rows.bytes < OUTPUT_SEAL_BYTES ? this.#budgetMs : Number.NEGATIVE_INFINITY;
   }
 
   returned(value: unknown): void {
