@@ -303,6 +303,12 @@ export class Node {
     return this.#isCalm && this.#replica !== null && this.#leadership === null;
   }
 
+  /** Outputs that a Master collects are more than progress, since a tick begins their fold. */
+  #isProgress(event: StateEvent): boolean {
+    if (event.kind === 'outputs-added') return this.#replica?.table.job(event.job)?.spec.collects === false;
+    return event.kind === 'task-progressed';
+  }
+
   #busy(): void {
     const wasCalm = this.#isCalm;
     this.#busyAt = this.#tickedAt;
@@ -402,7 +408,7 @@ export class Node {
       },
       wake: () => this.#wake(),
       onApplied: (index, events) => {
-        if (events.length === 0 || events.some(({ kind }) => kind !== 'task-progressed')) this.#busy();
+        if (events.length === 0 || !events.every((event) => this.#isProgress(event))) this.#busy();
         for (const event of events) {
           this.#logEvent(index, event);
           this.#env.observer?.applied(event, must(this.#replica, 'a replica applies entries').table);

@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { ELECTION_TICKS_MAX, TICK_MS } from '../../src/base/limits.ts';
 import { ELECTION_TICKS_MIN } from '../../src/daemon/replica/replica.ts';
-import { specOf } from '../state/fixtures.ts';
+import { handleOf, specOf } from '../state/fixtures.ts';
 import { NodeCluster } from './node-cluster.ts';
 
 function idle(): NodeCluster {
@@ -31,7 +31,7 @@ test('an idle leader wakes up five times a second for its heartbeats, and idle f
   expect(wakeUps).toBeLessThanOrEqual(50);
 });
 
-test('a single node whose task only makes progress wakes up five times a second', () => {
+test('a single node whose task only commits points and their outputs wakes up five times a second', () => {
   const cluster = new NodeCluster('n1');
   const { node, executor } = cluster.start('n1', { slots: 1 });
   cluster.until(() => node.api.status().workers.length > 0, 'its own worker has joined');
@@ -41,7 +41,8 @@ test('a single node whose task only makes progress wakes up five times a second'
   cluster.time.pass(2_000);
   const timers = vi.spyOn(cluster.time, 'after');
   for (let cursor = 1; cursor <= 20; cursor++) {
-    executor.handler?.progress(epoch, cursor, cursor, []);
+    const output = { start: cursor - 1, end: cursor, handle: handleOf(cursor), stamp: 1 };
+    executor.handler?.progress(epoch, cursor, cursor, [output]);
     cluster.time.pass(500);
   }
   expect(executor.calls.at(-1)).toContain(`committed ${epoch} 20,`);
