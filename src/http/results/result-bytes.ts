@@ -20,7 +20,7 @@ import { allRows, type ListedJob } from './all-rows.ts';
 import { JobInput } from './job-input.ts';
 import type { Pairing, ResultShape } from './result-shape.ts';
 import { firstParts, type OutputPart } from './result-state.ts';
-import { attributed, partialColumns, withInput } from './with-input.ts';
+import { attributed, attributedTogether, hasSinglePoints, partialColumns, withInput } from './with-input.ts';
 
 /** A response keeps so many outputs open, which hold 4 MiB at most. A page of a running job has fewer. */
 const OPEN_OUTPUTS = 16;
@@ -80,7 +80,10 @@ export function wantsRaw({ id, isRaw, pairing }: ResultShape, accept: string | u
 async function checkPoints(blobStore: BlobOpener, parts: readonly OutputPart[], pairing: Pairing): Promise<void> {
   // Bundled types name the points in the columns that are hidden.
   if (pairing.hidden.length > 0) return;
-  for (const part of parts) for await (const _ of attributed(blobStore, part, pairing));
+  for (const part of parts) {
+    if (await hasSinglePoints(blobStore, part)) continue;
+    for await (const _ of attributed(blobStore, part, pairing));
+  }
 }
 
 async function* pairedBatches(
@@ -92,8 +95,10 @@ async function* pairedBatches(
   const read = await commonReader(blobStore, [first, ...known], pairing.replaces === true ? withCleared : undefined);
   const partial = partialColumns(() => batchesOf({ first, rest: Symbol.iterator in rest ? rest : known }, read));
   const input = new JobInput(context, id);
+  const paired = (some: readonly OutputPart[]) =>
+    withInput(attributedTogether(blobStore, some, pairing, read), input, pairing, partial);
   try {
-    yield* batchesOf(parts, (part) => withInput(attributed(blobStore, part, pairing, read), input, pairing, partial));
+    yield* Symbol.iterator in rest ? paired([first, ...rest]) : batchesOf(parts, (part) => paired([part]));
   } finally {
     await input.close();
   }

@@ -27,11 +27,11 @@ import { shapeOf } from './result-shape.ts';
 import { type OutputPart, partOf, resultState } from './result-state.ts';
 import { ResultWatch } from './result-watch.ts';
 
-/** A page costs as much as a thousand rows. So a reader that has caught up with a function gets fewer rows only after this time. */
+/** A page costs as much as some thousand rows. So a reader that has caught up with a function gets fewer rows only after this time. */
 const GATHER_MS = 2_000;
-const GATHERED_ROWS = 2_048;
+const GATHERED_ROWS = 8_192;
 /** A job that is younger than this gets no such delay, since its user may still be watching the first rows. */
-const YOUNG_JOB_MS = 3_000;
+const YOUNG_JOB_MS = 1_500;
 
 const POINT_RULE = 'must be polaris-next of the previous page';
 const pageSchema = readSchema.extend({

@@ -43,6 +43,32 @@ export async function* attributed(
   for await (const batch of joinBatches(read(part))) yield { batch, points: points.of(batch) };
 }
 
+/** Joins the batches of several outputs, since pairing and writing a small batch costs more than its rows. */
+export async function* attributedTogether(
+  blobStore: BlobOpener,
+  parts: readonly OutputPart[],
+  pairing: Pairing,
+  read: (one: Part) => BatchSource,
+): AsyncGenerator<Attributed> {
+  const waiting: Range[] = [];
+  async function* batches(): BatchSource {
+    for (const part of parts) {
+      for await (const { batch, points } of attributed(blobStore, part, pairing, read)) {
+        for (const range of points) waiting.push(range);
+        yield batch;
+      }
+    }
+  }
+  for await (const batch of joinBatches(batches())) yield { batch, points: waiting.splice(0, batch.numRows) };
+}
+
+/** Whether the footer names the point of each row, so that `attributed` cannot refuse one. */
+export async function hasSinglePoints(blobStore: BlobOpener, part: OutputPart): Promise<boolean> {
+  const { origins } = await openFile(blobStore, part);
+  for (const { start, end } of originsOf(origins, part)) if (end - start !== 1) return false;
+  return true;
+}
+
 /** Says what the answers of a function have in each column of its input, among all rows that are sent together. */
 export type PartialColumns = (input: Schema) => Promise<Pick<ReplacementSurvey, 'of'>>;
 
