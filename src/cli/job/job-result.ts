@@ -32,6 +32,7 @@ import {
   writeWithProgress,
 } from '../terminal/table-output.ts';
 import { INSECURE_OPTION, sendOverTcp, type TcpAddress, tcpAddressOf } from '../terminal/tcp.ts';
+import { ALL_ROWS_OPTION, allRowsBytes } from './all-rows.ts';
 import { parseRange } from './job-retry.ts';
 import { formOf, JOB_RESULT_OPTIONS, ResultFollower, type ResultForm } from './result-output.ts';
 
@@ -48,6 +49,7 @@ export const jobResult: CliCommand = {
           ...JOB_RESULT_OPTIONS.output,
           defaultDescription: `what programs print, unchanged; a table ${FORMAT_OPTION.output.defaultDescription}`,
         },
+        ...ALL_ROWS_OPTION,
         follow: { type: 'boolean', default: false, describe: 'Write rows as they are committed, until the job ends' },
         range: { type: 'string', requiresArg: true, describe: 'A:B, only the rows of points A to B-1' },
         numbered: { type: 'boolean', default: false, describe: 'With partitions: add the columns partition and row' },
@@ -92,7 +94,10 @@ function targetOf(io: CliIo, args: CliArguments): Target {
   const tcp = tcpAddressOf(args);
   if (tcp !== null && textOf(args, 'file') !== null) throw new PolarisError('USAGE', '--tcp stands in place of a file');
   const file = textOf(args, 'file') ?? STDOUT_FILE;
-  const withInput = args['with-input'] === true;
+  const allRows = args['all-rows'] === true;
+  if (allRows && (args['follow'] === true || args['numbered'] === true || textOf(args, 'range') !== null))
+    throw new PolarisError('USAGE', '--all-rows writes the whole input: leave out --follow, --numbered and --range');
+  const withInput = allRows || args['with-input'] === true;
   const output = textOf(args, 'output');
   const hasStyle = Object.keys(STYLE_OPTIONS).some((name) => args[name] !== undefined);
   const table = tableTarget(io, tcp === null || hasStyle ? args : { ...args, output: output ?? 'jsonl' });
@@ -112,6 +117,10 @@ async function writeResult(io: CliIo, args: CliArguments, target: Target, signal
   const options = { signal, withInput, numbered: args['numbered'] === true, ...range };
   const write = (rows: number | null, body: AsyncIterable<Uint8Array>) =>
     tcp === null ? writeWithProgress(io, { file, name: job, rows }, body) : sendOverTcp(tcp, body);
+  if (args['all-rows'] === true) {
+    await write(null, allRowsBytes(client, await client.show(job), target, signal));
+    return exitOf(io, info);
+  }
   if (args['follow'] === true) {
     const follower = new ResultFollower(client, job, { ...options, ...(format !== 'raw' && { shownAs: format }) });
     await write(null, followed(follower, { form, job, mayBeEmpty: format === 'raw' }));

@@ -38,11 +38,14 @@ const STOPPING: { readonly [cause in StopCause]: string } = {
 
 /** Returns the exit code. */
 export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
-  let wishes = { result: resultOptionsOf(io, args), timeoutMs: durationOf(args, 'timeout') };
+  const allRows = args['all-rows'] === true;
+  let wishes = { result: resultOptionsOf(io, args), allRows, timeoutMs: durationOf(args, 'timeout') };
   const settings = settingsOf(io, args);
   const place = settings.url === undefined ? localPlace(io, settings) : await clusterPlace(io, settings);
   let work = await workOf(io, args, place.scope);
   try {
+    if (allRows && work.content === null)
+      throw new PolarisError('USAGE', '--all-rows needs --input, or a list on stdin');
     if (args['like-input'] === true) wishes = { ...wishes, result: resultOptionsOf(io, args, await formOfInput(work)) };
     work = await withFormerBody(io, args, place, work);
     if (work.isDryRun) return await tryWork(io, place, work, wishes);
@@ -145,5 +148,5 @@ function openingOf({ engine, work }: Call, { job, how, retried }: Start): string
     return work.isAgain ? `Starting anew; to continue later, leave out --again. ${page}` : `Started: ${page}`;
   const { done, total } = job.progress;
   const retry = retried > 0 ? `; ${countOf(retried)} that failed run again` : '';
-  return `Continuing with ${countOf(done)} of ${pointsOf(total)} done${retry}: ${page}`;
+  return `Continuing with ${countOf(done)} of ${pointsOf(total, job)} done${retry}: ${page}`;
 }

@@ -1,6 +1,7 @@
 /**
  * polaris run [NAME] [field=value…] [-- PROGRAM …]: one command from an input to a proven result, which continues when it is repeated.
  */
+import { ALL_ROWS_OPTION } from '../job/all-rows.ts';
 import { FIELDS, REQUEST_OPTIONS, SUBMIT_OPTIONS } from '../job/job-request.ts';
 import { RESULT_OPTIONS } from '../job/result-output.ts';
 import { type CliCommand, settingOptions } from '../terminal/command.ts';
@@ -44,6 +45,7 @@ export const run: CliCommand = {
         // So that a line of `job submit` can be reused.
         wait: { type: 'boolean', hidden: true },
         ...RESULT_OPTIONS,
+        ...ALL_ROWS_OPTION,
         ...settingOptions([...CLIENT_KEYS, 'jobs', 'slots', 'stopGraceMs']),
         url: { type: 'string', requiresArg: true, describe: 'Run on this cluster, and not here [POLARIS_URL]' },
       })

@@ -30,7 +30,9 @@ test('empty answers of a service are counted, also when their rows are reused an
   const words = ['http', '--input', 'in.csv', url, 'result.a=a', 'result.b=b', 'result.sent={row.id}'];
   const line = async () => lastLine((await run(words)).stderr);
   write('in.csv', 'id,kind\n1,full\n2,empty\n3,half\n4,empty\n5,page\n');
-  expect(await line()).toMatch(/^Incomplete: 4 of 5 \w+ done, 2 without an answer, "b" empty in 1, 1 failed/);
+  const all = await run([...words, '--all-rows']);
+  expect(all.stdout).toMatch(/^id,kind,a,b,sent,error\n1,full,1,2,1,\n2,empty,,,2,\n.*\n.*\n5,page,,,,.*not JSON.*\n$/);
+  expect(lastLine(all.stderr)).toMatch(/^Incomplete: 4 of 5 \w+ done, 2 without an answer, "b" empty in 1, 1 failed/);
   write('in.csv', 'id,kind\n1,full\n2,empty\n3,half\n4,empty\n5,full\n');
   expect(await line()).toMatch(/^Verified: 5 of 5 \w+ done, 2 without an answer, "b" empty in 1, 1 ran, 4 reused/);
   expect(await line()).toMatch(/2 without an answer, .*nothing ran now/);
@@ -47,7 +49,8 @@ test('a function that returns several rows for some points does not hide those w
 });
 
 test('programs that print nothing are counted if others print', async () => {
-  const { stderr } = await folder().run(['--', 'test {} = b || echo {}'], 'a\nb\nc\n');
+  const { stdout, stderr } = await folder().run(['--all-rows', '--', 'test {} = b || printf {}'], 'a\nb\nc\n');
+  expect(stdout).toBe('line,stdout,error\na,a,\nb,,\nc,c,\n');
   expect(lastLine(stderr)).toMatch(/^Verified: 3 of 3 \w+ done, 1 without an answer, none ran twice/);
 });
 

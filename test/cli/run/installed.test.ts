@@ -98,7 +98,7 @@ test(`the sums are the same after ${KILLS} kills`, async () => {
     longest = Math.max(longest, stdout.length);
   }
   const { stderr } = await succeed(dir, SUMS_LINE.replace('run', 'run --option pointsPerSecond=null'));
-  expect(stderr).toMatch(/^Continuing with [1-9]\d* of 512 points done: /);
+  expect(stderr).toMatch(/^Continuing with [1-9]\d* of 512 \w+ done: /);
   expect(readFileSync(join(dir, 'sums'), 'latin1')).toBe(sums);
 });
 
