@@ -44,7 +44,11 @@ describe('job result', () => {
   test('writes the complete result to stdout or to a file, in the expected format', async () => {
     await finish();
     const { exit, stdout, stderr } = await result('');
-    expect([exit, stderr, tableFromIPC(Buffer.from(stdout, 'latin1')).numRows]).toEqual([0, expect.stringContaining('add -o csv'), 100]);
+    expect([exit, stderr, tableFromIPC(Buffer.from(stdout, 'latin1')).numRows]).toEqual([
+      0,
+      expect.stringContaining('add -o csv'),
+      100,
+    ]);
     expect((await result('', { tty: true })).stdout.split('\n').slice(0, 3)).toEqual(['n', '0', '1']);
     const path = join(directory, 'out.jsonl');
     expect(await result(path)).toMatchObject({ exit: 0, stdout: '' });
