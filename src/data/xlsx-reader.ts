@@ -90,7 +90,7 @@ async function* readTable(
   const kinds = await inferCsv(csv(), options.types, reading);
   const names = kinds.map(({ name }) => name);
   const isMixed = (name: string, at: number): boolean =>
-    keepsTexts && table.types[at] === undefined && givenType(options.types ?? {}, name) === undefined;
+    keepsTexts && sheetTypes[at] === 'utf8' && givenType(options.types ?? {}, name) === undefined;
   const mixes = names.map((name, at) => (isMixed(name, at) ? table.mixes[at] : undefined));
   const onWarnings = (more: readonly string[]): void =>
     options.onWarnings?.([...warnings, ...mixWarnings(names, mixes), ...more]);

@@ -11,6 +11,7 @@ import {
   Float64,
   Int64,
   type RecordBatch,
+  TimeMicrosecond,
   Timestamp,
   TimeUnit,
   Utf8,
@@ -26,6 +27,7 @@ import { type CsvStyle, styleOf } from '../../src/data/text/csv-style.ts';
 import { writeCsv } from '../../src/data/text/csv-writer.ts';
 import { writeJsonLines } from '../../src/data/text/json-writer.ts';
 import { tableFormatOf } from '../../src/data/text/list-or-table.ts';
+import { sheetCellOf } from '../../src/data/xlsx/sheet-cells.ts';
 import { writeXlsx } from '../../src/data/xlsx/xlsx-writer.ts';
 import { readXlsx } from '../../src/data/xlsx-reader.ts';
 import { bytesOfAll, collect, inPieces, SEED, tableOf } from './arbitrary.ts';
@@ -147,6 +149,8 @@ describe('a style of CSV', () => {
     ['id;name;price;rate\r\n1;A, B;1.200,50;0.5\r\n2;"x;y";2,00;2\r\n', {}],
     ['id\ttitle\n1\tmonitor 27"\n2\t"two\nlines"\n3\t\n', {}],
     ['id\ttitle\n1\t"Classic lamp\n2\tmonitor 27"\n', { quotes: false }],
+    ['id\ttitle\n1\t \n', {}],
+    ['name\ttitle\na\tb\n" "\t" "\n', {}],
     ['id|price\n007|1.50\n', {}],
   ])('gives %j back', async (file, reading) => {
     const { batches } = await read(file, { ...reading, asWritten: true });
@@ -229,11 +233,11 @@ describe('a workbook that is written', () => {
         '2026-01-31',
         '1900-01-01',
         '2026-01-31T09:30:00.123000',
-        '1970-01-01T00:00:00Z',
+        '1970-01-01T00:00:00.000000',
       ],
     ]);
     const texts = batches[0]!.schema.fields.filter(({ type }) => type instanceof Utf8);
-    expect(texts.map(({ name }) => name)).toEqual(['long', 'nan', 'early', 'zoned']);
+    expect(texts.map(({ name }) => name)).toEqual(['long', 'nan', 'early']);
   });
 
   test('has the numbers of CSV as numbers, and the same bytes each time', async () => {
@@ -256,6 +260,18 @@ describe('a workbook that is written', () => {
     ]);
     const again = await read(await xlsxOf(...batches), { asWritten: true });
     expect(again.warnings).toEqual([expect.stringContaining('--types "amount:utf8"')]);
+  });
+
+  test('has the times and durations of a sheet again, and texts that look like them as texts', async () => {
+    const columns = { time: [new TimeMicrosecond(), [57_600_000_000n]], note: [new Utf8(), ['16:00:00']] };
+    const { batches, rows } = await read(await xlsxOf(batchOf(columns as never)), { asWritten: true, header: true });
+    expect(rows).toEqual([['16:00:00', '16:00:00']]);
+    const [time, note] = batches[0]!.schema.fields.map(sheetCellOf);
+    expect([time!('16:00:00'), time!('36:00:00'), note!('16:00:00')]).toMatchObject([
+      { digits: String(2 / 3), format: 'hh:mm:ss' },
+      { digits: '1.5', format: '[hh]:mm:ss' },
+      '16:00:00',
+    ]);
   });
 
   test('is refused with the cell that Excel would cut', async () => {

@@ -38,7 +38,10 @@ export function writeCsv(batches: BatchSource, style: CsvStyle = {}): ByteSource
           const { read, write } = columns[at]!;
           line += at === 0 ? cellOf(read(row), write) : `${separator}${cellOf(read(row), write)}`;
         }
-        return `${line === blank ? nulls : line}${lineEnd}`;
+        if (line === blank) return `${nulls}${lineEnd}`;
+        // Readers skip a line of only tabs and spaces.
+        const isSkipped = separator === '\t' && hasQuotes && /^[ \t]+$/.test(line);
+        return `${isSkipped ? line.replace(/ +/g, inQuotes) : line}${lineEnd}`;
       };
     },
     ({ fields }) => {
@@ -82,7 +85,7 @@ function styledWriter(field: Field, style: CsvStyle): (value: Value) => string {
 function quoterOf(column: string, { separator = ',', hasQuotes = true }: CsvStyle): (text: string) => string {
   if (separator === ',' && hasQuotes) return quoted;
   const breaks = (text: string): boolean => text.includes(separator) || /[\r\n]/.test(text);
-  const special = separator === '\t' ? /^ *"|^ +$/ : /"|^[ \t]*$/;
+  const special = separator === '\t' ? /^ *"/ : /"|^[ \t]*$/;
   if (hasQuotes) return (text) => (breaks(text) || special.test(text) ? inQuotes(text) : text);
   return (text) => {
     if (!breaks(text)) return text;

@@ -22,6 +22,8 @@ export interface CellValue {
   readonly kind: ValueKind;
   /** Dates and times in ISO 8601. */
   readonly text: string;
+  /** The sheet has this text as a time or a duration. */
+  readonly isTime?: boolean;
 }
 
 export const NUMBER: NumberFormat = { kind: 'number' };
@@ -130,7 +132,7 @@ function elapsed(ms: number): CellValue | null {
   if (!Number.isSafeInteger(ms)) return null;
   const hours = String(Math.floor(Math.abs(ms) / 3_600_000)).padStart(2, '0');
   const rest = new Date(Math.abs(ms) % 3_600_000).toISOString().slice(13, -1);
-  return { kind: 'text', text: `${ms < 0 ? '-' : ''}${hours}${rest.replace('.000', '')}` };
+  return { kind: 'text', text: `${ms < 0 ? '-' : ''}${hours}${rest.replace('.000', '')}`, isTime: true };
 }
 
 const EPOCH_1900 = Date.UTC(1899, 11, 30);
@@ -162,7 +164,7 @@ function calendarValue(unixMs: number, showsDate: boolean): CellValue | null {
 export function isoValue(stored: string, { kind }: NumberFormat): CellValue {
   const [, date, time = 'T00:00'] = /^(\d{4}-\d\d-\d\d)(T[\d:.]+)?Z?$/.exec(stored) ?? [];
   const isTime = kind === 'time' && date !== undefined && date <= '1900-01-01';
-  if (isTime) return { kind: 'text', text: time.slice(1) };
+  if (isTime) return { kind: 'text', text: time.slice(1), isTime: true };
   const value = date === undefined ? null : calendarValue(Date.parse(`${date}${time}Z`), kind !== 'timestamp');
   return value ?? { kind: 'text', text: stored };
 }

@@ -1,7 +1,8 @@
 /**
- * Columns of a sheet with texts beside numbers, dates or booleans, such as `n/a` or `Total` among amounts.
+ * Columns of a sheet with texts beside numbers, dates or booleans, such as `n/a` or `Total` among amounts, and columns of times.
  *
- * In the input of a job such a column is text. A warning says so, and a mark in its metadata lets a workbook get its values back.
+ * In the input of a job such a column is text. A warning names a text among values, and a mark in the metadata lets a workbook get
+ * the values back.
  *
  * Invariant: a column has the mark only if none of its texts looks like a value, so a text never comes back as a number.
  */
@@ -13,21 +14,23 @@ import type { SheetCell } from './sheet-rows.ts';
 const MARK = 'polaris:sheet-values';
 /** Keeps a warning to a few lines. */
 const COLUMNS_NAMED = 5;
-/** All numbers, dates and booleans of a sheet are spelled so. */
+/** All numbers, dates, times and booleans of a sheet are spelled so. */
 const VALUE_FORM = /^(-?\d[-+.:\dTe]*|true|false)$/;
 
 /** Counts the cells of one column, in any order. */
 export class ColumnMix {
   #values = 0;
   #texts = 0;
+  #times = 0;
   #hasLookalike = false;
   #first: { readonly row: number; readonly text: string } | null = null;
 
-  add({ kind, text }: SheetCell, row: number): void {
+  add({ kind, text, isTime }: SheetCell, row: number): void {
     if (kind !== 'text') this.#values++;
     else {
       this.#texts++;
-      this.#hasLookalike ||= VALUE_FORM.test(text);
+      if (isTime === true) this.#times++;
+      else this.#hasLookalike ||= VALUE_FORM.test(text);
       if (this.#first === null || row < this.#first.row) this.#first = { row, text };
     }
   }
@@ -38,7 +41,7 @@ export class ColumnMix {
   }
 
   get canBeRestored(): boolean {
-    return this.#values > 0 && !this.#hasLookalike;
+    return this.#values + this.#times > 0 && !this.#hasLookalike;
   }
 }
 

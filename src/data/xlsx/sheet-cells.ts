@@ -24,16 +24,30 @@ const [GENERAL, DATE, SECONDS, MILLISECONDS] = [
   'yyyy-mm-dd hh:mm:ss',
   'yyyy-mm-dd hh:mm:ss.000',
 ];
+/** A sheet has no time zones, so the format names the zone of an instant. */
+const IN_UTC = ' &quot;UTC&quot;';
+/** The brackets let the hours go beyond a day. */
+const [CLOCK, HOURS, HOURS_MS] = ['hh:mm:ss', '[hh]:mm:ss', '[hh]:mm:ss.000'];
 /** This format keeps a cell text when it is edited. */
 export const TEXT_FORMAT = '@';
-/** All number formats of cells. The position of each is its style. */
-export const CELL_FORMATS: readonly string[] = [GENERAL, TEXT_FORMAT, DATE, SECONDS, MILLISECONDS, ...FIXED_FORMATS];
+/** All number formats of cells, as XML has them. The position of each is its style. */
+export const CELL_FORMATS: readonly string[] = [
+  GENERAL,
+  TEXT_FORMAT,
+  DATE,
+  SECONDS,
+  MILLISECONDS,
+  SECONDS + IN_UTC,
+  MILLISECONDS + IN_UTC,
+  CLOCK,
+  HOURS,
+  HOURS_MS,
+  ...FIXED_FORMATS,
+];
 
 /** A string is text. `length` is the number of characters that a spreadsheet shows. */
-export type WrittenCell =
-  | string
-  | boolean
-  | { readonly digits: string; readonly format: string; readonly length: number };
+export type WrittenCell = string | boolean | NumberCell;
+type NumberCell = { readonly digits: string; readonly format: string; readonly length: number };
 
 export function sheetCellOf(field: Field): (value: Value) => WrittenCell {
   const { type } = field;
@@ -51,7 +65,9 @@ export function sheetCellOf(field: Field): (value: Value) => WrittenCell {
     }
     case 'date':
     case 'timestamp':
-      return (value) => dateCell(text(value)) ?? text(value);
+      return (value) => momentCell(text(value)) ?? text(value);
+    case 'time':
+      return (value) => timeCell(text(value)) ?? text(value);
     case 'utf8':
       return textCellOf(field) as (value: Value) => WrittenCell;
     default:
@@ -63,7 +79,7 @@ export function sheetCellOf(field: Field): (value: Value) => WrittenCell {
 function textCellOf(field: Field): (text: string) => WrittenCell {
   if (meaningOf(field) === 'bool') return (text) => (parseCell('bool', text) as boolean | null | undefined) ?? text;
   if (hasWrittenJson(field)) return jsonCell;
-  if (hasSheetValues(field)) return (text) => dateCell(text) ?? jsonCell(text);
+  if (hasSheetValues(field)) return (text) => dateCell(text) ?? timeCell(text) ?? jsonCell(text);
   const digitsOf = writtenDigits(field);
   if (digitsOf === null) return (text) => text;
   return (text) => writtenCell(digitsOf(text) ?? '') ?? text;
@@ -88,7 +104,9 @@ function fixedCell(digits: string): WrittenCell | null {
   if (whole === undefined) return null;
   const significant = `${whole}${fraction.replace(/0+$/, '')}`.replace(/^0+/, '');
   if (significant.length > EXCEL_DIGITS) return null;
-  return { digits, format: FIXED_FORMATS[fraction.length] ?? GENERAL, length: digits.length };
+  // The format `0` would round a fraction that is typed over an integer, so only those get it that would show an exponent.
+  const isShort = fraction === '' && digits.length <= GENERAL_LENGTH;
+  return { digits, format: isShort ? GENERAL : (FIXED_FORMATS[fraction.length] ?? GENERAL), length: digits.length };
 }
 
 /** The general format rounds what it shows to so many characters. */
@@ -108,11 +126,27 @@ const EPOCH_1900 = Date.UTC(1899, 11, 30);
 const FIRST_DAY = '1900-03-01';
 
 /** Null for what a sheet lacks: time zones, parts of a millisecond, and years outside 1900 to 9999. */
-function dateCell(iso: string): WrittenCell | null {
+function dateCell(iso: string): NumberCell | null {
   const [, day, time, ms = ''] = /^(\d{4}-\d\d-\d\d)(?:(T[\d:]{8})(?:(\.\d{3})0*)?)?$/.exec(iso) ?? [];
   if (day === undefined || day < FIRST_DAY) return null;
   const days = (Date.parse(`${day}${time ?? 'T00:00'}${ms}Z`) - EPOCH_1900) / DAY_MS;
   if (Number.isNaN(days)) return null;
   const format = time === undefined ? DATE : Number(ms) === 0 ? SECONDS : MILLISECONDS;
   return { digits: String(days), format, length: format.length };
+}
+
+/** A `Date` that a function returns is an instant, and must be a date in a sheet too. */
+function momentCell(iso: string): NumberCell | null {
+  const cell = dateCell(iso.replace(/Z$/, ''));
+  if (cell === null || !iso.endsWith('Z')) return cell;
+  return { digits: cell.digits, format: cell.format + IN_UTC, length: cell.length + ' UTC'.length };
+}
+
+/** Null for a negative duration, which Excel shows as `###`, and for parts of a millisecond. */
+function timeCell(text: string): NumberCell | null {
+  const [, hours, minutes, seconds, ms = '0'] = /^(\d{2,7}):([0-5]\d):([0-5]\d)(?:\.(\d{3})0*)?$/.exec(text) ?? [];
+  if (hours === undefined) return null;
+  const days = (((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1_000 + Number(ms)) / DAY_MS;
+  const format = Number(ms) > 0 ? HOURS_MS : days < 1 ? CLOCK : HOURS;
+  return { digits: String(days), format, length: text.length };
 }

@@ -118,7 +118,7 @@ export class SheetRows implements XmlHandler {
     if (this.#rowLength > LINE_BYTES_MAX)
       throw new PolarisError('BAD_DATA', `Row ${this.#number} has more than ${LINE_BYTES_MAX} bytes.`);
     if (this.#cells.at(-1)?.column === this.#column) throw damaged(`cell ${this.#reference} is inside another`);
-    this.#cells.push({ column: this.#column, kind: value.kind, text: value.text });
+    this.#cells.push({ column: this.#column, kind: value.kind, text: value.text, isTime: value.isTime === true });
   }
 
   /** Null for an empty cell. */

@@ -81,7 +81,7 @@ describe('a number with a format', () => {
     [0, '1E+20', 'float', '1e+20'],
   ])('%s of %s is the %s %s', (code, stored, kind, text) => {
     const format = typeof code === 'number' ? builtInFormat(code) : parseFormat(code);
-    expect(numberValue(String(stored), format, false)).toEqual({ kind, text });
+    expect(numberValue(String(stored), format, false)).toMatchObject({ kind, text });
   });
 
   test('counts from 1904 if the workbook says so', async () => {
