@@ -39,6 +39,8 @@ export interface TaskJson {
   readonly traceparent?: string;
   /** Present if the job has limits or a budget: each call to a service must be admitted first. */
   readonly metered?: boolean;
+  /** Present if all nodes can read the columns of several kinds that the TypeScript SDK makes of plain rows. */
+  readonly keepsKinds?: boolean;
   /** The option of the job, if it has it. */
   readonly checkpoints?: Checkpoints;
   /** The last checkpoint of earlier attempts, if there is one. */

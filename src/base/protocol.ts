@@ -143,6 +143,8 @@ export const SINCE = {
   programTags: 8,
   /** The done points without an answer are counted, and listed among all input rows. */
   answerCounts: 8,
+  /** A column of an output keeps the kind of each value. Older nodes would show its numbers as text, and `"5"` with its quotes. */
+  valueKinds: 8,
 } as const;
 
 /**

@@ -24,7 +24,11 @@ interface Stored {
 const FOOTERS_AT_ONCE = BLOB_SOCKETS_MAX;
 
 /** Reads the footer of each output. Null if the first one says that all have its columns. @throws PolarisError BLOB_MISSING, BAD_SCHEMA */
-export async function commonColumns(blobStore: Blobs, outputs: Iterable<Stored>): Promise<Schema | null> {
+export async function commonColumns(
+  blobStore: Blobs,
+  outputs: Iterable<Stored>,
+  keepsKinds = true,
+): Promise<Schema | null> {
   let shape: RowShape | null = null;
   const all = [...outputs];
   for (let at = 0, count = 1; at < all.length; at += count, count = FOOTERS_AT_ONCE) {
@@ -34,7 +38,7 @@ export async function commonColumns(blobStore: Blobs, outputs: Iterable<Stored>)
       shape.addFields(schema.fields);
     }
   }
-  return shape?.schema() ?? null;
+  return shape?.outputSchema(keepsKinds) ?? null;
 }
 
 async function schemaOf(blobStore: Blobs, { hash, bytes }: Stored): Promise<Schema> {

@@ -23,8 +23,12 @@ export interface MergedOutputs {
   readonly origins: () => string;
 }
 
-/** @param job as it is when the merge is planned */
-export function mergedOutputs(outputs: readonly Output[], job: Pick<JobView, 'coverage' | 'outputs'>): MergedOutputs {
+/** @param job as it is when the merge is planned. @param keepsKinds false before protocol version 8 */
+export function mergedOutputs(
+  outputs: readonly Output[],
+  job: Pick<JobView, 'coverage' | 'outputs'>,
+  keepsKinds = true,
+): MergedOutputs {
   const { coverage, outputs: all } = job;
   const staysEmpty = (gap: Range): boolean =>
     contains(coverage, gap) && (all[firstFrom(all, gap.start)]?.start ?? gap.end) >= gap.end;
@@ -46,6 +50,7 @@ export function mergedOutputs(outputs: readonly Output[], job: Pick<JobView, 'co
       const common = await commonColumns(
         blobStore,
         outputs.map(({ handle }) => handle),
+        keepsKinds,
       );
       async function* read(at: number): AsyncGenerator<RecordBatch> {
         const { handle } = outputs[at]!;

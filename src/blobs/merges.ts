@@ -45,7 +45,7 @@ export function* dueMerges(table: StateView): Generator<Merge> {
   for (const job of table.jobs()) {
     if (job.spec.partitions !== undefined) yield* mergesOfPartitions(job);
     // Most of 100,000 open jobs have none, and all are looked at in one turn.
-    else if (job.outputs.length > 1 && mergesOutputs(job, table.protocol)) yield* mergeOfOutputs(job);
+    else if (job.outputs.length > 1 && mergesOutputs(job, table.protocol)) yield* mergeOfOutputs(job, table.protocol);
   }
 }
 
@@ -67,12 +67,12 @@ function* mergeOfStream(table: StateView, { name, id, chunks, jobs }: StreamView
   };
 }
 
-function* mergeOfOutputs(job: JobView): Generator<Merge> {
+function* mergeOfOutputs(job: JobView, protocol: number): Generator<Merge> {
   const outputs = nextOutputMerge(job);
   if (outputs === null) return;
   const range = mergeOf(outputs);
   yield {
-    ...mergedOutputs(outputs, job),
+    ...mergedOutputs(outputs, job, protocol >= SINCE.valueKinds),
     propose: (api, stored, done) => api.change({ kind: 'merge-outputs', job: job.spec.id, ...range, ...stored }, done),
     ...((range.late !== undefined || hasCause(job.reason, ...FOR_OUTPUTS)) && {
       refused: (api, error) => api.change({ kind: 'merge-failed', job: job.spec.id, error }, () => {}),

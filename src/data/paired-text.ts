@@ -11,7 +11,7 @@ import { stdoutAsText } from './program-output.ts';
 import { plainReader } from './rows/input-values.ts';
 import { cellOf } from './rows/plain-rows.ts';
 import { jsonText } from './rows/row-batches.ts';
-import { isReturned, jsonField } from './text/as-written.ts';
+import { floatsField, hasWrittenNumbers, isReturned, jsonField } from './text/as-written.ts';
 
 /** @param isRaw whether the last column is the stdout of programs */
 export function pairedFor(format: FormatName, isRaw: boolean, batches: BatchSource): BatchSource {
@@ -24,12 +24,18 @@ export function pairedFor(format: FormatName, isRaw: boolean, batches: BatchSour
 async function* withReturnedValues(batches: BatchSource): BatchSource {
   for await (const { schema, data, numRows } of batches) {
     const { fields, metadata } = schema;
-    const shown = fields.map((field) => (isReturned(field) ? jsonField(field.name) : field));
+    const shown = fields.map(shownInJson);
     const columns = fields.map((field, at) =>
       isReturned(field) ? asJson(field, data.children[at]!) : data.children[at]!,
     );
     yield batchOf(new Schema(shown, metadata), columns, numRows);
   }
+}
+
+/** A whole float of a typed input keeps its point, as in CSV. */
+function shownInJson(field: Field): Field {
+  if (isReturned(field)) return jsonField(field.name);
+  return kindOf(field.type) === 'float' && !hasWrittenNumbers(field) ? floatsField(field.name, field.type) : field;
 }
 
 const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;

@@ -206,6 +206,7 @@ const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
   keptKeys: since(SINCE.reuse, optional(keptKeys), undefined),
   mayOvertake: lateBit,
   sharedCalls: since(SINCE.sharedFailures, optional(natural), undefined),
+  keepsKinds: since(SINCE.valueKinds, optional(flag), undefined),
 };
 
 /** Before version 2, each order had all its fields. */
@@ -239,6 +240,7 @@ const singleOrders = list(
     keptKeys: ofTask.keptKeys,
     mayOvertake: lateBit,
     sharedCalls: ofTask.sharedCalls,
+    keepsKinds: ofTask.keepsKinds,
   }),
   limits.ORDERS_PER_MESSAGE_MAX,
 );

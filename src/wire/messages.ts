@@ -79,6 +79,8 @@ export interface TaskOrder {
   readonly mayOvertake?: boolean;
   /** The leader counts the failures of this task as a streak, and pauses at so many (state/job/failure-streak.ts). Absent: it does not. */
   readonly sharedCalls?: number;
+  /** All members can read outputs that keep the kind of each value (data/rows/row-shape.ts). Absent: false. */
+  readonly keepsKinds?: boolean;
 }
 
 /**

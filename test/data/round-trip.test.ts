@@ -338,10 +338,51 @@ test.each<[keyof typeof TYPED, (value: never) => unknown, string, string]>([
     'timestamp(us)',
   ],
   ['price', (value: number) => (value === 2 ? 2.25 : value), '1.50 2.25', 'decimal128(10, 2)'],
-  ['price', (value: number) => (value === 2 ? 2.125 : value), '1.50 2.125', 'utf8'],
+  ['price', (value: number) => (value === 2 ? 2.125 : value), '1.50 2.125', 'float64'],
 ])('the column %s, changed by %s, keeps its type only if all values fit', async (name, change, csv, type) => {
   const callee = javaScript(({ v }) => ({ v: change(v as never) }));
   expect(await columnV(callee, tableOf({ v: TYPED[name] }).batch)).toMatchObject({ csv, type });
+});
+
+test('a decimal of Python with more places than its column stays a decimal', needs('python3'), async () => {
+  const callee = await python("return {'v': row['v'] * Decimal('1.19')}");
+  const column = await columnV(callee, tableOf({ v: TYPED.price }).batch);
+  expect(column).toMatchObject({ csv: '1.7850 2.3800', type: 'decimal128(38, 4)' });
+});
+
+test('integers are floats if only some answers name their column, with a fraction', async () => {
+  const { batch } = tableOf({ v: TYPED.small });
+  const outputs = await outputsOf(
+    javaScript(({ v }) => (v === 1 ? { v: 0.5 } : { other: true })),
+    batch,
+    1,
+  );
+  const { input } = await read('parquet', await printed('parquet', batch, outputs));
+  expect(contentOf(input)).toEqual({
+    types: ['v: float64', 'other: bool'],
+    values: [
+      [0.5, 2],
+      [null, true],
+    ],
+  });
+});
+
+test('a whole float of a typed input keeps its point in JSON lines', async () => {
+  const callee = javaScript((row) => row);
+  expect(await columnV(callee, tableOf({ v: TYPED.single }).batch)).toMatchObject({ json: '1.0 2.0' });
+});
+
+test('before protocol version 8, an output has plain text and plain numbers', async () => {
+  const rows = new PlainRows(['{"a":"5","b":2.0,"c":["5",5]}', '{"a":5,"b":2,"c":[]}'].map(rowOf));
+  const output = await stored(batchesOfRows(() => [rows], false));
+  expect(contentOf(output)).toEqual({
+    types: ['a: utf8', 'b: float64', 'c: list<utf8>'],
+    values: [
+      ['5', '5'],
+      [2, 2],
+      [['5', '5'], []],
+    ],
+  });
 });
 
 test('a followed table takes later integers into the column that its first fractions needed', async () => {

@@ -764,7 +764,7 @@ export function messagesOf(version: number): readonly WireMessage[] {
           code: SENT.code,
           metered: true,
         }),
-        ...(version >= 8 && { keptKeys: KEPT_KEYS, sharedCalls: 40 }),
+        ...(version >= 8 && { keptKeys: KEPT_KEYS, sharedCalls: 40, keepsKinds: true }),
       };
       return { ...message, orders: message.orders.map((order) => ({ ...order, traceparent: TRACE, ...newer })) };
     });

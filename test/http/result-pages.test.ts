@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tableFromArrays, tableFromIPC } from 'apache-arrow';
+import { Table, tableFromArrays, tableFromIPC } from 'apache-arrow';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { derivedId } from '../../src/base/derived-id.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
@@ -13,6 +13,8 @@ import { storeRows } from '../../src/blobs/task-blobs.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import type { ResultFollowOptions } from '../../src/client/result-pages.ts';
 import { INFERRED_KEY } from '../../src/data/arrow/table-schema.ts';
+import { PlainRows } from '../../src/data/rows/plain-rows.ts';
+import { batchesOfRows } from '../../src/data/rows/row-batches.ts';
 import { rangeList } from '../../src/state/codec/range-shapes.ts';
 import { MERGE_RANGE_OUTPUTS_MIN, mergeOf } from '../../src/state/job/output-merge-plan.ts';
 import type { JobSpec, Output } from '../../src/state/model/job-types.ts';
@@ -50,6 +52,19 @@ async function mergeAll(): Promise<void> {
   const { handle } = await storeRows(blobStore, rows(blobStore, new AbortController().signal), origins);
   job.set({ outputs: [{ start, end, handle }] });
 }
+
+test('a merge before protocol version 8 stores text beside numbers without quotes', async () => {
+  for (const [start, v] of ['5', 5].entries()) {
+    const table = new Table([...batchesOfRows(() => [new PlainRows({ v })])]);
+    job.add({ start, end: start + 1, handle: await job.store(table) });
+  }
+  const { outputs, covered } = job.standing;
+  const { rows } = mergedOutputs(outputs, { outputs, coverage: rangeList(covered) }, false);
+  const stored: unknown[] = [];
+  for await (const batch of rows(cluster.node(0).blobStore, new AbortController().signal))
+    stored.push(...batch.getChild('v')!);
+  expect(stored).toEqual(['5', '5']);
+});
 
 test('rows wait for open points before them, and pass over those that have failed', async () => {
   await job.emit(0, 2);

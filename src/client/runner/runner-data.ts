@@ -35,7 +35,7 @@ export interface MadeOutput extends Range {
 export type ReadRows = (from: Point, to: Point, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>;
 
 export interface RunnerDataOptions {
-  readonly order: Pick<TaskJson, 'job' | 'input'>;
+  readonly order: Pick<TaskJson, 'job' | 'input' | 'keepsKinds'>;
   readonly signal: AbortSignal;
   readonly read: ReadRows;
   /** Null unless the job type is offered as a pipeline. */
@@ -169,7 +169,8 @@ export class RunnerData implements TaskData {
     );
     const made = { start, end: last.work.end, origins };
     const schema = this.#schema;
-    if (schema === null) return { ...made, source: () => streamOfRows(taken.flatMap((one) => one.rows)) };
+    const rows = taken.flatMap((one) => one.rows);
+    if (schema === null) return { ...made, source: () => streamOfRows(rows, this.#options.order.keepsKinds === true) };
     const messages = taken.flatMap((one) => one.messages);
     return { ...made, source: () => streamOfMessages(schema, messages) };
   }
@@ -233,9 +234,9 @@ async function* streamOfMessages(schema: Schema, messages: readonly Uint8Array[]
   yield Buffer.concat(encoder.end());
 }
 
-async function* streamOfRows(rows: readonly PlainRows[]): AsyncGenerator<Uint8Array> {
+async function* streamOfRows(rows: readonly PlainRows[], keepsKinds: boolean): AsyncGenerator<Uint8Array> {
   const { batchesOfRows } = await import('../../data/rows/row-batches.ts');
-  yield* streamOf(batchesOfRows(() => rows));
+  yield* streamOf(batchesOfRows(() => rows, keepsKinds));
 }
 
 export async function* streamOf(batches: Iterable<RecordBatch>): AsyncGenerator<Uint8Array> {

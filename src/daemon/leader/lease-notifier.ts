@@ -128,7 +128,7 @@ export class LeaseNotifier {
         const watched = table.protocol >= SINCE.sharedFailures &&
           isWatched(job, task) && { sharedCalls: job.sharedCalls };
         const order = orderOf(job, task, this.#options.pointsMax(task));
-        orders.push({ ...order, ...rows, ...(services && { services }), ...late, ...watched });
+        orders.push({ ...order, ...rows, ...(services && { services }), ...late, ...watched, ...kindsIn(table) });
         bytes += SLICE_BYTES * (rows?.slices?.length ?? 0) + COLUMN_NAME_BYTES_MAX * (rows?.columns?.length ?? 0);
         bytes += SERVICE_BYTES * (services?.held.length ?? 0);
         // Others have the metadata once for orders that follow each other.
@@ -224,4 +224,9 @@ export function orderOf(job: JobView, task: Task, pointsMax: number | null): Tas
     ...(keptKeys.length > 0 && { keptKeys }),
     ...(hasGaps && { points: encodeRuns(selection.within(start, end)) }),
   };
+}
+
+/** The field of an order that says in which form its outputs are stored. */
+export function kindsIn({ protocol }: { readonly protocol: number }): Pick<TaskOrder, 'keepsKinds'> {
+  return protocol >= SINCE.valueKinds ? { keepsKinds: true } : {};
 }

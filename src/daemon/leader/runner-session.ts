@@ -26,7 +26,7 @@ import type { JobView, StateView, Task, WorkerView } from '../../state/model/vie
 import type { LeaderMessage, ReportResult, TaskOrder, TaskReport, WorkerMessage } from '../../wire/messages.ts';
 import type { Clock } from '../interfaces/env.ts';
 import type { Done } from '../interfaces/node-api.ts';
-import { ORDER_BYTES_MAX, orderBytes, orderOf, streamRowsFor } from './lease-notifier.ts';
+import { kindsIn, ORDER_BYTES_MAX, orderBytes, orderOf, streamRowsFor } from './lease-notifier.ts';
 import { SingleOrders } from './single-orders.ts';
 
 /** For how long a claim is granted tasks, in keep-alives: after that, a silent worker is granted nothing. */
@@ -412,7 +412,12 @@ export class RunnerSession {
       const input = job.spec.input ?? streamRowsFor(this.#options.table, job, task)?.slices?.[0]?.handle ?? null;
       const order = orderOf(job, task, null);
       const commitIntervalMs = Math.max(order.options.commitIntervalMs, this.#paceMs);
-      orders.push({ ...order, input, options: { ...order.options, commitIntervalMs } });
+      orders.push({
+        ...order,
+        ...kindsIn(this.#options.table),
+        input,
+        options: { ...order.options, commitIntervalMs },
+      });
       bytes += orderBytes(job);
     }
     return orders;

@@ -27,7 +27,7 @@ import { exactValue } from './exact-values.ts';
 import { jsonValue, plainReader, writtenKind } from './input-values.ts';
 import { type Cell, CLEARED_COLUMN, cellOf } from './plain-rows.ts';
 import { cellText, loaderFor, mixedText } from './row-batches.ts';
-import { decimalField, kindOfField, leafField } from './row-shape.ts';
+import { decimalField, decimalOf, kindOfField, leafField } from './row-shape.ts';
 import { typedField } from './shown-fields.ts';
 
 export interface Column {
@@ -143,7 +143,8 @@ export function replacedColumn(input: Column, result: ResultColumn, replacement:
   const fits = replacement?.fits ?? hasInputType(input.field, result.field);
   if (keepsSpelling(input.field, result.field) || (fits && kindOf(input.field.type) === 'decimal')) {
     const spelled = spelledColumn(input, result, unnamed);
-    if (!fits || kindOf(input.field.type) !== 'decimal') return spelled;
+    if (kindOf(input.field.type) !== 'decimal') return spelled;
+    if (!fits) return { ...spelled, field: widerNumbers(input.field, result.field, replacement) ?? spelled.field };
     exactValues(input, result, unnamed);
     return { ...spelled, field: decimalField(spelled.field, input.field.type as Decimal) };
   }
@@ -161,6 +162,23 @@ export function replacedColumn(input: Column, result: ResultColumn, replacement:
     return mixedColumn(input, result, unnamed);
   if (unnamed.size > 0) throw otherType(result);
   return kind === 'number' || kind === 'float' ? numberColumn(input, result) : result;
+}
+
+/** A float has the digits of any decimal with so many. */
+const FLOAT_DIGITS = 15;
+
+/** The column for numbers that the decimals of the input have no room for. Null if a kept cell of the input might not fit it. */
+function widerNumbers(input: Field, result: Field, replacement: Replacement | null): Field | null {
+  const { precision, scale } = input.type as Decimal;
+  const isPartial = replacement?.isPartial === true;
+  if (kindOfField(result) === 'decimal') {
+    const returned = decimalOf(result);
+    if (!isPartial) return decimalField(fieldOf(result.name, new Utf8(), true), returned);
+    const fits = returned.scale >= scale && precision - scale + returned.scale <= returned.precision;
+    return fits ? decimalField(fieldOf(result.name, new Utf8(), true), returned) : null;
+  }
+  const isFloats = kindOf(typedField(result).type) === 'float' || kindOfField(result) === 'whole';
+  return isFloats && (!isPartial || precision <= FLOAT_DIGITS) ? leafField(result.name, 'numerals') : null;
 }
 
 function otherType({ field }: Column): PolarisError {
@@ -219,9 +237,14 @@ function mixedColumn(input: Column, result: Column, unnamed: ReadonlySet<number>
     return (isNumbers ? cellText : mixedText)(value === undefined ? cell : spelled(value));
   });
   return {
-    field: isNumbers ? fieldOf(name, new Utf8(), true) : leafField(name, 'mixed'),
+    field: isNumbers ? numbersField(name, result.field) : leafField(name, 'mixed'),
     data: dataOf(new Utf8(), texts),
   };
+}
+
+/** Integers that the type of the input has no room for stay text, since a float might round them. */
+function numbersField(name: string, result: Field): Field {
+  return kindOf(typedField(result).type) === 'float' ? leafField(name, 'numerals') : fieldOf(name, new Utf8(), true);
 }
 
 function spelledLike(field: Field): (value: Value) => Cell {

@@ -22,15 +22,15 @@ import { typedField } from './shown-fields.ts';
 /** A null takes as many bytes as a number. */
 const NULL_BYTES = 8;
 
-/** All batches have the same columns. `groups` is called twice. */
-export function* batchesOfRows(groups: () => Iterable<PackedRows>): Generator<RecordBatch> {
+/** All batches have the same columns. `groups` is called twice. @param keepsKinds false before protocol version 8 */
+export function* batchesOfRows(groups: () => Iterable<PackedRows>, keepsKinds = true): Generator<RecordBatch> {
   const shape = new RowShape();
   let rowsLeft = 0;
   for (const rows of groups()) {
     shape.addRows(rows);
     rowsLeft += rows.keys.length;
   }
-  const builder = new BatchBuilder(shape, rowsLeft);
+  const builder = new BatchBuilder(shape, rowsLeft, keepsKinds);
   for (const { keys, cells, sizes } of groups()) {
     for (let row = 0, first = 0; row < keys.length; first += keys[row++]!.length) {
       const batch = builder.add(keys[row]!, cells, first, sizes[row]!);
@@ -52,8 +52,8 @@ class BatchBuilder {
   #named: readonly Column[] = [];
 
   /** @param rowCount of all rows that will be added */
-  constructor(shape: RowShape, rowCount: number) {
-    this.#schema = shape.schema();
+  constructor(shape: RowShape, rowCount: number, keepsKinds: boolean) {
+    this.#schema = shape.outputSchema(keepsKinds);
     this.#columns = new Map(
       this.#schema.fields.map((field) => [field.name, { field, store: storerFor(field), values: [] }]),
     );

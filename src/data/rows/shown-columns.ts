@@ -70,7 +70,10 @@ function converter(stored: Field): (value: Value) => Value {
   if (kindOfField(stored) === 'mixed')
     return nullOr((text) => ((text as string).startsWith('"') ? cellText(mixedCell(text as string)) : text));
   const [load, exact] = [loaderFor(stored), exactValue(typed)];
+  const isNumerals = kindOfField(stored) === 'numerals';
   return nullOr((text) => {
+    // A fraction may have the spelling of a decimal, such as `1.50`.
+    if (isNumerals && /^-?\d+\.\d+$/.test(text as string)) return Number(text);
     const value = exact(load(text));
     if (value !== undefined) return value;
     throw new PolarisError(

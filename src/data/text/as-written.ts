@@ -86,9 +86,9 @@ export function hasPlainJson({ metadata }: Field): boolean {
   return metadata.get(JSON_MARK) === 'plain';
 }
 
-/** A column of floats that a job has returned as such, so that JSON has `2.0`. */
-export function floatsField(name: string): Field {
-  return new Field(name, new Float64(), true, new Map([[FLOATS_MARK, 'true']]));
+/** A column of floats that a job has read or returned as such, so that JSON has `2.0`. */
+export function floatsField(name: string, type: DataType = new Float64()): Field {
+  return new Field(name, type, true, new Map([[FLOATS_MARK, 'true']]));
 }
 
 export function hasWrittenFloats({ metadata }: Field): boolean {

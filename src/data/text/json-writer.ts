@@ -10,7 +10,6 @@ import { elementOf, kindOf } from '../arrow/column-type.ts';
 import { type StructValue, transientReader, type Value } from '../arrow/column-values.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { hasWrittenFloats, hasWrittenJson, hasWrittenNumbers } from './as-written.ts';
-import { floatText as withPoint } from './spelled-cell.ts';
 import { textSource } from './text-writer.ts';
 import { shortestOf, textOf } from './value-text.ts';
 
@@ -32,7 +31,7 @@ export function fieldWriter(field: Field): (value: Value) => string {
   const write = jsonWriter(field.type);
   // Any table may have a mark, whatever its values are.
   if (hasWrittenJson(field)) return (value) => (isJsonLine(value) ? value : write(value));
-  if (hasWrittenFloats(field)) return (value) => (Number.isFinite(value) ? withPoint(value as number) : write(value));
+  if (hasWrittenFloats(field)) return (value) => write(value).replace(/^-?\d+$/, '$&.0');
   if (!hasWrittenNumbers(field)) return write;
   return (value) => {
     const isNumber = typeof value === 'bigint' || (typeof value === 'string' && JSON_NUMBER.test(value));

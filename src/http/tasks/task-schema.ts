@@ -346,6 +346,7 @@ function orderText(order: TaskOrder): string {
     ...(order.namespace !== undefined && { namespace: order.namespace }),
     ...(traceparent !== undefined && { traceparent }),
     ...(order.metered === true && { metered: true }),
+    ...(order.keepsKinds === true && { keepsKinds: true }),
     ...(checkpoints !== null && { checkpoints }),
     ...(checkpoint !== null && { checkpoint }),
   };

@@ -40,9 +40,10 @@ export class ProgramResults {
   #sealed = 0;
   #stored = 0;
 
-  constructor(spool: string, sealed: (segment: SealedSegment) => void) {
+  constructor(spool: string, keepsKinds: boolean, sealed: (segment: SealedSegment) => void) {
     this.#writer = new SegmentWriter({
       spool,
+      keepsKinds,
       // The cursor moves only after `write`, so there is nothing to hold back.
       progress: { hold: () => {}, seal: () => this.#sealed++ },
       bytesMax: BLOB_BYTES_MAX,

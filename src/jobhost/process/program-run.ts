@@ -126,7 +126,9 @@ export class ProgramRun {
 
 export async function openResults({ order, spool, events }: ProgramOptions): Promise<ProgramResults> {
   const { ProgramResults } = await import('./program-results.ts');
-  return new ProgramResults(spool, (segment) => events.data(order.epoch, { kind: 'sealed', ...segment }));
+  return new ProgramResults(spool, order.keepsKinds === true, (segment) =>
+    events.data(order.epoch, { kind: 'sealed', ...segment }),
+  );
 }
 
 /** A program cannot take, so each run of a metered task counts as a request. Null for other tasks. */

@@ -41,6 +41,7 @@ export class RowFile {
   readonly #path: string;
   readonly #routing: Routing | undefined;
   readonly #heldBytesMax: number;
+  readonly #keepsKinds: boolean;
   readonly #groups: Group[] = [];
   #bytes = 0;
   #roomBytes = 0;
@@ -48,11 +49,12 @@ export class RowFile {
   #spill: { readonly file: number; length: number } | null = null;
 
   /** @param heldBytesMax as for a SpoolFile */
-  constructor(path: string, routing: Routing | undefined, heldBytesMax = 0) {
+  constructor(path: string, routing: Routing | undefined, heldBytesMax = 0, keepsKinds = true) {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     this.#path = path;
     this.#routing = routing;
     this.#heldBytesMax = heldBytesMax;
+    this.#keepsKinds = keepsKinds;
   }
 
   /** An estimate. */
@@ -97,7 +99,7 @@ export class RowFile {
   end(start?: Point): Uint8Array<ArrayBuffer> | null {
     let file: SpoolFile | null = null;
     try {
-      for (const plain of batchesOfRows(() => this.#read())) {
+      for (const plain of batchesOfRows(() => this.#read(), this.#keepsKinds)) {
         const batch = this.#routing === undefined ? plain : withPartitions(plain, this.#routing);
         file ??= new SpoolFile(this.#path, batch.schema, { hasRoom: true, heldBytesMax: this.#heldBytesMax });
         file.add(batch);

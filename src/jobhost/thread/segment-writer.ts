@@ -48,6 +48,8 @@ export interface SegmentWriterOptions {
   readonly bytesMax?: number;
   /** Absent for a job without partitions. */
   readonly routing?: Routing | undefined;
+  /** False while some member is too old for the kinds of values (data/rows/row-shape.ts). Absent: true. */
+  readonly keepsKinds?: boolean;
   /** Announces a complete segment to the node. */
   readonly sealed: (segment: SealedSegment) => void;
 }
@@ -225,7 +227,7 @@ export class SegmentWriter {
     const heldBytesMax = HELD_SEGMENT_BYTES_MAX - this.#pendingBytes;
     const file =
       this.#schema === null
-        ? new RowFile(path, this.#options.routing, heldBytesMax)
+        ? new RowFile(path, this.#options.routing, heldBytesMax, this.#options.keepsKinds)
         : new SpoolFile(path, this.#schema, { heldBytesMax });
     this.#options.progress.hold(start);
     const timer = setTimeout(() => this.seal(), OUTPUT_SEAL_MS);

@@ -43,6 +43,8 @@ export interface TaskData {
 
 export interface ThreadDataOptions {
   readonly hasInput: boolean;
+  /** The order has this field. */
+  readonly keepsKinds: boolean;
   /** Returns the routing of the job type, once that is loaded; undefined without partitions. */
   readonly routing: () => Routing | undefined;
   readonly checkpoint: FoundCheckpoint | null;
@@ -77,9 +79,10 @@ export class ThreadData implements TaskData, CheckpointStore {
   async emit(batch: unknown, work: Range): Promise<void> {
     if (this.#segmentWriter === null) {
       const { SegmentWriter } = await import('./segment-writer.ts');
-      const { spool, progress, send, routing } = this.#options;
+      const { spool, progress, send, routing, keepsKinds } = this.#options;
       this.#segmentWriter ??= new SegmentWriter({
         routing: routing(),
+        keepsKinds,
         spool,
         progress,
         sealed: (segment) => send({ kind: 'sealed', ...segment }),

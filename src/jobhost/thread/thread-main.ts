@@ -260,6 +260,7 @@ function optionsOf({ order }: RunOrder, progress: SharedProgress, services: Task
         progress,
         signal,
         hasInput: order.input !== null || order.slices !== undefined,
+        keepsKinds: order.keepsKinds === true,
         checkpoint: order.checkpoint,
         routing: () => (loaded?.partition ? routingOf(loaded.partition, JSON.parse(order.metadata)) : undefined),
         spool: spoolOf(setup.spoolDir, order.epoch),

@@ -58,3 +58,10 @@ test('an empty list says that it was empty', async () => {
   const { exit, stderr } = await folder().run(['--', 'echo', '{}']);
   expect([exit, lastLine(stderr)]).toEqual([0, expect.stringContaining('the input was empty: stdin has no rows')]);
 });
+
+test('the answers of one task keep their types beside each other', async () => {
+  const { run, write } = folder();
+  write('kinds.mjs', 'export default () => [{ v: 5 }, { v: "5" }];');
+  const { stdout } = await run(['./kinds.mjs', '--start', '0', '--end', '1', '-o', 'jsonl']);
+  expect(stdout).toMatch(/"v":5\}\n.*"v":"5"\}\n$/);
+});
