@@ -58,7 +58,7 @@ export function find({ json }: Content, path: string, mask: Mask): Reached | str
   const { value, keys } = reached;
   const place = keys.length === 0 ? 'the answer' : keys.join('.');
   if (Array.isArray(value)) return `${place} is a list of ${value.length}`;
-  if (!isObject(value)) return `${place} has no fields`;
+  if (!isObject(value) || [...keysOf(value)].length === 0) return `${place} has no fields`;
   return `${place} has the fields ${abridged(mask([...keysOf(value)].join(', ')), KEYS_SHOWN_LENGTH_MAX)}`;
 }
 

@@ -8,7 +8,7 @@ import { type CliArguments, textOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import type { ArgumentLists } from './argument-lists.ts';
-import { fileOptionOf } from './job-input.ts';
+import { fileOptionOf, type Input } from './job-input.ts';
 import type { Submission } from './job-request.ts';
 import { LIST_MARK, startsParallel, warningsFor } from './request/program-words.ts';
 
@@ -62,7 +62,18 @@ async function listsOf(io: CliIo, args: CliArguments): Promise<ArgumentLists | n
 export function warnOfProgram(io: CliIo, { args, lists }: ProgramLine, { name, metadata }: Submission): void {
   if (name !== 'exec') return;
   const words = lists?.escaped ?? wordsOf(args, '--');
-  printWarnings(io, { warnings: warningsFor(words, metadata?.['shell'] === true, io.environment) });
+  printWarnings(io, { warnings: warningsFor(words, metadata?.['shell'] === true) });
+}
+
+/** An empty stdin beside a `:::` that began no list shows that it was meant to. @throws PolarisError USAGE */
+export function checkListMeant({ args, lists }: ProgramLine, input: Input | null): void {
+  const words = wordsOf(args, '--');
+  if (lists !== null || input?.rows !== 0 || args['input'] !== undefined || startsParallel(words)) return;
+  if (!words.some((word) => LIST_MARK.test(word))) return;
+  throw new PolarisError(
+    'USAGE',
+    'a value behind ::: has a placeholder, so ::: began no list, and stdin has no rows; pipe such values in, or write :::: FILE',
+  );
 }
 
 /** Whether the job has no points unless it reads them from stdin. */

@@ -32,7 +32,7 @@ import { continueJob, waitsForOthers } from './continue-job.ts';
 import { planlessError } from './database-jobs.ts';
 import { RUN_LABEL } from './identity.ts';
 import type { Call, Engine, Start } from './place.ts';
-import { renewProgramLabel } from './run-labels.ts';
+import { checkShell, renewProgramLabel } from './run-labels.ts';
 import { submitAfterEarlier } from './take-over.ts';
 import type { Work } from './work.ts';
 
@@ -52,6 +52,7 @@ export async function startJob(call: Call): Promise<Start> {
   for (const job of standing.elsewhere) await pauseIfPossible(client, job);
   if (newest !== undefined && !work.isAgain && work.startsAnew !== true) {
     if (!hasOtherCode(newest, work.request)) {
+      checkShell(call, newest);
       await cancelOpen(io, client, older);
       const start = await continueJob(inThisDatabase(call, standing, newest), newest);
       if (start.how === 'continued') await renewProgramLabel(call, newest);

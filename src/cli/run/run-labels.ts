@@ -3,8 +3,12 @@
  */
 import type { JobJson } from '../../api/jobs.ts';
 import { hasEffects } from '../../api/reuse.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { isShDash } from '../../jobhost/process/bash-syntax.ts';
+import { bashSyntaxOf } from '../../jobhost/process/program-shell.ts';
 import { LABELS_MAX } from '../../state/model/annotations.ts';
 import type { Submission } from '../job/job-request.ts';
+import { plainText } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { type Earlier, INPUT_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from './earlier.ts';
 import type { Call } from './place.ts';
@@ -29,6 +33,23 @@ export async function renewProgramLabel(call: Call, job: JobJson): Promise<void>
   const isKnown = job.labels[PROGRAM_LABEL] !== undefined;
   if (isKnown && labels[PROGRAM_LABEL] !== job.labels[PROGRAM_LABEL])
     await call.engine.client.label(job.id, { labels });
+}
+
+/**
+ * Releases up to protocol version 7 gave every script to `sh`, and set no label for the input. With dash, their `false &> log` is done.
+ *
+ * @throws PolarisError WRONG_STATE
+ */
+export function checkShell({ place, work }: Pick<Call, 'place' | 'work'>, job: JobJson): void {
+  const isEarlier = work.source !== null && job.labels[INPUT_LABEL] === undefined;
+  if (!isEarlier || work.isAmend || place.scope !== null || job.name !== 'exec' || job.progress.done === 0) return;
+  const { command = [], shell } = work.request.metadata ?? {};
+  const [syntax] = bashSyntaxOf([command].flat().map(String), shell === true);
+  if (syntax === undefined || !isShDash()) return;
+  throw new PolarisError(
+    'WRONG_STATE',
+    `an earlier release ran the script of job ${job.id} with dash, which misreads ${plainText(syntax)}, so rows that count as done may be wrong; nothing ran. Add --again to run all rows with bash, or --amend to keep those rows`,
+  );
 }
 
 /** At the end of a job. Each program has read the script anew, so an edit has reached the rows after it. */

@@ -12,7 +12,7 @@ import { codePathsOf, namesCode, outputLabels } from '../job/job-code.ts';
 import { fileOptionOf, type Input, namesFile, readInput } from '../job/job-input.ts';
 import { type Submission, submissionOf, withStart } from '../job/job-request.ts';
 import { withNumbers, withProgramDefaults } from '../job/program-defaults.ts';
-import { namesType, needsStdin, programLineOf, warnOfProgram } from '../job/program-line.ts';
+import { checkListMeant, namesType, needsStdin, programLineOf, warnOfProgram } from '../job/program-line.ts';
 import { clusterTypes, localTypes } from '../job/request/known-types.ts';
 import { type CliArguments, settingsOf, textOf } from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
@@ -105,6 +105,7 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
     ? ((await lists?.read(io)) ?? (await resultOfFolder(io, source)) ?? (await readRows(io, args, source, scope)))
     : null;
   try {
+    checkListMeant(line, input);
     const stored = input !== null || source === null || scope === null ? null : await contentOf(scope.client, source);
     const name = input?.label ?? (stored?.startsWith('dataset ') === true ? source : null);
     if (isReuse) checkReusable('--reuse', request, name !== null);

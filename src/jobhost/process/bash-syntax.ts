@@ -8,42 +8,50 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, delimiter, join } from 'node:path';
 
-/** `>&` counts only before the name of a file. */
-export const BASH_OPERATOR = /&>|\|&|<<<|[<>]\(|\(\(|;;?&|>&(?=[ \t]*[a-zA-Z_./~{])|(?<=\w\+?=)\(/y;
+/** `>&` counts only before the name of a file. dash expands no pattern behind `<`. */
+export const BASH_OPERATOR = /&>|\|&|<<<|[<>]\(|\(\(|;;?&|>&(?=[ \t]*[a-zA-Z_./~{])|(?<=\w\+?=)\(|< ?[\w./-]*\*/y;
 
-const ITEM = String.raw`(?:[^\s{}"'\\:;&|<>(),]|\{[^{}]*\})*`;
+/** dash takes the `^` of a pattern for a character, so `[^a]*` matches the very names that it should leave out. */
+export const BASH_WORD = /\[\^|\$"/y;
+
+const ITEM = String.raw`(?:[^\s{}"'\\:;&|<>(),]|://|"[^"]*"(?!:)|'[^']*'|\{[^{}]*\})*`;
 const BOUND = String.raw`(?:-?\w+|\{[^{}]*\})`;
-/** A brace expansion, such as `{a,b}` or `{1..9}`. An item may have a placeholder. Braces with a quote or a colon are JSON. */
+/** A brace expansion, such as `{a,b}` or `{1..9}`. An item may have a placeholder. Braces with a colon outside a URL are JSON. */
 export const BASH_BRACES = new RegExp(
   String.raw`\{(?:${ITEM}(?:,${ITEM})+|(?<range>${BOUND}\.\.${BOUND})(?:\.\.\d+)?)\}`,
   'y',
 );
 
-/** These are `$[1]`, an indirection, a subscript, a replacement, a change of case, a transformation, and a substring. */
-export const BASH_EXPANSION = /\$\[|\$\{(?:!\w|#?\w+\[|(?:\w+|[@*])(?:[/^,@]|:(?![-=?+])))/y;
+/** These are `$[1]`, `$(<file)`, an indirection, a subscript, a replacement, a change of case, a transformation, and a substring. */
+export const BASH_EXPANSION = /\$\[|\$\( *<(?![<(])|\$\{(?:!\w|#?\w+\[|(?:\w+|[@*])(?:[/^,@]|:(?![-=?+])))/y;
 
-/** dash leaves these variables empty. */
-export const BASH_VARIABLE =
-  /\$\{?(S?RANDOM|SECONDS|EPOCH(?:SECONDS|REALTIME)|PIPESTATUS|BASHPID|BASH_REMATCH|E?UID|HOSTNAME|OSTYPE)\b/y;
+/** dash does not set these variables. */
+const VARIABLES = String.raw`(S?RANDOM|SECONDS|EPOCH(?:SECONDS|REALTIME)|PIPESTATUS|BASHPID|BASH_REMATCH|E?UID|HOSTNAME|(?:OS|HOST|MACH)TYPE|REPLY|_)\b`;
+export const BASH_VARIABLE = new RegExp(String.raw`\$\{?${VARIABLES}`, 'y');
 
-/** Operators of arithmetic. dash reads `++n` as two signs. */
-export const BASH_ARITHMETIC = /\*\*|\+\+|--|\d#/y;
+/** dash reads `++n` as two signs. In arithmetic a variable needs no `$`. */
+export const BASH_ARITHMETIC = new RegExp(String.raw`\*\*|\+\+|--|\d#|\b${VARIABLES}`, 'y');
 
 const BUILTINS =
-  /^(?:\[\[|function|select|coproc|source|declare|typeset|let|shopt|pushd|popd|mapfile|readarray|disown)$/;
+  /^(?:\[\[|function|select|coproc|source|declare|typeset|let|shopt|pushd|popd|mapfile|readarray|disown|compgen|dirs)$/;
 /** The arguments that only bash knows, by the name of a builtin that both shells have. */
 const ARGUMENTS = new Map([
-  ['echo', /^-n?[eE][neE]*(?: |$)/],
-  ['printf', /^-v |^\S*%q/],
+  ['echo', /^(?:-n )?-n?[eE][neE]*(?: |$)/],
+  ['printf', /^-v |%[q(]/],
   ['read', /^(?:-r )?-r?[adnNstu]/],
   ['set', /\bpipefail\b|^-[a-z]*E/],
   ['[', / (?:==|-v) |^-v /],
   ['test', / == |^-v /],
-  ['trap', / ERR\b/],
+  ['trap', / (?:ERR|SIG[A-Z]+)\b/],
+  ['kill', /^-(?:s )?SIG/],
+  ['type', /^-[atpP]/],
   ['export', /^-[fn] /],
   ['local', /^-[aAinr]/],
   ['wait', /^-n/],
 ]);
+
+/** The `printf` of dash prints these escapes as they are written. */
+export const BASH_PRINTF_ESCAPE = /\\(?:x[\da-fA-F]|[uU][\da-fA-F]{4})/;
 
 /** Returns the part of a simple command that needs bash, or null. */
 export function bashCommand(words: readonly string[], name: string | undefined): string | null {
@@ -53,6 +61,9 @@ export function bashCommand(words: readonly string[], name: string | undefined):
   return part === undefined ? null : `${name} ${part.trim()}`;
 }
 
+/** With a socket as stdin, bash would take itself for the shell of rsh, and run ~/.bashrc. */
+export const BASH = ['bash', '--norc'] as const;
+
 /** The shell of BusyBox reads the other syntax as bash does, or reports an error. */
 const MISREAD_BY_BUSYBOX = /^(?:\{|\(\(|\$[[A-Z])/;
 
@@ -61,8 +72,16 @@ export function shellFor(bashSyntax: readonly string[]): readonly string[] {
   if (bashSyntax.length === 0) return ['sh'];
   const isBusyBox = pathOf('bash') === null && basename(pathOf('sh') ?? '') === 'busybox';
   if (isBusyBox && !bashSyntax.some((syntax) => MISREAD_BY_BUSYBOX.test(syntax))) return ['sh'];
-  // With a socket as stdin, bash would take itself for the shell of rsh, and run ~/.bashrc.
-  return ['bash', '--norc'];
+  return BASH;
+}
+
+/** `export -f` passes a function on in a variable that only bash reads. */
+export function isBashFunction(name: string): boolean {
+  return process.env[`BASH_FUNC_${name}%%`] !== undefined;
+}
+
+export function isShDash(): boolean {
+  return basename(pathOf('sh') ?? '') === 'dash';
 }
 
 function pathOf(program: string): string | null {

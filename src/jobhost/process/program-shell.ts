@@ -14,7 +14,9 @@ import {
   BASH_BRACES,
   BASH_EXPANSION,
   BASH_OPERATOR,
+  BASH_PRINTF_ESCAPE,
   BASH_VARIABLE,
+  BASH_WORD,
   bashCommand,
 } from './bash-syntax.ts';
 
@@ -73,8 +75,8 @@ export interface Script {
   readonly parts: readonly Part[];
   /** By the name of their placeholder. */
   readonly variables: ReadonlyMap<string, ScriptVariable>;
-  /** Whether the script calls `echo`, and has no escape that `echo` is meant to read. */
-  readonly echoesText?: boolean;
+  /** What the script passes to `echo`; `expansions` are known only to the shell. Null without `echo`, or if it has escapes to read. */
+  readonly echoes?: 'text' | 'expansions' | null;
 }
 
 /** @param isFilled whether a placeholder has a value in this job. @throws PolarisError BAD_METADATA */
@@ -84,22 +86,24 @@ export function readScript(text: string, isFilled: (name: string) => boolean): S
   return reader;
 }
 
-/** Returns the parts of a script that need bash. @throws PolarisError BAD_METADATA */
-export function bashSyntaxIn(text: string): readonly string[] {
+type NameTest = (name: string) => boolean;
+
+/** Returns the parts of a script that need bash. @param isFunction tells the commands that are functions of bash. @throws PolarisError BAD_METADATA */
+export function bashSyntaxIn(text: string, isFunction: NameTest = () => false): readonly string[] {
   const reader = new ScriptReader(text, () => false);
   reader.commands(null);
-  return [...reader.bashSyntax];
+  return [...reader.bashSyntax, ...[...reader.commandNames].filter(isFunction)];
 }
 
 /** Does the same for a command, if it is a script or begins with `sh -c`. The shell of `docker run` and the like is not ours to choose. */
-export function bashSyntaxOf(command: readonly string[], isScript: boolean): readonly string[] {
+export function bashSyntaxOf(command: readonly string[], isScript: boolean, isFunction?: NameTest): readonly string[] {
   const words = isScript ? shellCommand(command) : command;
   const index = words[0] === 'sh' ? scriptOperand(words, 1) : -1;
-  return index < 0 ? [] : bashSyntaxIn(words[index] ?? '');
+  return index < 0 ? [] : bashSyntaxIn(words[index] ?? '', isFunction);
 }
 
 /** The `echo` of dash reads escapes, so it would print `C:\new` as two lines. This one takes its place before a script. */
-export const PLAIN_ECHO = String.raw`echo() (IFS=' '; if [ $# -gt 0 ] && [ "$1" = -n ]; then shift; printf %s "$*"; else printf '%s\n' "$*"; fi); `;
+export const PLAIN_ECHO = String.raw`echo() { local IFS=' '; if [ $# -gt 0 ] && [ "$1" = -n ]; then shift; printf %s "$*"; else printf '%s\n' "$*"; fi; }; `;
 
 /** Whether one more word would be an operand of the script's last command, and not a command, a comment or an error. */
 export function takesArgument(text: string): boolean {
@@ -160,7 +164,9 @@ class ScriptReader implements Script {
   readonly parts: Part[] = [];
   readonly variables = new Map<string, ScriptVariable>();
   readonly bashSyntax = new Set<string>();
-  echoesText = false;
+  readonly commandNames = new Set<string>();
+  #echoesExpansion = false;
+  #echoesEscape = false;
   readonly #text: string;
   readonly #isFilled: (name: string) => boolean;
   #at = 0;
@@ -180,6 +186,11 @@ class ScriptReader implements Script {
     this.#isFilled = isFilled;
   }
 
+  get echoes(): 'text' | 'expansions' | null {
+    if (!this.commandNames.has('echo') || this.#echoesEscape) return null;
+    return this.#echoesExpansion ? 'expansions' : 'text';
+  }
+
   /** Up to and with the end of a command substitution, or to the end of the script. Returns whether an operand may follow. */
   commands(closer: ')' | '`' | null): boolean {
     const outer = [this.#words, this.#wordAt, this.#redirection] as const;
@@ -197,7 +208,7 @@ class ScriptReader implements Script {
       const word = this.#text.slice(this.#wordAt, this.#at);
       if (this.#name === undefined) cases += word === 'case' ? 1 : word === 'esac' ? -1 : 0;
       const isDescriptor = /^\d$/.test(word) && /[<>]/.test(next);
-      if (word !== '' && this.#redirection === null && !isDescriptor) this.#words.push(word.replace(/["'\\]/g, ''));
+      if (word !== '' && this.#redirection === null && !isDescriptor) this.#addWord(word);
       if (word !== '') this.#redirection = null;
       if (next === closer && (next === '`' || parentheses + cases <= 0)) break;
       this.#noteBash(BASH_OPERATOR);
@@ -211,18 +222,29 @@ class ScriptReader implements Script {
       this.#wordAt = this.#at;
     }
     const isOpen = this.#wordAt === this.#at && this.#name !== undefined && !CLOSER.test(this.#name);
-    if (this.#at >= this.#text.length && this.#redirection === null) this.#words.push(this.#text.slice(this.#wordAt));
+    if (this.#at >= this.#text.length && this.#redirection === null) this.#addWord(this.#text.slice(this.#wordAt));
     this.#endCommand();
     this.#copy(1);
     [this.#words, this.#wordAt, this.#redirection] = outer;
     return isOpen;
   }
 
+  #addWord(word: string): void {
+    this.#words.push(word.replace(/["'\\]/g, ''));
+    const name = this.#name;
+    if (name === 'printf')
+      for (const syntax of BASH_PRINTF_ESCAPE.exec(word) ?? []) this.bashSyntax.add(`printf ${syntax}`);
+    if (name === 'echo') this.#echoesExpansion ||= /[$`]/.test(word);
+    // An escape may reach `echo` through a variable. Those of `tr` and `printf` are not for `echo`.
+    const isAssigned = (name === undefined || name === 'for' || name === 'export') && !/\$\(|`/.test(word);
+    if (name === 'echo' || isAssigned) this.#echoesEscape ||= ECHO_ESCAPE.test(word);
+  }
+
   #endCommand(): void {
     const name = this.#name;
     const syntax = bashCommand(this.#words, name);
     if (syntax !== null) this.bashSyntax.add(syntax);
-    if (name === 'echo') this.echoesText ||= !ECHO_ESCAPE.test(this.#text);
+    if (name !== undefined) this.commandNames.add(name);
     this.#words = [];
   }
 
@@ -256,6 +278,7 @@ class ScriptReader implements Script {
     } else if (this.#take('"')) this.#quoted('"', 'double');
     else {
       if (this.#text[this.#at] === '{') this.#noteBraces();
+      this.#noteBash(BASH_WORD);
       this.#step('bare');
     }
   }

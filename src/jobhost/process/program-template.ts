@@ -8,7 +8,7 @@ import { columnOf, isOfData, isOfPoint, NUMBER, PLACEHOLDER_SOURCE } from '../..
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { NonRetryableError } from '../../base/non-retryable.ts';
-import { shellFor } from './bash-syntax.ts';
+import { BASH, isBashFunction, shellFor } from './bash-syntax.ts';
 import {
   assignment,
   bashSyntaxOf,
@@ -44,11 +44,15 @@ const COLUMNS_SHOWN = 500;
 
 export class CommandTemplate {
   readonly #words: readonly Script[];
+  /** These words come first if the program is a function of bash. */
+  readonly #caller: readonly string[];
 
   /** @throws PolarisError BAD_METADATA */
   constructor(command: readonly string[], isScript: boolean, placeholders: Placeholders) {
     const given = isScript ? shellCommand(command) : command;
-    const words = given[0] === 'sh' ? [...shellFor(bashSyntaxOf(given, false)), ...given.slice(1)] : given;
+    const [program = '', ...args] = given;
+    const words = program === 'sh' ? [...shellFor(bashSyntaxOf(given, false, isBashFunction)), ...args] : given;
+    this.#caller = isBashFunction(program) ? [...BASH, '-c', '"$@"', 'bash'] : [];
     const script = findScript(words);
     this.#words = words.map((word, index): Script => {
       const plain = { parts: partsOf(word, placeholders), variables: new Map() };
@@ -57,8 +61,8 @@ export class CommandTemplate {
       const isValue = !isScript && plain.parts.length === 1 && typeof plain.parts[0] === 'object';
       if (index !== script?.index || isValue) return plain;
       if (script.isPosix) {
-        const { parts, variables, echoesText = false } = readScript(word, (name) => isFilled(name, placeholders));
-        return { parts, variables, echoesText: echoesText && words[0] === 'sh' };
+        const { parts, variables, echoes = null } = readScript(word, (name) => isFilled(name, placeholders));
+        return { parts, variables, echoes: words[0] === 'sh' ? echoes : null };
       }
       const name = namesIn(plain.parts).find(isOfData);
       if (name !== undefined) throw unsafePlace(name, 'in a script for a shell that does not quote as sh does');
@@ -73,7 +77,7 @@ export class CommandTemplate {
 
   /** @throws NonRetryableError when a value does not fit its place; errors of `values` */
   fill(values: Values): readonly string[] {
-    return this.#words.map(({ parts, variables, echoesText = false }) => {
+    const words = this.#words.map(({ parts, variables, echoes }) => {
       let assignments = '';
       let hasBackslash = false;
       for (const [name, { variable, needsInteger }] of variables) {
@@ -84,8 +88,10 @@ export class CommandTemplate {
         assignments += assignment(variable, value);
         hasBackslash ||= value.includes('\\');
       }
-      return (echoesText && hasBackslash ? PLAIN_ECHO : '') + assignments + fillParts(parts, values);
+      const needsPlainEcho = echoes === 'expansions' || (echoes === 'text' && hasBackslash);
+      return (needsPlainEcho ? PLAIN_ECHO : '') + assignments + fillParts(parts, values);
     });
+    return [...this.#caller, ...words];
   }
 }
 

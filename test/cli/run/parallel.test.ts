@@ -2,20 +2,25 @@
 /**
  * The command lines of a user of GNU parallel, from the words that are typed to the programs that a worker would start.
  */
+import { execFileSync } from 'node:child_process';
+import { symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
 import { COMMANDS } from '../../../src/cli/commands.ts';
 import { parseCall } from '../../../src/cli/parser.ts';
 import { findRun } from '../../../src/cli/run/find-run.ts';
 import { keyOf } from '../../../src/cli/run/identity.ts';
 import type { Place } from '../../../src/cli/run/place.ts';
+import { checkShell } from '../../../src/cli/run/run-labels.ts';
 import { workOf } from '../../../src/cli/run/work.ts';
 import { type CliIo, processIo } from '../../../src/cli/terminal/io.ts';
 import type { SubmitRequest } from '../../../src/client/polaris-client.ts';
 import { EXEC } from '../../../src/http/jobs/bundled/exec.ts';
 import { pointCommandOf } from '../../../src/jobhost/process/program-command.ts';
 import { bashSyntaxIn } from '../../../src/jobhost/process/program-shell.ts';
+import { CommandTemplate } from '../../../src/jobhost/process/program-template.ts';
 import { taggedLines } from '../../../src/jobhost/process/tagged-lines.ts';
 import type { TaskOrder } from '../../../src/wire/messages.ts';
 import { testDirectory } from '../../support/test-directory.ts';
@@ -25,6 +30,11 @@ import { Call } from './calls.ts';
 const wordsOf = (line: string): string[] =>
   Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word);
 const piped = (text: string) => Readable.from([Buffer.from(text)]);
+
+function setVariable(name: string, value: string): void {
+  vi.stubEnv(name, value);
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
 
 async function read(line: string, stdin = 'a\nb\n') {
   const stderr: string[] = [];
@@ -97,14 +107,36 @@ test.each([
   ['p {3} ::: a ::: b', '{3} is no placeholder'],
   ['p {} > out', '> is passed to p as an argument'],
   ["timeout 5 sh -c 'p {} &> log'", 'sh may misread &>'],
-  ...["awk '{print}' {}", "grep '[0-9]{3}' {}", "'p ${1} ${x%.c} {}'", 'p {{1}} ::: a', "cut -d '|' {}"].map((line) => [
-    line,
-    '',
-  ]),
+  ...[
+    'p {/.} {1/.} ::: a',
+    "awk '{print}' {}",
+    "grep '[0-9]{3}' {}",
+    "'p ${1} ${x%.c} {}'",
+    'p {{1}} ::: a',
+    "cut -d '|' {}",
+  ].map((line) => [line, '']),
 ])('the warning for %s is "%s"', async (line = '', warning = '') => {
   const stderr = (await read(`-- ${line}`)).stderr.join('');
   if (warning === '') expect(stderr).toBe('');
   else expect(stderr).toContain(warning);
+});
+
+test('a value with a placeholder does not turn its list into an empty job', () =>
+  expect(read("-- p {} ::: a 'text{}'", '')).rejects.toThrow('write :::: FILE'));
+
+test('rows that an earlier release has done with a misread script need --again or --amend', async () => {
+  const folder = testDirectory();
+  writeFileSync(join(folder, 'dash'), '');
+  symlinkSync('dash', join(folder, 'sh'));
+  setVariable('PATH', folder);
+  const check = async (line: string, labels = {}) => {
+    const job = { ...jobOf(), name: 'exec', labels, progress: { ...jobOf().progress, done: 1 } };
+    checkShell({ place: { scope: null } as Place, work: (await read(line)).work }, job);
+  };
+  await expect(check("-- 'p {} &> log'")).rejects.toThrow('dash, which misreads &>');
+  await check("--amend -- 'p {} &> log'");
+  await check("-- 'p {} > log'");
+  await check("-- 'p {} &> log'", { 'polaris-input': 'stdin' });
 });
 
 test('a run that passed {#} on as text is continued that way', async () => {
@@ -172,6 +204,16 @@ test.each([
   ],
   ...['cp a{,.bak}', 'p {}.{a,b}', 'p {1..3}', "p $'\\t'", 'p "${a/b/c}"', 'p ${a:1}', 'p ${a^^}', 'p $((2**3))'],
   ...['p $RANDOM', 'source a', 'p; echo -e a', 'set -euo pipefail; p', '[ a == b ]', 'a+=b', 'p $(echo -e)', 'let a'],
+  ...[
+    'sleep $((RANDOM % 5))',
+    'p "$(<a)"',
+    'rm [^a]*',
+    'p < *.log',
+    'mkdir a && cd $_',
+    'p {a,"b c"}',
+    'p {http://a,b}',
+  ],
+  ...["printf '\\x41'", 'echo -n -e a', 'trap p SIGINT', 'read; p $REPLY', 'type -P p'],
 ])('%j needs bash', (script) => {
   expect(bashSyntaxIn(script)).not.toEqual([]);
   expect(EXEC.features?.({ command: script, shell: true }).map(({ since }) => since)).toContain(8);
@@ -185,6 +227,8 @@ test.each([
     'p <<E\n&> {a,b}\nE',
     "awk '{a,b}'",
     'p {"a":1,"b":2}',
+    'jq {a:.a,b:.b}',
+    "grep '[^a]$' $_a $((MY_UID))",
   ],
   ...[
     'p ${a:-1} ${a%/*} ${#} $((1 - 2))',
@@ -195,6 +239,27 @@ test.each([
     'case a in b) ;; esac',
   ],
 ])('%j stays with sh', (script) => expect(bashSyntaxIn(script)).toEqual([]));
+
+function printed(command: readonly string[], value: string): string {
+  const [program = '', ...args] = new CommandTemplate(command, command.length === 1, 'point').fill(() => value);
+  return execFileSync(program, args, { encoding: 'utf8' });
+}
+
+test.each([
+  ['answer=$(printf %s {} | tr / \'\\134\'); echo "$answer"', '"a/nb"', '"a\\nb"\n'],
+  ["echo {} | tr '\\n' !", 'C:\\new', 'C:\\new!'],
+])('echo keeps the backslashes of data in %s', { tags: 'process' }, (script, value, expected) => {
+  expect(printed([script], value)).toBe(expected);
+});
+
+test.each([[['greet', '{}']], [['true | greet {} | cat']]])(
+  '%j calls an exported function of bash',
+  { tags: 'process' },
+  (command) => {
+    setVariable('BASH_FUNC_greet%%', '() { echo "hello $1"; }');
+    expect(printed(command, 'a $b')).toBe('hello a $b\n');
+  },
+);
 
 test('a line that spans two pieces gets one tag', () => {
   const pieces = ['a\nb', 'c\n', '\nd'].map((text) => Buffer.from(text));

@@ -24,7 +24,7 @@ const ADVICE: readonly (readonly [pattern: string, advice: string])[] = [
   ],
   [String.raw`\d*=.*?=`, 'there are no Perl expressions; compute the value in a script'],
   [
-    String.raw`\d*(?:\+?/?\.{2,3}|\+[./]|##|0[#%]|(?::-?|[#%]{1,2}|//?|\^\^?)[\w.][^\s{}]*|,,|\^\^)`,
+    String.raw`(?!\d*/\.\})\d*(?:\+?/?\.{2,3}|\+[./]|##|0[#%]|(?::-?|[#%]{1,2}|//?|\^\^?)[\w.][^\s{}]*|,,|\^\^)`,
     'the parts of a path are {.}, {/}, {/.} and {//}; compute others in a script',
   ],
 ];
@@ -37,11 +37,7 @@ const OPERATOR = /^(?:\|\|?|&&|[12&]?>>?|<|2>&1)$/;
 const TAKES_OPERATORS = /^(?:tr|expr|test|\[|e?grep|ssh|watch|tmux)$/;
 
 /** @param isScript whether the words are one script for a shell */
-export function warningsFor(
-  words: readonly string[],
-  isScript: boolean,
-  environment: Readonly<Record<string, string | undefined>>,
-): readonly string[] {
+export function warningsFor(words: readonly string[], isScript: boolean): readonly string[] {
   if (startsParallel(words)) return [];
   const text = words.join(' ');
   const named = WITH_BRACES.test(text) ? [] : [[NAMED, 'write {} for a line, or {row.COLUMN} for a column']];
@@ -50,8 +46,6 @@ export function warningsFor(
     return found === undefined ? [] : [`${found} is no placeholder, and is passed on as it is; ${advice}`];
   });
   const [program = ''] = text.trim().split(/\s/);
-  if (environment[`BASH_FUNC_${program}%%`] !== undefined)
-    warnings.push(`${program} is a function of bash, which only bash can call: write -- bash -c '${program} {}'`);
   if (isScript) return warnings;
   const operator = words.find((word, at) => OPERATOR.test(word) && !/^-/.test(words[at - 1] ?? ''));
   if (operator !== undefined && !TAKES_OPERATORS.test(program))
