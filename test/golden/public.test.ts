@@ -37,9 +37,9 @@ describe('the command line', () => {
   test.each(Object.entries(THEN.commands))(
     '%s takes the arguments and flags that it took',
     (command, { usage, flags }) => {
-      // An argument that had to be given may have become a list, and optional arguments may follow.
+      // An argument that had to be given may have become a list or optional, and optional arguments may follow.
       const taken = now[command]?.usage.replace(/ \[(fields|more)\.\.\]/, '').replaceAll(/\[(\w+)s\.\.\]/g, '<$1>');
-      expect([now[command]?.usage, taken]).toContain(usage);
+      expect([now[command]?.usage, taken, taken?.replace(/\[(\w+)\]/, '<$1>')]).toContain(usage);
       // Further choices may follow.
       const kinds = Object.entries(flags).map(([flag, kind]) => [
         flag,

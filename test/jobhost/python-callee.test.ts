@@ -11,6 +11,7 @@ import type { CallingTask, FunctionMetadata, Series } from '../../src/calls/func
 import { batchOf, dataOf } from '../../src/data/arrow/column-builder.ts';
 import type { Value } from '../../src/data/arrow/column-values.ts';
 import { fieldOf, jsonField } from '../../src/data/text/as-written.ts';
+import { Spelled } from '../../src/data/text/spelled-cell.ts';
 import { openPython } from '../../src/jobhost/function/python-callee.ts';
 import { startTimeOf } from '../../src/jobhost/protocol/processes.ts';
 import { SetUpError } from '../../src/jobhost/protocol/set-up.ts';
@@ -132,8 +133,11 @@ describe('values', needs('python3'), () => {
     const cases: readonly (readonly [string, unknown])[] = [
       ['None', null],
       ['{"id": 2**53, "n": -(10**5000)}', { id: 2n ** 53n, n: -(10n ** 5_000n) }],
-      ['[float("nan"), -float("inf"), -0.0]', [Number.NaN, Number.NEGATIVE_INFINITY, -0]],
-      ['{"price": Decimal("1.50"), "day": date(2024, 2, 29)}', { price: '1.50', day: '2024-02-29' }],
+      ['[float("nan"), -float("inf"), -0.0]', [Number.NaN, Number.NEGATIVE_INFINITY, new Spelled('float', '-0.0')]],
+      [
+        '{"price": Decimal("1.50"), "day": date(2024, 2, 29)}',
+        { price: new Spelled('decimal', '1.50'), day: new Spelled('day', '2024-02-29') },
+      ],
       ['b"\\x00\\xff"', Buffer.of(0, 255)],
       ['{"$int": "10"}', { $int: '10' }],
       ['(kept.update(n=n) or kept for n in range(2))', [{ n: 0 }, { n: 1 }]],

@@ -64,7 +64,7 @@ describe('jobs', () => {
 
   // This server has no blobs, so it lacks the routes that read them.
   const routes = ROUTES.map(({ method, url }) => `${method} ${url}`).filter(
-    (route) => / \/v1\/jobs\/:id/.test(route) && !/result|keys|compare/.test(route),
+    (route) => / \/v1\/jobs\/:id/.test(route) && !/result|keys|compare|answers|rows/.test(route),
   );
   test.each(routes)('%s answers as for an unknown job', async (route) => {
     await submitTo('team-a', { ...JOB, id: ID_1 });
