@@ -117,9 +117,12 @@ async function* readSpooledArrow(source: ByteSource, { spoolPath, spoolBytesMax 
   yield* (await readArrowFile(file.read, file.bytes)).batches();
 }
 
-async function* readSpooledParquet(source: ByteSource, { spoolPath, spoolBytesMax }: FormatOptions): BatchSource {
+async function* readSpooledParquet(
+  source: ByteSource,
+  { spoolPath, spoolBytesMax, asWritten }: FormatOptions,
+): BatchSource {
   await using file = await spool(source, spoolPath, spoolBytesMax);
-  yield* readParquet(file.read, file.bytes);
+  yield* readParquet(file.read, file.bytes, asWritten);
 }
 
 /** Loaded on demand, since few tables need ZIP and XML. */

@@ -1,9 +1,9 @@
 /**
  * A result beside its input, as text formats show it.
  */
-import { type Data, type Field, Schema } from 'apache-arrow';
+import { type Data, type Field, FixedSizeList, LargeList, List, Schema, Struct } from 'apache-arrow';
 import { batchOf, dataOf } from './arrow/column-builder.ts';
-import { kindOf } from './arrow/column-type.ts';
+import { isLarge, kindOf } from './arrow/column-type.ts';
 import { valuesOf } from './arrow/column-values.ts';
 import type { BatchSource } from './arrow/sources.ts';
 import type { FormatName } from './formats.ts';
@@ -32,10 +32,20 @@ async function* withReturnedValues(batches: BatchSource): BatchSource {
   }
 }
 
-/** A whole float of a typed input keeps its point, as in CSV. */
 function shownInJson(field: Field): Field {
-  if (isReturned(field)) return jsonField(field.name);
-  return kindOf(field.type) === 'float' && !hasWrittenNumbers(field) ? floatsField(field.name, field.type) : field;
+  return isReturned(field) ? jsonField(field.name) : withPoints(field);
+}
+
+/** A whole float of a typed input keeps its point in JSON, also in a list or a struct. */
+function withPoints(field: Field): Field {
+  const { type } = field;
+  if (hasWrittenNumbers(field)) return field;
+  if (kindOf(type) === 'float') return floatsField(field.name, type).clone({ nullable: field.nullable });
+  const children = ((type.children ?? []) as Field[]).map(withPoints);
+  if (children.every((child, at) => child === type.children[at])) return field;
+  if (type instanceof FixedSizeList) return field.clone({ type: new FixedSizeList(type.listSize, children[0]!) });
+  if (kindOf(type) === 'struct') return field.clone({ type: new Struct(children) });
+  return kindOf(type) === 'list' ? field.clone({ type: new (isLarge(type) ? LargeList : List)(children[0]!) }) : field;
 }
 
 const JSON_NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;
@@ -53,7 +63,10 @@ function asJson(field: Field, data: Data): Data {
 
 /** An empty cell of the input is read as empty text, which CSV would write as `""`. */
 async function* withEmptyCells(batches: BatchSource): BatchSource {
-  for await (const { schema, data, numRows } of batches) yield batchOf(schema, data.children.map(emptyAsNull), numRows);
+  for await (const { schema, data, numRows } of batches) {
+    const fields = schema.fields.map((field) => (kindOf(field.type) === 'float' ? field : withPoints(field)));
+    yield batchOf(new Schema(fields, schema.metadata), data.children.map(emptyAsNull), numRows);
+  }
 }
 
 function emptyAsNull(data: Data): Data {

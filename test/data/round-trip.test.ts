@@ -5,7 +5,17 @@ import { randomUUID } from 'node:crypto';
 import { realpathSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DateDay, Decimal, Float32, Int8, type RecordBatch, TimestampMicrosecond } from 'apache-arrow';
+import {
+  DateDay,
+  Decimal,
+  DurationSecond,
+  Field,
+  Float32,
+  Int8,
+  List,
+  type RecordBatch,
+  TimestampMicrosecond,
+} from 'apache-arrow';
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { CallingTask, FunctionCallee } from '../../src/calls/function-callee.ts';
@@ -370,6 +380,58 @@ test('integers are floats if only some answers name their column, with a fractio
 test('a whole float of a typed input keeps its point in JSON lines', async () => {
   const callee = javaScript((row) => row);
   expect(await columnV(callee, tableOf({ v: TYPED.single }).batch)).toMatchObject({ json: '1.0 2.0' });
+});
+
+test('a whole float in a list keeps its point, and an integer of JSON gets none', async () => {
+  const callee = javaScript((row) => row);
+  const typed = tableOf({ v: { type: new List(new Field('item', new Float32(), true)), values: [[1, 2.5]] } }).batch;
+  const { input: written } = await read('jsonl', '{"v":[1,2.5]}\n');
+  for (const [input, list] of [
+    [typed, '[1.0,2.5]'],
+    [written, '[1,2.5]'],
+  ] as const) {
+    const outputs = await outputsOf(callee, input, 1);
+    expect(textOf(await printed('jsonl', input, outputs))).toBe(`{"v":${list}}\n`);
+    expect(textOf(await printed('csv', input, outputs))).toBe(`v\n"${list}"\n`);
+  }
+});
+
+test.each<[FormatName, string, (value: never) => unknown, string, unknown[]]>([
+  ['csv', 'v 1.50 2.25', (value: number) => value * 2, 'float64', [3, 4.5]],
+  ['csv', 'v;w 1.000,50;a ;b', (value) => value, 'float64', [1000.5, null]],
+  ['csv', 'v TRUE FALSE', (value) => !value, 'bool', [false, true]],
+  ['csv', 'v 1.50 2.25', (value: number) => (value > 2 ? 'high' : value), 'utf8', ['1.50', 'high']],
+  ['jsonl', '{"v":1.0} {"v":2.0}', (value: number) => value * 2, 'float64', [2, 4]],
+])(
+  'Parquet has the type of what a function returns for the %s lines %s',
+  async (format, lines, change, type, values) => {
+    const { input } = await read(format, lines.replaceAll(' ', '\n'));
+    const outputs = await outputsOf(
+      javaScript((row) => ({ v: change(row['v'] as never) })),
+      input,
+      1,
+    );
+    const content = contentOf((await read('parquet', await printed('parquet', input, outputs))).input);
+    expect([content.types[0], content.values[0]]).toEqual([`v: ${type}`, values]);
+  },
+);
+
+test('durations and time zones come back in Parquet', async () => {
+  const { batch } = tableOf({
+    at: { type: new TimestampMicrosecond('Europe/Berlin'), values: [1n] },
+    laps: { type: new List(new Field('item', new DurationSecond(), true)), values: [[65n]] },
+  });
+  const { input } = await read('parquet', await bytesOfAll(formatNamed('parquet')!.write!(batchesOf(batch))));
+  const file = await printed(
+    'parquet',
+    input,
+    await outputsOf(
+      javaScript((row) => row),
+      input,
+      1,
+    ),
+  );
+  expect(contentOf((await read('parquet', file)).input)).toEqual(contentOf(batch));
 });
 
 test('before protocol version 8, an output has plain text and plain numbers', async () => {

@@ -4,6 +4,7 @@
 import { once } from 'node:events';
 import type { JobJson } from '../../api/jobs.ts';
 import { stdoutOf } from '../../api/program-result.ts';
+import { arrowFor } from '../../client/result-pages.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { writeConfirmed } from '../terminal/confirmed-output.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
@@ -26,7 +27,7 @@ export async function* allRowsBytes(
   if (job.progress.total === 0) return;
   const format = choice.format ?? (stdoutOf(job) === 'jsonl' ? 'jsonl' : 'csv');
   const { readArrowStream } = await import('../../data/arrow/arrow-stream.ts');
-  const { body } = await client.rows(job.id, { signal });
+  const { body } = await client.rows(job.id, { accept: arrowFor(format === 'raw' ? undefined : format), signal });
   // The node has already turned what programs have printed into text.
   yield* formOf({ ...choice, format, withInput: true, isRaw: false })(readArrowStream(body));
 }

@@ -135,6 +135,8 @@ export async function readInput(
   if (args['type'] === undefined && args['null'] !== true) await warnOfTable(io, label, first);
   const hash = hashing.digest('hex');
   const name = inputName(hash);
+  // The hash of Parquet leaves this option out, so that the same command finds the job of an earlier release.
+  const exact = options.contentType === MEDIA_TYPES.parquet ? { ...options, asWritten: true } : options;
   async function* verified(): ByteSource {
     const rehashing = newHash();
     for await (const piece of again?.() ?? kept.read()) {
@@ -146,8 +148,13 @@ export async function readInput(
   }
   const put = async (client: Pick<CliClient, 'datasets'>): Promise<number> => {
     const view = createTransferView(io, label, bytes);
-    const { version, warnings = [] } = await client.datasets
-      .put(name, verified, { ...options, ttlMs: INPUT_TTL_MS, onProgress: view.show })
+    const send = (reading: Content['options']) =>
+      client.datasets.put(name, verified, { ...reading, ttlMs: INPUT_TTL_MS, onProgress: view.show });
+    const { version, warnings = [] } = await send(exact)
+      // A node without `asWritten` still reads all values of Parquet.
+      .catch((thrown: unknown) =>
+        exact !== options && lacksAsWritten(thrown) ? send(options) : Promise.reject(thrown),
+      )
       .catch((thrown: unknown) => Promise.reject(withLabel(label, thrown)))
       .finally(() => view.end(null));
     printWarnings(io, { warnings: warnings.map((warning) => `${label}: ${warning}`) });
@@ -160,8 +167,14 @@ export async function readInput(
         throw /[,;\t]/.test(first[0] ?? '') ? withCsvAdvice(label, thrown) : thrown;
       }),
     read: (use) =>
-      readHere(verified(), options, use).catch((thrown: unknown) => Promise.reject(withLabel(label, thrown))),
-    form: async () => (await import('./request/input-form.ts')).formOfInput(formatOf(args, file), verified(), args),
+      readHere(verified(), exact, use).catch((thrown: unknown) => Promise.reject(withLabel(label, thrown))),
+    form: async () => {
+      const { formOfInput } = await import('./request/input-form.ts');
+      const warn = (warning: string) => printWarnings(io, { warnings: [`${label}: ${warning}`] });
+      return formOfInput(formatOf(args, file), verified(), args, warn).catch((thrown: unknown) =>
+        Promise.reject(withLabel(label, thrown)),
+      );
+    },
     dispose: () => kept.close(),
   };
 }
@@ -281,11 +294,15 @@ function withCsvAdvice(label: string, cause: unknown): unknown {
   return new PolarisError(cause.code, `${cause.detail}. ${advice}`, { cause });
 }
 
+function lacksAsWritten(cause: unknown): boolean {
+  return cause instanceof PolarisError && cause.code === 'BAD_REQUEST' && cause.detail.includes('asWritten');
+}
+
 function withLabel(label: string, cause: unknown): PolarisError {
   if (!(cause instanceof PolarisError)) {
     return new PolarisError('FILE_FAILED', `${label} cannot be read: ${errorText(cause)}`, { cause });
   }
-  if (cause.code === 'BAD_REQUEST' && cause.detail.includes('asWritten')) {
+  if (lacksAsWritten(cause)) {
     const detail = `this node cannot keep the values of ${label} as they are written; upgrade it, or use dataset put`;
     return new PolarisError('NOT_UNDERSTOOD', detail, { cause });
   }

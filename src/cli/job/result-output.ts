@@ -44,7 +44,7 @@ export const RESULT_OPTIONS = {
   'like-input': { type: 'boolean', describe: 'Write the format of the input, with its separator and decimal mark' },
 } as const;
 
-export interface ResultChoice extends Pick<TableForm, 'style'> {
+export interface ResultChoice extends Pick<TableForm, 'style' | 'optionalKeys'> {
   /** By default only for functions and the job type `http`. */
   readonly withInput?: boolean | null | undefined;
   /** By default what programs have printed, and otherwise CSV. */
@@ -137,7 +137,7 @@ export type ResultForm = (batches: BatchSource) => ByteSource;
 
 /** The form throws PolarisError NOT_ACCEPTABLE, BAD_SCHEMA. */
 export function formOf(
-  wish: Pick<TableForm, 'style'> & {
+  wish: Pick<TableForm, 'style' | 'optionalKeys'> & {
     readonly format: ResultFormat;
     readonly withInput: boolean;
     readonly isRaw: boolean;
@@ -152,6 +152,8 @@ export function formOf(
     const isShaped = withInput || (isRaw && isMadeHere(table));
     const rows = isShaped ? (await import('../../data/paired-text.ts')).pairedFor(shown, isRaw, batches) : batches;
     if (shown === 'csv') return yield* writeHere(table, rows);
+    if (format === 'jsonl')
+      return yield* (await import('../../data/text/json-writer.ts')).writeJsonLines(rows, wish.optionalKeys);
     const { withFirstColumns } = await import('../../data/first-columns.ts');
     if (format === 'arrow') {
       const { writeArrowStream } = await import('../../data/arrow/arrow-stream.ts');
@@ -159,7 +161,7 @@ export function formOf(
     }
     const write = (await import('../../data/formats.ts')).formatNamed(format)?.write;
     if (write == null) throw new PolarisError('NOT_ACCEPTABLE', `${format} can be read but not written`);
-    yield* write(format === 'jsonl' ? rows : withFirstColumns(rows));
+    yield* write(withFirstColumns(rows));
   };
 }
 

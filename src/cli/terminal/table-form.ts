@@ -29,6 +29,8 @@ export interface TableForm {
   readonly format: FormatName | 'xlsx';
   /** Only CSV has a style. TSV is CSV with tabs. */
   readonly style?: CsvStyle;
+  /** JSON lines leave out these keys where they are null. */
+  readonly optionalKeys?: readonly string[];
 }
 
 const BINARY: readonly TableForm['format'][] = ['arrow', 'arrow-file', 'parquet', 'xlsx'];
@@ -56,7 +58,7 @@ export function askedForm(io: CliIo, args: CliArguments, file: string, model?: T
     );
   if (file === STDOUT_FILE && io.stdout.isTTY === true && BINARY.includes(name))
     throw new PolarisError('USAGE', `${name} is binary; name a file, redirect stdout, or use -o csv`);
-  return { format: name };
+  return name === model?.format ? model : { format: name };
 }
 
 function askedStyle(args: CliArguments): CsvStyle | null {
@@ -73,13 +75,13 @@ function nameOfFile(file: string): (typeof OUTPUT_FORMATS)[number] | null {
   return /\.(tsv|tab)$/i.test(file) ? 'tsv' : /\.xlsx$/i.test(file) ? 'xlsx' : formatOfTarget(file);
 }
 
-export function isMadeHere({ format, style }: TableForm): boolean {
-  return format === 'xlsx' || style !== undefined;
+export function isMadeHere({ format, style, optionalKeys }: TableForm): boolean {
+  return format === 'xlsx' || style !== undefined || optionalKeys !== undefined;
 }
 
 /** The media type to request from a node. */
-export function acceptOf({ format, style }: TableForm): string {
-  return format === 'xlsx' || style !== undefined ? arrowFor(format) : MEDIA_TYPES[format];
+export function acceptOf(form: TableForm): string {
+  return form.format === 'xlsx' || isMadeHere(form) ? arrowFor(form.format) : MEDIA_TYPES[form.format];
 }
 
 /** Turns the answer to `acceptOf` into the form. @param write if the rows need more than `writeHere`. */

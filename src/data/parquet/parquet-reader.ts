@@ -6,7 +6,7 @@
  *
  * Invariant: row groups do not overlap, so the decompressed size is bounded by the size of the file.
  */
-import type { Data } from 'apache-arrow';
+import type { Data, DataType } from 'apache-arrow';
 import { type ColumnMetaData, type FileMetaData, parquetMetadata, type RowGroup } from 'hyparquet';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
@@ -14,6 +14,7 @@ import { MIB } from '../../base/units.ts';
 import { cutBatch } from '../arrow/batch-cutter.ts';
 import { batchOf, emptyBatch } from '../arrow/column-builder.ts';
 import { type BatchSource, type RangeRead, readRange } from '../arrow/sources.ts';
+import { arrowLeafTypes } from './arrow-types.ts';
 import { ColumnCursor } from './column-cursor.ts';
 import { assemble } from './parquet-levels.ts';
 import { type ColumnPages, type MemoryBudget, parquetError } from './parquet-pages.ts';
@@ -30,9 +31,10 @@ const MAGIC = 'PAR1';
 /** Length of the footer and the magic bytes. */
 const TRAILER_BYTES = 8;
 
-export async function* readParquet(read: RangeRead, bytes: number): BatchSource {
+/** @param asWritten whether durations and time zones are restored. Without it, a file fits the streams that earlier releases made of its kind. */
+export async function* readParquet(read: RangeRead, bytes: number, asWritten = false): BatchSource {
   const metadata = await readMetadata(read, bytes);
-  const schema = await readSchema(read, metadata);
+  const schema = await readSchema(read, metadata, asWritten ? arrowLeafTypes(metadata) : []);
   let hasYielded = false;
   let end = MAGIC.length;
   for (const group of metadata.row_groups) {
@@ -47,8 +49,12 @@ export async function* readParquet(read: RangeRead, bytes: number): BatchSource 
 }
 
 /** INT96 timestamps may be beyond the range of nanoseconds, so these columns are read once before their type is known. */
-async function readSchema(read: RangeRead, metadata: FileMetaData): Promise<ParquetSchema> {
-  const schema = withFileErrors(() => readParquetSchema(metadata));
+async function readSchema(
+  read: RangeRead,
+  metadata: FileMetaData,
+  originals: readonly DataType[],
+): Promise<ParquetSchema> {
+  const schema = withFileErrors(() => readParquetSchema(metadata, originals));
   const isFar = (stored: StoredValue) => {
     const nanos = int96Nanos(stored as bigint);
     return nanos !== BigInt.asIntN(64, nanos);
@@ -58,7 +64,7 @@ async function readSchema(read: RangeRead, metadata: FileMetaData): Promise<Parq
       const column = openColumn(read, { group, leaf, budget: { bytes: PARQUET_MEMORY_BYTES_MAX } });
       while (!column.isAtEnd) {
         const { values } = await takeRows(column, BATCH_ROWS);
-        if (Array.from(values).some(isFar)) return withFileErrors(() => readParquetSchema(metadata, 'us'));
+        if (Array.from(values).some(isFar)) return withFileErrors(() => readParquetSchema(metadata, originals, 'us'));
       }
     }
   }

@@ -5,12 +5,13 @@
  * repetition level says in which enclosing list it begins a new element. Each node stores the levels at which it is
  * present.
  */
-import { Field, List, Map_, Schema, Struct } from 'apache-arrow';
+import { type DataType, Field, List, Map_, Schema, Struct } from 'apache-arrow';
 import type { FileMetaData, SchemaElement } from 'hyparquet';
 import { PolarisError } from '../../base/errors.ts';
 import { COLUMNS_MAX, SCHEMA_DEPTH_MAX } from '../../base/limits.ts';
 import { nameText } from '../arrow/column-type.ts';
 import { plainSchema } from '../arrow/table-schema.ts';
+import { restoredType } from './arrow-types.ts';
 import { type Int96Unit, type LeafType, leafType, renamed } from './parquet-types.ts';
 
 interface NodeBase {
@@ -52,7 +53,12 @@ interface Tree {
   readonly children: readonly Tree[];
 }
 
-export function readParquetSchema({ schema: elements }: FileMetaData, int96Unit: Int96Unit = 'ns'): ParquetSchema {
+/** @param originals the result of `arrowLeafTypes` */
+export function readParquetSchema(
+  { schema: elements }: Pick<FileMetaData, 'schema'>,
+  originals: readonly DataType[] = [],
+  int96Unit: Int96Unit = 'ns',
+): ParquetSchema {
   if (elements.length > 3 * COLUMNS_MAX + 1)
     throw new PolarisError('BAD_SCHEMA', `A table may have at most ${COLUMNS_MAX} columns, nested ones included.`);
   const cursor = { at: 0 };
@@ -60,7 +66,7 @@ export function readParquetSchema({ schema: elements }: FileMetaData, int96Unit:
   if (cursor.at !== elements.length)
     throw new PolarisError('BAD_DATA', 'Parquet: the schema of the file has unconnected elements.');
   const leaves: LeafNode[] = [];
-  const top: NodeContext = { path: '', definition: 0, repetition: 0, around: 0, leaves, int96Unit };
+  const top: NodeContext = { path: '', definition: 0, repetition: 0, around: 0, leaves, originals, int96Unit };
   const columns = root.children.map((child) => nodeOf(child, top));
   return { schema: plainSchema(new Schema(columns.map((column) => column.field))), columns, leaves };
 }
@@ -84,6 +90,7 @@ interface NodeContext {
   readonly repetition: number;
   readonly around: number;
   readonly leaves: LeafNode[];
+  readonly originals: readonly DataType[];
   readonly int96Unit: Int96Unit;
 }
 
@@ -128,7 +135,7 @@ function leafOf(tree: Tree, place: NodeContext): LeafNode {
     );
   }
   const { nullable, ...levels } = base(tree, place);
-  const field = new Field(tree.element.name, leaf.type, nullable);
+  const field = new Field(tree.element.name, restoredType(leaf.type, place.originals[place.leaves.length]), nullable);
   const node: LeafNode = {
     kind: 'leaf',
     ...levels,

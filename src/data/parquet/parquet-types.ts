@@ -2,7 +2,7 @@
  * Converts column types between Parquet and Arrow.
  *
  * Parquet has fewer types. A missing one is written as the closest type that keeps all values: seconds as milliseconds,
- * `date64` as `date32`, durations as integers, time zones as UTC.
+ * `date64` as `date32`, durations as integers, time zones as UTC. `arrow-types.ts` notes the last two in the metadata.
  */
 import {
   Binary,

@@ -16,6 +16,8 @@ import { type Value, valuesOf } from '../arrow/column-values.ts';
 import { plainBatch } from '../arrow/plain-columns.ts';
 import type { BatchSource, ByteSource } from '../arrow/sources.ts';
 import { requireSameSchema } from '../arrow/table-schema.ts';
+import { arrowMetadata } from './arrow-types.ts';
+import { readParquetSchema } from './parquet-schema.ts';
 import { type ParquetColumn, passNull, toParquetColumn } from './parquet-types.ts';
 
 /** Maximum rows and bytes of a row group. One row group is in memory at a time. */
@@ -52,10 +54,13 @@ class RowGroupWriter {
     if (this.#columns.length === 0)
       throw new PolarisError('BAD_SCHEMA', 'Parquet does not support tables without columns.');
     const root = { name: 'schema', num_children: this.#columns.length };
+    const elements = [root, ...this.#columns.flatMap((column) => column.elements)];
+    const kvMetadata = arrowMetadata(schema, (originals) => readParquetSchema({ schema: elements }, originals).schema);
     this.#writer = new ParquetWriter({
       writer: this.#bytes,
-      schema: [root, ...this.#columns.flatMap((column) => column.elements)],
+      schema: elements,
       statistics: false,
+      ...(kvMetadata.length > 0 && { kvMetadata }),
       createdBy: 'polaris',
     });
   }

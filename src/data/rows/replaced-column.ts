@@ -18,6 +18,7 @@ import {
   hasWrittenNumbers,
   meaningOf,
   returnedField,
+  typedValuesField,
 } from '../text/as-written.ts';
 import { cellWriter } from '../text/csv-writer.ts';
 import { jsonWriter } from '../text/json-writer.ts';
@@ -143,7 +144,8 @@ export function replacedColumn(input: Column, result: ResultColumn, replacement:
   const fits = replacement?.fits ?? hasInputType(input.field, result.field);
   if (keepsSpelling(input.field, result.field) || (fits && kindOf(input.field.type) === 'decimal')) {
     const spelled = spelledColumn(input, result, unnamed);
-    if (kindOf(input.field.type) !== 'decimal') return spelled;
+    if (kindOf(input.field.type) !== 'decimal')
+      return hasKindOf(input.field, result.field) ? { ...spelled, field: typedValuesField(spelled.field) } : spelled;
     if (!fits) return { ...spelled, field: widerNumbers(input.field, result.field, replacement) ?? spelled.field };
     exactValues(input, result, unnamed);
     return { ...spelled, field: decimalField(spelled.field, input.field.type as Decimal) };
@@ -162,6 +164,13 @@ export function replacedColumn(input: Column, result: ResultColumn, replacement:
     return mixedColumn(input, result, unnamed);
   if (unnamed.size > 0) throw otherType(result);
   return kind === 'number' || kind === 'float' ? numberColumn(input, result) : result;
+}
+
+/** Whether the function has returned the kind of values that it got from this column of text. A float might round a `bigint`. */
+function hasKindOf(input: Field, result: Field): boolean {
+  const [written, kind] = [writtenKind(input), kindOfField(result)];
+  if (written === 'boolean') return kind === 'none' || kind === 'bool';
+  return written === 'number' && ['none', 'whole', 'fraction', 'number', 'float', 'numerals'].includes(kind);
 }
 
 /** A float has the digits of any decimal with so many. */

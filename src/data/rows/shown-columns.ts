@@ -1,15 +1,18 @@
 /**
  * A result as each format shows it. CSV and JSON lines have the spelling of each value, and all other formats its type.
  *
- * Invariant: only columns that row-shape.ts has marked are changed, so any table may pass.
+ * Invariant: only columns that row-shape.ts or replaced-column.ts has marked are changed, so any table may pass.
  */
-import { type Field, type RecordBatch, Schema } from 'apache-arrow';
+import { Bool, Field, Float64, type RecordBatch, Schema } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { batchOf, dataOf } from '../arrow/column-builder.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { type StructValue, structOf, type Value, valuesOf } from '../arrow/column-values.ts';
 import type { BatchSource } from '../arrow/sources.ts';
+import { hasTypedValues } from '../text/as-written.ts';
 import { exactValue } from './exact-values.ts';
+import { plainReader, writtenKind } from './input-values.ts';
+import { cellOf } from './plain-rows.ts';
 import { cellText, loaderFor, mixedCell } from './row-batches.ts';
 import { kindOfField } from './row-shape.ts';
 import { typedField } from './shown-fields.ts';
@@ -21,7 +24,36 @@ export async function* shownAs(
 ): BatchSource {
   if (format.name === 'jsonl') return yield* batches;
   const shownField = format.isText === true ? unquotedField : format.name === 'xlsx' ? sheetField : typedField;
-  for await (const batch of batches) yield converted(batch, shownField);
+  // Clients make CSV of an Arrow stream, so it keeps the spelling of the input.
+  const isTypedFile = format.name === 'parquet' || format.name === 'arrow-file';
+  for await (const batch of batches) yield converted(isTypedFile ? withTypedValues(batch) : batch, shownField);
+}
+
+/** Turns the `1.50` and `TRUE` that a function has returned into floats and booleans. @throws PolarisError BAD_DATA */
+function withTypedValues(batch: RecordBatch): RecordBatch {
+  const { schema, data, numRows } = batch;
+  if (!schema.fields.some(hasTypedValues)) return batch;
+  const columns = schema.fields.map((stored, at) => {
+    if (!hasTypedValues(stored)) return { field: stored, data: data.children[at]! };
+    const field = new Field(stored.name, writtenKind(stored) === 'boolean' ? new Bool() : new Float64(), true);
+    const [read, exact] = [plainReader(stored, data.children[at]!), exactValue(field)];
+    const values = Array.from({ length: numRows }, (_, row) => {
+      const value = exact(cellOf(read(row)));
+      if (value !== undefined) return value;
+      const advice = `keep the text with --types "${stored.name}:utf8"`;
+      throw new PolarisError(
+        'BAD_DATA',
+        `column "${stored.name}" has ${read(row)}, which is no ${typeText(field.type)}; ${advice}`,
+      );
+    });
+    return { field, data: dataOf(field.type, values) };
+  });
+  const fields = columns.map(({ field }) => field);
+  return batchOf(
+    new Schema(fields, schema.metadata),
+    columns.map((column) => column.data),
+    numRows,
+  );
 }
 
 /** The batch as job code and queries get it. @throws PolarisError BAD_DATA if a value does not fit the mark of its column */

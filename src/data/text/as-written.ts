@@ -16,6 +16,7 @@ const MARK = 'polaris:numbers-as-written';
 const JSON_MARK = 'polaris:json-as-written';
 const MEANING_MARK = 'polaris:meaning';
 const RETURNED_MARK = 'polaris:returned';
+const TYPED_MARK = 'polaris:typed';
 const COMPUTED_MARK = 'polaris:computed';
 const FLOATS_MARK = 'polaris:floats';
 
@@ -75,6 +76,15 @@ export function returnedField({ name, type, metadata }: Field): Field {
 
 export function isReturned({ metadata }: Field): boolean {
   return metadata.has(RETURNED_MARK);
+}
+
+/** Marks a column that is text only for its spelling, and in which a function has returned nothing but numbers, or booleans. */
+export function typedValuesField({ name, type, metadata }: Field): Field {
+  return new Field(name, type, true, new Map([...metadata, [TYPED_MARK, 'true']]));
+}
+
+export function hasTypedValues({ metadata }: Field): boolean {
+  return metadata.has(TYPED_MARK);
 }
 
 /** @param values `plain` if the column has no lists or objects, and its strings have no quotes */

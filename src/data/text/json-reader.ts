@@ -109,6 +109,24 @@ export async function inferJson(
   return inference.shapes;
 }
 
+/** The keys that some objects lack, each with whether another object has it as `null`. */
+export async function missingKeys(source: ByteSource): Promise<Map<string, boolean>> {
+  const [counts, withNull] = [new Map<string, number>(), new Set<string>()];
+  let total = 0;
+  for await (const rows of readObjects(source)) {
+    total += rows.length;
+    for (const { row } of rows) {
+      for (const [name, json] of entriesOf(row)) {
+        counts.set(name, (counts.get(name) ?? 0) + 1);
+        if (json === null) withNull.add(name);
+      }
+    }
+    // The reader refuses such a table, and names the line.
+    if (counts.size > COLUMNS_MAX) return new Map();
+  }
+  return new Map([...counts].filter(([, count]) => count < total).map(([name]) => [name, withNull.has(name)]));
+}
+
 async function* readRows(source: ByteSource, asWritten: boolean): AsyncGenerator<JsonRow[]> {
   for await (const rows of readObjects(source)) {
     yield asWritten ? rows.map(withSpellings) : rows;
@@ -230,7 +248,7 @@ function columnsOf(types: GivenTypes, shapes: JsonShapes, asWritten: boolean): C
     if (shape.kind === 'json') return jsonField(name);
     if (shape.kind === 'mixed') return jsonField(name, 'plain');
     const type = cells === undefined && isShape(shape) ? shapeType(shape) : cellDataType(cells ?? 'utf8');
-    return fieldOf(name, type, asWritten && isNumbers(shape));
+    return fieldOf(name, type, asWritten && (isNumbers(shape) || shape.kind === 'list' || shape.kind === 'struct'));
   });
   const schema = new Schema(fields);
   checkSchema(schema);

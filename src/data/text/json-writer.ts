@@ -13,14 +13,23 @@ import { hasWrittenFloats, hasWrittenJson, hasWrittenNumbers } from './as-writte
 import { textSource } from './text-writer.ts';
 import { shortestOf, textOf } from './value-text.ts';
 
-export function writeJsonLines(batches: BatchSource): ByteSource {
+/** @param optionalKeys the columns that a row leaves out where they are null */
+export function writeJsonLines(batches: BatchSource, optionalKeys: readonly string[] = []): ByteSource {
   return textSource(batches, (batch) => {
     const columns = batch.schema.fields.map((field, at) => ({
       key: `${JSON.stringify(field.name)}:`,
       read: transientReader(batch.data.children[at]!),
       write: fieldWriter(field),
+      isOptional: optionalKeys.includes(field.name),
     }));
-    return (row) => `{${columns.map(({ key, read, write }) => key + write(read(row))).join(',')}}\n`;
+    return (row) => {
+      const members: string[] = [];
+      for (const { key, read, write, isOptional } of columns) {
+        const value = read(row);
+        if (value !== null || !isOptional) members.push(key + write(value));
+      }
+      return `{${members.join(',')}}\n`;
+    };
   });
 }
 

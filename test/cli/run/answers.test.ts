@@ -54,6 +54,14 @@ test('programs that print nothing are counted if others print', async () => {
   expect(lastLine(stderr)).toMatch(/^Verified: 3 of 3 \w+ done, 1 without an answer, none ran twice/);
 });
 
+test('--all-rows keeps the types and the spelling of values', async () => {
+  const { run, write } = folder();
+  write('same.mjs', 'export default (row) => row;');
+  write('in.jsonl', '{"v":5,"o":{"x":1.0}}\n{"v":"a","o":{}}\n');
+  const { stdout } = await run(['./same.mjs', '--input', 'in.jsonl', '-o', 'jsonl', '--all-rows']);
+  expect(stdout).toBe('{"v":5,"o":{"x":1.0},"error":null}\n{"v":"a","o":{},"error":null}\n');
+});
+
 test('an empty list says that it was empty', async () => {
   const { exit, stderr } = await folder().run(['--', 'echo', '{}']);
   expect([exit, lastLine(stderr)]).toEqual([0, expect.stringContaining('the input was empty: stdin has no rows')]);

@@ -37,6 +37,15 @@ test('--like-input gives a table back with its separator, decimal mark, line end
   expect(stdout).toBe('\xef\xbb\xbfzip;price;half\r\n007;2,50;1,25\r\n');
 });
 
+test('--like-input leaves out the keys that JSON lines lack, and warns where they also have null', async () => {
+  const dir = testDirectory();
+  writeFileSync(join(dir, 'same.mjs'), 'export default (row) => row;');
+  writeFileSync(join(dir, 'in.jsonl'), '{"a":1,"b":null,"c":null}\n{"b":2}\n');
+  const { stdout, stderr } = await new Call(dir, ['sh', '-c', `${RUN} ./same.mjs --input in.jsonl --like-input`]).ended;
+  expect(stdout).toBe('{"a":1,"b":null,"c":null}\n{"b":2,"c":null}\n');
+  expect(stderr).toContain('the key "c" is null in some rows and missing in others');
+});
+
 test('a run over a range leaves stdin to the next command', async () => {
   const line = `${RUN} --start 0 --end 2 -- echo {}; cat`;
   const { stdout } = await new Call(testDirectory(), ['sh', '-c', line], { stdin: 'x\n' }).ended;

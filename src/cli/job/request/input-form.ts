@@ -1,5 +1,5 @@
 /**
- * `--like-input`: finds the form of an input file from its first rows.
+ * `--like-input`: finds the form of an input file from its first rows, or for JSON from all.
  */
 import type { SourceFormat } from '../../../api/media-types.ts';
 import { BLOB_BYTES_MAX } from '../../../base/limits.ts';
@@ -7,8 +7,10 @@ import { MIB } from '../../../base/units.ts';
 import type { ByteSource } from '../../../data/arrow/sources.ts';
 import { decodeText } from '../../../data/decode-text.ts';
 import { styleOf } from '../../../data/text/csv-style.ts';
+import { missingKeys } from '../../../data/text/json-reader.ts';
 import { withoutByteOrderMark } from '../../../data/text/line-reader.ts';
 import { withEmptiedLines } from '../../../data/text/skipped-lines.ts';
+import { excerpt } from '../../../data/text/text-cells.ts';
 import { type CliArguments, textOf } from '../../terminal/command.ts';
 import { readingFrom } from '../../terminal/dataset-formats.ts';
 import type { TableForm } from '../../terminal/table-form.ts';
@@ -23,7 +25,9 @@ export async function formOfInput(
   format: SourceFormat,
   file: ByteSource,
   args: CliArguments,
+  warn: (warning: string) => void,
 ): Promise<TableForm | null> {
+  if (format === 'jsonl' && (textOf(args, 'output') ?? format) === format) return formOfJson(file, args, warn);
   if (format !== 'csv') return format === 'text' ? null : { format };
   const [charset, reading] = [textOf(args, 'charset'), readingFrom(args)];
   let start = '';
@@ -45,4 +49,19 @@ export async function formOfInput(
   // The result is UTF-8, which the program that wrote another encoding recognizes only by the mark.
   const hasByteOrderMark = MARKS.test(start) || !/^utf-?8$/i.test(charset ?? 'utf8');
   return { format, style: { ...style, hasByteOrderMark } };
+}
+
+/** A table has one kind of null, so a key is left out again only if no row has it as `null`. */
+async function formOfJson(file: ByteSource, args: CliArguments, warn: (warning: string) => void): Promise<TableForm> {
+  const missing = [
+    ...(await missingKeys(decodeText(file, { charset: textOf(args, 'charset'), bytesMax: BLOB_BYTES_MAX }))),
+  ];
+  const [first, ...others] = missing.filter(([, hasNull]) => hasNull).map(([name]) => name);
+  if (first !== undefined) {
+    const keys =
+      others.length === 0 ? `the key ${excerpt(first)} is` : `${excerpt(first)} and ${others.length} more keys are`;
+    warn(`${keys} null in some rows and missing in others; the result has null for both`);
+  }
+  const optionalKeys = missing.filter(([, hasNull]) => !hasNull).map(([name]) => name);
+  return optionalKeys.length === 0 ? { format: 'jsonl' } : { format: 'jsonl', optionalKeys };
 }
