@@ -43,6 +43,8 @@ export class ArgumentLists {
   /** These are the words of the program with `{{1}}` still escaped. */
   readonly escaped: readonly string[];
   readonly #lists: readonly List[];
+  /** With `-0`, a NUL ends each value of a file, and a value may have line breaks. */
+  readonly #isNul: boolean;
   /** Only `{}` has parts in a job, so `{1.}` needs a column of its own. */
   readonly #columns = new Map<string, Column>();
 
@@ -56,6 +58,13 @@ export class ArgumentLists {
       );
     }
     this.#lists = listsIn(words.slice(end));
+    this.#isNul = args['null'] === true;
+    if (!this.#isNul && this.#lists.some((list) => list.words.some((word) => word.includes('\n')))) {
+      throw new PolarisError(
+        'USAGE',
+        'a value behind ::: has several lines; write :::: <(COMMAND) for a row per line, or add -0 to keep it as one',
+      );
+    }
     this.row = this.#lists.map((_, list) => this.#placeholder(list, ''));
     const texts = (name: string): string[] => [args[name] ?? []].flat().map(String);
     const translated = (text: string): string => this.#translated(text).join(' ');
@@ -71,7 +80,8 @@ export class ArgumentLists {
   /** The last list changes fastest. @throws PolarisError USAGE, FILE_FAILED, BAD_DATA */
   async read(io: CliIo): Promise<Input> {
     const values: (readonly string[])[] = [];
-    for (const list of this.#lists) values.push(list.isFile ? await linesOf(io, list.words[0] ?? '') : list.words);
+    for (const list of this.#lists)
+      values.push(list.isFile ? await linesOf(io, list.words[0] ?? '', this.#isNul) : list.words);
     // A list moves on to its next value after this many rows.
     const strides = values.map(() => 1);
     let count = 1;
@@ -147,12 +157,12 @@ function listsIn(words: readonly string[]): readonly List[] {
   });
 }
 
-async function linesOf(io: CliIo, file: string): Promise<readonly string[]> {
+async function linesOf(io: CliIo, file: string, isNul: boolean): Promise<readonly string[]> {
   const { readValues } = await import('./request/lines.ts');
   const { source } = openSource(io, file === '-' ? STDOUT_FILE : file);
   const lines: string[] = [];
   try {
-    for await (const values of readValues(typeof source === 'function' ? source() : source, false)) {
+    for await (const values of readValues(typeof source === 'function' ? source() : source, isNul)) {
       for (const value of values) lines.push(value);
       // The caller refuses so many.
       if (lines.length > COMBINATIONS_MAX) break;

@@ -87,8 +87,8 @@ export const jobSubmit: CliCommand = {
     const typed = await withStart(io, args, client, await submissionOf(io, args, clusterTypes(client)));
     const isPiped = lists === null && readsStdin(io, typed);
     const fileOption = fileOptionOf(args);
-    if (fileOption !== null && typed.input === undefined && !isPiped) throw noInput(fileOption);
     const hasOwnRows = isPiped || lists !== null;
+    if (fileOption !== null && typed.input === undefined && !hasOwnRows) throw noInput(fileOption);
     const request = asProgram(
       io,
       line,

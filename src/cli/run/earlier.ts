@@ -14,6 +14,8 @@ export { INPUT_LABEL } from '../../api/point-names.ts';
 /** Has the version of the script that a local program has run, or SEVERAL_PROGRAMS. */
 export const PROGRAM_LABEL = 'polaris-program';
 export const SEVERAL_PROGRAMS = 'several';
+/** Has the version of the exported functions of bash with which a local job has last run. */
+export const FUNCTIONS_LABEL = 'polaris-functions';
 /** Has a text such as `19 by ID`: that job had done so many of the rows, which this one has run again. */
 export const DONE_BEFORE_LABEL = 'polaris-done-before';
 

@@ -32,7 +32,7 @@ import { continueJob, waitsForOthers } from './continue-job.ts';
 import { planlessError } from './database-jobs.ts';
 import { RUN_LABEL } from './identity.ts';
 import type { Call, Engine, Start } from './place.ts';
-import { checkShell, renewProgramLabel } from './run-labels.ts';
+import { checkShell, isReplacedForFunction, renewProgramLabel } from './run-labels.ts';
 import { submitAfterEarlier } from './take-over.ts';
 import type { Work } from './work.ts';
 
@@ -50,7 +50,7 @@ export async function startJob(call: Call): Promise<Start> {
   const hidesTruncate = standing.answer?.hidesTruncate === true;
   const older = known.filter((job) => job !== newest);
   for (const job of standing.elsewhere) await pauseIfPossible(client, job);
-  if (newest !== undefined && !work.isAgain && work.startsAnew !== true) {
+  if (newest !== undefined && !work.isAgain && work.startsAnew !== true && !isReplacedForFunction(call, newest)) {
     if (!hasOtherCode(newest, work.request)) {
       checkShell(call, newest);
       await cancelOpen(io, client, older);

@@ -7,7 +7,7 @@ import { relative, resolve } from 'node:path';
 import { plainText } from '../terminal/render.ts';
 import { type Candidate, PROGRAM_LABEL, SEVERAL_PROGRAMS } from './earlier.ts';
 import { changedOpenedFiles } from './opened-files.ts';
-import { argumentFiles, programFiles } from './program-version.ts';
+import { argumentFiles, programFiles, programFunctions } from './program-version.ts';
 import type { Work } from './work.ts';
 
 const NAMES_SHOWN = 5;
@@ -21,7 +21,7 @@ export async function otherLocalCode(work: Work, { job, run }: Candidate): Promi
   const version = work.programVersion;
   if (version === null) return null;
   const files = programFiles(work.request.metadata);
-  const scripts = namesOf(files.map((file) => relative('.', file)));
+  const scripts = namesOf([...programFunctions(work.request.metadata), ...files.map((file) => relative('.', file))]);
   // The user has let an unfinished job go on with a repaired script, and is not asked again.
   if (job.labels[PROGRAM_LABEL] === SEVERAL_PROGRAMS)
     return job.state === 'done' ? `${scripts} has changed during the earlier job` : null;

@@ -1,5 +1,6 @@
 /**
- * The version of a local program: a digest of the files that its command line runs, as the program or as the script of an interpreter.
+ * The version of a local program: a digest of the files that its command line runs, as the program or as the script of an interpreter,
+ * and of the exported functions of bash that it calls.
  *
  * Other arguments are no part of it, since the command may write them. What a script imports or starts is not followed.
  */
@@ -7,6 +8,7 @@ import { createHash } from 'node:crypto';
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { basename, delimiter, dirname, resolve } from 'node:path';
 import type { Json } from '../../base/types.ts';
+import { bashFunction, isBashFunction } from '../../jobhost/process/bash-syntax.ts';
 import { findScript } from '../../jobhost/process/program-shell.ts';
 import { sha256OfFile } from './file-digests.ts';
 
@@ -32,13 +34,26 @@ const TOKEN = /#.*|\d*[<>][<>&|]*|[\n;&|()`]|(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Null if the command runs no file of the user. @param metadata of a job of `exec`. @throws PolarisError FILE_FAILED */
+/** Null if the command runs no file or function of the user. @param metadata of a job of `exec`. @throws PolarisError FILE_FAILED */
 export async function programVersion(metadata: Json | undefined): Promise<string | null> {
   const files = programFiles(metadata);
-  if (files.length === 0) return null;
-  const hash = createHash('sha256');
+  const functions = functionsVersion(metadata);
+  if (files.length === 0) return functions;
+  const hash = createHash('sha256').update(functions ?? '');
   for (const file of files) hash.update(await sha256OfFile(file));
   return hash.digest('hex').slice(0, VERSION_DIGITS);
+}
+
+/** Null if the command calls no exported function. */
+export function functionsVersion(metadata: Json | undefined): string | null {
+  const bodies = programFunctions(metadata).map(bashFunction);
+  if (bodies.length === 0) return null;
+  return createHash('sha256').update(bodies.join('\0')).digest('hex').slice(0, VERSION_DIGITS);
+}
+
+/** Returns the names of the exported functions that the command calls, also through each other. */
+export function programFunctions(metadata: Json | undefined): string[] {
+  return [...searchOf(metadata).functions];
 }
 
 /** Returns absolute paths, in the order of the command line. */
@@ -64,6 +79,7 @@ function searchOf(metadata: Json | undefined): Search {
 
 class Search {
   readonly found = new Set<string>();
+  readonly functions = new Set<string>();
   /** The targets of `>` and `-o`, as in `cc -o tool tool.c && ./tool`. */
   readonly written = new Set<string>();
   /** Each argument, as if it were a path. */
@@ -104,11 +120,19 @@ class Search {
     const name = basename(program);
     const inline = SHELLS.test(name) || STARTERS.test(name) ? findScript([program, ...rest]) : null;
     if (inline !== null) this.script(rest[inline.index - 1] ?? '');
+    else if (isBashFunction(program)) this.#function(program);
     else if (name === 'cd') this.#cwd = resolve(this.#cwd, rest[0] ?? '.');
     else if (STARTERS.test(name)) this.#started(rest);
     else if (SHELLS.test(name) || INTERPRETERS.test(name)) this.#interpreted(rest, SHELLS.test(name));
     else if (WITH_SCRIPT_OPTION.test(name)) this.#scriptOptions(rest);
     else this.#program(program);
+  }
+
+  /** Each function is read once, so the recursion ends. */
+  #function(name: string): void {
+    if (this.functions.has(name)) return;
+    this.functions.add(name);
+    this.script(bashFunction(name) ?? '');
   }
 
   #program(word: string): void {
@@ -122,7 +146,7 @@ class Search {
       const isValue = /^--(?:with|from|python|package|name|group|extra)$/.test(words[at - 1] ?? '');
       if (isValue) continue;
       if (SCRIPT_NAME.test(word) && this.#add(word)) return;
-      if (INTERPRETERS.test(basename(word)) || this.#executable(word) !== null) {
+      if (INTERPRETERS.test(basename(word)) || isBashFunction(word) || this.#executable(word) !== null) {
         this.command(words.slice(at));
         return;
       }

@@ -2,7 +2,7 @@
  * Gives a job of `polaris run` the labels of earlier.ts.
  */
 import type { JobJson } from '../../api/jobs.ts';
-import { hasEffects } from '../../api/reuse.ts';
+import { hasEffects, isContinuable } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isShDash } from '../../jobhost/process/bash-syntax.ts';
 import { bashSyntaxOf } from '../../jobhost/process/program-shell.ts';
@@ -10,7 +10,7 @@ import { LABELS_MAX } from '../../state/model/annotations.ts';
 import type { Submission } from '../job/job-request.ts';
 import { plainText } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
-import { type Earlier, INPUT_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from './earlier.ts';
+import { type Earlier, FUNCTIONS_LABEL, INPUT_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from './earlier.ts';
 import type { Call } from './place.ts';
 
 /** The user's labels come first if there is no room for all. @param earlier the job whose rows are taken over */
@@ -22,17 +22,37 @@ export function withOwnLabels(
 ): Submission {
   const { source } = call.work;
   const program = programLabel(call, earlier?.job ?? null);
-  const own = { ...(source !== null && { [INPUT_LABEL]: source }), ...program, ...further };
+  const own = { ...(source !== null && { [INPUT_LABEL]: source }), ...program, ...functionsLabel(call), ...further };
   const room = Math.max(0, LABELS_MAX - Object.keys(request.labels ?? {}).length);
   return { ...request, labels: { ...Object.fromEntries(Object.entries(own).slice(0, room)), ...request.labels } };
 }
 
 /** For a job that goes on, perhaps with a script that was repaired. */
 export async function renewProgramLabel(call: Call, job: JobJson): Promise<void> {
-  const labels = programLabel(call, job);
   const isKnown = job.labels[PROGRAM_LABEL] !== undefined;
-  if (isKnown && labels[PROGRAM_LABEL] !== job.labels[PROGRAM_LABEL])
+  const hasRoom = job.labels[FUNCTIONS_LABEL] !== undefined || Object.keys(job.labels).length < LABELS_MAX;
+  const labels = { ...(isKnown && programLabel(call, job)), ...(hasRoom && functionsLabel(call)) };
+  if (Object.entries(labels).some(([name, value]) => job.labels[name] !== value))
     await call.engine.client.label(job.id, { labels });
+}
+
+/**
+ * An exported function is typed like the command line, so an edit starts a finished run anew. An unfinished run goes on with the
+ * repair, and a job with effects is never repeated for an edit. Tells the user which of these happens.
+ */
+export function isReplacedForFunction({ io, work }: Pick<Call, 'io' | 'work'>, job: JobJson): boolean {
+  const [former, version] = [job.labels[FUNCTIONS_LABEL], work.functionsVersion];
+  if (former === undefined || version === null || former === version || work.isAmend) return false;
+  const text = `an exported function has changed since job ${job.id}`;
+  const isReplaced = !isContinuable(job) && !hasEffects(job) && work.request.id === undefined;
+  const kept = 'and the rows that are done stay as they are; --again runs all rows';
+  if (isReplaced || job.progress.done > 0)
+    printWarnings(io, { warnings: [`${text}, ${isReplaced ? 'so this is a new one' : kept}`] });
+  return isReplaced;
+}
+
+function functionsLabel({ work }: Call): { readonly [FUNCTIONS_LABEL]?: string } {
+  return work.functionsVersion === null ? {} : { [FUNCTIONS_LABEL]: work.functionsVersion };
 }
 
 /**

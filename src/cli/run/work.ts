@@ -4,6 +4,7 @@
 
 import { existsSync, statSync } from 'node:fs';
 import { isResultName } from '../../api/job-tables.ts';
+import { stdoutOf } from '../../api/program-result.ts';
 import { hasEffects } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { SCRIPT_FILE } from '../../client/code/code-source.ts';
@@ -49,6 +50,8 @@ export interface Work {
   readonly files: RowFiles | null;
   /** The version of the script that a local program runs for each row; null if there is none. */
   readonly programVersion: string | null;
+  /** The version of the exported functions of bash that a local program calls; null if there are none. */
+  readonly functionsVersion: string | null;
   /** The last job of the command with another input of the same name, if there is one, and then those with other names. */
   readonly earlier?: readonly Earlier[];
   /** The command has had this input before, and yet needs a new job. */
@@ -95,6 +98,7 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
   const numbered = typed.name === 'exec' ? withNumbers(typed, source !== null) : typed;
   const complete = typed.name === 'exec' ? withDefaults(numbered) : typed;
   warnOfProgram(io, line, complete);
+  if (source !== null) checkPaired(args, complete);
   const outputs = codePaths === null ? {} : outputLabels(io, codePaths);
   const request =
     Object.keys(outputs).length === 0 ? complete : { ...complete, labels: { ...complete.labels, ...outputs } };
@@ -109,17 +113,17 @@ export async function workOf(io: CliIo, args: CliArguments, scope: Scope | null)
     const stored = input !== null || source === null || scope === null ? null : await contentOf(scope.client, source);
     const name = input?.label ?? (stored?.startsWith('dataset ') === true ? source : null);
     if (isReuse) checkReusable('--reuse', request, name !== null);
-    const isLocalProgram = scope === null && input !== null && request.name === 'exec' && codePaths === null;
-    const programVersion = isLocalProgram
-      ? await (await import('./program-version.ts')).programVersion(request.metadata)
-      : null;
+    const isLocalProgram = scope === null && request.name === 'exec' && codePaths === null;
+    const versions = isLocalProgram ? await import('./program-version.ts') : null;
+    const programVersion = input === null ? null : ((await versions?.programVersion(request.metadata)) ?? null);
+    const functionsVersion = versions?.functionsVersion(request.metadata) ?? null;
     const files = await filesOf(io, named, request, input, isDryRun);
     const content = files?.content ?? input?.hash ?? stored;
     const key = keyOf(request, content, scope?.namespace);
     const isOutdated = scope === null && codePaths !== null && replacesLastJob(new RunFolder(), key, request);
     return {
       ...{ request, codePaths, key, content, input, files, programVersion, source: name && sourceName(name) },
-      ...{ isAgain, isAmend, isReuse, isOutdated, isDryRun },
+      ...{ functionsVersion, isAgain, isAmend, isReuse, isOutdated, isDryRun },
       ...(numbered !== typed && { unnumbered: () => withDefaults(typed) }),
     };
   } catch (thrown) {
@@ -171,6 +175,16 @@ function checkOperands(args: CliArguments): void {
       'put a program behind --, as in `polaris run -- gzip {}`, or name a function, or a job type and its fields, as in `polaris run ./score.ts` and `polaris run sql table=users …`',
     );
   }
+}
+
+/** The node would refuse the result only after programs have started. @throws PolarisError USAGE */
+function checkPaired(args: CliArguments, { name, metadata = {} }: Submission): void {
+  const flag = ['all-rows', 'with-input'].find((each) => args[each] === true);
+  if (flag === undefined || stdoutOf({ name, metadata }) !== 'bytes' || metadata['perPoint'] === true) return;
+  throw new PolarisError(
+    'USAGE',
+    `--${flag} needs the output of each row, but this program prints for many rows at once; add perPoint=true for a program per row`,
+  );
 }
 
 /** `polaris run ./mail.sh` has forgotten the `--`. */

@@ -14,6 +14,9 @@ export const BASH_OPERATOR = /&>|\|&|<<<|[<>]\(|\(\(|;;?&|>&(?=[ \t]*[a-zA-Z_./~
 /** dash takes the `^` of a pattern for a character, so `[^a]*` matches the very names that it should leave out. */
 export const BASH_WORD = /\[\^|\$"/y;
 
+/** dash leaves the tilde in `~+`, `~-`, and an argument such as that of `make PREFIX=~/opt`. */
+export const BASH_TILDE = /^(?:~[-+](?=\/|$)|\w+=~\/)/;
+
 const ITEM = String.raw`(?:[^\s{}"'\\:;&|<>(),]|://|"[^"]*"(?!:)|'[^']*'|\{[^{}]*\})*`;
 const BOUND = String.raw`(?:-?\w+|\{[^{}]*\})`;
 /** A brace expansion, such as `{a,b}` or `{1..9}`. An item may have a placeholder. Braces with a colon outside a URL are JSON. */
@@ -38,10 +41,10 @@ const BUILTINS =
 const ARGUMENTS = new Map([
   ['echo', /^(?:-n )?-n?[eE][neE]*(?: |$)/],
   ['printf', /^-v |%[q(]/],
-  ['read', /^(?:-r )?-r?[adnNstu]/],
+  ['read', /^(?:-r )?-r?[^rp -]|^(?:-r ?)?$/],
   ['set', /\bpipefail\b|^-[a-z]*E/],
   ['[', / (?:==|-v) |^-v /],
-  ['test', / == |^-v /],
+  ['test', / (?:==|-v) |^-v /],
   ['trap', / (?:ERR|SIG[A-Z]+)\b/],
   ['kill', /^-(?:s )?SIG/],
   ['type', /^-[atpP]/],
@@ -76,8 +79,12 @@ export function shellFor(bashSyntax: readonly string[]): readonly string[] {
 }
 
 /** `export -f` passes a function on in a variable that only bash reads. */
+export function bashFunction(name: string): string | undefined {
+  return process.env[`BASH_FUNC_${name}%%`];
+}
+
 export function isBashFunction(name: string): boolean {
-  return process.env[`BASH_FUNC_${name}%%`] !== undefined;
+  return bashFunction(name) !== undefined;
 }
 
 export function isShDash(): boolean {

@@ -15,6 +15,7 @@ import {
   BASH_EXPANSION,
   BASH_OPERATOR,
   BASH_PRINTF_ESCAPE,
+  BASH_TILDE,
   BASH_VARIABLE,
   BASH_WORD,
   bashCommand,
@@ -68,15 +69,19 @@ export interface ScriptVariable {
   readonly variable: string;
   /** The script calculates with it, and bash runs commands that it finds in an operand. */
   needsInteger: boolean;
+  /** It is an argument of `echo`. */
+  isEchoed: boolean;
 }
+
+type Echoes = 'text' | 'expansions' | 'escapes';
 
 export interface Script {
   /** Its placeholders are integers and ids. */
   readonly parts: readonly Part[];
   /** By the name of their placeholder. */
   readonly variables: ReadonlyMap<string, ScriptVariable>;
-  /** What the script passes to `echo`; `expansions` are known only to the shell. Null without `echo`, or if it has escapes to read. */
-  readonly echoes?: 'text' | 'expansions' | null;
+  /** What the script passes to `echo`; `escapes` such as `\t`, `expansions` that only the shell knows, or other text. Null without `echo`. */
+  readonly echoes?: Echoes | null;
 }
 
 /** @param isFilled whether a placeholder has a value in this job. @throws PolarisError BAD_METADATA */
@@ -135,6 +140,7 @@ const PLACEHOLDER = new RegExp(PLACEHOLDER_SOURCE, 'y');
 const HERE_DOCUMENT = /<<(-?)[ \t]*((?:'[^']*'|"[^"]*"|\\.|[^\s;&|<>()'"\\])+)/y;
 /** Words that may precede the name of a command. */
 const PREFIX = /^(?:[!{]|if|then|else|elif|do|while|until|time|command|builtin|\w+=.*)$/s;
+const DECLARATION = /^(?:export|local|readonly)$/;
 /** Words that end a compound command. */
 const CLOSER = /^(?:\}|\]\]|fi|done|esac)$/;
 const REDIRECTION = /<<<|[<>]&|>\||[<>](?![<(])/y;
@@ -186,8 +192,9 @@ class ScriptReader implements Script {
     this.#isFilled = isFilled;
   }
 
-  get echoes(): 'text' | 'expansions' | null {
-    if (!this.commandNames.has('echo') || this.#echoesEscape) return null;
+  get echoes(): Echoes | null {
+    if (!this.commandNames.has('echo')) return null;
+    if (this.#echoesEscape) return 'escapes';
     return this.#echoesExpansion ? 'expansions' : 'text';
   }
 
@@ -234,6 +241,9 @@ class ScriptReader implements Script {
     const name = this.#name;
     if (name === 'printf')
       for (const syntax of BASH_PRINTF_ESCAPE.exec(word) ?? []) this.bashSyntax.add(`printf ${syntax}`);
+    // Both shells expand the tilde of an assignment.
+    if (name !== undefined && !DECLARATION.test(name))
+      for (const syntax of BASH_TILDE.exec(word) ?? []) this.bashSyntax.add(syntax);
     if (name === 'echo') this.#echoesExpansion ||= /[$`]/.test(word);
     // An escape may reach `echo` through a variable. Those of `tr` and `printf` are not for `echo`.
     const isAssigned = (name === undefined || name === 'for' || name === 'export') && !/\$\(|`/.test(word);
@@ -378,7 +388,9 @@ class ScriptReader implements Script {
   #expansion(name: string, quoting: Quoting): string {
     if (quoting === 'verbatim') throw unsafePlace(name, 'in a quoted here-document, which cannot have a value');
     if (this.#isInCode) throw unsafePlace(name, 'in a script within its script, which would run the value as code');
-    const known = this.variables.get(name) ?? { variable: `polaris_${this.variables.size + 1}`, needsInteger: false };
+    const variable = `polaris_${this.variables.size + 1}`;
+    const known = this.variables.get(name) ?? { variable, needsInteger: false, isEchoed: false };
+    known.isEchoed ||= this.#name === 'echo' && this.#redirection === null;
     this.variables.set(name, known);
     const before = this.#text.slice(Math.max(0, this.#at - CONTEXT_CHARACTERS), this.#at);
     const after = this.#text.slice(this.#at + `{${name}}`.length).slice(0, CONTEXT_CHARACTERS);

@@ -8,7 +8,7 @@ import { columnOf, isOfData, isOfPoint, NUMBER, PLACEHOLDER_SOURCE } from '../..
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { NonRetryableError } from '../../base/non-retryable.ts';
-import { BASH, isBashFunction, shellFor } from './bash-syntax.ts';
+import { BASH, isBashFunction, isShDash, shellFor } from './bash-syntax.ts';
 import {
   assignment,
   bashSyntaxOf,
@@ -80,10 +80,15 @@ export class CommandTemplate {
     const words = this.#words.map(({ parts, variables, echoes }) => {
       let assignments = '';
       let hasBackslash = false;
-      for (const [name, { variable, needsInteger }] of variables) {
+      for (const [name, { variable, needsInteger, isEchoed }] of variables) {
         const value = values(name);
         if (needsInteger && !/^[-+]?\d+$/.test(value)) {
           throw new NonRetryableError(`the script calculates with {${name}}, but ${quoted(value)} is not an integer`);
+        }
+        if (isEchoed && echoes === 'escapes' && value.includes('\\') && isShDash()) {
+          throw new NonRetryableError(
+            `the script gives escapes to echo, which would also read the backslash of ${quoted(value)}; use printf`,
+          );
         }
         assignments += assignment(variable, value);
         hasBackslash ||= value.includes('\\');

@@ -36,6 +36,13 @@ function setVariable(name: string, value: string): void {
   onTestFinished(() => void vi.unstubAllEnvs());
 }
 
+function makeShDash(): void {
+  const folder = testDirectory();
+  writeFileSync(join(folder, 'dash'), '');
+  symlinkSync('dash', join(folder, 'sh'));
+  setVariable('PATH', folder);
+}
+
 async function read(line: string, stdin = 'a\nb\n') {
   const stderr: string[] = [];
   const io: CliIo = {
@@ -77,6 +84,8 @@ test.each<[string, string[]]>([
   ['-- p ::: a b :::+ 1 2 ::: x y', ['p|a|1|x', 'p|a|1|y', 'p|b|2|x', 'p|b|2|y']],
   ['-- p {2} {1} ::: x :::: -', ['p|a|x', 'p|b|x']],
   ['-- p ::: a :::', []],
+  ["-0 -- p ::: 'a\nb'", ['p|a\nb']],
+  ['-0 -- p :::: -', ['p|a\nb\n']],
   ['-- p {1} {}', ['p|{1}|a', 'p|{1}|b']],
   ['-- p {#} {{#}}', ['p|1|{#}', 'p|2|{#}']],
   ['--start 5 --end 7 -- p {#} {}', ['p|1|5', 'p|2|6']],
@@ -93,6 +102,9 @@ test.each<[string, string[]]>([
 
 test.each([
   ['-- p ::: a b :::+ 1', 'they have 1 and 2 values'],
+  ["-- p ::: 'a\nb'", 'has several lines'],
+  ['--all-rows -- p {start}', '--all-rows needs the output of each row'],
+  ['--with-input -- p {start}', '--with-input needs the output of each row'],
   ['-- ::: a', 'needs a program before it'],
   [`-- p${' ::: 0 1 2 3 4 5 6 7 8 9'.repeat(8)}`, 'more than 10,000,000 combinations'],
   ['--reuse -- p {#} {}', 'cannot be combined with {#}'],
@@ -105,6 +117,9 @@ test.each([
     `${word} is no`,
   ]),
   ['p {3} ::: a ::: b', '{3} is no placeholder'],
+  ['mkdir {.}; cd {.}', '{.}; is passed to mkdir'],
+  ['p {} >{1.}.out ::: a ::: b', '.out is passed to p'],
+  [`'echo "{}\\t1"'`, 'its echo may read escapes'],
   ['p {} > out', '> is passed to p as an argument'],
   ["timeout 5 sh -c 'p {} &> log'", 'sh may misread &>'],
   ...[
@@ -114,6 +129,8 @@ test.each([
     "'p ${1} ${x%.c} {}'",
     'p {{1}} ::: a',
     "cut -d '|' {}",
+    'cut -d ; {}',
+    'find {} -exec p {{}} ;',
   ].map((line) => [line, '']),
 ])('the warning for %s is "%s"', async (line = '', warning = '') => {
   const stderr = (await read(`-- ${line}`)).stderr.join('');
@@ -125,10 +142,7 @@ test('a value with a placeholder does not turn its list into an empty job', () =
   expect(read("-- p {} ::: a 'text{}'", '')).rejects.toThrow('write :::: FILE'));
 
 test('rows that an earlier release has done with a misread script need --again or --amend', async () => {
-  const folder = testDirectory();
-  writeFileSync(join(folder, 'dash'), '');
-  symlinkSync('dash', join(folder, 'sh'));
-  setVariable('PATH', folder);
+  makeShDash();
   const check = async (line: string, labels = {}) => {
     const job = { ...jobOf(), name: 'exec', labels, progress: { ...jobOf().progress, done: 1 } };
     checkShell({ place: { scope: null } as Place, work: (await read(line)).work }, job);
@@ -179,6 +193,7 @@ test.each([
   'exec --input - -- p {.}',
   "exec --start 0 --end 2 -- 'p {start} | q'",
   '--tag -- p {2} ::: a ::: b',
+  '-0 -- p ::: a',
 ])('job submit %s makes the job of polaris run', async (line) => {
   expect((await submitted(line))?.metadata).toEqual((await read(line)).work.request.metadata);
 });
@@ -214,6 +229,7 @@ test.each([
     'p {http://a,b}',
   ],
   ...["printf '\\x41'", 'echo -n -e a', 'trap p SIGINT', 'read; p $REPLY', 'type -P p'],
+  ...['make PREFIX=~/opt', 'p ~+/a', 'while read -r; do p; done', 'read -e -n 1 a', 'test ! -v a'],
 ])('%j needs bash', (script) => {
   expect(bashSyntaxIn(script)).not.toEqual([]);
   expect(EXEC.features?.({ command: script, shell: true }).map(({ since }) => since)).toContain(8);
@@ -233,6 +249,8 @@ test.each([
   ...[
     'p ${a:-1} ${a%/*} ${#} $((1 - 2))',
     'UID=1; p $UID',
+    'a=~/b p ~/c "d=~/e"; export f=~/g',
+    'read -r a; read -p b c',
     'p source -e',
     'echo -n a',
     '{ p; }',
@@ -260,6 +278,28 @@ test.each([[['greet', '{}']], [['true | greet {} | cat']]])(
     expect(printed(command, 'a $b')).toBe('hello a $b\n');
   },
 );
+
+test('an echo that reads escapes fails a row whose value it would change', () => {
+  makeShDash();
+  const filled = (script: string) => new CommandTemplate([script], true, 'point').fill(() => 'C:\\new');
+  expect(() => filled('echo "{}\\t1"')).toThrow('use printf');
+  expect(() => filled('echo "$(wc -l < {})\\t1" > {}.out')).not.toThrow();
+});
+
+test('an edit of an exported function starts a finished run anew, and repairs an unfinished one', {
+  tags: 'process',
+}, async () => {
+  const folder = testDirectory();
+  const call = async (inner: string) => {
+    const script = `inner() { ${inner}; }; outer() { inner "$1"; }; export -f inner outer; exec "$@"`;
+    const words = [process.execPath, PROGRAM, ...wordsOf('run -- outer ::: a b')];
+    return new Call(folder, ['bash', '--norc', '-c', script, 'bash', ...words]).ended;
+  };
+  expect(await call('echo 1$1; [ $1 = a ]')).toMatchObject({ exit: 3, stdout: '1a\n' });
+  expect(await call('echo 2$1')).toMatchObject({ stdout: '1a\n2b\n', stderr: expect.stringContaining('stay as') });
+  expect(await call('echo 2$1')).toMatchObject({ stderr: expect.stringContaining('NOTHING RAN') });
+  expect(await call('echo 3$1')).toMatchObject({ exit: 0, stdout: '3a\n3b\n' });
+});
 
 test('a line that spans two pieces gets one tag', () => {
   const pieces = ['a\nb', 'c\n', '\nd'].map((text) => Buffer.from(text));

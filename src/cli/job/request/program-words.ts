@@ -2,7 +2,8 @@
  * What the words behind `--` mean to a user of GNU parallel: where lists begin, and what would not do what that user expects.
  */
 import { basename } from 'node:path';
-import { bashSyntaxIn, findScript } from '../../../jobhost/process/program-shell.ts';
+import { isBashFunction } from '../../../jobhost/process/bash-syntax.ts';
+import { bashSyntaxIn, findScript, readScript } from '../../../jobhost/process/program-shell.ts';
 
 export const LIST_MARK = /^::::?\+?$/;
 
@@ -32,9 +33,13 @@ const ADVICE: readonly (readonly [pattern: string, advice: string])[] = [
 const NAMED = String.raw`(?!(?:job|start|end|epoch|slot|point)\})[a-zA-Z_]\w*`;
 /** Their own languages have names in braces. */
 const WITH_BRACES = /\b(?:[gmn]?awk|[jy]q|perl|python[\d.]*|node|ruby|php|Rscript|sed|yt-dlp|pdflatex)\b/;
-const OPERATOR = /^(?:\|\|?|&&|[12&]?>>?|<|2>&1)$/;
+const VALUE = String.raw`\{(?:row\.[^{}]+|[./]*)\}`;
+/** Users of parallel escape these, as in `mkdir {.}\; cd {.}` and `sort {} \>{.}.out`. */
+const OPERATOR = new RegExp(
+  String.raw`^(?:\|\|?|&&|<|2>&1|[12&]?>>?(?:[\w./-]*${VALUE}\S*)?|(?:\S*${VALUE}[\w.]*)?;)$`,
+);
 /** An operator is an ordinary operand of these programs. */
-const TAKES_OPERATORS = /^(?:tr|expr|test|\[|e?grep|ssh|watch|tmux)$/;
+const TAKES_OPERATORS = /^(?:tr|expr|test|\[|e?grep|find|fd|ssh|watch|tmux)$/;
 
 /** @param isScript whether the words are one script for a shell */
 export function warningsFor(words: readonly string[], isScript: boolean): readonly string[] {
@@ -46,7 +51,11 @@ export function warningsFor(words: readonly string[], isScript: boolean): readon
     return found === undefined ? [] : [`${found} is no placeholder, and is passed on as it is; ${advice}`];
   });
   const [program = ''] = text.trim().split(/\s/);
-  if (isScript) return warnings;
+  if (isScript) {
+    if (readScript(text, () => false).echoes === 'escapes' && bashSyntaxIn(text, isBashFunction).length === 0)
+      warnings.push('sh runs this script, and unlike that of bash its echo may read escapes such as \\t; use printf');
+    return warnings;
+  }
   const operator = words.find((word, at) => OPERATOR.test(word) && !/^-/.test(words[at - 1] ?? ''));
   if (operator !== undefined && !TAKES_OPERATORS.test(program))
     warnings.push(
