@@ -493,6 +493,8 @@ test.each<[FormatName, string, string | null, GivenTypes?]>([
   ['csv', 'v 4711 12E3', '"12E3" as 12000 (line 3, column "v")'],
   ['csv', 'v 1.10 1.9', '"1.10" as 1.1 (line 2, column "v")'],
   ['csv', 'v 1.10 1.9', null, { v: 'utf8' }],
+  ['csv', 'v 1.5 1234.123456789012345678', 'as 1234.1234567890124 (line 3, column "v")'],
+  ['csv', 'v 1.5 -0.00012345678901234567', null],
   ['csv', 'v 1.50 2.25 3', null],
   ['csv', 'v 2.0 2.25 1e-07', null],
   ['jsonl', '{"v":"6"} {"v":5}', '5 as "5" (line 2, column "v")'],

@@ -33,10 +33,13 @@ export function changedCell(
 const [POINT, ZERO, NINE] = [0x2e, 0x30, 0x39];
 /** Programs write an exponent with a sign or after a point. */
 const CODE = /^\d+[eE]\d+$/;
+/** A program needs so many digits to write any float, so a number with more is an exact decimal. */
+const FLOAT_DIGITS = 17;
 
 /**
  * Finds a number that may be a code, in a column that is kept as written. Amounts such as `1.50` are far more common than codes, so
  * only two signs count: a cell such as `12E3`, and a final zero as in `1.10` beside a shorter fraction, which no fixed format explains.
+ * It also finds a decimal that a float would round.
  */
 export class CodeFinder {
   readonly #column: string;
@@ -62,6 +65,10 @@ export class CodeFinder {
         const cell = bytes.toString('latin1', from, to);
         if (CODE.test(cell)) return this.#changed(cell, lines[row]!);
         continue;
+      }
+      if (to - from > FLOAT_DIGITS + 1) {
+        const cell = bytes.toString('latin1', from, to);
+        if (cell.replace(/^[-+0.]+|\.|0+$/g, '').length > FLOAT_DIGITS) return this.#changed(cell, lines[row]!);
       }
       const fraction = to - last - 1;
       this.#shortestFraction = Math.min(this.#shortestFraction, fraction);
