@@ -76,7 +76,7 @@ export interface FunctionCallee {
    * @throws what ends the task, such as a failed set-up. Calls without an answer were not begun.
    */
   call(series: Series): Promise<void>;
-  /** Ends the series in progress, which have all timed out: their present calls throw. Further series may follow. */
+  /** Ends the series in progress, which have all timed out or must stop: their present calls throw. Further series may follow. */
   abandon(): void;
 }
 

@@ -1,5 +1,5 @@
 // @module-tag process
-/** How programs and Python end at a stop, at a time-out, and when a scheduler signals all processes. */
+/** How programs and functions end at a stop, at a time-out, and when a scheduler signals all processes. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -131,6 +131,32 @@ test('the program of a backfill gets SIGTERM, and its answer after that does not
   await expect(program.ask('[0]')).rejects.toThrow(CutOff);
   await cleaned;
   expect(lines).toEqual([expect.stringMatching(/^ready/), 'cleaned']);
+});
+
+describe('a JavaScript function that hangs after quick calls', () => {
+  async function cutOffIn(hang: string) {
+    const bench = await open();
+    const source = `export default (point) => { if (point === 900) { console.log('ready 0'); ${hang} } };`;
+    const code = storeCode(blobs, { kind: 'function', entry: 'f.mjs', label: 'f.mjs' }, { 'f.mjs': source });
+    const epoch = bench.run('function', { end: 1_000, commitEvery: 10_000, code, metadata: {} });
+    await readyPid(bench);
+    cutOff(bench, epoch);
+    return { ...(await bench.ending(epoch)), events: bench.events };
+  }
+
+  test('loses only that call at a cut-off, if it awaits', async () => {
+    const { ending, events } = await cutOffIn('return new Promise(() => {});');
+    expect(ending).toBe('release');
+    const aside = events.flatMap((event) => (event.kind === 'set-aside' ? event.range : []));
+    expect(aside.filter(({ how }) => how !== 'unsent')).toMatchObject([{ start: 900, end: 901, how: 'release' }]);
+  });
+
+  test('is terminated without its host, if it blocks its thread', async () => {
+    const { ending, begun, events } = await cutOffIn('for (;;);');
+    expect(ending).toBe('release');
+    expect(begun).toBeGreaterThan(900);
+    expect(events.map((event) => event.kind)).not.toContain('host-ended');
+  });
 });
 
 describe('Python', needs('python3'), () => {

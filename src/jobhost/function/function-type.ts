@@ -12,6 +12,7 @@ import { collecting } from '../../calls/generator-function.ts';
 import { argumentsOf, LocalCallee } from '../../calls/local-callee.ts';
 import { pythonEntry } from '../../code/manifest.ts';
 import type { ClientClass } from '../../jobtype/exported-type.ts';
+import { nodeStop } from '../protocol/node-stop.ts';
 import type { UnpackedCode } from '../protocol/unpacked-code.ts';
 import { watchFiles } from './file-watcher.ts';
 import { FunctionLoop, type FunctionTask } from './function-loop.ts';
@@ -60,7 +61,10 @@ async function calleeOf(code: UnpackedCode, metadata: FunctionMetadata): Promise
   if (typeof exported.default !== 'function')
     throw new Error(`the default export of ${manifest.label} is not a function`);
   const called = collecting(exported.default as JobFunction<unknown>);
-  return new LocalCallee(metadata.map === true ? mapped(called, metadata.chunk !== undefined) : called);
+  const callee = new LocalCallee(metadata.map === true ? mapped(called, metadata.chunk !== undefined) : called);
+  // The calls that have finished are settled only when their series ends.
+  nodeStop.listen((step) => step === 'cut-off' && callee.abandon());
+  return callee;
 }
 
 /** A dry run: counts the calls, and shows what the first ones would get. */

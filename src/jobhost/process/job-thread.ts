@@ -24,6 +24,7 @@ import { uptimeMs } from '../../base/uptime.ts';
 import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
 import { ownSecrets } from '../../secrets/job-secrets.ts';
 import { windowEnd } from '../../state/job/lease.ts';
+import { isFunction } from '../../state/model/job-code.ts';
 import type { TaskOrder } from '../../wire/messages.ts';
 import type { DataAnswer, DataRequest } from '../protocol/data-messages.ts';
 import type {
@@ -51,6 +52,8 @@ import { watchBlocking } from './blocked-thread.ts';
  * when the lease ends, TERMINATE_GRACE_MS applies.
  */
 const FAILED_THREAD_EXIT_MS = 60_000;
+/** A function that is cut off has this time to settle its series. It is part of the moment that the node allows for that. */
+const SETTLE_MS = ABORT_GRACE_MS / 2;
 
 /** Attempts that a thread can have at a time. */
 export const THREAD_LOAD_MAX = 32;
@@ -282,9 +285,15 @@ export class JobThread {
     this.#close(null, 0);
   }
 
-  #cutOff(): void {
-    const [running] = this.#attempts;
-    if (running !== undefined) this.#close(running, TERMINATE_GRACE_MS);
+  /** The answers of a series are in the thread until its last call ends, so a function is first asked to abandon that call. */
+  #cutOff(attempt = this.#attempts[0]): void {
+    if (attempt === undefined) return;
+    if (this.#keeps || this.#isEnding || !isFunction(attempt.order.code))
+      return this.#close(attempt, TERMINATE_GRACE_MS);
+    attempt.progress.stop();
+    this.post({ type: 'stop', epoch: attempt.order.epoch });
+    this.post({ type: 'node-stop', step: 'cut-off' });
+    this.#closing = setTimeout(() => this.terminate(attempt, TERMINATE_GRACE_MS), SETTLE_MS);
   }
 
   /** Terminates the thread, but first lets the processes that it keeps exit. The thread enforces their grace, unless it is blocked. */
@@ -372,7 +381,7 @@ export class JobThread {
     if (!this.#attempts.includes(attempt) || attempt.grace !== null) return;
     attempt.progress.stop();
     this.post({ type: 'stop', epoch: attempt.order.epoch });
-    attempt.grace = setTimeout(() => this.#close(attempt, TERMINATE_GRACE_MS), releaseGraceMs(attempt.order));
+    attempt.grace = setTimeout(() => this.#cutOff(attempt), releaseGraceMs(attempt.order));
   }
 
   /**
