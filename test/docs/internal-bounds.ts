@@ -26,7 +26,7 @@ export const INTERNAL_NAMES: readonly string[] = [
   // Of packed code: they follow from its limits on the page, from those of job types, or from file systems.
   `ARCHIVE_BYTES_MAX ARCHIVE_HEADER_BYTES_MAX CHECK_ANSWER_BYTES_MAX FILE_NAME_BYTES_MAX LABEL_LENGTH_MAX SETTABLE_MAX`,
   // The series of a function's calls, and its values.
-  'FAILURES_PER_REPORT_MAX SERIES_CALLS_MAX SERIES_GROWTH_MAX',
+  'ANSWERS_BYTES_MAX FAILURES_PER_REPORT_MAX SERIES_CALLS_MAX SERIES_GROWTH_MAX',
   // The jobs of a command that are named to its database, which finds the others by their records.
   'JOBS_ASKED_MAX OLDER_JOBS_MAX',
   // Of a comparison: more spills to disk or waits, and more answers or ranges make larger parts.

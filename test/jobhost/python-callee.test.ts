@@ -224,6 +224,17 @@ describe('calls', needs('python3', 'Linux'), () => {
     expect(shown(await evaluate(['1', '2'], { budgetMs: 0 }))).toEqual([1]);
   });
 
+  test('a series ends early when its answers grow large, since together they could end the process', async () => {
+    const { call } = await open(
+      { 'f.py': 'LARGE = "x" * 400_000\ndef f(n): return {"v": LARGE if n >= 100 else ""}' },
+      'f.py:f',
+    );
+    const answers = await call({ end: 1_000 });
+    expect(answers.filter((answer) => answer === 'lost' || 'thrown' in answer).length).toBe(0);
+    expect(answers.length).toBeGreaterThan(100);
+    expect(answers.length).toBeLessThan(200);
+  });
+
   test('a function takes and settles, also as a coroutine, and one that catches a stop is not done', async () => {
     const { evaluate } = await open({ 'f.py': EVALUATES }, 'f.py:f');
     const meter = new Meter({ epoch: 1 }, () => {});

@@ -26,6 +26,10 @@ from .loader import Function
 _FLAT = frozenset({type(None), str, bool})
 _RESOLVED = _FLAT | {int, float, dict, list}
 _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
+_ANSWERS_BYTES_MAX = 8 * 2**20
+"""A series ends when its answers have about this size, which fills an output. They are in memory, and become one message."""
+_SAMPLE_EVERY = 16
+"""Only one of so many answers is measured, since that costs as much as a short function."""
 
 
 class _Reordered(Exception):
@@ -87,10 +91,15 @@ class Series:
         ends_at = time.monotonic() + order["budgetMs"] / 1000
         rows, counters, slot = self._rows(), setting.channel.counters, order["slot"]
         is_stopped, now, takes_context = self.stop.is_set, time.monotonic, setting.function.takes_context
+        sample_at, size = start + _SAMPLE_EVERY, 0
         for point, argument in zip(range(start, end), [list(rows)] if setting.is_chunked else rows):
             # After an error the job may pause, or wait for a service.
             if self._errors or is_stopped() or (point > start and now() >= ends_at):
                 break
+            if point == sample_at:
+                sample_at, size = point + _SAMPLE_EVERY, size + _SAMPLE_EVERY * len(repr(self._values[-1]))
+                if size > _ANSWERS_BYTES_MAX:
+                    break
             if is_eager and point > start:
                 self._send(is_last=False)
             if takes_context:
