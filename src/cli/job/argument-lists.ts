@@ -25,7 +25,7 @@ interface List {
   /** These are values, or the name of one file of values. */
   readonly words: readonly string[];
   readonly isFile: boolean;
-  /** Its values go with those of the list before it, one by one. */
+  /** A linked list is paired with the list before it, value by value. */
   readonly isLinked: boolean;
 }
 

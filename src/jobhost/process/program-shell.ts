@@ -69,7 +69,7 @@ export interface ScriptVariable {
   readonly variable: string;
   /** The script calculates with it, and bash runs commands that it finds in an operand. */
   needsInteger: boolean;
-  /** It is an argument of `echo`. */
+  /** The value is an argument of `echo`. */
   isEchoed: boolean;
 }
 

@@ -7,7 +7,7 @@ import { bashSyntaxIn, findScript, readScript } from '../../../jobhost/process/p
 
 export const LIST_MARK = /^::::?\+?$/;
 
-/** Such a command keeps its own `:::` and `{#}`. */
+/** A command that starts GNU parallel keeps its own `:::` and `{#}`. */
 export function startsParallel(words: readonly string[]): boolean {
   const end = words.findIndex((word) => LIST_MARK.test(word));
   return /(?:^|[\s;&|(/])(?:env_parallel|parallel|parset)(?:\s|$)/.test(
