@@ -163,7 +163,8 @@ const DOCUMENT = /^(?:\s|\\[nrt])*(?:[{#]|(?:query|mutation|subscription|fragmen
 
 /** GraphQL over HTTP has its query in the URL, in a JSON body or a form, or as the whole body. */
 export function hasQuery({ url, headers, body }: Outgoing): boolean {
-  if (DOCUMENT.test(url.searchParams.get('query') ?? '') || headers['content-type']?.includes('graphql')) return true;
+  const isInUrl = url.search !== '' && DOCUMENT.test(url.searchParams.get('query') ?? '');
+  if (isInUrl || headers['content-type']?.includes('graphql')) return true;
   if (body?.includes('query') !== true) return false;
   const text = body.toString('latin1');
   const [, ...inJson] = text.split(/"query"\s*:\s*"/);

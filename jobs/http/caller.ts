@@ -217,7 +217,7 @@ export class Caller {
   async call(call: Call, signal: AbortSignal, repeated: () => void = () => {}): Promise<Answer> {
     const { pace } = this.#options;
     const points = call.end - call.start;
-    const hop: Hop = { ...FIRST_HOP, outgoing: call };
+    const hop: Hop = { outgoing: call, ...FIRST_HOP };
     let waitedMs = 0;
     // The times that redirects name after the request was processed. They leave the target its own time.
     let namedMs = 0;
@@ -455,7 +455,7 @@ export class Caller {
       return { ...reading, complaint: `it is not JSON${ACCEPTED_BY}` };
     if (answer.status === 207) return reading;
     const error = isStreamed ? errorInStream(text) : errorIn(text, this.#paths);
-    return { ...reading, complaint: error, isPerRow: error !== null && rows > 1 && listsRows(text, rows) };
+    return error === null ? reading : { ...reading, complaint: error, isPerRow: rows > 1 && listsRows(text, rows) };
   }
 
   /** What the error says about a replayed answer; null if the call goes on under a new key. */

@@ -153,12 +153,12 @@ export class CallPlan {
     );
     const valuesIn = (place: Place, own = values) => withSecrets(own, (name) => secret(name, masked.origin, place));
     const url = hasSecret(this.#url) ? fillUrl(this.#url, valuesIn('url')) : masked;
-    const headers = new Map<string, string>(Object.entries(this.#standardHeaders({ start, end }, rows)));
+    const headers = this.#standardHeaders({ start, end }, rows);
     for (const [name, template] of this.#headers) {
       const isKey = KEY_HEADER.test(name);
       if (isKey) checkKey(name, template, values);
       const own = isKey ? this.#valuesOfKey(template, { start, end }, rows) : values;
-      headers.set(name, headerText(name, fillText(template, valuesIn('headers', own))));
+      headers[name] = headerText(name, fillText(template, valuesIn('headers', own)));
     }
     const secretHeaders = this.#headers.filter(([, template]) => hasSecret(template)).map(([name]) => name);
     const perRow = this.#hasRowItems && {
@@ -166,7 +166,7 @@ export class CallPlan {
     };
     const body = this.#body(Object.assign(valuesIn('body'), perRow), headers);
     const method = this.#metadata.method ?? (body === null ? 'GET' : 'POST');
-    return { start, end, method, url, secretHeaders, headers: Object.fromEntries(headers), body };
+    return { start, end, method, url, secretHeaders, headers, body };
   }
 
   /** The rows as the service knows them: the fields of their items in the body count as columns. */
@@ -208,11 +208,11 @@ export class CallPlan {
   }
 
   /** Sets the content type unless there is one. */
-  #body(values: Values, headers: Map<string, string>): Buffer | null {
+  #body(values: Values, headers: Record<string, string>): Buffer | null {
     const { body, form } = this.#metadata;
     if (body === undefined) return null;
-    const type = headers.get('content-type') ?? (form === undefined ? defaultType(body) : FORM_TYPE);
-    headers.set('content-type', type);
+    const type = headers['content-type'] ?? (form === undefined ? defaultType(body) : FORM_TYPE);
+    headers['content-type'] = type;
     return encodeBody((form === undefined ? fillBody : fillBrackets)(body, type, values), type);
   }
 

@@ -83,8 +83,8 @@ export class Service {
   readonly #caller: Caller;
   readonly #fields: Fields;
   readonly #spending: Spending | null;
-  /** An answer is parsed once, for its cost and for its results. */
-  readonly #contents = new WeakMap<Answer, Content>();
+  /** The verdict, the cost and the results of an answer follow each other in one turn, so one entry saves all further parsing. */
+  #lastParsed: { readonly answer: Answer; readonly content: Content } | null = null;
   readonly #mask = (text: string) => this.#credentials.mask(text);
 
   /** @throws PolarisError BAD_METADATA */
@@ -152,7 +152,7 @@ export class Service {
     let streak: Streak | null = null;
     for (let start = chunk.start; start < chunk.end && !(probes && isSuspicious(streak)); ) {
       const next = { start, end: halving.endOf({ start, end: chunk.end }) };
-      const parts = await this.#callFirst({ ...next, rows: rowsIn(chunk, next) }, signal);
+      const parts = await this.#callFirst({ rows: rowsIn(chunk, next), ...next }, signal);
       const called = parts.at(-1)!;
       const { end } = called.range;
       const mayBeOfOneRow = called.kind === 'thrown' && isOfRows(called.thrown) && mayHalve(end - start);
@@ -189,7 +189,7 @@ export class Service {
       const answer = await this.#caller.call(call, signal, () => {
         isRepeated = true;
       });
-      return this.#partsOf(call, answer, chunk).map((part) => ({ ...part, isRepeated }));
+      return this.#partsOf(call, answer, chunk).map((part) => ({ isRepeated, ...part }));
     } catch (thrown) {
       const range = rangeOf(call ?? chunk);
       if (thrown instanceof NotSent) return [{ kind: 'thrown', range, isRepeated, call: null, thrown: thrown.cause }];
@@ -246,7 +246,7 @@ export class Service {
   #contentOf(call: Call, answer: Answer): Content {
     const { result, each } = this.#metadata;
     try {
-      const known = this.#contents.get(answer);
+      const known = this.#lastParsed?.answer === answer ? this.#lastParsed.content : undefined;
       const text = known?.text ?? answerText(answer, answerBytesMax(this.#metadata));
       if (result !== undefined && text.includes('\uFFFD')) this.#warnOnce(UNDECODED);
       return known ?? (typeof result === 'object' || each !== undefined ? contentOf(text) : { text, json: undefined });
@@ -257,11 +257,10 @@ export class Service {
   }
 
   #parsed(answer: Answer): Content {
-    const known = this.#contents.get(answer);
-    if (known !== undefined) return known;
+    if (this.#lastParsed?.answer === answer) return this.#lastParsed.content;
     try {
       const content = contentOf(answerText(answer, answerBytesMax(this.#metadata)));
-      this.#contents.set(answer, content);
+      this.#lastParsed = { answer, content };
       return content;
     } catch {
       return NO_CONTENT;

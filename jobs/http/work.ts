@@ -30,7 +30,7 @@ import { BadRequest } from './template.ts';
 import { waitMsOf } from './verdict.ts';
 
 /** Results wait this long for others, since a batch costs as much as many rows. */
-const GATHER_MS = 20;
+const GATHER_MS = 100;
 /** Calls that one task defers without sending them. A deferred range is later worked call by call, in one slot. */
 const DEFERRED_CALLS_MAX = 100;
 /** The results of one batch have so many characters at most. At three bytes each, they stay below the limit of `emit`. */
@@ -181,7 +181,7 @@ class TaskRun {
       isHalvingLeft = mustEnd();
       return !isHalvingLeft && this.#pace.allows(points);
     };
-    await this.#service.call({ ...range, rows }, { signal, mayHalve, goesOn, probes: window.isWatched === true });
+    await this.#service.call({ rows, ...range }, { signal, mayHalve, goesOn, probes: window.isWatched === true });
     const start = parts.at(-1)?.range.end ?? range.start;
     return start < range.end ? [...parts, { range: { start, end: range.end }, outcome: rest }] : parts;
   }

@@ -18,9 +18,10 @@ export interface HttpProxy {
 
 /** Null: directly. @throws Error for a proxy that is not an HTTP proxy */
 export function proxyFor(url: URL, environment: Environment): HttpProxy | null {
-  const value = (name: string) => environment[name.toLowerCase()] || environment[name] || '';
-  const address = value(url.protocol === 'https:' ? 'HTTPS_PROXY' : 'HTTP_PROXY') || value('ALL_PROXY');
-  if (address === '' || isExempt(url, value('NO_PROXY'))) return null;
+  const { https_proxy, HTTPS_PROXY, http_proxy, HTTP_PROXY, all_proxy, ALL_PROXY, no_proxy, NO_PROXY } = environment;
+  const ofScheme = url.protocol === 'https:' ? https_proxy || HTTPS_PROXY : http_proxy || HTTP_PROXY;
+  const address = ofScheme || all_proxy || ALL_PROXY;
+  if (!address || isExempt(url, no_proxy || NO_PROXY || '')) return null;
   const text = address.includes('://') ? address : `http://${address}`;
   const proxy = URL.canParse(text) ? new URL(text) : null;
   if (proxy?.protocol !== 'http:') throw new Error('HTTP_PROXY and HTTPS_PROXY must be http://HOST:PORT');
