@@ -92,6 +92,13 @@ export function dataOf(type: DataType, values: Values): Data {
   }
 }
 
+/** Texts take no work per row, since each batch of a function's result gets such a column when it is paired with its input. */
+export function nullColumn(type: DataType, length: number): Data {
+  if (kindOf(type) !== 'utf8' || length === 0) return dataOf(type, new Array<null>(length).fill(null));
+  const buffers = { nullBitmap: new Uint8Array((length + 7) >> 3), valueOffsets: offsetsFor(type, length) };
+  return makeColumn({ type, length, nullCount: length, data: new Uint8Array(0), ...buffers });
+}
+
 function validityOf(values: Values): { nullCount: number; nullBitmap?: Uint8Array } {
   let nullCount = 0;
   for (const value of values) if (value === null || value === undefined) nullCount++;

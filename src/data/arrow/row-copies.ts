@@ -6,9 +6,9 @@
  */
 import type { Data, DataType, RecordBatch } from 'apache-arrow';
 import { must } from '../../base/assert.ts';
-import { batchOf, dataOf, makeColumn } from './column-builder.ts';
+import { batchOf, dataOf, makeColumn, nullColumn } from './column-builder.ts';
 import { isLarge, kindOf } from './column-type.ts';
-import { reader, valuesOf } from './column-values.ts';
+import { reader, type Value, valuesOf } from './column-values.ts';
 
 /** Below this length a loop is faster than a view and a call. */
 const LOOP_BYTES_MAX = 48;
@@ -87,8 +87,9 @@ function takeBytes(source: Data, rows: readonly number[]): Data {
 }
 
 function concat(type: DataType, parts: readonly Data[], length: number): Data {
+  if (length > 0 && parts.every((part) => part.nullCount === part.length)) return nullColumn(type, length);
   const layout = layoutOf(type, parts);
-  if (layout === 'values') return dataOf(type, parts.flatMap(valuesOf));
+  if (layout === 'values') return concatValues(type, parts);
   if (layout === 'bytes') return concatBytes(type, parts, length);
   const data = layout === 'bits' ? new Uint8Array((length + 7) >> 3) : new type.ArrayType(length);
   let at = 0;
@@ -98,6 +99,13 @@ function concat(type: DataType, parts: readonly Data[], length: number): Data {
     at += part.length;
   }
   return makeColumn({ type, length, nullCount: 0, data });
+}
+
+/** `flatMap` would take several times as long as reading the values. */
+function concatValues(type: DataType, parts: readonly Data[]): Data {
+  const values: Value[] = [];
+  for (const part of parts) for (const value of valuesOf(part)) values.push(value);
+  return dataOf(type, values);
 }
 
 function concatBytes(type: DataType, parts: readonly Data[], length: number): Data {

@@ -7,7 +7,7 @@
 import { type Data, Field, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
 import { PolarisError } from '../../base/errors.ts';
 import { BATCH_BYTES_TARGET, BATCH_ROWS } from '../../base/limits.ts';
-import { batchOf, dataOf } from '../arrow/column-builder.ts';
+import { batchOf, dataOf, nullColumn } from '../arrow/column-builder.ts';
 import { elementOf, kindOf, typeText } from '../arrow/column-type.ts';
 import { type StructValue, structOf, type Value, valuesOf } from '../arrow/column-values.ts';
 import { INFERRED_KEY } from '../arrow/table-schema.ts';
@@ -136,7 +136,7 @@ export function fitted({ schema, data, numRows }: RecordBatch, common: Schema): 
     const [own, column] = [schema.fields[at], data.children[at]];
     if (own !== undefined && column !== undefined && isStoredAlike(own, field)) return column;
     if (own === undefined || column === undefined || (kindOfField(own) === 'none' && field.nullable))
-      return dataOf(field.type, new Array<null>(numRows).fill(null));
+      return nullColumn(field.type, numRows);
     if (!holds(field, own, isInferred(common) ? 'output' : 'result')) return exactNumbers(column, field);
     return dataOf(field.type, valuesOf(column).map(loaderFor(own)).map(storerFor(field)));
   });

@@ -49,7 +49,9 @@ export function detectLayout(
   // A quoted name is none.
   const hasComments = /^\s*#/.test(text);
   const named = SEPARATOR_LINE.exec(text)?.[1];
-  const candidates = (named === undefined ? SEPARATORS : [named]).map((separator) => {
+  // Each separator that the sample lacks gives the same single column, which only a file without a header can prefer.
+  const tried = SEPARATORS.filter((separator, at) => at === 0 || headless !== null || text.includes(separator));
+  const candidates = (named === undefined ? tried : [named]).map((separator) => {
     const measured = (isSpaced: boolean): Measures => {
       const { rows, isBroken } = firstRows(sample, { separator, lineEnd, isSpaced, hasQuotes }, isWhole);
       const table = named === undefined ? rows : rows.filter((row) => row.line > 1);
