@@ -132,9 +132,11 @@ export const TIME_ZONE_LENGTH_MAX = 64;
 
 // ---- Job hosts and Masters ------------------------------------------------------------------------------------------
 
+/** Calls of a job in progress. One task may have all of them, each with a connection or a process. */
+export const PARALLEL_MAX = 10_000;
 /** Old-space heap of one worker thread. */
 export const THREAD_HEAP_MB = 512;
-/** How often resident memory is measured: at 1 GB/s of allocation it overshoots by 100 MB. */
+/** How often resident memory is measured near its limit: at 1 GB/s of allocation it overshoots by 100 MB. */
 export const HOST_MEMORY_CHECK_MS = 100;
 /** Code that ignores an abort for this long is terminated. */
 export const ABORT_GRACE_MS = 1_000;

@@ -17,10 +17,10 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { errorText } from '../../base/errors.ts';
-import { HOST_MEMORY_CHECK_MS, PIPES_CLOSE_MS } from '../../base/limits.ts';
+import { PARALLEL_MAX, PIPES_CLOSE_MS } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
-import { PARALLEL_MAX } from '../../state/model/options.ts';
 import { LineSplitter } from '../protocol/log-lines.ts';
+import { watchMemory } from '../protocol/memory-watch.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
 import { lowerProgram } from '../protocol/priority.ts';
 import { residentMb } from '../protocol/processes.ts';
@@ -185,12 +185,12 @@ export class PythonProcess {
     for (const source of ['stdout', 'stderr'] as const) {
       child[source]?.on('data', (bytes: Buffer) => this.#options.output(source, bytes)).on('error', () => {});
     }
-    const memoryTimer = setInterval(() => this.#checkMemory(), HOST_MEMORY_CHECK_MS).unref();
+    const endMemoryWatch = watchMemory(() => this.#checkMemory());
     const cause = await once(child, 'exit').then(
       ([code, signal]) => exitCause(code, signal),
       (thrown: NodeJS.ErrnoException) => (thrown.code === 'ENOENT' ? 'not found on this node' : errorText(thrown)),
     );
-    clearInterval(memoryTimer);
+    endMemoryWatch();
     const killed = this.#killed;
     if (this.#seen.length > 0) await treeEnded(child.pid ?? 0, this.#seen, () => this.#killed !== null);
     clearTimeout(this.#graceTimer);
@@ -233,12 +233,13 @@ export class PythonProcess {
     this.#channel?.destroy();
   }
 
-  #checkMemory(): void {
+  #checkMemory(): number {
     const { pid } = this.#child;
-    if (pid === undefined) return;
+    if (pid === undefined) return 0;
     const { memoryMb } = this.#options;
     const usedMb = seenBelow(pid).reduce((sum, below) => sum + (residentMb(below.pid) ?? 0), residentMb(pid) ?? 0);
     if (usedMb > memoryMb) this.kill(`it used more than ${memoryMb} MB; the option memoryMb allows more`);
+    return memoryMb - usedMb;
   }
 }
 

@@ -19,7 +19,7 @@
 import { join, resolve } from 'node:path';
 import { assert, must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import { ABORT_GRACE_MS, HOST_MEMORY_CHECK_MS, STOP_GRACE_MS, THREAD_HEAP_MB } from '../../base/limits.ts';
+import { ABORT_GRACE_MS, STOP_GRACE_MS, THREAD_HEAP_MB } from '../../base/limits.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Epoch, NodeId, Point } from '../../base/types.ts';
 import { uptimeMs } from '../../base/uptime.ts';
@@ -56,6 +56,7 @@ import { PartitionHosts } from '../partitions/partition-hosts.ts';
 import { ANY_FUNCTION } from '../protocol/code-entries.ts';
 import { DeadlineTimer } from '../protocol/deadline-timer.ts';
 import type { MasterOrder, MasterReturn } from '../protocol/host-messages.ts';
+import { watchMemory } from '../protocol/memory-watch.ts';
 import { recordsDirOf } from '../protocol/process-records.ts';
 import { setUpMsOf } from '../protocol/set-up.ts';
 import { emptySpool } from '../protocol/spool-files.ts';
@@ -152,7 +153,7 @@ class HostExecutor implements NodeExecutor {
   readonly #waiting = new Map<Epoch, TaskOrder>();
   #deadline = Number.POSITIVE_INFINITY;
   readonly #overdueTimer = new DeadlineTimer(() => this.#killOverdue());
-  #memoryTimer: NodeJS.Timeout | null = null;
+  #endMemoryWatch: (() => void) | null = null;
   #stopped: (() => void) | null = null;
   /** Each is called when a task or a host has ended, until it returns true. */
   readonly #waits = new Set<() => boolean>();
@@ -507,7 +508,7 @@ class HostExecutor implements NodeExecutor {
     });
     log.info({ jobId: order.job, jobType: order.name, pid: host.pid }, 'job host started');
     // Neither timer runs on an idle node, since each wakes it several times a second.
-    this.#memoryTimer ??= setInterval(() => this.#checkMemory(), HOST_MEMORY_CHECK_MS);
+    this.#endMemoryWatch ??= watchMemory(() => this.#checkMemory());
     if (uptimeMs() < this.#deadline) this.#overdueTimer.move(this.#deadline + ABORT_GRACE_MS);
     return host;
   }
@@ -582,14 +583,14 @@ class HostExecutor implements NodeExecutor {
     this.#checkWaits();
     this.#options.log.info({ jobId: host.job, pid: host.pid, reason }, 'job host ended');
     if (this.#hosts.size > 0) return;
-    if (this.#memoryTimer !== null) clearInterval(this.#memoryTimer);
-    this.#memoryTimer = null;
+    this.#endMemoryWatch?.();
+    this.#endMemoryWatch = null;
     this.#overdueTimer.cancel();
     this.#stopped?.();
   }
 
-  #checkMemory(): void {
-    for (const host of this.#hosts.keys()) host.checkMemory();
+  #checkMemory(): number {
+    return Math.min(...Array.from(this.#hosts.keys(), (host) => host.checkMemory()));
   }
 
   /** Hosts stop their tasks at the deadline themselves; one that did not is killed ABORT_GRACE_MS later. */

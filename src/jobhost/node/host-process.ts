@@ -435,11 +435,14 @@ export class HostProcess {
     this.#child.kill('SIGKILL');
   }
 
-  checkMemory(): void {
+  /** Returns the megabytes that are left below the limit. */
+  checkMemory(): number {
     const { pid } = this.#child;
-    if (pid === undefined || !this.open) return;
+    if (pid === undefined || !this.open) return Number.POSITIVE_INFINITY;
     const limitMb = residentLimitMb(this.#options.residentMb, this.#lanesMax);
-    if ((residentMb(pid) ?? 0) > limitMb) this.kill(memoryReason(limitMb));
+    const leftMb = limitMb - (residentMb(pid) ?? 0);
+    if (leftMb < 0) this.kill(memoryReason(limitMb));
+    return leftMb;
   }
 
   /** The host enforces `taskTimeoutMs` itself; as with `release`, this longer limit is for a host that cannot. */

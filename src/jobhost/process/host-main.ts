@@ -17,7 +17,7 @@
 import { assert, must, unreachable } from '../../base/assert.ts';
 import { saveCodeCache } from '../../base/compiled-code.ts';
 import { errorText } from '../../base/errors.ts';
-import { HOST_MEMORY_CHECK_MS, PIPES_CLOSE_MS } from '../../base/limits.ts';
+import { PIPES_CLOSE_MS } from '../../base/limits.ts';
 import type { Epoch } from '../../base/types.ts';
 import { ownSecrets } from '../../secrets/job-secrets.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
@@ -37,6 +37,7 @@ import type {
   ThreadSetup,
 } from '../protocol/host-messages.ts';
 import { closeInheritedFiles } from '../protocol/inherited-files.ts';
+import { watchMemory } from '../protocol/memory-watch.ts';
 import { nodeStop } from '../protocol/node-stop.ts';
 import { KEEPS_PRIORITY, lowerOwnPriority } from '../protocol/priority.ts';
 import { killHostGroups, ProgramRecords } from '../protocol/process-records.ts';
@@ -132,7 +133,7 @@ class Host {
     this.#sampler = new ProgressSampler(this.#attempts, (positions) => report({ type: 'progress', positions }));
     this.#deadlineTimer.move(setup.deadline);
     // The node checks as well; this check also works while the node is stopped.
-    setInterval(() => this.#checkMemory(), HOST_MEMORY_CHECK_MS);
+    watchMemory(() => this.#checkMemory());
   }
 
   receive(order: Exclude<HostOrder, HostSetup>): void {
@@ -337,9 +338,11 @@ class Host {
     for (const attempt of this.#attempts.values()) attempt.terminate();
   }
 
-  #checkMemory(): void {
+  #checkMemory(): number {
     const residentMb = residentLimitMb(this.#setup.residentMb, this.#lanesMax);
-    if (process.memoryUsage.rss() > residentMb * BYTES_PER_MB) this.#dieWith(memoryReason(residentMb));
+    const leftMb = residentMb - process.memoryUsage.rss() / BYTES_PER_MB;
+    if (leftMb < 0) this.#dieWith(memoryReason(residentMb));
+    return leftMb;
   }
 
   #dieWith(reason: string): void {

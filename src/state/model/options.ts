@@ -4,7 +4,7 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import { COMMIT_EVERY_MAX, STAGES_MAX, TASK_SIZE_MAX } from '../../base/limits.ts';
+import { COMMIT_EVERY_MAX, PARALLEL_MAX, STAGES_MAX, TASK_SIZE_MAX } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
 import { complaintAboutHeaders, isHookUrl, readThrottle } from './hooks.ts';
 import type { Checkpoints, Controls, Delivery, JobOptions, NoticeFormat, Throttle, Tolerance } from './job-types.ts';
@@ -19,8 +19,6 @@ export const PRIORITY_MAX = 100;
 export const WEIGHT_MAX = 1_000;
 /** Limit of a job's live tasks: more than the slots of the largest cluster. */
 export const CONCURRENCY_MAX = 10_000_000;
-/** One task may have all of them, each with a connection or a process. */
-export const PARALLEL_MAX = 10_000;
 export const POINTS_PER_SECOND_MAX = 1_000_000_000;
 /** From a tenth of a second to a week. */
 export const TASK_TIMEOUT_MS_MIN = 100;
