@@ -24,7 +24,9 @@ export interface CampaignOptions {
   readonly plan: Plan;
   readonly rows: readonly RowSpec[];
   readonly interrupted: AbortSignal;
-  readonly onProgress: (spec: RowSpec, progress: ProgressOfRun) => void;
+  /** Called before the cluster of a run starts. `count` leaves out the runs that this machine skips. */
+  readonly onStart: (index: number, count: number) => void;
+  readonly onProgress: (progress: ProgressOfRun) => void;
   /** `keptIn` has logs and data of a run that broke a guarantee. */
   readonly onRow: (row: Row, keptIn: string | null) => void;
 }
@@ -67,6 +69,7 @@ export async function runCampaign(options: CampaignOptions): Promise<ChaosReport
   let kept = false;
   try {
     for (const [index, spec] of specs.entries()) {
+      options.onStart(index, specs.length);
       const sink = sinks.get(spec.sink) ?? (await openSink(spec.sink, join(dir, spec.sink)));
       sinks.set(spec.sink, sink);
       const name = `run_${index + 1}`;
@@ -78,7 +81,7 @@ export async function runCampaign(options: CampaignOptions): Promise<ChaosReport
         name,
         dir: runDir,
         interrupted: options.interrupted,
-        onProgress: (progress) => options.onProgress(spec, progress),
+        onProgress: options.onProgress,
       });
       rows.push(row);
       const broke = row.broken.length > 0;

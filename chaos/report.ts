@@ -42,6 +42,12 @@ export function markdown(report: ChaosReport): string {
   ];
   const broken = brokenLines(report);
   if (broken.length > 0) lines.push('', ...broken.map((line) => `- ${line}`));
+  return `${lines.join('\n')}\n${footer(report)}`;
+}
+
+/** The lines below a table: the skipped nemeses and the seed. */
+export function footer(report: ChaosReport): string {
+  const lines: string[] = [];
   if (report.skipped.length > 0) {
     lines.push('', ...report.skipped.map(({ nemesis, reason }) => `- skipped: ${nemesis}: ${reason}`));
   }

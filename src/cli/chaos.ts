@@ -3,14 +3,12 @@
  * points of the job. The implementation is in chaos/, and is loaded only when this command runs.
  */
 import { writeFileSync } from 'node:fs';
-import type { ProgressOfRun } from '../../chaos/experiment.ts';
-import { type ChaosReport, MODES, NEMESES, type NemesisName, type Row, type RowSpec, SINKS } from '../../chaos/row.ts';
+import { type ChaosReport, MODES, NEMESES, type NemesisName, SINKS } from '../../chaos/row.ts';
 import type { Span } from '../../chaos/schedule.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
 import { COMMIT_EVERY_MAX } from '../base/limits.ts';
 import { DELIVERIES } from '../state/model/job-types.ts';
 import { type CliArguments, type CliCommand, textOf } from './terminal/command.ts';
-import { CLEAR_LINE } from './terminal/escape-codes.ts';
 import type { CliIo } from './terminal/io.ts';
 import { EXIT_INTERRUPTED } from './terminal/job-exit.ts';
 
@@ -52,12 +50,15 @@ export const chaos: CliCommand = {
       })
       .example('$0 chaos --compress 10', 'a run that takes seconds')
       .example('$0 chaos --lengths 1000,5000 --mode soft,kill,leader', 'six runs')
-      .epilogue('Prints a Markdown table. Exit code 1: a guarantee was broken; stderr says which.'),
+      .epilogue(
+        'Prints a table, in Markdown if stdout is not a terminal. Exit code 1: a guarantee was broken; stderr says which.',
+      ),
   run: runChaos,
 };
 
 async function runChaos(io: CliIo, args: CliArguments): Promise<number> {
   const { runCampaign, specsOf } = await import('../../chaos/campaign.ts');
+  const { progressView } = await import('./chaos-view.ts');
   const plan = {
     seed: integerOf(args, 'seed', { min: 0, max: SEED_MAX }) ?? Math.floor(Math.random() * SEED_MAX),
     workers: integerOf(args, 'workers', { min: 1, max: WORKERS_MAX }) ?? 4,
@@ -74,14 +75,15 @@ async function runChaos(io: CliIo, args: CliArguments): Promise<number> {
     sinks: wordsOf(args, 'sink', SINKS) ?? [await defaultSink(io)],
     nemeses,
   });
-  io.stderr.write(`${rows.length} runs, seed ${plan.seed}\n`);
+  io.stderr.write(`${rows.length} ${rows.length === 1 ? 'run' : 'runs'}, seed ${plan.seed}\n`);
   const interruption = interruptible();
-  const view = progressView(io);
+  const view = progressView(io.stderr);
   try {
     const report = await runCampaign({ plan, rows, interrupted: interruption.signal, ...view });
     return await publish(io, args, report);
   } catch (thrown) {
     if (!interruption.signal.aborted) throw thrown;
+    view.end();
     io.stderr.write('Interrupted; all processes are stopped.\n');
     return EXIT_INTERRUPTED;
   } finally {
@@ -97,7 +99,8 @@ export async function publish(
   report: ChaosReport,
 ): Promise<number> {
   const { markdown, brokenLines } = await import('../../chaos/report.ts');
-  io.stdout.write(markdown(report));
+  const { alignedTable } = await import('./chaos-view.ts');
+  io.stdout.write(io.stdout.isTTY === true ? alignedTable(report) : markdown(report));
   const svg = textOf(args, 'svg');
   if (svg !== null) save(svg, (await import('../../chaos/chart.ts')).chartSvg(report.rows));
   const json = textOf(args, 'json');
@@ -118,31 +121,6 @@ function interruptible(): { readonly signal: AbortSignal; release(): void } {
     release() {
       for (const signal of signals) process.off(signal, abort);
     },
-  };
-}
-
-function progressView({ stderr }: CliIo) {
-  const redraws = stderr.isTTY === true;
-  let drawn = false;
-  const clear = (): void => {
-    if (drawn) stderr.write(CLEAR_LINE);
-    drawn = false;
-  };
-  return {
-    onProgress(spec: RowSpec, { done, total, kills }: ProgressOfRun): void {
-      if (!redraws) return;
-      drawn = true;
-      const nemeses = spec.nemeses.length === 0 ? '' : ` ${spec.nemeses.join('+')}`;
-      stderr.write(`${CLEAR_LINE}${spec.mode}${nemeses}: ${done} of ${total} points, ${kills} kills`);
-    },
-    onRow(row: Row, keptIn: string | null): void {
-      clear();
-      const what = [row.mode, row.delivery, row.sink, ...row.nemeses].join(' ');
-      const counts = `${row.strikes} strikes, ${row.kills} kills, ${row.missing} missing, ${row.duplicates} duplicates, ${row.seconds} s`;
-      stderr.write(`${row.length} points, ${what}: ${counts}\n`);
-      if (keptIn !== null) stderr.write(`  logs and data are in ${keptIn}\n`);
-    },
-    end: clear,
   };
 }
 

@@ -8,6 +8,8 @@ import { join, resolve } from 'node:path';
 import { afterAll, afterEach, describe, expect, test, vi } from 'vitest';
 import type { ChaosReport } from '../../chaos/row.ts';
 import { defaultSink, publish } from '../../src/cli/chaos.ts';
+import { progressView } from '../../src/cli/chaos-view.ts';
+import { CLEAR_LINE } from '../../src/cli/terminal/escape-codes.ts';
 import { rowWith } from '../chaos/rows.ts';
 import { run } from './fake-io.ts';
 
@@ -26,11 +28,11 @@ async function published(report: ChaosReport, args: Readonly<Record<string, stri
 }
 
 /** Records what a command writes. */
-function recordedIo() {
+function recordedIo(isTTY = false) {
   const written = { stdout: '', stderr: '' };
   const io = {
-    stdout: { write: (data: string | Uint8Array) => (written.stdout += String(data)) },
-    stderr: { write: (data: string | Uint8Array) => (written.stderr += String(data)) },
+    stdout: { isTTY, write: (data: string | Uint8Array) => (written.stdout += String(data)) },
+    stderr: { isTTY, write: (data: string | Uint8Array) => (written.stderr += String(data)) },
   };
   return { io, written };
 }
@@ -64,6 +66,59 @@ describe('a report', () => {
       code: 'FILE_FAILED',
       detail: expect.stringContaining(json),
     });
+  });
+});
+
+describe('the table at a terminal', () => {
+  async function linesOf(report: ChaosReport): Promise<string[]> {
+    const { io, written } = recordedIo(true);
+    await publish(io, {}, report);
+    return written.stdout.trim().split('\n');
+  }
+
+  test('aligns job length, crashes, duplicates and missing points', async () => {
+    const rows = [rowWith(), rowWith({ length: 50_000, kills: 187, duplicates: 86 })];
+    expect(await linesOf({ ...KEPT, rows })).toEqual([
+      'JOB LENGTH   CRASHES   DUPLICATES    MISSING',
+      '1,000        12        3 (0.30 %)    0',
+      '50,000       187       86 (0.17 %)   0',
+      '',
+      'Seed 7, intervals divided by 10.',
+    ]);
+  });
+
+  test('names the setting in which runs differ, and the run that broke a guarantee', async () => {
+    expect((await linesOf(BROKEN)).slice(0, 3)).toEqual([
+      'JOB LENGTH   CRASHES   DUPLICATES   MISSING   GUARANTEES   MODE',
+      '1,000        12        3 (0.30 %)   0         kept         kill',
+      '1,000        12        3 (0.30 %)   1         BROKEN       soft',
+    ]);
+  });
+
+  test('is replaced by the reason if every run was skipped', async () => {
+    const [line] = await linesOf({ ...KEPT, rows: [], skipped: [{ nemesis: 'clock', reason: 'no library' }] });
+    expect(line).toBe('- skipped: clock: no library');
+  });
+});
+
+describe('the progress', () => {
+  function progressOf(isTTY: boolean): string {
+    const { io, written } = recordedIo(isTTY);
+    const view = progressView(io.stderr);
+    view.onStart(1, 3);
+    for (const done of [100, 150, 200]) view.onProgress({ done, total: 1_000, kills: 2 });
+    view.end();
+    return written.stderr;
+  }
+  const starting = 'Run 2 of 3: starting the cluster';
+  const lineAt = (done: number): string => `Run 2 of 3: ${done} of 1,000 points, 2 crashes`;
+
+  test('is one line at a terminal, which is erased at the end', () => {
+    expect(progressOf(true).split(CLEAR_LINE)).toEqual(['', starting, lineAt(100), lineAt(150), lineAt(200), '']);
+  });
+
+  test('has one line for each tenth of the job in a log', () => {
+    expect(progressOf(false).split('\n')).toEqual([starting, lineAt(100), lineAt(200), '']);
   });
 });
 
