@@ -47,10 +47,10 @@ import { streamList, streamRemove, streamSeal, streamSet, streamShow } from './s
 import { streamListen } from './stream/stream-listen.ts';
 import type { CliCommand, CommandGroup } from './terminal/command.ts';
 
-/** In the order of the help: first what a new user needs. */
-export const COMMANDS: readonly (CliCommand | CommandGroup)[] = [
+type Commands = readonly (CliCommand | CommandGroup)[];
+
+const JOBS: Commands = [
   run,
-  dev,
   {
     noun: 'job',
     describe: 'Submit, follow and control jobs',
@@ -86,6 +86,9 @@ export const COMMANDS: readonly (CliCommand | CommandGroup)[] = [
     verbs: [schedulePut, scheduleList, scheduleShow, scheduleRemove],
   },
   { noun: 'limit', describe: 'Set and list rates that jobs share', verbs: [limitSet, limitList, limitDelete] },
+];
+
+const DATA: Commands = [
   {
     noun: 'dataset',
     describe: 'Store, read and remove named tables',
@@ -97,15 +100,12 @@ export const COMMANDS: readonly (CliCommand | CommandGroup)[] = [
     verbs: [streamAppend, streamGet, streamListen, streamList, streamShow, streamSet, streamSeal, streamRemove],
   },
   query,
+];
+
+const CLUSTER: Commands = [
+  dev,
   node,
   { noun: 'worker', describe: 'List and drain workers', verbs: [workerList, workerDrain] },
-  {
-    noun: 'token',
-    describe: 'Create, list and revoke access tokens',
-    verbs: [tokenCreate, tokenList, tokenRevoke],
-  },
-  audit,
-  { noun: 'namespace', describe: 'List namespaces and set their quotas', verbs: [namespaceSet, namespaceList] },
   {
     noun: 'cluster',
     describe: 'Show the cluster, change its members and limits, back it up and restore it',
@@ -114,7 +114,25 @@ export const COMMANDS: readonly (CliCommand | CommandGroup)[] = [
       ...[clusterBackup, clusterRestore, clusterForgetType],
     ],
   },
-  doctor,
-  events,
-  chaos,
 ];
+
+const ACCESS: Commands = [
+  {
+    noun: 'token',
+    describe: 'Create, list and revoke access tokens',
+    verbs: [tokenCreate, tokenList, tokenRevoke],
+  },
+  audit,
+  { noun: 'namespace', describe: 'List namespaces and set their quotas', verbs: [namespaceSet, namespaceList] },
+];
+
+/** The sections of `polaris --help`, one for each task. Those that a new user needs come first. */
+export const HELP_SECTIONS: readonly { readonly title: string; readonly commands: Commands }[] = [
+  { title: 'Run jobs', commands: JOBS },
+  { title: 'Work with data', commands: DATA },
+  { title: 'Run a cluster', commands: CLUSTER },
+  { title: 'Diagnose and test', commands: [doctor, events, chaos] },
+  { title: 'Control access', commands: ACCESS },
+];
+
+export const COMMANDS: Commands = HELP_SECTIONS.flatMap(({ commands }) => commands);

@@ -1,7 +1,9 @@
 /**
- * Completes a help page of yargs: examples that can be pasted, the connection options in one place, and the page of a job type.
+ * Completes a help page of yargs: commands grouped by task, examples that can be pasted, the connection options in one place,
+ * and the page of a job type.
  */
 import { PolarisError } from '../base/errors.ts';
+import { HELP_SECTIONS } from './commands.ts';
 import { namesCode } from './job/job-code.ts';
 import { typeHelp } from './job/job-types.ts';
 import { declaredBy } from './plain-call.ts';
@@ -11,12 +13,19 @@ import {
   type CommandGroup,
   connectionFlagsOf,
   findCommand,
+  nameOf,
   settingOptions,
 } from './terminal/command.ts';
 import { CLIENT_KEYS } from './terminal/config.ts';
 import { type Example, helpWidth, renderExamples, renderTerms, wrapped } from './terminal/help-text.ts';
 import type { CliIo } from './terminal/io.ts';
 import { printWarnings } from './terminal/warnings.ts';
+
+/** yargs implements this command itself. */
+export const COMPLETION = { name: 'completion', describe: 'Print a shell completion script for ~/.bashrc' } as const;
+
+/** yargs cannot group commands, so this part of its first page is replaced. */
+const COMMAND_LIST = /^Commands:\n.*?(?=\n\nOptions:)/ms;
 
 const EXIT_CODES =
   'Exit codes: 0 ok, 1 failed, 2 usage, 3 failed ranges, 4 not allowed, 5 no leader, 6 timed out, 7 paused, 70 invariant broken.';
@@ -47,8 +56,9 @@ export async function helpOf(
     const options = Object.entries(settingOptions(CLIENT_KEYS));
     const terms = options.map(([flag, { describe = '' }]) => [`--${flag}`, describe] as const);
     const connection = `Connection options, of all commands that use a cluster:\n${renderTerms(terms, width)}`;
+    const overview = page.replace(COMMAND_LIST, () => renderSections(width));
     // What is printed last stays on the screen.
-    return [page, connection, paragraph(EXIT_CODES), renderExamples(FIRST_STEPS)].join('\n\n');
+    return [overview, connection, paragraph(EXIT_CODES), renderExamples(FIRST_STEPS)].join('\n\n');
   }
   if (command === null) return page;
   const called = ['polaris', ...path].join(' ');
@@ -73,4 +83,18 @@ export async function helpOf(
       : [paragraph('For --url (POLARIS_URL) and the other connection options: polaris --help')]),
     ...(examples.length === 0 ? [] : [renderExamples(examples)]),
   ].join('\n\n');
+}
+
+function renderSections(width: number): string {
+  const sections = HELP_SECTIONS.map(({ title, commands }) => ({
+    title,
+    entries: commands.map((command) => ({ name: nameOf(command), describe: command.describe })),
+  }));
+  sections.push({ title: 'Set up the shell', entries: [COMPLETION] });
+  const nameWidth = Math.max(...sections.flatMap(({ entries }) => entries.map(({ name }) => name.length)));
+  const blocks = sections.map(({ title, entries }) => {
+    const terms = entries.map(({ name, describe }) => [`polaris ${name.padEnd(nameWidth)}`, describe] as const);
+    return `${title}:\n${renderTerms(terms, width)}`;
+  });
+  return blocks.join('\n\n');
 }

@@ -4,7 +4,7 @@
 import yargs, { type Argv } from 'yargs';
 import { PolarisError } from '../base/errors.ts';
 import { packageVersion } from '../base/package.ts';
-import { helpOf } from './help.ts';
+import { COMPLETION, helpOf } from './help.ts';
 import { declaredBy, type PlainCall } from './plain-call.ts';
 import {
   type CliArguments,
@@ -21,6 +21,7 @@ type Run = (command: CliCommand, args: CliArguments) => void;
 
 /** Null if the help or the version was asked for, and printed. @throws PolarisError USAGE */
 export async function parseCall(commands: Commands, io: CliIo, words: readonly string[]): Promise<PlainCall | null> {
+  rejectVerbWithoutNoun(commands, words[0]);
   let call: PlainCall | null = null;
   const parser = createParser(commands, io, (command, args) => {
     call = { command, args };
@@ -80,12 +81,22 @@ export function createParser(commands: Commands, io: Pick<CliIo, 'stdout'>, run:
     }
   }
   (parser as Argv & YargsInternals).getInternalMethods().getUsageInstance().cacheHelpMessage = () => {};
-  return parser.completion('completion', 'Print a shell completion script for ~/.bashrc');
+  return parser.completion(COMPLETION.name, COMPLETION.describe);
 }
 
 /** yargs renders the help whenever a command has been parsed, which takes longer than the rest of most commands. */
 interface YargsInternals {
   getInternalMethods(): { getUsageInstance(): { cacheHelpMessage: () => void } };
+}
+
+/** Points from `submit` to `job submit`. yargs would suggest the noun with the closest spelling, which is `limit`. */
+function rejectVerbWithoutNoun(commands: Commands, word: string | undefined): void {
+  if (commands.some((entry) => nameOf(entry) === word)) return;
+  const groups = commands.filter((entry) => 'noun' in entry && entry.verbs.some((verb) => nameOf(verb) === word));
+  if (groups.length === 0) return;
+  const suggestions = groups.map((group) => `${nameOf(group)} ${word}`);
+  const choice = new Intl.ListFormat('en', { type: 'disjunction' }).format(suggestions);
+  throw new PolarisError('USAGE', `Did you mean ${choice}?`);
 }
 
 function missingCommand(entries: Commands): string {

@@ -238,7 +238,11 @@ function rejectUnknown(request: FastifyRequest, reply: FastifyReply): FastifyRep
   if (request.method === 'GET' && VIEW.test(request.url) && request.headers.accept?.includes('text/html') === true) {
     return reply.redirect(`/#${request.url}`);
   }
-  return sendProblem(reply, new PolarisError('NOT_FOUND', `there is no route ${request.url.split('?', 1)[0]}`));
+  const [path = ''] = request.url.split('?', 1);
+  const versioned = `/v1${path}`;
+  const lacksVersion = request.server.findRoute({ method: request.method, url: versioned }) !== null;
+  const suggestion = lacksVersion ? `; did you mean ${versioned}?` : '';
+  return sendProblem(reply, new PolarisError('NOT_FOUND', `there is no route ${path}${suggestion}`));
 }
 
 function noSchema(): never {

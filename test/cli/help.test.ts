@@ -12,7 +12,7 @@ import { submissionOf } from '../../src/cli/job/job-request.ts';
 import { bundledTypes, localTypes } from '../../src/cli/job/request/known-types.ts';
 import { createParser } from '../../src/cli/parser.ts';
 import { declaredBy, plainCall } from '../../src/cli/plain-call.ts';
-import { expandDashes } from '../../src/cli/terminal/command.ts';
+import { expandDashes, nameOf } from '../../src/cli/terminal/command.ts';
 import { processIo } from '../../src/cli/terminal/io.ts';
 import { schemaViolation } from '../../src/http/jobs/metadata-check.ts';
 import { FakeClient, run } from './fake-io.ts';
@@ -46,6 +46,24 @@ test('every example of every command is accepted', async () => {
   for (const words of calls.filter((each) => plainCall(COMMANDS, each) === null)) {
     await createParser(COMMANDS, { stdout: { write: () => {} } }, () => {}).parseAsync(words, {}, () => {});
   }
+});
+
+test.each([40, 120])('the first page lists each command once, below its task, in %i columns', async (columns) => {
+  const { stdout } = await run(['--help'], { tty: true, columns });
+  const [overview = ''] = stdout.split('\nOptions:\n');
+  expect(overview.match(/(?<=^ {2}polaris )\w+/gm)).toEqual([...COMMANDS.map(nameOf), 'completion']);
+  expect(overview).toContain('\n\nRun jobs:\n  polaris run ');
+  expect(overview).toContain('\n\nRun a cluster:\n  polaris dev ');
+});
+
+test.each([
+  ['submit', 'job submit'],
+  ['submit exec --start 0 --end 9 -- true', 'job submit'],
+  ['status', 'cluster status'],
+  ['get words', 'dataset get or stream get'],
+])('polaris %s points to %s', async (line, suggestion) => {
+  const stderr = `polaris: USAGE: Did you mean ${suggestion}?\n  See polaris --help\n`;
+  expect(await run(line.split(' '))).toMatchObject({ exit: 2, stdout: '', stderr });
 });
 
 test('a narrow terminal breaks no example, and a page names the connection options in one line', async () => {

@@ -193,6 +193,14 @@ describe('a request is rejected for', () => {
     },
   );
 
+  test.each([
+    ['POST', '/jobs', /^there is no route \/jobs; did you mean \/v1\/jobs\?$/],
+    ['GET', '/jobs/12ab/verify?sink=true', /did you mean \/v1\/jobs\/12ab\/verify\?$/],
+    ['GET', '/nowhere', /^there is no route \/nowhere$/],
+  ] as const)('%s %s points to /v1 only if the route exists there', (method, url, detail) =>
+    expectProblem({ method, url }, 'NOT_FOUND', detail),
+  );
+
   test.each(['/v1/jobs/%', '/v1/jobs/%zz', '/%E0%A4%A', '/v1/jobs/%ff'])('the percent-encoding of %s', (url) =>
     expectProblem({ method: 'GET', url }, 'BAD_REQUEST'),
   );

@@ -37,11 +37,15 @@ export const workerDrain: CliCommand = {
   command: 'drain <id>',
   describe: 'Stop giving tasks to a worker, and return the tasks that it holds',
   build: (parser) =>
-    parser.positional('id', requiredArgument('Id of the worker')).options({
-      undo: { type: 'boolean', default: false, describe: 'Give it tasks again' },
-      ...outputOption(),
-      ...settingOptions(CLIENT_KEYS),
-    }),
+    parser
+      .positional('id', requiredArgument('Id of the worker'))
+      .options({
+        undo: { type: 'boolean', default: false, describe: 'Give it tasks again' },
+        ...outputOption(),
+        ...settingOptions(CLIENT_KEYS),
+      })
+      .example('$0 worker drain w1', 'w1 takes no more tasks')
+      .example('$0 worker drain w1 --undo', 'w1 takes tasks again'),
   async run(io, args) {
     const client = await clientOf(io, args);
     const worker = await client.drainWorker(positionalOf(args, 'id'), args['undo'] !== true);

@@ -16,7 +16,10 @@ export const node: CliCommand = {
         '$0 node --id n1 --listen 127.0.0.1:7071 --peers n1=127.0.0.1:7071,n2=127.0.0.1:7072,n3=127.0.0.1:7073',
         'one of three nodes',
       )
-      .example('$0 node --id w1 --listen 127.0.0.1:0 --join 127.0.0.1:7071', 'a worker that is not a voter')
+      .example(
+        '$0 node --id w1 --role worker --listen 127.0.0.1:0 --join 127.0.0.1:7071',
+        'a worker that is not a voter',
+      )
       .epilogue('Precedence: flag, environment variable, config file, default.'),
   async run(io, args) {
     const { forgetFirstToken, takeFirstToken } = await import('../access/node-secrets.ts');
