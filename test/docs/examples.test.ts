@@ -1,6 +1,6 @@
 // @module-tag process
 /**
- * Every shell block of the README, the guides and the reference runs: in the order of its page, in an empty directory,
+ * Every shell block of the guides and the reference runs: in the order of its page, in an empty directory,
  * against a real cluster. So a reader who types them gets what the page says.
  *
  * The info string of a block, which GitHub does not show, has two marks:
@@ -11,73 +11,30 @@
  * run until the end of the page.
  */
 import { spawn } from 'node:child_process';
-import {
-  chmodSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { LocalCluster, PROGRAM } from '../../chaos/cluster.ts';
 import { takePorts } from '../../chaos/ports.ts';
-import { must } from '../../src/base/assert.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { needs } from '../support/needs.ts';
 import { NO_CLOUD } from '../support/no-cloud.ts';
 import { NO_CLUSTER } from '../support/no-cluster.ts';
+import { blocksOf, isRun } from './blocks.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 /** recipes.test.ts runs the commands of the page that is left out, against mocks of its services. */
-const PAGES = [
-  'README.md',
-  ...['docs/guides', 'docs/reference'].flatMap((folder) =>
-    readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`),
-  ),
-].filter((page) => page !== 'docs/guides/recipes.md');
+const PAGES = ['docs/guides', 'docs/reference']
+  .flatMap((folder) => readdirSync(join(ROOT, folder)).map((name) => `${folder}/${name}`))
+  .filter((page) => page !== 'docs/guides/recipes.md');
 /** Their reader begins without a cluster. */
-const LOCAL_PAGES = [
-  'README.md',
-  ...['machines', 'python', 'run', 'reruns', 'tutorial'].map((name) => `docs/guides/${name}.md`),
-];
+const LOCAL_PAGES = ['machines', 'python', 'run', 'reruns', 'tutorial'].map((name) => `docs/guides/${name}.md`);
 /** What a reader has installed besides Polaris. */
 const PACKAGES = ['apache-arrow', 'typescript', '@types', '.bin'];
 /** Each mark is an example that no test runs. */
 const NEEDS = ['API', 'PostgreSQL', 'Prometheus', 'Redis', 'damaged-disk', 'machines', 'systemd'];
-
-interface Block {
-  readonly language: string;
-  readonly marks: Readonly<Record<string, string>>;
-  /** Index of the first line within the page. */
-  readonly from: number;
-  readonly lines: readonly string[];
-}
-
-function blocksOf(page: string): readonly Block[] {
-  const lines = readFileSync(join(ROOT, page), 'utf8').split('\n');
-  const fences = lines.flatMap((line, at) => (/^ *```/.test(line) ? [at] : []));
-  return fences.flatMap((fence, index) => {
-    if (index % 2 === 1) return [];
-    const [language = '', ...marks] = must(lines[fence], 'a fence').trim().slice(3).split(' ');
-    const from = fence + 1;
-    return [
-      {
-        language,
-        marks: Object.fromEntries(marks.map((mark) => mark.split('='))),
-        from,
-        lines: lines.slice(from, fences[index + 1]),
-      },
-    ];
-  });
-}
-
-const isRun = ({ language, marks }: Block): boolean => language === 'sh' && marks['needs'] === undefined;
 
 /** Read by bash before the commands of a page. */
 const PRELUDE = `
@@ -177,8 +134,6 @@ async function runPage(page: string): Promise<void> {
   const dir = makeProject(page.replaceAll('/', '-'));
   for (const folder of ['tmp', 'backups', 'var/lib']) mkdirSync(join(dir, folder), { recursive: true });
   writeFiles(page, dir);
-  // Its reader is in a clone.
-  if (page === 'README.md') symlinkSync(join(ROOT, 'docs'), join(dir, 'docs'));
   const client = new PolarisClient({ urls: [cluster.url('n1')] });
   const metadata = { command: ['true'] };
   await client.submit({ name: 'exec', start: 0, end: 1, metadata, options: { at: Date.now() + 3_600_000 } });
@@ -201,7 +156,7 @@ async function runPage(page: string): Promise<void> {
 }
 
 test('few examples need what a test does not have', () => {
-  const marked = PAGES.flatMap(blocksOf).flatMap(({ marks }) => marks['needs'] ?? []);
+  const marked = ['README.md', ...PAGES].flatMap(blocksOf).flatMap(({ marks }) => marks['needs'] ?? []);
   expect([...new Set(marked)].sort()).toEqual(NEEDS);
   expect(marked.length).toBeLessThanOrEqual(11);
 });

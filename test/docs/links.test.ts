@@ -41,9 +41,9 @@ test('every link leads to a page and to one of its headings', () => {
   expect(broken).toEqual([]);
 });
 
-test('every page is linked from the README', () => {
-  const links = [...read('README.md').matchAll(/\]\(([^)\s]+)\)/g)].map(([, link]) => link);
-  expect(PAGES.filter((page) => page !== 'README.md' && !links.includes(page))).toEqual([]);
+test('every page is linked from the index', () => {
+  const links = [...read('docs/README.md').matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = '']) => join('docs', link));
+  expect(PAGES.filter((page) => !links.includes(page))).toEqual(['README.md', 'docs/README.md']);
 });
 
 test('every file and folder of the project that a page names exists', () => {

@@ -1,0 +1,45 @@
+/**
+ * The README stays short, and its figures are those of the pages that measure them.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { SESSION_TTL_MS } from '../../src/base/limits.ts';
+
+const ROOT = join(import.meta.dirname, '../..');
+const read = (page: string): string => readFileSync(join(ROOT, page), 'utf8');
+const README = read('README.md');
+/** The rows of docs/benchmarks.md that the README quotes, in its order. */
+const QUOTED_ROWS = ['points', 'runner-progress', 'run-programs', 'backfill-update', 'function-dask'];
+
+/** The cells of each line of each table. */
+function tableRows(markdown: string): string[][] {
+  const lines = markdown.split('\n').filter((line) => line.startsWith('|'));
+  return lines.map((line) =>
+    line
+      .slice(1, -1)
+      .split('|')
+      .map((cell) => cell.trim()),
+  );
+}
+
+test('the README has at most 900 words, code included, and 25 links', () => {
+  expect(README.match(/\S+/g)?.length).toBeLessThanOrEqual(900);
+  expect(README.match(/\]\(/g)?.length).toBeLessThanOrEqual(25);
+});
+
+test('its five figures and their peers are those of the benchmarks', () => {
+  const benchmarks = tableRows(read('docs/benchmarks.md'));
+  const measured = QUOTED_ROWS.map((name) => benchmarks.find((cells) => cells.includes(`\`${name}\``))?.slice(1, 3));
+  const quoted = tableRows(README).slice(2);
+  expect(quoted.map(([, polaris, peer]) => [polaris, peer])).toEqual(measured);
+});
+
+test('its recovery times are the session timeout and the worst of the chaos test', () => {
+  const [, measurements = ''] = read('docs/chaos.md').split('<!-- measured: begin -->');
+  const [titles = [], , ...rows] = tableRows(measurements);
+  const column = titles.indexOf('worst re-grant p99');
+  const worstSeconds = Math.max(...rows.map((cells) => Number.parseFloat(cells[column] ?? '')));
+  expect(README).toContain(`loses its leases after ${SESSION_TTL_MS / 1_000} s`);
+  expect(README).toContain(`took up to ${worstSeconds.toFixed(1)} s`);
+});
