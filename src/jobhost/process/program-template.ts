@@ -21,6 +21,9 @@ import {
   unsafePlace,
 } from './program-shell.ts';
 
+/** The escapes that a version of dash may read in `echo`. A backslash at the end of a value can form one with the text after it. */
+const DASH_ESCAPE = /\\(?:[abcefnrtvxuU0-7\\]|$)/;
+
 /** The text of a placeholder, by its name. */
 export type Values = (name: string) => string;
 
@@ -85,7 +88,7 @@ export class CommandTemplate {
         if (needsInteger && !/^[-+]?\d+$/.test(value)) {
           throw new NonRetryableError(`the script calculates with {${name}}, but ${quoted(value)} is not an integer`);
         }
-        if (isEchoed && echoes === 'escapes' && value.includes('\\') && isShDash()) {
+        if (isEchoed && echoes === 'escapes' && DASH_ESCAPE.test(value) && isShDash()) {
           throw new NonRetryableError(
             `the script gives escapes to echo, which would also read the backslash of ${quoted(value)}; use printf`,
           );

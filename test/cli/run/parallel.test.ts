@@ -286,6 +286,13 @@ test('an echo that reads escapes fails a row whose value it would change', () =>
   expect(() => filled('echo "$(wc -l < {})\\t1" > {}.out')).not.toThrow();
 });
 
+test('an echo that reads escapes takes a value whose backslash begins none', () => {
+  makeShDash();
+  const filling = (value: string) => () => new CommandTemplate(['echo "{}\\t1"'], true, 'point').fill(() => value);
+  for (const value of ['CORP\\smith', '\\d+\\.']) expect(filling(value)).not.toThrow();
+  for (const value of ['C:\\', 'a\\\\z', 'a\\101']) expect(filling(value)).toThrow('use printf');
+});
+
 test('an edit of an exported function starts a finished run anew, and repairs an unfinished one', {
   tags: 'process',
 }, async () => {
