@@ -3,11 +3,11 @@
  *
  * A new field or kind of message, log entry or snapshot needs a row here and golden files (test/golden/main.ts); so does a new
  * rule of the state machine. It takes effect once all members know its version, and for a task once its worker does. A version
- * takes further rows until it is released: 1 is commit c1b8854, 6 is e3ef97b, and 7 is 73bea397.
+ * takes further rows until it is released: 1 is commit c1b8854, 6 is e3ef97b, 7 is 73bea397, and 8 is 54b2acac.
  */
 
 /** The version of this build, and the oldest that it supports. */
-export const PROTOCOL = 8;
+export const PROTOCOL = 9;
 export const PROTOCOL_MIN = 1;
 
 export const SINCE = {
@@ -151,6 +151,9 @@ export const SINCE = {
   valueKinds: 8,
   /** The fields `chunkAs`, `arrays` and `dtypes` of a function. Older workers would pass lists and tags in their place. */
   pythonData: 8,
+
+  /** A program that exits with 1 and prints nothing does not count towards a shared failure. */
+  filters: 9,
 } as const;
 
 /**

@@ -21,6 +21,14 @@ export function gistOf(error: string): string {
   return error.replace(words, (word) => (/\d/.test(word) ? '#' : word));
 }
 
+/**
+ * Whether a program has exited with 1 and printed nothing. That is how `grep`, `test` and `cmp -s` reject a row, so it says nothing
+ * about the other rows. A program that is broken prints an error or has another exit code.
+ */
+export function isFilteredOut(error: string): boolean {
+  return error === 'exit 1';
+}
+
 /** The calls that have failed with the same error since the last success. */
 export interface Streak {
   readonly gist: string;

@@ -19,7 +19,7 @@
 
 import { assert } from '../base/assert.ts';
 import { OUTPUT_SEAL_BYTES } from '../base/limits.ts';
-import { isSuspicious, type Streak, withFailure } from '../base/shared-failures.ts';
+import { isFilteredOut, isSuspicious, type Streak, withFailure } from '../base/shared-failures.ts';
 import type { Point, Range } from '../base/types.ts';
 import { MIB } from '../base/units.ts';
 import type { Delivery } from '../state/model/job-types.ts';
@@ -162,7 +162,7 @@ export class CallWindow<Result> {
         this.#streak = null;
         if (outcome.result !== null) this.#waitingBytes += this.#options.bytesOf(outcome.result);
       } else if (this.#options.settling === 'in-order') this.#mayBegin = false;
-      else if (outcome.kind === 'failed' && this.#options.isWatched)
+      else if (outcome.kind === 'failed' && this.#options.isWatched && !isFilteredOut(outcome.error))
         this.#streak = withFailure(this.#streak, outcome.error, range.end - range.start);
     }
     if (isSuspicious(this.#streak)) this.#mayBegin = false;

@@ -176,7 +176,7 @@ function bashScript({ url }: Job, main: string): readonly string[] {
   exec 4<>/dev/tcp/127.0.0.1/${new URL(url).port}
   printf 'POST / HTTP/1.0\\r\\ncontent-length: %s\\r\\n\\r\\n%s' "\${#1}" "$1" >&4
   read -rd '' -a words <&4
-  case \${words[1]} in 200) echo "\${words[\${#words[@]} - 1]}";; 429) exit 75;; *) exit 1;; esac
+  case \${words[1]} in 200) echo "\${words[\${#words[@]} - 1]}";; 429) exit 75;; *) echo bad >&2; exit 1;; esac
 }`;
   writeFileSync(path, `${ask}\n${main}\n`);
   return ['bash', path];

@@ -102,7 +102,7 @@ function rule3({ start, width }: Subject): void {
     for (const point of [0, 3, 4, 5]) await job.answer(point);
     expect(await job.lease.ended()).toMatchObject({ ending: 'complete' });
     expect([job.failed, job.done, job.called]).toEqual([[1], upTo(END, 1), ALL]);
-    expect(job.settled.find(({ point }) => point === 1)?.error).toMatch(/bad|400|exit 1/);
+    expect(job.settled.find(({ point }) => point === 1)?.error).toMatch(/bad|400/);
   });
 }
 

@@ -52,3 +52,20 @@ it('a resume takes a job past rows that are really bad', () => {
   scenario.untilState(id, 'failed');
   expect(view.failed).toMatchObject([{ start: 500, end: 535 }]);
 });
+
+it('a filter that rejects many rows in a row runs to the end, also across a change of the leader', () => {
+  const { scenario, id, view } = atWork({});
+  const { world } = scenario;
+  scenario.until('some points are done', () => view.coveredPoints > 300);
+  world.lockout = { kind: 'failed', error: 'exit 1', isFinal: true, effect: 'unknown' };
+  scenario.until('many rows are rejected', () => view.failedPoints > 3 * SHARED_CALLS);
+
+  const leader = scenario.untilLeader();
+  world.crash(leader);
+  world.boot(leader);
+  scenario.until('further rows are rejected', () => view.failedPoints > 15 * SHARED_CALLS);
+  world.lockout = null;
+  scenario.untilState(id, 'failed');
+  world.auditor.checkAll();
+  expect(view.coveredPoints + view.failedPoints).toBe(JOB.points);
+});

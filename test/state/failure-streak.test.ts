@@ -24,7 +24,7 @@ const badIn = (from: Point, to: Point, failure = NO_CREDIT): Service => {
 function submitted(changes: SpecChanges = {}, protocol: number = SINCE.sharedFailures) {
   const pen = new Pen();
   pen.apply({ kind: 'set-protocol', protocol });
-  pen.join('w1', ['http', 'sql']);
+  pen.join('w1', ['exec', 'http', 'sql']);
   pen.submit({ name: 'http', end: END, ...changes });
   const chunk: number = JSON.parse(changes.metadata ?? '{}').chunk ?? 1;
   const calls: Range[] = [];
@@ -279,5 +279,23 @@ describe('rows that are really bad', () => {
   test('a job with a tolerate of its own goes on', () => {
     const { work } = submitted({ options: { tolerate: 500 } });
     expect(work(badIn(50, END))).toMatchObject({ state: 'failed', failedPoints: 150 });
+  });
+});
+
+describe('a program that fails for 60 rows in a row', () => {
+  const program = { name: 'exec', metadata: JSON.stringify({ command: ['grep'], perPoint: true }) };
+  const failing = (error: string) => badIn(10, 70, { how: 'fail', error });
+
+  test('is a filter if it exits with 1 and prints nothing, so all other rows run', () => {
+    const job = submitted(program, SINCE.filters).work(failing('exit 1'));
+    expect(job).toMatchObject({ state: 'failed', failedPoints: 60, coveredPoints: END - 60 });
+  });
+
+  test.each(['exit 1: disk full', 'exit 1: stdout: no licence', 'exit 127'])('pauses its job with "%s"', (error) => {
+    expect(submitted(program, SINCE.filters).work(failing(error)).state).toBe('paused');
+  });
+
+  test('pauses its job while a voter of an older version would do so', () => {
+    expect(submitted(program, SINCE.filters - 1).work(failing('exit 1')).state).toBe('paused');
   });
 });

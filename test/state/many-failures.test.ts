@@ -81,6 +81,7 @@ test('a list without room for its bytes takes no further range, and one with roo
     allowsManyFailures: true,
     countsRepetitions: true,
     findsSharedFailures: false,
+    allowsFilters: false,
     expectsKills: false,
     hasFailureBytes: () => hasRoom,
   });

@@ -66,6 +66,8 @@ export interface FailureRoom {
   readonly countsRepetitions: boolean;
   /** Whether the protocol version in effect stores a streak. */
   readonly findsSharedFailures: boolean;
+  /** Whether the protocol version in effect leaves the rows that a filter rejects out of the streak. */
+  readonly allowsFilters: boolean;
   /** Whether the protocol version in effect considers that a lost worker may have been killed. */
   readonly expectsKills: boolean;
   /** Whether those of all open jobs leave room for more. */
@@ -76,6 +78,7 @@ export const FEW_FAILURES: FailureRoom = {
   allowsManyFailures: false,
   countsRepetitions: false,
   findsSharedFailures: false,
+  allowsFilters: false,
   expectsKills: false,
   hasFailureBytes: () => false,
 };

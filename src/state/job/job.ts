@@ -28,7 +28,14 @@ import {
 } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { isRunner } from '../../base/runner-id.ts';
-import { gistOf, isShared, isSuspicious, SHARED_CALLS, SHARED_CALLS_MAX } from '../../base/shared-failures.ts';
+import {
+  gistOf,
+  isFilteredOut,
+  isShared,
+  isSuspicious,
+  SHARED_CALLS,
+  SHARED_CALLS_MAX,
+} from '../../base/shared-failures.ts';
 import { NO_UNITS, type Units } from '../../base/spending.ts';
 import type { Epoch, Incarnation, JobId, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
 import { failureList, NO_RANGES } from '../codec/range-shapes.ts';
@@ -1582,6 +1589,7 @@ export class Job implements JobView, JobImage {
   #countFailure(lease: Lease, closing: LeaseEnd): void {
     const [start, end] = [lease.cursor, closing.touched];
     if (!isAttempt(lease, closing) || end <= start || !this.#room.findsSharedFailures) return;
+    if (this.#room.allowsFilters && isFilteredOut(closing.error)) return;
     const cause = causeOf(this.spec, closing.error);
     // The calls that were in progress at the pause cannot begin another streak.
     const isHeld = this.#isPausedForStreak && this.#streak !== null;

@@ -93,6 +93,10 @@ export class JobRegistry implements FailureRoom {
     return this.#protocol >= SINCE.sharedFailures;
   }
 
+  get allowsFilters(): boolean {
+    return this.#protocol >= SINCE.filters;
+  }
+
   get expectsKills(): boolean {
     return this.#protocol >= SINCE.killedWorkers;
   }

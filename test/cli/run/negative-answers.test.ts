@@ -1,0 +1,29 @@
+// @module-tag process
+/** A program or a service that answers "no" for many rows in a row is not broken. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { PROGRAM } from '../../../chaos/cluster.ts';
+import { testDirectory } from '../../support/test-directory.ts';
+import { Call, type Ended } from './calls.ts';
+
+function run(words: readonly string[], stdin = ''): Promise<Ended> {
+  return new Call(testDirectory(), [process.execPath, PROGRAM, 'run', ...words], { stdin }).ended;
+}
+
+test('grep prints the matches behind 60 rows without one', async () => {
+  const { exit, stdout } = await run(['--', 'echo {} | grep hit'], `hit1\n${'miss\n'.repeat(60)}hit2\n`);
+  expect([exit, stdout]).toEqual([3, 'hit1\nhit2\n']);
+});
+
+test('an answer that has only an error is done if the result names that field', async () => {
+  const server = createServer((_, response) => response.end('{"error":"no match"}')).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close());
+  const url = `url=http://127.0.0.1:${(server.address() as AddressInfo).port}/{point}`;
+  const fields = [url, 'method=GET', 'result.city=city', 'result.why=error'];
+  const { exit, stdout, stderr } = await run(['http', '--start', '0', '--end', '30', ...fields]);
+  expect(exit, stderr).toBe(0);
+  expect(stdout.match(/no match/g)).toHaveLength(30);
+});
