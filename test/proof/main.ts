@@ -153,6 +153,12 @@ function measurements(seeds: string): readonly Measurement[] {
       command: ['npx', 'tsx', 'test/proof/old-leader.ts'],
     },
     {
+      title: 'Last release',
+      description:
+        'The tests and doc examples of the last release that need only the command or the exports run against the present build. `differences.ts` beside the program lists the tests that may differ, each with its reason.',
+      command: ['npx', 'tsx', 'test/proof/last-release/main.ts'],
+    },
+    {
       title: 'Demo',
       description:
         'Three nodes hash every file under `node_modules`, with kill -9 of a worker and of the leader. The result is compared with that of one process.',

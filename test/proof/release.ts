@@ -7,12 +7,16 @@ import { join } from 'node:path';
 import type { LocalCluster } from '../../chaos/cluster.ts';
 import { PACKAGE_DIR } from '../../src/base/package.ts';
 
+export function extractRelease(commit: string, dir: string): void {
+  mkdirSync(dir);
+  execFileSync('git', ['archive', '--output', join(dir, 'tree.tar'), commit], { cwd: PACKAGE_DIR });
+  execFileSync('tar', ['-xf', 'tree.tar'], { cwd: dir });
+}
+
 /** Returns the path of its program. */
 export function buildRelease(commit: string, dir: string): string {
-  mkdirSync(dir);
+  extractRelease(commit, dir);
   const run = (program: string, ...args: string[]) => execFileSync(program, args, { cwd: dir, stdio: 'pipe' });
-  run('git', '-C', PACKAGE_DIR, 'archive', '--output', join(dir, 'tree.tar'), commit);
-  run('tar', '-xf', 'tree.tar');
   run('npm', 'ci', '--no-audit', '--no-fund', '--prefer-offline', '--ignore-scripts');
   run('npx', 'tsx', 'bin/build.ts');
   return join(dir, 'dist/bin/polaris.js');

@@ -1,0 +1,118 @@
+/**
+ * Points the tests of the release at the present package.
+ *
+ * The release is never built. Its command, its exports and its Python package become links to the present ones, so none of its
+ * programs can run by mistake. All paths in this file are those of the release; the present ones come from package.json.
+ */
+import { copyFileSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { ENTRIES, importsOf, testSources } from './imports.ts';
+
+/** This path is the same in both packages, since users put it on their PYTHONPATH. */
+const PYTHON_PACKAGE = 'src/client/python';
+
+interface Manifest {
+  readonly bin: { readonly polaris: string };
+  readonly exports: Readonly<Record<string, Readonly<Record<string, string>>>>;
+}
+
+export function adapt(root: string, present: string): void {
+  linkPackage(root, present);
+  redirectImports(root);
+  redirectCommandLine(root);
+  // The first of these files packs the package, and the second compiles the examples of the docs against it.
+  replace(root, 'test/support/installed-package.ts', "join(import.meta.dirname, '../..')", JSON.stringify(present));
+  for (const name of ['polarisd', 'polarisd/testing'] as const) {
+    const types = exportedFile(present, name.replace('polarisd', '.'), 'types');
+    replace(root, 'test/docs/code.test.ts', `join(ROOT, '${ENTRIES[name]}')`, JSON.stringify(types));
+  }
+  // This file waits until a new cluster has raised its protocol version, which may now be above 8.
+  replace(root, 'test/cluster/hooks.test.ts', /\$\{PROTOCOL\}/, '([89]|[1-9][0-9])');
+  writeFileSync(join(root, 'vitest.config.ts'), vitestConfig(present));
+}
+
+function manifestOf(dir: string): Manifest {
+  return JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8'));
+}
+
+function exportedFile(present: string, entry: string, condition: string): string {
+  const file = manifestOf(present).exports[entry]?.[condition];
+  if (file === undefined) throw new Error(`package.json no longer exports "${entry}" for "${condition}"`);
+  return join(present, file);
+}
+
+function linkPackage(root: string, present: string): void {
+  const link = (path: string, target: string): void => {
+    rmSync(join(root, path), { recursive: true, force: true });
+    mkdirSync(dirname(join(root, path)), { recursive: true });
+    symlinkSync(target, join(root, path));
+  };
+  // The tests and the package must share one copy of Arrow, as they do in a user's project.
+  link('node_modules', join(present, 'node_modules'));
+  link(PYTHON_PACKAGE, join(present, PYTHON_PACKAGE));
+  const { bin, exports } = manifestOf(root);
+  link(bin.polaris, join(present, manifestOf(present).bin.polaris));
+  for (const [entry, files] of Object.entries(exports)) {
+    for (const [condition, file] of Object.entries(files)) link(file, exportedFile(present, entry, condition));
+  }
+}
+
+/** Tests import public names from the modules that define them. Afterwards they import them from the package. */
+function redirectImports(root: string): void {
+  const exported = Object.entries(ENTRIES).flatMap(([entry, index]) =>
+    importsOf(root, index).flatMap(({ path, names }) => names.map((name) => ({ entry, name, paths: [index, path] }))),
+  );
+  for (const file of testSources(root)) {
+    for (const { statement, path, names } of importsOf(root, file)) {
+      const redirected = names.map((written) => {
+        const found = exported.find(({ name, paths }) => name === written.split(' ')[0] && paths.includes(path));
+        const single = statement.replace(/\{[^}]+\}/, `{ ${written} }`);
+        return found === undefined ? single : single.replace(/'.*'/, `'${found.entry}'`);
+      });
+      if (redirected.some((line) => line.includes("'polarisd"))) replace(root, file, statement, redirected.join('\n'));
+    }
+  }
+  for (const [entry, index] of Object.entries(ENTRIES)) writeFileSync(join(root, index), `export * from '${entry}';\n`);
+}
+
+/** Tests call the command line in their own process, through `run` of this helper. Afterwards it starts the present command. */
+function redirectCommandLine(root: string): void {
+  const helper = 'test/cli/fake-io.ts';
+  copyFileSync(join(import.meta.dirname, 'command.ts'), join(root, 'test/cli/command.ts'));
+  // The link has a name of its own, so that importing the helper does not count as running the command (selection.ts).
+  const program = join(root, 'polaris');
+  symlinkSync(manifestOf(root).bin.polaris, program);
+  replace(root, helper, "import { main } from '../../src/cli/main.ts';", "import { runCommand } from './command.ts';");
+  replace(
+    root,
+    helper,
+    /^export async function run\(.*?^\}$/ms,
+    `export const run = (argv, options = {}) => runCommand(${JSON.stringify(program)}, argv, options);`,
+  );
+}
+
+/** The release's own configuration would build it, and would refuse an answer that has a new field. */
+function vitestConfig(present: string): string {
+  const test = {
+    tags: [{ name: 'process' }],
+    setupFiles: ['own-folder', 'own-signals', 'seeded', 'same-bytes'].map((name) => `test/support/${name}.ts`),
+    deps: { interopDefault: false },
+    maxWorkers: 3,
+    testTimeout: 600_000,
+    hookTimeout: 600_000,
+    expect: { poll: { timeout: 120_000, interval: 20 } },
+  };
+  // Node.js loads the present build itself, as it does for a user.
+  const built = new RegExp(`^${join(present, 'dist').replaceAll(/\W/g, '\\$&')}`);
+  return `import './test/support/no-cloud.ts';
+import './test/support/own-environment.ts';
+export default { cacheDir: '.vite', test: { ...${JSON.stringify(test)}, server: { deps: { external: [${built}] } } } };
+`;
+}
+
+function replace(root: string, file: string, part: string | RegExp, replacement: string): void {
+  const before = readFileSync(join(root, file), 'utf8');
+  const after = before.replace(part, () => replacement);
+  if (after === before) throw new Error(`${file} of the release does not contain ${part}`);
+  writeFileSync(join(root, file), after);
+}

@@ -1,0 +1,44 @@
+/**
+ * Runs a command line as a process, for the tests of the release that ran it in their own. The adapter copies this file into the
+ * release, so it imports no other file.
+ */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { text } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
+
+/** A test that fails with this error needs more than the command, and is left out. */
+export const NEEDS_FAKES = 'a process cannot be given a fake client or terminal';
+/** Without a URL, the command would ask the default address, where the user may have a cluster. */
+const NOWHERE = 'http://127.0.0.1:9';
+
+interface Options {
+  readonly client?: object;
+  readonly environment?: Readonly<Record<string, string>>;
+  readonly tty?: boolean;
+  /** Ctrl-C was pressed before the command began. */
+  readonly interrupted?: boolean;
+  readonly interrupt?: AbortSignal;
+  readonly stdin?: AsyncIterable<Uint8Array>;
+}
+
+interface Ended {
+  readonly exit: number | null;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+export async function runCommand(program: string, argv: readonly string[], options: Options): Promise<Ended> {
+  const { client, environment = {}, tty, interrupted, interrupt, stdin = [] } = options;
+  const hasCluster = client?.constructor.name === 'PolarisClient' && 'POLARIS_URL' in environment;
+  const isHelp = client === undefined && argv.at(-1) === '--help';
+  if (!(hasCluster || isHelp) || tty || interrupted) throw new Error(NEEDS_FAKES);
+  const child = spawn(process.execPath, [program, ...argv], {
+    env: { ...process.env, POLARIS_URL: NOWHERE, ...environment },
+  });
+  interrupt?.addEventListener('abort', () => child.kill('SIGINT'));
+  // A command may end without reading its input.
+  pipeline(stdin, child.stdin).catch(() => {});
+  const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')]);
+  return { exit: child.exitCode, stdout, stderr };
+}

@@ -1,0 +1,67 @@
+/**
+ * Runs the tests and doc examples of the last release against the present build, which `npm run build` must have made.
+ *
+ *   npx tsx test/proof/last-release/main.ts [--list] [PATH…]
+ *
+ * A PATH is the beginning of a path in the release. `--list` prints the selected files and runs nothing.
+ */
+import { spawnSync } from 'node:child_process';
+import { chmodSync, mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, relative } from 'node:path';
+import { parseArgs } from 'node:util';
+import { PACKAGE_DIR } from '../../../src/base/package.ts';
+import { extractRelease } from '../release.ts';
+import { adapt } from './adapter.ts';
+import { DIFFERENCES } from './differences.ts';
+import { selectFiles } from './selection.ts';
+import { type FileResult, judge } from './verdict.ts';
+
+const RELEASE = '54b2acac';
+
+function runTests(root: string, files: readonly string[]): readonly FileResult[] {
+  const report = join(root, 'report.json');
+  const flags = ['--reporter=default', '--reporter=json', `--outputFile=${report}`];
+  spawnSync('npx', ['vitest', 'run', ...flags, ...files], { cwd: root, stdio: ['ignore', 'inherit', 'inherit'] });
+  const { testResults } = JSON.parse(readFileSync(report, 'utf8')) as { testResults: readonly FileResult[] };
+  return files.map((name) => {
+    const result = testResults.find((one) => relative(root, one.name) === name);
+    return { status: 'failed', message: 'it did not run', assertionResults: [], ...result, name };
+  });
+}
+
+function check(root: string): number {
+  const { values, positionals } = parseArgs({ options: { list: { type: 'boolean' } }, allowPositionals: true });
+  const paths = positionals.length > 0 ? positionals : ['test/'];
+  extractRelease(RELEASE, root);
+  adapt(root, PACKAGE_DIR);
+  const selected = selectFiles(root);
+  const unknown = paths.find((path) => !selected.some((file) => file.startsWith(path)));
+  if (unknown !== undefined) {
+    process.stderr.write(`No test of ${RELEASE} is selected under ${unknown}.\n`);
+    return 2;
+  }
+  const files = selected.filter((file) => paths.some((path) => file.startsWith(path)));
+  if (values.list) {
+    process.stdout.write(`${files.join('\n')}\n`);
+    return 0;
+  }
+  // An entry whose file is never selected is a mistake, whichever files run.
+  const differences = DIFFERENCES.filter(({ file }) => files.includes(file) || !selected.includes(file));
+  const { counts, problems } = judge(runTests(root, files), differences);
+  for (const problem of problems) process.stderr.write(`${problem}\n`);
+  process.stdout.write(
+    `${files.length} test files of ${RELEASE}: ${problems.length} problems, and ${counts.differing} tests differ as listed; ` +
+      `${counts.needingFakes} tests need a fake client or terminal, and ${counts.skipped} were skipped\n`,
+  );
+  return problems.length === 0 ? 0 : 1;
+}
+
+const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'polaris-release-')));
+try {
+  // Some tests run the command as another user.
+  chmodSync(scratch, 0o755);
+  process.exitCode = check(join(scratch, RELEASE));
+} finally {
+  rmSync(scratch, { recursive: true, force: true });
+}
