@@ -4,6 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { constants } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 
@@ -40,5 +41,7 @@ export async function runCommand(program: string, argv: readonly string[], optio
   // A command may end without reading its input.
   pipeline(stdin, child.stdin).catch(() => {});
   const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')]);
-  return { exit: child.exitCode, stdout, stderr };
+  // After Ctrl-C the command ends itself with the signal, which a shell reports in this way.
+  const exit = child.signalCode === null ? child.exitCode : 128 + constants.signals[child.signalCode];
+  return { exit, stdout, stderr };
 }
