@@ -7,9 +7,8 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
+import { TestRunner } from 'vitest';
 
-/** A test that fails with this error needs more than the command, and is left out. */
-export const NEEDS_FAKES = 'a process cannot be given a fake client or terminal';
 /** Without a URL, the command would ask the default address, where the user may have a cluster. */
 const NOWHERE = 'http://127.0.0.1:9';
 
@@ -33,7 +32,12 @@ export async function runCommand(program: string, argv: readonly string[], optio
   const { client, environment = {}, tty, interrupted, interrupt, stdin = [] } = options;
   const hasCluster = client?.constructor.name === 'PolarisClient' && 'POLARIS_URL' in environment;
   const isHelp = client === undefined && argv.at(-1) === '--help';
-  if (!(hasCluster || isHelp) || tty || interrupted) throw new Error(NEEDS_FAKES);
+  if (!(hasCluster || isHelp) || tty || interrupted) {
+    const reason = 'a process cannot be given a fake client or terminal';
+    TestRunner.getCurrentTest()?.context.skip(reason);
+    // A hook has no test that could be skipped.
+    throw new Error(reason);
+  }
   const child = spawn(process.execPath, [program, ...argv], {
     env: { ...process.env, POLARIS_URL: NOWHERE, ...environment },
   });

@@ -52,7 +52,7 @@ function check(root: string): number {
   for (const problem of problems) process.stderr.write(`${problem}\n`);
   process.stdout.write(
     `${files.length} test files of ${RELEASE}: ${problems.length} problems, and ${counts.differing} tests differ as listed; ` +
-      `${counts.needingFakes} tests need a fake client or terminal, and ${counts.skipped} were skipped\n`,
+      `${counts.skipped} were skipped, since they need a fake client or a missing program\n`,
   );
   return problems.length === 0 ? 0 : 1;
 }

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { NEEDS_FAKES } from './command.ts';
 import { type FileResult, judge } from './verdict.ts';
 
 const LISTED = { file: 'a.test.ts', test: 'second', reason: 'The wording changed.' };
@@ -21,9 +20,9 @@ test('an entry that names no test is a problem', () => {
   expect(problems).toEqual([expect.stringContaining('names no test')]);
 });
 
-test('a test that needs a fake client is left out, and does not count as passed', () => {
-  const verdict = judge([fileWith('failed', NEEDS_FAKES)], []);
-  expect(verdict).toMatchObject({ problems: [], counts: { passed: 1, needingFakes: 1 } });
+test('a skipped test does not count as passed', () => {
+  const verdict = judge([fileWith('skipped')], []);
+  expect(verdict).toMatchObject({ problems: [], counts: { passed: 1, skipped: 1 } });
 });
 
 test('a failed hook, an unfinished test and an empty run are problems', () => {

@@ -1,7 +1,6 @@
 /**
  * Compares the results of the release's tests with the list of those that may differ.
  */
-import { NEEDS_FAKES } from './command.ts';
 import type { Difference } from './differences.ts';
 
 /** One file in the JSON report of Vitest. */
@@ -18,13 +17,13 @@ export interface FileResult {
 }
 
 export interface Verdict {
-  readonly counts: Record<'passed' | 'differing' | 'needingFakes' | 'skipped', number>;
+  readonly counts: Record<'passed' | 'differing' | 'skipped', number>;
   /** The check fails unless this is empty. */
   readonly problems: string[];
 }
 
 export function judge(results: readonly FileResult[], differences: readonly Difference[]): Verdict {
-  const counts = { passed: 0, differing: 0, needingFakes: 0, skipped: 0 };
+  const counts = { passed: 0, differing: 0, skipped: 0 };
   const problems: string[] = [];
   const unmatched = new Set(differences);
   for (const { name, status, message, assertionResults: tests } of results) {
@@ -35,7 +34,6 @@ export function judge(results: readonly FileResult[], differences: readonly Diff
       if (difference !== undefined) unmatched.delete(difference);
       if (status === 'passed') counts.passed++;
       else if (status === 'skipped') counts.skipped++;
-      else if (failureMessages[0]?.includes(NEEDS_FAKES)) counts.needingFakes++;
       else if (difference !== undefined) counts.differing++;
       else problems.push(`${name}: ${fullName}\n  ${failureMessages[0]?.split('\n')[0] ?? 'It did not finish.'}`);
     }
