@@ -5,7 +5,7 @@
  * programs can run by mistake. All paths in this file are those of the release; the present ones come from package.json.
  */
 import { copyFileSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { ENTRIES, importsOf, testSources } from './imports.ts';
 
 /** This path is the same in both packages, since users put it on their PYTHONPATH. */
@@ -26,6 +26,9 @@ export function adapt(root: string, present: string): void {
     const types = exportedFile(present, name.replace('polarisd', '.'), 'types');
     replace(root, 'test/docs/code.test.ts', `join(ROOT, '${ENTRIES[name]}')`, JSON.stringify(types));
   }
+  // This file looks for an export in the packed package.
+  const testing = relative(present, exportedFile(present, './testing', 'default'));
+  replace(root, 'test/cli/job-init.test.ts', 'dist/src/testing/index.js', testing);
   // This file waits until a new cluster has raised its protocol version, which may now be above 8.
   replace(root, 'test/cluster/hooks.test.ts', /\$\{PROTOCOL\}/, '([89]|[1-9][0-9])');
   writeFileSync(join(root, 'vitest.config.ts'), vitestConfig(present));
@@ -113,6 +116,7 @@ export default { cacheDir: '.vite', test: { ...${JSON.stringify(test)}, server: 
 function replace(root: string, file: string, part: string | RegExp, replacement: string): void {
   const before = readFileSync(join(root, file), 'utf8');
   const after = before.replace(part, () => replacement);
-  if (after === before) throw new Error(`${file} of the release does not contain ${part}`);
+  const isFound = typeof part === 'string' ? before.includes(part) : part.test(before);
+  if (!isFound) throw new Error(`${file} of the release does not contain ${part}`);
   writeFileSync(join(root, file), after);
 }
