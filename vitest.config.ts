@@ -1,43 +1,56 @@
 import './test/support/no-cloud.ts';
 import './test/support/own-environment.ts';
-import { readdirSync, readFileSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { relative } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { constantImports } from './test/support/constant-imports.ts';
 import { LostWorkers } from './test/support/lost-workers.ts';
 import { SkipList } from './test/support/skip-list.ts';
 import { SlowFiles } from './test/support/slow-files.ts';
-import { IS_QUICK, MODULE_TAG, PROCESS_TAG, SLOW_FILES } from './test/support/tiers.ts';
+import { TEST_FILES, testFilesAt, testFilesWith } from './test/support/test-files.ts';
+import { CORE_FILES, IS_QUICK, MODULE_TAG, PROCESS_TAG, SLOW_FILES, TIER } from './test/support/tiers.ts';
 
 /** What takes longest begins first, so that no core is left alone with it in the end. */
 const FIRST = [
-  ...['test/sim/sim.', 'test/sim/broken.', 'test/sim/many-failures.', 'test/sim/ended-jobs.', 'test/sim/'],
-  ...['test/testing/', 'test/chaos/runs.', 'test/cluster/'],
-  ...[
-    'test/conformance/',
-    'test/jobs/sql/',
-    'test/cli/run/',
-    'test/web/',
-    'test/docs/examples.',
-    'test/jobhost/',
-    'test/store/',
-    'test/blobs/',
-    'test/query/',
-    'test/duckdb/',
-    'test/data/',
-    'test/golden/upgrade.',
-    ...['test/cli/job-init.', 'test/tls/', 'test/client/', 'test/jobs/', 'test/golden/', 'test/docs/code.'],
-    ...['test/sinks/', 'test/http/', 'test/cli/', 'test/daemon/', 'test/state/'],
-  ],
-];
+  'test/sim/sim.test.ts',
+  'test/sim/broken.test.ts',
+  'test/sim/many-failures.test.ts',
+  'test/sim/ended-jobs.test.ts',
+  'test/sim/',
+  'test/testing/',
+  'test/chaos/runs.test.ts',
+  'test/cluster/',
+  'test/conformance/',
+  'test/jobs/sql/',
+  'test/cli/run/',
+  'test/web/',
+  'test/docs/examples.test.ts',
+  'test/jobhost/',
+  'test/store/',
+  'test/blobs/',
+  'test/query/',
+  'test/duckdb/',
+  'test/data/',
+  'test/golden/upgrade.test.ts',
+  'test/cli/job-init.test.ts',
+  'test/tls/',
+  'test/client/',
+  'test/jobs/',
+  'test/golden/',
+  'test/docs/code.test.ts',
+  'test/sinks/',
+  'test/http/',
+  'test/cli/',
+  'test/daemon/',
+  'test/state/',
+].map((entry) => testFilesAt([entry]));
 const PROJECTS = ['hot', 'alone', 'sharing'];
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const place = ({ moduleId, project }: TestSpecification): number => {
       const path = relative(import.meta.dirname, moduleId);
-      const at = FIRST.findIndex((prefix) => path.startsWith(prefix));
+      const at = FIRST.findIndex((group) => group.includes(path));
       // A process is shared only by files that follow each other.
       return PROJECTS.indexOf(project.name) * (FIRST.length + 1) + (at < 0 ? FIRST.length : at);
     };
@@ -49,10 +62,10 @@ class LongestFirst extends BaseSequencer {
  * These replace modules. All others share processes and what those have loaded: to start a process and to load it takes as
  * long as half of the tests run. So a helper registers hooks in a function, not when it is loaded.
  */
-const REPLACING = testFiles((text) => text.includes('\nvi.mock('));
+const REPLACING = testFilesWith((text) => text.includes('\nvi.mock('));
 /** It starts hundreds of threads, and any flag of V8 disables the code cache of Node.js in each. */
-const WITH_THREADS = 'test/testing/check-delivery.test.ts';
-const ALONE = [...REPLACING, WITH_THREADS];
+const WITH_THREADS = testFilesAt(['test/testing/check-delivery.test.ts']);
+const ALONE = [...REPLACING, ...WITH_THREADS];
 
 /**
  * With its defaults, V8 spends a third of the CPU time of a test process in the optimizing compiler and the garbage collector: most
@@ -65,28 +78,37 @@ const V8_FLAGS = [
   ...['--min-semi-space-size=32', '--max-semi-space-size=32', '--initial-old-space-size=1024'],
 ];
 /** The simulator stays hot, so it has no flags. It never waits, and each further process would load and optimize it again. */
-const HOT = ['test/sim/**/*.test.ts'];
+const HOT = testFilesAt(['test/sim/']);
 
 /** Most other tests wait for processes: five files at once keep two cores busy. */
 const AFTER_HOT = { maxWorkers: 5, sequence: { groupOrder: 1 } };
+/** The core tier has one file of the simulator, which would leave a core idle if it ran before the others. */
+const HOT_SCHEDULE = TIER === 'core' ? AFTER_HOT : { maxWorkers: 2 };
 
-function testFiles(has: (text: string) => boolean): string[] {
-  return readdirSync(join(import.meta.dirname, 'test'), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.test.ts'))
-    .map((name) => join('test', name))
-    .filter((path) => has(readFileSync(join(import.meta.dirname, path), 'utf8')));
-}
-
-/** Vitest would load these before it filters their tests, and some start a process when they are loaded. */
-function filesWithProcesses(): string[] {
-  return testFiles((text) => text.startsWith(MODULE_TAG));
+function filesOutsideTier(): string[] {
+  const core = testFilesAt(CORE_FILES);
+  const slow = testFilesAt(SLOW_FILES);
+  switch (TIER) {
+    case 'all':
+      return [];
+    case 'core':
+      return TEST_FILES.filter((file) => !core.includes(file));
+    case 'rest':
+      return core;
+    case 'quick':
+      // Vitest would load tagged files before it filters their tests, and some start a process when they are loaded.
+      return [...slow, ...testFilesWith((text) => text.startsWith(MODULE_TAG))];
+    default:
+      throw new Error(`TEST_TIER must be all, core, rest or quick, not "${TIER}"`);
+  }
 }
 
 export default defineConfig({
   plugins: [constantImports],
   test: {
     tags: [{ name: PROCESS_TAG, description: 'starts a process or uses the build' }],
-    ...(IS_QUICK ? { exclude: [...filesWithProcesses(), ...SLOW_FILES] } : { globalSetup: ['test/support/build.ts'] }),
+    exclude: filesOutsideTier(),
+    globalSetup: IS_QUICK ? [] : ['test/support/build.ts'],
     setupFiles: [
       'test/support/own-folder.ts',
       'test/support/own-signals.ts',
@@ -106,7 +128,7 @@ export default defineConfig({
     hookTimeout: 600_000,
     expect: { poll: { timeout: 120_000, interval: 20 } },
     projects: [
-      { extends: true, test: { name: 'hot', include: HOT, isolate: false, maxWorkers: 2 } },
+      { extends: true, test: { name: 'hot', include: HOT, isolate: false, ...HOT_SCHEDULE } },
       { extends: true, test: { name: 'alone', include: ALONE, ...AFTER_HOT } },
       {
         extends: true,

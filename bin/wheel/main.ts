@@ -31,8 +31,10 @@ async function run(program: string, ...args: readonly string[]): Promise<string>
 }
 
 async function assemble(folder: string, tag: string): Promise<void> {
-  const [packed] = JSON.parse(await run('npm', 'pack', '--dry-run', '--json', '--ignore-scripts', '--offline'));
-  const paths = [...(packed.files as { path: string }[]).map(({ path }) => path), ...runtimeFiles()];
+  const listing = await run('npm', 'pack', '--dry-run', '--json', '--ignore-scripts', '--offline');
+  // npm 12 prints an object by package name, and earlier versions print an array.
+  const packed = Object.values<{ files: { path: string }[] }>(JSON.parse(listing)).flatMap(({ files }) => files);
+  const paths = [...packed.map(({ path }) => path), ...runtimeFiles()];
   const sources = new Map([
     ['node', process.execPath],
     ...paths.map((path) => [path, join(PACKAGE_DIR, path)] as const),

@@ -1,12 +1,9 @@
 /** No test depends on the folder, the environment or the ports of the user. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { probedUrl } from '../../src/cli/terminal/config.ts';
-
-const read = (name: string) => readFileSync(join(import.meta.dirname, '../..', name), 'utf8');
 
 test('a test has a folder and a home of its own, and finds no cluster at the default address', () => {
   for (const path of [process.cwd(), homedir()]) expect(path).toContain(process.env['TEST_SCRATCH']);
@@ -27,10 +24,4 @@ test("the user's variables are dropped, and the options of the tests are kept", 
 
 test('an installed polaris is out of reach', { tags: 'process' }, () => {
   expect(spawnSync('polaris', ['--version']).status).toBe(127);
-});
-
-test('CI runs the first line of the README as it is printed, and the second one after it', () => {
-  const [, first = '', second] = /```sh\n(.*)\n(.*)\n/.exec(read('README.md')) ?? [];
-  expect(second).toBe('npm ci && npm test');
-  expect(read('.ci/run').split(`  ${first}\n`)[1]).toMatch(/^npm ci\b.*^npm test$/ms);
 });

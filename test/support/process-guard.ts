@@ -1,6 +1,6 @@
 /**
  * Set-up of every test file: the tag `process` says the truth (tiers.ts). A test without it fails if it starts a process or uses
- * the build, and a file with it fails if it does neither. Both tiers check that, so `npm test` keeps the quick tier right.
+ * the build, and a file with it fails if it does neither. Every tier checks that, so CI keeps the quick tier right.
  */
 import childProcess from 'node:child_process';
 import fs from 'node:fs';

@@ -1,28 +1,66 @@
 /**
- * The two tiers of tests. A test that starts a process or uses the build has the tag `process`; all others are the quick tier,
- * except for `SLOW_FILES`. process-guard.ts fails a test whose tag is wrong.
+ * The tiers of tests. The scripts of package.json choose one with TEST_TIER.
+ *
+ * `core` is `npm test`, and `rest` has all other files. Both run whole files with all their seeds, so together they equal `all`.
+ * `quick` is a sample of all folders: it starts no process, needs no build, and takes fewer seeds.
  */
+export const TIER = process.env['TEST_TIER'] ?? 'all';
+export const IS_QUICK = TIER === 'quick';
+
+/** A test that starts a process or uses the build has this tag. process-guard.ts fails a test whose tag is wrong. */
 export const PROCESS_TAG = 'process';
 
 /** As the first line of a file, it tags all its tests. */
 export const MODULE_TAG = `// @module-tag ${PROCESS_TAG}`;
 
+/** The core tier must pass within five minutes on two cores, without root and with nothing but Node.js. */
+export const CORE_FILES: readonly string[] = [
+  // These test Raft, the replicated state and the daemon, alone and in the simulator.
+  'test/raft/',
+  'test/scenarios/',
+  'test/state/',
+  'test/daemon/',
+  'test/sim/sim.test.ts',
+  // These test what a node stores, sends and answers.
+  'test/store/',
+  'test/wire/',
+  'test/golden/golden.test.ts',
+  'test/http/jobs.test.ts',
+  'test/http/verify.test.ts',
+  // These start real clusters of three nodes, and kill the leader or a worker.
+  'test/cluster/basics.test.ts',
+  'test/cluster/lost-leader.test.ts',
+  'test/cluster/lost-worker.test.ts',
+  // These call `polaris run`.
+  'test/cli/run/lists.test.ts',
+  'test/cli/run/signals.test.ts',
+  // These check the rules of the source and the links of the docs.
+  'test/tidy.test.ts',
+  'test/docs/links.test.ts',
+];
+
 /** The quick tier leaves these files out. Each takes seconds of CPU time, and has no count of runs that could be lowered. */
 export const SLOW_FILES: readonly string[] = [
   // These check the checkers of the simulator, or are long scenarios beside its seeds.
-  'test/sim/{broken,ended-jobs,many-failures,overload,keyed/keyed}.test.ts',
+  'test/sim/broken.test.ts',
+  'test/sim/ended-jobs.test.ts',
+  'test/sim/many-failures.test.ts',
+  'test/sim/overload.test.ts',
+  'test/sim/keyed/keyed.test.ts',
   'test/daemon/upgrade.test.ts',
   // These repeat the suite of blob stores over HTTP.
-  'test/blobs/{store/s3-blobs,store/s3-servers,cluster/replicated-blob-store}.test.ts',
+  'test/blobs/store/s3-blobs.test.ts',
+  'test/blobs/store/s3-servers.test.ts',
+  'test/blobs/cluster/replicated-blob-store.test.ts',
   // These fill limits at their full size.
-  'test/{data,state}/limits.test.ts',
+  'test/data/limits.test.ts',
+  'test/state/limits.test.ts',
   'test/state/namespaces/shares.test.ts',
-  'test/http/{byte-limits,result-pages,namespaces/followers}.test.ts',
+  'test/http/byte-limits.test.ts',
+  'test/http/result-pages.test.ts',
+  'test/http/namespaces/followers.test.ts',
   'test/client/runner-data.test.ts',
 ];
-
-/** Set by `npm run test:quick`. */
-export const IS_QUICK = process.env['TEST_TIER'] === 'quick';
 
 /** How many seeds, runs, rounds or rows of a slow test this tier takes: the quick one an eighth. */
 export function runsOfTier(count: number): number {

@@ -1,0 +1,38 @@
+/** CI runs `npm test` and `npm run test:rest` in place of `npm run test:all`. */
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { expect, test } from 'vitest';
+import { PACKAGE_DIR } from '../../src/base/package.ts';
+import { TEST_FILES, testFilesAt } from './test-files.ts';
+
+const read = (name: string): string => readFileSync(join(PACKAGE_DIR, name), 'utf8');
+
+/** Asks Vitest for the files of a script of package.json. A file that two projects include is listed twice. */
+function filesOf(script: string): string[] {
+  const command: string = JSON.parse(read('package.json')).scripts[script];
+  // A further flag could filter the tests within a file.
+  expect(command).toMatch(/ vitest run$/);
+  const listing = command.replace('vitest run', 'node_modules/.bin/vitest list --filesOnly --json');
+  const listed: { file: string }[] = JSON.parse(
+    execFileSync('sh', ['-c', listing], { cwd: PACKAGE_DIR, encoding: 'utf8' }),
+  );
+  return listed.map(({ file }) => relative(PACKAGE_DIR, file));
+}
+
+test('npm test and test:rest together run each test file exactly once, as test:all does', { tags: 'process' }, () => {
+  expect([...filesOf('test'), ...filesOf('test:rest')].toSorted()).toEqual(TEST_FILES.toSorted());
+  expect(filesOf('test:all').toSorted()).toEqual(TEST_FILES.toSorted());
+});
+
+test('an entry of a list that matches no test file is an error', () => {
+  expect(() => testFilesAt(['test/', 'test/moved/'])).toThrow('test/moved/ matches no test file');
+  expect(() => testFilesAt(['test/moved.test.ts'])).toThrow('test/moved.test.ts matches no test file');
+});
+
+test('CI runs the two lines of the README as they are printed, and then the other tests', () => {
+  const [, first, second] = /```sh.*\n(.*)\n(.*)\n/.exec(read('README.md')) ?? [];
+  expect(read('.ci/check-setup').split('\n')).toContain(first);
+  const steps = read('.ci/run').match(/^(\.ci\/check-setup|npm (run )?test\b.*)$/gm);
+  expect(steps).toEqual(['.ci/check-setup', second, 'npm run test:rest']);
+});
