@@ -62,6 +62,30 @@ test('a global install from git leaves no link to its temporary clone', () => {
   expect(bundleDependencies).not.toHaveLength(0);
 });
 
+/** The output of the last step of `npm run setup`, with an npm that runs the given shell command. */
+function link(prefix: string, npm = 'echo "$@"'): string {
+  writeFileSync(join(dir, 'npm'), `#!/bin/sh\n${npm}\n`);
+  const env = { HOME: dir, PATH: [dir, join(prefix, 'bin')].join(delimiter), npm_config_global_prefix: prefix };
+  return execFileSync(process.execPath, [join(PACKAGE_DIR, 'bin/link.js')], { cwd: clone, env, encoding: 'utf8' });
+}
+
+test("setup links the command under npm's global prefix, even if that is yet to be created", () => {
+  const output = link(join(dir, 'new'));
+  expect(output).toContain(`--prefix ${dir}/new .\n`);
+  expect(output).not.toContain('PATH');
+});
+
+test('setup links the command under ~/.local if the global prefix is not writable, and names the folder', () => {
+  // Not even root can create a folder under a file.
+  const output = link(join(clone, 'package.json'));
+  expect(output).toContain(`--prefix ${dir}/.local .\n`);
+  expect(output).toContain(`Add ${dir}/.local/bin to the PATH`);
+});
+
+test('setup fails if npm cannot link the command', () => {
+  expect(() => link(dir, 'exit 3')).toThrow(expect.objectContaining({ status: 3, stdout: '' }));
+});
+
 test('CommonJS code can require the package', () => {
   const code = `
     const { PolarisClient, PolarisError } = require('polarisd');
