@@ -98,7 +98,7 @@ describe('a rolling upgrade', () => {
       return life.fakes.lines.filter((line) => line.event === 'state-differs');
     });
     expect(differing).toEqual([]);
-  }, 60_000);
+  });
 
   test('refuses titles and labels until all members know them, and no state loses one', () => {
     const cluster = new NodeCluster(...VOTERS);
