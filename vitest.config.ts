@@ -17,6 +17,7 @@ const FIRST = [
   ...[
     'test/conformance/',
     'test/jobs/sql/',
+    'test/run/',
     'test/cli/run/',
     'test/web/',
     'test/docs/examples.',

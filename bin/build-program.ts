@@ -111,7 +111,7 @@ const LINE_LENGTH = 120;
 const COMMANDS = 'src/cli/commands.ts';
 const RUN = 'src/cli/run/run-work.ts';
 const SERVER = 'src/http/server.ts';
-const RUN_NODE = 'src/cli/run/folder/open-run.ts';
+const RUN_NODE = 'src/run/folder/open-run.ts';
 
 /**
  * To open a file and its cache costs a third of a millisecond, so each of these modules is one file with all that it imports, less
@@ -119,8 +119,9 @@ const RUN_NODE = 'src/cli/run/folder/open-run.ts';
  */
 const JOINED_AFTER: { readonly [module: string]: readonly string[] } = {
   'src/client/polaris-client.ts': [],
-  'src/cli/run/map-node.ts': [],
-  'src/cli/run/machines/piped-worker.ts': [],
+  'src/cli/run/folder-request.ts': [],
+  'src/cli/run/serve-map.ts': [],
+  'src/run/machines/piped-worker.ts': [],
   [COMMANDS]: [],
   [RUN]: [COMMANDS],
   [RUN_NODE]: [COMMANDS, RUN],

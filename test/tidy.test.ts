@@ -34,8 +34,10 @@ const LAYERS = [
   'metrics',
   'live',
   'http',
+  'node',
   'client',
   'testing',
+  'run',
   'cli',
 ] as const;
 /** Folders of `test/` that are not named after one of `src/`. */
@@ -153,6 +155,24 @@ describe('layers', () => {
   test('a bundled job type calls a function through src/calls, and imports nothing of the loop for functions', () => {
     const edges = product.filter(({ path }) => path.startsWith('jobs/')).flatMap(importEdges);
     expect(edges.filter(([, to]) => to.startsWith('src/jobhost/function/'))).toEqual([]);
+  });
+
+  test('only bin imports the command line', () => {
+    const importers = product
+      .flatMap(importEdges)
+      .filter(([from, to]) => to.startsWith('src/cli/') && !from.startsWith('src/cli/'))
+      .map(([from]) => from);
+    expect(importers).toContain('bin/polaris.ts');
+    expect(importers.filter((path) => !path.startsWith('bin/'))).toEqual([]);
+  });
+
+  test('the engine of a run neither prints nor ends the process', () => {
+    // The worker behind a prefix is a process of its own, whose standard streams are its channel.
+    const engine = product.filter(
+      ({ path }) => path.startsWith('src/run/') && path !== 'src/run/machines/piped-worker.ts',
+    );
+    expect(engine.length).toBeGreaterThan(0);
+    expect(offenders(engine, /(?<![#.])\bprocess\.(stdout|stderr|argv|exit)|\bconsole\./)).toEqual([]);
   });
 
   test('every folder of src is a layer', () => {

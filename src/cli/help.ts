@@ -2,6 +2,7 @@
  * Completes a help page of yargs: examples that can be pasted, the connection options in one place, and the page of a job type.
  */
 import { PolarisError } from '../base/errors.ts';
+import { CLIENT_KEYS } from '../node/config.ts';
 import { namesCode } from './job/job-code.ts';
 import { typeHelp } from './job/job-types.ts';
 import { declaredBy } from './plain-call.ts';
@@ -13,7 +14,6 @@ import {
   findCommand,
   settingOptions,
 } from './terminal/command.ts';
-import { CLIENT_KEYS } from './terminal/config.ts';
 import { type Example, helpWidth, renderExamples, renderTerms, wrapped } from './terminal/help-text.ts';
 import type { CliIo } from './terminal/io.ts';
 import { printWarnings } from './terminal/warnings.ts';

@@ -3,12 +3,13 @@
  * printed on stderr with its code, for which the error table has the exit code.
  */
 
+import { plainText } from '../api/message-text.ts';
 import { InvariantError } from '../base/assert.ts';
 import { ERRORS, type ErrorCode, errorText, PolarisError } from '../base/errors.ts';
 import { jobList } from './job/job-list.ts';
 import { jobShow } from './job/job-show.ts';
 import { type PlainCall, plainCall } from './plain-call.ts';
-import { withLocalRuns } from './run/folder/with-local-runs.ts';
+import { withLocalRuns } from './run/with-local-runs.ts';
 import { checkArgumentBytes } from './terminal/argument-bytes.ts';
 import {
   type CliCommand,
@@ -21,7 +22,6 @@ import {
 import { guarded } from './terminal/escape-codes.ts';
 import { type CliIo, hint, type Output } from './terminal/io.ts';
 import { withStandIns } from './terminal/operands.ts';
-import { plainText } from './terminal/render.ts';
 
 /** Scripts call these in loops, so they run without loading all others. */
 const FREQUENT: readonly CommandGroup[] = [{ noun: 'job', describe: '', verbs: [jobList, jobShow] }];
@@ -32,9 +32,9 @@ export async function main(argv: readonly string[], outside: CliIo): Promise<num
   try {
     checkArgumentBytes(argv);
     // The child of Python's `map` and the worker of `--on` are not commands for users, so the help and the parser do not know them.
-    if (argv.join(' ') === 'run --node-of-map') return await (await import('./run/map-node.ts')).serveMap(io);
+    if (argv.join(' ') === 'run --node-of-map') return await (await import('./run/serve-map.ts')).serveMap(io);
     if (argv.join(' ') === 'run --as-worker')
-      return await (await import('./run/machines/piped-worker.ts')).serveAsWorker();
+      return await (await import('../run/machines/piped-worker.ts')).serveAsWorker();
     const call = await parse(expandDashes(argv), io);
     if (call === null) return 0;
     io = guardedIo(outside, clientOptionsOf(call.args));

@@ -1,6 +1,6 @@
 /** What happens to a worker, or what its code does, at one point of a job. */
 import { writeFileSync } from 'node:fs';
-import { SESSION_TTL_MS_MIN } from '../../src/cli/terminal/config.ts';
+import { SESSION_TTL_MS_MIN } from '../../src/node/config.ts';
 import type { ClusterFixture } from '../cluster/harness.ts';
 import type { Exchange, Fate } from './lossy-proxy.ts';
 import type { RunningWorker, Subject } from './subjects.ts';

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
-import { environmentName, SETTING_KEYS, SETTINGS } from '../../src/cli/terminal/config.ts';
+import { environmentName, SETTING_KEYS, SETTINGS } from '../../src/node/config.ts';
 
 const PAGE = readFileSync(resolve(import.meta.dirname ?? '.', '../../docs/reference/cli.md'), 'utf8');
 

@@ -8,7 +8,7 @@ import { describe, expect, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { CLAIM_WAIT_MS_MAX, FORWARD_WAIT_MS, MASTER_CALL_MS } from '../../src/base/limits.ts';
 import { packageVersion } from '../../src/base/package.ts';
-import { environmentName, SETTING_KEYS } from '../../src/cli/terminal/config.ts';
+import { environmentName, SETTING_KEYS } from '../../src/node/config.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
 

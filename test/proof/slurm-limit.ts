@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { until } from '../cli/run/hosts/machine.ts';
-import { NODE_CPUS, type Slurm, startSlurm } from '../cli/run/hosts/slurm.ts';
+import { until } from '../run/hosts/machine.ts';
+import { NODE_CPUS, type Slurm, startSlurm } from '../run/hosts/slurm.ts';
 
 const LINE = 'polaris run ./embed.py:embed --input docs.csv --on slurm > out.csv';
 const NODE_COUNT = 8;

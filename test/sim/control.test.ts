@@ -6,7 +6,7 @@
 import { describe, expect, it } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import type { NodeId } from '../../src/base/types.ts';
-import { SESSION_TTL_MS_MIN } from '../../src/cli/terminal/config.ts';
+import { SESSION_TTL_MS_MIN } from '../../src/node/config.ts';
 import { runsOfTier, seedsOfTier } from '../support/tiers.ts';
 import type { LeaseRecord } from './auditor.ts';
 import { Scenario, TTL_MS } from './scenario.ts';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { PIPED_SESSION_TTL_MS } from '../../src/base/limits.ts';
-import { SESSION_TTL_MS_MAX } from '../../src/cli/terminal/config.ts';
+import { SESSION_TTL_MS_MAX } from '../../src/node/config.ts';
 import { CodeScenario } from './code-scenarios.ts';
 import { PREFIXES } from './coverage.ts';
 import { PIPE_ADDRESS } from './network.ts';

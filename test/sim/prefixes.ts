@@ -8,7 +8,7 @@ import { must } from '../../src/base/assert.ts';
 import { PIPED_SESSION_TTL_MS } from '../../src/base/limits.ts';
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import type { NodeId } from '../../src/base/types.ts';
-import { SESSION_TTL_MS_MAX } from '../../src/cli/terminal/config.ts';
+import { SESSION_TTL_MS_MAX } from '../../src/node/config.ts';
 import { FOREGROUND_LABEL } from '../../src/state/model/suspects.ts';
 import { PIPE_ADDRESS } from './network.ts';
 import type { SeedPlan } from './plan.ts';

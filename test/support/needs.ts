@@ -16,7 +16,7 @@ import {
   redisServerPath,
 } from '../../chaos/servers.ts';
 import { availableCores } from '../../src/base/available-cores.ts';
-import { NEW_MACHINE } from '../cli/run/hosts/machine.ts';
+import { NEW_MACHINE } from '../run/hosts/machine.ts';
 import { IS_QUICK, PROCESS_TAG } from './tiers.ts';
 
 declare module 'vitest' {

@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { must } from '../../src/base/assert.ts';
-import { FOLDER } from '../../src/cli/terminal/local-runs.ts';
+import { FOLDER } from '../../src/run/folder/local-runs.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 /** The directory stands for a fresh clone. `node --import tsx`, for one, looks for its package and its settings there. */

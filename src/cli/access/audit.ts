@@ -5,6 +5,7 @@ import type { AuditJson } from '../../api/audit.ts';
 import { shortVersion } from '../../api/code.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { PAGE_ITEMS_DEFAULT } from '../../base/limits.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -15,7 +16,6 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { renderJson, renderMoment, shortId } from '../terminal/render.ts';
 

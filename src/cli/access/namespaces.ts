@@ -3,6 +3,7 @@
  */
 import type { NamespaceJson } from '../../api/namespaces.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import type { Quotas } from '../../state/model/quotas.ts';
 import {
   type CliArguments,
@@ -15,7 +16,6 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { renderJson } from '../terminal/render.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';

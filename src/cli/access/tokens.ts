@@ -4,6 +4,7 @@
 import type { TokenJson } from '../../api/tokens.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { ROLES } from '../../state/access/token.ts';
 import {
   type CliCommand,
@@ -16,7 +17,6 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { renderJson, renderUntil } from '../terminal/render.ts';
 

@@ -7,6 +7,7 @@
 
 import { PolarisError } from '../../base/errors.ts';
 import type { Backup, ReferencedBlobs } from '../../daemon/backup.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -16,7 +17,6 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type CliClient, type CliIo, writeAll } from '../terminal/io.ts';
 import { renderFields, renderJson } from '../terminal/render.ts';
 import { createTransferView, renderBytes } from '../terminal/transfer-progress.ts';
@@ -105,7 +105,7 @@ async function writeArchive(io: CliIo, client: CliClient, file: string): Promise
 
 async function write(io: CliIo, file: string, source: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<void> {
   if (file === STDOUT_FILE) return writeAll(io.stdout, source);
-  const { writeFileAtomic } = await import('../terminal/atomic-file.ts');
+  const { writeFileAtomic } = await import('../../blobs/files/atomic-file.ts');
   await writeFileAtomic(file, source);
 }
 

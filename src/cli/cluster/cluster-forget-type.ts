@@ -1,8 +1,9 @@
 /**
  * polaris cluster forget-type NAME
  */
+
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { type CliCommand, clientOf, positionalOf, requiredArgument, settingOptions } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 
 export const clusterForgetType: CliCommand = {
   command: 'forget-type <name>',

@@ -3,6 +3,7 @@
  */
 import type { ClusterStatus } from '../../api/cluster.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -14,7 +15,6 @@ import {
   settingsOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import type { CliClient } from '../terminal/io.ts';
 import { renderJson } from '../terminal/render.ts';
 

@@ -8,6 +8,13 @@ import { optionWords, shellLine } from '../../base/shell.ts';
 import type { Address, LogIndex } from '../../base/types.ts';
 import type { RestoreTarget } from '../../daemon/backup.ts';
 import {
+  type NodeProcessConfig,
+  nodeProcessConfig,
+  SETTINGS,
+  type SettingKey,
+  type Settings,
+} from '../../node/config.ts';
+import {
   type CliArguments,
   type CliCommand,
   outputOption,
@@ -18,13 +25,6 @@ import {
   settingsOf,
   wantsJson,
 } from '../terminal/command.ts';
-import {
-  type NodeProcessConfig,
-  nodeProcessConfig,
-  SETTINGS,
-  type SettingKey,
-  type Settings,
-} from '../terminal/config.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { renderFields, renderJson } from '../terminal/render.ts';
 import { createTransferView } from '../terminal/transfer-progress.ts';

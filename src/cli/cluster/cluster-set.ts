@@ -1,10 +1,11 @@
 /**
  * polaris cluster set [key=value…]
  */
+
+import { CLIENT_KEYS } from '../../node/config.ts';
 import type { ClusterLimits } from '../../state/model/cluster-limits.ts';
 import { parseAssignments } from '../terminal/assignments.ts';
 import { type CliCommand, clientOf, outputOption, settingOptions, wantsJson } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { renderJson, renderSettings } from '../terminal/render.ts';
 
 export const clusterSet: CliCommand = {

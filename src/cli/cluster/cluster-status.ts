@@ -3,8 +3,8 @@
  */
 import type { ClusterStatus, MemberStatus } from '../../api/cluster.ts';
 import { ERRORS } from '../../base/errors.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { type CliCommand, clientOf, outputOption, settingOptions, wantsJson } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { renderFields, renderJson, renderMoment } from '../terminal/render.ts';

@@ -5,13 +5,14 @@
 import { clusterFindings, diskFindings, type Finding, scheduleFindings, workerFindings } from '../../api/findings.ts';
 import { jobFindings } from '../../api/job-findings.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { plainText } from '../../api/message-text.ts';
 import { ERRORS, PolarisError } from '../../base/errors.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { reasonText } from '../../state/model/reasons.ts';
 import { DEFAULT_NAMESPACE, partsOf } from '../../state/namespaces/namespace.ts';
 import { type CliCommand, clientOf, outputOption, settingOptions, wantsJson } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type CliClient, type CliIo, hint, inNamespace } from '../terminal/io.ts';
-import { plainText, renderJson } from '../terminal/render.ts';
+import { renderJson } from '../terminal/render.ts';
 
 /** Jobs that ended earlier are left to `job list`. */
 const ENDED_LATELY_MS = 24 * 3_600_000;

@@ -2,8 +2,10 @@
  * polaris events: what happens in the cluster, one line per event, until Ctrl-C.
  */
 import { type LiveEvent, TOPICS, type Topic } from '../../api/events.ts';
+import { plainText } from '../../api/message-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -13,9 +15,8 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
-import { percentOf, plainText, renderRate, renderSeconds } from '../terminal/render.ts';
+import { percentOf, renderRate, renderSeconds } from '../terminal/render.ts';
 
 export const events: CliCommand = {
   command: 'events',

@@ -4,6 +4,7 @@
 import type { LimitFields, NamedLimitJson } from '../../api/limits.ts';
 import { slowedText, spentText, usageTexts } from '../../api/spending-text.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { parseAssignments } from '../terminal/assignments.ts';
 import {
   type CliCommand,
@@ -14,7 +15,6 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { renderJson, shortId } from '../terminal/render.ts';
 

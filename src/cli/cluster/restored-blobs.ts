@@ -10,8 +10,8 @@ import type { ClusterId, LogIndex } from '../../base/types.ts';
 import { openFileBlobs } from '../../blobs/files/file-blobs.ts';
 import type { BlobStore } from '../../blobs/store/blob-store.ts';
 import { badBackup, referencedBlobs, tableOf } from '../../daemon/backup.ts';
-import { openBlobStore } from '../node/node-storage.ts';
-import type { NodeProcessConfig } from '../terminal/config.ts';
+import type { NodeProcessConfig } from '../../node/config.ts';
+import { openBlobStore } from '../../node/node-storage.ts';
 import type { BackupFile } from './blob-archive.ts';
 import { allEnded, groupsOf } from './blob-groups.ts';
 

@@ -3,6 +3,8 @@
  */
 import type { WorkerJson } from '../../api/cluster.ts';
 import { shortVersion } from '../../api/code.ts';
+import { plainText } from '../../api/message-text.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -12,9 +14,8 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
-import { plainText, renderJson } from '../terminal/render.ts';
+import { renderJson } from '../terminal/render.ts';
 
 export const workerList: CliCommand = {
   command: 'list',

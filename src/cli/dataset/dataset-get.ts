@@ -1,8 +1,9 @@
 /**
  * polaris dataset get NAME [FILE|-]
  */
+
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { type CliCommand, clientOf, positionalOf, settingOptions } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { acceptOf, inForm } from '../terminal/table-form.ts';
 import { FILE_ARGUMENT, FORMAT_OPTION, noteArrow, tableTarget, writeWithProgress } from '../terminal/table-output.ts';
 

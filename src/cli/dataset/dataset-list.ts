@@ -2,7 +2,9 @@
  * polaris dataset list|show|rm|pin|unpin
  */
 import type { DatasetJson } from '../../api/datasets.ts';
+import { plainText } from '../../api/message-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -12,10 +14,9 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import type { CliClient, Output } from '../terminal/io.ts';
-import { plainText, renderFields, renderJson, renderSeconds, renderUntil } from '../terminal/render.ts';
+import { renderFields, renderJson, renderSeconds, renderUntil } from '../terminal/render.ts';
 import { renderBytes } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { renderColumns } from './column-table.ts';

@@ -6,6 +6,7 @@ import type { DatasetJson } from '../../api/datasets.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { IfVersion, PutOptions } from '../../client/datasets.ts';
 import type { DataSource } from '../../client/transport/upload.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -18,7 +19,6 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { contentTypeOf, FORMAT_OPTIONS, readingFrom, sourceFormat } from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliIo } from '../terminal/io.ts';

@@ -8,6 +8,7 @@ import type { DatasetJson, PlanJson } from '../../api/datasets.ts';
 import { MEDIA_TYPES } from '../../api/media-types.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Content } from '../../client/transport/download.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -17,7 +18,6 @@ import {
   settingOptions,
   textOf,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';

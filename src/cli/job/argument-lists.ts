@@ -7,11 +7,12 @@
 import { PolarisError } from '../../base/errors.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { pathPart } from '../../jobhost/process/program-template.ts';
+import type { Input } from '../../run/model/input.ts';
 import { type CliArguments, STDOUT_FILE } from '../terminal/command.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { countOf } from '../terminal/render.ts';
-import { type Input, readInput } from './job-input.ts';
+import { readInput } from './job-input.ts';
 import { LIST_MARK } from './request/program-words.ts';
 
 /** A few short lists multiply to more rows than a disk holds. Ten million programs take hours. */

@@ -3,10 +3,12 @@
  */
 import { runMarkOf } from '../../api/backfill-run.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { plainText } from '../../api/message-text.ts';
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import { hasMaskedPassword } from '../../base/secrets.ts';
 import type { Json } from '../../base/types.ts';
 import type { SubmitRequest } from '../../client/polaris-client.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -17,11 +19,10 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type CliClient, colours, hint } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';
-import { plainText, renderJson, renderTable, shortId } from '../terminal/render.ts';
+import { renderJson, renderTable, shortId } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 
 type Fields = Readonly<Record<string, Json>>;

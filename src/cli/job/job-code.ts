@@ -7,18 +7,18 @@ import { existsSync, realpathSync, statSync } from 'node:fs';
 import { isAbsolute, join, relative } from 'node:path';
 import type { Options } from 'yargs';
 import { type JobTypeJson, jobTypeJson } from '../../api/job-types.ts';
+import { plainText } from '../../api/message-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
 import { type CodeOptions, isCodePath, transformOf } from '../../client/code/code-source.ts';
 import type { Archive } from '../../code/archive.ts';
 import { FUNCTION_DESCRIPTION } from '../../jobhost/function/description.ts';
+import type { CodePaths } from '../../run/model/submission.ts';
 import { LABEL_VALUE_LENGTH_MAX, type Labels } from '../../state/model/annotations.ts';
 import { isFunction, sentTypeName } from '../../state/model/job-code.ts';
 import { type CliArguments, textOf } from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import type { CodePaths } from '../terminal/job-explanation.ts';
-import { countOf, plainText, renderCode } from '../terminal/render.ts';
-import { renderBytes } from '../terminal/transfer-progress.ts';
+import { renderCodeReport } from '../terminal/render.ts';
 
 export const CODE_OPTIONS: { readonly [name: string]: Options } = {
   code: {
@@ -110,13 +110,7 @@ export function typeOfCode({ manifest }: Archive): JobTypeJson | null {
 /** Options of a call, which print what it has sent of its code. */
 export function reportingCode(io: CliIo, code: Archive | undefined): Pick<CodeOptions, 'onCode'> {
   if (code === undefined) return {};
-  return {
-    onCode({ version, files, bytes, sent }) {
-      const size = `${countOf(files)} ${files === 1 ? 'file' : 'files'}, ${renderBytes(bytes)}`;
-      const how = sent ? 'sent' : 'unchanged, so nothing was sent';
-      io.stderr.write(`Code ${renderCode({ ...code.manifest, version })}: ${size}, ${how}\n`);
-    },
-  };
+  return { onCode: (report) => io.stderr.write(`${renderCodeReport(code.manifest, report)}\n`) };
 }
 
 /**

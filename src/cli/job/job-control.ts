@@ -2,6 +2,7 @@
  * polaris job pause|resume|cancel|approve|acknowledge ID.
  */
 
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -11,7 +12,6 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { renderJson } from '../terminal/render.ts';
 import { CHANGE_OPTION, codeChangeOf } from './job-code.ts';
 

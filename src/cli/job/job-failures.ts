@@ -11,8 +11,8 @@ import {
 } from '../../api/failures-csv.ts';
 import type { FailuresJson } from '../../api/jobs.ts';
 import { rangeText } from '../../base/range-text.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { type CliCommand, clientOf, JOB_ID, positionalOf, settingOptions, textOf } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { type CliIo, writeAll } from '../terminal/io.ts';
 import { renderJson, renderMoment } from '../terminal/render.ts';

@@ -18,6 +18,7 @@ import { type ErrorCode, errorText, PolarisError } from '../../base/errors.ts';
 import { BLOB_BYTES_MAX, NAMING_TRIES_MAX } from '../../base/limits.ts';
 import type { PutOptions } from '../../client/datasets.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import type { Input } from '../../run/model/input.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from '../terminal/command.ts';
 import {
@@ -29,7 +30,6 @@ import {
 } from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import type { TableForm } from '../terminal/table-form.ts';
 import { createTransferView } from '../terminal/transfer-progress.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { KeptBytes } from './request/kept-bytes.ts';
@@ -49,26 +49,6 @@ export const INPUT_OPTIONS: { readonly [name: string]: Options } = {
 const FILE_OPTIONS = Object.keys(INPUT_OPTIONS).filter((name) => name !== 'input');
 const STDIN_NAMES: readonly string[] = ['-', STDOUT_FILE, '/dev/stdin'];
 const DATA_ERRORS: readonly ErrorCode[] = ['BAD_DATA', 'BAD_SCHEMA', 'BAD_ARROW'];
-
-export interface Input {
-  /** SHA-256 in hex, of the content and of how it is read. */
-  readonly hash: string;
-  /** Of its dataset. */
-  readonly name: string;
-  /** The file as it was given, or `stdin`. */
-  readonly label: string;
-  /** Null for a table, which the cluster parses. */
-  readonly rows: number | null;
-  /** Values of a list that are neither rows nor part of the hash. */
-  readonly leftOut: number;
-  /** Keeps it as a dataset while `submit` runs, which is called again if another command has removed that too early. */
-  store<T>(client: Pick<CliClient, 'datasets'>, submit: (name: string) => Promise<T>): Promise<T>;
-  /** Parses it here as a node would. `use` is called a second time if later rows need other types. */
-  read<T>(use: (batches: BatchSource) => Promise<T>): Promise<T>;
-  /** How the file is written; null for a list. */
-  form(): Promise<TableForm | null>;
-  dispose(): Promise<void>;
-}
 
 interface Content {
   readonly source: ByteSource;

@@ -3,6 +3,7 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -12,7 +13,6 @@ import {
   settingOptions,
   textOf,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { acceptOf, inForm, OUTPUT_FORMATS, STYLE_OPTIONS } from '../terminal/table-form.ts';
 import { tableTarget, writeOutput } from '../terminal/table-output.ts';
 

@@ -2,8 +2,10 @@
  * Title and labels of jobs: the options `--title` and `--label`, and polaris job label ID key=value… key-…
  */
 import type { Options } from 'yargs';
+import { plainText } from '../../api/message-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { JobChanges, JobRequest } from '../../client/polaris-client.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { type Labels, repetitionComplaint } from '../../state/model/annotations.ts';
 import {
   type CliArguments,
@@ -16,8 +18,7 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
-import { plainText, renderJson, renderLabels } from '../terminal/render.ts';
+import { renderJson, renderLabels } from '../terminal/render.ts';
 
 export const LABEL_OPTIONS: { readonly [name: string]: Options } = {
   title: { type: 'string', requiresArg: true, describe: 'What the job is for, in a few words' },

@@ -4,6 +4,7 @@
 import { type OutputLineJson, outputText, printable } from '../../api/output-lines.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -14,7 +15,6 @@ import {
   settingOptions,
   textOf,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { styled } from '../terminal/escape-codes.ts';
 import { type CliIo, colours, writeAll } from '../terminal/io.ts';
 import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';

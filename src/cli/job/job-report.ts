@@ -1,6 +1,8 @@
 /**
  * polaris job report ID FILE
  */
+
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -9,7 +11,6 @@ import {
   requiredArgument,
   settingOptions,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 
 export const jobReport: CliCommand = {
   command: 'report <id> <file>',

@@ -7,9 +7,9 @@ import { usesPoint } from '../../api/program-placeholders.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { roundingIn } from '../../base/json-numbers.ts';
 import { MIB } from '../../base/units.ts';
-import type { JobRequest, ScheduleRequest, SubmitRequest } from '../../client/polaris-client.ts';
-import type { Archive } from '../../code/archive.ts';
+import type { JobRequest, ScheduleRequest } from '../../client/polaris-client.ts';
 import { pythonEntry } from '../../code/manifest.ts';
+import type { Packed, Submission } from '../../run/model/submission.ts';
 import { isFunction, sentTypeName } from '../../state/model/job-code.ts';
 import { type Assigned, assign, parseAssignments } from '../terminal/assignments.ts';
 import { type CliArguments, durationOf, pointOf, positionalOf, readText, textOf } from '../terminal/command.ts';
@@ -94,10 +94,6 @@ export const FIELDS = {
   array: true,
   describe: 'Metadata of the job: field=value, a.b=value or field=@FILE',
 } as const;
-
-/** With its code packed already. */
-type Packed<Request> = Request & { readonly code?: Archive };
-export type Submission = Packed<SubmitRequest>;
 
 /** The job of a schedule, whose range may come from its Master. @throws PolarisError USAGE, BAD_RANGE, BAD_METADATA */
 export async function requestOf(

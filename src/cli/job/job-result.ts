@@ -8,6 +8,7 @@ import { MEDIA_TYPES } from '../../api/media-types.ts';
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import type { ResultContent } from '../../client/results.ts';
 import { sourceOf } from '../../data/arrow/sources.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -18,7 +19,6 @@ import {
   settingOptions,
   textOf,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { hint } from '../terminal/io.ts';
 import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';

@@ -3,6 +3,7 @@
  */
 import type { RangeJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -13,7 +14,6 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { renderJson } from '../terminal/render.ts';
 import { CHANGE_OPTION, codeChangeOf } from './job-code.ts';
 

@@ -3,6 +3,7 @@
  */
 
 import { withoutPasswordFields } from '../../base/secrets.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { CONTROLS, type Controls } from '../../state/model/job-types.ts';
 import { parseAssignments } from '../terminal/assignments.ts';
 import {
@@ -14,7 +15,6 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { renderJson, renderSettings } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 

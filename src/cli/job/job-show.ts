@@ -6,12 +6,14 @@ import { codeChangeText, shortVersion } from '../../api/code.ts';
 import { undeliveredText } from '../../api/job-findings.ts';
 import { summaryOf } from '../../api/job-summary.ts';
 import type { InputJson, JobJson } from '../../api/jobs.ts';
+import { plainText, pointsOf } from '../../api/message-text.ts';
 import type { PartitionJson, PartitionSummaryJson } from '../../api/partitions.ts';
 import { aboutOf, doneRowsText, pointUnitOf, shownProgress } from '../../api/point-names.ts';
 import { changedText, newRowsTexts, noChangeWarning, sinkName } from '../../api/sink-text.ts';
 import { spendingText } from '../../api/spending-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -21,14 +23,11 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { type CliClient, type CliIo, colours, hint, withHintedReason } from '../terminal/io.ts';
 import { errorsText, nextSteps, trialText } from '../terminal/job-explanation.ts';
 import {
   percentOf,
-  plainText,
-  pointsOf,
   renderCode,
   renderFields,
   renderJson,

@@ -5,6 +5,10 @@
 
 import { placeholdersIn } from '../../api/program-placeholders.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
+import type { Input } from '../../run/model/input.ts';
+import type { Submission } from '../../run/model/submission.ts';
+import { defaultOptions } from '../../run/model/submission.ts';
 import { isDatasetName } from '../../state/model/dataset-registry.ts';
 import {
   type CliArguments,
@@ -16,7 +20,6 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';
@@ -24,19 +27,18 @@ import { renderJson } from '../terminal/render.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import { codePathsOf, reportingCode } from './job-code.ts';
 import { dryRun } from './job-dry-run.ts';
-import { fileOptionOf, type Input, missingInput, namesFile, readInput } from './job-input.ts';
+import { fileOptionOf, missingInput, namesFile, readInput } from './job-input.ts';
 import {
   FIELDS,
   NAME_TEXT,
   REQUEST_OPTIONS,
   requestOf,
   SUBMIT_OPTIONS,
-  type Submission,
   submissionOf,
   withStart,
 } from './job-request.ts';
 import { createOutputView } from './output-view.ts';
-import { defaultOptions, needsDefaults, withNumbers, withProgramDefaults } from './program-defaults.ts';
+import { needsDefaults, withNumbers, withProgramDefaults } from './program-defaults.ts';
 import { namesType, needsStdin, type ProgramLine, programLineOf, warnOfProgram } from './program-line.ts';
 import { clusterTypes } from './request/known-types.ts';
 

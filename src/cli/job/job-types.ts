@@ -5,6 +5,7 @@ import type { JobTypeJson } from '../../api/job-types.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { nearestName } from '../../base/nearest-name.ts';
 import type { Archive } from '../../code/archive.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import {
   type CliArguments,
@@ -16,7 +17,6 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { helpWidth } from '../terminal/help-text.ts';
 import type { CliIo } from '../terminal/io.ts';

@@ -4,11 +4,13 @@
 
 import { codeChangeText, versionsText } from '../../api/code.ts';
 import { fieldChangesText, LISTED_RANGES_MAX, type VerifyJson } from '../../api/jobs.ts';
+import { plainText } from '../../api/message-text.ts';
 import { skippedText } from '../../api/partitions.ts';
 import { changedText, newRowsTexts, proofText, sinkName } from '../../api/sink-text.ts';
 import { ERRORS } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { shellWord } from '../../base/shell.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -18,9 +20,8 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { hint } from '../terminal/io.ts';
-import { plainText, renderFields, renderJson, renderRanges } from '../terminal/render.ts';
+import { renderFields, renderJson, renderRanges } from '../terminal/render.ts';
 
 /** Per line; -o json has more. */
 const RANGES_SHOWN = 10;

@@ -3,6 +3,7 @@
  */
 import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -13,7 +14,6 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
 import { waitForJob, waitForJobs } from '../terminal/job-exit.ts';
 import { createProgressView } from '../terminal/job-progress.ts';

@@ -3,6 +3,7 @@
  * JSON object per line.
  */
 
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -12,7 +13,6 @@ import {
   settingOptions,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';
 import { createProgressView, type ProgressView } from '../terminal/job-progress.ts';

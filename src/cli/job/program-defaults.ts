@@ -3,10 +3,9 @@
  */
 import { isOfData, isOfPoint, placeholdersIn } from '../../api/program-placeholders.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { SubmitOptions, SubmitRequest } from '../../client/polaris-client.ts';
 import { findScript, takesArgument } from '../../jobhost/process/program-shell.ts';
 import { CommandTemplate } from '../../jobhost/process/program-template.ts';
-import type { Submission } from './job-request.ts';
+import type { Submission } from '../../run/model/submission.ts';
 import { startsParallel } from './request/program-words.ts';
 
 /** One word that no program is called, such as `grep x {} | wc -l`. */
@@ -82,22 +81,6 @@ export function withProgramDefaults(request: Submission, hasRows: boolean, row?:
     ...((lacksRow || names.some(isOfPoint)) && { perPoint: true }),
   };
   return { ...request, metadata: { ...defaults, ...given, command } };
-}
-
-/**
- * Options of a new job that its command does not give. A program per point runs once, as in a loop: the next call repeats what failed,
- * and exit code 75 asks for a retry. With at-most-once a crash makes all claimed points uncertain, so few are claimed ahead.
- *
- * @param cores of the local node; null on a cluster
- */
-export function defaultOptions({ name, metadata, options }: SubmitRequest, cores: number | null): SubmitOptions {
-  if (name !== 'exec' || metadata?.['perPoint'] !== true) return {};
-  const commitEvery = 2 * (Number(options?.parallel) || cores || 1);
-  return {
-    maxAttempts: 1,
-    ...(cores !== null && { parallel: cores }),
-    ...(options?.delivery === 'at-most-once' && { commitEvery }),
-  };
 }
 
 function withLastArguments(

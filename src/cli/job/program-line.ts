@@ -3,13 +3,14 @@
  * as the input of a job that has no other.
  */
 import { PolarisError } from '../../base/errors.ts';
+import type { Input } from '../../run/model/input.ts';
+import type { Submission } from '../../run/model/submission.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { type CliArguments, textOf } from '../terminal/command.ts';
 import type { CliIo } from '../terminal/io.ts';
 import { printWarnings } from '../terminal/warnings.ts';
 import type { ArgumentLists } from './argument-lists.ts';
-import { fileOptionOf, type Input } from './job-input.ts';
-import type { Submission } from './job-request.ts';
+import { fileOptionOf } from './job-input.ts';
 import { LIST_MARK, startsParallel, warningsFor } from './request/program-words.ts';
 
 export interface ProgramLine {

@@ -9,6 +9,7 @@ import { stdoutOf } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { FollowEnd, ResultFollowOptions } from '../../client/result-pages.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import type { TableForm } from '../../run/model/input.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from '../terminal/command.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
@@ -20,7 +21,6 @@ import {
   isMadeHere,
   OUTPUT_FORMATS,
   STYLE_OPTIONS,
-  type TableForm,
   writeHere,
 } from '../terminal/table-form.ts';
 

@@ -2,7 +2,9 @@
  * polaris schedule put|list|show|rm
  */
 import type { ScheduleJson } from '../../api/jobs.ts';
+import { plainText } from '../../api/message-text.ts';
 import { rangeText } from '../../base/range-text.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -13,10 +15,8 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import {
-  plainText,
   renderCode,
   renderFields,
   renderJson,

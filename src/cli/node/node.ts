@@ -2,8 +2,8 @@
  * polaris node: runs one node in the foreground until a signal stops it.
  */
 import { availableCores } from '../../base/available-cores.ts';
+import { NODE_KEYS, nodeProcessConfig } from '../../node/config.ts';
 import { type CliCommand, settingOptions, settingsOf } from '../terminal/command.ts';
-import { NODE_KEYS, nodeProcessConfig } from '../terminal/config.ts';
 
 export const node: CliCommand = {
   command: 'node',

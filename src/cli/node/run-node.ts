@@ -3,14 +3,13 @@
  */
 
 import { isLoopback } from '../../base/address.ts';
-import { InvariantError } from '../../base/assert.ts';
-import { PolarisError } from '../../base/errors.ts';
 import { type Logger, openLog, type ProcessLog } from '../../base/logger.ts';
 import type { Address } from '../../base/types.ts';
-import type { NodeProcessConfig } from '../terminal/config.ts';
-import { openDataDir } from './data-dir.ts';
+import type { NodeProcessConfig } from '../../node/config.ts';
+import { openDataDir } from '../../node/data-dir.ts';
+import { startNode } from '../../node/start-node.ts';
+import { exitFatal } from '../terminal/fatal.ts';
 import { INIT_ADVICE } from './reaper.ts';
-import { startNode } from './start-node.ts';
 
 /**
  * Resolves when the node runs; the process then lives until a signal or a fatal error ends it.
@@ -76,17 +75,4 @@ function exitOnFaults(output: ProcessLog): void {
   process.on('unhandledRejection', (reason) =>
     exitFatal(reason instanceof Error ? reason : new Error(String(reason)), output),
   );
-}
-
-/** Prints the error as the last line and exits. Job hosts end when their channel closes. */
-export function exitFatal(error: Error, { log, print }: ProcessLog): never {
-  if (error instanceof PolarisError) {
-    log.error({ code: error.code, detail: error.detail, cause: String(error.cause ?? '') }, 'fatal');
-    print(`polaris: ${error.code}: ${error.detail}`);
-    process.exit(error.row.exit);
-  }
-  log.error({ stack: error.stack }, 'fatal');
-  const kind = error instanceof InvariantError ? 'invariant broken' : 'unexpected error';
-  print(`polaris: ${kind}: ${error.message}`);
-  process.exit(70);
 }

@@ -3,25 +3,29 @@
  */
 
 import { statSync } from 'node:fs';
+import { runMarkOf } from '../../api/backfill-run.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { plainText } from '../../api/message-text.ts';
+import { countOf } from '../../api/point-names.ts';
 import { ERRORS } from '../../base/errors.ts';
 import { pointsText } from '../../base/range-text.ts';
+import { amendableFields } from '../../run/model/amendments.ts';
+import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
+import { AMEND_OR_AGAIN, changedFilesText } from '../../run/model/change-text.ts';
+import { finishWork, isProven } from '../../run/run-steps.ts';
+import { isReplaceable } from '../../run/versions/changed-code.ts';
 import { hasCause, isPausedFor } from '../../state/model/reasons.ts';
 import { answerParts } from '../terminal/answer-counts.ts';
 import { styled } from '../terminal/escape-codes.ts';
 import { type CliClient, colours, hint } from '../terminal/io.ts';
 import { exitOf } from '../terminal/job-exit.ts';
 import { explainEnd } from '../terminal/job-explanation.ts';
-import { countOf, plainText, renderSeconds } from '../terminal/render.ts';
+import { renderSeconds } from '../terminal/render.ts';
 import { exitAfter } from '../terminal/stops.ts';
-import { amendAdvice } from './change-fields.ts';
-import { isReplaceable } from './changed-code.ts';
-import type { CutOff } from './folder/cut-off-rows.ts';
+import type { CliInvocation } from './cli-host.ts';
 import type { Followed } from './follow-job.ts';
-import { mixedFilesText } from './opened-files.ts';
-import type { Call, Interruption, Start } from './place.ts';
-import { isProven, proofLine, stoppedText } from './proof.ts';
-import { checkProgram } from './run-labels.ts';
+import { sameCommand } from './notice-text.ts';
+import { proofLine, stoppedText } from './proof.ts';
 
 /** Ranges that fit into a line or two. */
 const RANGES_SHOWN = 20;
@@ -30,63 +34,69 @@ const TRUNCATE_UNCHECKED =
   'NOT CHECKED: whether the table was emptied with TRUNCATE since the job began. The server shows that only to a user who has ' +
   'the privilege PROCESS, then and now. If it was, its rows lack the change, and --again runs over all of them.';
 
-/** Ends a call whose job has ended or paused itself. */
-export async function conclude(call: Call, followed: Followed, start: Start): Promise<number> {
+/** Ends an invocation whose job has ended or paused itself. */
+export async function conclude(invocation: CliInvocation, followed: Followed, start: Start): Promise<number> {
   const [{ isWritten }, { how }] = [followed, start];
   // The database of a backfill may know an earlier end than the job that has taken it over.
   const job = how === 'stored' ? { ...followed.job, finishedAt: start.job.finishedAt } : followed.job;
-  const { io, engine, signal } = call;
+  const { io, engine, signal } = invocation;
   const say = (line: string): unknown => io.stderr.write(`${hint(io, line)}\n`);
   const [verified, answers] = await Promise.all([
     engine.client.verify(job.id),
     answerParts(engine.client, job, signal),
   ]);
   // Changed code replaces such a job by itself.
-  const codePaths = isReplaceable(job, call.place.scope === null) ? null : call.work.codePaths;
-  await explainEnd(io, engine.client, job, { next: adviceFor(call, job), codePaths });
+  const codePaths = isReplaceable(job, invocation.backend.scope === null) ? null : invocation.work.codePaths;
+  await explainEnd(io, engine.client, job, { next: adviceFor(invocation, job), codePaths });
   if (job.progress.uncertain > 0) {
     say(`Uncertain points may have taken effect. They run again only after: polaris job retry ${job.id} --uncertain`);
   }
   if (isProven(verified) && !isWritten) {
-    say(`stdout lacks the rows of points that were retried meanwhile; ${sameCommand(call)} prints all.`);
+    say(`stdout lacks the rows of points that were retried meanwhile; ${sameCommand(invocation)} prints all.`);
   }
-  const goesOn = call.work.catchUp !== undefined && Boolean(verified.sink?.details?.beyond?.rows);
-  if (how === 'stored' && !goesOn) sayNothingRan(call, job);
+  const goesOn = invocation.work.catchUp !== undefined && Boolean(verified.sink?.details?.beyond?.rows);
+  if (how === 'stored' && !goesOn) sayNothingRan(invocation, job);
   else if (job.state === 'cancelled') say('The job was cancelled. --again starts anew.');
-  const mixed = isProven(verified) ? mixedFilesText(call, job) : null;
-  if (mixed === null) await engine.checkOpenedFiles?.(job, how === 'stored' ? 'stored' : 'ended');
-  if (how !== 'stored') await checkProgram(call, job);
-  await call.work.files?.settle(io);
   // The clean-up of the folder may print a warning, and the proof is the last line.
-  await engine.finish(signal);
+  const mixedFiles = await finishWork(invocation, job, how, verified);
+  const mixed =
+    mixedFiles.length === 0
+      ? null
+      : `Not verified: ${changedFilesText(mixedFiles)} between two rows. ${AMEND_OR_AGAIN} (job ${job.id})`;
   if (start.hidesTruncate === true) say(TRUNCATE_UNCHECKED);
   say(mixed ?? proofLine(job, verified, how === 'stored', answers));
   return exitOf(job) || (isProven(verified) && isWritten && mixed === null ? 0 : ERRORS.FAILED_RANGES.exit);
 }
 
-/** The next call begins with the failed points, so a job that pauses for them would pause there again. */
-function adviceFor(call: Call, job: JobJson): string {
+/** The next invocation begins with the failed points, so a job that pauses for them would pause there again. */
+function adviceFor(invocation: CliInvocation, job: JobJson): string {
   const { state, reason, progress, controls, trial } = job;
-  if (isPausedFor({ state, reason }, 'budget')) return `To go on, repeat ${sameCommand(call)} with a higher budget.`;
+  if (isPausedFor({ state, reason }, 'budget'))
+    return `To go on, repeat ${sameCommand(invocation)} with a higher budget.`;
   if (trial !== undefined)
-    return `To run the rest, repeat ${sameCommand(call)} without pauseAfter, or with a larger one.`;
-  const advice = `Once the cause is fixed, ${sameCommand(call)} runs what is missing.${amendAdvice(job)}`;
+    return `To run the rest, repeat ${sameCommand(invocation)} without pauseAfter, or with a larger one.`;
+  const advice = `Once the cause is fixed, ${sameCommand(invocation)} runs what is missing.${amendAdvice(job)}`;
   const hasFailed = progress.failed > 0 || hasCause(reason, 'sharedFailure', 'firstFailures');
   if (state !== 'paused' || !hasFailed || (controls.tolerate === '100%' && controls.parallel !== null)) return advice;
   return `${advice} To go on in spite of failures, add ${controls.parallel === null ? '-j N ' : ''}--option tolerate=100%`;
 }
 
-/** Ends a call before its job has ended. */
-export async function stop(call: Call, start: Start, cause: Interruption, cutOff: CutOff | null): Promise<number> {
-  const { io, engine } = call;
-  const [same, { id }] = [sameCommand(call), start.job];
+/** Ends an invocation before its job has ended. */
+export async function stop(
+  invocation: CliInvocation,
+  start: Start,
+  cause: Interruption,
+  cutOff: CutOff | null,
+): Promise<number> {
+  const { io, engine } = invocation;
+  const [same, { id }] = [sameCommand(invocation), start.job];
   // A local node is closed by the stop. The job of a cluster may go on, and the cluster may not answer.
   const answers = engine.drain === undefined ? [] : await answersBeforeStop(engine.client, id);
   const job = await engine.stop(start.job, cause);
-  if (job !== null) await call.work.files?.settle(io);
+  if (job !== null) await invocation.work.files?.settle(invocation.host);
   if (job === null) {
     io.stderr.write(hint(io, `The job goes on, and ${same} follows it again. To end it: polaris job cancel ${id}\n`));
-  } else if (start.how === 'stored') sayNothingRan(call, job);
+  } else if (start.how === 'stored') sayNothingRan(invocation, job);
   else {
     const next = job.state === 'done' ? 'prints the result' : 'continues';
     if (cutOff !== null && cutOff.count > 0) io.stderr.write(cutOffText(job, cutOff));
@@ -127,7 +137,7 @@ function namesOf({ count, ranges, rows }: CutOff): readonly string[] {
   return [`${count === 1 ? 'point' : 'points'} ${shown.join(', ')}${ranges.length > shown.length ? ', …' : ''}`];
 }
 
-function sayNothingRan({ io, place }: Call, job: JobJson): void {
+function sayNothingRan({ io, backend }: CliInvocation, job: JobJson): void {
   // The user has come to continue it, as after a kill, and `--again` would repeat what must not be repeated.
   if (job.progress.uncertain > 0) {
     io.stderr.write('No point is left to run: this is the stored result of the same command.\n');
@@ -135,7 +145,7 @@ function sayNothingRan({ io, place }: Call, job: JobJson): void {
   }
   const endedAt = Date.parse(job.finishedAt ?? '');
   const ended = `${job.state === 'cancelled' ? 'was cancelled' : 'ended'} ${renderSeconds((io.now() - endedAt) / 1_000)} ago`;
-  const edited = place.scope === null && job.code === undefined ? programEditedAfter(job, endedAt) : undefined;
+  const edited = backend.scope === null && job.code === undefined ? programEditedAfter(job, endedAt) : undefined;
   const before = edited === undefined ? '' : `, before ${plainText(edited)} was edited`;
   const again = job.options.delivery === 'at-least-once' ? 'starts anew' : 'would repeat all of its effects';
   const text = `NOTHING RAN: this is the stored result of the same command, which ${ended}${before}. --again ${again}.`;
@@ -155,6 +165,16 @@ function programEditedAfter({ metadata }: JobJson, at: number): string | undefin
   });
 }
 
-export function sameCommand({ work }: Pick<Call, 'work'>): string {
-  return (work.catchUp ?? work).isAgain ? 'the same command without --again' : 'the same command';
+/** The sentence for a run with failed rows; empty if its job cannot be amended. */
+function amendAdvice(job: JobJson): string {
+  const what = new Map([
+    ['http', 'URL, header or body'],
+    ['sql', 'statement'],
+    ['exec', 'command line'],
+  ]).get(job.name);
+  if (what === undefined || amendableFields(job).length === 0) return '';
+  // A command with another statement would not lead to the first job, and so to none of its rounds.
+  if (runMarkOf(job)?.after !== undefined)
+    return ` To repair the statement of this round, leave the command as it is, and first run: polaris job set ${job.id} statement='…'.`;
+  return ` To apply a repaired ${what} to the rows that are left, add --amend.`;
 }

@@ -4,21 +4,22 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
+import type { Interruption } from '../../run/model/backend.ts';
 import { writeAllRows } from '../job/all-rows.ts';
 import { followResult, type ResultChoice } from '../job/result-output.ts';
 import { withHintedReason } from '../terminal/io.ts';
 import { causeOf } from '../terminal/stops.ts';
 import { WaitNotes } from '../terminal/wait-notes.ts';
-import type { Call, Interruption } from './place.ts';
+import type { CliInvocation } from './cli-host.ts';
 import type { RunScreen } from './run-screen.ts';
 
-/** The time between two looks at the job keeps a progress bar moving. Each look costs a few milliseconds. */
-const LOOK_MS = 250;
-/** Without a bar, the looks become rarer once the job has run for a while: the pause is this part of that time, up to the bound. */
-const LOOK_PART = 1 / 4;
-const RARE_LOOK_MS = 1_000;
+/** The time between two polls of the job keeps a progress bar moving. Each poll costs a few milliseconds. */
+const POLL_MS = 250;
+/** Without a bar, the polls become rarer once the job has run for a while: the pause is this part of that time, up to the bound. */
+const POLL_PART = 1 / 4;
+const RARE_POLL_MS = 1_000;
 
-export interface Wishes {
+export interface FollowOptions {
   readonly result: ResultChoice;
   /** Every input row is written at the end of the job, in place of its result. */
   readonly allRows?: boolean;
@@ -31,24 +32,24 @@ export interface Followed {
   readonly isWritten: boolean;
 }
 
-/** Returns at once when the call is stopped or its time is over. @throws PolarisError FILE_FAILED, and as `followResult` */
+/** Returns at once when the invocation is stopped or its time is over. @throws PolarisError FILE_FAILED, and as `followResult` */
 export async function followJob(
-  call: Call,
+  invocation: CliInvocation,
   id: string,
   screen: RunScreen,
-  wishes: Wishes,
+  options: FollowOptions,
 ): Promise<Followed | Interruption> {
-  const { io, engine } = call;
+  const { io, engine } = invocation;
   const over = new AbortController();
-  const signal = AbortSignal.any([call.signal, over.signal]);
+  const signal = AbortSignal.any([invocation.signal, over.signal]);
   const begunAt = performance.now();
-  const deadline = begunAt + (wishes.timeoutMs ?? Number.POSITIVE_INFINITY);
-  let lookNow = (): void => {};
-  let isLookDue = false;
+  const deadline = begunAt + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
+  let pollNow = (): void => {};
+  let isPollDue = false;
   const pauseMs = (): number =>
     io.stderr.isTTY === true
-      ? LOOK_MS
-      : Math.min(RARE_LOOK_MS, Math.max(LOOK_MS, LOOK_PART * (performance.now() - begunAt)));
+      ? POLL_MS
+      : Math.min(RARE_POLL_MS, Math.max(POLL_MS, POLL_PART * (performance.now() - begunAt)));
   const notes = new WaitNotes(io, engine.client);
   const ended = engine.client.wait(id, {
     signal,
@@ -62,28 +63,28 @@ export async function followJob(
     },
     changed: (waitMs) =>
       new Promise<void>((resolve, reject) => {
-        lookNow = resolve;
-        if (isLookDue) resolve();
+        pollNow = resolve;
+        if (isPollDue) resolve();
         else sleep(Math.min(pauseMs(), waitMs), undefined, { signal }).then(resolve, reject);
       }).then(() => {
-        isLookDue = false;
+        isPollDue = false;
       }),
-    ...(wishes.timeoutMs !== null && { timeoutMs: wishes.timeoutMs }),
+    ...(options.timeoutMs !== null && { timeoutMs: options.timeoutMs }),
   });
-  // The end of the result is the first sign of the end of the job. It may come during a look that does not show it yet.
-  const choice = { ...wishes.result, signal, waited: ended };
+  // The end of the result is the first sign of the end of the job. It may come during a poll that does not show it yet.
+  const choice = { ...options.result, signal, waited: ended };
   const writing =
-    wishes.allRows === true ? writeAllRows(io, engine.client, choice) : followResult(io, engine.client, id, choice);
+    options.allRows === true ? writeAllRows(io, engine.client, choice) : followResult(io, engine.client, id, choice);
   const written = writing.finally(() => {
-    isLookDue = true;
-    lookNow();
+    isPollDue = true;
+    pollNow();
   });
   try {
     const both = Promise.all([ended, written]);
     const [job, { complete }] = await Promise.race([both, engine.machines?.failed ?? both]);
     return { job, isWritten: complete };
   } catch (thrown) {
-    if (call.signal.aborted) return causeOf(call.signal);
+    if (invocation.signal.aborted) return causeOf(invocation.signal);
     // A cluster that does not answer has the same code.
     if (thrown instanceof PolarisError && thrown.code === 'TIMED_OUT' && performance.now() >= deadline)
       return 'timeout';

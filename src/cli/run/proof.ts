@@ -4,17 +4,15 @@
 
 import { plannedOf } from '../../api/backfill-run.ts';
 import { codeChangeText, shortVersion } from '../../api/code.ts';
-import { fieldChangesText, type JobJson, type ReusedJson, type VerifyJson } from '../../api/jobs.ts';
-import { aboutOf, inputNameOf, pointUnitOf, shownProgress, unitOf } from '../../api/point-names.ts';
+import { fieldChangesText, type JobJson, type VerifyJson } from '../../api/jobs.ts';
+import { doneText, plainText } from '../../api/message-text.ts';
+import { aboutOf, countOf, inputNameOf, pointUnitOf, shownProgress, unitOf } from '../../api/point-names.ts';
 import { changedText, newRowsTexts, sinkName } from '../../api/sink-text.ts';
+import { DONE_BEFORE_LABEL } from '../../run/model/earlier.ts';
+import { isProven } from '../../run/run-steps.ts';
 import { traitsOf, traitsOfName } from '../../state/model/job-traits.ts';
-import { countOf, doneText, plainText, shortId } from '../terminal/render.ts';
-import { DONE_BEFORE_LABEL } from './earlier.ts';
-
-/** Uncertain points count as covered, but their rows are not in the result. */
-export function isProven({ covered, failed, uncertain, skipped = [] }: VerifyJson): boolean {
-  return covered && failed.length === 0 && uncertain.length === 0 && skipped.length === 0;
-}
+import { shortId } from '../terminal/render.ts';
+import { reusedText } from './notice-text.ts';
 
 /**
  * @param isStored the command has run nothing
@@ -87,10 +85,6 @@ function lackingParts(job: JobJson, cutOffCount = 0): readonly string[] {
 function emptyNote(job: JobJson): readonly string[] {
   if (job.progress.total > 0 || unitOf(job) !== 'row' || job.input?.handle.rows !== 0) return [];
   return [`; the input was empty: ${plainText(inputNameOf(job) ?? 'it')} has no rows`];
-}
-
-export function reusedText({ job, points }: ReusedJson): string {
-  return `${countOf(points)} reused from job ${shortId(job)}`;
 }
 
 function reuseParts({ reused, progress }: JobJson): readonly string[] {

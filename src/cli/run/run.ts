@@ -1,11 +1,12 @@
 /**
  * polaris run [NAME] [field=value…] [-- PROGRAM …]: one command from an input to a proven result, which continues when it is repeated.
  */
+
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { ALL_ROWS_OPTION } from '../job/all-rows.ts';
 import { FIELDS, REQUEST_OPTIONS, SUBMIT_OPTIONS } from '../job/job-request.ts';
 import { RESULT_OPTIONS } from '../job/result-output.ts';
 import { type CliCommand, settingOptions } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 
 export const run: CliCommand = {
   command: 'run [name] [fields..]',

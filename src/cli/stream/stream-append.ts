@@ -6,6 +6,7 @@ import { setImmediate } from 'node:timers/promises';
 import { type FormatName, SOURCE_FORMATS, SOURCE_TYPES, type SourceFormat } from '../../api/media-types.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { SendOptions } from '../../client/stream-producer.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliArguments,
   type CliCommand,
@@ -16,7 +17,6 @@ import {
   settingOptions,
   textOf,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { READING_OPTIONS, readingFrom, sourceFormat } from '../terminal/dataset-formats.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';

@@ -1,8 +1,9 @@
 /**
  * polaris stream get NAME [FILE|-]
  */
+
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { type CliCommand, clientOf, positionalOf, STDOUT_FILE, settingOptions, textOf } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { writeConfirmed } from '../terminal/confirmed-output.ts';
 import { EXIT_INTERRUPTED } from '../terminal/job-exit.ts';
 import { startOf } from '../terminal/row-start.ts';

@@ -4,6 +4,7 @@
 import type { ColumnChangeJson, StreamJson } from '../../api/streams.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import { COLUMN_TYPES } from '../../state/model/stream-types.ts';
 import {
   type CliArguments,
@@ -17,7 +18,6 @@ import {
   textOf,
   wantsJson,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { renderFields, renderJson, renderSeconds } from '../terminal/render.ts';

@@ -6,9 +6,11 @@
  */
 import { createServer, type Server, type Socket } from 'node:net';
 import { MEDIA_TYPES } from '../../api/media-types.ts';
+import { plainText } from '../../api/message-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { KIB } from '../../base/units.ts';
 import type { SendOptions } from '../../client/stream-producer.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type CliCommand,
   clientOf,
@@ -17,10 +19,8 @@ import {
   settingOptions,
   textOf,
 } from '../terminal/command.ts';
-import { CLIENT_KEYS } from '../terminal/config.ts';
 import { READING_OPTIONS, readingFrom } from '../terminal/dataset-formats.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
-import { plainText } from '../terminal/render.ts';
 import { INSECURE_OPTION, type TcpAddress, tcpAddressOf } from '../terminal/tcp.ts';
 import { IN_GROUPS, rowsText, untilAborted } from './stream-append.ts';
 

@@ -2,12 +2,13 @@
  * What the last line of a run says about the answers of its job.
  */
 import type { AnswersJson, JobJson } from '../../api/jobs.ts';
+import { plainText } from '../../api/message-text.ts';
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { CliClient } from './io.ts';
-import { countOf, plainText } from './render.ts';
+import { countOf } from './render.ts';
 
 /** A field is named if it is empty in this share of the answers. Fewer gaps are usual in real data. */
 const EMPTY_SHARE_MIN = 0.1;

@@ -6,6 +6,7 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import type { Argv, Options } from 'yargs';
+import { plainText } from '../../api/message-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
 import { optionWords } from '../../base/shell.ts';
@@ -20,9 +21,8 @@ import {
   type SettingKey,
   type Settings,
   unknownVariables,
-} from './config.ts';
+} from '../../node/config.ts';
 import type { CliClient, CliIo } from './io.ts';
-import { plainText } from './render.ts';
 import { parseDuration, parseInteger, parseMoment } from './typed-values.ts';
 
 export interface CliArguments {

@@ -3,15 +3,14 @@
  * messages go to stderr.
  */
 
-import type { JobMapJson } from '../../api/job-map.ts';
 import type { JobJson } from '../../api/jobs.ts';
 import { withSinkName } from '../../api/sink-text.ts';
 import { withOptions } from '../../base/shell.ts';
-import type { MapOptions, PolarisClient } from '../../client/polaris-client.ts';
 import type { Access, Relocate } from '../../client/transport/endpoint.ts';
+import type { Settings } from '../../node/config.ts';
+import type { RunClient } from '../../run/model/host.ts';
 import { reasonText } from '../../state/model/reasons.ts';
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
-import type { Settings } from './config.ts';
 import { abortOnSignals, Stopped } from './stops.ts';
 
 /** A terminal that does not report its width gets this one. */
@@ -31,47 +30,7 @@ export interface Output {
   off?(event: 'resize', listener: () => void): unknown;
 }
 
-type ControlMethod = 'retry' | 'skip' | 'set' | 'failures' | 'workers' | 'drainWorker' | ScheduleMethod;
-type ScheduleMethod = 'schedules' | 'schedule' | 'putSchedule' | 'dropSchedule';
-type MemberMethod = 'backup' | 'backupBlob' | 'node' | 'addMember' | 'removeMember' | 'promoteMember' | 'transfer';
-type LimitMethod = 'limits' | 'setLimits' | 'forgetType' | 'jobTypes';
-
-/** The methods of PolarisClient that commands use. */
-export type CliClient = Pick<
-  PolarisClient,
-  | 'submit'
-  | 'compare'
-  | 'list'
-  | 'show'
-  | 'ranges'
-  | 'verify'
-  | 'answers'
-  | 'rows'
-  | 'logs'
-  | 'events'
-  | 'label'
-  | 'pause'
-  | 'resume'
-  | 'cancel'
-  | 'approve'
-  | 'acknowledge'
-  | 'wait'
-  | 'cluster'
-  | 'disks'
-  | ControlMethod
-  | MemberMethod
-  | LimitMethod
-  | 'datasets'
-  | 'streams'
-  | 'queries'
-  | 'results'
-  | 'keys'
-  | 'partitions'
-  | 'tokens'
-  | 'audit'
-  | 'namespaces'
-  | 'namedLimits'
-> & { map(id: string, options?: MapOptions): Promise<JobMapJson> };
+export type CliClient = RunClient;
 
 export interface Interruptible {
   /** Aborts at Ctrl-C. */

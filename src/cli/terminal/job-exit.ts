@@ -3,14 +3,16 @@
  */
 
 import type { JobJson } from '../../api/jobs.ts';
+import { plainText } from '../../api/message-text.ts';
 import { ERRORS } from '../../base/errors.ts';
 import { isRowDone } from '../../client/row-wait.ts';
+import type { CodePaths } from '../../run/model/submission.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
 import { type CliClient, type CliIo, hint, withHintedReason } from './io.ts';
 import { JobChanges } from './job-changes.ts';
-import { type CodePaths, commandLine, explainEnd } from './job-explanation.ts';
+import { commandLine, explainEnd } from './job-explanation.ts';
 import type { ProgressView } from './job-progress.ts';
-import { plainText, stateText } from './render.ts';
+import { stateText } from './render.ts';
 import { WaitNotes } from './wait-notes.ts';
 
 /** 128 + SIGINT, as in shells. */

@@ -7,6 +7,7 @@
 import { groupErrors } from '../../api/error-groups.ts';
 import { hasFailures } from '../../api/job-findings.ts';
 import type { FailedJson, FailuresJson, JobJson } from '../../api/jobs.ts';
+import { plainText } from '../../api/message-text.ts';
 import { partitionFailureRows } from '../../api/partitions.ts';
 import { pointUnitOf, unitOf } from '../../api/point-names.ts';
 import { noChangeWarning, withSinkName } from '../../api/sink-text.ts';
@@ -14,10 +15,12 @@ import { spendingText, trialLines } from '../../api/spending-text.ts';
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
-import { optionWords, shellWord } from '../../base/shell.ts';
+import { shellWord } from '../../base/shell.ts';
+import type { CodePaths } from '../../run/model/submission.ts';
+import { codeOptionText } from '../../run/model/submission.ts';
 import { hasPausedItself, isPausedFor, reasonText } from '../../state/model/reasons.ts';
 import { type CliClient, type CliIo, hint, inNamespace } from './io.ts';
-import { plainText, renderSeconds } from './render.ts';
+import { renderSeconds } from './render.ts';
 
 /** Only so many kinds of errors are shown, since `job failures` has all of them. */
 const GROUPS_SHOWN = 5;
@@ -28,13 +31,6 @@ interface Failure extends Pick<FailedJson, 'group'> {
   readonly end: number;
   readonly error: string;
   readonly inputText?: string;
-}
-
-/** Where the code of a job is, as it was typed. */
-export interface CodePaths {
-  /** A function, or the folder of a job type. */
-  readonly entry?: string;
-  readonly folder?: string;
 }
 
 export interface ExplainOptions {
@@ -161,14 +157,6 @@ export function nextSteps(io: CliIo, job: JobJson, { next, codePaths }: ExplainO
     maySkip ? step('To give up the failed rows', 'skip') : '',
     state === 'paused' && next === undefined ? step('To end the job for good', 'cancel') : '',
   ].join('');
-}
-
-/** `--code` for a retry or a resume. Without the paths, only the last part of the entry is known. */
-export function codeOptionText({ code }: JobJson, paths: CodePaths | null = null): string {
-  const guess = code === undefined || code.kind === 'files' || code.kind === 'type' ? 'FOLDER' : `./${code.label}`;
-  const words =
-    paths === null ? [guess, ...(code?.hasFolder ? ['FOLDER'] : [])] : [paths.entry ?? [], paths.folder ?? []].flat();
-  return words.flatMap((word) => optionWords('code', word).map(shellWord)).join(' ');
 }
 
 export function commandLine(io: CliIo, label: string, verb: string, id: string): string {

@@ -3,12 +3,13 @@
  */
 
 import type { JobJson } from '../../api/jobs.ts';
+import { plainText } from '../../api/message-text.ts';
 import { aboutOf, doneRowsText, pointUnitOf, shownProgress, unitOf } from '../../api/point-names.ts';
 import { changedText, sinkName } from '../../api/sink-text.ts';
 import { headOf } from '../../base/cut-text.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
 import { COLUMNS_DEFAULT, type Output } from './io.ts';
-import { coveredShare, percentOf, plainText, renderLag, renderRate, renderSeconds, renderState } from './render.ts';
+import { coveredShare, percentOf, renderLag, renderRate, renderSeconds, renderState } from './render.ts';
 
 const BAR_WIDTH = 30;
 /** Lines in a log for a complete job. */

@@ -4,6 +4,7 @@
 
 import type { JobMapJson } from '../../api/job-map.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { plainText } from '../../api/message-text.ts';
 import { aboutOf, doneRowsText, shownProgress } from '../../api/point-names.ts';
 import { headOf } from '../../base/cut-text.ts';
 import { pointsText } from '../../base/range-text.ts';
@@ -11,7 +12,7 @@ import type { CliClient, CliIo } from './io.ts';
 import { colours } from './io.ts';
 import type { ProgressView } from './job-progress.ts';
 import { type BarStyle, stateBar, workerBar, workerLegend } from './range-bar.ts';
-import { percentOf, plainText, renderRate, renderSeconds, renderState } from './render.ts';
+import { percentOf, renderRate, renderSeconds, renderState } from './render.ts';
 import { Screen } from './screen.ts';
 
 /** A longer bar shows no more. */

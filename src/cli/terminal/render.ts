@@ -4,15 +4,19 @@
 
 import { type CodeJson, shortVersion } from '../../api/code.ts';
 import type { JobJson, RangeJson } from '../../api/jobs.ts';
-import { countOf, doneRowsText, shownProgress, unitOf } from '../../api/point-names.ts';
+import { plainText } from '../../api/message-text.ts';
+import { countOf, shownProgress } from '../../api/point-names.ts';
 import { withControlsSpelled } from '../../base/control-characters.ts';
 import { secondsText } from '../../base/duration-text.ts';
 import { rangeText } from '../../base/range-text.ts';
-import { withoutPasswordFields, withoutPasswords } from '../../base/secrets.ts';
+import { withoutPasswordFields } from '../../base/secrets.ts';
 import { readUnits, unitsText } from '../../base/spending.ts';
 import type { Json } from '../../base/types.ts';
+import type { CodeReport } from '../../client/code/code-source.ts';
+import type { Archive } from '../../code/archive.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { type Style, styled } from './escape-codes.ts';
+import { renderBytes } from './transfer-progress.ts';
 
 const COLUMN_GAP = '   ';
 
@@ -81,22 +85,7 @@ export function renderMetadata(metadata: Json): string {
   return withControlsSpelled(JSON.stringify(withoutPasswordFields(metadata)));
 }
 
-/** For a cell or a sentence: on one line, and without passwords. */
-export function plainText(text: string): string {
-  return withoutPasswords(text).replace(/\p{Cc}/gu, ' ');
-}
-
-/** The points of a job over rows are called rows. */
-export function pointsOf(count: number, job: Parameters<typeof unitOf>[0] = {}): string {
-  return `${countOf(count)} ${unitOf(job)}${count === 1 ? '' : 's'}`;
-}
-
 export { countOf };
-
-/** `40 of 100 points`, or the rows of a backfill. @param named gives the name of the points */
-export function doneText({ progress, rows }: JobJson, named: Parameters<typeof unitOf>[0] = {}): string {
-  return rows === undefined ? `${countOf(progress.done)} of ${pointsOf(progress.total, named)}` : doneRowsText(rows);
-}
 
 type Progressing = Pick<JobJson, 'state' | 'progress' | 'rows'> & Partial<Pick<JobJson, 'options'>>;
 
@@ -170,4 +159,10 @@ export function stateText({ state, options }: Pick<JobJson, 'state' | 'options'>
 export function renderState(job: Pick<JobJson, 'state' | 'options'>, coloured: boolean): string {
   const style = job.options.dryRun && job.state === 'done' ? 'gray' : STATE_STYLE[job.state];
   return coloured ? styled(style, stateText(job)) : stateText(job);
+}
+
+export function renderCodeReport(manifest: Archive['manifest'], { version, files, bytes, sent }: CodeReport): string {
+  const size = `${countOf(files)} ${files === 1 ? 'file' : 'files'}, ${renderBytes(bytes)}`;
+  const how = sent ? 'sent' : 'unchanged, so nothing was sent';
+  return `Code ${renderCode({ ...manifest, version })}: ${size}, ${how}`;
 }

@@ -2,14 +2,12 @@
  * Everything that ends a command from outside, for a command that has work to put down first.
  */
 import { fstatSync } from 'node:fs';
+import type { StopCause } from '../../run/model/backend.ts';
 
 const STDERR = 2;
 /** Slurm sends its SIGTERM twice, some milliseconds apart. */
 const SAME_SIGTERM_MS = 1_000;
 const SIGNAL_NUMBERS = { SIGHUP: 1, SIGINT: 2, SIGPIPE: 13, SIGTERM: 15 } as const;
-
-/** SIGPIPE stands for a closed stdout, which Node.js reports as an error of the stream. */
-export type StopCause = keyof typeof SIGNAL_NUMBERS;
 
 /** The reason of an aborted signal. */
 export class Stopped extends Error {

@@ -5,12 +5,13 @@
  */
 import type { Options } from 'yargs';
 import { formatOfTarget } from '../../api/input-files.ts';
-import { FORMAT_NAMES, type FormatName, MEDIA_TYPES } from '../../api/media-types.ts';
+import { FORMAT_NAMES, MEDIA_TYPES } from '../../api/media-types.ts';
 import { DECIMAL_MARKS } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { arrowFor } from '../../client/result-pages.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import type { CsvStyle } from '../../data/text/csv-style.ts';
+import type { TableForm } from '../../run/model/input.ts';
 import { type CliArguments, STDOUT_FILE } from './command.ts';
 import { formatOf } from './dataset-formats.ts';
 import type { CliIo } from './io.ts';
@@ -24,14 +25,6 @@ export const STYLE_OPTIONS = {
   'output-separator': { choices: SEPARATOR_NAMES, describe: 'Separator of the CSV that is written' },
   'output-decimal-mark': { choices: DECIMAL_MARKS, describe: 'Decimal mark of the CSV or TSV that is written' },
 } as const satisfies { readonly [name: string]: Options };
-
-export interface TableForm {
-  readonly format: FormatName | 'xlsx';
-  /** Only CSV has a style. TSV is CSV with tabs. */
-  readonly style?: CsvStyle;
-  /** JSON lines leave out these keys where they are null. */
-  readonly optionalKeys?: readonly string[];
-}
 
 const BINARY: readonly TableForm['format'][] = ['arrow', 'arrow-file', 'parquet', 'xlsx'];
 

@@ -5,9 +5,11 @@
  * A file is replaced only once all data has arrived. On stdout a reader learns from the exit code whether the data is
  * complete.
  */
+
+import type { TableForm } from '../../run/model/input.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from './command.ts';
 import { type CliIo, writeAll } from './io.ts';
-import { askedForm, OUTPUT_FORMATS, STYLE_OPTIONS, type TableForm } from './table-form.ts';
+import { askedForm, OUTPUT_FORMATS, STYLE_OPTIONS } from './table-form.ts';
 import { createTransferView } from './transfer-progress.ts';
 
 export const FILE_ARGUMENT = {
@@ -49,7 +51,7 @@ export function noteArrow(io: CliIo, { isUnasked }: TableTarget): void {
 /** @throws PolarisError FILE_FAILED, and any error of the source */
 export async function writeOutput(io: CliIo, file: string, body: AsyncIterable<Uint8Array>): Promise<void> {
   if (file === STDOUT_FILE) return writeAll(io.stdout, body);
-  const { writeFileAtomic } = await import('./atomic-file.ts');
+  const { writeFileAtomic } = await import('../../blobs/files/atomic-file.ts');
   return writeFileAtomic(file, body);
 }
 

@@ -5,10 +5,11 @@
 
 import { errorPattern } from '../../api/error-groups.ts';
 import type { JobJson } from '../../api/jobs.ts';
+import { plainText, pointsOf } from '../../api/message-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { hasCause, ORDINARY_WAITS, partsOfReason } from '../../state/model/reasons.ts';
 import type { CliClient, CliIo } from './io.ts';
-import { plainText, pointsOf, renderRanges, renderSeconds } from './render.ts';
+import { renderRanges, renderSeconds } from './render.ts';
 
 /** A shorter wait needs no explanation. */
 const FIRST_NOTE_MS = 2_000;

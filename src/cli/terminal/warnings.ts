@@ -1,8 +1,9 @@
 /**
  * Warnings of a node go to stderr, so that stdout keeps only the answer.
  */
+
+import { plainText } from '../../api/message-text.ts';
 import type { CliIo } from './io.ts';
-import { plainText } from './render.ts';
 
 export function printWarnings(io: CliIo, { warnings = [] }: { readonly warnings?: readonly string[] }): void {
   for (const warning of warnings) io.stderr.write(`polaris: warning: ${plainText(warning)}\n`);

@@ -7,8 +7,8 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
+import { Call, lastLine } from '../../run/calls.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { Call, lastLine } from './calls.ts';
 
 function folder() {
   const dir = testDirectory();

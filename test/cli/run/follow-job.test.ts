@@ -1,8 +1,8 @@
 /** The requests with which `polaris run` looks at its job. */
 import { expect, test, vi } from 'vitest';
 import type { JobJson } from '../../../src/api/jobs.ts';
+import type { CliInvocation } from '../../../src/cli/run/cli-host.ts';
 import { followJob } from '../../../src/cli/run/follow-job.ts';
-import type { Call } from '../../../src/cli/run/place.ts';
 import type { RunScreen } from '../../../src/cli/run/run-screen.ts';
 import type { WaitOptions } from '../../../src/client/polaris-client.ts';
 
@@ -30,7 +30,7 @@ test('one wait serves the progress and the result, and needs no pause after a re
     io: { stdout: { write: () => {} }, stderr: {} },
     engine: { client: { show: async () => job, wait, results: { follow } } },
     signal: new AbortController().signal,
-  } as unknown as Call;
+  } as unknown as CliInvocation;
   const followed = await followJob(call, job.id, {} as RunScreen, { result: {}, timeoutMs: null });
   expect([followed, wait.mock.calls.length, isLookDue]).toEqual([{ job, isWritten: true }, 1, true]);
 });

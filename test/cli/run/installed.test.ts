@@ -12,10 +12,10 @@ import { type PostgresServer, startPostgres } from '../../../chaos/servers.ts';
 import { connect } from '../../../jobs/sql/connection/connect.ts';
 import { parseAddress } from '../../../jobs/sql/connection/read-address.ts';
 import type { Session } from '../../../jobs/sql/connection/session.ts';
+import { Call, type Ended, lastLine, writeScript } from '../../run/calls.ts';
 import { installPackage } from '../../support/installed-package.ts';
 import { needs } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { Call, type Ended, lastLine, writeScript } from './calls.ts';
 
 const KILLS = 20;
 const ODD_NAMES = [

@@ -10,11 +10,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
 import { COMMANDS } from '../../../src/cli/commands.ts';
 import { parseCall } from '../../../src/cli/parser.ts';
-import { findRun } from '../../../src/cli/run/find-run.ts';
-import { keyOf } from '../../../src/cli/run/identity.ts';
-import type { Place } from '../../../src/cli/run/place.ts';
-import { checkShell } from '../../../src/cli/run/run-labels.ts';
-import { workOf } from '../../../src/cli/run/work.ts';
+import { hostOf } from '../../../src/cli/run/cli-host.ts';
+import { workOf } from '../../../src/cli/run/read-work.ts';
 import { type CliIo, processIo } from '../../../src/cli/terminal/io.ts';
 import type { SubmitRequest } from '../../../src/client/polaris-client.ts';
 import { EXEC } from '../../../src/http/jobs/bundled/exec.ts';
@@ -22,10 +19,14 @@ import { pointCommandOf } from '../../../src/jobhost/process/program-command.ts'
 import { bashSyntaxIn } from '../../../src/jobhost/process/program-shell.ts';
 import { CommandTemplate } from '../../../src/jobhost/process/program-template.ts';
 import { taggedLines } from '../../../src/jobhost/process/tagged-lines.ts';
+import type { Backend } from '../../../src/run/model/backend.ts';
+import { keyOf } from '../../../src/run/model/identity.ts';
+import { findRun } from '../../../src/run/start/find-run.ts';
+import { checkShell } from '../../../src/run/start/run-labels.ts';
 import type { TaskOrder } from '../../../src/wire/messages.ts';
+import { Call } from '../../run/calls.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 import { FakeClient, jobOf, run } from '../fake-io.ts';
-import { Call } from './calls.ts';
 
 const wordsOf = (line: string): string[] =>
   Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word);
@@ -145,7 +146,7 @@ test('rows that an earlier release has done with a misread script need --again o
   makeShDash();
   const check = async (line: string, labels = {}) => {
     const job = { ...jobOf(), name: 'exec', labels, progress: { ...jobOf().progress, done: 1 } };
-    checkShell({ place: { scope: null } as Place, work: (await read(line)).work }, job);
+    checkShell({ backend: { scope: null } as Backend, work: (await read(line)).work }, job);
   };
   await expect(check("-- 'p {} &> log'")).rejects.toThrow('dash, which misreads &>');
   await check("--amend -- 'p {} &> log'");
@@ -158,7 +159,7 @@ test('a run that passed {#} on as text is continued that way', async () => {
   const metadata = { stdout: 'bytes', perPoint: true, command: ['p', '{#}', '{}'] };
   const key = keyOf({ name: 'exec', metadata }, work.content);
   const runs = { has: async (known: string) => known === key, isRemoved: () => false };
-  expect(await findRun(io, { runs, scope: null } as unknown as Place, work)).toMatchObject({
+  expect(await findRun(hostOf(io), { runs, scope: null } as unknown as Backend, work)).toMatchObject({
     key,
     request: { metadata },
   });

@@ -4,8 +4,8 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
+import { Call, lastLine, writeScript } from '../../run/calls.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { Call, lastLine, writeScript } from './calls.ts';
 
 const linesUpTo = (count: number): string => Array.from({ length: count }, (_, at) => `${at + 1}\n`).join('');
 

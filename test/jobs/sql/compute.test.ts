@@ -29,7 +29,7 @@ import { Meter } from '../../../src/jobtype/meter.ts';
 import type { JobTypeInfo } from '../../../src/state/model/job-type.ts';
 import { MemoryData } from '../../../src/testing/memory-data.ts';
 import type { TaskOrder } from '../../../src/wire/messages.ts';
-import { Call } from '../../cli/run/calls.ts';
+import { Call } from '../../run/calls.ts';
 import { describeEach } from '../../support/needs.ts';
 import { ALL_SERVERS, type Database, type LeaseOptions, planLease, runLease, startDatabase } from './leases.ts';
 

@@ -11,9 +11,9 @@ import { missingKeys } from '../../../data/text/json-reader.ts';
 import { withoutByteOrderMark } from '../../../data/text/line-reader.ts';
 import { withEmptiedLines } from '../../../data/text/skipped-lines.ts';
 import { excerpt } from '../../../data/text/text-cells.ts';
+import type { TableForm } from '../../../run/model/input.ts';
 import { type CliArguments, textOf } from '../../terminal/command.ts';
 import { readingFrom } from '../../terminal/dataset-formats.ts';
-import type { TableForm } from '../../terminal/table-form.ts';
 
 /** The style of CSV is taken from so many bytes, which are searched in a few milliseconds. */
 const SAMPLE_BYTES = 1 * MIB;

@@ -5,8 +5,8 @@ import { readFileSync } from 'node:fs';
 import { type JobTypeJson, jobTypeJson } from '../../../api/job-types.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import { builtPath } from '../../../base/package.ts';
+import type { Settings } from '../../../node/config.ts';
 import type { JobTypeInfo } from '../../../state/model/job-type.ts';
-import type { Settings } from '../../terminal/config.ts';
 import type { CliClient } from '../../terminal/io.ts';
 
 /** Finds a job type by its name. */

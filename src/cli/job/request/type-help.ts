@@ -3,11 +3,11 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { JobTypeJson } from '../../../api/job-types.ts';
+import { plainText } from '../../../api/message-text.ts';
 import { shellWord } from '../../../base/shell.ts';
 import type { Json } from '../../../base/types.ts';
 import { pythonEntry } from '../../../code/manifest.ts';
 import { renderExamples, renderTerms, wrapped } from '../../terminal/help-text.ts';
-import { plainText } from '../../terminal/render.ts';
 import { FieldSchema, isKeywords, listOf, typeText } from './field-schema.ts';
 import { withFields } from './fields.ts';
 

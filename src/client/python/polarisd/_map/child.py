@@ -1,4 +1,4 @@
-"""The process that has the node of a local `map` (src/cli/run/map-node.ts).
+"""The process that has the node of a local `map` (src/cli/run/serve-map.ts).
 
 Invariant: only this process holds the child's stdin open, so the node stops however the script ends.
 """

@@ -1,0 +1,26 @@
+/**
+ * The command line as the host of a run: it prints the notices of the engine on stderr.
+ */
+
+import type { Invocation } from '../../run/model/backend.ts';
+import type { RunHost } from '../../run/model/host.ts';
+import { connect } from '../terminal/command.ts';
+import { exitFatal } from '../terminal/fatal.ts';
+import type { CliIo } from '../terminal/io.ts';
+import { noticeText } from './notice-text.ts';
+
+export interface CliInvocation extends Invocation {
+  readonly io: CliIo;
+}
+
+export function hostOf(io: CliIo): RunHost {
+  const print = (line: string): void => void io.stderr.write(`${line}\n`);
+  return {
+    environment: io.environment,
+    connect: (urls, access, relocate) => io.connect(urls, access, relocate),
+    connectCluster: (settings) => connect(io, settings),
+    now: () => io.now(),
+    notify: (notice) => print(noticeText(notice)),
+    fatal: (error, log) => exitFatal(error, { log, print }),
+  };
+}

@@ -1,0 +1,33 @@
+/**
+ * Lets a command find the runs of the current folder. In a folder without runs that costs one system call, and loads nothing.
+ */
+import { existsSync } from 'node:fs';
+import { plainText } from '../../api/message-text.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { FolderClients } from '../../run/folder/folder-clients.ts';
+import { RUNS } from '../../run/folder/local-runs.ts';
+import type { CliIo } from '../terminal/io.ts';
+
+/** Stops the nodes of runs that the command has opened. @param command such as `job show` */
+export async function withLocalRuns<T>(io: CliIo, command: string, run: (io: CliIo) => Promise<T>): Promise<T> {
+  let clients: FolderClients | undefined;
+  const localClient: CliIo['localClient'] = async (args, settings) => {
+    if (!existsSync(RUNS)) return null;
+    const { folderRequestOf, openFolderClients } = await import('./folder-request.ts');
+    try {
+      clients ??= openFolderClients(io, settings);
+    } catch (thrown) {
+      if (!(thrown instanceof PolarisError)) throw thrown;
+      io.stderr.write(`polaris: warning: ${plainText(thrown.detail)}\n`);
+      return null;
+    }
+    const request = folderRequestOf(command, args);
+    return request && clients.clientFor(request);
+  };
+  try {
+    // A copy would open stderr.
+    return await run(Object.assign(io, { localClient }));
+  } finally {
+    await clients?.close();
+  }
+}

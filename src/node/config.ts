@@ -1,0 +1,535 @@
+/**
+ * Settings of the CLI, in one table. Each row defines a flag, a POLARIS_* variable, a key of the config file and a line of
+ * the help. A flag overrides the environment, the environment overrides the file, and the file overrides the default.
+ *
+ * Invariants: all sources use the same parser · an unknown key is an error · without `insecure`, a node listens on and
+ * connects to loopback addresses only.
+ */
+import { isLoopback, splitAddress } from '../base/address.ts';
+import { PolarisError } from '../base/errors.ts';
+import {
+  BLOB_BYTES_MAX,
+  COLUMNS_MAX,
+  ELECTION_TICKS_MAX,
+  MEMBERS_MAX,
+  SESSION_TTL_MS,
+  SLOTS_MAX,
+  STOP_GRACE_MS,
+  TICK_MS,
+} from '../base/limits.ts';
+import type { LogLevel } from '../base/logger.ts';
+import type { Address, NodeId } from '../base/types.ts';
+import { MIB } from '../base/units.ts';
+import { ANY_TABLE, type TableLimits } from '../data/table-limits.ts';
+import { readWorkerLabels } from '../state/model/worker-labels.ts';
+import type { CredentialFiles } from '../tls/credentials.ts';
+
+/** Four times the longest election, so that sessions survive a change of leader. */
+export const SESSION_TTL_MS_MIN = 4 * ELECTION_TICKS_MAX * TICK_MS;
+export const SESSION_TTL_MS_MAX = 600_000;
+/** An hour: longer than a supervisor waits. */
+export const STOP_GRACE_MS_MAX = 3_600_000;
+/** Large enough for pieces that are read repeatedly, and a node stays under 512 MiB. */
+export const BLOB_CACHE_MB = 64;
+/** 16 GiB: more is not useful for data that can be fetched, and rejects a number of bytes. */
+export const BLOB_CACHE_MB_MAX = 16_384;
+
+/** The complete and valid configuration of a node. */
+export interface NodeProcessConfig {
+  readonly id: NodeId;
+  /** Port 0 lets the system choose one. */
+  readonly listen: Address;
+  /** The address that other nodes connect to; null: the one that it listens on. */
+  readonly advertise: Address | null;
+  /** The founding voters including this node. Empty for a cluster of one node, and for a worker. */
+  readonly peers: readonly { readonly id: NodeId; readonly address: Address }[];
+  /** Addresses of any members of the cluster to join. Required for a worker; a voter has either these or peers. */
+  readonly join: readonly Address[];
+  readonly role: 'voter' | 'worker';
+  /** Whether a joining voter gets its vote as soon as it has caught up. */
+  readonly promote: boolean;
+  readonly dataDir: string;
+  readonly jobsDir: string | null;
+  /** Whether it runs code that is sent with jobs. */
+  readonly takesCode: boolean;
+  /** File for the trace of the Raft core, one JSON line per event. */
+  readonly traceFile: string | null;
+  /** 0: this node runs no tasks. */
+  readonly slots: number;
+  readonly labels: readonly string[];
+  readonly blobs: BlobPlace;
+  /** Copies of each blob; null: one on a majority of the voters. */
+  readonly replicas: number | null;
+  /** MiB of memory for blobs that were read from other nodes or from S3. */
+  readonly cacheMb: number;
+  readonly tableLimits: TableLimits;
+  readonly sessionTtlMs: number;
+  /** Time between SIGTERM and SIGKILL for programs and Python. */
+  readonly stopGraceMs: number;
+  readonly insecure: boolean;
+  /** Host names besides the own ones, in lower case. */
+  readonly allowedHosts: readonly string[];
+  /** Null means that the node has no TLS. */
+  readonly tls: (CredentialFiles & { readonly isOptional: boolean }) | null;
+  readonly logLevel: LogLevel;
+}
+
+/** What the configuration of a node depends on besides its settings. */
+export interface NodeHost {
+  readonly cores: number;
+  /** Whether it is started with POLARIS_AUTH_TOKEN. */
+  readonly hasToken?: boolean;
+}
+
+interface Setting {
+  /** 'text', 'list' (comma between items; an array in the file), 'integer' or 'switch' (true or false). */
+  readonly kind: 'text' | 'list' | 'integer' | 'switch';
+  readonly flag: string;
+  /** Shown in the help. `nodeProcessConfig` computes the value, since some defaults depend on other settings. */
+  readonly defaultText: string;
+  readonly text: string;
+}
+
+/** Where blobs are stored. All nodes share a directory or a bucket. */
+export type BlobPlace =
+  | { readonly kind: 'local' }
+  | { readonly kind: 'directory'; readonly path: string }
+  | { readonly kind: 's3'; readonly bucket: string; readonly prefix: string };
+
+export const SETTINGS = {
+  id: { kind: 'text', flag: 'id', defaultText: 'n1', text: 'Id of this node in its cluster' },
+  listen: {
+    kind: 'text',
+    flag: 'listen',
+    defaultText: '127.0.0.1:7070',
+    text: 'HOST:PORT for HTTP and other nodes; port 0 selects a free port',
+  },
+  advertise: {
+    kind: 'text',
+    flag: 'advertise',
+    defaultText: 'as --listen',
+    text: 'HOST:PORT that other nodes connect to',
+  },
+  peers: {
+    kind: 'list',
+    flag: 'peers',
+    defaultText: 'none: a one-node cluster',
+    text: 'The founding voters including this node: n1=HOST:PORT,n2=HOST:PORT,n3=HOST:PORT',
+  },
+  join: {
+    kind: 'list',
+    flag: 'join',
+    defaultText: 'none',
+    text: 'HOST:PORT of one or more members of the cluster to join',
+  },
+  role: { kind: 'text', flag: 'role', defaultText: 'voter', text: 'voter or worker' },
+  promote: {
+    kind: 'switch',
+    flag: 'promote',
+    defaultText: 'true',
+    text: 'With --join: become a voter after catching up; --no-promote stays a learner',
+  },
+  dataDir: { kind: 'text', flag: 'data-dir', defaultText: '.polaris/<id>', text: 'Data directory, for this node only' },
+  jobs: {
+    kind: 'text',
+    flag: 'jobs',
+    defaultText: 'none',
+    text: 'Directory of job types, in addition to the bundled ones',
+  },
+  code: {
+    kind: 'switch',
+    flag: 'code',
+    defaultText: 'true',
+    text: 'Run code that is sent with jobs; --no-code runs installed job types only',
+  },
+  traceFile: {
+    kind: 'text',
+    flag: 'trace-file',
+    defaultText: 'none',
+    text: 'File for a trace of the Raft core, one JSON line per state change',
+  },
+  slots: {
+    kind: 'integer',
+    flag: 'slots',
+    defaultText: 'the CPU cores that the node may use',
+    text: 'Tasks that run at the same time; 0: a voter that runs none',
+  },
+  labels: {
+    kind: 'list',
+    flag: 'labels',
+    defaultText: 'none',
+    text: 'Labels of this worker, such as gpu,region=eu, for jobs that require them',
+  },
+  blobs: {
+    kind: 'text',
+    flag: 'blobs',
+    defaultText: 'local',
+    text: 'Where datasets and outputs are stored: local (data directories of the voters), dir:PATH or s3://BUCKET/PREFIX/ (shared by all nodes)',
+  },
+  replicas: {
+    kind: 'integer',
+    flag: 'replicas',
+    defaultText: 'a majority',
+    text: 'With --blobs local: copies on voters before data is committed',
+  },
+  cacheMb: {
+    kind: 'integer',
+    flag: 'cache-mb',
+    defaultText: String(BLOB_CACHE_MB),
+    text: 'MiB of memory to cache data from other nodes or S3',
+  },
+  maxTableMb: {
+    kind: 'integer',
+    flag: 'max-table-mb',
+    defaultText: String(BLOB_BYTES_MAX / MIB),
+    text: 'MiB of one dataset that this node accepts',
+  },
+  maxTableRows: {
+    kind: 'integer',
+    flag: 'max-table-rows',
+    defaultText: 'any number',
+    text: 'Rows of one dataset that this node accepts',
+  },
+  maxTableColumns: {
+    kind: 'integer',
+    flag: 'max-table-columns',
+    defaultText: String(COLUMNS_MAX),
+    text: 'Columns of one dataset that this node accepts, nested ones included',
+  },
+  sessionTtlMs: {
+    kind: 'integer',
+    flag: 'session-ttl-ms',
+    defaultText: String(SESSION_TTL_MS),
+    text: 'Time without messages after which a worker is considered lost',
+  },
+  stopGraceMs: {
+    kind: 'integer',
+    flag: 'stop-grace-ms',
+    defaultText: String(STOP_GRACE_MS),
+    text: 'Time between SIGTERM and SIGKILL for programs and Python',
+  },
+  insecure: {
+    kind: 'switch',
+    flag: 'insecure',
+    defaultText: 'false',
+    text: 'Allow addresses other than loopback, although every client that reaches them can run programs',
+  },
+  allowedHosts: {
+    kind: 'list',
+    flag: 'allowed-hosts',
+    defaultText: 'none',
+    text: 'Host names that a reverse proxy passes on, for a node on loopback without access tokens',
+  },
+  logLevel: { kind: 'text', flag: 'log-level', defaultText: 'info', text: 'debug, info, warn, error or silent' },
+  tlsCa: {
+    kind: 'text',
+    flag: 'tls-ca',
+    defaultText: 'those that Node.js knows',
+    text: 'PEM file of the CA that signed the certificates of the nodes',
+  },
+  tlsCert: {
+    kind: 'text',
+    flag: 'tls-cert',
+    defaultText: 'none',
+    text: 'PEM file of the own certificate',
+  },
+  tlsKey: { kind: 'text', flag: 'tls-key', defaultText: 'none', text: 'PEM file of the key of --tls-cert' },
+  tlsOptional: {
+    kind: 'switch',
+    flag: 'tls-optional',
+    defaultText: 'false',
+    text: 'While a cluster changes to TLS: also accept and make connections without it',
+  },
+  clusterSecretFile: {
+    kind: 'text',
+    flag: 'cluster-secret-file',
+    defaultText: 'none',
+    text: 'File with a secret that all nodes share; with TLS, it takes the place of certificates of --tls-ca as proof of a node',
+  },
+  namespace: {
+    kind: 'text',
+    flag: 'namespace',
+    defaultText: 'that of the access token',
+    text: 'For administrators: the namespace of jobs, schedules and datasets; * reads all',
+  },
+  tokenFile: {
+    kind: 'text',
+    flag: 'token-file',
+    defaultText: 'POLARIS_TOKEN',
+    text: 'File with the secret of an access token; without one, the variable POLARIS_TOKEN has it',
+  },
+  url: {
+    kind: 'list',
+    flag: 'url',
+    defaultText: 'http://127.0.0.1:7070',
+    text: 'URLs of the cluster: http://HOST:PORT, separated by commas',
+  },
+} as const satisfies Record<string, Setting>;
+
+export type SettingKey = keyof typeof SETTINGS;
+export type SettingValue = string | number | boolean | readonly string[];
+export type Settings = { readonly [key in SettingKey]?: SettingValue };
+
+export const SETTING_KEYS = Object.keys(SETTINGS) as readonly SettingKey[];
+
+/** Settings of the commands that talk to a cluster. */
+export const CLIENT_KEYS: readonly SettingKey[] = ['url', 'tlsCa', 'tlsCert', 'tlsKey', 'tokenFile', 'namespace'];
+/** Settings of `polaris node`. */
+export const NODE_KEYS: readonly SettingKey[] = SETTING_KEYS.filter(
+  (key) => key !== 'url' && key !== 'tokenFile' && key !== 'namespace',
+);
+
+/** `POLARIS_SESSION_TTL_MS` for `--session-ttl-ms`. */
+export function environmentName(key: SettingKey): string {
+  return `POLARIS_${SETTINGS[key].flag.replaceAll('-', '_').toUpperCase()}`;
+}
+
+/** Access tokens, variables that Polaris sets for programs, and those that Kubernetes sets for a Service named `polaris`. */
+const OTHER_VARIABLES =
+  /^POLARIS_(CONFIG|AUTH_TOKEN|TOKEN|HTTP_RULES|NODE|PYTHON|RUNS_DIR|JOB|START|END|EPOCH|SLOT|STARTED_BY|OWN_PORT|SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP)(_\w+)?)?)$/;
+
+/** Variables that look like settings and are not, such as a misspelt one. */
+export function unknownVariables(environment: { readonly [name: string]: string | undefined }): readonly string[] {
+  const known = new Set(SETTING_KEYS.map(environmentName));
+  const names = Object.keys(environment).filter((name) => name.startsWith('POLARIS_'));
+  return names.filter((name) => !known.has(name) && !OTHER_VARIABLES.test(name)).sort();
+}
+
+/**
+ * Merges the settings of all sources. `flags` has the keys of the table.
+ *
+ * @throws PolarisError USAGE for an unknown key in the file, and for a value of the wrong kind.
+ */
+export function resolveSettings(sources: {
+  readonly flags: { readonly [key: string]: unknown };
+  readonly environment: { readonly [name: string]: string | undefined };
+  /** The config file, with its path for error messages; null when there is none. */
+  readonly file: { readonly path: string; readonly text: string } | null;
+}): Settings {
+  const file = sources.file === null ? {} : parseFile(sources.file.path, sources.file.text);
+  const settings: { [key in SettingKey]?: SettingValue } = {};
+  for (const key of SETTING_KEYS) {
+    const variable = environmentName(key);
+    // With a path, `--code` is the option of the commands that send code.
+    const flag = key === 'code' && typeof sources.flags[key] !== 'boolean' ? undefined : sources.flags[key];
+    // An empty variable counts as unset, which is easier to write in a shell.
+    const fromEnvironment = sources.environment[variable] || undefined;
+    if (flag !== undefined) settings[key] = parseValue(key, flag, `--${SETTINGS[key].flag}`);
+    else if (fromEnvironment !== undefined) settings[key] = parseValue(key, fromEnvironment, variable);
+    else if (file[key] !== undefined) settings[key] = parseValue(key, file[key], `${sources.file?.path}: ${key}`);
+  }
+  return settings;
+}
+
+/**
+ * The configuration of a node.
+ *
+ * @throws PolarisError USAGE, or NOT_LOOPBACK for an address other than loopback without protection and without `insecure`.
+ */
+export function nodeProcessConfig(settings: Settings, host: NodeHost): NodeProcessConfig {
+  const id = nodeId((settings.id ?? 'n1') as string, '--id');
+  const joining = ((settings.join ?? []) as readonly string[]).map((text) => addressOf(text, '--join'));
+  const peers = ((settings.peers ?? []) as readonly string[]).map(peerOf);
+  const role = oneOf(settings.role ?? 'voter', ['voter', 'worker'], '--role');
+  const config: NodeProcessConfig = {
+    id,
+    listen: addressOf((settings.listen ?? SETTINGS.listen.defaultText) as string, '--listen', 0),
+    advertise: settings.advertise === undefined ? null : addressOf(settings.advertise as string, '--advertise'),
+    peers: role === 'voter' ? peers : [],
+    // A worker can also be started with the --peers of the voters, and joins through any of them.
+    join: role === 'voter' ? joining : [...joining, ...peers.filter((peer) => peer.id !== id).map((p) => p.address)],
+    role,
+    promote: (settings.promote ?? true) as boolean,
+    dataDir: (settings.dataDir ?? `.polaris/${id}`) as string,
+    jobsDir: (settings.jobs ?? null) as string | null,
+    takesCode: (settings.code ?? true) as boolean,
+    traceFile: (settings.traceFile ?? null) as string | null,
+    slots: (settings.slots ?? Math.min(host.cores, SLOTS_MAX)) as number,
+    labels: labelsOf(settings.labels ?? []),
+    blobs: blobPlace((settings.blobs ?? SETTINGS.blobs.defaultText) as string),
+    replicas: (settings.replicas ?? null) as number | null,
+    cacheMb: (settings.cacheMb ?? BLOB_CACHE_MB) as number,
+    tableLimits: tableLimitsOf(settings),
+    sessionTtlMs: (settings.sessionTtlMs ?? SESSION_TTL_MS) as number,
+    stopGraceMs: (settings.stopGraceMs ?? STOP_GRACE_MS) as number,
+    insecure: (settings.insecure ?? false) as boolean,
+    allowedHosts: ((settings.allowedHosts ?? []) as readonly string[]).map(hostName),
+    tls: tlsOf(settings),
+    logLevel: oneOf(settings.logLevel ?? 'info', ['debug', 'info', 'warn', 'error', 'silent'], '--log-level'),
+  };
+  checkConfig(config, host);
+  return config;
+}
+
+function labelsOf(value: SettingValue): readonly string[] {
+  const read = readWorkerLabels(value);
+  if ('labels' in read) return read.labels;
+  throw new PolarisError('USAGE', `--labels ${read.complaint}`);
+}
+
+function tableLimitsOf({ maxTableMb, maxTableRows, maxTableColumns }: Settings): TableLimits {
+  const limit = (flag: string, value: SettingValue | undefined, max: number): number => {
+    if (value === undefined) return max;
+    if (Number(value) >= 1 && Number(value) <= max) return Number(value);
+    throw new PolarisError('USAGE', `${flag} must be from 1 to ${max}`);
+  };
+  return {
+    bytes: MIB * limit('--max-table-mb', maxTableMb, ANY_TABLE.bytes / MIB),
+    rows: limit('--max-table-rows', maxTableRows, ANY_TABLE.rows),
+    columns: limit('--max-table-columns', maxTableColumns, ANY_TABLE.columns),
+  };
+}
+
+/** Checks limits, and rules for combinations of settings. */
+function checkConfig(config: NodeProcessConfig, { hasToken = false }: NodeHost): void {
+  const refuse = (detail: string): never => {
+    throw new PolarisError('USAGE', detail);
+  };
+  if (config.slots < 0 || config.slots > SLOTS_MAX) refuse(`--slots must be from 0 to ${SLOTS_MAX}`);
+  if (config.sessionTtlMs < SESSION_TTL_MS_MIN || config.sessionTtlMs > SESSION_TTL_MS_MAX) {
+    refuse(`--session-ttl-ms must be from ${SESSION_TTL_MS_MIN} to ${SESSION_TTL_MS_MAX}`);
+  }
+  if (config.stopGraceMs < 0 || config.stopGraceMs > STOP_GRACE_MS_MAX) {
+    refuse(`--stop-grace-ms must be from 0 to ${STOP_GRACE_MS_MAX}`);
+  }
+  if (config.replicas !== null && (config.replicas < 1 || config.replicas > MEMBERS_MAX)) {
+    refuse(`--replicas must be from 1 to ${MEMBERS_MAX}`);
+  }
+  if (config.cacheMb < 1 || config.cacheMb > BLOB_CACHE_MB_MAX) {
+    refuse(`--cache-mb must be from 1 to ${BLOB_CACHE_MB_MAX}`);
+  }
+  if (config.role === 'voter' && config.join.length > 0) {
+    if (config.peers.length > 0) refuse('use either --peers to form a new cluster, or --join to join an existing one');
+  }
+  if (config.role === 'worker' && config.join.length === 0) refuse('a worker needs --join HOST:PORT');
+  if (config.role === 'worker' && config.slots === 0) refuse('a worker needs at least one slot; --slots is 0');
+  if (config.tls !== null && config.tls.ca === null && config.tls.secret === null) {
+    const hasOthers = config.peers.length > 1 || config.join.length > 0;
+    if (hasOthers) refuse('with TLS, nodes know each other by certificates of --tls-ca or by --cluster-secret-file');
+  }
+  const ids = config.peers.map((peer) => peer.id);
+  if (new Set(ids).size !== ids.length) refuse('--peers has the same id twice');
+  if (ids.length > 0 && !ids.includes(config.id)) refuse(`--peers does not include this node, ${config.id}`);
+  const isProtected = hasToken && config.tls !== null && !config.tls.isOptional;
+  if (config.insecure || isProtected) return;
+  const addresses = [config.listen, config.advertise, ...config.peers.map((peer) => peer.address), ...config.join];
+  const outside = addresses.find((address) => address !== null && !isLoopback(address));
+  if (outside !== undefined) {
+    throw new PolarisError(
+      'NOT_LOOPBACK',
+      `${outside} is not a loopback address; protect it with --tls-cert and POLARIS_AUTH_TOKEN, or use --insecure to let every client that reaches it run programs`,
+    );
+  }
+}
+
+/** @throws PolarisError USAGE */
+function hostName(text: string): string {
+  if (/^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?$/.test(text)) return text.toLowerCase();
+  throw new PolarisError(
+    'USAGE',
+    `--allowed-hosts has names such as polaris.example.com, without a port, not "${text}"`,
+  );
+}
+
+/** @throws PolarisError USAGE */
+function tlsOf(settings: Settings): NodeProcessConfig['tls'] {
+  const { tlsCert, tlsKey, tlsCa, clusterSecretFile, tlsOptional = false } = settings;
+  if (tlsCert !== undefined && tlsKey !== undefined) {
+    return {
+      cert: tlsCert as string,
+      key: tlsKey as string,
+      ca: (tlsCa ?? null) as string | null,
+      secret: (clusterSecretFile ?? null) as string | null,
+      isOptional: tlsOptional as boolean,
+    };
+  }
+  const given = (['tlsCert', 'tlsKey', 'tlsCa', 'clusterSecretFile'] as const).find(
+    (key) => settings[key] !== undefined,
+  );
+  if (given === undefined && tlsOptional === false) return null;
+  throw new PolarisError('USAGE', `--${SETTINGS[given ?? 'tlsOptional'].flag} needs --tls-cert and --tls-key`);
+}
+
+/** `local`, `dir:PATH` or `s3://BUCKET/PREFIX/`. @throws PolarisError USAGE */
+function blobPlace(text: string): BlobPlace {
+  if (text === 'local') return { kind: 'local' };
+  const [, path] = /^dir:(.+)$/.exec(text) ?? [];
+  if (path !== undefined) return { kind: 'directory', path };
+  const [, bucket, prefix] = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,62})\/?((?:[A-Za-z0-9_-]+\/)*)$/.exec(text) ?? [];
+  if (bucket !== undefined && prefix !== undefined) return { kind: 's3', bucket, prefix };
+  throw new PolarisError('USAGE', `--blobs must be local, dir:PATH or s3://BUCKET/FOLDER/, not "${text}"`);
+}
+
+function parseFile(path: string, text: string): { readonly [key in SettingKey]?: unknown } {
+  let parsed: unknown;
+  try {
+    parsed = JSON.parse(text);
+  } catch (cause) {
+    throw new PolarisError('USAGE', `${path} is not JSON`, { cause });
+  }
+  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
+    throw new PolarisError('USAGE', `${path} must hold a JSON object`);
+  }
+  const unknown = Object.keys(parsed).find((key) => !Object.hasOwn(SETTINGS, key));
+  if (unknown !== undefined) {
+    throw new PolarisError('USAGE', `${path}: unknown key "${unknown}"; valid keys are ${SETTING_KEYS.join(', ')}`);
+  }
+  return parsed;
+}
+
+function parseValue(key: SettingKey, value: unknown, source: string): SettingValue {
+  const refuse = (wanted: string): never => {
+    throw new PolarisError('USAGE', `${source} must be ${wanted}, not ${JSON.stringify(value)}`);
+  };
+  switch (SETTINGS[key].kind) {
+    case 'text':
+      return typeof value === 'string' && value !== '' ? value : refuse('a non-empty text');
+    case 'list': {
+      const items: readonly unknown[] =
+        typeof value === 'string' ? value.split(',') : Array.isArray(value) ? value : [];
+      const trimmed = items.map((item) => (typeof item === 'string' ? item.trim() : ''));
+      return trimmed.length > 0 && !trimmed.includes('') ? trimmed : refuse('a comma-separated list');
+    }
+    case 'integer': {
+      const number = typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value;
+      return Number.isSafeInteger(number) ? (number as number) : refuse('an integer');
+    }
+    case 'switch':
+      if (value === true || value === 'true' || value === '1') return true;
+      return value === false || value === 'false' || value === '0' ? false : refuse('true or false');
+  }
+}
+
+function nodeId(text: string, source: string): NodeId {
+  if (/^[A-Za-z0-9._-]{1,64}$/.test(text)) return text;
+  throw new PolarisError(
+    'USAGE',
+    `${source}: "${text}" is not a valid node id; it may have 1 to 64 characters of A-Z a-z 0-9 . _ -`,
+  );
+}
+
+function peerOf(text: string): { readonly id: NodeId; readonly address: Address } {
+  const equals = text.indexOf('=');
+  if (equals < 1) throw new PolarisError('USAGE', `--peers: "${text}" must look like n1=HOST:PORT`);
+  return {
+    id: nodeId(text.slice(0, equals), '--peers'),
+    address: addressOf(text.slice(equals + 1), '--peers'),
+  };
+}
+
+function addressOf(text: string, source: string, portMin = 1): Address {
+  const port = splitAddress(text)?.port ?? -1;
+  if (port >= portMin) return text;
+  throw new PolarisError('USAGE', `${source}: "${text}" must look like HOST:PORT`);
+}
+
+function oneOf<T extends string>(value: SettingValue, allowed: readonly T[], source: string): T {
+  const found = allowed.find((candidate) => candidate === value);
+  if (found !== undefined) return found;
+  throw new PolarisError('USAGE', `${source} must be one of ${allowed.join(', ')}, not ${JSON.stringify(value)}`);
+}
+
+/** Where a command in a folder with runs looks for a cluster. The tests set the variable, since the user may have a cluster there. */
+export function probedUrl(): string {
+  return process.env['_POLARIS_PROBED_URL'] ?? SETTINGS.url.defaultText;
+}

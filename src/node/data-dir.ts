@@ -1,0 +1,65 @@
+/**
+ * The first step of a start: the data directory, in an order that works on a full disk.
+ */
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { type DiskSpace, logBytesMax, logEntriesMax } from '../base/disk-space.ts';
+import type { Logger } from '../base/logger.ts';
+import type { NodeConfig } from '../daemon/interfaces/env.ts';
+import { LOG_TAIL_ENTRIES, SNAPSHOT_EVERY_ENTRIES } from '../daemon/replica/replica.ts';
+import { systemPrng } from '../daemon/system-env.ts';
+import { endLeftoverHosts } from '../jobhost/node/executor.ts';
+import { emptySpool } from '../jobhost/protocol/spool-files.ts';
+import { dropBallast } from '../store/ballast.ts';
+import { DiskWatch } from '../store/disk-watch.ts';
+import { openLevelStore } from '../store/level-store.ts';
+import { makePrivate } from '../store/private-directory.ts';
+
+export interface DataDir extends Awaited<ReturnType<typeof openLevelStore>> {
+  readonly disk: DiskWatch;
+  /** Settings that keep the log within the reserve of a small disk. */
+  readonly compaction: Pick<
+    NodeConfig,
+    'logTailBytes' | 'logTailEntries' | 'snapshotEveryBytes' | 'snapshotEveryEntries'
+  >;
+}
+
+/**
+ * Locks the data directory and opens its log. The temporary files of the last process are removed before anything else is written.
+ *
+ * @param blobDir of `--blobs dir:PATH`, whose disk is watched too
+ * @throws PolarisError LOG_DAMAGED, DATA_DIR_BUSY or DISK_FAILED.
+ */
+export async function openDataDir(
+  dataDir: string,
+  log: Logger,
+  blobDir: string | null = null,
+  { hasBallast = true } = {},
+): Promise<DataDir> {
+  if (hasBallast) await dropBallast(dataDir);
+  const readable = makePrivate(dataDir);
+  if (readable.length > 0) log.warn({ dataDir, readable }, 'data-dir-not-private');
+  const opened = await openLevelStore(dataDir, { prng: systemPrng });
+  await endLeftoverHosts(dataDir);
+  emptyUploadSpool(dataDir);
+  emptySpool(dataDir);
+  const disk = new DiskWatch(dataDir, log, blobDir, { hasBallast });
+  await disk.start();
+  return { ...opened, disk, compaction: compactionOn(disk.space) };
+}
+
+function compactionOn(space: DiskSpace | null): DataDir['compaction'] {
+  if (space === null) return {};
+  const entries = logEntriesMax(space);
+  if (entries >= SNAPSHOT_EVERY_ENTRIES) return logBytesMax(space);
+  const logTailEntries = Math.ceil((LOG_TAIL_ENTRIES * entries) / SNAPSHOT_EVERY_ENTRIES);
+  return { ...logBytesMax(space), snapshotEveryEntries: entries, logTailEntries };
+}
+
+/** Creates the folder for uploads and queries, without the files of the previous process. */
+export function emptyUploadSpool(dataDir: string): string {
+  const path = join(dataDir, 'spool');
+  rmSync(path, { recursive: true, force: true });
+  mkdirSync(path, { recursive: true, mode: 0o700 });
+  return path;
+}

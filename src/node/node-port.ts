@@ -1,0 +1,73 @@
+/**
+ * The port of a node, opened before the node exists, because the node must know its own address.
+ *
+ * Until the HTTP server takes the port over, each connection is answered with NO_LEADER, which clients retry.
+ */
+import { lookup } from 'node:dns/promises';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { performance } from 'node:perf_hooks';
+import { splitAddress } from '../base/address.ts';
+import { must } from '../base/assert.ts';
+import { errorText, PolarisError } from '../base/errors.ts';
+import type { Address, NodeId } from '../base/types.ts';
+import type { Load } from '../daemon/interfaces/env.ts';
+import { endWith } from '../http/request/problem.ts';
+
+/** What Node's own HTTP server sets for its sockets. */
+const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true };
+
+/** Connections that wait to be accepted, as many as Linux allows by default. Runners all connect to a new leader at once. */
+const BACKLOG = 4_096;
+
+export interface NodePort {
+  /** With the real port where port 0 was asked for. */
+  readonly address: Address;
+  readonly load: Load;
+  /** Gives the port to a server that does not listen yet. */
+  serve(server: Server): void;
+}
+
+/** @param hasTls clients could not read an answer without it. @throws PolarisError CANNOT_LISTEN */
+export async function openPort(listen: Address, id: NodeId, hasTls = false): Promise<NodePort> {
+  const { host, port } = must(splitAddress(listen), 'the configuration is checked');
+  const refuse = (socket: Socket): void => {
+    if (hasTls) socket.destroy();
+    else endWith(socket, new PolarisError('NO_LEADER', `${id} is starting`));
+  };
+  const first = await bind(host, port, refuse).catch((cause: unknown) => {
+    throw new PolarisError('CANNOT_LISTEN', `${listen}: ${errorText(cause)}`, { cause });
+  });
+  const bound = first.address() as AddressInfo;
+  const others = host === 'localhost' ? await bindOthers(bound, refuse) : [];
+  let acceptedCount = 0;
+  return {
+    address: host.includes(':') ? `[${host}]:${bound.port}` : `${host}:${bound.port}`,
+    load: { idleMs: () => performance.nodeTiming.idleTime, acceptedCount: () => acceptedCount },
+    serve(server) {
+      server.on('connection', () => (acceptedCount += 1));
+      server.listen(first, BACKLOG);
+      for (const other of others) {
+        other.off('connection', refuse);
+        other.on('connection', (socket) => server.emit('connection', socket));
+        server.once('close', () => other.close());
+      }
+    },
+  };
+}
+
+/** `localhost` is 127.0.0.1 and ::1, and clients try either. A host may lack one of them. */
+async function bindOthers({ address, port }: AddressInfo, accept: (socket: Socket) => void): Promise<Server[]> {
+  const hosts = (await lookup('localhost', { all: true })).map((found) => found.address);
+  const results = await Promise.allSettled(
+    hosts.filter((host) => host !== address).map((host) => bind(host, port, accept)),
+  );
+  return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+}
+
+function bind(host: string, port: number, accept: (socket: Socket) => void): Promise<Server> {
+  return new Promise((resolve, reject) => {
+    const server = createServer(SOCKET_OPTIONS, accept);
+    server.once('error', reject);
+    server.listen({ host, port, backlog: BACKLOG }, () => resolve(server));
+  });
+}

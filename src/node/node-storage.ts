@@ -1,0 +1,157 @@
+/**
+ * The data of a node: its blob store as the configuration describes it, and what replicates, reconciles and queries it.
+ */
+import { join, resolve } from 'node:path';
+import { isTight } from '../base/disk-space.ts';
+import { type Logger, SILENT } from '../base/logger.ts';
+import { builtPath } from '../base/package.ts';
+import type { Address } from '../base/types.ts';
+import { createBlobPeers } from '../blobs/blob-peers.ts';
+import { BlobReconciler } from '../blobs/blob-reconciler.ts';
+import { ChunkMerger } from '../blobs/chunk-merger.ts';
+import { openFileBlobs } from '../blobs/files/file-blobs.ts';
+import { FileMarks } from '../blobs/files/file-marks.ts';
+import { BUCKET_CHECK_MS, MarkedBlobStore } from '../blobs/marked-blob-store.ts';
+import { createOwnBlobs } from '../blobs/own-blobs.ts';
+import { RemoteBlobStore } from '../blobs/remote-blob-store.ts';
+import { ReplicatedBlobStore } from '../blobs/replicated-blob-store.ts';
+import { openS3Blobs } from '../blobs/s3/s3-blobs.ts';
+import { SpaceReclaimer } from '../blobs/space-reclaimer.ts';
+import type { BlobStore } from '../blobs/store/blob-store.ts';
+import { MemoryBlobs, openMemoryBlobs } from '../blobs/store/memory-blobs.ts';
+import { PieceCache } from '../blobs/store/piece-cache.ts';
+import { createTaskBlobs } from '../blobs/task-blobs.ts';
+import type { TaskBlobs } from '../daemon/interfaces/env.ts';
+import type { NodeApi } from '../daemon/interfaces/node-api.ts';
+import { systemClock, systemPrng } from '../daemon/system-env.ts';
+import type { DataPlane } from '../http/request/context.ts';
+import { recordsDirOf } from '../jobhost/protocol/process-records.ts';
+import { QueryService } from '../query/query-service.ts';
+import { expectRoom, measureDisk } from '../store/disk-room.ts';
+import type { DiskWatch } from '../store/disk-watch.ts';
+import type { PeerTransport } from '../tls/peer-tls.ts';
+import type { NodeProcessConfig } from './config.ts';
+import { emptyUploadSpool } from './data-dir.ts';
+import { s3Account } from './s3-account.ts';
+
+const BYTES_PER_MIB = 1024 * 1024;
+const ENGINE_ENTRY = builtPath('src/query/engine-main.js');
+
+/** A voter that stores the upload of a worker-role node is silent while the bucket takes its last two parts, each within 1 min. */
+const BUCKET_IDLE_MS = 120_000;
+
+/** The data of a node, whatever its role. */
+export interface NodeData extends DataPlane {
+  readonly queries: QueryService;
+  /** For the job code that runs on this node. */
+  readonly tasks: TaskBlobs;
+  start(): void;
+  stop(): Promise<void>;
+  /** Unlocks the database of small blobs, once no task stores any. */
+  close(): Promise<void>;
+}
+
+export interface NodeDataOptions {
+  readonly config: NodeProcessConfig;
+  readonly log: Logger;
+  readonly api: NodeApi;
+  readonly tls?: PeerTransport | null;
+  /** From `openBlobStore`. */
+  readonly store: BlobStore;
+  /** From `openDataDir`. */
+  readonly disk?: DiskWatch;
+}
+
+export function createNodeData({ config, log, api, tls, store: unchecked, disk }: NodeDataOptions): NodeData {
+  const { dataDir } = config;
+  const peers = createBlobPeers(() => api.status().id, tls, config.blobs.kind === 's3' ? BUCKET_IDLE_MS : undefined);
+  const cache = new PieceCache({ bytesMax: config.cacheMb * BYTES_PER_MIB });
+  const isWorker = config.role === 'worker';
+  const place = config.blobs.kind;
+  const marked = new MarkedBlobStore({
+    store: unchecked,
+    api,
+    peers,
+    clock: systemClock,
+    remembered: place === 'local' ? new FileMarks(resolve(config.dataDir)) : null,
+    validMs: place === 's3' ? BUCKET_CHECK_MS : 0,
+  });
+  const isShort = () => disk?.space != null && isTight(disk.space);
+  const own = place === 'local' && !isWorker ? createOwnBlobs(marked, { dataDir, api, log, isTight: isShort }) : null;
+  // A worker-role node only reads, and checks each piece against its hash.
+  const store = isWorker ? unchecked : (own ?? marked);
+  const replicas = isWorker ? null : config.replicas;
+  const replicated = new ReplicatedBlobStore({ api, store, peers, cache, log, replicas, place });
+  // A worker-role node has no state machine that says which blobs are garbage, so voters store its blobs.
+  const blobStore = isWorker
+    ? new RemoteBlobStore({ blobStore: replicated, peers, voters: () => votersOf(api) })
+    : replicated;
+  const collecting = { api, store, blobStore: replicated, peers, clock: { now: () => performance.now() }, log };
+  const reconciler = isWorker ? null : new BlobReconciler({ ...collecting, isShared: place !== 'local' });
+  const blobDir = config.blobs.kind === 'directory' ? config.blobs.path : dataDir;
+  const reclaimer =
+    isWorker || place === 's3'
+      ? null
+      : new SpaceReclaimer({
+          ...collecting,
+          measure: () => measureDisk(blobDir),
+          compact: async () => own?.compact(),
+          foundGarbage: expectRoom,
+        });
+  const spoolDir = emptyUploadSpool(dataDir);
+  const recordsDir = recordsDirOf(config.dataDir);
+  const merger = isWorker ? null : new ChunkMerger({ api, blobStore, log });
+  const queries = new QueryService({ blobStore, spoolDir, recordsDir, entry: ENGINE_ENTRY, log });
+  return {
+    blobStore,
+    copies: reconciler === null ? null : { store, reconciler, readiness: () => marked.readiness() },
+    spoolDir,
+    disk,
+    tableLimits: config.tableLimits,
+    cache,
+    queries,
+    tasks: createTaskBlobs(blobStore),
+    start: () => {
+      reconciler?.start();
+      reclaimer?.start();
+      merger?.start();
+    },
+    stop: async () => {
+      await queries.stop();
+      await merger?.stop();
+      await reconciler?.stop();
+      await reclaimer?.stop();
+      await disk?.stop();
+      peers.close();
+    },
+    close: async () => own?.close(),
+  };
+}
+
+function votersOf(api: NodeApi): readonly Address[] {
+  return api.status().members.flatMap(({ role, address }) => (role === 'learner' ? [] : [address]));
+}
+
+/** @throws PolarisError BLOB_STORE_FAILED, BLOB_STORE_FULL, USAGE */
+export async function openBlobStore(
+  { id, role, dataDir, blobs }: NodeProcessConfig,
+  log: Logger = SILENT,
+): Promise<BlobStore> {
+  switch (blobs.kind) {
+    case 'local':
+      // A worker-role node stores nothing, and reads everything from voters.
+      if (role === 'worker') return openMemoryBlobs(new MemoryBlobs());
+      return openFileBlobs(join(dataDir, 'blobs'), { owner: id });
+    case 'directory':
+      return openFileBlobs(blobs.path, { owner: id });
+    case 's3':
+      return openS3Blobs({
+        ...s3Account(process.env),
+        prng: systemPrng,
+        owner: id,
+        bucket: blobs.bucket,
+        prefix: blobs.prefix,
+        log,
+      });
+  }
+}

@@ -1,0 +1,242 @@
+/**
+ * Starts one node in this process: opens its port, starts the daemon on the real Env, and stops in order.
+ *
+ * All layers meet here, and the order matters. The caller has locked the data directory, so that only job hosts that
+ * this directory left behind were ended. The port comes before the node, because the node must know its address.
+ */
+
+import { createWriteStream } from 'node:fs';
+import type { Socket } from 'node:net';
+import { resolve } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { isLoopback, splitAddress } from '../base/address.ts';
+import { PIPED_SESSION_TTL_MS } from '../base/limits.ts';
+import type { Logger } from '../base/logger.ts';
+import { builtPath } from '../base/package.ts';
+import { inTurns } from '../base/steps.ts';
+import type { Address } from '../base/types.ts';
+import { MIB } from '../base/units.ts';
+import type { Env } from '../daemon/interfaces/env.ts';
+import type { NodeApi } from '../daemon/interfaces/node-api.ts';
+import { Node } from '../daemon/node.ts';
+import { loadingState } from '../daemon/replica/replica.ts';
+import { systemClock, systemPrng, systemTimers } from '../daemon/system-env.ts';
+import { createHookClient } from '../daemon/system-hook-client.ts';
+import { checkScheduled } from '../http/jobs/type-check.ts';
+import type { EarlierNode } from '../http/request/context.ts';
+import { endWith } from '../http/request/problem.ts';
+import type { ServerContext } from '../http/server.ts';
+import { createExecutor } from '../jobhost/node/executor.ts';
+import { loadTypes } from '../jobhost/node/type-loader.ts';
+import { retryTypes } from '../jobhost/node/type-retries.ts';
+import { announcePriority } from '../jobhost/protocol/priority.ts';
+import { LiveState } from '../live/live-state.ts';
+import { NodeMetrics } from '../metrics/node-metrics.ts';
+import { NODE_PORT_VARIABLE } from '../outbound/addresses.ts';
+import { ClusterAddresses } from '../outbound/cluster-addresses.ts';
+import { OutputStore } from '../output/output-store.ts';
+import type { TraceEvent } from '../raft/types.ts';
+import type { StateMachine } from '../state/state-machine.ts';
+import { CredentialStore } from '../tls/credentials.ts';
+import { PeerTls } from '../tls/peer-tls.ts';
+import { createPeers } from '../wire/peers.ts';
+import type { NodeProcessConfig } from './config.ts';
+import type { DataDir } from './data-dir.ts';
+import { openPort } from './node-port.ts';
+import { createNodeData, type NodeData, openBlobStore } from './node-storage.ts';
+
+const BUNDLED_JOBS = builtPath('jobs');
+const HOST_ENTRY = builtPath('bin/host-main.js');
+/** Lines of a trace that wait for the disk: some seconds of a busy leader. */
+const TRACE_BYTES_WAITING_MAX = 16 * MIB;
+
+export interface NodeSurroundings {
+  readonly log: Logger;
+  /** This is called at an error that the node cannot survive. */
+  readonly fatal: (error: Error) => void;
+  /** Hash of POLARIS_AUTH_TOKEN; null without one. */
+  readonly firstTokenHash: string | null;
+  /** Makes the node private: its port accepts no other node, and only requests with the secret. */
+  readonly owner?: { readonly secret: string; readonly mayGrant: () => boolean } & Pick<Env, 'expectsWorkers'>;
+  /** A job host for this job type starts beside the node. */
+  readonly expectedType?: string | undefined;
+  /** A local run passes the working directory of its command. */
+  readonly localCwd?: string;
+  /** This has the same meaning as in `HttpContext`. */
+  readonly earlierNode?: (() => EarlierNode | null) | undefined;
+}
+
+/** Some 3,000 jobs, which take a tenth of a second to load. */
+const LOGGED_SNAPSHOT_BYTES = 1 * MIB;
+
+export interface StartedNode {
+  readonly node: Node;
+  readonly data: NodeData;
+  readonly printed: OutputStore;
+  readonly address: Address;
+  readonly jobTypes: readonly string[];
+  /** Serves a connection of a worker that the owner has started. Requires `expectsWorkers`. */
+  accept(socket: Socket): void;
+  /** Lets the processes exit that idle job hosts keep. */
+  closeKept(): Promise<void>;
+  /** Drains the node, and releases its port. The caller then closes the store, which unlocks the directory. */
+  stop(): Promise<void>;
+}
+
+/** @throws PolarisError CANNOT_LISTEN, USAGE */
+export async function startNode(
+  config: NodeProcessConfig,
+  { store, contents, disk, compaction }: DataDir,
+  { log, fatal, firstTokenHash, owner, expectedType, localCwd, earlierNode }: NodeSurroundings,
+): Promise<StartedNode> {
+  const { id, role, slots, labels, dataDir, join, promote, sessionTtlMs, takesCode } = config;
+  const { types, broken } = await openTypes(config, log);
+  const blobs = await openBlobStore(config, log);
+  const tls = await openTls(config, log);
+  const state = await openState(contents, log);
+  const port = await openPort(config.listen, id, tls !== null);
+  const address = config.advertise ?? port.address;
+  // Job hosts inherit it: neither hooks nor the job type `http` call their own node. They lack the secret of a private one.
+  if (owner === undefined) process.env[NODE_PORT_VARIABLE] = String(splitAddress(port.address)?.port);
+  announcePriority(owner === undefined ? slots : null);
+  const ownWorkers = owner?.expectsWorkers && new WeakSet<Socket>();
+  const network = createPeers({ log, prng: systemPrng, address, tls, rejectUpgrade: endWith, onlyFrom: ownWorkers });
+  const printed = new OutputStore({ directory: resolve(dataDir, 'output'), log });
+  const shared = { slots, dataDir, log, hostEntry: HOST_ENTRY, nodeId: id, output: printed, takesCode, localCwd };
+  const executor = createExecutor({
+    types,
+    brokenTypes: broken.map(({ retry: _, ...type }) => type),
+    stopGraceMs: config.stopGraceMs,
+    ...shared,
+  });
+  const metrics = new NodeMetrics();
+  const live = new LiveState();
+  const env: Env = {
+    clock: systemClock,
+    timers: systemTimers,
+    load: port.load,
+    prng: systemPrng,
+    network,
+    store: metrics.timed(store),
+    observer: live.observe(metrics),
+    executor,
+    hooks: createHookClient(process.env, new ClusterAddresses(() => addressesOf(node.api))),
+    checkScheduled,
+    refusalOfJobs: () => disk.refusal?.detail ?? null,
+    log,
+    ...(config.traceFile === null ? {} : { trace: traceTo(config.traceFile, log) }),
+    ...(owner !== undefined && { mayGrant: owner.mayGrant, expectsWorkers: owner.expectsWorkers }),
+    fatal,
+  };
+  const member = {
+    ...{ id, address, role, join, promote, peers: foundingVoters(config, address) },
+    ...(owner !== undefined && { startsAtOnce: true, otherSessionTtlMs: PIPED_SESSION_TTL_MS }),
+  };
+  const node: Node = new Node(env, { ...member, slots, labels, sessionTtlMs, ...compaction }, contents);
+  const data = createNodeData({ config, log, api: node.api, tls, store: blobs, disk });
+  executor.useBlobs(data.tasks);
+  if (expectedType !== undefined) executor.startHost(expectedType);
+  // A third of the start, for which that job host need not wait.
+  const { createHttpServer } = await import('../http/server.ts');
+  const app = createHttpServer({
+    ...{ api: node.api, log, prng: systemPrng, planner: executor, tls, data, queries: data.queries, metrics, live },
+    ...{ output: printed, firstTokenHash, earlierNode, ...hostRule(config) },
+    ...(owner !== undefined && { ownerSecret: owner.secret, ownWorkers, hasAllOutput: true }),
+  });
+  if (owner === undefined || ownWorkers !== undefined) network.attach(app.server);
+  await app.ready();
+  port.serve(app.server);
+  node.start(state);
+  data.start();
+  disk.shrinkWith({ snapshot: (bytesMax) => node.snapshotWithin(bytesMax), compact: () => store.compact() });
+  void retryTypes({ broken, loaded: (type) => executor.addType(type), log });
+  const stop = async (): Promise<void> => {
+    await data.stop();
+    await new Promise<void>((resolve) => node.stop(resolve));
+    await network.close();
+    const closed = app.close();
+    // The clients of a private node ask again at its next address, and a slow one must not delay the end of a command.
+    if (owner !== undefined) app.server.closeAllConnections();
+    await closed;
+    await printed.stop();
+    await data.close();
+  };
+  const accept = (socket: Socket) => void (ownWorkers?.add(socket) && app.server.emit('connection', socket));
+  const closeKept = () => executor.closeKept();
+  return { node, data, printed, address, jobTypes: [...types.keys()], accept, closeKept, stop };
+}
+
+/** Returns the addresses of all members and workers, as the leader knows them. */
+function addressesOf(api: NodeApi): readonly Address[] {
+  return [...api.status().members, ...(api.workers() ?? [])].map(({ address }) => address);
+}
+
+async function openTypes({ jobsDir, dataDir }: NodeProcessConfig, log: Logger): ReturnType<typeof loadTypes> {
+  const loaded = await loadTypes({
+    bundledDir: BUNDLED_JOBS,
+    userDir: jobsDir,
+    compiledDir: resolve(dataDir, 'job-types'),
+  });
+  for (const { name, path, reason } of loaded.broken) {
+    log.error({ jobType: name, path, reason }, 'job type cannot be loaded');
+  }
+  for (const { name, path } of loaded.replacing) log.info({ jobType: name, path }, 'job type replaces the bundled one');
+  for (const { name, path } of loaded.unused) {
+    log.warn({ jobType: name, path }, 'job type has index.js and index.ts: index.js runs');
+  }
+  return loaded;
+}
+
+/** A large state takes seconds, which the log explains. @throws PolarisError LOG_DAMAGED, PROTOCOL_MISMATCH */
+async function openState(contents: DataDir['contents'], log: Logger): Promise<StateMachine> {
+  const bytes = contents.snapshot?.data.length ?? 0;
+  if (bytes >= LOGGED_SNAPSHOT_BYTES) log.info({ bytes }, 'snapshot-loading');
+  const state = await inTurns(loadingState(contents), nextTurn);
+  if (bytes >= LOGGED_SNAPSHOT_BYTES) log.info({ jobs: state.jobCount }, 'snapshot-loaded');
+  return state;
+}
+
+/** Resolves with null without certificates. @throws PolarisError USAGE */
+async function openTls({ tls }: NodeProcessConfig, log: Logger): Promise<PeerTls | null> {
+  if (tls === null) return null;
+  const credentials = await CredentialStore.open(tls, log);
+  credentials.watch();
+  return new PeerTls({ credentials, isOptional: tls.isOptional, log });
+}
+
+/**
+ * Appends one JSON line per event. It is not synced, so the last lines may be missing after a crash. When the disk is full or
+ * stalls, the trace ends, and the node goes on.
+ */
+function traceTo(path: string, log: Logger): (event: TraceEvent) => void {
+  const file = createWriteStream(path, { flags: 'a' });
+  let isOpen = true;
+  const end = (reason: string): void => {
+    if (isOpen) log.error({ path, reason }, 'trace ended');
+    isOpen = false;
+    file.destroy();
+  };
+  file.on('error', (error) => end(error.message));
+  const shorten = (_key: string, value: unknown) => (value instanceof Uint8Array ? `${value.length} bytes` : value);
+  return (event) => {
+    if (file.writableLength > TRACE_BYTES_WAITING_MAX) end('the disk does not keep up');
+    if (isOpen) file.write(`${JSON.stringify(event, shorten)}\n`);
+  };
+}
+
+function hostRule(config: NodeProcessConfig): Pick<ServerContext, 'isLocal' | 'allowedHosts'> {
+  const { id, peers, listen, allowedHosts } = config;
+  // Other nodes use the name that --peers has for this one.
+  const listed = peers.find((peer) => peer.id === id);
+  const host = listed === undefined ? undefined : splitAddress(listed.address)?.host;
+  return {
+    isLocal: isLoopback(listen),
+    allowedHosts: host === undefined ? allowedHosts : [...allowedHosts, host.toLowerCase()],
+  };
+}
+
+/** A voter without --peers forms a cluster of one. */
+function foundingVoters(config: NodeProcessConfig, address: Address): NodeProcessConfig['peers'] {
+  if (config.role === 'worker' || config.join.length > 0) return [];
+  return config.peers.length === 0 ? [{ id: config.id, address }] : config.peers;
+}

@@ -1,0 +1,62 @@
+/**
+ * A run on a cluster. Ctrl-C pauses its job, as it would end a loop; a lost terminal or process leaves the job running.
+ */
+
+import { isInputName } from '../../api/input-files.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Settings } from '../../node/config.ts';
+import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
+import type { Backend, Engine } from '../model/backend.ts';
+import { INPUT_LABEL } from '../model/earlier.ts';
+import type { RunHost } from '../model/host.ts';
+import { pauseIfPossible } from '../start/job-start.ts';
+import { COMPARED_JOBS_MAX, runsOfCluster } from './known-runs.ts';
+
+export async function clusterBackend(host: RunHost, settings: Settings): Promise<Backend> {
+  const client = await host.connectCluster(settings);
+  const [url = ''] = settings.url as readonly string[];
+  const namespace = (settings.namespace as string | undefined) ?? (await client.tokens.own())?.namespace;
+  const engine: Engine = {
+    client,
+    cores: null,
+    pageOf: (id) => `${new URL(url).origin}/#/jobs/${id}`,
+    startWork: () => {},
+    async stop({ id }, cause) {
+      if (cause === 'SIGHUP' || cause === 'timeout') return null;
+      try {
+        const job = await pauseIfPossible(client, await client.show(id));
+        return job.state === 'pending' || job.state === 'running' ? null : job;
+      } catch (thrown) {
+        if (!(thrown instanceof PolarisError)) throw thrown;
+        host.notify({ kind: 'pause-failed', code: thrown.code });
+        return null;
+      }
+    },
+    withEarlier: (_, use) => use(client),
+    finish: async () => {},
+    close: async () => {},
+  };
+  return {
+    scope: { client, namespace: namespace ?? DEFAULT_NAMESPACE },
+    runs: runsOfCluster(client),
+    async earlierJobs({ request: { name }, source }) {
+      const [named, recent] = await Promise.all([
+        client.list({ name, labels: { [INPUT_LABEL]: source ?? '' }, limit: COMPARED_JOBS_MAX }),
+        client.list({ name, limit: COMPARED_JOBS_MAX }),
+      ]);
+      // The jobs of earlier releases have no label.
+      const others = recent.filter(({ labels, input }) => INPUT_LABEL in labels || isInputName(input?.dataset ?? ''));
+      const jobs = new Map([...named, ...others].map((job) => [job.id, job]));
+      return {
+        jobs: Array.from(jobs.values(), (job) => ({
+          job,
+          run: null,
+          isSameSource: job.labels[INPUT_LABEL] === source,
+        })),
+      };
+    },
+    otherCode: async () => null,
+    backfills: () => client.list({ name: 'sql', limit: Number.POSITIVE_INFINITY }),
+    open: async () => engine,
+  };
+}

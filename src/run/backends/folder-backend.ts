@@ -1,0 +1,169 @@
+/**
+ * A run in the current folder: each command has a node of its own there, which lives in this process and stops with it.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { JobJson } from '../../api/jobs.ts';
+import { must } from '../../base/assert.ts';
+import { availableCores } from '../../base/available-cores.ts';
+import { ANY_FUNCTION } from '../../jobhost/protocol/code-entries.ts';
+import type { Settings } from '../../node/config.ts';
+import { isFunction } from '../../state/model/job-code.ts';
+import { earlierRuns } from '../folder/earlier-runs.ts';
+import { RunFolder } from '../folder/run-folder.ts';
+import { jobsOfRun } from '../folder/visit-run.ts';
+import type { Backend, Engine } from '../model/backend.ts';
+import { INPUT_LABEL } from '../model/earlier.ts';
+import type { RunClient, RunHost } from '../model/host.ts';
+import { keyOf } from '../model/identity.ts';
+import type { Work } from '../model/work.ts';
+import {
+  changedOpenedFiles,
+  inheritOpenedFiles,
+  warnOfOpenedFiles,
+  watchOpenedFiles,
+} from '../versions/opened-files.ts';
+import { noteOf, runsOfFolder } from './known-runs.ts';
+import { localSlots, slotsOfEachMachine } from './slots.ts';
+
+/** Enough for a few attempts at a webhook. */
+const NOTICE_WAIT_MS = 10_000;
+const NOTICE_POLL_MS = 20;
+
+/** Every local run needs these modules, in this order. They take a fifth of its start. */
+const NODE_MODULES = [
+  () => import('../folder/open-run.ts'),
+  () => import('../../http/server.ts'),
+  () => import('../../client/polaris-client.ts'),
+  () => import('../../http/datasets/table-bytes.ts'),
+];
+/** A short wait ends within this pause. The remaining modules then load while the job host starts, instead of delaying it. */
+const PRELOAD_PAUSE_MS = 10;
+
+export function folderBackend(host: RunHost, settings: Settings): Backend {
+  const folder = new RunFolder();
+  let isOpened = false;
+  void preload(() => isOpened);
+  return {
+    scope: null,
+    runs: runsOfFolder(host, folder),
+    async earlierJobs(work) {
+      const command = must(commandOf(work), 'a local command with rows has an input');
+      const { jobs, busy } = await earlierRuns(host, folder, { own: runIdOf(work), command });
+      return {
+        jobs: jobs.map(({ job, run, isSameCommand }) => ({
+          ...{ job, run },
+          isSameSource: isSameCommand || job.labels[INPUT_LABEL] === work.source,
+        })),
+        busy,
+        removedAt: folder.tombstoneOf(command)?.finishedAt ?? undefined,
+      };
+    },
+    otherCode: async (work, earlier) => (await import('../versions/local-code.ts')).otherLocalCode(work, earlier),
+    async backfills(table, work) {
+      const jobs: JobJson[] = [];
+      for (const { id, note, isLive } of folder.list()) {
+        if (note !== table || id === runIdOf(work)) continue;
+        const ofRun = await jobsOfRun(host, folder, id);
+        // The job of a command that was stopped is still `running`, in a node that is not.
+        jobs.push(
+          ...ofRun.map((job) => (job.state === 'running' && !isLive ? { ...job, state: 'paused' as const } : job)),
+        );
+      }
+      return jobs;
+    },
+    open(work, signal) {
+      isOpened = true;
+      return openEngine(host, { folder, settings, work, signal });
+    },
+  };
+}
+
+/** Loads the node while the command waits for its input, the bundler or the check of Python code. The node reports any error later. */
+export async function preload(isOpened: () => boolean): Promise<void> {
+  for (const load of NODE_MODULES) {
+    await sleep(PRELOAD_PAUSE_MS, undefined, { ref: false });
+    if (isOpened()) return;
+    await load().catch(() => {});
+  }
+}
+
+function runIdOf({ request, key }: Work): string {
+  return request.id ?? key;
+}
+
+/** Equal for commands that differ only in the content of their input. */
+function commandOf({ request, input, isDryRun }: Work): string | undefined {
+  return input === null || isDryRun ? undefined : keyOf(request, `from ${input.label}`);
+}
+
+async function openEngine(
+  host: RunHost,
+  {
+    folder,
+    settings,
+    work,
+    signal,
+  }: { folder: RunFolder; settings: Settings; work: Work; signal?: AbortSignal | undefined },
+): Promise<Engine> {
+  const { openRun } = await import('../folder/open-run.ts');
+  const { request, isAgain, isDryRun, machines } = work;
+  const id = isDryRun ? randomUUID() : runIdOf(work);
+  const cores = (settings.slots as number | undefined) || availableCores();
+  const remote = machines && { ...machines, slotsMin: slotsOfEachMachine(request), sharesFolder: work.files !== null };
+  const options = {
+    ...{ id, folder, settings, signal },
+    note: isDryRun ? null : noteOf(work),
+    command: commandOf(work),
+    slots: remote === undefined ? localSlots(host, request, cores) : Math.max(remote.slotsMin, cores),
+    again: isAgain,
+    reuses: work.isReuse,
+    isTemporary: isDryRun,
+    jobType: isFunction(request.code?.manifest) ? ANY_FUNCTION : request.name,
+  };
+  const run =
+    remote === undefined || isDryRun
+      ? await openRun(host, options)
+      : await (await import('../machines/run-machines.ts')).openRunOn(host, options, remote);
+  watchOpenedFiles(id, work.codePaths, work.input?.label);
+  // There is no earlier job to change first, so the new one need not wait for the answer to its submit.
+  if (run.isNew) run.startWork();
+  return {
+    ...run,
+    cores: remote === undefined ? cores : null,
+    checkOpenedFiles: (job, moment) => warnOfOpenedFiles(host, id, job, moment),
+    withEarlier: (earlier, use) => (earlier.run === id ? use(run.client) : run.withOther(earlier.run!, use)),
+    async inherit({ job, run: runId }, jobId) {
+      await warnOfOpenedFiles(host, runId!, job, 'continued');
+      // The user is asked once about a change.
+      const accepted = work.isAmend ? await changedOpenedFiles(runId!, job.id) : [];
+      inheritOpenedFiles({ runId: runId!, jobId: job.id }, { runId: id, jobId }, accepted);
+    },
+    async finish(stopped) {
+      await awaitNotices(host, run.client, stopped);
+      const [job] = work.adopted === undefined ? [] : await run.client.list({ limit: 1 });
+      // The clean-up leaves a tombstone only for the command that began the run. A backfill may yet run in another database.
+      if (work.adopted !== undefined && job?.state === 'done' && job.name !== 'sql')
+        folder.writeTombstone(work.adopted.ownKey, job);
+      await run.close();
+    },
+    async stop(job) {
+      await run.close();
+      return (await jobsOfRun(host, folder, id)).find((one) => one.id === job.id) ?? job;
+    },
+  };
+}
+
+/** No node is left to deliver them after this one. */
+async function awaitNotices(host: RunHost, client: RunClient, stopped: AbortSignal): Promise<void> {
+  const late = AbortSignal.timeout(NOTICE_WAIT_MS);
+  for (;;) {
+    const [job] = await client.list({ notices: 'undelivered', limit: 1 });
+    if (job === undefined) return;
+    if (late.aborted || stopped.aborted) {
+      return host.notify({ kind: 'completion-undelivered', error: job.undelivered?.error ?? null });
+    }
+    await sleep(NOTICE_POLL_MS);
+  }
+}

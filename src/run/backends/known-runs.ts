@@ -1,0 +1,95 @@
+/**
+ * KnownRuns: the earlier runs of a folder or a cluster, as far as a command needs them to find its job.
+ */
+import type { JobJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { tableOf } from '../backfill/backfills.ts';
+import type { RunFolder } from '../folder/run-folder.ts';
+import { jobsOfRun, Visit } from '../folder/visit-run.ts';
+import type { KnownRuns } from '../model/backend.ts';
+import type { RunClient, RunHost } from '../model/host.ts';
+import { keyOf, keyOfJob, RUN_LABEL } from '../model/identity.ts';
+import type { Work } from '../model/work.ts';
+import { stoppedAtCredentials } from './field-changes.ts';
+
+/** Has the key of the last command that continued a job of another run. */
+const ADOPTED_LABEL = 'polaris-continued-by';
+/** Of the newest jobs of the type, and of its newest unfinished ones. The state has an index for both, and a page takes milliseconds. */
+export const COMPARED_JOBS_MAX = 200;
+
+export function runsOfCluster(client: RunClient): KnownRuns {
+  const show = (id: string): Promise<JobJson | null> =>
+    client.show(id).catch((thrown: unknown) => {
+      if (thrown instanceof PolarisError && thrown.code === 'JOB_NOT_FOUND') return null;
+      throw thrown;
+    });
+  return {
+    async has(key, id) {
+      const [first, later] = await Promise.all([
+        show(id ?? key),
+        client.list({ labels: { [RUN_LABEL]: key }, limit: 1 }),
+      ]);
+      return later.length > 0 || (first !== null && id === undefined);
+    },
+    isRemoved: () => false,
+    async candidates({ request: { name }, key }) {
+      const lists = await Promise.all([
+        client.list({ name, limit: COMPARED_JOBS_MAX }),
+        client.list({ name, state: ['pending', 'running', 'paused', 'failed'], limit: COMPARED_JOBS_MAX }),
+        client.list({ labels: { [ADOPTED_LABEL]: key }, limit: 1 }),
+      ]);
+      return lists.flat();
+    },
+    stoppedAtCredentials: (job) => stoppedAtCredentials(client, job),
+    async adopt({ id }, key) {
+      await client.label(id, { labels: { [ADOPTED_LABEL]: key } });
+    },
+  };
+}
+
+export function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
+  const runOfJob = new Map<string, string>();
+  /** A damaged run must not keep another one from starting. */
+  const jobsOf = (run: string): Promise<readonly JobJson[]> =>
+    jobsOfRun(host, folder, run).catch((thrown: unknown) => {
+      if (!(thrown instanceof PolarisError)) throw thrown;
+      host.notify({ kind: 'similar-run-unreadable', run, code: thrown.code });
+      return [];
+    });
+  return {
+    async has(key, id) {
+      if (id === undefined) return folder.ids().includes(key);
+      return folder.ids().includes(id) && (await jobsOf(id)).some((job) => keyOfJob(job) === key);
+    },
+    isRemoved: (key) => folder.tombstoneOf(key) !== null,
+    async candidates(work) {
+      const note = noteOf(work);
+      const jobs: JobJson[] = [];
+      for (const run of folder.list()) {
+        // Runs of earlier releases have a note only for a backfill. A live one is not asked without need, since it may be suspended.
+        if (run.note !== note && (run.note !== null || run.isLive)) continue;
+        const stored = folder.read(run.id, 'run.json');
+        if (stored === null || stored.isTemporary === true) continue;
+        const [newest] = await jobsOf(run.id);
+        if (newest === undefined) continue;
+        runOfJob.set(newest.id, run.id);
+        jobs.push(newest);
+      }
+      return jobs;
+    },
+    async stoppedAtCredentials(job, run) {
+      const visit = new Visit(host, folder, run ?? runOfJob.get(job.id) ?? job.id);
+      try {
+        return await stoppedAtCredentials(await visit.connect(), job);
+      } finally {
+        await visit.close();
+      }
+    },
+    adopt: async () => {},
+  };
+}
+
+/** Equal for runs that may be relatives: the table of a backfill, or else the job type with its input or range. */
+export function noteOf({ request, content }: Work): string {
+  return tableOf(request) ?? `rows ${keyOf({ ...request, metadata: {} }, content)}`;
+}

@@ -1,0 +1,55 @@
+/**
+ * The slots of a local run. Each is a process for a Python function, and the calls beyond them share those processes.
+ */
+import { SLOTS_MAX } from '../../base/limits.ts';
+import { type Code, pythonEntry } from '../../code/manifest.ts';
+import type { RunHost } from '../model/host.ts';
+import type { Submission } from '../model/submission.ts';
+
+/** One slot more than the program that runs, so that a retry need not wait for it. */
+const SLOTS_MIN = 2;
+/** With more interpreters per core, their start takes seconds, and the calls most likely wait for a service. */
+const MANY_PER_CORE = 4;
+
+/** Notifies the host if a run would start far more interpreters than there are cores. */
+export function localSlots(
+  host: Pick<RunHost, 'notify'>,
+  { code, options, metadata }: Submission,
+  cores: number,
+): number {
+  const slots = Math.min(SLOTS_MAX, Math.max(SLOTS_MIN, cores, Number(options?.parallel) || 0));
+  if (code?.manifest.kind !== 'python') return slots;
+  // The submit refuses a number that is not valid. Further slots let `job set` raise it.
+  const processes = Math.floor(Number(options?.maxConcurrency));
+  if (processes > 0) return Math.min(SLOTS_MAX, Math.max(cores, processes));
+  if (metadata?.['map'] === true || isAsync(code)) return Math.min(SLOTS_MAX, cores);
+  if (slots > MANY_PER_CORE * cores) {
+    host.notify({ kind: 'many-processes', parallel: String(options?.parallel), slots, cores });
+  }
+  return slots;
+}
+
+/**
+ * With `--on`, each machine has at least so many slots. Any of them may be the last one, and must then reach `-j` without calls in
+ * threads that a local run would give processes. Programs and requests need no slots for that.
+ */
+export function slotsOfEachMachine({ name, code, options, metadata }: Submission): number {
+  if (name === 'exec' || name === 'http') return 1;
+  const isPython = code?.manifest.kind === 'python';
+  const processes =
+    isPython && (Number(options?.maxConcurrency) || Number(metadata?.['map'] === true || isAsync(code)));
+  return Math.min(SLOTS_MAX, Math.floor(processes || Number(options?.parallel) || 1));
+}
+
+/** The entry may import the function from another file. */
+function isAsync({ manifest, files }: Code): boolean {
+  const entry = pythonEntry(manifest.entry);
+  const definitionsIn = (some: Code['files']): RegExpExecArray[] =>
+    some
+      .flatMap((file) => ('content' in file && file.path.endsWith('.py') ? new TextDecoder().decode(file.content) : []))
+      .flatMap((text) => [...text.matchAll(/^(async +)?def +([^\s([]+)/gm)])
+      .filter(([, , name]) => name === entry?.name);
+  const own = definitionsIn(files.filter(({ path }) => path === entry?.file));
+  const found = own.length > 0 ? own : definitionsIn(files);
+  return found.length > 0 && found.every(([, keyword]) => keyword !== undefined);
+}

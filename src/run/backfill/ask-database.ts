@@ -1,0 +1,70 @@
+/**
+ * Asks the database of a job of `sql` what it knows of a command, through the Master of the node that would run it.
+ */
+import {
+  answerIn,
+  type CommandMark,
+  type FenceAnswer,
+  type FenceQuestion,
+  fieldsHash,
+  runMarkOf,
+} from '../../api/backfill-run.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { derivedId } from '../../base/derived-id.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
+import type { Invocation } from '../model/backend.ts';
+import { formerKeyOf, keyOf } from '../model/identity.ts';
+
+/** The fields that lead to the table and its fence. */
+const PLACE_FIELDS = ['url', 'session', 'table', 'fenceSchema'];
+/** An id and a mark take 200 bytes of the metadata, which has 64 KiB. The database still names the job that it has of the command. */
+const JOBS_ASKED_MAX = 100;
+/** How releases that do not know the question refuse a job without a statement. A submit reports the other causes of these codes. */
+const OLDER_REFUSAL =
+  /^(?:NOT_UNDERSTOOD|BAD_METADATA|BAD_OPTION|BAD_RANGE|BAD_REQUEST|UNKNOWN_JOB_TYPE):|needs a "statement"/;
+
+/** Null if the cluster cannot ask. @param known newest first @throws PolarisError BAD_PLAN if the database cannot be reached */
+export async function askDatabase(invocation: Invocation, known: readonly JobJson[]): Promise<FenceAnswer | null> {
+  const { backend, engine, work } = invocation;
+  const fields = work.request.metadata ?? {};
+  const jobs = known.slice(0, JOBS_ASKED_MAX).map((job) => {
+    const run = runMarkOf(job);
+    return { id: job.id, run: run && { origin: run.origin, database: run.database } };
+  });
+  const otherKeys = [
+    work.key,
+    formerKeyOf(work.request, work.content, backend.scope?.namespace),
+    ...(work.formerKeys ?? []),
+  ];
+  const ask: FenceQuestion = {
+    ...commandMarkOf(invocation),
+    otherKeys,
+    fields: fieldsHash(fields),
+    statements: [fields['statement']].flat().filter((statement) => typeof statement === 'string'),
+    takesTwin: work.isAmend || work.after !== undefined,
+    jobs,
+  };
+  const given = Object.fromEntries(Object.entries(fields).filter(([field]) => PLACE_FIELDS.includes(field)));
+  const metadata = { ...given, planned: { points: 'plain', ask: ask as Json } };
+  try {
+    // The preflight of a dry run is never postponed, not even for an approval.
+    await engine.client.submit({ name: 'sql', metadata, options: { dryRun: true } });
+    return null;
+  } catch (thrown) {
+    if (!(thrown instanceof PolarisError)) throw thrown;
+    const answer = answerIn(thrown.detail);
+    if (answer !== null || OLDER_REFUSAL.test(`${thrown.code}: ${thrown.detail}`)) return answer;
+    throw thrown;
+  }
+}
+
+export function commandMarkOf({ backend, work: { request, content } }: Invocation): CommandMark {
+  const { start = null, end = null, points = null, id = null, metadata = {}, options = {}, code } = request;
+  return {
+    key: keyOf(request, content, backend.scope?.namespace),
+    range: derivedId('range of a backfill', JSON.stringify([start, end, points, content, id])),
+    code: code?.version ?? null,
+    isFenced: metadata['statement'] !== undefined && (options.delivery ?? 'exactly-once') === 'exactly-once',
+  };
+}

@@ -1,0 +1,217 @@
+/**
+ * What its database adds to the start of a command of `sql`: which of its jobs count, and the mark with which a job is submitted.
+ */
+import { randomInt } from 'node:crypto';
+import {
+  type FenceAnswer,
+  fieldsHash,
+  OLDER_JOBS_MAX,
+  type RecordedJob,
+  type RunMark,
+  runMarkOf,
+} from '../../api/backfill-run.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { plainText } from '../../api/message-text.ts';
+import { isContinuable } from '../../api/reuse.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
+import { NOTHING_TO_AMEND } from '../model/amendments.ts';
+import type { Invocation, Start } from '../model/backend.ts';
+import type { RunClient } from '../model/host.ts';
+import type { Submission } from '../model/submission.ts';
+import type { Work } from '../model/work.ts';
+import { askDatabase, commandMarkOf } from './ask-database.ts';
+import { refuseUnfinished, tableOf } from './backfills.ts';
+import { chooseJob, hiddenError, isOf, olderError, refuseOutdated, shareText, twinError } from './database-jobs.ts';
+
+/** The jobs of a command, as the database that it reaches divides them. */
+export interface BackfillStatus {
+  /** The job that the command continues or prints. */
+  readonly newest: JobJson | undefined;
+  /** The jobs that a newer one replaces, with `newest` unless that began in another database. */
+  readonly known: readonly JobJson[];
+  /** The jobs of other databases, which must not be worked now. */
+  readonly elsewhere: readonly JobJson[];
+  /** The job that only the database knows. */
+  readonly lost: RecordedJob | null;
+  /** Null for other job types, and if the cluster cannot ask. */
+  readonly answer: FenceAnswer | null;
+}
+
+/**
+ * The epochs of a takeover begin between one and two such steps above the fence. The former owner would need four million log entries
+ * to get there, and a job can be taken over a million times before its epochs are no safe integers.
+ */
+const EPOCH_STEP = 2 ** 32;
+/** The longest wait for a takeover that has no work. It takes a few transactions. */
+const CONFIRM_MS = 120_000;
+
+/** @param jobs of the command, newest first @throws RunOfOtherDatabase; PolarisError WRONG_STATE, JOB_NOT_FOUND, and as `askDatabase` */
+export async function statusOf(invocation: Invocation, jobs: readonly JobJson[]): Promise<BackfillStatus> {
+  const { host, engine, work } = invocation;
+  const unasked = { newest: jobs[0], known: jobs, elsewhere: [], lost: null, answer: null };
+  if (work.request.name !== 'sql') return unasked;
+  let answer = await askDatabase(invocation, jobs);
+  if (answer === null) {
+    if (jobs.length === 0) refuseChangeOfNothing(work, null);
+    if (jobs[0]?.state === 'done' && !work.isAgain) host.notify({ kind: 'database-unchecked' });
+    return unasked;
+  }
+  // A job keeps its id when it is amended, so the key of the command may not lead to it.
+  const named =
+    answer.own === null || jobs.some(({ id }) => id === answer?.own?.job)
+      ? null
+      : await shown(engine.client, answer.own.job);
+  const all =
+    named === null ? jobs : [named, ...jobs].sort((one, other) => other.createdAt.localeCompare(one.createdAt));
+  if (named !== null) answer = (await askDatabase(invocation, all)) ?? answer;
+  const { database, held } = answer;
+  const choice = work.isAgain ? null : chooseJob(all, answer);
+  if (choice?.kind === 'new') refuseChangeOfNothing(work, answer.other);
+  else if (choice !== null && !work.isAmend) refuseOutdated(choice, answer);
+  const chosen = choice?.kind === 'known' ? choice.job : undefined;
+  const known = all.filter(
+    (job) => isOf(database, job) || (runMarkOf(job) === null && (job === chosen || job.id === held?.job)),
+  );
+  const newest = work.isAgain ? known[0] : chosen;
+  const elsewhere = all.filter((job) => !known.includes(job) && job !== newest);
+  if (chosen !== undefined && !known.includes(chosen)) {
+    host.notify({ kind: 'database-moved', jobId: chosen.id });
+  } else if (choice?.kind === 'new' && elsewhere[0] !== undefined) {
+    const detail = `job ${elsewhere[0].id} of this command belongs to another database`;
+    if (work.request.id !== undefined) throw new PolarisError('SPEC_CONFLICT', `${detail}; give another --id`);
+    host.notify({ kind: 'other-database', jobId: elsewhere[0].id });
+  }
+  return { newest, known, elsewhere, lost: choice?.kind === 'takeover' ? choice.recorded : null, answer };
+}
+
+/** The run that a command with changed fields has found has no job in this database, so the command needs a run of its own. */
+export class RunOfOtherDatabase extends Error {}
+
+/** Before a new job. @throws RunOfOtherDatabase; PolarisError JOB_NOT_FOUND */
+function refuseChangeOfNothing({ adopted, isAmend, source, catchUp }: Work, unfinished: RecordedJob | null): void {
+  if (adopted !== undefined) throw new RunOfOtherDatabase();
+  if (!isAmend || source !== null) return;
+  if (unfinished === null) throw new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
+  if (catchUp !== undefined) {
+    const way = `run polaris job set ${unfinished.job} statement='…' where that job began, then the command as it was`;
+    throw new PolarisError(
+      'JOB_NOT_FOUND',
+      `--amend does not reach a round of --catch-up; nothing ran. Instead, ${way}`,
+    );
+  }
+  const detail = `only the database knows job ${unfinished.job}, the unfinished backfill of this table; nothing ran`;
+  throw new PolarisError(
+    'JOB_NOT_FOUND',
+    `${detail}. Take it over with its own command and --option pauseAfter=1, then repeat this one`,
+  );
+}
+
+function shown(client: RunClient, id: string): Promise<JobJson | null> {
+  return client.show(id).catch((thrown: unknown) => {
+    if (thrown instanceof PolarisError && thrown.code === 'JOB_NOT_FOUND') return null;
+    throw thrown;
+  });
+}
+
+/** A command with changed fields finds its run by the newest job, which may be that of another database. @throws as `statusOf` */
+export function inThisDatabase(invocation: Invocation, { elsewhere }: BackfillStatus, job: JobJson): Invocation {
+  const { adopted, isAmend, request } = invocation.work;
+  if (adopted === undefined || !elsewhere.some(({ id }) => id === adopted.job)) return invocation;
+  const fits =
+    (isAmend && isContinuable(job)) || fieldsHash(job.metadata as object) === fieldsHash(request.metadata ?? {});
+  if (fits) return { ...invocation, work: { ...invocation.work, adopted: { ...adopted, job: job.id } } };
+  if (!isContinuable(job)) throw new RunOfOtherDatabase();
+  const detail = `this database has job ${job.id}, which is unfinished and has the earlier fields; nothing ran`;
+  throw new PolarisError('WRONG_STATE', `${detail}. Add --amend to apply the change to the rows that are left`);
+}
+
+/** Before a new job. @throws PolarisError WRONG_STATE if the folder, the cluster or the database has or may have an unfinished one of its table, or its twin */
+export async function refuseSecondBackfill(
+  { backend, work }: Invocation,
+  { answer, elsewhere }: BackfillStatus,
+): Promise<void> {
+  const table = tableOf(work.request);
+  if (table === null) return;
+  const jobs = await backend.backfills(table, work);
+  const other = answer?.other ?? null;
+  const isCancelled = ({ job: id, origin }: RecordedJob): boolean =>
+    jobs.some((job) => job.state === 'cancelled' && runMarkOf(job)?.origin === origin && job.id === id);
+  const isHere = (job: JobJson): boolean =>
+    runMarkOf(job) === null
+      ? !elsewhere.some(({ id }) => id === job.id)
+      : answer === null || isOf(answer.database, job);
+  refuseUnfinished(table, jobs.filter(isHere));
+  if (answer?.twin != null && answer.own === null && !isCancelled(answer.twin)) throw twinError(answer.twin);
+  if (answer?.hidden !== undefined) throw hiddenError(answer.hidden);
+  for (const [at, id] of (answer?.older ?? []).entries()) {
+    // A job that is known here was compared above. A full list may leave out one that is not.
+    if (at === OLDER_JOBS_MAX - 1 || !(await backend.runs.has(id, undefined))) throw olderError(id);
+  }
+  if (other === null || isCancelled(other)) return;
+  const name = plainText(String(work.request.metadata?.['table']));
+  throw new PolarisError(
+    'WRONG_STATE',
+    `the database has job ${other.job}, an unfinished backfill of ${name} by another command, with ${shareText(other.done, other.total)} done. ` +
+      'Its own command continues it. Add --again to run this one over all rows, also those that it has changed',
+  );
+}
+
+/** The request for the job `id`, with its mark. */
+export function withRunMark(
+  invocation: Invocation,
+  { answer, lost }: BackfillStatus,
+  id: string,
+  request: Submission,
+): Submission {
+  const { after } = invocation.work;
+  // Without its mark, a round would be planned over the whole table.
+  if (answer === null && after !== undefined) throw new PolarisError('NOT_UNDERSTOOD', 'this cluster cannot catch up');
+  if (answer === null) return request;
+  const { database, ownerMax, epochMax } = answer;
+  // Two machines that submit to one cluster at the same time must submit the same job.
+  const random = invocation.backend.scope === null ? randomInt(EPOCH_STEP) : 0;
+  const owner = (lost === null ? ownerMax + 1 : Math.max(ownerMax, epochMax) + EPOCH_STEP) + random;
+  const origin = lost?.origin ?? `${database.address}-${owner}`;
+  const run: RunMark = {
+    ...commandMarkOf(invocation),
+    job: id,
+    database,
+    origin,
+    owner,
+    ...(lost && { isTakeover: true }),
+  };
+  const given = request.metadata?.['planned'] as { readonly [field: string]: Json } | undefined;
+  return {
+    ...request,
+    metadata: { ...request.metadata, planned: { points: 'plain', ...given, run: { ...run, ...(after && { after }) } } },
+  };
+}
+
+/** The start of the job that was submitted for a lost one. Its tasks pass over what the fence has. */
+export async function takenOver(
+  { host, engine, signal }: Invocation,
+  job: JobJson,
+  { done, isDone, doneAt, isAmended }: RecordedJob,
+): Promise<Start> {
+  if (isAmended === true) host.notify({ kind: 'takeover-amended', jobId: job.id });
+  if (!isDone || done < job.progress.total) {
+    host.notify({ kind: 'takeover-unfinished', jobId: job.id });
+    const { rows, progress } = job;
+    const inRows = rows && {
+      ...rows,
+      done: Math.floor((rows.total * done) / progress.total),
+      isExact: rows.isTotalExact && rows.total === progress.total,
+    };
+    return {
+      job: { ...job, progress: { ...progress, done }, ...(inRows && { rows: inRows }) },
+      how: 'continued',
+      retried: 0,
+    };
+  }
+  host.notify({ kind: 'takeover-done', jobId: job.id, doneAt });
+  engine.startWork();
+  const ended = await engine.client.wait(job.id, { signal, untilStalled: true, timeoutMs: CONFIRM_MS });
+  if (ended.state !== 'done') return { job: ended, how: 'continued', retried: 0 };
+  return { job: { ...ended, finishedAt: doneAt ?? ended.finishedAt }, how: 'stored', retried: 0 };
+}

@@ -1,0 +1,50 @@
+/**
+ * Two backfills of one table. An edited statement is another job, which would change the rows of an unfinished one a second time.
+ */
+
+import type { JobJson } from '../../api/jobs.ts';
+import { doneText } from '../../api/message-text.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
+
+/** Scheme, hosts, database and parameters. Not `URL`: a database may have several hosts, or none. */
+const DATABASE_URL = /^(\w+):\/\/(?:[^/?]*@)?([^/?]*)\/?([^?]*)\??(.*)$/s;
+const PLACE_PARAMETER = /^(?:host|hostaddr|port|dbname|database|socket|service|schema(?!=public$))=/;
+
+/**
+ * The table that a job changes, spelled alike whatever the user, the password and the quotes are; null if it is not a backfill. Two
+ * names of one host are not recognised.
+ */
+export function tableOf({ name, metadata }: { readonly name: string; readonly metadata?: Json }): string | null {
+  const { url, table, statement } = (metadata ?? {}) as { readonly [field: string]: Json };
+  if (name !== 'sql' || statement === undefined || typeof url !== 'string' || typeof table !== 'string') return null;
+  const [, , hosts = '', database = '', query = ''] = DATABASE_URL.exec(url) ?? [];
+  const server = hosts.replace(/:(?:5432|3306)\b/g, '').replace(/^(?:127\.0\.0\.1|\[::1\])(?=:|$)/, 'localhost');
+  const parameters = query.split('&').filter((parameter) => PLACE_PARAMETER.test(parameter));
+  const parts = table.replace(/["`]/g, '').split('.');
+  const isInDefaultSchema = parts.length === 2 && (parts[0] === 'public' || parts[0] === database);
+  return [server, database, ...parameters.sort(), ...parts.slice(isInDefaultSchema ? 1 : 0)].join('/').toLowerCase();
+}
+
+/**
+ * A backfill that stopped counts until a later one of its table has been started in spite of it: a failed job cannot be cancelled,
+ * and must not be in the way for ever.
+ *
+ * @throws PolarisError WRONG_STATE
+ */
+export function refuseUnfinished(table: string, jobs: readonly JobJson[]): void {
+  const ofTable = jobs
+    .filter((job) => !job.options.dryRun && tableOf(job) === table)
+    .sort((one, other) => other.createdAt.localeCompare(one.createdAt));
+  const unfinished = ofTable.find(
+    ({ state }, at) => state === 'running' || (at === 0 && state !== 'done' && state !== 'cancelled'),
+  );
+  if (unfinished === undefined) return;
+  const { id, metadata } = unfinished;
+  const { table: name, statement } = metadata as { readonly [field: string]: Json };
+  throw new PolarisError(
+    'WRONG_STATE',
+    `job ${id} is an unfinished backfill of ${name}, with ${doneText(unfinished)} done: ${[statement].flat().join('; ')}. ` +
+      'Its own command continues it. Add --again to run this one over all rows, also those that it has changed',
+  );
+}

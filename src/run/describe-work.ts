@@ -1,0 +1,68 @@
+/**
+ * Turns the options of a run into its Work, by adding its key and the versions of its programs and files.
+ */
+
+import { hasEffects } from '../api/reuse.ts';
+import { PolarisError } from '../base/errors.ts';
+import { RunFolder } from './folder/run-folder.ts';
+import { sourceName } from './model/earlier.ts';
+import type { RunClient } from './model/host.ts';
+import { keyOf } from './model/identity.ts';
+import type { InputReader, RowFiles } from './model/input.ts';
+import type { Scope, Work } from './model/work.ts';
+import { checkReusable } from './reusable.ts';
+import { replacesLastJob } from './versions/changed-code.ts';
+
+type GivenFields = 'request' | 'codePaths' | 'input' | 'machines' | 'unnumbered';
+type Flags = 'isAgain' | 'isAmend' | 'isReuse' | 'isDryRun';
+
+export interface WorkOptions extends Pick<Work, GivenFields | Flags> {
+  /** The file, dataset or stream as the user has named it; null without an input. */
+  readonly source: string | null;
+  /** Templates for the paths of the files whose content is part of a row. */
+  readonly fileTemplates: readonly string[];
+  readonly readLines: InputReader;
+}
+
+/** @param scope null for a run in the folder. @throws PolarisError USAGE, FILE_FAILED */
+export async function describeWork(scope: Scope | null, options: WorkOptions): Promise<Work> {
+  const { request, codePaths, source, input, machines, unnumbered, isAgain, isAmend, isReuse, isDryRun } = options;
+  const stored = input !== null || source === null || scope === null ? null : await contentOf(scope.client, source);
+  const name = input?.label ?? (stored?.startsWith('dataset ') === true ? source : null);
+  if (isReuse) checkReusable('--reuse', request, name !== null);
+  const isLocalProgram = scope === null && request.name === 'exec' && codePaths === null;
+  const versions = isLocalProgram ? await import('./versions/program-version.ts') : null;
+  const programVersion = input === null ? null : ((await versions?.programVersion(request.metadata)) ?? null);
+  const functionsVersion = versions?.functionsVersion(request.metadata) ?? null;
+  const files = await filesOf(options);
+  const content = files?.content ?? input?.hash ?? stored;
+  const key = keyOf(request, content, scope?.namespace);
+  const isOutdated = scope === null && codePaths !== null && replacesLastJob(new RunFolder(), key, request);
+  return {
+    ...{ request, codePaths, key, content, input, files, programVersion, source: name && sourceName(name) },
+    ...{ functionsVersion, machines, isAgain, isAmend, isReuse, isOutdated, isDryRun },
+    ...(unnumbered && { unnumbered }),
+  };
+}
+
+/** @throws PolarisError USAGE, FILE_FAILED */
+async function filesOf({ request, input, fileTemplates, readLines, isDryRun }: WorkOptions): Promise<RowFiles | null> {
+  if (fileTemplates.length === 0) return null;
+  if (input === null) throw new PolarisError('USAGE', '--files needs a file or stdin as input');
+  checkReusable('--files', request, true);
+  if (isDryRun) return null;
+  const { cwd } = request.metadata ?? {};
+  const { readRowFiles } = await import('./versions/row-files.ts');
+  const directory = request.name === 'exec' && typeof cwd === 'string' ? cwd : undefined;
+  return readRowFiles(readLines, input, fileTemplates, { directory, trustsContent: hasEffects(request) });
+}
+
+/** A dataset that was replaced is another input. A stream only grows. */
+async function contentOf(client: RunClient, name: string): Promise<string> {
+  try {
+    return `dataset ${(await client.datasets.info(name)).handle.hash}`;
+  } catch (thrown) {
+    if (thrown instanceof PolarisError && thrown.code === 'NOT_FOUND') return `name ${name}`;
+    throw thrown;
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * Removes old runs. A tombstone remains of each, so that the same command does not send a mailing again.
+ *
+ * Invariants: a run is removed only while it is locked, and only if it is finished or temporary · its tombstone is on
+ * disk before its data goes.
+ */
+import { randomUUID } from 'node:crypto';
+import { readdirSync, renameSync, rmSync, statSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { JobJson } from '../../api/jobs.ts';
+import { systemPrng } from '../../daemon/system-env.ts';
+import { openLevelStore } from '../../store/level-store.ts';
+import { syncDirectory } from '../../store/sync-mark.ts';
+import { type RunFolder, usable } from './run-folder.ts';
+import { unlessBusy } from './visit-run.ts';
+
+/** Finished runs that keep their data, and for how long after their last use. `job list` reads a file for each. */
+export const FINISHED_RUNS_MAX = 100;
+export const FINISHED_RUN_DAYS = 30;
+/** Each takes a block of the disk: 40 MB in all. */
+export const TOMBSTONES_MAX = 10_000;
+
+const DAY_MS = 86_400_000;
+/** Of a directory that is being deleted. */
+const TRASH = 'trash-';
+
+export interface UsedRun {
+  readonly id: string;
+  /** Epoch ms. */
+  readonly usedAt: number;
+  /** The command of the run, if it has `--reuse`. Its last run does not expire by age. */
+  readonly reusedBy?: string | undefined;
+}
+
+/** The same command continues a job in any other state. */
+export function isFinished(jobs: readonly JobJson[]): boolean {
+  // `--again` leaves a failed job behind, which is never continued.
+  const isOver = ({ state, continuedBy }: JobJson, at: number) =>
+    state === 'done' || state === 'cancelled' || (state === 'failed' && (at > 0 || continuedBy !== undefined));
+  return jobs.every(isOver);
+}
+
+export function expiredOf(finished: readonly UsedRun[], now: number): readonly string[] {
+  const newestFirst = finished.toSorted((left, right) => right.usedAt - left.usedAt);
+  const isNeeded = ({ reusedBy }: UsedRun, at: number) =>
+    reusedBy !== undefined && newestFirst.findIndex((run) => run.reusedBy === reusedBy) === at;
+  const isExpired = (run: UsedRun, at: number) =>
+    at >= FINISHED_RUNS_MAX || (now - run.usedAt > FINISHED_RUN_DAYS * DAY_MS && !isNeeded(run, at));
+  return newestFirst.filter(isExpired).map(({ id }) => id);
+}
+
+/** Returns the number of runs that stay because they are unfinished. @param now epoch ms */
+export async function cleanUp(folder: RunFolder, now: number): Promise<number> {
+  for (const id of folder.ids()) {
+    const isAbandoned = folder.read(id, 'run.json')?.isTemporary === true && folder.holderOf(id) === null;
+    if (isAbandoned) await whileLocked(folder, id, () => discard(folder, id));
+  }
+  const ids = folder.ids();
+  const finished = ids.flatMap((id): UsedRun[] => {
+    const jobs = folder.read(id, 'jobs.json')?.jobs;
+    const usedAt = modifiedAt(join(folder.dirOf(id), 'jobs.json'));
+    if (jobs === undefined || usedAt === null || !isFinished(jobs)) return [];
+    const { reuses, command } = folder.read(id, 'run.json') ?? {};
+    // A run that was handed over is used at the same time as the one that continues it.
+    return [{ id, usedAt, reusedBy: reuses === true && jobs[0]?.continuedBy === undefined ? command : undefined }];
+  });
+  const expired = expiredOf(finished, now);
+  for (const id of expired) await removeFinished(folder, id);
+  if (expired.length > 0) trimTombstones(folder);
+  for (const name of readdirSync(folder.runsDir)) {
+    if (name.startsWith(TRASH)) await rm(join(folder.runsDir, name), { recursive: true, force: true });
+  }
+  return ids.length - finished.length;
+}
+
+/** Has no effect on a run that is open or unfinished. `cleanUp` frees the space. */
+export async function removeFinished(folder: RunFolder, id: string): Promise<void> {
+  if (folder.read(id, 'jobs.json') === null) return;
+  await whileLocked(folder, id, () => {
+    const jobs = folder.read(id, 'jobs.json')?.jobs;
+    if (jobs === undefined || !isFinished(jobs)) return;
+    if (jobs[0] !== undefined) {
+      folder.writeTombstone(id, jobs[0]);
+      // `--reuse` must not take the loss of the last job of a command for its first call.
+      const { command } = folder.read(id, 'run.json') ?? {};
+      const isLast =
+        command !== undefined && (folder.tombstoneOf(command)?.finishedAt ?? '') < (jobs[0].finishedAt ?? '');
+      if (isLast) folder.writeTombstone(command, jobs[0]);
+      syncDirectory(folder.tombstonesDir);
+    }
+    discard(folder, id);
+  });
+}
+
+/** Does nothing if another process has the run. */
+async function whileLocked(folder: RunFolder, id: string, change: () => void): Promise<void> {
+  const opened = await openLevelStore(folder.dirOf(id), { prng: systemPrng }).catch(unlessBusy);
+  if (opened === null) return;
+  try {
+    change();
+  } finally {
+    await opened.store.close();
+  }
+}
+
+/** In one step, so that no crash leaves half of a data directory. Requires its lock. */
+export function discard(folder: RunFolder, id: string): void {
+  usable(folder.dirOf(id), () => renameSync(folder.dirOf(id), join(folder.runsDir, `${TRASH}${randomUUID()}`)));
+}
+
+function trimTombstones({ tombstonesDir }: RunFolder): void {
+  const names = modifiedAt(tombstonesDir) === null ? [] : readdirSync(tombstonesDir);
+  if (names.length <= TOMBSTONES_MAX) return;
+  const dated = names.map((name) => join(tombstonesDir, name)).map((path) => ({ path, at: modifiedAt(path) ?? 0 }));
+  const oldest = dated.sort((left, right) => right.at - left.at).slice(TOMBSTONES_MAX);
+  for (const { path } of oldest) rmSync(path, { force: true });
+}
+
+function modifiedAt(path: string): number | null {
+  return statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? null;
+}

@@ -1,0 +1,46 @@
+/**
+ * The runs of a folder that may have the last job of a command whose input has changed.
+ */
+
+import type { JobJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { RunHost } from '../model/host.ts';
+import type { RunFolder } from './run-folder.ts';
+import { jobsOfRun } from './visit-run.ts';
+
+export interface EarlierRuns {
+  readonly jobs: readonly { readonly job: JobJson; readonly run: string; readonly isSameCommand: boolean }[];
+  /** A process that works on another run of the command, in words. */
+  readonly busy: string | undefined;
+}
+
+/** The jobs of all runs that have an input. @param own the run of the command itself. @param command as in `run.json` */
+export async function earlierRuns(
+  host: RunHost,
+  folder: RunFolder,
+  { own, command }: { readonly own: string; readonly command: string },
+): Promise<EarlierRuns> {
+  const jobs: EarlierRuns['jobs'][number][] = [];
+  let busy: string | undefined;
+  for (const run of folder.ids()) {
+    let isSameCommand = false;
+    try {
+      const stored = folder.read(run, 'run.json');
+      if (stored?.command === undefined) continue;
+      isSameCommand = stored.command === command;
+      const holder = folder.holderOf(run);
+      // It is not asked, since it may be suspended. Opening the command's own run will say that it is in use.
+      if (holder?.isWorking === true) {
+        if (isSameCommand && run !== own) busy = `process ${holder.pid}, which works on the run ${run}`;
+        continue;
+      }
+      for (const job of await jobsOfRun(host, folder, run)) jobs.push({ job, run, isSameCommand });
+    } catch (thrown) {
+      // A damaged run must not keep another one from starting.
+      if (!(thrown instanceof PolarisError)) throw thrown;
+      if (!isSameCommand || run === own) continue;
+      host.notify({ kind: 'previous-run-unreadable', run, code: thrown.code });
+    }
+  }
+  return { jobs, busy };
+}

@@ -1,0 +1,253 @@
+/**
+ * FolderClients: where a command without `--url` finds its jobs, in a folder that has runs.
+ *
+ * A job of the folder is answered by the node of its run, and everything else by the default address, as in any other folder.
+ * Lists have the jobs of both. If both are there, a notice says which one has answered.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { connect } from 'node:net';
+import { jobOfResultName } from '../../api/job-tables.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { must, unreachable } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { PAGE_ITEMS_DEFAULT } from '../../base/limits.ts';
+import type { ListOptions } from '../../client/polaris-client.ts';
+import { probedUrl, type Settings } from '../../node/config.ts';
+import type { RunClient, RunHost } from '../model/host.ts';
+import type { FolderNotice } from '../model/notices.ts';
+import { withIdleGuard, withMethods } from './idle-guard.ts';
+import { FOLDER } from './local-runs.ts';
+import { RunFolder } from './run-folder.ts';
+import { isListed, type LocalJob, needsWork, newestFirst, RunJobs, UNIQUE_ID_LENGTH } from './run-jobs.ts';
+import { Visit } from './visit-run.ts';
+
+/** Loopback accepts or refuses at once, unless a filter drops the packet. */
+const PROBE_MS = 500;
+interface FolderQuery {
+  readonly kind: 'query';
+  readonly sql: string;
+  readonly storesResult: boolean;
+  readonly isJob: boolean;
+}
+
+/** What a command needs a client for. A waiting command needs every job that it names, so a cluster that refuses it is an error. */
+export type FolderRequest =
+  | { readonly kind: 'job'; readonly id: string; readonly isWaiting: boolean }
+  | { readonly kind: 'all-jobs'; readonly isWaiting: boolean }
+  | { readonly kind: 'any-node' }
+  | { readonly kind: 'check'; readonly id: string }
+  | FolderQuery;
+
+export class FolderClients {
+  readonly #host: RunHost;
+  readonly #settings: Settings;
+  readonly #folder: RunFolder;
+  readonly #jobs: RunJobs;
+  readonly #url: string;
+  readonly #clients = new Map<string, Promise<RunClient>>();
+  readonly #closers: (() => Promise<void>)[] = [];
+  readonly #closed = new AbortController();
+  readonly #notified = new Set<string>();
+  #isWaiting = false;
+  #isUp: Promise<boolean> | undefined;
+
+  /** @param url the default address. @throws PolarisError FOLDER_UNUSABLE */
+  constructor(host: RunHost, settings: Settings, folder = new RunFolder(), url = probedUrl()) {
+    this.#host = host;
+    this.#settings = settings;
+    this.#folder = folder;
+    this.#jobs = new RunJobs(host, folder);
+    this.#url = url;
+  }
+
+  /** Resolves with null if the command concerns only the default address. */
+  async clientFor(request: FolderRequest): Promise<RunClient | null> {
+    if (this.#jobs.isEmpty) return null;
+    this.#isWaiting = 'isWaiting' in request && request.isWaiting;
+    switch (request.kind) {
+      case 'job':
+        return this.#ofJob(request.id);
+      case 'all-jobs':
+        return this.#ofAll(await this.#cluster());
+      case 'any-node':
+        return this.#ofAll(await this.#anyNode());
+      case 'check':
+        return this.#forCheck(request.id);
+      case 'query':
+        return this.#forQuery(request);
+      default:
+        return unreachable(request);
+    }
+  }
+
+  /** Stops the nodes that this command has started. */
+  async close(): Promise<void> {
+    this.#closed.abort();
+    for (const close of this.#closers.splice(0)) await close();
+  }
+
+  async #ofJob(given: string): Promise<RunClient> {
+    const found = await this.#jobs.find(given);
+    const isUp = await this.#isClusterUp();
+    if (found === null) {
+      this.#notifyOnce({ kind: 'job-not-in-folder', given, url: this.#url });
+      return this.#cluster();
+    }
+    const { run, job } = found;
+    if (isUp && given.length < UNIQUE_ID_LENGTH) await this.#refuseAmbiguous(given, job);
+    if (isUp) this.#notifyOnce({ kind: 'job-in-folder', jobId: job.id, url: this.#url });
+    const notifyIfStopped = (now: JobJson | undefined): void => {
+      if (now !== undefined && needsWork(now)) this.#notifyOnce({ kind: 'job-not-running', jobId: job.id });
+    };
+    const client = await this.#visit(run);
+    if (this.#isWaiting) {
+      const isWorked = () => this.#folder.holderOf(run)?.isWorking === true || this.#folder.isWanted(run);
+      return withIdleGuard(client, { isWorked, closed: this.#closed.signal });
+    }
+    // The job is described as the command has left it, which may be a retry or a cancel.
+    this.#closers.push(async () =>
+      notifyIfStopped(this.#folder.read(run, 'jobs.json')?.jobs.find(({ id }) => id === job.id)),
+    );
+    return client;
+  }
+
+  /** The check is a run of its own, since work in the run of the backfill would continue that, too. */
+  async #forCheck(given: string): Promise<RunClient> {
+    const checked = await this.#ofJob(given);
+    if ((await this.#jobs.find(given)) === null) return checked;
+    const job = await checked.show(given);
+    // The node of the backfill is not held for as long as the check takes.
+    for (const close of this.#closers.splice(0)) await close();
+    const { openRun } = await import('./open-run.ts');
+    const id = randomUUID();
+    const run = await openRun(this.#host, { id, folder: this.#folder, settings: this.#settings, jobType: job.name });
+    this.#closers.push(async () => {
+      try {
+        // No command would continue it.
+        const [open] = await run.client.list({ state: ['pending', 'running', 'paused'] });
+        if (open !== undefined) await run.client.cancel(open.id);
+        if (open !== undefined) this.#notifyOnce({ kind: 'check-cancelled' });
+      } finally {
+        await run.close();
+      }
+    });
+    run.startWork();
+    return withMethods(run.client, {
+      show: async (wanted, ...rest) => (wanted === given ? job : run.client.show(wanted, ...rest)),
+      submit: (request, ...rest) => run.client.submit({ ...request, id }, ...rest),
+    });
+  }
+
+  /** @throws PolarisError AMBIGUOUS_ID */
+  async #refuseAmbiguous(given: string, local: JobJson): Promise<void> {
+    const other = await (await this.#cluster()).show(given).catch((thrown: unknown) => {
+      if (!(thrown instanceof PolarisError) || thrown.code === 'AMBIGUOUS_ID') throw thrown;
+      return null;
+    });
+    if (other === null || other.id === local.id) return;
+    throw new PolarisError(
+      'AMBIGUOUS_ID',
+      `"${given}" matches ${local.id} of ${FOLDER}/ and ${other.id} of ${this.#url}`,
+    );
+  }
+
+  /** Lists the jobs of all backends, and sends a call whose first argument is a job id to the backend of that job. */
+  #ofAll(others: RunClient): RunClient {
+    const ofJob = (id: string) => this.#ofJob(id);
+    const own: Partial<RunClient> = {
+      list: (options) => this.#list(options),
+      show: async (id) => (await ofJob(id)).show(id),
+      ranges: async (id, ...rest) => (await ofJob(id)).ranges(id, ...rest),
+      wait: async (id, ...rest) => (await ofJob(id)).wait(id, ...rest),
+      failures: async (id, ...rest) => (await ofJob(id)).failures(id, ...rest),
+      async *logs(id, ...rest) {
+        yield* (await ofJob(id)).logs(id, ...rest);
+      },
+    };
+    return withMethods(others, own);
+  }
+
+  async #list(options: ListOptions = {}): Promise<readonly JobJson[]> {
+    const local = (await this.#jobs.all()).map(({ job }) => job).filter((job) => isListed(job, options));
+    let others: readonly JobJson[] = [];
+    if (await this.#isClusterUp()) {
+      try {
+        others = await (await this.#cluster()).list(options);
+        this.#notifyOnce({ kind: 'list-with-cluster', url: this.#url });
+      } catch (thrown) {
+        // The port may belong to another user, or to another program. A wait must not miss the jobs of the cluster.
+        if (!(thrown instanceof PolarisError) || this.#isWaiting) throw thrown;
+        this.#notifyOnce({ kind: 'list-without-cluster', url: this.#url, error: thrown.message });
+      }
+    }
+    return [...local, ...others].sort(newestFirst).slice(0, options.limit ?? PAGE_ITEMS_DEFAULT);
+  }
+
+  /** The cluster if it is there, or else the node of the newest run. */
+  async #anyNode(): Promise<RunClient> {
+    const [newest] = (await this.#isClusterUp()) ? [] : await this.#jobs.all();
+    return newest === undefined ? this.#cluster() : this.#visit(newest.run);
+  }
+
+  /** The results of several runs meet in a temporary one, which also has workers for `--job`. */
+  async #forQuery({ sql, storesResult, isJob }: FolderQuery): Promise<RunClient | null> {
+    const { Database } = await import('../../duckdb/database.ts');
+    const parser = await Database.open({ threads: 1 });
+    const { datasets } = await parser.parse(sql).finally(() => parser.close());
+    const tables = new Map<string, LocalJob>();
+    for (const name of datasets) {
+      const found = await this.#jobs.find(jobOfResultName(name) ?? '');
+      if (found !== null) tables.set(name, found);
+    }
+    const [first] = tables;
+    if (first === undefined) return null;
+    if (storesResult) {
+      throw new PolarisError('USAGE', `--into needs a cluster, and ${first[0]} is in ${FOLDER}/; name a file instead`);
+    }
+    const isOneRun = [...tables.values()].every(({ run }) => run === first[1].run);
+    if (isOneRun && !isJob) return this.#ofJob(must(jobOfResultName(first[0]), 'it was found by that'));
+    const [{ openRun }, { withResult }] = await Promise.all([import('./open-run.ts'), import('./run-result.ts')]);
+    const run = await openRun(this.#host, { id: randomUUID(), isTemporary: true, folder: this.#folder });
+    this.#closers.push(run.close);
+    for (const [name, job] of tables) {
+      await withResult(this.#host, this.#folder, job, (body) => run.client.datasets.put(name, body));
+    }
+    run.startWork();
+    return run.client;
+  }
+
+  #visit(run: string): Promise<RunClient> {
+    const known = this.#clients.get(run);
+    if (known !== undefined) return known;
+    const visit = new Visit(this.#host, this.#folder, run, this.#settings);
+    this.#closers.push(() => visit.close());
+    const client = visit.connect();
+    this.#clients.set(run, client);
+    return client;
+  }
+
+  #cluster(): Promise<RunClient> {
+    return this.#host.connectCluster({ ...this.#settings, url: [this.#url] });
+  }
+
+  /** A client would try for seconds. */
+  #isClusterUp(): Promise<boolean> {
+    this.#isUp ??= new Promise((resolve) => {
+      const { hostname, port } = new URL(this.#url);
+      const socket = connect({ host: hostname, port: Number(port), timeout: PROBE_MS });
+      const end = (isUp: boolean) => () => {
+        socket.destroy();
+        resolve(isUp);
+      };
+      socket.on('connect', end(true)).on('error', end(false)).on('timeout', end(false));
+    });
+    return this.#isUp;
+  }
+
+  #notifyOnce(notice: FolderNotice): void {
+    const key = JSON.stringify(notice);
+    if (!this.#notified.has(key)) this.#host.notify(notice);
+    this.#notified.add(key);
+  }
+}

@@ -1,0 +1,182 @@
+/**
+ * Opens the node on which a local `polaris run` works, in `.polaris/runs/ID` of the current folder.
+ *
+ * Invariants: one process at a time works on a run · a command that only visits the run gives way · a run that was cleaned up
+ * starts anew only on request.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { errorText, PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
+import type { Settings } from '../../node/config.ts';
+import type { RunClient, RunHost } from '../model/host.ts';
+import { cleanUp, discard, removeFinished } from './clean-up.ts';
+import type { PrivateNode, PrivateNodeOptions } from './private-node.ts';
+import { startPrivateNode } from './private-node.ts';
+import { RunFolder, thisProcess } from './run-folder.ts';
+import { LOCK_POLL_MS, LOCK_WAIT_MS, REMOTE_WAIT_MS, unlessBusy } from './visit-run.ts';
+
+/** `--again` empties a run with this many jobs. Its node runs too briefly to collect their data. */
+export const JOBS_PER_RUN_MAX = 10;
+/** Unfinished runs are never removed, so from this number on each run mentions them. */
+export const UNFINISHED_RUNS_QUIET = 100;
+
+/** A visit gives way at once, unless its user has suspended it; that user is told, and has time to end it. */
+const VISIT_NOTICE_MS = 100 * LOCK_POLL_MS;
+const VISIT_WAIT_MS = 600_000;
+/** Many workers may keep the node so busy that it answers its own command late, which must not end the run. */
+const BUSY_NODE_MS = 600_000;
+
+export interface RunOptions extends Pick<PrivateNodeOptions, 'expectsWorkers'> {
+  /** A UUID that is the same for the same command. */
+  readonly id: string;
+  /** `RunFolder.list` returns this note. */
+  readonly note?: Json;
+  /** This has the same meaning as in `run.json`. */
+  readonly command?: string | undefined;
+  readonly settings?: Settings;
+  /** This number replaces the setting. */
+  readonly slots?: number | undefined;
+  /** The caller will submit a new job whatever the run has, so its node may be empty. */
+  readonly again?: boolean;
+  /** This has the same meaning as in `run.json`. */
+  readonly reuses?: boolean;
+  /** The run is removed when it is closed. */
+  readonly isTemporary?: boolean;
+  /** A job of this type is expected to run, so its job host starts beside the node. */
+  readonly jobType?: string | undefined;
+  /** Ends the wait for another process. */
+  readonly signal?: AbortSignal | undefined;
+  readonly folder?: RunFolder;
+}
+
+export interface OpenRun extends Pick<PrivateNode, 'drain' | 'closeKept' | 'started'> {
+  readonly client: RunClient;
+  /** The run has never had a job, not even one that was deleted since. */
+  readonly isNew: boolean;
+  /** The address of the web page of a job. It has the secret of the node. */
+  pageOf(job: string): string;
+  /** Opens another run, whose jobs this node can compare and reuse while `use` runs. No task of that run is granted. */
+  withOther<T>(id: string, use: (client: RunClient) => Promise<T>): Promise<T>;
+  /** No task is granted before this. */
+  startWork(): void;
+  /** Drains the node and stops it, then cleans up old runs. */
+  close(): Promise<void>;
+}
+
+/** @throws PolarisError ALREADY_RUNNING, FOLDER_UNUSABLE, RUN_REMOVED; as `startPrivateNode` */
+export async function openRun(host: RunHost, options: RunOptions): Promise<OpenRun> {
+  const { id, note = null, slots, again = false, isTemporary = false, folder = new RunFolder() } = options;
+  folder.create();
+  const stored = folder.read(id, 'run.json');
+  const known = folder.read(id, 'jobs.json')?.jobs ?? [];
+  if (again && known.length >= JOBS_PER_RUN_MAX) await removeFinished(folder, id);
+  const settings = { ...options.settings, ...(slots !== undefined && { slots }) };
+  const expectedType = again || known[0]?.state !== 'done' ? options.jobType : undefined;
+  let other: PrivateNode | null = null;
+  const othersStopped = new Map<string, Promise<void>>();
+  const nodeOptions = { folder, settings, isWorking: true };
+  const own = { id, expectedType, expectsWorkers: options.expectsWorkers, earlierNode: () => other };
+  const node = await takeNode(host, { ...nodeOptions, ...own }, options.signal);
+  const stop = async (): Promise<void> => {
+    await node.stop((jobs) => {
+      if (jobs.length === 0 || isTemporary) discard(folder, id);
+    });
+    await Promise.all(othersStopped.values());
+    await tidy(host, folder);
+  };
+  let stopped: Promise<void> | undefined;
+  try {
+    const isEmpty = node.jobs().length === 0;
+    if (isEmpty && !again) refuseCleanedUp(folder, id);
+    const { command, reuses = false } = options;
+    if (isEmpty || JSON.stringify(stored?.note) !== JSON.stringify(note) || (reuses && stored?.reuses !== true))
+      folder.write(id, 'run.json', { note, isTemporary, command, createdAt: host.now(), ...(reuses && { reuses }) });
+    const { url, token } = node.holder;
+    const access = { token, ...(options.expectsWorkers && { timeoutMs: BUSY_NODE_MS }) };
+    return {
+      client: await host.connect([url], access),
+      isNew: isEmpty && stored === null,
+      pageOf: (job) => `${url}/run-${token}/#/jobs/${job}`,
+      async withOther(otherId, use) {
+        await othersStopped.get(otherId);
+        const opened = await takeNode(host, { ...nodeOptions, id: otherId }, options.signal);
+        other = opened;
+        try {
+          return await use(await host.connect([opened.holder.url], { token: opened.holder.token }));
+        } finally {
+          other = null;
+          // The new job need not wait for it. After a failure the log still has all, and the next command reads that.
+          othersStopped.set(
+            otherId,
+            opened.stop().catch(() => {}),
+          );
+        }
+      },
+      started: node.started,
+      startWork: node.startWork,
+      drain: node.drain,
+      closeKept: node.closeKept,
+      close: () => (stopped ??= stop()),
+    };
+  } catch (thrown) {
+    await stop();
+    throw thrown;
+  }
+}
+
+async function takeNode(host: RunHost, nodeOptions: PrivateNodeOptions, signal?: AbortSignal): Promise<PrivateNode> {
+  const { folder, id } = nodeOptions;
+  let isWaiting = false;
+  let hasSeenVisit = false;
+  try {
+    for (let waitedMs = 0; ; waitedMs += LOCK_POLL_MS) {
+      // LevelDB loses its lock when the process that has it tries to take it again.
+      const isHere = folder.holderOf(id)?.pid === process.pid;
+      folder.createRun(id);
+      const node = isHere ? null : await startPrivateNode(host, nodeOptions).catch(unlessBusy);
+      if (node !== null) return node;
+      const holder = folder.holderOf(id);
+      if (holder?.isWorking === true) {
+        throw new PolarisError(
+          'ALREADY_RUNNING',
+          `the same command is running in this folder, as process ${holder.pid}`,
+        );
+      }
+      const remote = waitedMs < REMOTE_WAIT_MS ? null : folder.remoteHolderOf(id);
+      if (remote !== null) throw new PolarisError('ALREADY_RUNNING', `${remote} has the run of this command`);
+      hasSeenVisit ||= holder !== null;
+      const who = holder === null ? 'another process' : `process ${holder.pid}`;
+      if (waitedMs === VISIT_NOTICE_MS) host.notify({ kind: 'waiting-for-run', pid: holder?.pid ?? null });
+      if (waitedMs >= (hasSeenVisit ? VISIT_WAIT_MS : LOCK_WAIT_MS)) {
+        throw new PolarisError('DATA_DIR_BUSY', `${who} does not release ${folder.dirOf(id)}`);
+      }
+      isWaiting = true;
+      folder.write(id, 'wanted.json', thisProcess());
+      await sleep(LOCK_POLL_MS);
+      signal?.throwIfAborted();
+    }
+  } finally {
+    if (isWaiting) folder.remove(id, 'wanted.json');
+  }
+}
+
+/** @throws PolarisError RUN_REMOVED */
+function refuseCleanedUp(folder: RunFolder, id: string): void {
+  const last = folder.tombstoneOf(id);
+  if (last === null) return;
+  throw new PolarisError(
+    'RUN_REMOVED',
+    `this command was ${last.state} at ${last.finishedAt}, and its result was cleaned up; nothing ran`,
+  );
+}
+
+/** The run itself has succeeded, so a failure is only a warning. */
+async function tidy(host: RunHost, folder: RunFolder): Promise<void> {
+  try {
+    const unfinished = await cleanUp(folder, host.now());
+    if (unfinished <= UNFINISHED_RUNS_QUIET) return;
+    host.notify({ kind: 'many-unfinished-runs', count: unfinished });
+  } catch (thrown) {
+    host.notify({ kind: 'clean-up-failed', error: errorText(thrown) });
+  }
+}

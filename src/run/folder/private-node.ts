@@ -1,0 +1,169 @@
+/**
+ * The node of one run, in the process of a command: a cluster of one, on a free loopback port that only its owner can use.
+ * It accepts no peer there, and campaigns without an election timeout.
+ *
+ * The lock of its log decides which process has it. That process announces the address in `node.json`, and writes `jobs.json`
+ * from the final state when it stops.
+ *
+ * Invariants: no task is granted before `startWork` · `jobs.json` exists only while it agrees with the log · of the settings
+ * for a cluster, none applies that could lead the node out of its directory or off loopback.
+ */
+
+import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { JobJson } from '../../api/jobs.ts';
+import { must } from '../../base/assert.ts';
+import { availableCores } from '../../base/available-cores.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { type Logger, openLog } from '../../base/logger.ts';
+import type { Node } from '../../daemon/node.ts';
+import { jobJson } from '../../http/jobs/job-json.ts';
+import type { EarlierNode } from '../../http/request/context.ts';
+import { type NodeProcessConfig, nodeProcessConfig, SESSION_TTL_MS_MAX, type Settings } from '../../node/config.ts';
+import { openDataDir } from '../../node/data-dir.ts';
+import { type StartedNode, startNode } from '../../node/start-node.ts';
+import { FOREGROUND_LABEL } from '../../state/model/suspects.ts';
+import { shownClipped } from '../../state/model/text.ts';
+import type { CutOff } from '../model/backend.ts';
+import type { RunHost } from '../model/host.ts';
+import { LogFile } from './log-file.ts';
+import { type Holder, type RunFolder, thisProcess } from './run-folder.ts';
+
+const NODE_ID = 'local';
+/** The settings that mean the same for a run as for a node of a cluster. */
+const SHARED_KEYS = ['jobs', 'slots', 'stopGraceMs', 'logLevel', 'cacheMb'];
+/** To lead and to join takes some five syncs; this is for a disk that hardly answers. */
+const READY_WAIT_MS = 60_000;
+const READY_POLL_MS = 1;
+
+export interface PrivateNodeOptions {
+  readonly folder: RunFolder;
+  readonly id: string;
+  readonly settings: Settings;
+  readonly isWorking: boolean;
+  readonly expectedType?: string | undefined;
+  /** Only a run with `--on` has this. It has the same meaning as in `Env`. */
+  readonly expectsWorkers?: (() => boolean) | undefined;
+  /** This has the same meaning as in `HttpContext`. */
+  readonly earlierNode?: (() => EarlierNode | null) | undefined;
+}
+
+export interface PrivateNode extends EarlierNode {
+  readonly holder: Holder;
+  readonly started: StartedNode;
+  /** Returns the jobs, the newest first. */
+  jobs(): readonly JobJson[];
+  startWork(): void;
+  /** Resolves with null if no task of the job was running. @param others resolves when the other workers have drained */
+  drain(jobId: string, others?: Promise<void>): Promise<CutOff | null>;
+  closeKept(): Promise<void>;
+  /** @param last runs while the directory is still locked */
+  stop(last?: (jobs: readonly JobJson[]) => void): Promise<void>;
+}
+
+/**
+ * Resolves when the node leads and its worker has joined, which ends the session of a process that was killed.
+ *
+ * @throws PolarisError DATA_DIR_BUSY if another process has the node; DISK_FAILED, LOG_DAMAGED, FOLDER_UNUSABLE, USAGE
+ */
+export async function startPrivateNode(host: RunHost, options: PrivateNodeOptions): Promise<PrivateNode> {
+  const { folder, id, isWorking, expectedType, earlierNode, expectsWorkers } = options;
+  const config = configOf(options);
+  const file = new LogFile(join(config.dataDir, 'node.log'));
+  const { log } = openLog({ level: config.logLevel, node: NODE_ID }, file);
+  // Ballast would take megabytes for each of many runs.
+  const dir = await openDataDir(config.dataDir, log, null, { hasBallast: false });
+  let isGranting = false;
+  const owner = { secret: randomBytes(16).toString('base64url'), mayGrant: () => isGranting, expectsWorkers };
+  const fatal = (error: Error) => host.fatal(error, log);
+  let started: StartedNode | null = null;
+  try {
+    folder.remove(id, 'jobs.json');
+    started = await startNode(config, dir, {
+      log,
+      fatal,
+      firstTokenHash: null,
+      owner,
+      expectedType,
+      earlierNode,
+      localCwd: process.cwd(),
+    });
+    await hasJoined(started.node);
+    const { node, data, address, closeKept, stop } = started;
+    const holder = { ...thisProcess(), url: `http://${address}`, token: owner.secret, isWorking };
+    folder.write(id, 'node.json', holder);
+    log.info({ address, pid: holder.pid, isWorking }, 'listening');
+    return {
+      ...{ holder, started, api: node.api, data },
+      jobs: () => jobsOf(node),
+      startWork() {
+        isGranting = true;
+        node.wake();
+      },
+      async drain(jobId, others) {
+        const jobNow = () => node.replica?.table.job(jobId);
+        const tasks = [...(jobNow()?.tasks ?? [])];
+        // The ranges that one worker returns must not begin on another.
+        isGranting = false;
+        await new Promise((done) => node.drain(done));
+        await Promise.all([closeKept(), others]);
+        const job = jobNow();
+        if (job === undefined || tasks.length === 0) return null;
+        return (await import('./cut-off-rows.ts')).cutOffRows({ api: node.api, data }, job, tasks);
+      },
+      closeKept,
+      async stop(last) {
+        try {
+          await stop();
+          const jobs = jobsOf(node);
+          storeJobs(options, jobs, log);
+          last?.(jobs);
+        } finally {
+          file.close();
+          await dir.store.close();
+        }
+      },
+    };
+  } catch (thrown) {
+    await (started?.stop() ?? dir.disk.stop());
+    file.close();
+    await dir.store.close();
+    throw thrown;
+  }
+}
+
+function configOf({ folder, id, settings }: PrivateNodeOptions): NodeProcessConfig {
+  const shared = Object.fromEntries(Object.entries(settings).filter(([key]) => SHARED_KEYS.includes(key)));
+  if (shared['slots'] === 0) delete shared['slots'];
+  const labels = [...((settings.labels ?? []) as readonly string[]), FOREGROUND_LABEL];
+  // The worker ends only with its leader, so a stopped or suspended process may keep its points for long.
+  const own = { id: NODE_ID, listen: '127.0.0.1:0', dataDir: folder.dirOf(id), sessionTtlMs: SESSION_TTL_MS_MAX };
+  return nodeProcessConfig({ logLevel: 'warn', ...shared, ...own, labels }, { cores: availableCores() });
+}
+
+/** Only a keep-alive of this process tells the job types of the worker. @throws PolarisError TIMED_OUT */
+async function hasJoined({ api }: Node): Promise<void> {
+  for (let waitedMs = 0; api.workers()?.some(({ types }) => types !== null) !== true; waitedMs += READY_POLL_MS) {
+    if (waitedMs >= READY_WAIT_MS) throw new PolarisError('TIMED_OUT', 'the node of this run did not start');
+    await sleep(READY_POLL_MS);
+  }
+}
+
+function jobsOf({ replica }: Node): readonly JobJson[] {
+  const { table } = must(replica, 'a node that has led has a state');
+  return Array.from(table.newestJobs(null, {}), (job) => {
+    const reason = job.reason === null ? null : shownClipped(job.reason);
+    return jobJson(job, { speed: null, reason, undelivered: null, lag: null });
+  });
+}
+
+/** Without the file, as on a full disk, the next command opens the node instead. */
+function storeJobs({ folder, id }: PrivateNodeOptions, jobs: readonly JobJson[], log: Logger): void {
+  try {
+    folder.remove(id, 'node.json');
+    folder.write(id, 'jobs.json', { jobs });
+  } catch (thrown) {
+    log.warn({ error: String(thrown) }, 'jobs-not-stored');
+  }
+}

@@ -1,0 +1,249 @@
+/**
+ * RunFolder: the files of `.polaris/runs/`, where each local `polaris run` has the data directory of a node of its own.
+ *
+ * The log of that node is the truth. Beside it lie small JSON files, so that runs can be listed without starting their nodes.
+ * A run also has `opened/JOB` (opened-record.ts). Beside the runs lie the tombstones `ended/ID` and the cache `file-digests`.
+ * No file has a path, so the folder may be moved. A directory that POLARIS_RUNS_DIR names is the user's, and only its `runs` is private.
+ *
+ * Invariants: only a folder of this user is used, and never through a link · a file appears whole or not at all · a run that
+ * was written by a later version is not opened.
+ */
+import { chmodSync, lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import type { JobJson } from '../../api/jobs.ts';
+import { errorText, PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
+import { startTimeOf } from '../../jobhost/protocol/processes.ts';
+import { syncDirectory } from '../../store/sync-mark.ts';
+import { FOLDER, IS_MOVED, RUNS } from './local-runs.ts';
+
+/** Of the files of this module. Readers ignore fields that they do not know. */
+export const FOLDER_VERSION = 1;
+
+const RUN_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+const OF_OTHERS = 0o077;
+
+/** Pids are reused. Without `/proc`, the start time is null. */
+export interface ProcessId {
+  readonly pid: number;
+  readonly startTime: string | null;
+  /** The name of its machine. Absent in the files of older releases, which count as of this one. */
+  readonly host?: string;
+}
+
+/** The process that has the node of a run. */
+export interface Holder extends ProcessId {
+  readonly url: string;
+  /** Valid as long as that node runs. */
+  readonly token: string;
+  /** True for `polaris run`; false for a command that only reads or changes its jobs. */
+  readonly isWorking: boolean;
+}
+
+interface RunFiles {
+  /** What `polaris run` wants to know of the run without opening it. */
+  'run.json': {
+    readonly note: Json;
+    readonly isTemporary?: boolean;
+    /** Equal for runs that differ only in the content of their input. */
+    readonly command?: string | undefined;
+    /** The command has `--reuse`, so its next call will need this run, however long that takes. */
+    readonly reuses?: boolean;
+    /** Epoch ms. */
+    readonly createdAt?: number;
+  };
+  /** The jobs when the node last stopped, newest first. Absent while it runs, and after a crash. */
+  'jobs.json': { readonly jobs: readonly JobJson[] };
+  'node.json': Holder;
+  /** A `polaris run` that waits for the node. */
+  'wanted.json': ProcessId;
+}
+
+export interface StoredRun {
+  readonly id: string;
+  readonly note: Json;
+  /** Whether a `polaris run` works on it now. */
+  readonly isLive: boolean;
+}
+
+/** What remains of a run that was cleaned up: its last job. */
+export type Tombstone = Pick<JobJson, 'id' | 'state' | 'finishedAt'>;
+
+export class RunFolder {
+  readonly #top: string;
+  /** The directories that only this user may use, the outermost first. */
+  readonly #private: readonly [string, ...string[]];
+  readonly runsDir: string;
+  readonly tombstonesDir: string;
+
+  /** Creates nothing. */
+  constructor(directory = '.') {
+    this.#top = resolve(directory, FOLDER);
+    this.runsDir = resolve(directory, RUNS);
+    this.#private = IS_MOVED ? [this.runsDir] : [this.#top, this.runsDir];
+    this.tombstonesDir = join(this.runsDir, 'ended');
+  }
+
+  dirOf(id: string): string {
+    return join(this.runsDir, id);
+  }
+
+  /** Makes the folder if it is missing, and private. @throws PolarisError FOLDER_UNUSABLE */
+  create(): void {
+    if (IS_MOVED) usable(this.#top, () => mkdirSync(this.#top, { recursive: true, mode: 0o700 }));
+    for (const path of this.#private) createPrivate(path);
+    const ignore = join(this.#private[0], '.gitignore');
+    // A full disk may have left it empty.
+    const isThere = (lstatSync(ignore, { throwIfNoEntry: false })?.size ?? 0) > 0;
+    if (!isThere) usable(ignore, () => writeFileSync(ignore, '*\n'));
+  }
+
+  /** Requires `create`. @throws PolarisError FOLDER_UNUSABLE */
+  createRun(id: string): void {
+    createPrivate(this.dirOf(id));
+  }
+
+  /** @throws PolarisError FOLDER_UNUSABLE */
+  ids(): readonly string[] {
+    return usable(this.runsDir, () => {
+      for (const path of this.#private) {
+        if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return [];
+        makePrivate(path);
+      }
+      const entries = readdirSync(this.runsDir, { withFileTypes: true });
+      return entries.flatMap((entry) => (entry.isDirectory() && RUN_ID.test(entry.name) ? [entry.name] : []));
+    });
+  }
+
+  /** Without those that were cleaned up. @throws PolarisError FOLDER_UNUSABLE */
+  list(): readonly StoredRun[] {
+    return this.ids().map((id) => ({
+      id,
+      note: this.read(id, 'run.json')?.note ?? null,
+      isLive: this.holderOf(id)?.isWorking === true,
+    }));
+  }
+
+  /** Null also if that process has ended, or is on another host. */
+  holderOf(id: string): Holder | null {
+    const holder = this.read(id, 'node.json');
+    return holder !== null && isAlive(holder) ? holder : null;
+  }
+
+  /**
+   * Names the last holder if it was on another host, as on a shared volume; null otherwise. Its pid and its address mean nothing here,
+   * so only the lock of the log tells whether it is alive.
+   */
+  remoteHolderOf(id: string): string | null {
+    const holder = this.read(id, 'node.json');
+    return holder === null || isOfThisHost(holder) ? null : `process ${holder.pid} on the host ${holder.host}`;
+  }
+
+  isWanted(id: string): boolean {
+    const waiter = this.read(id, 'wanted.json');
+    return waiter !== null && isAlive(waiter);
+  }
+
+  /** Null if the file is missing, or was lost in a power cut. @throws PolarisError FOLDER_UNUSABLE */
+  read<Name extends keyof RunFiles>(id: string, name: Name): RunFiles[Name] | null {
+    return readVersioned(join(this.dirOf(id), name));
+  }
+
+  /** @throws PolarisError FOLDER_UNUSABLE */
+  write<Name extends keyof RunFiles>(id: string, name: Name, content: RunFiles[Name]): void {
+    writeVersioned(join(this.dirOf(id), name), content, { flush: name === 'run.json' });
+  }
+
+  /** @throws PolarisError FOLDER_UNUSABLE */
+  remove(id: string, name: keyof RunFiles): void {
+    const path = join(this.dirOf(id), name);
+    usable(path, () => rmSync(path, { force: true }));
+  }
+
+  tombstoneOf(id: string): Tombstone | null {
+    return readVersioned(join(this.tombstonesDir, id));
+  }
+
+  /** @throws PolarisError FOLDER_UNUSABLE */
+  writeTombstone(id: string, { id: job, state, finishedAt }: Tombstone): void {
+    createPrivate(this.tombstonesDir);
+    writeVersioned(join(this.tombstonesDir, id), { id: job, state, finishedAt }, { flush: true });
+  }
+}
+
+export function thisProcess(): ProcessId {
+  return { pid: process.pid, startTime: startTimeOf(process.pid), host: hostname() };
+}
+
+function isOfThisHost({ host = hostname() }: ProcessId): boolean {
+  return host === hostname();
+}
+
+function isAlive(id: ProcessId): boolean {
+  if (!isOfThisHost(id)) return false;
+  const { pid, startTime } = id;
+  if (startTime !== null) return startTimeOf(pid) === startTime;
+  try {
+    return process.kill(pid, 0);
+  } catch {
+    return false;
+  }
+}
+
+/** Its name is synced: the log that is written into it counts as durable. */
+function createPrivate(path: string): void {
+  usable(path, () => {
+    try {
+      // With `recursive`, Node.js reports a read-only file system as ENOENT.
+      mkdirSync(path, { mode: 0o700 });
+      syncDirectory(dirname(path));
+    } catch (thrown) {
+      if ((thrown as NodeJS.ErrnoException).code !== 'EEXIST') throw thrown;
+    }
+    makePrivate(path);
+  });
+}
+
+/** Another user who can write there could read inputs and results, and have programs run. */
+function makePrivate(path: string): void {
+  const found = lstatSync(path);
+  if (found.isSymbolicLink()) throw new Error('it is a symbolic link');
+  if (!found.isDirectory()) throw new Error('it is not a directory');
+  if (found.uid !== (process.geteuid?.() ?? found.uid))
+    throw new Error(`it belongs to another user (uid ${found.uid})`);
+  if ((found.mode & OF_OTHERS) !== 0) chmodSync(path, found.mode & 0o7777 & ~OF_OTHERS);
+}
+
+/** @throws PolarisError FOLDER_UNUSABLE for any error of `use` */
+export function usable<T>(path: string, use: () => T): T {
+  try {
+    return use();
+  } catch (cause) {
+    throw new PolarisError('FOLDER_UNUSABLE', `${path} cannot be used: ${errorText(cause)}`, { cause });
+  }
+}
+
+function readVersioned<T>(path: string): T | null {
+  let content: (T & { readonly version?: unknown }) | null;
+  try {
+    content = JSON.parse(readFileSync(path, 'utf8'));
+  } catch {
+    return null;
+  }
+  if (typeof content?.version !== 'number') return null;
+  if (content.version <= FOLDER_VERSION) return content;
+  throw new PolarisError('FOLDER_UNUSABLE', `${path} was written by a later version of Polaris; use that version`);
+}
+
+function writeVersioned(path: string, content: object, { flush }: { readonly flush: boolean }): void {
+  const unfinished = `${path}.${process.pid}.tmp`;
+  usable(path, () => {
+    try {
+      writeFileSync(unfinished, JSON.stringify({ version: FOLDER_VERSION, ...content }), { mode: 0o600, flush });
+      renameSync(unfinished, path);
+    } finally {
+      rmSync(unfinished, { force: true });
+    }
+  });
+}

@@ -1,0 +1,115 @@
+/**
+ * RunJobs: the jobs of all runs of a folder, found by id or by a filter as a node would find them.
+ */
+
+import type { JobJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { CANDIDATES_MAX } from '../../base/limits.ts';
+import type { ListOptions } from '../../client/polaris-client.ts';
+import { REASONS } from '../../state/model/reasons.ts';
+import type { RunHost } from '../model/host.ts';
+import type { RunFolder } from './run-folder.ts';
+import { jobsOfRun } from './visit-run.ts';
+
+/** Two jobs have the same first 8 digits once in 4 billion, so a search for as many ends at the first match. */
+export const UNIQUE_ID_LENGTH = 8;
+
+export interface LocalJob {
+  /** Id of its run. */
+  readonly run: string;
+  readonly job: JobJson;
+}
+
+export class RunJobs {
+  readonly #host: RunHost;
+  readonly #folder: RunFolder;
+  readonly #ids: readonly string[];
+  /** Each run is asked once. */
+  readonly #known = new Map<string, readonly LocalJob[]>();
+
+  /** @throws PolarisError FOLDER_UNUSABLE */
+  constructor(host: RunHost, folder: RunFolder) {
+    this.#host = host;
+    this.#folder = folder;
+    this.#ids = folder.ids();
+  }
+
+  get isEmpty(): boolean {
+    return this.#ids.length === 0;
+  }
+
+  /** Returns the jobs, the newest first. */
+  async all(): Promise<readonly LocalJob[]> {
+    const jobs: LocalJob[] = [];
+    for (const run of this.#ids) jobs.push(...(await this.#of(run)));
+    return jobs.sort((left, right) => newestFirst(left.job, right.job));
+  }
+
+  /** Finds a job by its id, or the first characters of it. @throws PolarisError AMBIGUOUS_ID */
+  async find(given: string): Promise<LocalJob | null> {
+    const prefix = given.toLowerCase();
+    if (prefix === '') return null;
+    // The first job of a run has the id of the run.
+    const likelyFirst = this.#ids.toSorted(
+      (left, right) => Number(right.startsWith(prefix)) - Number(left.startsWith(prefix)),
+    );
+    const found: LocalJob[] = [];
+    for (const run of likelyFirst) {
+      found.push(...(await this.#of(run)).filter(({ job }) => job.id.startsWith(prefix)));
+      if (found.length > 0 && prefix.length >= UNIQUE_ID_LENGTH) break;
+    }
+    if (found.length <= 1) return found[0] ?? null;
+    const named = found.slice(0, CANDIDATES_MAX).map(({ job }) => job.id);
+    throw new PolarisError('AMBIGUOUS_ID', `"${given}" matches several jobs: ${named.join(', ')}`);
+  }
+
+  /** A run that cannot be read must not hide the others. */
+  async #of(run: string): Promise<readonly LocalJob[]> {
+    const known = this.#known.get(run);
+    if (known !== undefined) return known;
+    let jobs: readonly JobJson[] = [];
+    try {
+      jobs = await jobsOfRun(this.#host, this.#folder, run);
+      if (this.#folder.holderOf(run)?.isWorking !== true) jobs = jobs.map(asStopped);
+    } catch (thrown) {
+      if (!(thrown instanceof PolarisError)) throw thrown;
+      this.#host.notify({ kind: 'run-left-out', run, detail: thrown.detail });
+    }
+    const located = jobs.map((job) => ({ run, job }));
+    this.#known.set(run, located);
+    return located;
+  }
+}
+
+export function needsWork({ state }: JobJson): boolean {
+  return state === 'pending' || state === 'running';
+}
+
+function asStopped(job: JobJson): JobJson {
+  if (!needsWork(job)) return job;
+  const speed = { ratePerSecond: null, etaSeconds: null, etaLowSeconds: null, etaHighSeconds: null };
+  return { ...job, reason: REASONS.noRun, progress: { ...job.progress, ...speed } };
+}
+
+export function newestFirst(left: JobJson, right: JobJson): number {
+  return Date.parse(right.createdAt) - Date.parse(left.createdAt);
+}
+
+export function isListed(
+  job: JobJson,
+  { state, name, labels = {}, since, until, search = '', notices }: ListOptions,
+): boolean {
+  const createdAt = Date.parse(job.createdAt);
+  const pairs = Object.entries(job.labels).map(([key, value]) => `${key}=${value}`);
+  const text = [job.name, job.title ?? '', ...pairs].join('\n').toLowerCase();
+  const words = search.toLowerCase().split(/\s+/);
+  return (
+    (state === undefined || [state].flat().includes(job.state)) &&
+    (name === undefined || name === job.name) &&
+    Object.entries(labels).every(([key, value]) => job.labels[key] === value) &&
+    (since === undefined || createdAt >= Date.parse(since)) &&
+    (until === undefined || createdAt < Date.parse(until)) &&
+    (notices === undefined || job.undelivered !== undefined) &&
+    words.every((word) => job.id.startsWith(word) || text.includes(word))
+  );
+}

@@ -1,0 +1,55 @@
+/**
+ * `ID.result` of a local run, for a node other than its own: each run has its own node, so the rows are copied.
+ */
+import { createHash } from 'node:crypto';
+import { jobOfResultName } from '../../api/job-tables.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { RunHost } from '../model/host.ts';
+import type { Input, InputReader } from '../model/input.ts';
+import type { RunFolder } from './run-folder.ts';
+import { type LocalJob, RunJobs } from './run-jobs.ts';
+import { Visit } from './visit-run.ts';
+
+/** As the input of a job. Null if the name is not that of a result of this folder. @throws as `withResult` */
+export async function readRunResult(
+  host: RunHost,
+  folder: RunFolder,
+  name: string,
+  readArrow: InputReader,
+): Promise<Input | null> {
+  const given = jobOfResultName(name);
+  const found = given === null ? null : await new RunJobs(host, folder).find(given);
+  if (found === null) return null;
+  const input = await withResult(host, folder, found, readArrow);
+  // The bytes of the same rows change when outputs are merged, and that must not make another job of the same command.
+  const hash = createHash('sha256').update(`${found.job.id}.result ${found.job.run}`).digest('hex');
+  return { ...input, hash, label: name };
+}
+
+/** @param use gets an Arrow stream. @throws PolarisError WRONG_STATE unless the result is complete */
+export async function withResult<T>(
+  host: RunHost,
+  folder: RunFolder,
+  { run, job }: LocalJob,
+  use: (body: AsyncIterable<Uint8Array>) => Promise<T>,
+): Promise<T> {
+  if (job.state !== 'done') {
+    throw new PolarisError('WRONG_STATE', `job ${job.id} is ${job.state}, so its result is not complete`);
+  }
+  const visit = new Visit(host, folder, run);
+  try {
+    const { results } = await visit.connect();
+    const { raw } = await results.info(job.id);
+    const { body } = await results.get(job.id);
+    return await use(raw === true ? withStdoutAsText(body) : body);
+  } finally {
+    await visit.close();
+  }
+}
+
+/** As a node converts it for a job of its own. @throws PolarisError BAD_DATA */
+async function* withStdoutAsText(body: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  const { readArrowStream, writeArrowStream } = await import('../../data/arrow/arrow-stream.ts');
+  const { stdoutAsText } = await import('../../data/program-output.ts');
+  yield* writeArrowStream(stdoutAsText(readArrowStream(body), { isStrict: true }));
+}

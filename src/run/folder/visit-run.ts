@@ -1,0 +1,120 @@
+/**
+ * Visit: a command other than `polaris run` reaches the jobs of a run. It uses the node of the process that has it, or else
+ * starts the node itself, without granting a task.
+ *
+ * Either process may end first, and a `polaris run` takes precedence. So the client looks for the node again whenever it is gone.
+ */
+import { existsSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { JobJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Settings } from '../../node/config.ts';
+import type { RunClient, RunHost } from '../model/host.ts';
+import type { PrivateNode } from './private-node.ts';
+import type { Holder, RunFolder } from './run-folder.ts';
+
+/** How long a command waits for a node that another process starts or stops: twice the time of a drain. */
+export const LOCK_WAIT_MS = 10_000;
+export const LOCK_POLL_MS = 20;
+/** A process of this host that has just got the lock replaces the holder of another one within this time. */
+export const REMOTE_WAIT_MS = 2_000;
+/** How soon a visit gives way to a `polaris run`. */
+const WANTED_POLL_MS = 50;
+
+export class Visit {
+  readonly #host: RunHost;
+  readonly #folder: RunFolder;
+  readonly #id: string;
+  readonly #settings: Settings;
+  #node: PrivateNode | null = null;
+  #wantedTimer: NodeJS.Timeout | undefined;
+  /** The last start or stop of the node; they run one after the other. Never rejects. */
+  #last: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  constructor(host: RunHost, folder: RunFolder, id: string, settings: Settings = {}) {
+    this.#host = host;
+    this.#folder = folder;
+    this.#id = id;
+    this.#settings = settings;
+  }
+
+  /** @throws PolarisError DATA_DIR_BUSY, JOB_NOT_FOUND; as `startPrivateNode` */
+  async connect(): Promise<RunClient> {
+    const locate = async () => {
+      const { url, token } = await this.#next(() => this.#locate());
+      return { url, token };
+    };
+    const { url, token } = await locate();
+    return this.#host.connect([url], { token }, locate);
+  }
+
+  close(): Promise<void> {
+    this.#isClosed = true;
+    return this.#next(() => this.#stop());
+  }
+
+  #next<T>(step: () => Promise<T>): Promise<T> {
+    const done = this.#last.then(step);
+    this.#last = done.catch(() => {});
+    return done;
+  }
+
+  async #locate(): Promise<Holder> {
+    const [folder, id] = [this.#folder, this.#id];
+    for (let waitedMs = 0; waitedMs < LOCK_WAIT_MS; waitedMs += LOCK_POLL_MS) {
+      if (this.#isClosed) throw new PolarisError('STOPPING');
+      const holder = folder.holderOf(id);
+      if (holder !== null) return holder;
+      if (!existsSync(folder.dirOf(id))) throw new PolarisError('JOB_NOT_FOUND', `${folder.dirOf(id)} was removed`);
+      if (!folder.isWanted(id) && (await this.#start())) continue;
+      const remote = waitedMs < REMOTE_WAIT_MS ? null : folder.remoteHolderOf(id);
+      if (remote !== null) throw new PolarisError('DATA_DIR_BUSY', `${remote} has ${folder.dirOf(id)}; ask there`);
+      await sleep(LOCK_POLL_MS);
+    }
+    throw new PolarisError('DATA_DIR_BUSY', `another process uses ${folder.dirOf(id)}, and does not tell its address`);
+  }
+
+  /** False if another process has the lock. */
+  async #start(): Promise<boolean> {
+    const [folder, id] = [this.#folder, this.#id];
+    const { startPrivateNode } = await import('./private-node.ts');
+    const options = { folder, id, settings: this.#settings, isWorking: false };
+    const node = await startPrivateNode(this.#host, options).catch(unlessBusy);
+    if (node === null) return false;
+    this.#node = node;
+    this.#wantedTimer = setInterval(() => {
+      // A failure shows at the next request.
+      if (folder.isWanted(id)) this.#next(() => this.#stop()).catch(() => {});
+    }, WANTED_POLL_MS).unref();
+    return true;
+  }
+
+  async #stop(): Promise<void> {
+    clearInterval(this.#wantedTimer);
+    const node = this.#node;
+    this.#node = null;
+    await node?.stop();
+  }
+}
+
+export function unlessBusy(thrown: unknown): null {
+  if (thrown instanceof PolarisError && thrown.code === 'DATA_DIR_BUSY') return null;
+  throw thrown;
+}
+
+/** The jobs of a run, newest first. Only a run whose process was killed has its node started for that, once. */
+export async function jobsOfRun(host: RunHost, folder: RunFolder, id: string): Promise<readonly JobJson[]> {
+  const stored = folder.read(id, 'jobs.json');
+  if (stored !== null) return stored.jobs;
+  const visit = new Visit(host, folder, id);
+  try {
+    return await (await visit.connect()).list({ limit: Number.POSITIVE_INFINITY });
+  } catch (thrown) {
+    // It was removed meanwhile.
+    if (thrown instanceof PolarisError && thrown.code === 'JOB_NOT_FOUND') return [];
+    throw thrown;
+  } finally {
+    await visit.close();
+  }
+}

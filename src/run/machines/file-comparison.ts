@@ -1,0 +1,150 @@
+/**
+ * FileComparison: whether the files that a worker has found are those of the command's machine.
+ *
+ * A function that finds no settings, or an older model, gives other answers without failing. So a worker reports no row before the
+ * files that were opened for it are accepted here. They then enter the record of the job, as if a local function had opened them.
+ */
+import { appendFileSync, fstatSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { LRUCache } from 'lru-cache';
+import { orNull } from '../../base/or-null.ts';
+import { OpenedRecord, type Opening, stampOf } from '../../jobhost/function/opened-record.ts';
+import type { FolderKind, FoundFiles } from './channel.ts';
+import { type Disk, differenceOf, TOO_MANY } from './copy-comparison.ts';
+import { LISTED_MAX, listFiles } from './file-list.ts';
+import { digestAt, digestsOf, isOfMachine, isOutside, SEND_ADVICE } from './needs.ts';
+
+/** These are sent with a function, or recorded when it loads them. */
+const SOURCE = /\.(?:py|ipynb|[cm]?[jt]s)$/;
+/** The other commands of a pipeline may create their files so long before this process starts. */
+const PIPELINE_MS = 1_000;
+
+/** The files that a job may read unseen. The paths are relative to the folder of the command. */
+export interface JobFiles {
+  readonly named: readonly string[];
+  /** The job's code mentions these folders, which may be for outputs. */
+  readonly mentioned: readonly string[];
+  /** The job runs in the folder of the command, and not in a sent one. */
+  readonly usesFolder: boolean;
+  readonly startsPrograms: boolean;
+  readonly sinceMs: number;
+  readonly ofRows: (takesInner: boolean) => Promise<readonly string[]>;
+}
+
+export class FileComparison {
+  readonly #recordFile: string;
+  readonly #job: JobFiles;
+  readonly #signal: AbortSignal;
+  readonly #beganMs = Date.now();
+  /** All workers ask for the same files, so each version of them is hashed once. */
+  readonly #digests = new LRUCache<string, Promise<string>>({ max: LISTED_MAX });
+  readonly #ofRows = new Map<boolean, Promise<readonly string[]>>();
+  readonly #here: Disk = {
+    list: (roots) => listFiles('.', roots),
+    digests: (paths) => digestsOf(paths, (path) => this.#digestOf(path)),
+  };
+
+  /** @param signal ends the reading of large files */
+  constructor(recordFile: string, job: JobFiles, signal: AbortSignal) {
+    this.#recordFile = recordFile;
+    this.#job = job;
+    this.#signal = signal;
+  }
+
+  /** Says why the worker must get no task; null if its files are accepted. @throws errors of the input */
+  async firstRefusal(folder: FolderKind, there: Disk): Promise<string | null> {
+    const { named, mentioned, usesFolder, startsPrograms, ofRows } = this.#job;
+    const takesInner = folder !== 'shared';
+    const counts = (path: string): boolean => takesInner || isOutside(path);
+    const rows = this.#ofRows.get(takesInner) ?? ofRows(takesInner);
+    this.#ofRows.set(takesInner, rows);
+    const rowPaths = await rows;
+    let cause: string | null = null;
+    for (const path of named.filter(counts)) cause ??= await this.#compare(there, [path], 'the job names');
+    cause ??= await this.#compare(there, rowPaths, 'the job names');
+    for (const path of mentioned.filter(counts)) cause ??= await this.#compare(there, [path], 'the job may read', true);
+    // The record of a function shows the files that it misses, but not what a native library reads.
+    if (folder === 'own' && usesFolder)
+      cause ??= await this.#compare(there, ['.'], 'the job may read', !startsPrograms);
+    return cause;
+  }
+
+  /** Says why the worker must not be used; null if the files are accepted. @throws errors of the disk */
+  async refusal(folder: FolderKind, { opened, data }: FoundFiles, disk: Disk): Promise<string | null> {
+    const record = new OpenedRecord(this.#recordFile);
+    const written = new Set(opened.flatMap(({ kind, path }) => (kind === 'written' ? path : [])));
+    const isSame = (path: string) => folder === 'shared' && !isOutside(path);
+    const differs = (path: string, here: string, there: string): boolean =>
+      here !== there &&
+      !(isSame(path) || written.has(path) || record.written.has(path)) &&
+      !(isOfMachine(path) || (isOutside(path) && here === 'absent'));
+    const accepted: Opening[] = [];
+    for (const opening of opened) {
+      const { path } = opening;
+      if (opening.kind === 'read' && !isSame(path)) {
+        const [here, there] = [await this.#digestOf(path), opening.sha256 ?? ''];
+        if (differs(path, here, there))
+          return difference(path, 'the function reads', there === 'absent' ? 'is missing there' : 'differs there');
+        if (here !== there) continue;
+      }
+      if (!isKnown(record, opening)) accepted.push(opening);
+    }
+    const lines: string[] = [];
+    for (const [path, there, sha256] of data) {
+      const here = there === null || isSame(path) ? there : stampAt(path).split(' ', 3).join(' ');
+      // An equal stamp, with its time of change, shows a shared file.
+      if (here !== there && differs(path, await this.#digestOf(path), sha256 ?? ''))
+        return difference(path, 'the function reads', 'differs there');
+      if (here !== 'absent') lines.push(`\n${JSON.stringify([path, here])}`);
+    }
+    if (accepted.length > 0) record.append(...accepted);
+    if (lines.length > 0) appendFileSync(`${this.#recordFile}.data`, lines.join(''));
+    // The record has only the first files of a folder such as `photos/ID.jpg`.
+    const selected = new Set(opened.flatMap((one) => (one.kind === 'read' && one.among) || []));
+    const unrecorded = [...selected].filter((path) => record.isDataFolder(path) && !isSame(path));
+    return this.#compare(disk, unrecorded, 'the job may read');
+  }
+
+  async #compare(there: Disk, roots: readonly string[], use: string, mayLack = false): Promise<string | null> {
+    if (roots.length === 0) return null;
+    const { sinceMs, startsPrograms } = this.#job;
+    const { written } = new OpenedRecord(this.#recordFile);
+    const skipsSources = !startsPrograms && roots.includes('.');
+    const isExempt = (path: string): boolean =>
+      written.has(path) || isOfMachine(path) || (skipsSources && SOURCE.test(path)) || isOutput(path, this.#beganMs);
+    const found = await differenceOf(this.#here, there, { roots, mayLack, isExempt, sinceMs });
+    return found && difference(found.path, use, found.how);
+  }
+
+  #digestOf(path: string): Promise<string> {
+    const key = `${stampAt(path)} ${path}`;
+    const digest = this.#digests.get(key) ?? digestAt(path, this.#signal);
+    this.#digests.set(key, digest);
+    return digest;
+  }
+}
+
+function isKnown(record: OpenedRecord, opening: Opening): boolean {
+  if (opening.kind === 'written') return record.written.has(opening.path);
+  return (record.readings.get(opening.path) ?? []).some(
+    ({ sha256, stamp, among }) => (sha256 ?? stamp) === (opening.sha256 ?? opening.stamp) && among === opening.among,
+  );
+}
+
+/** Whether this command writes the file: through its rows, a redirection, or a pipe as in `| sort > out`. */
+function isOutput(path: string, beganMs: number): boolean {
+  const stats = orNull(() => statSync(path));
+  if (stats === null) return false;
+  if (stats.ctimeMs > beganMs || [1, 2].some((output) => fstatSync(output).ino === stats.ino)) return true;
+  return fstatSync(1).isFIFO() && stats.size === 0 && stats.ctimeMs > performance.timeOrigin - PIPELINE_MS;
+}
+
+function stampAt(path: string): string {
+  return orNull(() => stampOf(statSync(path, { bigint: true }))) ?? 'absent';
+}
+
+function difference(path: string, use: string, how: string): string {
+  const advice = how === TOO_MANY ? 'use a smaller folder' : 'make both copies equal';
+  if (isOutside(path)) return `${resolve(path)}, which ${use}, ${how} (share it, or ${advice})`;
+  return `${path}, which ${use}, ${how} (${SEND_ADVICE}; or ${advice})`;
+}

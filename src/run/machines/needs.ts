@@ -1,0 +1,85 @@
+/**
+ * What a job needs of a machine besides its sent code. A machine that lacks any of it gets no task, so it fails no row.
+ */
+import { createHash } from 'node:crypto';
+import { createReadStream, existsSync, statSync } from 'node:fs';
+import { delimiter, resolve } from 'node:path';
+import { errorText } from '../../base/errors.ts';
+import { orNull } from '../../base/or-null.ts';
+import { markOf } from '../../jobhost/function/opened-record.ts';
+import { readRules } from '../../secrets/rules.ts';
+import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
+
+export const SEND_ADVICE = '--code DIR sends a folder';
+
+/** Installed software, settings of the system, and the hidden folders of tools differ between machines. */
+const OF_MACHINE =
+  /^\/(?:etc|usr|run(?!\/media)|proc|sys|dev(?!\/shm)|s?bin|lib\w*|var\/(?:lib|cache|log))\/|\/\.(?:cache|local|config|conda|pyenv|venv|aws|netrc)\b|\/lib\/python\d/;
+
+export interface Needs {
+  /** A program that is not sent runs in this folder. */
+  readonly folder: string | null;
+  /** The content of the files that rows name is part of the run, and only that of this machine is known. */
+  readonly sharesFolder: boolean;
+  /** Each is a name on the PATH, or an absolute path. */
+  readonly programs: readonly string[];
+  /** The code reads these variables, and the command has them. */
+  readonly variables: readonly string[];
+  readonly secrets: readonly string[];
+}
+
+/** Says what this machine lacks; null if nothing. */
+export function unmetNeed({ folder, programs, variables, secrets }: Needs): string | null {
+  if (folder !== null && !existsSync(folder)) return `it has no folder ${folder} (${SEND_ADVICE})`;
+  const program = programs.find((name) => !isProgram(name));
+  if (program !== undefined) return `it has no program ${program}${program.includes('/') ? ` (${SEND_ADVICE})` : ''}`;
+  const unset = variables.filter((name) => process.env[name] === undefined);
+  if (unset.length > 0)
+    return `it lacks ${unset.join(' and ')}, which the code reads (add --env ${unset.join(' --env ')})`;
+  try {
+    for (const name of secrets) {
+      const rules = readRules(process.env, DEFAULT_NAMESPACE);
+      if (rules.oauthClient(name) === null) rules.value(name, rules.entry(name).targets[0] ?? '');
+    }
+  } catch (thrown) {
+    return errorText(thrown);
+  }
+  return null;
+}
+
+export function isProgram(name: string): boolean {
+  return (process.env['PATH'] ?? '').split(delimiter).some((folder) => {
+    const stats = orNull(() => statSync(resolve(folder, name)));
+    return stats?.isFile() === true && (stats.mode & 0o111) !== 0;
+  });
+}
+
+/** Returns the digest that a record of opened files would have, also for a missing file and a listed folder. */
+export async function digestAt(path: string, signal?: AbortSignal): Promise<string> {
+  try {
+    const mark = markOf(path) ?? (statSync(path).isFile() ? null : 'present');
+    if (mark !== null) return mark;
+    const hash = createHash('sha256');
+    for await (const bytes of createReadStream(path, { signal })) hash.update(bytes);
+    return hash.digest('hex');
+  } catch {
+    return 'absent';
+  }
+}
+
+/** @param path relative to the folder of the command */
+export function isOutside(path: string): boolean {
+  return path === '..' || path.startsWith('../');
+}
+
+/** @param path relative to the folder of the command */
+export function isOfMachine(path: string): boolean {
+  return isOutside(path) && OF_MACHINE.test(`${resolve(path)}/`);
+}
+
+/** One file is open at a time. */
+export async function digestsOf(paths: readonly string[], digestOf: (path: string) => Promise<string>) {
+  const digests: string[] = [];
+  for (const path of paths) digests.push(await digestOf(path));
+  return digests;
+}

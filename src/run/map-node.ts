@@ -1,0 +1,195 @@
+/**
+ * MapNode: the node of a run for a script, whose `map` submits the job over HTTP. It answers the requests that HTTP does not offer.
+ */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { JobJson } from '../api/jobs.ts';
+import { must, unreachable } from '../base/assert.ts';
+import { availableCores } from '../base/available-cores.ts';
+import { PolarisError } from '../base/errors.ts';
+import { SLOTS_MAX } from '../base/limits.ts';
+import { openedDirOf, type Watch, watchFileOf } from '../jobhost/function/opened-record.ts';
+import { ANY_FUNCTION } from '../jobhost/protocol/code-entries.ts';
+import type { Settings } from '../node/config.ts';
+import { preload } from './backends/folder-backend.ts';
+import type { OpenRun } from './folder/open-run.ts';
+import { RunFolder } from './folder/run-folder.ts';
+import { jobsOfRun } from './folder/visit-run.ts';
+import type { Machines } from './model/backend.ts';
+import type { RunHost } from './model/host.ts';
+import type { MachineNotice } from './model/notices.ts';
+import type { CodePaths } from './model/submission.ts';
+import { changedOpenedFiles, inheritOpenedFiles, type JobOfRun, watchOpenedFiles } from './versions/opened-files.ts';
+
+/** A script that does not ask for a while misses further lines. */
+const SAID_LINES_MAX = 1_000;
+
+interface OpenRequest extends Pick<Watch, 'folders' | 'ignored'> {
+  readonly id: string;
+  /** This has the same meaning as in `run.json`. */
+  readonly command: string;
+  readonly code: CodePaths;
+  readonly version: string;
+  readonly processes: number | null;
+  readonly pythonPath: string;
+  readonly again: boolean;
+  readonly reuses: boolean;
+  readonly hasEffects: boolean;
+  readonly isTemporary: boolean;
+  /** These have the same meaning as the flags of `polaris run`. */
+  readonly on?: readonly string[];
+  readonly env?: readonly string[];
+  readonly slots?: number | null;
+  /** A pickled function reads these variables. */
+  readonly usedEnv?: readonly string[];
+}
+
+type MapRequest =
+  | ({ readonly type: 'open' } & OpenRequest)
+  | { readonly type: 'open-earlier'; readonly runId: string }
+  | ({ readonly type: 'changed' } & JobOfRun)
+  | { readonly type: 'inherit'; readonly from: JobOfRun; readonly to: JobOfRun; readonly accepted: readonly string[] }
+  | { readonly type: 'work' }
+  | { readonly type: 'machines'; readonly jobId: string }
+  | { readonly type: 'drain'; readonly jobId: string };
+
+export interface MapNodeOptions {
+  /** Reads the user's settings. The slots of the script override theirs. */
+  settingsOf(slots: number | undefined): Settings;
+  /** Words a notice that the script will print. */
+  machineText(notice: MachineNotice): string;
+}
+
+export class MapNode {
+  readonly #options: MapNodeOptions;
+  readonly #host: RunHost;
+  readonly #signal: AbortSignal;
+  readonly #folder = new RunFolder();
+  #id = '';
+  #run: (OpenRun & { readonly machines?: Machines }) | null = null;
+  /** The script has not fetched these lines about its machines yet. Null until they are started. */
+  #said: string[] | null = null;
+  #closeEarlier = async (): Promise<void> => {};
+
+  constructor(host: RunHost, signal: AbortSignal, options: MapNodeOptions) {
+    this.#options = options;
+    this.#host = host;
+    this.#signal = signal;
+    void preload(() => this.#id !== '');
+  }
+
+  async answer(request: MapRequest): Promise<unknown> {
+    if (request.type === 'open') return this.#open(request);
+    const run = must(this.#run, 'the script opens its run first');
+    switch (request.type) {
+      case 'open-earlier':
+        return this.#openEarlier(run, request.runId);
+      case 'changed':
+        return changedOpenedFiles(request.runId, request.jobId);
+      case 'inherit':
+        return inheritOpenedFiles(request.from, request.to, request.accepted);
+      case 'work':
+        await this.#closeEarlier();
+        return run.startWork();
+      case 'machines':
+        return this.#useMachines(must(run.machines, 'the run has prefixes'), request.jobId);
+      case 'drain':
+        this.#giveWay();
+        return void (await run.drain(request.jobId));
+      default:
+        return unreachable(request);
+    }
+  }
+
+  async close(): Promise<void> {
+    if (this.#run === null) return;
+    try {
+      this.#giveWay();
+      rmSync(join(this.#folder.dirOf(this.#id), 'function.pickle'), { force: true });
+    } finally {
+      await this.#closeEarlier();
+      await this.#run.close();
+    }
+  }
+
+  /** Starts them at the first call. Returns the new lines about them. @throws PolarisError NO_WORKER */
+  async #useMachines(machines: Machines, jobId: string): Promise<string[]> {
+    if (this.#said === null) {
+      const said: string[] = [];
+      this.#said = said;
+      await machines.start(
+        jobId,
+        (notice) => said.length < SAID_LINES_MAX && said.push(this.#options.machineText(notice)),
+      );
+    }
+    return Promise.race([machines.failed, this.#said.splice(0)]);
+  }
+
+  /** A script that is started again at once waits for this node to stop, instead of being refused. */
+  #giveWay(): void {
+    const holder = this.#folder.holderOf(this.#id);
+    if (holder?.isWorking === true) this.#folder.write(this.#id, 'node.json', { ...holder, isWorking: false });
+  }
+
+  async #open(request: OpenRequest): Promise<object> {
+    const { id, command, reuses, isTemporary, on = [], env = [], usedEnv } = request;
+    const [host, folder] = [this.#host, this.#folder];
+    this.#id = id;
+    Object.assign(process.env, { _POLARIS_MAP: folder.dirOf(id), PYTHONPATH: request.pythonPath });
+    const { openRun } = await import('./folder/open-run.ts');
+    const settings = this.#options.settingsOf(request.slots ?? undefined);
+    const [last] = folder.read(id, 'jobs.json')?.jobs ?? [];
+    const isOutdated = last?.code?.version !== request.version || (await changedOpenedFiles(id, last.id)).length > 0;
+    const options = {
+      ...{ id, folder, settings, command, reuses, isTemporary, note: 'map', signal: this.#signal },
+      slots: Math.min(SLOTS_MAX, request.processes || (settings.slots as number | undefined) || availableCores()),
+      again: request.again || (isOutdated && !request.hasEffects && !reuses),
+      jobType: ANY_FUNCTION,
+    };
+    const machines = { on, env, usedEnv, slotsMin: request.processes ?? 1, isMap: true };
+    this.#run =
+      on.length === 0
+        ? await openRun(host, options)
+        : await (await import('./machines/run-machines.ts')).openRunOn(host, options, machines);
+    watchOpenedFiles(id, request.code, undefined);
+    const file = watchFileOf(openedDirOf(folder.dirOf(id)));
+    const watch: Watch = JSON.parse(readFileSync(file, 'utf8'));
+    const wider = { folders: [...watch.folders, ...request.folders], ignored: [...watch.ignored, ...request.ignored] };
+    writeFileSync(file, JSON.stringify({ ...watch, ...wider }));
+    const { isNew } = this.#run;
+    const wasRemoved = folder.tombstoneOf(id) !== null;
+    const earlier = isTemporary ? null : await this.#lastOfOtherRuns(request);
+    return { ...folder.holderOf(id), runsDir: folder.runsDir, isNew, wasRemoved, earlier };
+  }
+
+  /** Returns the newest job of the call over other rows. A run that is in use or damaged is passed over. */
+  async #lastOfOtherRuns({ id, command }: OpenRequest): Promise<{ runId: string; job: JobJson } | null> {
+    const folder = this.#folder;
+    const found: { runId: string; job: JobJson }[] = [];
+    for (const runId of folder.ids()) {
+      try {
+        if (runId === id || folder.read(runId, 'run.json')?.command !== command) continue;
+        const [job] = folder.holderOf(runId)?.isWorking === true ? [] : await jobsOfRun(this.#host, folder, runId);
+        if (job !== undefined) found.push({ runId, job });
+      } catch (thrown) {
+        if (!(thrown instanceof PolarisError)) throw thrown;
+      }
+    }
+    return found.sort((one, other) => Date.parse(other.job.createdAt) - Date.parse(one.job.createdAt))[0] ?? null;
+  }
+
+  /** Resolves with the address of that run, which stays open until the work starts. */
+  #openEarlier(run: OpenRun, runId: string): Promise<unknown> {
+    return new Promise((opened, failed) => {
+      const hold = (): Promise<void> =>
+        new Promise((done) => {
+          this.#closeEarlier = () => {
+            done();
+            return used;
+          };
+          opened(this.#folder.holderOf(runId));
+        });
+      const used = run.withOther(runId, hold).catch(failed);
+    });
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * Amendments: the fields that a command gives to a job which has begun with others.
+ *
+ * Three versions are compared: the submit, the job as it is now, and the command. A field that the command has as in the submit is
+ * not a wish to change it back, so the first command continues a job after `job set` or `--amend`.
+ */
+import {
+  type FieldDifference,
+  type FieldPath,
+  type Fields,
+  fieldDifferences,
+  isFields,
+  partOf,
+} from '../../api/job-fields.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import type { Json } from '../../base/types.ts';
+import type { SubmitRequest } from '../../client/polaris-client.ts';
+import { tuningOf } from './identity.ts';
+
+const HTTP_FIELDS = ['url', 'method', 'headers', 'body', 'form', 'allowBraces', 'match'];
+/** Fields that say what is done with a row, and neither which rows there are nor which columns the result has. */
+const AMENDABLE = new Map([
+  ['http', HTTP_FIELDS],
+  ['exec', ['command', 'env']],
+  ['sql', ['statement', 'select', 'check', 'match', 'params', 'allow', ...HTTP_FIELDS.map((field) => `http.${field}`)]],
+]);
+/** Leaving out other tuning keeps the value that the job has. */
+const REMOVABLE = ['expect', 'when', 'spend', 'newKeys'];
+
+/** All that differs between a job and a command, but for the fields of adjustments.ts. */
+export function differencesOf(job: JobJson, { name, metadata = {} }: SubmitRequest): readonly FieldDifference[] {
+  const { settable, fixed } = tuningOf(name);
+  return fieldDifferences(name, job.metadata, metadata).filter(({ path, kind, after }) => {
+    if (kind !== 'tuning') return true;
+    if ([...settable, ...fixed].includes(path[0] ?? '')) return false;
+    return after !== undefined || REMOVABLE.includes(path.at(-1) ?? '');
+  });
+}
+
+/** The differences that are new with this command. Fields of the work count together: half of each version is a third one. */
+export function requestedChanges(job: JobJson, request: SubmitRequest): readonly FieldDifference[] {
+  const sinceSubmit = fieldDifferences(request.name, job.submittedMetadata ?? job.metadata, request.metadata ?? {});
+  const paths = new Set(namesOf(sinceSubmit));
+  const isOtherWork = sinceSubmit.some(({ kind }) => kind === 'work');
+  return differencesOf(job, request).filter(
+    ({ path, kind }) => paths.has(path.join('.')) || (kind === 'work' && isOtherWork),
+  );
+}
+
+/** Whether the difference may give other effects or results, so that the user must ask for it. */
+export function needsConsent({ kind }: FieldDifference): boolean {
+  return kind === 'work' || kind === 'tokens';
+}
+
+/** Whether a job that has begun can take the new value. */
+export function isAmendable(job: JobJson, { path, kind, after }: FieldDifference): boolean {
+  if (job.name === 'sql' && (kind === 'access' || kind === 'tuning')) return true;
+  if (job.name === 'http' && kind === 'tuning') return true;
+  const field = path.slice(0, path[0] === 'http' ? 2 : 1).join('.');
+  // In a change, null removes a field.
+  return after !== null && amendableFields(job).includes(field);
+}
+
+export function amendableFields({ name, metadata }: JobJson): readonly string[] {
+  return name === 'exec' && partOf(metadata, ['stays']) === true ? [] : (AMENDABLE.get(name) ?? []);
+}
+
+/** The argument of `set`: whole fields of the top level, with null for those that are removed. */
+export function fieldsToSet({ metadata }: JobJson, differences: readonly FieldDifference[]): Fields {
+  const changed = differences.reduce<Json | undefined>((all, { path, after }) => withPart(all, path, after), metadata);
+  return Object.fromEntries(differences.map(({ path: [field = ''] }) => [field, partOf(changed, [field]) ?? null]));
+}
+
+function withPart(whole: Json | undefined, [name, ...rest]: FieldPath, value: Json | undefined): Json | undefined {
+  if (name === undefined) return value;
+  const parts = new Map(Object.entries(isFields(whole) ? whole : {}));
+  const part = withPart(parts.get(name), rest, value);
+  if (part === undefined) parts.delete(name);
+  else parts.set(name, part);
+  return Object.fromEntries(parts);
+}
+
+/** They have no value, so they may be printed. */
+export function namesOf(differences: readonly FieldDifference[]): readonly string[] {
+  return differences.map(({ path }) => path.join('.'));
+}
+
+export const NOTHING_TO_AMEND =
+  'there is no unfinished job of a similar command over the same input or range; nothing ran. Leave out --amend to run all rows';

@@ -1,0 +1,106 @@
+/**
+ * Backend: where a run has its jobs. That is the cluster of `--url`, or else a node of its own in the current folder.
+ */
+
+import type { JobJson } from '../../api/jobs.ts';
+import type { Point, Range } from '../../base/types.ts';
+import type { JobTraits } from '../../state/model/job-traits.ts';
+import type { Candidate, Candidates } from './earlier.ts';
+import type { RunClient, RunHost } from './host.ts';
+import type { MachineNotice } from './notices.ts';
+import type { Scope, Work } from './work.ts';
+
+export type Interruption = StopCause | 'timeout';
+
+export interface Backend {
+  /** The scope is null for the folder. */
+  readonly scope: Scope | null;
+  readonly runs: KnownRuns;
+  /** Jobs among which those of the command with other inputs are. */
+  earlierJobs(work: Work): Promise<Candidates>;
+  /** Says how code that is not sent with a job differs from that of the earlier one; null if it does not, or is not known. */
+  otherCode(work: Work, earlier: Candidate): Promise<string | null>;
+  /** Returns the jobs that may be backfills of the table, other than the jobs of this work. */
+  backfills(table: string, work: Work): Promise<readonly JobJson[]>;
+  open(work: Work, signal?: AbortSignal): Promise<Engine>;
+}
+
+/** The machines of `--on`. */
+export interface Machines {
+  /** Starts their workers. No task is granted before. */
+  start(job: string, notify: (notice: MachineNotice) => void): Promise<void>;
+  /** Rejects with NO_WORKER when none of them is usable, and this one does not work either. */
+  readonly failed: Promise<never>;
+}
+
+export interface Engine {
+  readonly client: RunClient;
+  readonly machines?: Machines;
+  /** How many programs run at a time by default; null if the slots of several machines decide. */
+  readonly cores: number | null;
+  /** Whether it is known never to have had a job. */
+  readonly isNew?: boolean;
+  pageOf(id: string): string;
+  /** Warns if files that the job's function has read have changed. A cluster does not know them. */
+  checkOpenedFiles?(job: JobJson, moment: 'continued' | 'ended' | 'stored'): Promise<void>;
+  /** A local node with earlier jobs grants nothing before, so that a job that was interrupted can first be changed or cancelled. */
+  startWork(): void;
+  /** While `use` runs, `client` can compare and reuse the rows of the earlier job. `use` gets a client that has that job. */
+  withEarlier<T>(earlier: Candidate, use: (client: RunClient) => Promise<T>): Promise<T>;
+  /** The job with this id will reuse rows of the earlier one, so it depends on the files that the function has read for them. */
+  inherit?(earlier: Candidate, id: string): Promise<void>;
+  /** Ends the tasks of a local node, and the processes that they keep. The client can still read what they have printed. */
+  drain?(id: string): Promise<CutOff | null>;
+  /** Lets Python and programs that stay exit, after the end of a local job. */
+  closeKept?(): Promise<void>;
+  /** Puts the work down. Returns the job if it has stopped, and null if it goes on without this command. */
+  stop(job: JobJson, cause: Interruption): Promise<JobJson | null>;
+  /** Closes the engine after the end of the job, once its Master and its webhook have been notified. */
+  finish(signal: AbortSignal): Promise<void>;
+  close(): Promise<void>;
+}
+
+export interface Start {
+  readonly job: JobJson;
+  /** `stored`: it has ended, and nothing of it runs again. */
+  readonly how: 'new' | 'continued' | 'stored';
+  /** Failed points that run again. */
+  readonly retried: number;
+  /** The database of a backfill would not show that its table was emptied since the job began. */
+  readonly hidesTruncate?: boolean;
+}
+
+/** One execution of a command. */
+export interface Invocation {
+  readonly host: RunHost;
+  readonly backend: Backend;
+  readonly engine: Engine;
+  readonly work: Work;
+  readonly signal: AbortSignal;
+}
+
+export interface KnownRuns {
+  /** Whether the run of this key exists. @param id of `--id` */
+  has(key: string, id: string | undefined): Promise<boolean>;
+  /** Whether only a tombstone is left of it. A cluster keeps the id of such a job, so it still has the run. */
+  isRemoved(key: string): boolean;
+  /** Jobs among which the relatives of the work are. */
+  candidates(work: Work): Promise<readonly JobJson[]>;
+  /** @param run of the folder, unless the job is among the candidates */
+  stoppedAtCredentials(job: JobJson, run?: string | null): Promise<boolean>;
+  /** The job of another run has become that of the command with this key, which must find it again. */
+  adopt(job: JobJson, key: string): Promise<void>;
+}
+
+/** The points whose calls a stop has cut off. */
+export interface CutOff {
+  readonly traits: JobTraits;
+  readonly count: number;
+  /** The ranges are sorted, and may include gaps of the job. */
+  readonly ranges: readonly Range[];
+  /** The first of them with their cells; none without an input. */
+  readonly rows: readonly { readonly point: Point; readonly text: string }[];
+}
+
+/** SIGPIPE stands for a closed stdout, which Node.js reports as an error of the stream. */
+export type StopCause = 'SIGHUP' | 'SIGINT' | 'SIGPIPE' | 'SIGTERM';

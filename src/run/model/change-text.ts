@@ -1,0 +1,20 @@
+/**
+ * Descriptions of changes that appear both in errors of the engine and in the messages of a front end.
+ */
+
+import { plainText } from '../../api/message-text.ts';
+import { countOf } from '../../api/point-names.ts';
+
+const FILES_SHOWN = 5;
+
+export const AMEND_OR_AGAIN = 'Add --amend to keep the rows that are done, or --again to run all rows';
+
+export function changedFilesText(paths: readonly string[]): string {
+  const more = paths.length > FILES_SHOWN ? ` and ${countOf(paths.length - FILES_SHOWN)} more files` : '';
+  const names = plainText(paths.slice(0, FILES_SHOWN).join(', '));
+  return `${names}${more}, which the function has read, ${paths.length === 1 ? 'has' : 'have'} changed`;
+}
+
+export function fieldsRefusedText(jobId: string, fields: readonly string[], detail: string): string {
+  return `job ${jobId} cannot take the new ${plainText(fields.join(', '))} on this cluster (${detail})`;
+}

@@ -1,0 +1,70 @@
+/**
+ * RunHost: what the engine of a run needs from its front end. The engine parses no arguments and prints nothing.
+ */
+
+import type { JobMapJson } from '../../api/job-map.ts';
+import type { ProcessLog } from '../../base/logger.ts';
+import type { MapOptions, PolarisClient } from '../../client/polaris-client.ts';
+import type { Access, Relocate } from '../../client/transport/endpoint.ts';
+import type { Settings } from '../../node/config.ts';
+import type { Notice } from './notices.ts';
+
+export interface RunHost {
+  readonly environment: { readonly [name: string]: string | undefined };
+  /** Connects to the node of a local run. */
+  connect(urls: readonly string[], access?: Access, relocate?: Relocate): Promise<RunClient>;
+  /** Connects to the cluster that the settings name, with the user's credentials. */
+  connectCluster(settings: Settings): Promise<RunClient>;
+  /** Epoch ms. */
+  now(): number;
+  notify(notice: Notice): void;
+  /** Ends the process, since the node in it cannot continue. */
+  fatal(error: Error, log: ProcessLog['log']): never;
+}
+
+/** Passes on warnings that are already text, such as those in a response of the cluster. */
+export function forwardWarnings(host: RunHost, { warnings = [] }: { readonly warnings?: readonly string[] }): void {
+  for (const text of warnings) host.notify({ kind: 'warning', text });
+}
+
+type ControlMethod = 'retry' | 'skip' | 'set' | 'failures' | 'workers' | 'drainWorker' | ScheduleMethod;
+type ScheduleMethod = 'schedules' | 'schedule' | 'putSchedule' | 'dropSchedule';
+type MemberMethod = 'backup' | 'backupBlob' | 'node' | 'addMember' | 'removeMember' | 'promoteMember' | 'transfer';
+type LimitMethod = 'limits' | 'setLimits' | 'forgetType' | 'jobTypes';
+
+/** The methods of PolarisClient that the engine and its front ends use. */
+export type RunClient = Pick<
+  PolarisClient,
+  | 'submit'
+  | 'compare'
+  | 'list'
+  | 'show'
+  | 'ranges'
+  | 'verify'
+  | 'answers'
+  | 'rows'
+  | 'logs'
+  | 'events'
+  | 'label'
+  | 'pause'
+  | 'resume'
+  | 'cancel'
+  | 'approve'
+  | 'acknowledge'
+  | 'wait'
+  | 'cluster'
+  | 'disks'
+  | ControlMethod
+  | MemberMethod
+  | LimitMethod
+  | 'datasets'
+  | 'streams'
+  | 'queries'
+  | 'results'
+  | 'keys'
+  | 'partitions'
+  | 'tokens'
+  | 'audit'
+  | 'namespaces'
+  | 'namedLimits'
+> & { map(id: string, options?: MapOptions): Promise<JobMapJson> };

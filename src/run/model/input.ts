@@ -1,0 +1,48 @@
+/**
+ * Input: the rows of a run, which the front end has read to their end and hashed.
+ */
+
+import type { FormatName } from '../../api/media-types.ts';
+import type { BatchSource } from '../../data/arrow/sources.ts';
+import type { CsvStyle } from '../../data/text/csv-style.ts';
+import type { RunClient, RunHost } from './host.ts';
+
+export interface Input {
+  /** SHA-256 in hex, of the content and of how it is read. */
+  readonly hash: string;
+  /** Of its dataset. */
+  readonly name: string;
+  /** The file as it was given, or `stdin`. */
+  readonly label: string;
+  /** Null for a table, which the cluster parses. */
+  readonly rows: number | null;
+  /** Values of a list that are neither rows nor part of the hash. */
+  readonly leftOut: number;
+  /** Keeps it as a dataset while `submit` runs, which is called again if another command has removed that too early. */
+  store<T>(client: Pick<RunClient, 'datasets'>, submit: (name: string) => Promise<T>): Promise<T>;
+  /** Parses it here as a node would. `use` is called a second time if later rows need other types. */
+  read<T>(use: (batches: BatchSource) => Promise<T>): Promise<T>;
+  /** How the file is written; null for a list. */
+  form(): Promise<TableForm | null>;
+  dispose(): Promise<void>;
+}
+
+export interface TableForm {
+  readonly format: FormatName | 'xlsx';
+  /** Only CSV has a style. TSV is CSV with tabs. */
+  readonly style?: CsvStyle;
+  /** JSON lines leave out these keys where they are null. */
+  readonly optionalKeys?: readonly string[];
+}
+
+/** Makes an input of bytes that the engine has produced. */
+export type InputReader = (bytes: AsyncIterable<Uint8Array>) => Promise<Input>;
+
+export interface RowFiles {
+  /** One line for each row of the input. */
+  readonly digests: Input;
+  /** Stands for the content of the input and of its files in the key of a run. */
+  readonly content: string;
+  /** Call it when no task runs any more. It warns of the files that have changed since they were read. */
+  settle(host: RunHost): Promise<void>;
+}

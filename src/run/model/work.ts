@@ -1,0 +1,58 @@
+/**
+ * Work: what a run asks for, with its input read to the end, since the input is part of its identity.
+ */
+
+import type { RunMark } from '../../api/backfill-run.ts';
+import type { Earlier } from './earlier.ts';
+import type { RunClient } from './host.ts';
+import type { Input, RowFiles } from './input.ts';
+import type { CodePaths, Submission } from './submission.ts';
+
+export interface Work {
+  readonly request: Submission;
+  /** Null without code. */
+  readonly codePaths: CodePaths | null;
+  /** Equal for commands that are the same run. */
+  readonly key: string;
+  /** Set if `key` is that of a run which began with other fields: its job, and the key that the command has by itself. */
+  readonly adopted?: { readonly job: string; readonly ownKey: string };
+  /** The keys that the command had before dots made lists. The database of a backfill may know a job by one of them. */
+  readonly formerKeys?: readonly string[];
+  /** Returns the request as releases without `{#}` made it; set only if the command has that placeholder. */
+  readonly unnumbered?: () => Submission;
+  /** Stands for the content of the input in a key; null without an input. */
+  readonly content: string | null;
+  /** Null without an input, and for one that the cluster has. */
+  readonly input: Input | null;
+  /** The name of the input, by which the jobs of the command find each other; null if it has no rows that could be compared. */
+  readonly source: string | null;
+  /** Null without `--files`. */
+  readonly files: RowFiles | null;
+  /** The version of the script that a local program runs for each row; null if there is none. */
+  readonly programVersion: string | null;
+  /** The version of the exported functions of bash that a local program calls; null if there are none. */
+  readonly functionsVersion: string | null;
+  /** The last job of the command with another input of the same name, if there is one, and then those with other names. */
+  readonly earlier?: readonly Earlier[];
+  /** The command has had this input before, and yet needs a new job. */
+  readonly startsAnew?: boolean;
+  /** What the user should know before a new job begins. */
+  readonly warning?: string;
+  /** The command has `--catch-up`, perhaps with an `--again` for its first job. Later rounds have the edge at which they begin. */
+  readonly catchUp?: { readonly isAgain: boolean };
+  readonly after?: NonNullable<RunMark['after']>;
+  /** These are the values of `--on` and `--env`, which are no part of the key. */
+  readonly machines?: { readonly on: readonly string[]; readonly env: readonly string[] } | undefined;
+  readonly isAgain: boolean;
+  readonly isReuse: boolean;
+  readonly isAmend: boolean;
+  /** The folder's last job of the command has other code, and will be replaced. */
+  readonly isOutdated: boolean;
+  readonly isDryRun: boolean;
+}
+
+/** What a cluster adds to the identity of a run. */
+export interface Scope {
+  readonly client: RunClient;
+  readonly namespace: string;
+}

@@ -1,0 +1,94 @@
+/**
+ * The steps of a run around `startJob`. A front end follows the job between `beginWork` and `finishWork`.
+ */
+
+import type { JobJson, VerifyJson } from '../api/jobs.ts';
+import { RunOfOtherDatabase } from './backfill/backfill-start.ts';
+import type { Backend, Invocation, Start } from './model/backend.ts';
+import type { RunClient, RunHost } from './model/host.ts';
+import type { Submission } from './model/submission.ts';
+import type { Work } from './model/work.ts';
+import { withEarlierJob } from './start/earlier-job.ts';
+import { findRun } from './start/find-run.ts';
+import { withRequest } from './start/job-start.ts';
+import { checkProgram } from './start/run-labels.ts';
+import { mixedFilesOf } from './versions/opened-files.ts';
+
+/** Calls `use` with the work as it continues previous jobs, and once more without them if they belong to another database. */
+export async function withPreviousJobs<T>(
+  host: RunHost,
+  backend: Backend,
+  work: Work,
+  use: (work: Work) => Promise<T>,
+): Promise<T> {
+  return use(await withEarlierJob(backend, await findRun(host, backend, work))).catch((thrown) => {
+    if (!(thrown instanceof RunOfOtherDatabase)) throw thrown;
+    return use(work);
+  });
+}
+
+/** Calls `use` while the engine of the work is open. */
+export async function withEngine<T>(
+  options: Omit<Invocation, 'engine'>,
+  use: (invocation: Invocation) => Promise<T>,
+): Promise<T> {
+  const { backend, work, signal } = options;
+  // A run that is edited again and again must be emptied like one that is repeated.
+  const engine = await backend.open({ ...work, isAgain: work.isAgain || work.isOutdated }, signal);
+  try {
+    return await use({ ...options, engine });
+  } finally {
+    await engine.close();
+  }
+}
+
+/** Calls `use` with the request for a dry run, and with a client that can submit it. */
+export async function withDryRun<T>(
+  backend: Backend,
+  work: Work,
+  use: (client: RunClient, request: Submission) => Promise<T>,
+): Promise<T> {
+  const engine = await backend.open(work);
+  try {
+    engine.startWork();
+    return await withRequest(engine, work, ({ id: _, ...request }) => use(engine.client, request));
+  } finally {
+    await engine.close();
+  }
+}
+
+/** Lets the tasks of the job run, unless its result is stored. */
+export async function beginWork({ host, engine, work }: Invocation, { job, how, retried }: Start): Promise<void> {
+  if (how === 'stored') {
+    // The stored count of the rows beyond the plan is out of date.
+    if (work.catchUp && job.sink?.confirmedAt) await engine.client.verify(job.id, { sink: true });
+    return;
+  }
+  if (how === 'continued') await engine.checkOpenedFiles?.(job, 'continued');
+  engine.startWork();
+  const page = engine.pageOf(job.id);
+  if (how === 'new') host.notify({ kind: 'started', job, page, isAgain: work.isAgain });
+  else host.notify({ kind: 'continued', job, page, retried });
+  await engine.machines?.start(job.id, (event) => host.notify({ kind: 'machine', event }));
+}
+
+/** Checks the files of a job that has ended, and closes the engine. Returns the files whose change between two rows voids the proof. */
+export async function finishWork(
+  invocation: Invocation,
+  job: JobJson,
+  how: Start['how'],
+  verified: VerifyJson,
+): Promise<readonly string[]> {
+  const { host, engine, work, signal } = invocation;
+  const mixed = isProven(verified) ? mixedFilesOf(invocation, job) : [];
+  if (mixed.length === 0) await engine.checkOpenedFiles?.(job, how === 'stored' ? 'stored' : 'ended');
+  if (how !== 'stored') await checkProgram(invocation, job);
+  await work.files?.settle(host);
+  await engine.finish(signal);
+  return mixed;
+}
+
+/** Uncertain points count as covered, but their rows are not in the result. */
+export function isProven({ covered, failed, uncertain, skipped = [] }: VerifyJson): boolean {
+  return covered && failed.length === 0 && uncertain.length === 0 && skipped.length === 0;
+}

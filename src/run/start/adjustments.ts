@@ -1,0 +1,63 @@
+/**
+ * What a repeated command asks of its job that the job does not have: another `-j`, rate or guard. What the command leaves out stays
+ * as it is, so a change by `job set` survives a crash; only a trial that has ended is lifted.
+ */
+import type { JobJson } from '../../api/jobs.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { withoutPasswordFields } from '../../base/secrets.ts';
+import type { Json } from '../../base/types.ts';
+import type { SubmitRequest } from '../../client/polaris-client.ts';
+import { canonicalJson } from '../../state/model/job-spec.ts';
+import { CONTROLS, type Controls } from '../../state/model/job-types.ts';
+import { fillOptions } from '../../state/model/options.ts';
+import { tuningOf } from '../model/identity.ts';
+
+type Fields = { readonly [name: string]: Json };
+
+export interface Adjustments {
+  readonly controls: Partial<Controls>;
+  readonly metadata: Fields;
+  /** Options and fields that differ and cannot change, with the values of the job. */
+  readonly kept: Fields;
+}
+
+/** They only say when a job begins, and `--at +1h` is another time in each call. */
+const OF_THE_START = ['at', 'after'];
+
+/** @throws PolarisError BAD_OPTION; SPEC_CONFLICT for another delivery, since the rest would run without the promise that was asked for */
+export function adjustmentsOf({ name, options = {}, metadata = {} }: SubmitRequest, job: JobJson): Adjustments {
+  const wanted = fillOptions(options) as object as Fields;
+  if (options.delivery !== undefined && options.delivery !== job.options.delivery) {
+    const detail = `job ${job.id} of this command is ${job.options.delivery}, which cannot change`;
+    throw new PolarisError(
+      'SPEC_CONFLICT',
+      `${detail}. Leave out --delivery to continue it, or start anew with --again`,
+    );
+  }
+  const given = Object.keys(options).filter((option) => !OF_THE_START.includes(option));
+  const isControl = (option: string): boolean => CONTROLS.some((control) => control === option);
+  const [controls, submitted] = [job.controls as object as Fields, job.options as object as Fields];
+  const present = job.metadata as Fields;
+  const { settable, fixed } = tuningOf(name);
+  // A retry of its failed points would pause at the same place again.
+  const ended = job.trial === undefined ? [] : ['pauseAfter'];
+  const fixedOptions = given.filter((option) => !isControl(option));
+  return {
+    controls: pick(wanted, differing([...new Set([...given.filter(isControl), ...ended])], wanted, controls)),
+    metadata: pick(metadata, differing(settable, metadata, present)),
+    kept: {
+      ...pick(submitted, differing(fixedOptions, wanted, submitted)),
+      ...pick(present, differing(fixed, metadata, present)),
+    },
+  };
+}
+
+/** Some access tokens see a job without its passwords, so those are not compared. */
+function differing(names: readonly string[], wanted: Fields, present: Fields): readonly string[] {
+  const textOf = (value: Json = null): string => canonicalJson(withoutPasswordFields(value));
+  return names.filter((name) => Object.hasOwn(wanted, name) && textOf(wanted[name]) !== textOf(present[name]));
+}
+
+function pick(fields: Fields, names: readonly string[]): Fields {
+  return Object.fromEntries(names.map((name) => [name, fields[name] ?? null]));
+}

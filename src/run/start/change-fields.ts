@@ -1,0 +1,62 @@
+/**
+ * Gives the job of a command the fields that the command has now, and says what changes and what does not.
+ */
+
+import type { FieldDifference } from '../../api/job-fields.ts';
+import { judgesAnswers } from '../../api/job-fields.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { isContinuable } from '../../api/reuse.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { hasMaskedPassword } from '../../base/secrets.ts';
+import {
+  differencesOf,
+  fieldsToSet,
+  isAmendable,
+  namesOf,
+  needsConsent,
+  requestedChanges,
+} from '../model/amendments.ts';
+import type { Invocation } from '../model/backend.ts';
+import { fieldsRefusedText } from '../model/change-text.ts';
+import { forwardWarnings } from '../model/host.ts';
+
+/**
+ * It comes before the retry or the resume, so that no row which is left runs with the old fields.
+ *
+ * @throws PolarisError WRONG_STATE, and as `set`
+ */
+export async function changeFields({ host, backend, engine, work }: Invocation, job: JobJson): Promise<void> {
+  const { request, adopted, isAmend } = work;
+  if (adopted !== undefined && adopted.job !== job.id) {
+    const detail = `job ${adopted.job}, which this command would continue, was replaced by job ${job.id}; nothing ran`;
+    throw new PolarisError('WRONG_STATE', `${detail}. Use --again to run all rows in a job of its own`);
+  }
+  // The key of the command's own job proves that a masked token is the same.
+  const isMasked = hasMaskedPassword(job.metadata);
+  const all = differencesOf(job, request).filter(({ kind }) => !isMasked || kind !== 'tokens');
+  const requested = new Set(namesOf(requestedChanges(job, request)));
+  const isRequested = (one: FieldDifference): boolean =>
+    requested.has(one.path.join('.')) && (!needsConsent(one) || (adopted !== undefined && one.kind === 'tokens'));
+  if (!isContinuable(job)) {
+    for (const { path } of all.filter((one) => judgesAnswers(one) && isRequested(one)))
+      host.notify({ kind: 'check-unused', field: String(path.at(-1)) });
+    return;
+  }
+  const changed = all.filter((one) => isAmend || isRequested(one));
+  const kept = all.filter((one) => !changed.includes(one) && isAmendable(job, one));
+  if (kept.length > 0) host.notify({ kind: 'fields-kept', fields: namesOf(kept) });
+  if (adopted !== undefined) await backend.runs.adopt(job, adopted.ownKey);
+  if (changed.length === 0) return;
+  const fields = namesOf(changed);
+  try {
+    forwardWarnings(host, await engine.client.set(job.id, {}, fieldsToSet(job, changed)));
+    host.notify({ kind: 'fields-changed', jobId: job.id, fields });
+  } catch (thrown) {
+    // The job needs an approval, or the cluster has an earlier release.
+    if (!(thrown instanceof PolarisError) || !['WRONG_STATE', 'BAD_OPTION'].includes(thrown.code)) throw thrown;
+    if (changed.every(({ kind }) => kind === 'tuning'))
+      return host.notify({ kind: 'fields-refused', jobId: job.id, fields, detail: thrown.detail });
+    const detail = fieldsRefusedText(job.id, fields, thrown.detail);
+    throw new PolarisError(thrown.code, `${detail}; nothing ran`, { cause: thrown });
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * Makes the existing job of a command go on: its failed points run again, with the settings that the command has now.
+ */
+import type { Fields } from '../../api/job-fields.ts';
+import type { JobJson } from '../../api/jobs.ts';
+import { availableCores } from '../../base/available-cores.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Invocation, Start } from '../model/backend.ts';
+import type { RunClient } from '../model/host.ts';
+import { forwardWarnings } from '../model/host.ts';
+import { defaultOptions } from '../model/submission.ts';
+import type { Work } from '../model/work.ts';
+import { adjustmentsOf } from './adjustments.ts';
+import { changeFields } from './change-fields.ts';
+
+export async function continueJob(invocation: Invocation, found: JobJson): Promise<Start> {
+  const { host } = invocation;
+  const [{ client }, { request }] = [invocation.engine, invocation.work];
+  const { id, state } = found;
+  if (found.deleted === true) {
+    const detail = `this command has run before: job ${id} ended as ${state}, and its result has been deleted since`;
+    throw new PolarisError('JOB_NOT_FOUND', `${detail}. Add --again to start anew`);
+  }
+  // Uncertain points are not among them.
+  const retried = state === 'cancelled' ? 0 : found.progress.failed + (found.partitions?.failed ?? 0);
+  const hasEnded = found.finishedAt !== null;
+  if (hasEnded && retried === 0) {
+    await changeFields(invocation, found);
+    return { job: found, how: 'stored', retried };
+  }
+  const { controls, metadata, kept } = adjustmentsOf(forAllMachines(invocation, found), found);
+  await changeFields(invocation, found);
+  if (!isEmpty(kept)) {
+    host.notify({ kind: 'settings-kept', settings: kept });
+  }
+  if (request.title !== undefined || request.labels !== undefined) {
+    await client.label(id, { ...(request.title && { title: request.title }), labels: request.labels ?? {} });
+  }
+  // No task should begin with the old settings. But the controls change only in an open job.
+  const isSet = isEmpty(metadata) || (hasEnded && (await setEnded(invocation, id, metadata)));
+  if (hasEnded) await client.retry(id);
+  if (!isEmpty(controls) || !isSet) forwardWarnings(host, await client.set(id, controls, isSet ? undefined : metadata));
+  if (!hasEnded && retried > 0) await client.retry(id);
+  else if (state === 'paused' && !repeatsTrial(request, found) && !(await waitsForOthers(client, found))) {
+    await client.resume(id);
+  }
+  return { job: found, how: 'continued', retried };
+}
+
+/** Programs that began on one machine have its cores as their `-j`, which would leave the machines of `--on` idle. */
+function forAllMachines({ host, work: { request, machines } }: Invocation, { controls }: JobJson): Work['request'] {
+  if (machines === undefined || controls.parallel === null || request.options?.parallel !== undefined) return request;
+  if (controls.parallel === defaultOptions(request, availableCores()).parallel)
+    return { ...request, options: { ...request.options, parallel: null } };
+  host.notify({ kind: 'parallel-kept', parallel: controls.parallel });
+  return request;
+}
+
+/** False on a cluster whose protocol version lets only open jobs change. */
+async function setEnded({ host, engine }: Invocation, id: string, metadata: Fields): Promise<boolean> {
+  try {
+    forwardWarnings(host, await engine.client.set(id, {}, metadata));
+    return true;
+  } catch (thrown) {
+    if (thrown instanceof PolarisError && thrown.code === 'WRONG_STATE') return false;
+    throw thrown;
+  }
+}
+
+/** The command that has made a trial must not run the rest when it is repeated. */
+function repeatsTrial({ options }: Work['request'], { trial, controls }: JobJson): boolean {
+  return trial !== undefined && options?.pauseAfter === controls.pauseAfter;
+}
+
+/** A resume would let a job start before the one that it follows. */
+export async function waitsForOthers(
+  client: RunClient,
+  { options, startedAt, awaitsApproval }: JobJson,
+): Promise<boolean> {
+  if (awaitsApproval === true) return true;
+  return options.after !== null && startedAt === null && (await client.show(options.after)).state !== 'done';
+}
+
+function isEmpty(fields: object): boolean {
+  return Object.keys(fields).length === 0;
+}

@@ -1,0 +1,237 @@
+/**
+ * The files that the function of a local job has opened beside its code, such as a model: whether they still have the content from
+ * which its rows came. The function's thread or process keeps the record (jobhost/function/file-watcher.ts).
+ */
+import { existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import type { JobJson } from '../../api/jobs.ts';
+import { pointsOf } from '../../api/message-text.ts';
+import { countOf } from '../../api/point-names.ts';
+import { isContinuable } from '../../api/reuse.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { MIB } from '../../base/units.ts';
+import {
+  markOf,
+  OpenedRecord,
+  type Opening,
+  openedDirOf,
+  type Reading,
+  stampOf,
+  type Watch,
+  WITHOUT_ORIGINALS,
+  watchFileOf,
+} from '../../jobhost/function/opened-record.ts';
+import { RunFolder, usable } from '../folder/run-folder.ts';
+import type { Invocation } from '../model/backend.ts';
+import { AMEND_OR_AGAIN, changedFilesText } from '../model/change-text.ts';
+import type { RunHost } from '../model/host.ts';
+import type { CodePaths } from '../model/submission.ts';
+import { isReplaceable } from './changed-code.ts';
+import { sha256OfFile } from './file-digests.ts';
+
+/** A smaller file is always hashed, since it may be rewritten within one step of the file system's clock. */
+const TRUSTED_STAMP_BYTES = MIB;
+/** Lines for one file, after which a new stamp of the same content is no longer noted, and the file is hashed each time. */
+const STAMPS_KEPT = 32;
+export interface JobOfRun {
+  readonly runId: string;
+  readonly jobId: string;
+}
+
+/**
+ * Tells the functions of the run what to watch. Requires the open run, before its work starts.
+ *
+ * @param input the path of the input file, which is not code. @throws PolarisError FOLDER_UNUSABLE
+ */
+export function watchOpenedFiles(runId: string, code: CodePaths | null, input: string | undefined): void {
+  if (code?.entry === undefined) return;
+  const folder = new RunFolder();
+  const directory = openedDirOf(folder.dirOf(runId));
+  const base = process.cwd();
+  const spellings = (path: string | undefined): string[] =>
+    path !== undefined && existsSync(path) ? [resolve(path), realpathSync.native(path)] : [];
+  const watch: Watch = {
+    base,
+    entryFolder: realpathSync.native(dirname(code.entry)),
+    folders: [...new Set([base, ...[dirname(code.entry), code.folder].flatMap(spellings)])],
+    ignored: [...new Set([folder.runsDir, input].flatMap(spellings))],
+  };
+  usable(directory, () => {
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    writeFileSync(watchFileOf(directory), JSON.stringify(watch), { mode: 0o600 });
+  });
+}
+
+/** False if the job has never loaded a function that was watched, as in an earlier release. Its files are then unknown. */
+export function knowsOpenedFiles(runId: string, jobId: string): boolean {
+  return existsSync(recordFileOf({ runId, jobId }));
+}
+
+/**
+ * The files that differ now from what the job's function has read, or that it has read in two versions. The paths are relative.
+ *
+ * @param suppliedUntilMs a missing file that was supplied by this time is a repair, and no change. @throws PolarisError FOLDER_UNUSABLE
+ */
+export async function changedOpenedFiles(runId: string, jobId: string, suppliedUntilMs = 0): Promise<string[]> {
+  const file = recordFileOf({ runId, jobId });
+  const record = usable(file, () => new OpenedRecord(file));
+  const changed: string[] = [];
+  for (const path of record.codeFiles.sort()) {
+    if (!(await isUnchanged(record, path, suppliedUntilMs).catch(() => false))) changed.push(path);
+  }
+  return changed;
+}
+
+/**
+ * For a job that takes over rows of another one. Call it before the new job works.
+ *
+ * @param accepted files that count as if they had always had their present content. @throws PolarisError FOLDER_UNUSABLE
+ */
+export function inheritOpenedFiles(from: JobOfRun, to: JobOfRun, accepted: readonly string[] = []): void {
+  if (!knowsOpenedFiles(from.runId, from.jobId)) return;
+  const file = recordFileOf(to);
+  usable(file, () => {
+    const earlier = new OpenedRecord(recordFileOf(from));
+    // Only one line is kept for each content, so that the record does not grow from job to job.
+    const readings = [...earlier.readings.keys()].flatMap((path) => {
+      const among = earlier.selected.get(path) ?? null;
+      if (accepted.includes(path)) {
+        const mark = markOf(path);
+        return {
+          kind: 'read',
+          path,
+          among,
+          stamp: mark ?? stampOf(statSync(path, { bigint: true })),
+          sha256: mark,
+        } as const;
+      }
+      return earlier.versionsOf(path).map((reading): Opening => ({ ...reading, among }));
+    });
+    mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+    new OpenedRecord(file).append(
+      ...readings,
+      ...[...earlier.written].map((path) => ({ kind: 'written', path }) as const),
+    );
+  });
+}
+
+/**
+ * Warns if the rows of a job are not all from the present content of its files.
+ *
+ * @param moment `continued` is before the work starts, `ended` after it, and `stored` for a job of which nothing ran
+ */
+export async function warnOfOpenedFiles(
+  host: RunHost,
+  runId: string,
+  job: JobJson,
+  moment: 'continued' | 'ended' | 'stored',
+): Promise<void> {
+  const { id, progress, code } = job;
+  const file = recordFileOf({ runId, jobId: id });
+  if (progress.done === 0) {
+    // No row came from what was read so far, as when a broken model is replaced.
+    if (moment === 'continued') usable(file, () => rmSync(file, { force: true }));
+    return;
+  }
+  if (moment === 'continued' && code?.kind === 'python' && !knowsOpenedFiles(runId, id)) {
+    usable(file, () => {
+      mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+      new OpenedRecord(file).append({ kind: 'written', path: WITHOUT_ORIGINALS });
+    });
+  }
+  const changed = await changedOpenedFiles(runId, id);
+  if (changed.length === 0) return;
+  host.notify({ kind: 'opened-files-changed', job, paths: changed, moment });
+}
+
+/**
+ * Treats a changed file of the command's own job like changed code. With `--amend`, the job keeps its rows and accepts the file.
+ *
+ * @throws PolarisError WRONG_STATE where the user must choose
+ */
+export async function isReplacedForFiles({ host, backend, work, engine }: Invocation, job: JobJson): Promise<boolean> {
+  if (backend.scope !== null || job.code === undefined || job.progress.done === 0) return false;
+  const own = { runId: work.request.id ?? work.key, jobId: job.id };
+  const suppliedUntilMs = isContinuable(job) ? Infinity : Date.parse(job.finishedAt ?? '');
+  const changed = await changedOpenedFiles(own.runId, job.id, suppliedUntilMs);
+  if (changed.length === 0) {
+    if (isContinuable(job)) accept(own, await repairedFiles(engine, own, job.reason));
+    return false;
+  }
+  if (work.isAmend) {
+    await warnOfOpenedFiles(host, own.runId, job, isContinuable(job) ? 'continued' : 'stored');
+    accept(own, changed);
+    return false;
+  }
+  if (work.request.id !== undefined || !isReplaceable(job, true)) throw changedFilesError(job, changed);
+  host.notify({ kind: 'replaced-for-files', jobId: job.id, paths: changed });
+  return true;
+}
+
+/** Returns the supplied files that an error names. Rows may have succeeded without any other one, as with default settings. */
+async function repairedFiles(
+  { client }: Invocation['engine'],
+  own: JobOfRun,
+  reason: string | null,
+): Promise<string[]> {
+  const supplied = await changedOpenedFiles(own.runId, own.jobId);
+  if (supplied.length === 0) return [];
+  const { failed, retrying = [] } = await client.failures(own.jobId);
+  const errors = [reason, ...[...failed, ...retrying].map(({ error }) => error)].join('\n');
+  return supplied.filter((path) => errors.includes(basename(path)));
+}
+
+function accept(own: JobOfRun, paths: readonly string[]): void {
+  if (paths.length === 0) return;
+  const draft = { ...own, jobId: `${own.jobId}.tmp` };
+  const file = recordFileOf(draft);
+  usable(file, () => rmSync(file, { force: true }));
+  inheritOpenedFiles(own, draft, paths);
+  usable(file, () => renameSync(file, recordFileOf(own)));
+}
+
+/** Call it before a new job takes over rows of this one. @throws PolarisError WRONG_STATE */
+export async function requireSameFiles(runId: string, job: JobJson): Promise<void> {
+  const changed = job.progress.done === 0 ? [] : await changedOpenedFiles(runId, job.id, Infinity);
+  if (changed.length > 0) throw changedFilesError(job, changed);
+}
+
+/** Returns the files that the function has read with two contents, or after they were missing. */
+export function mixedFilesOf({ backend, work }: Invocation, job: JobJson): readonly string[] {
+  if (backend.scope !== null || job.code === undefined || work.isAmend) return [];
+  const file = recordFileOf({ runId: work.request.id ?? work.key, jobId: job.id });
+  const record = usable(file, () => new OpenedRecord(file));
+  return record.codeFiles.filter((path) => !path.endsWith('/') && record.versionsOf(path).length > 1);
+}
+
+function changedFilesError({ id, progress }: JobJson, changed: readonly string[]): PolarisError {
+  const status = `job ${id} has ${countOf(progress.done)} of ${pointsOf(progress.total)} done`;
+  return new PolarisError('WRONG_STATE', `${changedFilesText(changed)}, and ${status}; nothing ran. ${AMEND_OR_AGAIN}`);
+}
+
+function contentsOf(record: OpenedRecord, path: string): Reading[] {
+  return record.versionsOf(path).filter(({ sha256 }) => sha256 !== 'absent');
+}
+
+function recordFileOf({ runId, jobId }: JobOfRun): string {
+  return join(openedDirOf(new RunFolder().dirOf(runId)), jobId);
+}
+
+/** Also hashes a file that the function had no time for, so that it may be touched later. @throws if the file cannot be read */
+async function isUnchanged(record: OpenedRecord, path: string, suppliedUntilMs: number): Promise<boolean> {
+  const isSupplied = existsSync(path) && statSync(path).ctimeMs < suppliedUntilMs;
+  const [version, ...others] = isSupplied ? contentsOf(record, path) : record.versionsOf(path);
+  if (version === undefined || others.length > 0) return version === undefined;
+  const mark = markOf(path);
+  if (mark !== null) return mark === version.sha256;
+  const stats = statSync(path, { bigint: true });
+  const stamp = stampOf(stats);
+  const hasStamp = stamp === version.stamp;
+  if (version.sha256 === null && !hasStamp) return false;
+  if (version.sha256 !== null && hasStamp && stats.size > TRUSTED_STAMP_BYTES) return true;
+  const sha256 = await sha256OfFile(path);
+  if (stampOf(statSync(path, { bigint: true })) !== stamp || sha256 !== (version.sha256 ?? sha256)) return false;
+  const isNews = version.sha256 === null || (!hasStamp && (record.readings.get(path)?.length ?? 0) < STAMPS_KEPT);
+  if (isNews) record.append({ ...version, stamp, sha256 });
+  return true;
+}

@@ -1,0 +1,232 @@
+// @module-tag process
+/** `polaris run` with other fields than its unfinished job, in a folder and on a cluster. */
+
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { PROGRAM } from '../../chaos/cluster.ts';
+import { MIB } from '../../src/base/units.ts';
+import { PolarisClient } from '../../src/client/polaris-client.ts';
+import { removeFinished } from '../../src/run/folder/clean-up.ts';
+import { RunFolder } from '../../src/run/folder/run-folder.ts';
+import { formerKeyOf } from '../../src/run/model/identity.ts';
+import { run } from '../cli/fake-io.ts';
+import { shareCluster, voters } from '../cluster/harness.ts';
+import { type Database, SERVERS, startDatabase } from '../jobs/sql/leases.ts';
+import { needs } from '../support/needs.ts';
+import { testDirectory } from '../support/test-directory.ts';
+import { Call, type Ended, lastLine, writeScript } from './calls.ts';
+
+const fixture = shareCluster(voters(2, ['n1']));
+const idIn = ({ stderr }: Ended): string => /\(job (\S+)\)$/.exec(lastLine(stderr))?.[1] ?? stderr;
+
+/** Four rows, and a service that answers the last two with the status of `statusOf`. */
+async function setUp(place: 'folder' | 'cluster', statusOf: (request: string) => number = () => 201) {
+  const dir = testDirectory();
+  const rows = join(dir, 'rows.csv');
+  writeFileSync(rows, 'id\n1\n2\n3\n4\n');
+  const accepted: string[] = [];
+  const server = createServer(async (request, response) => {
+    const { url, headers } = request;
+    const seen = `${url} ${headers.authorization ?? ''} ${await text(request)}`;
+    const status = /^\/[12]/.test(seen) ? 201 : statusOf(seen);
+    if (status === 201) accepted.push(seen);
+    response.writeHead(status).end('{"ok":true}');
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close());
+  const polaris = (...words: readonly string[]): Promise<Ended> => {
+    if (place === 'folder') return new Call(dir, [process.execPath, PROGRAM, ...words]).ended;
+    const url = fixture().cluster.url('n1');
+    return run(words, {
+      client: new PolarisClient({ urls: [url], onWarning() {} }),
+      environment: { POLARIS_URL: url },
+    });
+  };
+  const url = `url=http://127.0.0.1:${(server.address() as AddressInfo).port}/{row.id}`;
+  return {
+    ...{ dir, rows, polaris, accepted },
+    ids: () => accepted.map((seen) => seen[1]).join(''),
+    post: (query: string, ...words: readonly string[]) =>
+      polaris('run', 'http', '--input', rows, '-j', '1', 'method=POST', url + query, ...words),
+  };
+}
+
+test.each(['folder', 'cluster'] as const)(
+  'in a %s, a repaired body needs --amend, and is in the proof',
+  async (place) => {
+    const { post, ids, accepted } = await setUp(place, (request) => (request.includes('wrong') ? 422 : 201));
+    const failed = await post('', 'body.text=wrong');
+    expect(failed).toMatchObject({ exit: 3, stderr: expect.stringContaining('add --amend') });
+    const refused = await post('', 'body.text=right');
+    expect([refused.exit, ids()]).toEqual([1, '12']);
+    expect(refused.stderr).toMatch(new RegExp(`${idIn(failed)}.* in body.*--amend.*--again`));
+
+    const amended = await post('', 'body.text=right', '--amend');
+    expect([amended.exit, idIn(amended), accepted.at(-1)]).toEqual([0, idIn(failed), expect.stringContaining('right')]);
+    expect(lastLine(amended.stderr)).toMatch(/^Verified: 4 of 4.* body from ([0-9a-f]{6}) to (?!\1)[0-9a-f]{6}/);
+    for (const body of ['body.text=right', 'body.text=wrong']) {
+      expect(lastLine((await post('', body)).stderr)).toMatch(/^Verified: .*nothing ran now.* \d{4}-\d\d-\d\d.*\(job /);
+    }
+    expect(ids()).toBe('1234');
+  },
+);
+
+test('a run pauses at an answer that is too large, and continues with the chunkBytes that it names', async () => {
+  const { polaris, rows } = await setUp('cluster');
+  const paid: number[][] = [];
+  const server = createServer(async (request, response) => {
+    const ids = JSON.parse(await text(request));
+    paid.push(ids);
+    response.end(JSON.stringify({ sum: ids[0], padding: ids.length > 1 ? ' '.repeat(2 * MIB) : '' }));
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close());
+  const url = `url=http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+  const command = ['run', 'http', '--input', rows, '-j', '1', url, 'chunk=2', 'body={rows.id}', 'result.sum=sum'];
+  const paused = await polaris(...command);
+  expect([paused.exit === 0, paid]).toEqual([false, [[1, 2]]]);
+  const continued = await polaris(...command, /chunkBytes=\d+/.exec(paused.stderr)![0]);
+  expect([continued.exit, paid.slice(1).flat().sort()], continued.stderr).toEqual([0, [1, 2, 3, 4]]);
+  expect(lastLine(continued.stderr)).toMatch(/^Verified: 4 of 4 points done, up to 2 ran again/);
+});
+
+test('a run that began with the key "0" in its body is not started over with a list', async () => {
+  const { post, ids, accepted } = await setUp('cluster', (request) => (request.includes('[') ? 201 : 422));
+  const failed = await post('?indexes', 'body.tags={"0":"a"}');
+  const kept = await post('?indexes', 'body.tags.0=a');
+  expect([idIn(kept), kept.stderr]).toEqual([idIn(failed), expect.stringContaining('For lists, add --amend')]);
+  await post('?indexes', 'body.tags.0=a', '--amend');
+  const stored = await post('?indexes', 'body.tags.0=a');
+  expect([stored.exit, idIn(stored), ids()]).toEqual([0, idIn(failed), '1234']);
+  expect([stored.stderr.includes('For lists'), accepted.at(-1)]).toEqual([false, '/4?indexes  {"tags":["a"]}']);
+});
+
+test('a new token continues a job that stopped at 401, and its command runs nothing after the clean-up', async () => {
+  const { dir, post, ids } = await setUp('folder', (request) => (request.includes('expired') ? 401 : 201));
+  const failed = await post('?access_token=expired');
+  const renewed = await post('?access_token=renewed');
+  expect([renewed.exit, idIn(renewed)]).toEqual([0, idIn(failed)]);
+  expect(renewed.stderr).not.toMatch(/expired|renewed/);
+  await removeFinished(new RunFolder(dir), idIn(failed));
+  expect([(await post('?access_token=renewed')).stderr, ids()]).toEqual([
+    expect.stringContaining('RUN_REMOVED'),
+    '1234',
+  ]);
+});
+
+test('a new token is refused after other failures, and --again gives it a job of its own', async () => {
+  const { post, ids } = await setUp('cluster', (request) => (request.includes('first') ? 422 : 201));
+  await post('', 'headers.Authorization=first');
+  const refused = await post('', 'headers.Authorization=second');
+  expect([refused.exit, ids()]).toEqual([1, '12']);
+  expect(refused.stderr).toMatch(/in headers\.Authorization.*another account/);
+  expect(refused.stderr).not.toMatch(/first|second/);
+  expect([(await post('', 'headers.Authorization=second', '--again')).exit, ids()]).toEqual([0, '121234']);
+});
+
+test('`job set` changes a job that has failed, and the first command does not undo that', async () => {
+  const { post, polaris, ids } = await setUp('cluster', (request) => (request.includes('first') ? 403 : 201));
+  const id = idIn(await post('', 'headers.Authorization=first'));
+  expect((await polaris('job', 'set', id, 'result=body')).stderr).toMatch(/result cannot change/);
+  expect((await polaris('job', 'set', id, 'headers.Authorization=second', 'timeoutMs=9000')).exit).toBe(0);
+  expect([(await post('', 'headers.Authorization=first')).exit, ids()]).toEqual([0, '1234']);
+  const { stdout } = await polaris('job', 'verify', id);
+  expect(stdout).toMatch(/changed +headers\.Authorization from one token to another token$/m);
+});
+
+test('a corrected `expect` continues its job', async () => {
+  const { post } = await setUp('cluster');
+  const failed = await post('', 'expect.ok=false');
+  const corrected = await post('', 'expect.ok=true', 'timeoutMs=9000');
+  expect([failed.exit, corrected.exit, idIn(corrected)]).toEqual([3, 0, idIn(failed)]);
+});
+
+test('a repaired command line runs the rows that are left, unless its program stays', async () => {
+  const { dir, rows, polaris } = await setUp('cluster');
+  const path = writeScript(dir, 'work', `test $2 -le $1 || exit 1; echo $2 >> ${dir}/log; echo $2`);
+  const call = (limit: string, ...flags: readonly string[]) =>
+    polaris('run', '--input', rows, '-j', '1', ...flags, '--', path, limit, '{row.id}');
+  expect((await call('2')).exit).toBe(3);
+  expect(await call('4', '--amend')).toMatchObject({ exit: 0, stdout: '1\n2\n3\n4\n' });
+  expect(readFileSync(join(dir, 'log'), 'utf8')).toBe('1\n2\n3\n4\n');
+
+  const submit = ['job', 'submit', 'exec', 'stays=true', '--start', '0', '--end', '1', '--at', '+1h', '-o', 'json'];
+  const { id } = JSON.parse((await polaris(...submit, '--', path)).stdout);
+  expect((await polaris('job', 'set', id, 'env.A=b')).stderr).toMatch(/cannot change/);
+});
+
+describe('a backfill', needs('postgres'), () => {
+  let server: Database;
+  beforeAll(async () => {
+    server = await startDatabase(SERVERS[0]);
+  });
+  afterAll(() => server.stop());
+
+  /** The server takes any password. */
+  const fieldsOf = (table: string, password: string, value: string) => ({
+    url: server.url.replace('@', `:${password}@`),
+    table,
+    statement: `UPDATE ${table} SET n = n + ${value} WHERE id >= :start AND id < :end`,
+  });
+  const wordsOf = (fields: object) => Object.entries(fields).map(([name, value]) => `${name}=${value}`);
+  const create = (table: string) =>
+    server.query(
+      `CREATE TABLE ${table} (id int PRIMARY KEY, n int); INSERT INTO ${table} VALUES (1, 0), (2, 0), (3, 0)`,
+    );
+  const valuesOf = async (table: string) =>
+    (await server.query(`SELECT n FROM ${table} ORDER BY id`)).map(({ n }) => n).join();
+
+  test('takes a repaired statement and a new password, and is known in a new folder', async () => {
+    const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
+    await create('a');
+    const call = (place: typeof cluster, password: string, value: string, ...flags: readonly string[]) =>
+      place.polaris('run', 'sql', ...wordsOf(fieldsOf('a', password, value)), ...flags);
+    const failed = await call(cluster, 'first', '1 + 0 / (3 - id)', '--option', 'maxAttempts=1');
+    expect([failed.exit, await valuesOf('a')]).toEqual([3, '1,1,0']);
+    expect((await call(cluster, 'second', '5')).stderr).toMatch(/in statement; nothing ran.*--amend/);
+    const amended = await call(cluster, 'second', '5', '--amend');
+    expect(lastLine(amended.stderr)).toMatch(/^Verified: .*; changed on the way: statement from \w{6} to \w{6} \(job/);
+    const repeated = [await call(cluster, 'third', '5'), await call(folder, 'fourth', '5', '--amend')];
+    expect(repeated.map((ended) => [ended.exit, idIn(ended)])).toEqual([0, 0].map((exit) => [exit, idIn(failed)]));
+    expect((await call(cluster, 'second', '7', '--amend')).stderr).toMatch(/no unfinished job/);
+    expect(await valuesOf('a')).toBe('1,1,5');
+  });
+
+  test('with the key of an earlier release is found with another password, and by its fence', async () => {
+    const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
+    await create('b');
+    const metadata = fieldsOf('b', 'first', '1');
+    const id = formerKeyOf({ name: 'sql', metadata }, null);
+    await cluster.polaris('job', 'submit', 'sql', ...wordsOf(metadata), '--id', id, '--wait');
+    expect(idIn(await cluster.polaris('run', 'sql', ...wordsOf(fieldsOf('b', 'second', '1'))))).toBe(id);
+    const { stderr } = await folder.polaris('run', 'sql', ...wordsOf(metadata));
+    expect([stderr, await valuesOf('b')]).toEqual([expect.stringContaining('has the progress of this'), '1,1,1']);
+  });
+
+  test('of an earlier release is known by its fence once it has gone on with another password', async () => {
+    const [cluster, folder] = [await setUp('cluster'), await setUp('folder')];
+    await create('c');
+    const metadata = fieldsOf('c', 'first', '1');
+    const id = formerKeyOf({ name: 'sql', metadata }, null);
+    await cluster.polaris(
+      'job',
+      'submit',
+      'sql',
+      ...wordsOf(metadata),
+      '--id',
+      id,
+      '--option',
+      'pauseAfter=1',
+      '--wait',
+    );
+    const line = ['run', 'sql', ...wordsOf(fieldsOf('c', 'second', '1'))];
+    expect(idIn(await cluster.polaris(...line))).toBe(id);
+    const { stderr } = await folder.polaris(...line);
+    expect([stderr, await valuesOf('c')]).toEqual([expect.stringContaining('has the progress of this'), '1,1,1']);
+  });
+});

@@ -1,0 +1,107 @@
+// @module-tag process
+/** What `polaris run sql` says in rows and keys, its rate in rows, and `--catch-up`. */
+import { resolve } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { type Database, SERVERS, startDatabase } from '../jobs/sql/leases.ts';
+import { needs } from '../support/needs.ts';
+import { testDirectory } from '../support/test-directory.ts';
+import { Call, lastLine } from './calls.ts';
+
+const POLARIS = resolve(import.meta.dirname, '../../dist/bin/polaris.js');
+const RANGE = 'WHERE id >= :start AND id < :end';
+
+describe('a backfill', needs('postgres'), () => {
+  let db: Database;
+  beforeAll(async () => {
+    db = await startDatabase(SERVERS[0]);
+  });
+  afterAll(() => db.stop());
+
+  async function backfill(dir: string, table: string, ...more: readonly string[]) {
+    const fields = [`url=${db.url}`, `table=${table}`, `statement=UPDATE ${table} SET n = n + 1 ${RANGE}`];
+    const ended = await new Call(dir, [process.execPath, POLARIS, 'run', 'sql', ...fields, ...more]).ended;
+    return { ...ended, last: lastLine(ended.stderr) };
+  }
+
+  test('over UUIDs counts rows, names the key of a bad one, and keeps to a rate in rows', async () => {
+    await db.query(`CREATE TABLE u (id uuid PRIMARY KEY, n int CHECK (n < 5));
+      INSERT INTO u SELECT md5(i::text)::uuid, CASE i WHEN 1 THEN 4 ELSE 0 END FROM generate_series(1, 600) i;
+      CREATE TABLE batches (at timestamptz)`);
+    const more = [`statement=INSERT INTO batches SELECT now() FROM u ${RANGE}`, '--rate', '400rows/s'];
+    const { stderr, last } = await backfill(testDirectory(), 'u', ...more);
+    expect(last).toContain(
+      '599 of 600 rows done, 1 failed, 1,198 rows changed (599 by statement 1, 599 by statement 2)',
+    );
+    expect(stderr).toContain('1 × u.id = c4ca4238-a0b9-2382-0dcc-509a6f75849b');
+    expect(stderr).not.toMatch(/\bpoints?\b|Spent/);
+    const [busiest] = await db.query(
+      `SELECT count(*) OVER (ORDER BY at RANGE '0.5 s' PRECEDING) FROM batches ORDER BY 1 DESC`,
+    );
+    expect(Number(busiest?.['count'])).toBeLessThanOrEqual(500);
+  });
+
+  test('catches up with a UUID right behind the largest one of its plan', async () => {
+    const row = (head: string) => `('${head.padEnd(32, '0')}', 0)`;
+    await db.query(`CREATE TABLE v (id uuid PRIMARY KEY, n int); INSERT INTO v VALUES ${row('018')}, ${row('019')}`);
+    const dir = testDirectory();
+    await backfill(dir, 'v');
+    await db.query(`INSERT INTO v VALUES ${row('019000000001')}`);
+    expect((await backfill(dir, 'v', '--catch-up')).exit).toBe(0);
+    expect(await db.query('SELECT DISTINCT n FROM v')).toEqual([{ n: '1' }]);
+  });
+
+  test('catches up with a table that was empty, and says how to repair the statement of a round', async () => {
+    await db.query('CREATE TABLE e (id int PRIMARY KEY, n int CHECK (n < 5))');
+    const dir = testDirectory();
+    expect((await backfill(dir, 'e')).last).toMatch(/^Verified: 0 of 0 rows done[^;]*$/);
+    await db.query('INSERT INTO e VALUES (1, 0)');
+    expect((await backfill(dir, 'e', '--catch-up')).last).toMatch(/^Verified: 1 of 1 row/);
+    await db.query('INSERT INTO e VALUES (2, 0), (3, 4)');
+    const [, id = ''] = /polaris job set (\S+)/.exec((await backfill(dir, 'e', '--catch-up')).stderr) ?? [];
+    await new Call(dir, [process.execPath, POLARIS, 'job', 'set', id, `statement=UPDATE e SET n = n - 3 ${RANGE}`])
+      .ended;
+    expect((await backfill(dir, 'e', '--catch-up')).last).toMatch(/^Verified: 2 of 2 rows/);
+    expect(await db.query('SELECT DISTINCT n FROM e')).toEqual([{ n: '1' }]);
+  });
+
+  test('repeats the warning about a key that may move in its last line, and does not catch up by it', async () => {
+    await db.query(
+      'CREATE TABLE m (id int PRIMARY KEY, place int NOT NULL UNIQUE, n int); INSERT INTO m VALUES (1, 1, 0)',
+    );
+    const fields = [
+      `url=${db.url}`,
+      'table=m',
+      'key=place',
+      `statement=UPDATE m SET n = n + 1 ${RANGE.replaceAll('id', 'place')}`,
+    ];
+    const [dir, line] = [testDirectory(), [process.execPath, POLARIS, 'run', 'sql', ...fields]];
+    expect(lastLine((await new Call(dir, line).ended).stderr)).toMatch(/^Verified.*WARNING: a row whose place/);
+    await db.query('UPDATE m SET place = 2');
+    expect((await new Call(dir, [...line, '--catch-up']).ended).stderr).toContain('would be changed twice');
+    expect(await db.query('SELECT n FROM m')).toEqual([{ n: '1' }]);
+  });
+
+  test('counts the rows beyond its plan, and catches up exactly once, also after its folder was lost in a round', async () => {
+    await db.query(
+      `CREATE TABLE t (id int PRIMARY KEY, n int CHECK (n < 5)); INSERT INTO t SELECT generate_series(2, 200, 2), 0`,
+    );
+    const dir = testDirectory();
+    expect((await backfill(dir, 't', '--option', 'pauseAfter=40')).last).toContain('about 40 of 100 rows done');
+    await db.query('INSERT INTO t VALUES (199, 0), (201, 0), (205, 4), (300, 0)');
+    expect((await backfill(dir, 't')).last).toMatch(
+      /100 of 100 rows done.*1 row inserted between.*3 rows inserted beyond the plan \(t.id from 201 to 300\); --catch-up/,
+    );
+    expect(await backfill(dir, 't', '--catch-up')).toMatchObject({
+      exit: 3,
+      last: expect.stringContaining('2 of 3 rows'),
+    });
+    await db.query('UPDATE t SET n = 0 WHERE id = 205; INSERT INTO t VALUES (301, 0)');
+    // A row between the planned keys would make the command incomplete.
+    await db.query('DELETE FROM t WHERE id = 199');
+    expect(await backfill(testDirectory(), 't', '--catch-up')).toMatchObject({
+      exit: 0,
+      stderr: expect.stringMatching(/\nVerified: 1 of 1 row done[^;]*\n.*deleted rows would hide them\n$/),
+    });
+    expect(await db.query('SELECT n, count(*) FROM t GROUP BY n')).toEqual([{ n: '1', count: '104' }]);
+  });
+});

@@ -1,0 +1,179 @@
+// @module-tag process
+/** `polaris run --url`: which job a repeated command finds, and what it does with it. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { expect, test } from 'vitest';
+import { PolarisClient } from '../../src/client/polaris-client.ts';
+import { type Ran, run } from '../cli/fake-io.ts';
+import { shareCluster, voters } from '../cluster/harness.ts';
+import { testDirectory } from '../support/test-directory.ts';
+import { lastLine, writeScript } from './calls.ts';
+
+const fixture = shareCluster(voters(2, ['n1']));
+const clientOf = (namespace?: string) =>
+  new PolarisClient({ urls: [fixture().cluster.url('n1')], namespace, onWarning: () => {} });
+
+/** A program that notes each line that it gets, and prints it. `before` may end it earlier. */
+function program(before = '') {
+  const dir = testDirectory();
+  const log = join(dir, 'log');
+  const write = (text: string) => writeScript(dir, 'work', `cd ${dir}; echo $1 >> log; ${text}\necho "<$1>"`);
+  const path = write(before);
+  return {
+    dir,
+    write,
+    calls: () => (existsSync(log) ? readFileSync(log, 'utf8').split('\n').sort().join('') : ''),
+    run: (
+      flags: readonly string[] = [],
+      { lines = 'a\nb\nc\n', interrupt = new AbortController().signal } = {},
+    ): Promise<Ran> =>
+      run(['run', ...flags, '--', path], {
+        client: clientOf(flags.includes('--namespace') ? flags[flags.indexOf('--namespace') + 1] : undefined),
+        environment: { POLARIS_URL: fixture().cluster.url('n1') },
+        stdin: Readable.from([Buffer.from(lines)]),
+        interrupt,
+      }),
+  };
+}
+
+const ALL = '<a>\n<b>\n<c>\n';
+const idIn = ({ stderr }: Ran): string => /\(job (\S+)\)$/.exec(lastLine(stderr))?.[1] ?? stderr;
+
+test('a failed row leaves the others printed, and only it runs again after the script was repaired', async () => {
+  const work = program('test $1 != b || { echo no mailbox >&2; exit 1; }');
+  const failed = await work.run();
+  expect(failed).toMatchObject({ exit: 3, stdout: '<a>\n<c>\n', stderr: expect.stringContaining('no mailbox') });
+  expect(lastLine(failed.stderr)).toMatch(/^Incomplete: 2 of 3 points done, 1 failed/);
+  work.write('');
+  const repaired = await work.run(['-j', '3', '--option', 'taskTimeoutMs=9000', '--option', 'maxAttempts=5']);
+  expect(repaired).toMatchObject({
+    exit: 0,
+    stdout: ALL,
+    stderr: expect.stringMatching(/keeps .*maxAttempts=1.*--again/),
+  });
+  expect([work.calls(), idIn(repaired)]).toEqual(['abbc', idIn(failed)]);
+  expect((await clientOf().show(idIn(failed))).controls.parallel).toBe(3);
+});
+
+test('-j runs more programs for ranges than there are slots', async () => {
+  // None ends before all have begun.
+  const work = program('until test $(wc -l < log) -ge 9; do sleep 0.02; done');
+  const range = ['--start', '0', '--end', '9', '-j', '9'];
+  const ran = await run(['run', ...range, '--', join(work.dir, 'work'), '{start}'], {
+    client: clientOf(),
+    environment: { POLARIS_URL: fixture().cluster.url('n1') },
+  });
+  expect([ran.exit, work.calls()]).toEqual([0, '012345678']);
+});
+
+test('a finished command runs nothing until --again, whose job is then the one that it prints', async () => {
+  const work = program();
+  const first = await work.run();
+  expect(await work.run()).toMatchObject({ exit: 0, stdout: ALL, stderr: expect.stringMatching(/^NOTHING RAN/) });
+  work.write('echo new');
+  const again = await work.run(['--again']);
+  const stored = await work.run();
+  expect([stored.stdout, work.calls()]).toEqual(['new\n<a>\nnew\n<b>\nnew\n<c>\n', 'aabbcc']);
+  expect(idIn(stored)).toBe(idIn(again));
+  expect(idIn(again)).not.toBe(idIn(first));
+});
+
+test('another input, and another namespace, have jobs of their own; an empty input is no error', async () => {
+  const work = program();
+  expect(await work.run([], { lines: 'a\n' })).toMatchObject({ exit: 0, stdout: '<a>\n' });
+  expect(await work.run(['--namespace', 'team'], { lines: 'a\n' })).toMatchObject({ exit: 0, stdout: '<a>\n' });
+  expect(await work.run([], { lines: '' })).toMatchObject({ exit: 0, stdout: '' });
+  expect(work.calls()).toBe('aa');
+});
+
+test('Ctrl-C pauses the job, the same command resumes it, and --again cancels it', async () => {
+  const work = program('until test -e go; do sleep 0.02; done');
+  const interrupted = async (flags: readonly string[]): Promise<string> => {
+    const [ctrlC, before] = [new AbortController(), work.calls()];
+    const running = work.run(['-j', '1', ...flags], { interrupt: ctrlC.signal });
+    await expect.poll(work.calls).not.toBe(before);
+    ctrlC.abort();
+    const ran = await running;
+    expect(ran.exit).toBe(130);
+    expect((await clientOf().show(idIn(ran))).state).toBe('paused');
+    return idIn(ran);
+  };
+  const [first, second] = [await interrupted([]), await interrupted(['--again'])];
+  expect((await clientOf().show(first)).state).toBe('cancelled');
+  writeFileSync(join(work.dir, 'go'), '');
+  const ended = await work.run();
+  expect([ended.exit, ended.stdout, idIn(ended)]).toEqual([0, ALL, second]);
+});
+
+test('uncertain points are not repeated, and are no success', async () => {
+  const work = program('test $1 != b || exit 1');
+  for (const _ of [1, 2]) {
+    const { exit, stdout, stderr } = await work.run(['--delivery', 'at-most-once', '-j', '1']);
+    expect([exit, stdout, work.calls()]).toEqual([3, '<a>\n<c>\n', 'abc']);
+    expect(stderr).toMatch(/--uncertain.*^Incomplete: 2 of 3 points done, 1 uncertain/ms);
+    expect(stderr).not.toMatch(/NOTHING RAN|--again/);
+  }
+});
+
+test('a finished at-most-once run warns of --again', async () => {
+  const work = program();
+  await work.run(['--delivery', 'at-most-once']);
+  expect((await work.run()).stderr).toMatch(/^NOTHING RAN: .*--again would repeat all of its effects\.$/m);
+});
+
+test('neither Ctrl-C nor the same command lets a job start before the one that it follows', async () => {
+  const request = {
+    name: 'exec',
+    start: 0,
+    end: 1,
+    metadata: { command: ['true'] },
+    options: { at: Date.now() + 3_600_000 },
+  };
+  const before = await clientOf().submit(request);
+  const work = program();
+  for (const _ of [1, 2]) {
+    const ctrlC = new AbortController();
+    const running = work.run(['--after', before.id, '--title', `call ${_}`], { interrupt: ctrlC.signal });
+    await expect.poll(async () => (await clientOf().list({ limit: 1 }))[0]?.title).toBe(`call ${_}`);
+    ctrlC.abort();
+    expect((await running).stderr).toContain('The job goes on');
+  }
+  expect([(await clientOf().list({ limit: 1 }))[0]?.state, work.calls()]).toEqual(['pending', '']);
+});
+
+test('a job that pauses at its first failures goes on past them when they are tolerated', async () => {
+  const work = program('test $1 = last || exit 1');
+  const lines = `${'x\n'.repeat(25)}last\n`;
+  expect(await work.run(['-j', '1'], { lines })).toMatchObject({
+    exit: 7,
+    stdout: '',
+    stderr: expect.stringContaining('tolerate=100%'),
+  });
+  expect(await work.run(['--option', 'tolerate=100%'], { lines })).toMatchObject({ exit: 3, stdout: '<last>\n' });
+});
+
+test('after --timeout the job goes on', async () => {
+  const { exit, stderr } = await program().run(['--at', '2999-01-01', '--timeout', '0.1s']);
+  expect([exit, lastLine(stderr)]).toEqual([6, expect.stringMatching(/^The job goes on/)]);
+});
+
+test('a dry run runs nothing, and does not count as the run', async () => {
+  const work = program();
+  expect(await work.run(['--dry-run'])).toMatchObject({ exit: 0, stdout: expect.stringContaining('work b\n') });
+  expect([work.calls(), (await work.run()).stdout]).toEqual(['', ALL]);
+});
+
+test('a command whose job was deleted says so, and does not run again', async () => {
+  const work = program();
+  const id = idIn(await work.run());
+  await work.run([], { lines: 'x\n' });
+  await clientOf().setLimits({ finishedJobs: 1 });
+  await expect.poll(async () => (await clientOf().show(id)).deleted).toBe(true);
+  expect(await work.run()).toMatchObject({
+    exit: 1,
+    stdout: '',
+    stderr: expect.stringMatching(/has run before.*--again/),
+  });
+  expect([work.calls(), (await work.run(['--again'])).stdout]).toEqual(['abcx', ALL]);
+});
