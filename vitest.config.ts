@@ -22,6 +22,7 @@ const FIRST = [
   'test/cluster/',
   'test/conformance/',
   'test/jobs/sql/',
+  'test/run/',
   'test/cli/run/',
   'test/web/',
   'test/docs/examples.test.ts',

@@ -4,6 +4,7 @@
  */
 import { PolarisError } from '../base/errors.ts';
 import { HELP_SECTIONS } from './commands.ts';
+import { CLIENT_KEYS } from '../node/config.ts';
 import { namesCode } from './job/job-code.ts';
 import { typeHelp } from './job/job-types.ts';
 import { declaredBy } from './plain-call.ts';
@@ -16,7 +17,6 @@ import {
   nameOf,
   settingOptions,
 } from './terminal/command.ts';
-import { CLIENT_KEYS } from './terminal/config.ts';
 import { type Example, helpWidth, renderExamples, renderTerms, wrapped } from './terminal/help-text.ts';
 import type { CliIo } from './terminal/io.ts';
 import { printWarnings } from './terminal/warnings.ts';

@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { expect, test } from 'vitest';
-import { probedUrl } from '../../src/cli/terminal/config.ts';
+import { probedUrl } from '../../src/node/config.ts';
 
 test('a test has a folder and a home of its own, and finds no cluster at the default address', () => {
   for (const path of [process.cwd(), homedir()]) expect(path).toContain(process.env['TEST_SCRATCH']);

@@ -31,7 +31,7 @@ export const CORE_FILES: readonly string[] = [
   'test/cluster/lost-leader.test.ts',
   'test/cluster/lost-worker.test.ts',
   // These call `polaris run`.
-  'test/cli/run/lists.test.ts',
+  'test/run/lists.test.ts',
   'test/cli/run/signals.test.ts',
   // These check the rules of the source and the links of the docs.
   'test/tidy.test.ts',
