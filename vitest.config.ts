@@ -17,7 +17,7 @@ const FIRST = [
   'test/sim/many-failures.test.ts',
   'test/sim/ended-jobs.test.ts',
   'test/sim/',
-  'test/testing/',
+  'test/client/testing/',
   'test/chaos/runs.test.ts',
   'test/cluster/',
   'test/conformance/',
@@ -26,23 +26,24 @@ const FIRST = [
   'test/cli/run/',
   'test/web/',
   'test/docs/examples.test.ts',
-  'test/jobhost/',
-  'test/store/',
-  'test/blobs/',
-  'test/query/',
-  'test/duckdb/',
+  'test/worker/jobhost/',
+  'test/raft/store/',
+  'test/data/blobs/',
+  'test/http/query/',
+  'test/data/duckdb/',
   'test/data/',
   'test/golden/upgrade.test.ts',
   'test/cli/job-init.test.ts',
-  'test/tls/',
+  'test/base/tls/',
   'test/client/',
   'test/jobs/',
   'test/golden/',
   'test/docs/code.test.ts',
-  'test/sinks/',
+  'test/jobtype/sinks/',
   'test/http/',
   'test/cli/',
-  'test/daemon/',
+  'test/node/core/',
+  'test/leader/',
   'test/state/',
 ].map((entry) => testFilesAt([entry]));
 const PROJECTS = ['hot', 'alone', 'sharing'];
@@ -65,7 +66,7 @@ class LongestFirst extends BaseSequencer {
  */
 const REPLACING = testFilesWith((text) => text.includes('\nvi.mock('));
 /** It starts hundreds of threads, and any flag of V8 disables the code cache of Node.js in each. */
-const WITH_THREADS = testFilesAt(['test/testing/check-delivery.test.ts']);
+const WITH_THREADS = testFilesAt(['test/client/testing/check-delivery.test.ts']);
 const ALONE = [...REPLACING, ...WITH_THREADS];
 
 /**

@@ -1,6 +1,6 @@
 /**
  * Writes src/http/openapi/answers.json: JSON Schema of the answers that the routes name, from their
- * interfaces in src/api/ with the comments. That takes seconds, so no build does it; a test compares.
+ * interfaces in src/protocol/api/ with the comments. That takes seconds, so no build does it; a test compares.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ export const ANSWERS_FILE = join(PACKAGE_DIR, 'src/http/openapi/answers.json');
 /** One schema per line, so that two changes of different types do not conflict. */
 export function answerSchemas(): string {
   const generator = createGenerator({
-    path: join(PACKAGE_DIR, 'src/api/*.ts'),
+    path: join(PACKAGE_DIR, 'src/protocol/api/*.ts'),
     tsconfig: join(PACKAGE_DIR, 'tsconfig.json'),
     skipTypeCheck: true,
     // With an index signature, a union of events would have one that fits any.

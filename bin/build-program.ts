@@ -92,18 +92,21 @@ const laterMsgpackAddon: Plugin = {
 /** A cached script cannot call `import()`, so the launcher imports the user's code for it. */
 const importsByLauncher: Plugin = {
   name: 'imports-by-launcher',
-  setup({ onLoad }) {
-    onLoad({ filter: /\/src\/jobhost\/.*\.ts$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replaceAll('import(pathToFileURL(', 'importUrl(pathToFileURL('),
-      loader: 'ts',
-    }));
+  setup({ onLoad, onEnd }) {
+    let hasMatched = false;
+    onLoad({ filter: /\/src\/worker\/jobhost\/.*\.ts$/ }, ({ path }) => {
+      hasMatched = true;
+      const contents = readFileSync(path, 'utf8').replaceAll('import(pathToFileURL(', 'importUrl(pathToFileURL(');
+      return { contents, loader: 'ts' };
+    });
+    onEnd(() => (hasMatched ? null : { errors: [{ text: 'no file of the job host has matched' }] }));
   },
 };
 
 /** Each is one file, since it needs most of its modules for its first task. */
 const WORKER_MAINS = {
-  'host-main': 'src/jobhost/process/host-main.ts',
-  'function-main': 'src/jobhost/thread/function-main.ts',
+  'host-main': 'src/worker/jobhost/process/host-main.ts',
+  'function-main': 'src/worker/jobhost/thread/function-main.ts',
 };
 
 const LINE_LENGTH = 120;

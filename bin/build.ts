@@ -3,27 +3,27 @@
  *
  * Without bundling, a starting node or job host would open some 560 small files; bundled, it needs less than half of the
  * CPU time. All entries of the library are built as one graph, so a class exists only once: job code, its thread and the
- * library share `Client`. The bundled job types are a second graph (src/jobhost/protocol/code-entries.ts).
+ * library share `Client`. The bundled job types are a second graph (src/worker/jobhost/protocol/code-entries.ts).
  * Type declarations come from `tsc -p tsconfig.build.json`.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { type BuildOptions, build } from 'esbuild';
 import { builtPath, PACKAGE_DIR } from '../src/base/package.ts';
-import { describeBundled } from '../src/jobhost/node/type-loader.ts';
-import { BUNDLED_ENTRIES_DIR, CODE_ENTRIES } from '../src/jobhost/protocol/code-entries.ts';
+import { describeBundled } from '../src/worker/jobhost/node/type-loader.ts';
+import { BUNDLED_ENTRIES_DIR, CODE_ENTRIES } from '../src/worker/jobhost/protocol/code-entries.ts';
 import { COMMON, SHARED_WITH_JOBS, UNBUNDLED, withoutUnused } from './build-options.ts';
 import { buildPrograms } from './build-program.ts';
 import { buildWeb } from './build-web.ts';
 
 /** Processes that share no class with job code. Each is built alone: it loads fewer files, and starts a quarter sooner. */
-const ALONE = ['src/jobhost/process/describe-main.ts', 'src/query/engine-main.ts'];
+const ALONE = ['src/worker/jobhost/process/describe-main.ts', 'src/http/query/engine-main.ts'];
 
 /** Every other module that is started as a process or thread, or that users import. */
 const ENTRIES = [
   'src/index.ts',
-  'src/sinks/index.ts',
-  'src/testing/index.ts',
-  'src/testing/attempt-main.ts',
+  'src/jobtype/sinks/index.ts',
+  'src/client/testing/index.ts',
+  'src/client/testing/attempt-main.ts',
   ...Object.values(CODE_ENTRIES).map((entry) => `${entry}.ts`),
   'chaos/demo.ts',
   'chaos/hash-range.ts',
@@ -75,7 +75,7 @@ function buildBundledTypes(): Promise<void> {
 async function buildTesting(): Promise<void> {
   await build({
     ...COMMON,
-    entryPoints: ['src/testing/index.ts'],
+    entryPoints: ['src/client/testing/index.ts'],
     outfile: builtPath('testing/index.cjs'),
     format: 'cjs',
     supported: { 'dynamic-import': false },

@@ -3,7 +3,7 @@
  *
  * A line is `<epoch ms>\t<point>\t<epoch>\t<worker>`. A line that a crash has torn does not count.
  */
-import type { RangeJson } from '../src/api/jobs.ts';
+import type { RangeJson } from '../src/protocol/api/jobs.ts';
 
 export interface SinkLine {
   /** Epoch ms by the clock of the thread that wrote it. */

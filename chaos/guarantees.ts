@@ -4,8 +4,9 @@
  * Each strike may affect at most `commitEvery` points: those that had their effect and not yet their commit. An exception
  * ends a task in order and repeats none, and neither does a fenced sink.
  */
-import type { RangeJson } from '../src/api/jobs.ts';
+
 import { unreachable } from '../src/base/assert.ts';
+import type { RangeJson } from '../src/protocol/api/jobs.ts';
 import { outside, type SinkCount } from './count.ts';
 import type { RowSpec } from './row.ts';
 

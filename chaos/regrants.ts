@@ -4,7 +4,7 @@
  * Pure: it gets the losses and the live tasks of the job, with their times. If the rest was acknowledged meanwhile, by a
  * report that was on its way when the worker died, there is nothing to measure.
  */
-import type { RangeJson } from '../src/api/jobs.ts';
+import type { RangeJson } from '../src/protocol/api/jobs.ts';
 
 export interface LiveTask {
   readonly start: number;

@@ -6,38 +6,9 @@
  *   cluster.
  */
 
-export type { AuditJson } from './api/audit.ts';
-export type { CacheJson, ClusterStatus, DiskJson, WorkerJson } from './api/cluster.ts';
-export type { CodeJson, VersionRangeJson } from './api/code.ts';
-export type { DatasetJson, PlanJson } from './api/datasets.ts';
-export type { LiveEvent } from './api/events.ts';
-export type { JobMapJson } from './api/job-map.ts';
-export type { JobTypeJson } from './api/job-types.ts';
-export type {
-  AnswersJson,
-  FailuresJson,
-  JobJson,
-  ProgressJson,
-  RangeJson,
-  RangesJson,
-  ResultInfoJson,
-  ReusedJson,
-  ScheduleJson,
-  TrialJson,
-  VerifyJson,
-} from './api/jobs.ts';
-export type { LimitFields, LimitUseJson, NamedLimitJson } from './api/limits.ts';
-export type { NamespaceJson } from './api/namespaces.ts';
-export type { OutputLineJson } from './api/output-lines.ts';
-export type { PartitionJson } from './api/partitions.ts';
-export type { CompareRequest, ComparisonJson } from './api/reuse.ts';
-export type { AppendJson, ColumnChangeJson, StreamJson } from './api/streams.ts';
-export type { TableReading } from './api/table-reading.ts';
-export type { TokenJson } from './api/tokens.ts';
 export { type ErrorCode, PolarisError } from './base/errors.ts';
 export type { Units } from './base/spending.ts';
 export type { Json } from './base/types.ts';
-export type { FunctionContext, JobFunction } from './calls/function-context.ts';
 export type { AccessTokens, CreatedToken, TokenRequest } from './client/access-tokens.ts';
 export type { CodeOptions, CodePaths, CodeReport, CodeSource } from './client/code/code-source.ts';
 export type {
@@ -108,6 +79,7 @@ export {
   type WindowShape,
   type WindowsSpec,
 } from './data/windows/window-spec.ts';
+export type { FunctionContext, JobFunction } from './jobtype/calls/function-context.ts';
 export type { CheckpointPolicy } from './jobtype/checkpoint-plan.ts';
 export { type BatchPiece, Client, type PointRow, type TaskContext } from './jobtype/client.ts';
 export {
@@ -137,5 +109,33 @@ export {
   type StageOptions,
 } from './jobtype/pipeline.ts';
 export { type WindowedJob, type WindowsMaster, windows } from './jobtype/windows-master.ts';
+export type { AuditJson } from './protocol/api/audit.ts';
+export type { CacheJson, ClusterStatus, DiskJson, WorkerJson } from './protocol/api/cluster.ts';
+export type { CodeJson, VersionRangeJson } from './protocol/api/code.ts';
+export type { DatasetJson, PlanJson } from './protocol/api/datasets.ts';
+export type { LiveEvent } from './protocol/api/events.ts';
+export type { JobMapJson } from './protocol/api/job-map.ts';
+export type { JobTypeJson } from './protocol/api/job-types.ts';
+export type {
+  AnswersJson,
+  FailuresJson,
+  JobJson,
+  ProgressJson,
+  RangeJson,
+  RangesJson,
+  ResultInfoJson,
+  ReusedJson,
+  ScheduleJson,
+  TrialJson,
+  VerifyJson,
+} from './protocol/api/jobs.ts';
+export type { LimitFields, LimitUseJson, NamedLimitJson } from './protocol/api/limits.ts';
+export type { NamespaceJson } from './protocol/api/namespaces.ts';
+export type { OutputLineJson } from './protocol/api/output-lines.ts';
+export type { PartitionJson } from './protocol/api/partitions.ts';
+export type { CompareRequest, ComparisonJson } from './protocol/api/reuse.ts';
+export type { AppendJson, ColumnChangeJson, StreamJson } from './protocol/api/streams.ts';
+export type { TableReading } from './protocol/api/table-reading.ts';
+export type { TokenJson } from './protocol/api/tokens.ts';
 export type { ClusterLimits } from './state/model/cluster-limits.ts';
 export type { Controls, Delivery, JobOptions, Throttle, Tolerance } from './state/model/job-types.ts';

@@ -10,33 +10,17 @@ const ROOT = resolve(import.meta.dirname ?? '.', '..');
 /** Lowest first; a file may import from its own layer and from those before it. */
 const LAYERS = [
   'base',
-  'tls',
-  'outbound',
-  'secrets',
-  'sinks',
   'raft',
   'state',
-  'store',
-  'wire',
-  'api',
-  'web',
-  'daemon',
+  'protocol',
+  'leader',
   'data',
-  'blobs',
-  'reuse',
-  'output',
   'jobtype',
-  'code',
-  'calls',
-  'jobhost',
-  'duckdb',
-  'query',
-  'metrics',
-  'live',
+  'worker',
+  'web',
   'http',
   'node',
   'client',
-  'testing',
   'run',
   'cli',
 ] as const;
@@ -49,7 +33,6 @@ const OTHER_TEST_FOLDERS = [
   // Tools and helpers.
   ...['bench', 'mutants', 'proof', 'support'],
 ];
-const PURE = ['raft', 'state'];
 const FUNCTION_LINES_MAX = 70;
 
 interface Source {
@@ -128,9 +111,28 @@ function offenders(from: readonly Source[], pattern: RegExp): string[] {
   );
 }
 
-const pure = product.filter((source) => PURE.some((layer) => source.path.startsWith(`src/${layer}/`)));
-const daemon = product.filter(
-  (source) => source.path.startsWith('src/daemon/') && !source.path.endsWith('/system-env.ts'),
+/** @throws for a path that matches no file, since a check of it would pass after a move */
+function productAt(...paths: string[]): Source[] {
+  return paths.flatMap((prefix) => {
+    const found = product.filter(({ path }) => path.startsWith(prefix));
+    if (found.length === 0) throw new Error(`${prefix} matches no file`);
+    return found;
+  });
+}
+
+function without(all: readonly Source[], ...paths: string[]): Source[] {
+  const excepted = productAt(...paths);
+  return all.filter((source) => !excepted.includes(source));
+}
+
+const pure = productAt('src/raft/core/', 'src/state/');
+/** These run in the simulator. */
+const daemon = productAt(
+  'src/protocol/interfaces/',
+  'src/leader/',
+  'src/worker/core/',
+  'src/node/core/',
+  'src/base/token-bucket.ts',
 );
 
 describe('layers', () => {
@@ -147,14 +149,15 @@ describe('layers', () => {
   });
 
   test('no folder of src imports one that imports it', () => {
-    const edges = product.filter(({ path }) => path.startsWith('src/')).flatMap(importEdges);
+    const edges = productAt('src/').flatMap(importEdges);
     const betweenFolders = edges.map(([from, to]): Edge => [dirname(from), dirname(to)]);
     expect(cycles(betweenFolders.filter(([from, to]) => from !== to))).toEqual([]);
   });
 
-  test('a bundled job type calls a function through src/calls, and imports nothing of the loop for functions', () => {
-    const edges = product.filter(({ path }) => path.startsWith('jobs/')).flatMap(importEdges);
-    expect(edges.filter(([, to]) => to.startsWith('src/jobhost/function/'))).toEqual([]);
+  test('a bundled job type calls a function through src/jobtype/calls, and imports nothing of the loop for functions', () => {
+    const edges = productAt('jobs/').flatMap(importEdges);
+    const loop = productAt('src/worker/jobhost/function/').map(({ path }) => path);
+    expect(edges.filter(([, to]) => loop.includes(to))).toEqual([]);
   });
 
   test('only bin imports the command line', () => {
@@ -168,10 +171,7 @@ describe('layers', () => {
 
   test('the engine of a run neither prints nor ends the process', () => {
     // The worker behind a prefix is a process of its own, whose standard streams are its channel.
-    const engine = product.filter(
-      ({ path }) => path.startsWith('src/run/') && path !== 'src/run/machines/piped-worker.ts',
-    );
-    expect(engine.length).toBeGreaterThan(0);
+    const engine = without(productAt('src/run/'), 'src/run/machines/piped-worker.ts');
     expect(offenders(engine, /(?<![#.])\bprocess\.(stdout|stderr|argv|exit)|\bconsole\./)).toEqual([]);
   });
 
@@ -208,7 +208,7 @@ describe('safety', () => {
   test('nothing is written to LevelDB unsynced', () => {
     // A chained batch collects writes in memory; an awaited call writes to the disk.
     const writes = product
-      .filter((source) => source.path.startsWith('src/store/'))
+      .filter((source) => source.path.startsWith('src/raft/store/'))
       .flatMap((source) => code(source).match(/await [^;]*\.(?:put|del|write|batch)\([^;]*;/g) ?? []);
     expect(writes.length).toBeGreaterThan(0);
     expect(writes.filter((call) => !call.includes('sync: true'))).toEqual([]);
@@ -225,7 +225,9 @@ describe('safety', () => {
   });
 
   test('a test is skipped only by needs(), which names what would run it', () => {
-    const others = tests.filter(({ path }) => path !== 'test/support/needs.ts');
+    // The second file skips tests of the last release, and none of this tree.
+    const skippers = ['test/support/needs.ts', 'test/proof/last-release/command.ts'];
+    const others = tests.filter(({ path }) => !skippers.includes(path));
     const skips = /\.(skipIf|runIf)\b|\b(test|it|describe|context)(\.\w+)*\.skip\b|\{ skip \}\) =>|\bskip: true\b/;
     expect(offenders(others, skips)).toEqual([]);
   });
@@ -243,11 +245,10 @@ describe('safety', () => {
 
 describe('tables', () => {
   test('the engine asks for the traits or the rules of a job type, and compares no name', () => {
-    const engine = product.filter(
-      ({ path }) =>
-        /^src\/(state|daemon|jobhost|http|reuse)\//.test(path) &&
-        path !== 'src/state/model/job-traits.ts' &&
-        !path.startsWith('src/http/jobs/bundled/'),
+    const engine = without(
+      [...daemon, ...productAt('src/state/', 'src/worker/jobhost/', 'src/http/', 'src/data/reuse/')],
+      'src/state/model/job-traits.ts',
+      'src/http/jobs/bundled/',
     );
     const name = `(?:'(?:${BUNDLED_TYPES.join('|')})'|HTTP\\b)`;
     const comparisons = [
@@ -264,7 +265,7 @@ describe('tables', () => {
     const readers = [
       'src/state/model/reasons.ts',
       // These files read the errors of calls and of imports, which are not reasons of jobs.
-      ...['src/base/retry-after.ts', 'src/base/task-pause.ts', 'src/jobhost/node/load-problem.ts'],
+      ...['src/base/retry-after.ts', 'src/base/task-pause.ts', 'src/worker/jobhost/node/load-problem.ts'],
     ];
     const readings = [
       /[rR]eason\??\.(startsWith|endsWith|includes|indexOf|match|search|split|replace)\(/,
@@ -273,7 +274,7 @@ describe('tables', () => {
       /[rR]eason [!=]== ([A-Z`]|'[^']* )/,
       /([!=]== |case |With\(|includes\()REASONS\b|\bREASONS\.\w+ [!=]==/,
     ];
-    const others = product.filter(({ path }) => /^(src|jobs)\//.test(path) && !readers.includes(path));
+    const others = without(productAt('src/', 'jobs/'), ...readers);
     expect(readings.flatMap((reading) => offenders(others, reading))).toEqual([]);
   });
 });

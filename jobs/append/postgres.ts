@@ -6,9 +6,9 @@
 
 import { Pool } from 'pg';
 import { SINK_REPLY_MS } from '../../src/base/limits.ts';
-import { PostgresSink } from '../../src/sinks/postgres.ts';
-import { fencedPoints } from '../../src/sinks/task.ts';
-import type { FenceContents } from '../../src/sinks/types.ts';
+import { PostgresSink } from '../../src/jobtype/sinks/postgres.ts';
+import { fencedPoints } from '../../src/jobtype/sinks/task.ts';
+import type { FenceContents } from '../../src/jobtype/sinks/types.ts';
 import type { AppendSink, AppendTask } from './sink.ts';
 
 /** `postgres://USER@HOST:PORT/DB?table=NAME` */

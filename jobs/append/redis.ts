@@ -7,10 +7,10 @@
 
 import { Redis } from 'ioredis';
 import { SINK_REPLY_MS } from '../../src/base/limits.ts';
-import { RedisSink, redisFailure } from '../../src/sinks/redis.ts';
-import { fencedPoints } from '../../src/sinks/task.ts';
-import type { FenceContents } from '../../src/sinks/types.ts';
-import { unavailable } from '../../src/sinks/unavailable.ts';
+import { RedisSink, redisFailure } from '../../src/jobtype/sinks/redis.ts';
+import { fencedPoints } from '../../src/jobtype/sinks/task.ts';
+import type { FenceContents } from '../../src/jobtype/sinks/types.ts';
+import { unavailable } from '../../src/jobtype/sinks/unavailable.ts';
 import type { AppendSink, AppendTask } from './sink.ts';
 
 const PORT_DEFAULT = 6379;

@@ -4,7 +4,7 @@
  *     polaris job submit exec --start 0 --end 1000 -- ./reindex.sh --from={start} --to={end}
  *
  * The job host starts the program itself; what it can rely on is described in program.ts, point-programs.ts and
- * standing-programs.ts of src/jobhost/process/.
+ * standing-programs.ts of src/worker/jobhost/process/.
  * This file only declares the metadata.
  */
 export const exec = {

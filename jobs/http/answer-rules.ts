@@ -2,11 +2,12 @@
  * What the body of an answer says about its call: by the rules of `when`, by the errors of GraphQL, and by an error in place of
  * the result.
  */
+
+import type { Outgoing } from '../../src/base/outbound/exchange.ts';
 import { readWaitMs } from '../../src/base/retry-after.ts';
 import type { Json as Expected } from '../../src/base/types.ts';
 import { isObject, type Json, keysOf, parseJson } from '../../src/data/text/json-parser.ts';
 import { ITSELF } from '../../src/data/text/json-paths.ts';
-import type { Outgoing } from '../../src/outbound/exchange.ts';
 import { matches, valueAt } from './expectation.ts';
 import type { Action } from './verdict.ts';
 

@@ -3,7 +3,7 @@
  */
 import { brotliDecompressSync, gunzipSync, inflateRawSync, inflateSync } from 'node:zlib';
 import { abridged } from '../../src/base/cut-text.ts';
-import { ANSWER_BYTES_MAX, type Answer } from '../../src/outbound/exchange.ts';
+import { ANSWER_BYTES_MAX, type Answer } from '../../src/base/outbound/exchange.ts';
 
 /** What `Accept-Encoding` offers. */
 export const ENCODINGS = 'gzip, deflate, br';

@@ -11,8 +11,6 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '../../src/base/errors.ts';
-import { askedWaitMs, BUCKET_EMPTY, hasEmptyBucket } from '../../src/base/retry-after.ts';
-import { type Effect, errorOf } from '../../src/calls/outcome.ts';
 import {
   ANSWER_BYTES_MAX,
   type Answer,
@@ -21,7 +19,9 @@ import {
   NoAnswer,
   type Outgoing,
   RefusedAddress,
-} from '../../src/outbound/exchange.ts';
+} from '../../src/base/outbound/exchange.ts';
+import { askedWaitMs, BUCKET_EMPTY, hasEmptyBucket } from '../../src/base/retry-after.ts';
+import { type Effect, errorOf } from '../../src/jobtype/calls/outcome.ts';
 import type { Delivery } from '../../src/state/model/job-types.ts';
 import {
   ACCEPTED_BY,

@@ -4,12 +4,12 @@
 
 import { PolarisError } from '../../src/base/errors.ts';
 import { type KeyedTask, keyOfCall } from '../../src/base/kept-keys.ts';
+import type { Outgoing } from '../../src/base/outbound/exchange.ts';
+import { MASKED } from '../../src/base/secrets/mask.ts';
+import type { Place } from '../../src/base/secrets/rules-file.ts';
 import type { Json, Range } from '../../src/base/types.ts';
-import { keyColumn, matchFields } from '../../src/calls/answer-matching.ts';
 import { ITSELF } from '../../src/data/text/json-paths.ts';
-import type { Outgoing } from '../../src/outbound/exchange.ts';
-import { MASKED } from '../../src/secrets/mask.ts';
-import type { Place } from '../../src/secrets/rules-file.ts';
+import { keyColumn, matchFields } from '../../src/jobtype/calls/answer-matching.ts';
 import { ENCODINGS } from './answer-text.ts';
 import { defaultType, encodeBody, FORM_TYPE, fillBody, fillBrackets } from './bodies.ts';
 import { checkBraces } from './braces.ts';

@@ -7,12 +7,18 @@
  * Invariants: a secret leaves only for an origin that the rules name · every value that has left is masked.
  */
 import { PolarisError } from '../../src/base/errors.ts';
+import {
+  type Answer,
+  type ExchangeOptions,
+  exchange,
+  NoAnswer,
+  type Outgoing,
+} from '../../src/base/outbound/exchange.ts';
+import type { Environment } from '../../src/base/outbound/proxy.ts';
 import { retryAfterText } from '../../src/base/retry-after.ts';
-import { type Answer, type ExchangeOptions, exchange, NoAnswer, type Outgoing } from '../../src/outbound/exchange.ts';
-import type { Environment } from '../../src/outbound/proxy.ts';
-import { MASKED, Mask } from '../../src/secrets/mask.ts';
-import { type OAuthClient, type Rules, RulesError } from '../../src/secrets/rules.ts';
-import type { Place } from '../../src/secrets/rules-file.ts';
+import { MASKED, Mask } from '../../src/base/secrets/mask.ts';
+import { type OAuthClient, type Rules, RulesError } from '../../src/base/secrets/rules.ts';
+import type { Place } from '../../src/base/secrets/rules-file.ts';
 import { CallFailed } from './caller.ts';
 import type { Call, SecretSource } from './calls.ts';
 import { NoToken, type Token, type TokenCache, tokenCacheOf } from './oauth.ts';

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { PolarisError } from '../../src/base/errors.ts';
 import { retryAfterText } from '../../src/base/retry-after.ts';
 import type { ServiceId, ServiceRefusal, TaskServices } from '../../src/base/services.ts';
-import type { BundledTask } from '../../src/calls/task-window.ts';
+import type { BundledTask } from '../../src/jobtype/calls/task-window.ts';
 import type { HttpMetadata } from './metadata.ts';
 
 /** A URL whose scheme, host and port have no placeholder. */

@@ -3,9 +3,9 @@
  */
 import { abridged } from '../../src/base/cut-text.ts';
 import type { Range } from '../../src/base/types.ts';
-import { matchAnswers, matchFields, type SentRows } from '../../src/calls/answer-matching.ts';
 import { isObject, type Json, parseJson, propertyOf } from '../../src/data/text/json-parser.ts';
 import { jsonText } from '../../src/data/text/json-shapes.ts';
+import { matchAnswers, matchFields, type SentRows } from '../../src/jobtype/calls/answer-matching.ts';
 import { ACCEPTED_BY, errorIn } from './answer-rules.ts';
 import { type Call, type CallPlan, columnsOf, type InputRow } from './calls.ts';
 import { countsFailures, failureIn, unmetBy } from './expectation.ts';

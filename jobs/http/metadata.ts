@@ -5,7 +5,7 @@
 import { UNIT_LENGTH_MAX, UNITS_MAX } from '../../src/base/spending.ts';
 import type { Json } from '../../src/base/types.ts';
 import { MIB } from '../../src/base/units.ts';
-import { MATCH_SCHEMA, type Match } from '../../src/calls/answer-matching.ts';
+import { MATCH_SCHEMA, type Match } from '../../src/jobtype/calls/answer-matching.ts';
 import type { AnswerRule } from './answer-rules.ts';
 import type { Expectation } from './expectation.ts';
 import { ACTIONS, type StatusActions } from './verdict.ts';

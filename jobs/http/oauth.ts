@@ -4,10 +4,11 @@
  * A thread keeps its tokens from task to task, in memory only. Token services limit their requests more tightly than the services
  * behind them, so concurrent calls share one request, and a service that refuses every token does not cause one per call.
  */
+
+import { type Answer, type ExchangeOptions, exchange, NoAnswer } from '../../src/base/outbound/exchange.ts';
 import { askedWaitMs } from '../../src/base/retry-after.ts';
-import { type Answer, type ExchangeOptions, exchange, NoAnswer } from '../../src/outbound/exchange.ts';
-import { Mask } from '../../src/secrets/mask.ts';
-import type { OAuthClient } from '../../src/secrets/rules.ts';
+import { Mask } from '../../src/base/secrets/mask.ts';
+import type { OAuthClient } from '../../src/base/secrets/rules.ts';
 import { answerText, excerptOf } from './answer-text.ts';
 
 const TIMEOUT_MS = 30_000;

@@ -4,8 +4,9 @@
  * No state says which key a row has reached. Each attempt begins with the first key, and takes the next one only after a replayed
  * refusal. So it stops at the key under which the row may have had its effect, and gets the answer that is stored there.
  */
+
+import type { Outgoing } from '../../src/base/outbound/exchange.ts';
 import type { AnswerHeaders } from '../../src/base/retry-after.ts';
-import type { Outgoing } from '../../src/outbound/exchange.ts';
 
 /** Each retry asks for the stored refusals of all earlier keys, so their number is small. */
 export const KEYS_MAX = 10;

@@ -8,12 +8,12 @@
 import { createHash } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { PolarisError } from '../../src/base/errors.ts';
+import type { Environment } from '../../src/base/outbound/proxy.ts';
+import { RulesError } from '../../src/base/secrets/rules.ts';
 import type { Range } from '../../src/base/types.ts';
-import { callRows, type RowReceiver } from '../../src/calls/call-rows.ts';
-import { type Ended, interruptionBy, type Outcome } from '../../src/calls/outcome.ts';
-import type { BundledTask } from '../../src/calls/task-window.ts';
-import type { Environment } from '../../src/outbound/proxy.ts';
-import { RulesError } from '../../src/secrets/rules.ts';
+import { callRows, type RowReceiver } from '../../src/jobtype/calls/call-rows.ts';
+import { type Ended, interruptionBy, type Outcome } from '../../src/jobtype/calls/outcome.ts';
+import type { BundledTask } from '../../src/jobtype/calls/task-window.ts';
 import { CallPlan, type InputRow } from './calls.ts';
 import { describeCalls } from './describe.ts';
 import { Ending } from './ending.ts';

@@ -6,14 +6,14 @@
 
 import { errorText } from '../../src/base/errors.ts';
 import type { KeyedTask } from '../../src/base/kept-keys.ts';
+import { localRules } from '../../src/base/outbound/addresses.ts';
+import type { Answer } from '../../src/base/outbound/exchange.ts';
+import type { Environment } from '../../src/base/outbound/proxy.ts';
+import { ownSecrets } from '../../src/base/secrets/job-secrets.ts';
 import { isSuspicious, type Streak, withFailure } from '../../src/base/shared-failures.ts';
 import type { Point, Range } from '../../src/base/types.ts';
-import { Halving } from '../../src/calls/halving.ts';
+import { Halving } from '../../src/jobtype/calls/halving.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
-import { localRules } from '../../src/outbound/addresses.ts';
-import type { Answer } from '../../src/outbound/exchange.ts';
-import type { Environment } from '../../src/outbound/proxy.ts';
-import { ownSecrets } from '../../src/secrets/job-secrets.ts';
 import { answerText, excerptOf } from './answer-text.ts';
 import { AnswerLost, Caller, type CallerOptions, CallFailed, NotSent } from './caller.ts';
 import { type Call, type CallContext, CallPlan, type InputRow } from './calls.ts';

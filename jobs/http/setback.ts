@@ -2,7 +2,7 @@
  * The outcome of a request that is not done, in the terms that all callees share.
  */
 import { errorText } from '../../src/base/errors.ts';
-import { CUT_OFF, NOT_MADE, outcomeOf, type Setback } from '../../src/calls/outcome.ts';
+import { CUT_OFF, NOT_MADE, outcomeOf, type Setback } from '../../src/jobtype/calls/outcome.ts';
 import { AnswerLost, CallFailed, ServiceBusy } from './caller.ts';
 import type { Called } from './service.ts';
 import { BadRequest } from './template.ts';

@@ -4,10 +4,11 @@
  * The cost is known only afterwards. It is estimated from the size of the request, by the cost per byte of earlier ones. Until
  * there is one, the requests of a thread go one at a time.
  */
+
+import type { Answer } from '../../src/base/outbound/exchange.ts';
 import { addUnits, byUnit, isAmount, NO_UNITS, parseAmount, type Units } from '../../src/base/spending.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
 import { ONE_REQUEST } from '../../src/jobtype/meter.ts';
-import type { Answer } from '../../src/outbound/exchange.ts';
 import type { Turn } from './caller.ts';
 import type { Call } from './calls.ts';
 import { type Content, find } from './fields.ts';

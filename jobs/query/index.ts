@@ -12,12 +12,12 @@ import type { RecordBatch } from 'apache-arrow';
 import { PolarisError } from '../../src/base/errors.ts';
 import { QUERY_TASK_BYTES_MAX } from '../../src/base/limits.ts';
 import type { BatchSource } from '../../src/data/arrow/sources.ts';
+import { noEngine } from '../../src/http/query/engine-messages.ts';
 import { Client } from '../../src/jobtype/client.ts';
 import { type CollectingJob, Master, type Plan, type PlannedJob } from '../../src/jobtype/master.ts';
 import type { BatchTask } from '../../src/jobtype/pipeline.ts';
-import { noEngine } from '../../src/query/engine-messages.ts';
 
-/** A plan of src/duckdb/query-plan.ts. */
+/** A plan of src/data/duckdb/query-plan.ts. */
 export interface QueryMetadata {
   readonly dataset: string;
   /** SQL over the table `task_rows`, the rows of a task. */
@@ -29,8 +29,8 @@ export interface QueryMetadata {
 const SQL = { type: 'string', minLength: 1, maxLength: 65_536 };
 
 /** @throws PolarisError NO_QUERY_ENGINE */
-function importQuery(): Promise<typeof import('../../src/duckdb/memory-query.ts')> {
-  return import('../../src/duckdb/memory-query.ts').catch(noEngine);
+function importQuery(): Promise<typeof import('../../src/data/duckdb/memory-query.ts')> {
+  return import('../../src/data/duckdb/memory-query.ts').catch(noEngine);
 }
 
 export class Query extends Client<QueryMetadata> {

@@ -5,7 +5,7 @@
  * Points stand for values of the key (points.ts). Effect and progress are in one transaction, so each row is changed exactly once.
  * What needs a database client is imported with the first task, because every node loads this file when it starts.
  */
-import { answerText, runMarkOf } from '../../src/api/backfill-run.ts';
+
 import { Client, type TaskContext } from '../../src/jobtype/client.ts';
 import {
   type ChangedJob,
@@ -19,6 +19,7 @@ import {
   type SinkContents,
   type StartingJob,
 } from '../../src/jobtype/master.ts';
+import { answerText, runMarkOf } from '../../src/protocol/api/backfill-run.ts';
 import { COMPUTE_FIELDS, REPAIRABLE } from './compute/fields.ts';
 import { CONNECTION_FIELDS } from './connection/fields.ts';
 import { GUARD_FIELDS } from './guards/fields.ts';

@@ -3,9 +3,9 @@
  */
 
 import type { RecordBatch } from 'apache-arrow';
-import type { RunMark } from '../../src/api/backfill-run.ts';
 import type { Range } from '../../src/base/types.ts';
 import type { Plan } from '../../src/jobtype/master.ts';
+import type { RunMark } from '../../src/protocol/api/backfill-run.ts';
 import { connect } from './connection/connect.ts';
 import { databaseAway, type Session } from './connection/session.ts';
 import { withSession } from './fence/master-session.ts';

@@ -5,9 +5,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../src/base/errors.ts';
 import { retryAfterText } from '../../src/base/retry-after.ts';
+import { secretNames } from '../../src/base/secrets/placeholders.ts';
 import type { Point } from '../../src/base/types.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
-import { secretNames } from '../../src/secrets/placeholders.ts';
 import { Batches } from './batches.ts';
 import { connect } from './connection/connect.ts';
 import { withoutStack } from './connection/failures.ts';

@@ -49,3 +49,8 @@ export function createPrng(seed: number): Prng {
   };
   return prng;
 }
+
+/** 52 random bits, and never 0. */
+export function randomId(prng: Prng): number {
+  return prng.integer(1, 2 ** 26) * 2 ** 26 + prng.integer(1, 2 ** 26);
+}

@@ -1,7 +1,7 @@
 /**
  * Finds passwords by their spelling, in texts and in JSON values, and replaces them with `***`.
  *
- * It is a heuristic for what users wrote in clear. Secrets of workers are masked by their value (src/secrets/).
+ * It is a heuristic for what users wrote in clear. Secrets of workers are masked by their value (src/base/secrets/).
  *
  * Invariants: linear time, since every repetition is bounded or stops where the next match would begin · masking twice changes
  * nothing more · a placeholder stays · no replica calls it while it applies an entry, so the rules may change with any release.

@@ -1,5 +1,5 @@
 /**
- * What a task and the leader tell each other about the services that the task calls (daemon/dispatch/service-refusals.ts).
+ * What a task and the leader tell each other about the services that the task calls (leader/dispatch/service-refusals.ts).
  *
  * The leader cannot know which service a point needs. So the task finds out: it stops at the first point whose service refuses
  * it or is held, and the leader defers that point while all others continue.

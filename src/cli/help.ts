@@ -3,8 +3,8 @@
  * and the page of a job type.
  */
 import { PolarisError } from '../base/errors.ts';
-import { HELP_SECTIONS } from './commands.ts';
 import { CLIENT_KEYS } from '../node/config.ts';
+import { HELP_SECTIONS } from './commands.ts';
 import { namesCode } from './job/job-code.ts';
 import { typeHelp } from './job/job-types.ts';
 import { declaredBy } from './plain-call.ts';

@@ -3,9 +3,9 @@
  * printed on stderr with its code, for which the error table has the exit code.
  */
 
-import { plainText } from '../api/message-text.ts';
 import { InvariantError } from '../base/assert.ts';
 import { ERRORS, type ErrorCode, errorText, PolarisError } from '../base/errors.ts';
+import { plainText } from '../protocol/api/message-text.ts';
 import { jobList } from './job/job-list.ts';
 import { jobShow } from './job/job-show.ts';
 import { type PlainCall, plainCall } from './plain-call.ts';

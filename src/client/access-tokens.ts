@@ -2,7 +2,7 @@
  * Access tokens of a cluster. The client makes the secret and sends only its hash, so a repeated request creates no second token,
  * and no node ever answers with a secret.
  */
-import type { AccessJson, TokenJson } from '../api/tokens.ts';
+import type { AccessJson, TokenJson } from '../protocol/api/tokens.ts';
 import type { Call } from './transport/retries.ts';
 
 /** A token to create. */

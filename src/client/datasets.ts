@@ -4,14 +4,15 @@
  * A put is retried if its source can be read again: the same bytes have the same handle. With `ifVersion`, a conflict after
  * an attempt without a response may have been caused by that attempt, so it is reported as OUTCOME_UNKNOWN.
  */
-import type { DatasetJson } from '../api/datasets.ts';
-import type { ResultInfoJson } from '../api/jobs.ts';
-import { MEDIA_TYPES, SQL_TYPE } from '../api/media-types.ts';
-import { readingOf, type TableReading } from '../api/table-reading.ts';
+
 import type { ErrorCode } from '../base/errors.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { Handle } from '../base/handle.ts';
 import { CLIENT_SEND_TRIES_MIN, NAMING_TRIES_MAX, QUERY_ANSWER_MS } from '../base/limits.ts';
+import type { DatasetJson } from '../protocol/api/datasets.ts';
+import type { ResultInfoJson } from '../protocol/api/jobs.ts';
+import { MEDIA_TYPES, SQL_TYPE } from '../protocol/api/media-types.ts';
+import { readingOf, type TableReading } from '../protocol/api/table-reading.ts';
 import { queryText } from './transport/answers.ts';
 import { type DatasetContent, datasetHeading, download } from './transport/download.ts';
 import type { Call, Retries, Unsure } from './transport/retries.ts';

@@ -1,8 +1,9 @@
 /**
  * Events of a cluster as an endless iteration, which goes on at another node when one is lost.
  */
-import type { LiveEvent, Topic } from '../api/events.ts';
+
 import { PolarisError } from '../base/errors.ts';
+import type { LiveEvent, Topic } from '../protocol/api/events.ts';
 import { queryText } from './transport/answers.ts';
 import { download } from './transport/download.ts';
 import type { Retries } from './transport/retries.ts';

@@ -3,10 +3,10 @@
  * lines.
  */
 import { StringDecoder } from 'node:string_decoder';
-import type { RangeJson } from '../api/jobs.ts';
-import { MEDIA_TYPES } from '../api/media-types.ts';
-import type { OutputLineJson } from '../api/output-lines.ts';
 import { PolarisError } from '../base/errors.ts';
+import type { RangeJson } from '../protocol/api/jobs.ts';
+import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
+import type { OutputLineJson } from '../protocol/api/output-lines.ts';
 import { queryText } from './transport/answers.ts';
 import { download } from './transport/download.ts';
 import type { Retries } from './transport/retries.ts';

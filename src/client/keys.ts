@@ -3,10 +3,10 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { MEDIA_TYPES } from '../api/media-types.ts';
 import { must } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import type { Json } from '../base/types.ts';
+import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
 import type { ReadOptions } from './datasets.ts';
 import { queryText } from './transport/answers.ts';
 import { type Content, download } from './transport/download.ts';

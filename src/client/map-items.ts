@@ -11,17 +11,17 @@
 
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FailuresJson, JobJson, RangeJson } from '../api/jobs.ts';
-import { type CompareRequest, type ComparisonJson, hasEffects, isUnfinished } from '../api/reuse.ts';
 import { abridged } from '../base/cut-text.ts';
 import { derivedId } from '../base/derived-id.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
 import { CLIENT_RETRY_MS_MAX } from '../base/limits.ts';
 import type { Json } from '../base/types.ts';
-import type { Match } from '../calls/answer-matching.ts';
-import type { Archive } from '../code/archive.ts';
-import { badCode } from '../code/manifest.ts';
-import { decodeValue, encodeValue } from '../code/map-values.ts';
+import type { Match } from '../jobtype/calls/answer-matching.ts';
+import type { Archive } from '../jobtype/code/archive.ts';
+import { badCode } from '../jobtype/code/manifest.ts';
+import { decodeValue, encodeValue } from '../jobtype/code/map-values.ts';
+import type { FailuresJson, JobJson, RangeJson } from '../protocol/api/jobs.ts';
+import { type CompareRequest, type ComparisonJson, hasEffects, isUnfinished } from '../protocol/api/reuse.ts';
 import type { Labels } from '../state/model/annotations.ts';
 import { canonicalJson } from '../state/model/job-spec.ts';
 import { hasCause } from '../state/model/reasons.ts';

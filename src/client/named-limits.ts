@@ -1,8 +1,9 @@
 /**
  * Named limits, which the jobs of a namespace share.
  */
-import type { LimitFields, NamedLimitJson } from '../api/limits.ts';
+
 import { PolarisError } from '../base/errors.ts';
+import type { LimitFields, NamedLimitJson } from '../protocol/api/limits.ts';
 import type { DatasetsContext } from './datasets.ts';
 
 /** Limits that jobs share: `client.namedLimits`. */

@@ -1,7 +1,7 @@
 /**
  * Quotas of namespaces, for administrators.
  */
-import type { NamespaceJson } from '../api/namespaces.ts';
+import type { NamespaceJson } from '../protocol/api/namespaces.ts';
 import type { Quotas } from '../state/model/quotas.ts';
 import type { AccessTokensContext } from './access-tokens.ts';
 

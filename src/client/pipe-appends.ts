@@ -2,12 +2,13 @@
  * Appends the groups of a pipe as parts of one file: each is read with the spellings of those before it, and messages count the
  * lines of the pipe.
  */
-import { MEDIA_TYPES } from '../api/media-types.ts';
-import type { AppendJson } from '../api/streams.ts';
+
 import { PolarisError } from '../base/errors.ts';
 import type { ByteSource } from '../data/arrow/sources.ts';
 import { lineFeedsIn } from '../data/text/line-reader.ts';
 import { withEmptiedLines } from '../data/text/skipped-lines.ts';
+import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
+import type { AppendJson } from '../protocol/api/streams.ts';
 import { RecordCutter, recordGroups } from './record-groups.ts';
 import { isMisfit, type SendOptions, type StreamProducer } from './stream-producer.ts';
 

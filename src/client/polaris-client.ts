@@ -8,26 +8,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { RecordBatch, Table } from 'apache-arrow';
-import type { AuditJson } from '../api/audit.ts';
-import type { CacheJson, ClusterStatus, DiskJson, DisksJson, NodeJson, WorkerJson } from '../api/cluster.ts';
-import type { DatasetJson } from '../api/datasets.ts';
-import type { LiveEvent } from '../api/events.ts';
-import type { JobMapJson } from '../api/job-map.ts';
-import type { JobTypeJson } from '../api/job-types.ts';
-import type {
-  AnswersJson,
-  FailuresJson,
-  JobJson,
-  RangeJson,
-  RangesJson,
-  ScheduleJson,
-  VerifyJson,
-} from '../api/jobs.ts';
-import { JOBS_PER_REQUEST_MAX, type SubmitResultJson } from '../api/jobs.ts';
-import { MEDIA_TYPES } from '../api/media-types.ts';
-import type { OutputLineJson } from '../api/output-lines.ts';
-import type { PartitionJson, PartitionsJson } from '../api/partitions.ts';
-import { type CompareRequest, type ComparisonJson, REUSE_WAIT_MS } from '../api/reuse.ts';
 import { must } from '../base/assert.ts';
 import { PolarisError } from '../base/errors.ts';
 import {
@@ -39,6 +19,26 @@ import {
 } from '../base/limits.ts';
 import { readTraceparent } from '../base/traceparent.ts';
 import type { Json } from '../base/types.ts';
+import type { AuditJson } from '../protocol/api/audit.ts';
+import type { CacheJson, ClusterStatus, DiskJson, DisksJson, NodeJson, WorkerJson } from '../protocol/api/cluster.ts';
+import type { DatasetJson } from '../protocol/api/datasets.ts';
+import type { LiveEvent } from '../protocol/api/events.ts';
+import type { JobMapJson } from '../protocol/api/job-map.ts';
+import type { JobTypeJson } from '../protocol/api/job-types.ts';
+import type {
+  AnswersJson,
+  FailuresJson,
+  JobJson,
+  RangeJson,
+  RangesJson,
+  ScheduleJson,
+  VerifyJson,
+} from '../protocol/api/jobs.ts';
+import { JOBS_PER_REQUEST_MAX, type SubmitResultJson } from '../protocol/api/jobs.ts';
+import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
+import type { OutputLineJson } from '../protocol/api/output-lines.ts';
+import type { PartitionJson, PartitionsJson } from '../protocol/api/partitions.ts';
+import { type CompareRequest, type ComparisonJson, REUSE_WAIT_MS } from '../protocol/api/reuse.ts';
 import type { ClusterLimits } from '../state/model/cluster-limits.ts';
 import type { Controls, JobState } from '../state/model/job-types.ts';
 import { hasCause } from '../state/model/reasons.ts';

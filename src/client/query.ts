@@ -4,10 +4,10 @@
  */
 import type { IncomingMessage } from 'node:http';
 import type { RecordBatch, Table } from 'apache-arrow';
-import type { PlanJson } from '../api/datasets.ts';
-import { MEDIA_TYPES } from '../api/media-types.ts';
 import { PolarisError } from '../base/errors.ts';
 import { CLIENT_LOAD_TRIES_MAX, CLIENT_TIMEOUT_MS, QUERY_ANSWER_MS } from '../base/limits.ts';
+import type { PlanJson } from '../protocol/api/datasets.ts';
+import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
 import { noAnswer, type Tried } from './transport/answers.ts';
 import { contentOf, problemOf, type Transfer } from './transport/download.ts';
 import type { Endpoint } from './transport/endpoint.ts';

@@ -7,10 +7,10 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RecordBatch } from 'apache-arrow';
-import type { RangeJson } from '../api/jobs.ts';
-import { MEDIA_TYPES, type SourceFormat } from '../api/media-types.ts';
 import { type ErrorCode, PolarisError } from '../base/errors.ts';
 import { CLIENT_LOAD_TRIES_MAX } from '../base/limits.ts';
+import type { RangeJson } from '../protocol/api/jobs.ts';
+import { MEDIA_TYPES, type SourceFormat } from '../protocol/api/media-types.ts';
 import type { JobState } from '../state/model/job-types.ts';
 import { queryText } from './transport/answers.ts';
 import { type Content, download } from './transport/download.ts';

@@ -6,10 +6,10 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RecordBatch, Table } from 'apache-arrow';
-import type { JobJson, RangeJson, ResultInfoJson } from '../api/jobs.ts';
-import { MEDIA_TYPES } from '../api/media-types.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
 import { CLIENT_LOAD_TRIES_MAX } from '../base/limits.ts';
+import type { JobJson, RangeJson, ResultInfoJson } from '../protocol/api/jobs.ts';
+import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
 import type { JobState } from '../state/model/job-types.ts';
 import type { ReadOptions } from './datasets.ts';
 import { arrowFor, type FollowEnd, followPages, type ResultFollowOptions } from './result-pages.ts';

@@ -6,8 +6,6 @@
  * Loaded on demand, because it needs Arrow.
  */
 import { type Data, type Field, type RecordBatch, Schema } from 'apache-arrow';
-import { MEDIA_TYPES } from '../api/media-types.ts';
-import type { AppendJson } from '../api/streams.ts';
 import { assert } from '../base/assert.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
 import { GroupCollector, type GroupLimits } from '../base/group-collector.ts';
@@ -20,6 +18,8 @@ import { typeText } from '../data/arrow/column-type.ts';
 import { plainBatch } from '../data/arrow/plain-columns.ts';
 import { bytesOf } from '../data/arrow/sources.ts';
 import { checkSchema, nullableSchema, plainSchema } from '../data/arrow/table-schema.ts';
+import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
+import type { AppendJson } from '../protocol/api/streams.ts';
 import { tableOf } from './plain-table.ts';
 import { isMisfit, StreamProducer } from './stream-producer.ts';
 import type { TableLike } from './table-like.ts';

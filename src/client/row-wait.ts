@@ -1,10 +1,11 @@
 /**
  * Whether one row of a job is done: acknowledged, or with partitions applied by all of them.
  */
-import type { JobJson, RangeJson, RangesJson } from '../api/jobs.ts';
-import type { PartitionJson } from '../api/partitions.ts';
+
 import { PolarisError } from '../base/errors.ts';
 import { rangeText } from '../base/range-text.ts';
+import type { JobJson, RangeJson, RangesJson } from '../protocol/api/jobs.ts';
+import type { PartitionJson } from '../protocol/api/partitions.ts';
 
 interface JobReads {
   ranges(id: string, options?: { readonly range: RangeJson }): Promise<RangesJson>;

@@ -4,10 +4,11 @@
  * Appends are numbered, so one that is sent again after a lost answer adds no rows. A refused append leaves its number to the
  * next one. When it remains unknown whether an append was stored, the next one begins under another name.
  */
-import type { AppendJson } from '../api/streams.ts';
-import { readingOf, type TableReading } from '../api/table-reading.ts';
+
 import { PolarisError } from '../base/errors.ts';
 import { CLIENT_SEND_TRIES_MIN } from '../base/limits.ts';
+import type { AppendJson } from '../protocol/api/streams.ts';
+import { readingOf, type TableReading } from '../protocol/api/table-reading.ts';
 import { queryText } from './transport/answers.ts';
 import type { Retries } from './transport/retries.ts';
 import { type DataSource, Upload } from './transport/upload.ts';

@@ -6,9 +6,9 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RecordBatch, Schema } from 'apache-arrow';
-import { MEDIA_TYPES } from '../api/media-types.ts';
-import { type AppendJson, type ColumnChangeJson, STREAM_HEADER, type StreamJson } from '../api/streams.ts';
 import { PolarisError } from '../base/errors.ts';
+import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
+import { type AppendJson, type ColumnChangeJson, STREAM_HEADER, type StreamJson } from '../protocol/api/streams.ts';
 import type { ReadOptions } from './datasets.ts';
 import { ReaderOffset } from './reader-offset.ts';
 import type { RowAppender } from './row-appender.ts';

@@ -2,10 +2,11 @@
  * Sends many tables in one request, with one result per table. A retry sends only the tables that are not stored and whose
  * error is retryable.
  */
-import type { DatasetJson, TableResult, TableResults } from '../api/datasets.ts';
-import { TABLES_TYPE } from '../api/media-types.ts';
+
 import { PolarisError } from '../base/errors.ts';
 import { CLIENT_SEND_TRIES_MIN } from '../base/limits.ts';
+import type { DatasetJson, TableResult, TableResults } from '../protocol/api/datasets.ts';
+import { TABLES_TYPE } from '../protocol/api/media-types.ts';
 import type { KeepOptions } from './datasets.ts';
 import { errorIn } from './transport/answers.ts';
 import type { Retries } from './transport/retries.ts';

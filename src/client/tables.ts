@@ -4,10 +4,10 @@
  * Received data is parsed by the same reader as on the nodes, which trusts no length or offset in it.
  */
 import type { RecordBatch, Table } from 'apache-arrow';
-import type { DatasetJson } from '../api/datasets.ts';
-import { MEDIA_TYPES } from '../api/media-types.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
 import { CLIENT_LOAD_TRIES_MAX, TABLES_PER_REQUEST_MAX } from '../base/limits.ts';
+import type { DatasetJson } from '../protocol/api/datasets.ts';
+import { MEDIA_TYPES } from '../protocol/api/media-types.ts';
 import type { Datasets, KeepOptions, ReadOptions } from './datasets.ts';
 import { type SizedTable, sendTables } from './table-batch.ts';
 import type { TableLike } from './table-like.ts';

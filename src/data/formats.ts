@@ -4,9 +4,10 @@
  * HTTP selects a format by `Content-Type` and `Accept`, the CLI by name. All formats convert between byte streams and
  * batches; Arrow files, Parquet and workbooks are first written to a spool file, because their index is at the end.
  */
-import { SOURCE_TYPES } from '../api/media-types.ts';
+
 import { PolarisError } from '../base/errors.ts';
 import { KIB } from '../base/units.ts';
+import { SOURCE_TYPES } from '../protocol/api/media-types.ts';
 import { readArrowFile, writeArrowFile } from './arrow/arrow-file.ts';
 import { readArrowStream, writeArrowStream } from './arrow/arrow-stream.ts';
 import type { BatchSource, ByteSource } from './arrow/sources.ts';

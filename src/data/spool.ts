@@ -7,7 +7,7 @@
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import type { DiskUse } from '../base/disk-space.ts';
 import { PolarisError } from '../base/errors.ts';
-import { withRoom } from '../store/disk-room.ts';
+import { withRoom } from '../raft/store/disk-room.ts';
 import type { ByteSource, RangeRead } from './arrow/sources.ts';
 
 export interface Spool extends AsyncDisposable {

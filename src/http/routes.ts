@@ -6,7 +6,6 @@
 
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { assert } from '../base/assert.ts';
-import type { NodeMetrics } from '../metrics/node-metrics.ts';
 import { OWN_TOKEN_ROUTES } from './access/cookie.ts';
 import { FIRST_TOKEN_ROUTES } from './access/first-token.ts';
 import type { TokenFinder } from './access/token-finder.ts';
@@ -41,6 +40,7 @@ import { SCHEDULE_ROUTES } from './jobs/schedules.ts';
 import { SUBMIT_ROUTES } from './jobs/submit-route.ts';
 import { VERIFY_ROUTES } from './jobs/verify.ts';
 import { NAMED_LIMIT_ROUTES } from './limits/named-limits.ts';
+import type { NodeMetrics } from './metrics/node-metrics.ts';
 import { NAMESPACE_ROUTES } from './namespaces/namespaces.ts';
 import type { Tag } from './openapi/document.ts';
 import { ANY_OBJECT } from './openapi/operation.ts';

@@ -11,7 +11,7 @@ import { PolarisError } from '../base/errors.ts';
 import { RETRY_AFTER_MS_MAX } from '../base/retry-after.ts';
 import { addUnits, amountOf, NO_UNITS, readUnits, UNITS_MAX, type Units } from '../base/spending.ts';
 import type { Epoch } from '../base/types.ts';
-import { CALLS_WAITING_MAX, type Demand, type TaskOrder } from '../wire/messages.ts';
+import { CALLS_WAITING_MAX, type Demand, type TaskOrder } from '../protocol/wire/messages.ts';
 
 /** A call whose turn has come. Until it is settled, it counts with its estimate. */
 export interface Taken {

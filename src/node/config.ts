@@ -18,11 +18,11 @@ import {
   TICK_MS,
 } from '../base/limits.ts';
 import type { LogLevel } from '../base/logger.ts';
+import type { CredentialFiles } from '../base/tls/credentials.ts';
 import type { Address, NodeId } from '../base/types.ts';
 import { MIB } from '../base/units.ts';
 import { ANY_TABLE, type TableLimits } from '../data/table-limits.ts';
 import { readWorkerLabels } from '../state/model/worker-labels.ts';
-import type { CredentialFiles } from '../tls/credentials.ts';
 
 /** Four times the longest election, so that sessions survive a change of leader. */
 export const SESSION_TTL_MS_MIN = 4 * ELECTION_TICKS_MAX * TICK_MS;

@@ -5,15 +5,15 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type DiskSpace, logBytesMax, logEntriesMax } from '../base/disk-space.ts';
 import type { Logger } from '../base/logger.ts';
-import type { NodeConfig } from '../daemon/interfaces/env.ts';
-import { LOG_TAIL_ENTRIES, SNAPSHOT_EVERY_ENTRIES } from '../daemon/replica/replica.ts';
-import { systemPrng } from '../daemon/system-env.ts';
-import { endLeftoverHosts } from '../jobhost/node/executor.ts';
-import { emptySpool } from '../jobhost/protocol/spool-files.ts';
-import { dropBallast } from '../store/ballast.ts';
-import { DiskWatch } from '../store/disk-watch.ts';
-import { openLevelStore } from '../store/level-store.ts';
-import { makePrivate } from '../store/private-directory.ts';
+import type { NodeConfig } from '../protocol/interfaces/env.ts';
+import { dropBallast } from '../raft/store/ballast.ts';
+import { DiskWatch } from '../raft/store/disk-watch.ts';
+import { openLevelStore } from '../raft/store/level-store.ts';
+import { makePrivate } from '../raft/store/private-directory.ts';
+import { endLeftoverHosts } from '../worker/jobhost/node/executor.ts';
+import { emptySpool } from '../worker/jobhost/protocol/spool-files.ts';
+import { LOG_TAIL_ENTRIES, SNAPSHOT_EVERY_ENTRIES } from './core/replica/replica.ts';
+import { systemPrng } from './system-env.ts';
 
 export interface DataDir extends Awaited<ReturnType<typeof openLevelStore>> {
   readonly disk: DiskWatch;

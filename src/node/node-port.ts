@@ -10,8 +10,8 @@ import { splitAddress } from '../base/address.ts';
 import { must } from '../base/assert.ts';
 import { errorText, PolarisError } from '../base/errors.ts';
 import type { Address, NodeId } from '../base/types.ts';
-import type { Load } from '../daemon/interfaces/env.ts';
 import { endWith } from '../http/request/problem.ts';
+import type { Load } from '../protocol/interfaces/env.ts';
 
 /** What Node's own HTTP server sets for its sockets. */
 const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true };

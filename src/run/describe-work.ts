@@ -2,8 +2,8 @@
  * Turns the options of a run into its Work, by adding its key and the versions of its programs and files.
  */
 
-import { hasEffects } from '../api/reuse.ts';
 import { PolarisError } from '../base/errors.ts';
+import { hasEffects } from '../protocol/api/reuse.ts';
 import { RunFolder } from './folder/run-folder.ts';
 import { sourceName } from './model/earlier.ts';
 import type { RunClient } from './model/host.ts';

@@ -3,14 +3,14 @@
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { JobJson } from '../api/jobs.ts';
 import { must, unreachable } from '../base/assert.ts';
 import { availableCores } from '../base/available-cores.ts';
 import { PolarisError } from '../base/errors.ts';
 import { SLOTS_MAX } from '../base/limits.ts';
-import { openedDirOf, type Watch, watchFileOf } from '../jobhost/function/opened-record.ts';
-import { ANY_FUNCTION } from '../jobhost/protocol/code-entries.ts';
 import type { Settings } from '../node/config.ts';
+import type { JobJson } from '../protocol/api/jobs.ts';
+import { openedDirOf, type Watch, watchFileOf } from '../worker/jobhost/function/opened-record.ts';
+import { ANY_FUNCTION } from '../worker/jobhost/protocol/code-entries.ts';
 import { preload } from './backends/folder-backend.ts';
 import type { OpenRun } from './folder/open-run.ts';
 import { RunFolder } from './folder/run-folder.ts';

@@ -1,9 +1,10 @@
 /**
  * Which commands may have `--reuse`: those whose answer for a row follows from that row, wherever it stands in the input.
  */
-import { partOf } from '../api/job-fields.ts';
-import { NUMBER, placeholdersIn } from '../api/program-placeholders.ts';
+
 import { PolarisError } from '../base/errors.ts';
+import { partOf } from '../protocol/api/job-fields.ts';
+import { NUMBER, placeholdersIn } from '../protocol/api/program-placeholders.ts';
 import { isFunction } from '../state/model/job-code.ts';
 import type { Submission } from './model/submission.ts';
 

@@ -2,7 +2,7 @@
  * The steps of a run around `startJob`. A front end follows the job between `beginWork` and `finishWork`.
  */
 
-import type { JobJson, VerifyJson } from '../api/jobs.ts';
+import type { JobJson, VerifyJson } from '../protocol/api/jobs.ts';
 import { RunOfOtherDatabase } from './backfill/backfill-start.ts';
 import type { Backend, Invocation, Start } from './model/backend.ts';
 import type { RunClient, RunHost } from './model/host.ts';

@@ -3,8 +3,8 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import type { NamespaceJson } from '../api/namespaces.ts';
-import type { AccessJson } from '../api/tokens.ts';
+import type { NamespaceJson } from '../protocol/api/namespaces.ts';
+import type { AccessJson } from '../protocol/api/tokens.ts';
 import { Access, useMay } from './data/access.ts';
 import { refresh, useFeed } from './data/feeds.ts';
 import { useRunEnded } from './data/local-run.ts';

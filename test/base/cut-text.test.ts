@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { abridged, decodeCut, headOf, tailOf } from '../../src/base/cut-text.ts';
-import { OUTPUT_LINE_MAX, OutputCapture } from '../../src/jobhost/protocol/log-lines.ts';
 import { clipApplied, isWellFormed, shownClipped } from '../../src/state/model/text.ts';
+import { OUTPUT_LINE_MAX, OutputCapture } from '../../src/worker/jobhost/protocol/log-lines.ts';
 
 /** Characters of one to four bytes. */
 const texts = fc.string({ unit: fc.constantFrom('x', 'ö', '京', '😀') });

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { encodeOrigins, originsOf, rowsBefore } from '../../src/base/row-origins.ts';
 import { readArrowFile } from '../../src/data/arrow/arrow-file.ts';
 import { sourceOf } from '../../src/data/arrow/sources.ts';
-import { SpoolFile } from '../../src/jobhost/thread/spool-file.ts';
+import { SpoolFile } from '../../src/worker/jobhost/thread/spool-file.ts';
 
 const ORIGINS = [
   { start: -2, end: -1, rows: 1 },

@@ -16,11 +16,11 @@ import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { PolarisError } from '../../src/base/errors.ts';
 import { createPrng } from '../../src/base/prng.ts';
 import { BACKUP_BYTES_MAX } from '../../src/cli/cluster/blob-archive.ts';
-import { encodeBackup } from '../../src/daemon/backup.ts';
-import { decodeImage, encodeImage, foundingRoster } from '../../src/daemon/membership/roster.ts';
+import { encodeBackup } from '../../src/node/core/backup.ts';
+import { decodeImage, encodeImage, foundingRoster } from '../../src/node/core/membership/roster.ts';
+import { openLevelStore } from '../../src/raft/store/level-store.ts';
 import { RESTORE_INDEX_GAP } from '../../src/state/restored-state.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
-import { openLevelStore } from '../../src/store/level-store.ts';
 import { jobId, Pen } from '../state/fixtures.ts';
 import { FakeClient, run } from './fake-io.ts';
 

@@ -27,7 +27,7 @@ import type { Value } from '../../src/data/arrow/column-values.ts';
 import { sourceOf } from '../../src/data/arrow/sources.ts';
 import { writeParquet } from '../../src/data/parquet/parquet-writer.ts';
 import { TableSpellings } from '../../src/data/text/column-spelling.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { rowsOf, workbookOf } from '../data/xlsx/workbooks.ts';
 import { type Ran, run } from './fake-io.ts';
 

@@ -15,7 +15,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { PROGRAM } from '../../chaos/cluster.ts';
 import { writeAll } from '../../src/cli/terminal/io.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { NO_CLOUD } from '../support/no-cloud.ts';
 import { type Ran, run } from './fake-io.ts';
 

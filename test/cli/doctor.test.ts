@@ -3,12 +3,12 @@
  */
 
 import { expect, test } from 'vitest';
-import type { ClusterStatus, MemberStatus } from '../../src/api/cluster.ts';
-import { clusterFindings, workerFindings } from '../../src/api/findings.ts';
-import { jobFindings } from '../../src/api/job-findings.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
 import { GIB } from '../../src/base/units.ts';
+import type { ClusterStatus, MemberStatus } from '../../src/protocol/api/cluster.ts';
+import { clusterFindings, workerFindings } from '../../src/protocol/api/findings.ts';
+import { jobFindings } from '../../src/protocol/api/job-findings.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
 import { REASONS } from '../../src/state/model/reasons.ts';
 import { FakeClient, ID, jobOf, NOW, run, scheduleOf, workerOf } from './fake-io.ts';

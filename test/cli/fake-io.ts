@@ -5,18 +5,18 @@
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
-import type { AuditJson } from '../../src/api/audit.ts';
-import type { ClusterStatus, WorkerJson } from '../../src/api/cluster.ts';
-import type { LiveEvent } from '../../src/api/events.ts';
-import type { JobMapJson } from '../../src/api/job-map.ts';
-import type { JobTypeJson } from '../../src/api/job-types.ts';
-import type { FailuresJson, JobJson, RangesJson, ScheduleJson, VerifyJson } from '../../src/api/jobs.ts';
-import type { OutputLineJson } from '../../src/api/output-lines.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { main } from '../../src/cli/main.ts';
 import type { CliClient, CliIo } from '../../src/cli/terminal/io.ts';
 import type { EventsOptions } from '../../src/client/events.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
+import type { AuditJson } from '../../src/protocol/api/audit.ts';
+import type { ClusterStatus, WorkerJson } from '../../src/protocol/api/cluster.ts';
+import type { LiveEvent } from '../../src/protocol/api/events.ts';
+import type { JobMapJson } from '../../src/protocol/api/job-map.ts';
+import type { JobTypeJson } from '../../src/protocol/api/job-types.ts';
+import type { FailuresJson, JobJson, RangesJson, ScheduleJson, VerifyJson } from '../../src/protocol/api/jobs.ts';
+import type { OutputLineJson } from '../../src/protocol/api/output-lines.ts';
 import { DEFAULT_LIMITS } from '../../src/state/model/cluster-limits.ts';
 import { controlsOf, fillOptions } from '../../src/state/model/options.ts';
 

@@ -5,7 +5,6 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { jobTypeJson } from '../../src/api/job-types.ts';
 import { type ErrorCode, PolarisError } from '../../src/base/errors.ts';
 import { COMMANDS } from '../../src/cli/commands.ts';
 import { submissionOf } from '../../src/cli/job/job-request.ts';
@@ -15,6 +14,7 @@ import { declaredBy, plainCall } from '../../src/cli/plain-call.ts';
 import { expandDashes, nameOf } from '../../src/cli/terminal/command.ts';
 import { processIo } from '../../src/cli/terminal/io.ts';
 import { schemaViolation } from '../../src/http/jobs/metadata-check.ts';
+import { jobTypeJson } from '../../src/protocol/api/job-types.ts';
 import { FakeClient, run } from './fake-io.ts';
 
 function examplesOn(page: string): string[] {

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { METADATA_SCHEMA } from '../../jobs/http/metadata.ts';
 import { Sql } from '../../jobs/sql/index.ts';
-import { jobTypeJson } from '../../src/api/job-types.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { withFields, withoutLists } from '../../src/cli/job/request/fields.ts';
+import { jobTypeJson } from '../../src/protocol/api/job-types.ts';
 import { FakeClient, run } from './fake-io.ts';
 
 const OWN = {

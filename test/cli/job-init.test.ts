@@ -41,7 +41,7 @@ test.each([
   const { scripts, devDependencies } = JSON.parse(readFileSync(join(project, 'package.json'), 'utf8'));
   expect(devDependencies.polarisd).toMatch(/^file:vendor\/polarisd-[\d.]+\.tgz$/);
   const packed = await run('tar', ['-tf', join(project, devDependencies.polarisd.slice('file:'.length))]);
-  expect(packed.stdout).toContain('package/dist/src/testing/index.js\n');
+  expect(packed.stdout).toContain('package/dist/src/client/testing/index.js\n');
   const env = { PATH: `${join(PACKAGE_DIR, 'node_modules/.bin')}:${process.env['PATH']}` };
   const shell = (command: string) => run('sh', ['-c', command], { cwd: project, env }).catch((failed) => failed);
   expect((await shell(scripts.test)).stdout).toMatch(/^[#ℹ] pass 2$/m);

@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { MEDIA_TYPES } from '../../src/api/media-types.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { readInput } from '../../src/cli/job/job-input.ts';
 import { INPUT_MEMORY_BYTES, KeptBytes } from '../../src/cli/job/request/kept-bytes.ts';
 import { processIo } from '../../src/cli/terminal/io.ts';
 import { PolarisClient, type SubmitRequest } from '../../src/client/polaris-client.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { MEDIA_TYPES } from '../../src/protocol/api/media-types.ts';
 import { bytesOfAll, inPieces } from '../data/arbitrary.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { rowsOf, workbookOf } from '../data/xlsx/workbooks.ts';
 import { FakeClient, jobOf, run } from './fake-io.ts';
 

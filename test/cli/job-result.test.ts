@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { tableFromIPC } from 'apache-arrow';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { ResultJob } from '../data/results.ts';
 import { type Ran, run } from './fake-io.ts';
 

@@ -1,9 +1,9 @@
 /** polaris job wait with several jobs or a label. */
 
 import { beforeEach, expect, test } from 'vitest';
-import type { JobJson } from '../../src/api/jobs.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import type { CliClient } from '../../src/cli/terminal/io.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { reasonFor } from '../../src/state/model/reasons.ts';
 import { FakeClient, jobOf, run } from './fake-io.ts';
 

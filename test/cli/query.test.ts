@@ -9,7 +9,7 @@ import { tableFromArrays, tableFromIPC } from 'apache-arrow';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QUERY_TABLE_ROWS_MAX } from '../../src/cli/dataset/query.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { QueryCluster } from '../query/cluster.ts';
+import { QueryCluster } from '../http/query/cluster.ts';
 import { run } from './fake-io.ts';
 
 let cluster: QueryCluster;

@@ -3,11 +3,11 @@
  */
 import { stripVTControlCharacters } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import type { JobMapJson } from '../../src/api/job-map.ts';
 import { guarded } from '../../src/cli/terminal/escape-codes.ts';
 import { stateBar } from '../../src/cli/terminal/range-bar.ts';
 import { linesOf } from '../../src/cli/terminal/range-view.ts';
 import { Screen } from '../../src/cli/terminal/screen.ts';
+import type { JobMapJson } from '../../src/protocol/api/job-map.ts';
 import { FakeClient, jobOf } from './fake-io.ts';
 
 const PLAIN = { coloured: false, unicode: false };

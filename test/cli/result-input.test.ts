@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { Binary, Int32, Int64, Table, tableFromArrays, Utf8, vectorFromArray } from 'apache-arrow';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { derivedId } from '../../src/base/derived-id.ts';
-import { createTaskBlobs } from '../../src/blobs/task-blobs.ts';
 import { followResult } from '../../src/cli/job/result-output.ts';
 import type { CliIo } from '../../src/cli/terminal/io.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
+import { createTaskBlobs } from '../../src/data/blobs/task-blobs.ts';
 import { PlainRows } from '../../src/data/rows/plain-rows.ts';
-import { RowFile } from '../../src/jobhost/thread/row-file.ts';
 import type { JobSpec } from '../../src/state/model/job-types.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { RowFile } from '../../src/worker/jobhost/thread/row-file.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { failedRange, ResultJob } from '../data/results.ts';
 import { run } from './fake-io.ts';
 

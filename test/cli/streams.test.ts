@@ -11,7 +11,7 @@ import { takePorts } from '../../chaos/ports.ts';
 import { writeConfirmed } from '../../src/cli/terminal/confirmed-output.ts';
 import type { Output } from '../../src/cli/terminal/io.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { FakeClient, type Ran, run } from './fake-io.ts';
 
 let cluster: DataCluster;

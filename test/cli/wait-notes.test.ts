@@ -1,7 +1,7 @@
 /** What a command says while its job is held up. */
 import { expect, test } from 'vitest';
-import type { JobJson, RangeJson } from '../../src/api/jobs.ts';
 import { WaitNotes } from '../../src/cli/terminal/wait-notes.ts';
+import type { JobJson, RangeJson } from '../../src/protocol/api/jobs.ts';
 import { jobOf } from './fake-io.ts';
 
 const HELD = 'held on local since 2026-01-01T00:00:00.000Z: exit 75: busy';

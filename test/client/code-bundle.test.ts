@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { packCode } from '../../src/client/code/pack-code.ts';
-import type { Code } from '../../src/code/manifest.ts';
+import type { Code } from '../../src/jobtype/code/manifest.ts';
 import { named, pathsOf, project, type Tree, unpacked } from './code-project.ts';
 
 function answerOf(code: Code): unknown {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import type { PackOptions } from '../../src/client/code/code-source.ts';
 import { packCode } from '../../src/client/code/pack-code.ts';
-import { CODE_FILES_MAX } from '../../src/code/archive.ts';
+import { CODE_FILES_MAX } from '../../src/jobtype/code/archive.ts';
 import { needs } from '../support/needs.ts';
 import { named, pathsOf, project, type Tree } from './code-project.ts';
 

@@ -1,7 +1,7 @@
 /** Projects on the disk, for the tests of packing. */
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Code } from '../../src/code/manifest.ts';
+import type { Code } from '../../src/jobtype/code/manifest.ts';
 import { testDirectory } from '../support/test-directory.ts';
 
 export type Tree = Readonly<Record<string, string | Uint8Array | { readonly link: string }>>;

@@ -4,11 +4,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { CODE_UPLOADS_MAX } from '../../src/api/code.ts';
 import { ERRORS, type ErrorCode } from '../../src/base/errors.ts';
 import type { CodeReport } from '../../src/client/code/code-source.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { readArchive } from '../../src/code/archive-reader.ts';
+import { readArchive } from '../../src/jobtype/code/archive-reader.ts';
+import { CODE_UPLOADS_MAX } from '../../src/protocol/api/code.ts';
 import { named, project } from './code-project.ts';
 
 interface Body {

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { PolarisError } from '../../src/base/errors.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { bytesOf } from '../../src/data/arrow/sources.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 
 let cluster: DataCluster;
 let client: PolarisClient;

@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { tableFromArrays, tableToIPC } from 'apache-arrow';
 import { expect, test } from 'vitest';
-import { MEDIA_TYPES } from '../../src/api/media-types.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { EndCheck } from '../../src/client/transport/end-check.ts';
+import { MEDIA_TYPES } from '../../src/protocol/api/media-types.ts';
 
 const CSV = 'id,text\n1,"a ""quoted""\nline"\n2,b\n';
 const JSON_LINES = '{"id":1,"text":"a \\"quote"}\n{"id":2,"text":"b"}\n';

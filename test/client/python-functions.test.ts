@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { RETRY_AFTER_MS_MAX } from '../../src/base/retry-after.ts';
-import { FOREIGN, FOREIGN_SPELLINGS, TOKEN, WRAPPED_LINES } from '../secrets/spelled.ts';
+import { FOREIGN, FOREIGN_SPELLINGS, TOKEN, WRAPPED_LINES } from '../base/secrets/spelled.ts';
 import { needs } from '../support/needs.ts';
 import { isRunning, ScriptedNode } from './python-scripted-node.ts';
 

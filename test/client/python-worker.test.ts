@@ -5,11 +5,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { DatasetJson } from '../../src/api/datasets.ts';
-import type { RunnerReport } from '../../src/api/runner-api.ts';
 import { readArrowFile } from '../../src/data/arrow/arrow-file.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
-import { LeaderBench } from '../daemon/leader-bench.ts';
+import type { DatasetJson } from '../../src/protocol/api/datasets.ts';
+import type { RunnerReport } from '../../src/protocol/api/runner-api.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
+import { LeaderBench } from '../leader/leader-bench.ts';
 import { needs } from '../support/needs.ts';
 import { pythonWorkers } from '../support/python-worker.ts';
 

@@ -8,7 +8,7 @@ import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { CLIENT_LOAD_TRIES_MAX } from '../../src/base/limits.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { ResultJob } from '../data/results.ts';
 
 let cluster: DataCluster;

@@ -3,9 +3,9 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
-import { LEADER_HEADER } from '../../src/api/tasks.ts';
 import { KIB } from '../../src/base/units.ts';
 import { RunnerConnection } from '../../src/client/runner/runner-connection.ts';
+import { LEADER_HEADER } from '../../src/protocol/api/tasks.ts';
 
 const SENDER = { worker: 'w', instance: 'i', session: 5, draining: false };
 

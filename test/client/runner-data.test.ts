@@ -5,8 +5,6 @@
 
 import { tableFromArrays, tableToIPC } from 'apache-arrow';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
-import type { DatasetJson } from '../../src/api/datasets.ts';
-import type { RunnerReport } from '../../src/api/runner-api.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { runner } from '../../src/client/runner/runner.ts';
@@ -14,8 +12,10 @@ import type { Work } from '../../src/client/runner/runner-attempt.ts';
 import { RUNNER_EMIT_BYTES_MAX, RUNNER_SEAL_BYTES } from '../../src/client/runner/runner-data.ts';
 import { readArrowFile } from '../../src/data/arrow/arrow-file.ts';
 import { pipeline } from '../../src/jobtype/pipeline.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
-import { LeaderBench } from '../daemon/leader-bench.ts';
+import type { DatasetJson } from '../../src/protocol/api/datasets.ts';
+import type { RunnerReport } from '../../src/protocol/api/runner-api.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
+import { LeaderBench } from '../leader/leader-bench.ts';
 import { MAIL } from '../state/fixtures.ts';
 
 const TTL = 10_000;

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import type { RunnerJson, TaskJson } from '../../src/api/tasks.ts';
 import { must } from '../../src/base/assert.ts';
 import { type ErrorCode, PolarisError } from '../../src/base/errors.ts';
 import { ERROR_TEXT_MAX } from '../../src/base/limits.ts';
 import { type RunnerCall, RunnerProtocol } from '../../src/client/runner/runner-protocol.ts';
+import type { RunnerJson, TaskJson } from '../../src/protocol/api/tasks.ts';
 import { handleOf, jobId } from '../state/fixtures.ts';
 
 const TTL = 3_000;

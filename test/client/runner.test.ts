@@ -9,10 +9,10 @@ import { PolarisError } from '../../src/base/errors.ts';
 import { runner } from '../../src/client/runner/runner.ts';
 import type { Work } from '../../src/client/runner/runner-attempt.ts';
 import type { TaskContext } from '../../src/jobtype/client.ts';
-import { LeaderBench } from '../daemon/leader-bench.ts';
-import { orderOf } from '../daemon/worker-bench.ts';
 import { FakeNode, listen, serverOf } from '../http/fake-node.ts';
+import { LeaderBench } from '../leader/leader-bench.ts';
 import { MAIL } from '../state/fixtures.ts';
+import { orderOf } from '../worker/core/worker-bench.ts';
 
 /** So long that a busy machine ends no session. */
 const TTL = 10_000;

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 
 let cluster: DataCluster;
 let client: PolarisClient;

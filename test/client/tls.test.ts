@@ -11,8 +11,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { runner } from '../../src/client/runner/runner.ts';
 import type { TlsOptions } from '../../src/client/transport/endpoint.ts';
+import { Certificates } from '../base/tls/certificates.ts';
 import { FakeNode, serverOf } from '../http/fake-node.ts';
-import { Certificates } from '../tls/certificates.ts';
 
 let certificates: Certificates;
 let ca: string;

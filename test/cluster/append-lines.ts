@@ -3,7 +3,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { expect } from 'vitest';
-import type { VerifyJson } from '../../src/api/jobs.ts';
+import type { VerifyJson } from '../../src/protocol/api/jobs.ts';
 
 export interface Line {
   /** Epoch ms. */

@@ -3,8 +3,8 @@
  * Three processes form a cluster and run a job, and the command line shows both.
  */
 import { expect, test } from 'vitest';
-import type { ClusterStatus } from '../../src/api/cluster.ts';
-import type { VerifyJson } from '../../src/api/jobs.ts';
+import type { ClusterStatus } from '../../src/protocol/api/cluster.ts';
+import type { VerifyJson } from '../../src/protocol/api/jobs.ts';
 import { expectExactlyOnce } from './append-lines.ts';
 import { report, shareCluster, voters } from './harness.ts';
 

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { JobJson } from '../../src/api/jobs.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { jobsFor, startCluster, voters } from './harness.ts';
 
 interface Notice {

@@ -6,10 +6,10 @@
  */
 import { tableFromArrays, tableFromIPC, tableToIPC } from 'apache-arrow';
 import type { LocalCluster } from '../../chaos/cluster.ts';
-import type { DatasetJson } from '../../src/api/datasets.ts';
 import { must } from '../../src/base/assert.ts';
 import type { ErrorCode } from '../../src/base/errors.ts';
 import type { Prng } from '../../src/base/prng.ts';
+import type { DatasetJson } from '../../src/protocol/api/datasets.ts';
 import type {
   RegisterAnswer,
   RegisterHistories,

@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { expect } from 'vitest';
-import type { JobJson } from '../../src/api/jobs.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { expectExactlyOnce } from './append-lines.ts';
 import type { ClusterFixture, Submission } from './harness.ts';
 

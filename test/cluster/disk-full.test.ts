@@ -6,7 +6,7 @@ import { closeSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { mountSmall, unmount } from '../../chaos/disk-faults.ts';
-import type { JobJson } from '../../src/api/jobs.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { needs } from '../support/needs.ts';
 import {
   acknowledge,

@@ -11,9 +11,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, onTestFinished } from 'vitest';
 import { type Answer, LocalCluster, type NodeSpec, PROGRAM } from '../../chaos/cluster.ts';
-import type { WorkerJson } from '../../src/api/cluster.ts';
-import type { JobJson, RangesJson, VerifyJson } from '../../src/api/jobs.ts';
 import { must } from '../../src/base/assert.ts';
+import type { WorkerJson } from '../../src/protocol/api/cluster.ts';
+import type { JobJson, RangesJson, VerifyJson } from '../../src/protocol/api/jobs.ts';
 import { type Line, readLines } from './append-lines.ts';
 
 const JOBS_DIR = fileURLToPath(new URL('./jobs', import.meta.url));

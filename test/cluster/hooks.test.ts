@@ -8,8 +8,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { JobJson } from '../../src/api/jobs.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { bearer, secretOf, tokenOf } from '../http/access/fixtures.ts';
 import { prepareCluster, voters, worker } from './harness.ts';
 

@@ -7,9 +7,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { tableFromIPC } from 'apache-arrow';
 import { expect, test } from 'vitest';
-import type { CacheJson } from '../../src/api/cluster.ts';
 import { must } from '../../src/base/assert.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
+import type { CacheJson } from '../../src/protocol/api/cluster.ts';
 import { ask, STREAM } from './dataset-clients.ts';
 import { type ClusterFixture, inProgress, jobsFor, startCluster, UNSPLIT, voters, worker } from './harness.ts';
 

@@ -5,9 +5,9 @@
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { beforeAll, expect, test } from 'vitest';
-import type { JobJson } from '../../src/api/jobs.ts';
 import { PolarisClient, type SubmitRequest } from '../../src/client/polaris-client.ts';
-import { CHECKS_AT_ONCE_MAX } from '../../src/jobhost/masters/master-planner.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
+import { CHECKS_AT_ONCE_MAX } from '../../src/worker/jobhost/masters/master-planner.ts';
 import { jobsFor, shareCluster, voters, worker } from './harness.ts';
 
 const fixture = shareCluster([...voters(2, ['n1']), worker('w1', 1)], jobsFor('starting'));

@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import type { NodeSpec } from '../../chaos/cluster.ts';
-import { JOBS_PER_REQUEST_MAX } from '../../src/api/jobs.ts';
+import { JOBS_PER_REQUEST_MAX } from '../../src/protocol/api/jobs.ts';
 import { missingAndForeign } from './append-lines.ts';
 import { type ClusterFixture, prepareCluster, report, sessionTtl, startCluster, voters } from './harness.ts';
 
@@ -161,7 +161,7 @@ test('a removal that would cost the quorum is refused', async () => {
   expect((await cluster.status(leader))?.members.map(({ id }) => id)).toEqual(['n1', 'n2', 'n3']);
 });
 
-/** Each job is an entry: more than a snapshot and its log tail (daemon/replica/replica.ts). */
+/** Each job is an entry: more than a snapshot and its log tail (node/core/replica/replica.ts). */
 const ENTRIES = 12_500;
 const CLIENTS = 5;
 

@@ -3,10 +3,10 @@
  * The output of tasks on a cluster of real processes: it is read from any node, and outlives the one that stored it.
  */
 import { expect, test } from 'vitest';
-import type { OutputLineJson } from '../../src/api/output-lines.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { runner } from '../../src/client/runner/runner.ts';
 import type { Work } from '../../src/client/runner/runner-attempt.ts';
+import type { OutputLineJson } from '../../src/protocol/api/output-lines.ts';
 import { type ClusterFixture, startCluster, voters, worker } from './harness.ts';
 
 async function linesAt(fixture: ClusterFixture, node: string, path: string): Promise<OutputLineJson[]> {

@@ -3,7 +3,7 @@
  * All processes are killed at once, as in a power cut, and started again: no acknowledged change is lost.
  */
 import { expect, test } from 'vitest';
-import type { JobJson } from '../../src/api/jobs.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { byPoint, missingAndForeign, repeated } from './append-lines.ts';
 import { type ClusterFixture, report, type Submission, startCluster, voters } from './harness.ts';
 

@@ -11,9 +11,9 @@ import { must } from '../../src/base/assert.ts';
 import { packageVersion } from '../../src/base/package.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import answers from '../../src/http/openapi/answers.json' with { type: 'json' };
+import { Certificates } from '../base/tls/certificates.ts';
 import { isMissing, needs, PANDAS_PYTHON } from '../support/needs.ts';
 import { barePython } from '../support/python-interpreter.ts';
-import { Certificates } from '../tls/certificates.ts';
 import { shareCluster, voters } from './harness.ts';
 
 const GUIDE = ['python', 'python-client', 'python-tables', 'python-worker']

@@ -4,9 +4,9 @@
 import { deepStrictEqual, strictEqual } from 'node:assert';
 import { createHash } from 'node:crypto';
 import type { LocalCluster, NodeSpec } from '../../chaos/cluster.ts';
-import { MEDIA_TYPES } from '../../src/api/media-types.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { batchValues } from '../../src/data/arrow/column-values.ts';
+import { MEDIA_TYPES } from '../../src/protocol/api/media-types.ts';
 
 const VOTERS = ['n1', 'n2', 'n3'];
 /** Far longer than an election on a busy machine. */

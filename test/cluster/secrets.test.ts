@@ -12,9 +12,9 @@ import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LocalCluster } from '../../chaos/cluster.ts';
 import { type PostgresServer, startPostgres } from '../../chaos/servers.ts';
-import type { JobJson } from '../../src/api/jobs.ts';
 import { ERROR_TEXT_MAX } from '../../src/base/limits.ts';
-import { EXEC_STDERR_TAIL_BYTES } from '../../src/jobhost/process/program-process.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
+import { EXEC_STDERR_TAIL_BYTES } from '../../src/worker/jobhost/process/program-process.ts';
 import { needs } from '../support/needs.ts';
 import { ClusterFixture, jobsFor, type Submission } from './harness.ts';
 

@@ -5,9 +5,9 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { mountSmall, unmount } from '../../chaos/disk-faults.ts';
-import type { DiskJson } from '../../src/api/cluster.ts';
-import type { OverviewJson } from '../../src/api/overview.ts';
 import { KIB, MIB } from '../../src/base/units.ts';
+import type { DiskJson } from '../../src/protocol/api/cluster.ts';
+import type { OverviewJson } from '../../src/protocol/api/overview.ts';
 import { needs } from '../support/needs.ts';
 import { freeBytes } from '../support/small-disk.ts';
 import { prepareCluster } from './harness.ts';

@@ -12,8 +12,8 @@ import { schemaHash } from '../../src/data/arrow/table-schema.ts';
 import { failureList, rangeList } from '../../src/state/codec/range-shapes.ts';
 import type { JobSpec, JobState, Output } from '../../src/state/model/job-types.ts';
 import type { FailedRange, JobView } from '../../src/state/model/views.ts';
-import type { DataCluster } from '../blobs/cluster/cluster.ts';
 import { specOf } from '../state/fixtures.ts';
+import type { DataCluster } from './blobs/cluster/cluster.ts';
 
 /** The properties of a job that a test can set. */
 export interface Standing

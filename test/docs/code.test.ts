@@ -71,7 +71,7 @@ test('every program compiles', async () => {
       typeRoots: [join(ROOT, 'node_modules/@types')],
       paths: {
         polarisd: [join(ROOT, 'src/index.ts')],
-        'polarisd/testing': [join(ROOT, 'src/testing/index.ts')],
+        'polarisd/testing': [join(ROOT, 'src/client/testing/index.ts')],
       },
     };
     writeFileSync(join(dir, 'tsconfig.json'), JSON.stringify({ compilerOptions }));

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
-import { TOPIC_OF } from '../../src/api/events.ts';
+import { TOPIC_OF } from '../../src/protocol/api/events.ts';
 
 const ROOT = resolve(import.meta.dirname ?? '.', '../..');
 const read = (page: string): string => readFileSync(resolve(ROOT, 'docs/reference', page), 'utf8');

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
-import { NodeMetrics } from '../../src/metrics/node-metrics.ts';
+import { NodeMetrics } from '../../src/http/metrics/node-metrics.ts';
 
 const PAGE = readFileSync(resolve(import.meta.dirname ?? '.', '../../docs/guides/monitoring.md'), 'utf8');
 

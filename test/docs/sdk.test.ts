@@ -27,7 +27,7 @@ function missing(names: readonly string[]): string[] {
 
 test.each([
   ['src/index.ts', 60],
-  ['src/testing/index.ts', 6],
+  ['src/client/testing/index.ts', 6],
 ])('every export of %s', (path, count) => {
   const lists = [...read(path).matchAll(/^export (?:type )?\{([^}]*)\}/gm)];
   const names = lists.flatMap(([, list = '']) => list.split(',').map((name) => name.replace('type ', '').trim()));

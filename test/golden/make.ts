@@ -5,12 +5,11 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { RosterMember } from '../../src/api/cluster.ts';
 import { openRecord, sealRecord } from '../../src/base/log-record.ts';
 import { createPrng } from '../../src/base/prng.ts';
 import { SHARED_CALLS } from '../../src/base/shared-failures.ts';
-import { encodeBackup } from '../../src/daemon/backup.ts';
-import { formationBatch } from '../../src/daemon/membership/formation.ts';
+import { encodeBackup } from '../../src/node/core/backup.ts';
+import { formationBatch } from '../../src/node/core/membership/formation.ts';
 import {
   commandIn,
   decodeImage,
@@ -18,17 +17,18 @@ import {
   encodeImage,
   encodeMemberChange,
   Roster,
-} from '../../src/daemon/membership/roster.ts';
-import { configurationOf } from '../../src/raft/configuration.ts';
-import type { Entry } from '../../src/raft/types.ts';
+} from '../../src/node/core/membership/roster.ts';
+import type { RosterMember } from '../../src/protocol/api/cluster.ts';
+import { encodeHello, encodeMessage, encodeRefusal, encodeWelcome } from '../../src/protocol/wire/frames.ts';
+import { configurationOf } from '../../src/raft/core/configuration.ts';
+import type { Entry } from '../../src/raft/core/types.ts';
+import { openLevelStore } from '../../src/raft/store/level-store.ts';
+import type { Store, StoreBatch, StoreContents } from '../../src/raft/store/types.ts';
 import { encodeCommand } from '../../src/state/commands/table.ts';
 import { copyOfJob } from '../../src/state/job/job-fields.ts';
 import { isAnnotated } from '../../src/state/model/annotations.ts';
 import type { Outcome } from '../../src/state/model/outcomes.ts';
 import { StateMachine } from '../../src/state/state-machine.ts';
-import { openLevelStore } from '../../src/store/level-store.ts';
-import type { Store, StoreBatch, StoreContents } from '../../src/store/types.ts';
-import { encodeHello, encodeMessage, encodeRefusal, encodeWelcome } from '../../src/wire/frames.ts';
 import {
   commandsOf,
   FORMATION,

@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createPrng } from '../../src/base/prng.ts';
-import { openLevelStore } from '../../src/store/level-store.ts';
-import type { StoreContents } from '../../src/store/types.ts';
+import { openLevelStore } from '../../src/raft/store/level-store.ts';
+import type { StoreContents } from '../../src/raft/store/types.ts';
 
 export async function openGolden(versionDir: string): Promise<StoreContents> {
   const files = JSON.parse(readFileSync(join(versionDir, 'data.json'), 'utf8')) as { readonly [path: string]: string };

@@ -16,7 +16,10 @@ export async function recordCli(help: (words: readonly string[]) => Promise<stri
   const visit = async (words: readonly string[]): Promise<void> => {
     const text = await help(words);
     recorded[['polaris', ...words].join(' ')] = { usage: text.split('\n')[0] ?? '', flags: flagsOf(text) };
-    for (const command of sectionOf(text, 'Commands')) {
+    // The first page lists its commands under several titles.
+    const lines =
+      words.length === 0 ? text.slice(0, text.indexOf('\nOptions:')).split('\n') : sectionOf(text, 'Commands');
+    for (const command of lines) {
       const name = /^ {2}polaris ((?:[a-z][a-z-]* ?)+)/.exec(command)?.[1]?.trim();
       if (name !== undefined && name !== 'completion') await visit(name.split(' '));
     }

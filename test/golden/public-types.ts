@@ -6,7 +6,7 @@
  * names an export that breaks such programs.
  */
 import type * as Now from '../../src/index.ts';
-import type * as NowSinks from '../../src/sinks/index.ts';
+import type * as NowSinks from '../../src/jobtype/sinks/index.ts';
 import type * as Then from './public-polarisd.d.ts';
 import type * as ThenSinks from './public-sinks.d.ts';
 

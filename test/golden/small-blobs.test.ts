@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { Level } from 'level';
 import { expect, onTestFinished, test } from 'vitest';
 import { SILENT } from '../../src/base/logger.ts';
-import { hashOfSmall } from '../../src/blobs/small/small-blob-store.ts';
-import { SmallCopies } from '../../src/blobs/small/small-copies.ts';
+import { hashOfSmall } from '../../src/data/blobs/small/small-blob-store.ts';
+import { SmallCopies } from '../../src/data/blobs/small/small-copies.ts';
 
 const CONTENT = Buffer.from('three of a kind');
 const HASH = '88fd46f2485289851ad0929677277fdf32d8cdba97a60f1609493779c88ace19';

@@ -8,10 +8,10 @@ import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LocalCluster } from '../../chaos/cluster.ts';
-import type { DatasetJson } from '../../src/api/datasets.ts';
-import type { JobJson, ScheduleJson } from '../../src/api/jobs.ts';
 import { must } from '../../src/base/assert.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
+import type { DatasetJson } from '../../src/protocol/api/datasets.ts';
+import type { JobJson, ScheduleJson } from '../../src/protocol/api/jobs.ts';
 
 interface Stored {
   /** What the old cluster answered right before its end. */

@@ -6,8 +6,11 @@
  */
 
 import { sealRecord } from '../../src/base/log-record.ts';
-import type { MemberChange } from '../../src/daemon/membership/roster.ts';
-import type { Configuration } from '../../src/raft/types.ts';
+import type { MemberChange } from '../../src/node/core/membership/roster.ts';
+import { isKnownTo } from '../../src/protocol/wire/frames.ts';
+import type { Hello, Refusal, WireMessage } from '../../src/protocol/wire/messages.ts';
+import type { Configuration } from '../../src/raft/core/types.ts';
+import type { Formation } from '../../src/raft/store/types.ts';
 import { rangeList } from '../../src/state/codec/range-shapes.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { epochOf } from '../../src/state/model/epochs.ts';
@@ -16,9 +19,6 @@ import type { JobSpec, ScheduledSpec } from '../../src/state/model/job-types.ts'
 import type { Step, StepPart } from '../../src/state/model/partition-types.ts';
 import { encodeRuns } from '../../src/state/model/selection.ts';
 import { OPEN_END } from '../../src/state/model/stream-types.ts';
-import type { Formation } from '../../src/store/types.ts';
-import { isKnownTo } from '../../src/wire/frames.ts';
-import type { Hello, Refusal, WireMessage } from '../../src/wire/messages.ts';
 
 type MessageOf<T extends WireMessage['type']> = Extract<WireMessage, { readonly type: T }>;
 type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;

@@ -3,8 +3,8 @@ import { tableFromArrays } from 'apache-arrow';
 import { expect, onTestFinished, test } from 'vitest';
 import { derivedId } from '../../src/base/derived-id.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
 import { bytesOfAll } from '../data/arbitrary.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { failedRange, ResultJob } from '../data/results.ts';
 
 async function jobOver(column: string, count: number) {

@@ -1,7 +1,7 @@
 /** GET /v1/cluster/backup: from the leader, through a follower, and with the SDK. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
-import { decodeBackup, tableOf } from '../../src/daemon/backup.ts';
+import { decodeBackup, tableOf } from '../../src/node/core/backup.ts';
 import { FakeNode, ID_1, ID_2, listen, serverOf } from './fake-node.ts';
 
 const closing: { close(): Promise<unknown> }[] = [];

@@ -3,11 +3,11 @@
  * a runner, whose limit is lowered here because the real one is a GiB.
  */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { OutputTicket } from '../../src/api/tasks.ts';
 import { must } from '../../src/base/assert.ts';
 import type { Handle } from '../../src/base/handle.ts';
 import { BODY_BYTES_MAX, RUNNER_OUTPUT_BYTES_MAX } from '../../src/base/limits.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import type { OutputTicket } from '../../src/protocol/api/tasks.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { MAIL } from '../state/fixtures.ts';
 
 vi.mock('../../src/base/limits.ts', async (original) => ({

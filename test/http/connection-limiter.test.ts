@@ -11,7 +11,7 @@ import { SILENT } from '../../src/base/logger.ts';
 import { createPrng } from '../../src/base/prng.ts';
 import { BUSY_CONNECTIONS_MAX, CONNECTIONS_MAX, ConnectionLimiter } from '../../src/http/request/connection-limiter.ts';
 import { endWith } from '../../src/http/request/problem.ts';
-import { createPeers } from '../../src/wire/peers.ts';
+import { createPeers } from '../../src/protocol/wire/peers.ts';
 import { FakeNode, listen, serverOf } from './fake-node.ts';
 
 class FakeSocket extends EventEmitter {

@@ -1,12 +1,12 @@
 /** Many tables in one request: each has its own result, and an inconsistent body is detected. */
 import { tableFromArrays, tableFromIPC, tableToIPC } from 'apache-arrow';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { TableResult } from '../../src/api/datasets.ts';
-import { TABLES_TYPE } from '../../src/api/media-types.ts';
 import { BLOB_BYTES_MAX, TABLES_PER_REQUEST_MAX } from '../../src/base/limits.ts';
 import { bytesOf } from '../../src/data/arrow/sources.ts';
 import { TABLE_HEAD_BYTES_MAX, TableFrames } from '../../src/http/datasets/table-frames.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import type { TableResult } from '../../src/protocol/api/datasets.ts';
+import { TABLES_TYPE } from '../../src/protocol/api/media-types.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 
 const ROWS = Buffer.from(tableToIPC(tableFromArrays({ id: Int32Array.from([7, 8, 9]) }), 'stream'));
 

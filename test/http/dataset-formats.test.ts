@@ -1,10 +1,10 @@
 /** Every format for uploads and downloads, with real sockets. */
 import { makeVector, Table, tableFromIPC, Utf8, vectorFromArray } from 'apache-arrow';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type FormatName, MEDIA_TYPES } from '../../src/api/media-types.ts';
 import { writeArrowStream } from '../../src/data/arrow/arrow-stream.ts';
 import { bytesOf, sourceOf } from '../../src/data/arrow/sources.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { type FormatName, MEDIA_TYPES } from '../../src/protocol/api/media-types.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 
 const ROWS = 1_000;
 const NAMES = Array.from({ length: ROWS }, (_, at) => (at % 7 === 0 ? null : `row "${at}", of ${ROWS}`));

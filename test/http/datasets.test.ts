@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import type { Handle } from '../../src/base/handle.ts';
 import { sourceOf } from '../../src/data/arrow/sources.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 
 const STREAM = 'application/vnd.apache.arrow.stream';
 

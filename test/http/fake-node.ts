@@ -4,13 +4,15 @@
  */
 
 import type { FastifyInstance } from 'fastify';
-import type { ClusterStatus } from '../../src/api/cluster.ts';
-import type { RunnerAnswer, RunnerRequest } from '../../src/api/runner-api.ts';
 import { type ErrorCode, PolarisError } from '../../src/base/errors.ts';
 import { SILENT } from '../../src/base/logger.ts';
 import { createPrng } from '../../src/base/prng.ts';
 import type { Address, JobId, LogIndex, NodeId, Range } from '../../src/base/types.ts';
-import { encodeBackup } from '../../src/daemon/backup.ts';
+import { createHttpServer } from '../../src/http/server.ts';
+import { encodeBackup } from '../../src/node/core/backup.ts';
+import { encodeImage, foundingRoster } from '../../src/node/core/membership/roster.ts';
+import type { ClusterStatus } from '../../src/protocol/api/cluster.ts';
+import type { RunnerAnswer, RunnerRequest } from '../../src/protocol/api/runner-api.ts';
 import type {
   Consistency,
   Done,
@@ -22,9 +24,8 @@ import type {
   RunnerDemand,
   ScheduleError,
   WorkerStatus,
-} from '../../src/daemon/interfaces/node-api.ts';
-import { encodeImage, foundingRoster } from '../../src/daemon/membership/roster.ts';
-import { createHttpServer } from '../../src/http/server.ts';
+} from '../../src/protocol/interfaces/node-api.ts';
+import type { Admission, WorkerTypes } from '../../src/protocol/wire/messages.ts';
 import type { Change, Command } from '../../src/state/commands/table.ts';
 import type { Annotations } from '../../src/state/model/annotations.ts';
 import type { BrokenType, JobTypeInfo } from '../../src/state/model/job-type.ts';
@@ -33,7 +34,6 @@ import type { AppendOutcome, Outcome } from '../../src/state/model/outcomes.ts';
 import type { Requester } from '../../src/state/model/requester.ts';
 import type { AppendGroup } from '../../src/state/model/stream-types.ts';
 import type { StateView } from '../../src/state/model/views.ts';
-import type { Admission, WorkerTypes } from '../../src/wire/messages.ts';
 import { MAIL, Pen } from '../state/fixtures.ts';
 
 export const ID_1 = '11111111-1111-4111-8111-111111111111';

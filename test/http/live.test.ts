@@ -3,12 +3,12 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { JobMapJson } from '../../src/api/job-map.ts';
-import type { OverviewJson } from '../../src/api/overview.ts';
 import { SILENT } from '../../src/base/logger.ts';
 import { createPrng } from '../../src/base/prng.ts';
+import { LiveState } from '../../src/http/live/live-state.ts';
 import { createHttpServer } from '../../src/http/server.ts';
-import { LiveState } from '../../src/live/live-state.ts';
+import type { JobMapJson } from '../../src/protocol/api/job-map.ts';
+import type { OverviewJson } from '../../src/protocol/api/overview.ts';
 import { jobId } from '../state/fixtures.ts';
 import { FakeNode, listen, serverOf } from './fake-node.ts';
 

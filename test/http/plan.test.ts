@@ -6,8 +6,8 @@ import { SILENT } from '../../src/base/logger.ts';
 import { createPrng } from '../../src/base/prng.ts';
 import type { DataPlane } from '../../src/http/request/context.ts';
 import { createHttpServer } from '../../src/http/server.ts';
-import type { MadePlan } from '../../src/jobhost/masters/master-answers.ts';
-import type { Planner, PlanRequest } from '../../src/jobhost/masters/master-planner.ts';
+import type { MadePlan } from '../../src/worker/jobhost/masters/master-answers.ts';
+import type { Planner, PlanRequest } from '../../src/worker/jobhost/masters/master-planner.ts';
 import { MAIL, Pen } from '../state/fixtures.ts';
 import { FakeNode, ID_1, ID_2, listen } from './fake-node.ts';
 

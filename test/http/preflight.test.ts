@@ -8,8 +8,8 @@ import { createPrng } from '../../src/base/prng.ts';
 import { PREFLIGHT_WAIT_MS, withPreflight } from '../../src/http/jobs/job-preflight.ts';
 import { readSubmission } from '../../src/http/jobs/job-submission.ts';
 import type { PreflightOutcome } from '../../src/http/request/request-schema.ts';
-import { CHECKS_AT_ONCE_MAX, MasterPlanner } from '../../src/jobhost/masters/master-planner.ts';
-import type { MasterReturn } from '../../src/jobhost/protocol/host-messages.ts';
+import { CHECKS_AT_ONCE_MAX, MasterPlanner } from '../../src/worker/jobhost/masters/master-planner.ts';
+import type { MasterReturn } from '../../src/worker/jobhost/protocol/host-messages.ts';
 import { jobId, MAIL } from '../state/fixtures.ts';
 import { FakeNode } from './fake-node.ts';
 

@@ -5,9 +5,9 @@ import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type Logger, SILENT } from '../../src/base/logger.ts';
 import { createPrng } from '../../src/base/prng.ts';
-import type { Done } from '../../src/daemon/interfaces/node-api.ts';
 import { PIPELINED_REQUESTS_MAX } from '../../src/http/request/connection-limiter.ts';
 import { createHttpServer } from '../../src/http/server.ts';
+import type { Done } from '../../src/protocol/interfaces/node-api.ts';
 import type { StateView } from '../../src/state/model/views.ts';
 import { FakeNode, ID_1, listen, serverOf } from './fake-node.ts';
 

@@ -7,7 +7,7 @@ import { PolarisClient } from '../../src/client/polaris-client.ts';
 import { PlainRows, type Rows } from '../../src/data/rows/plain-rows.ts';
 import { batchesOfRows } from '../../src/data/rows/row-batches.ts';
 import { RESULTS_FOLLOWED_MAX } from '../../src/http/results/result-follow.ts';
-import { DataCluster, GRACE_MS } from '../blobs/cluster/cluster.ts';
+import { DataCluster, GRACE_MS } from '../data/blobs/cluster/cluster.ts';
 import { ResultJob } from '../data/results.ts';
 
 let cluster: DataCluster;

@@ -7,8 +7,8 @@ import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import type { FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { Done } from '../../src/daemon/interfaces/node-api.ts';
 import { REQUEST_TIMEOUT_MS } from '../../src/http/request/client-timeouts.ts';
+import type { Done } from '../../src/protocol/interfaces/node-api.ts';
 import type { StateView } from '../../src/state/model/views.ts';
 import { FakeNode, listen, serverOf } from './fake-node.ts';
 

@@ -6,8 +6,8 @@ import { tableFromArrays, tableFromIPC, tableToIPC } from 'apache-arrow';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { REQUEST_TIMEOUT_MS } from '../../src/http/request/client-timeouts.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
-import { gather } from '../blobs/store/content.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
+import { gather } from '../data/blobs/store/content.ts';
 
 const ROWS = 100_000;
 

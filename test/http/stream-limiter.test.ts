@@ -3,7 +3,7 @@ import { tableFromArrays, tableToIPC } from 'apache-arrow';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import { TABLE_STREAMS_MAX } from '../../src/http/request/request-pool.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 
 const STREAM = 'application/vnd.apache.arrow.stream';
 /** More than the buffers of a connection whose client does not read. */

@@ -1,11 +1,11 @@
 /** Input rows and outputs of runners over HTTP, in several formats. */
 import { tableFromArrays, tableFromIPC, tableToIPC } from 'apache-arrow';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { RunnerRequest } from '../../src/api/runner-api.ts';
-import type { LeaseJson, OutputTicket } from '../../src/api/tasks.ts';
 import { must } from '../../src/base/assert.ts';
 import { RUNNER_UPLOADS_MAX } from '../../src/http/tasks/task-tables.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import type { RunnerRequest } from '../../src/protocol/api/runner-api.ts';
+import type { LeaseJson, OutputTicket } from '../../src/protocol/api/tasks.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 import { MAIL } from '../state/fixtures.ts';
 
 const LINES = 'application/x-ndjson';

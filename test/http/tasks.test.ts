@@ -3,14 +3,14 @@
  */
 import { request as sendRequest } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { RunnerAnswer } from '../../src/api/runner-api.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import { CLAIM_WAIT_MS_MAX, CLAIMS_WAITING_MAX, OFFERS_MAX, SLOTS_MAX } from '../../src/base/limits.ts';
 import { SILENT } from '../../src/base/logger.ts';
 import { createPrng } from '../../src/base/prng.ts';
 import { CLAIMS_WAITING_MIN, claimsMaxOf } from '../../src/http/request/long-poll-limiter.ts';
 import { createHttpServer } from '../../src/http/server.ts';
-import { orderOf } from '../daemon/worker-bench.ts';
+import type { RunnerAnswer } from '../../src/protocol/api/runner-api.ts';
+import { orderOf } from '../worker/core/worker-bench.ts';
 import { FakeNode, ID_1, listen, serverOf } from './fake-node.ts';
 
 const CLAIMS_MAX = 4;

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { splitAddress } from '../../src/base/address.ts';
 import { must } from '../../src/base/assert.ts';
-import { DataCluster } from '../blobs/cluster/cluster.ts';
+import { DataCluster } from '../data/blobs/cluster/cluster.ts';
 
 let cluster: DataCluster;
 beforeAll(async () => {

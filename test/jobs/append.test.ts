@@ -10,8 +10,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { type PostgresServer, type RedisServer, startPostgres, startRedis } from '../../chaos/servers.ts';
 import { type AppendTask, openFile } from '../../jobs/append/sink.ts';
 import { must } from '../../src/base/assert.ts';
-import { type Bench, makeDataDir, openBench, testTypes } from '../jobhost/harness.ts';
 import { needs } from '../support/needs.ts';
+import { type Bench, makeDataDir, openBench, testTypes } from '../worker/jobhost/harness.ts';
 
 const POINTS = 10;
 

@@ -5,10 +5,10 @@ import * as fulfilment from '../../jobs/fulfilment/index.ts';
 import * as runningTotals from '../../jobs/running-totals/index.ts';
 import * as windowSums from '../../jobs/window-sums/index.ts';
 import { AHEAD_RUN_ROWS, advanced, NO_WATERMARK } from '../../jobs/window-sums/watermark.ts';
+import { runJobType } from '../../src/client/testing/run-job-type.ts';
 import { describeExports } from '../../src/jobtype/exported-type.ts';
 import { partitionTypeOf, requirePartitions } from '../../src/jobtype/partition-type.ts';
 import { ROUTING_LENGTH } from '../../src/state/model/partition-types.ts';
-import { runJobType } from '../../src/testing/run-job-type.ts';
 
 const texts = (rows: readonly object[] | null) => (rows ?? []).map((row) => Object.values(row).join(' '));
 

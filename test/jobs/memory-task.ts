@@ -6,15 +6,15 @@
 import type { RecordBatch } from 'apache-arrow';
 import type { TaskServices } from '../../src/base/services.ts';
 import type { Range } from '../../src/base/types.ts';
-import { SharedProgress } from '../../src/jobhost/protocol/shared-progress.ts';
-import { plainBatches } from '../../src/jobhost/thread/plain-batches.ts';
-import { RunningTask } from '../../src/jobhost/thread/running-task.ts';
+import { MemoryData } from '../../src/client/testing/memory-data.ts';
 import type { Batches } from '../../src/jobtype/master.ts';
 import type { Delivery } from '../../src/state/model/job-types.ts';
 import type { SetAside } from '../../src/state/model/set-aside.ts';
-import { MemoryData } from '../../src/testing/memory-data.ts';
+import { SharedProgress } from '../../src/worker/jobhost/protocol/shared-progress.ts';
+import { plainBatches } from '../../src/worker/jobhost/thread/plain-batches.ts';
+import { RunningTask } from '../../src/worker/jobhost/thread/running-task.ts';
 
-export { rowsIn } from '../../src/testing/tested-job.ts';
+export { rowsIn } from '../../src/client/testing/tested-job.ts';
 
 interface TaskOptions extends Range {
   readonly metadata: object;

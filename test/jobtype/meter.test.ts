@@ -1,10 +1,10 @@
 /** The calls of a task, and the demands in which its worker passes them on. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { LeaseHolder } from '../../src/daemon/worker/lease-holder.ts';
-import { SendingMeter } from '../../src/jobhost/protocol/sending-meter.ts';
 import { Meter, readDemand, type Taken } from '../../src/jobtype/meter.ts';
-import { CALLS_WAITING_MAX } from '../../src/wire/messages.ts';
-import { orderOf } from '../daemon/worker-bench.ts';
+import { CALLS_WAITING_MAX } from '../../src/protocol/wire/messages.ts';
+import { LeaseHolder } from '../../src/worker/core/lease-holder.ts';
+import { SendingMeter } from '../../src/worker/jobhost/protocol/sending-meter.ts';
+import { orderOf } from '../worker/core/worker-bench.ts';
 
 function metered() {
   const begun: (Taken | null)[] = [];

@@ -15,7 +15,7 @@ export const ADMISSION: readonly Mutant[] = [
         replace: '',
       },
       {
-        file: 'src/daemon/dispatch/ready-jobs.ts',
+        file: 'src/leader/dispatch/ready-jobs.ts',
         find: ' || !hasLabels(worker.labels, requires)',
         replace: '',
       },
@@ -42,7 +42,7 @@ export const ADMISSION: readonly Mutant[] = [
     why: 'It shows parts of the job, one per task, and not its first batch.',
     edits: [
       {
-        file: 'src/daemon/dispatch/grant-planner.ts',
+        file: 'src/leader/dispatch/grant-planner.ts',
         find: 'if (options.dryRun) return { size: end - start, retry: null, charge: 0 };',
         replace: '',
       },

@@ -1,10 +1,10 @@
 /**
- * Mutants of the contract of calls (src/calls/call-window.ts): one for each rule, and two for rule 2.
+ * Mutants of the contract of calls (src/jobtype/calls/call-window.ts): one for each rule, and two for rule 2.
  */
 import { type Mutant, test } from './mutant.ts';
 
-const WINDOW = 'src/calls/call-window.ts';
-const rule = (title: string) => [test('test/calls/contract.test.ts', title)];
+const WINDOW = 'src/jobtype/calls/call-window.ts';
+const rule = (title: string) => [test('test/jobtype/calls/contract.test.ts', title)];
 
 export const CALLS: readonly Mutant[] = [
   {
@@ -20,7 +20,7 @@ export const CALLS: readonly Mutant[] = [
     why: 'After a crash between the two, the job is verified and lacks their rows.',
     edits: [
       {
-        file: 'src/calls/run-calls.ts',
+        file: 'src/jobtype/calls/run-calls.ts',
         find: 'if (settlement.results.length > 0) await',
         replace: "if (settlement.kind !== 'late') window.acknowledge(end);\nif (settlement.results.length > 0) await",
       },
@@ -80,7 +80,7 @@ const aside = settlementOf(`,
     why: 'A job exceeds its limits and its budget.',
     edits: [
       {
-        file: 'src/calls/call-turns.ts',
+        file: 'src/jobtype/calls/call-turns.ts',
         find: 'let waitingCount = 0;\n    this.#next = null;',
         replace: 'let waitingCount = 0;',
       },
@@ -93,7 +93,7 @@ const aside = settlementOf(`,
     why: 'One bad row fails all rows of its chunk.',
     edits: [
       {
-        file: 'src/calls/outcome.ts',
+        file: 'src/jobtype/calls/outcome.ts',
         find: "unknown: { point: 'attempt', chunk: 'attempt',",
         replace: "unknown: { point: 'attempt', chunk: 'reject',",
       },

@@ -3,7 +3,7 @@
  */
 import { type Mutant, SEEDS, test } from './mutant.ts';
 
-const CUTS = 'test/daemon/power-cut.test.ts';
+const CUTS = 'test/node/core/replica/power-cut.test.ts';
 /** The call that writes the output of the Raft core. */
 const CORE_WRITE = '{ hardState: write.hardState, entries: write.entries, snapshot: write.snapshot, resetLog: true },';
 
@@ -14,12 +14,12 @@ export const DISKS: readonly Mutant[] = [
     why: 'After a power cut between the two writes, the node has the new term without its vote, and votes twice.',
     edits: [
       {
-        file: 'src/daemon/replica/replica.ts',
+        file: 'src/node/core/replica/replica.ts',
         find: `this.#write(\n      ${CORE_WRITE}\n      () => {`,
         replace: `const { hardState } = write;\n    const first = hardState === null ? {} : { hardState: { ...hardState, vote: null } };\n    this.#write(first, () => this.#write(\n      ${CORE_WRITE}\n      () => {`,
       },
       {
-        file: 'src/daemon/replica/replica.ts',
+        file: 'src/node/core/replica/replica.ts',
         find: 'for (const message of write.messages) this.#send(message);\n      },\n    );',
         replace: 'for (const message of write.messages) this.#send(message);\n      },\n    ));',
       },
@@ -32,12 +32,12 @@ export const DISKS: readonly Mutant[] = [
     why: 'After a power cut between the two writes, the node has entries of a term that it does not know, and an old leader overwrites them.',
     edits: [
       {
-        file: 'src/daemon/replica/replica.ts',
+        file: 'src/node/core/replica/replica.ts',
         find: `this.#write(\n      ${CORE_WRITE}\n      () => {`,
         replace: `this.#write({ entries: write.entries }, () => this.#write(\n      { ...write, entries: [], resetLog: true },\n      () => {`,
       },
       {
-        file: 'src/daemon/replica/replica.ts',
+        file: 'src/node/core/replica/replica.ts',
         find: 'for (const message of write.messages) this.#send(message);\n      },\n    );',
         replace: 'for (const message of write.messages) this.#send(message);\n      },\n    ));',
       },
@@ -50,14 +50,14 @@ export const DISKS: readonly Mutant[] = [
     why: 'The kernel has dropped the pages that it could not write, so the second sync succeeds with data missing.',
     edits: [
       {
-        file: 'src/daemon/replica/replica.ts',
+        file: 'src/node/core/replica/replica.ts',
         find: 'if (error !== null) return this.#env.fatal(error);',
         replace: 'if (error !== null) return this.#write(batch, synced);',
       },
     ],
     catchers: [
       test(
-        'test/daemon/replica.test.ts',
+        'test/node/core/replica/replica.test.ts',
         'stops the node when it fails, and nothing is sent, acknowledged or written afterwards',
       ),
     ],
@@ -68,12 +68,12 @@ export const DISKS: readonly Mutant[] = [
     why: 'After a power cut the data directory is missing, with everything in it.',
     edits: [
       {
-        file: 'src/store/level-store.ts',
+        file: 'src/raft/store/level-store.ts',
         find: 'for (let path = logDir; path.length >= firstMade.length; path = dirname(path)) syncDirectory(dirname(path));',
         replace: '',
       },
     ],
-    catchers: [test('test/store/syncs.test.ts', 'row 28: the parent of each created directory is synced')],
+    catchers: [test('test/raft/store/syncs.test.ts', 'row 28: the parent of each created directory is synced')],
   },
   {
     row: 29,
@@ -81,18 +81,18 @@ export const DISKS: readonly Mutant[] = [
     why: 'A power cut loses data that the leader has counted and acknowledged to clients.',
     edits: [
       {
-        file: 'src/daemon/replica/replica.ts',
+        file: 'src/node/core/replica/replica.ts',
         find: 'this.#env.store.write(batch, (error) => {',
         replace: 'synced();\n    this.#env.store.write(batch, (error) => {',
       },
       {
-        file: 'src/daemon/replica/replica.ts',
+        file: 'src/node/core/replica/replica.ts',
         find: 'this.#writing = false;\n      synced();',
         replace: 'this.#writing = false;',
       },
     ],
     catchers: [
-      test('test/daemon/replica.test.ts', 'has the state that a message reports before the message is sent'),
+      test('test/node/core/replica/replica.test.ts', 'has the state that a message reports before the message is sent'),
       SEEDS,
     ],
   },
@@ -102,12 +102,12 @@ export const DISKS: readonly Mutant[] = [
     why: 'Acknowledged data is only in the page cache, and lost in a power cut.',
     edits: [
       {
-        file: 'src/store/level-store.ts',
+        file: 'src/raft/store/level-store.ts',
         find: 'await chained.write({ sync: true });',
         replace: 'await chained.write({ sync: false });',
       },
     ],
-    catchers: [test('test/store/syncs.test.ts', 'row 29: every batch is synced before it is acknowledged')],
+    catchers: [test('test/raft/store/syncs.test.ts', 'row 29: every batch is synced before it is acknowledged')],
   },
   {
     row: 31,
@@ -115,14 +115,14 @@ export const DISKS: readonly Mutant[] = [
     why: 'The forwarding node sends the request to the next leader, and it takes effect twice.',
     edits: [
       {
-        file: 'src/daemon/replica/replica.ts',
+        file: 'src/node/core/replica/replica.ts',
         find: "if (this.#leading) this.#failProposals(new PolarisError('OUTCOME_UNKNOWN'));",
         replace: "if (this.#leading) this.#failProposals(new PolarisError('NO_LEADER'));",
       },
     ],
     catchers: [
       test(
-        'test/daemon/replica.test.ts',
+        'test/node/core/replica/replica.test.ts',
         'have an unknown outcome when leadership is lost, whether or not the entry is committed',
       ),
     ],

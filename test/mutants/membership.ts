@@ -8,9 +8,12 @@ export const MEMBERSHIP: readonly Mutant[] = [
     row: 18,
     name: 'the configuration of a snapshot from the leader does not take effect',
     why: 'The follower continues with outdated members, and uses them in elections.',
-    edits: [{ file: 'src/raft/raft.ts', find: 'this.#configuration = checked(meta.configuration);', replace: '' }],
+    edits: [{ file: 'src/raft/core/raft.ts', find: 'this.#configuration = checked(meta.configuration);', replace: '' }],
     catchers: [
-      test('test/raft/membership.test.ts', 'that of a received snapshot takes effect when the snapshot is applied'),
+      test(
+        'test/raft/core/membership.test.ts',
+        'that of a received snapshot takes effect when the snapshot is applied',
+      ),
     ],
   },
   {
@@ -19,14 +22,14 @@ export const MEMBERSHIP: readonly Mutant[] = [
     why: 'A pending change of its predecessor and its own lead to two quorums without a common member.',
     edits: [
       {
-        file: 'src/raft/leadership.ts',
+        file: 'src/raft/core/leadership.ts',
         find: 'this.#pendingConfIndex = this.#startIndex;',
         replace: 'this.#pendingConfIndex = 0;',
       },
     ],
     catchers: [
       test(
-        'test/raft/classic-membership.test.ts',
+        'test/raft/core/classic-membership.test.ts',
         'row 19: an uncommitted change of an earlier leader does not take effect in addition to that of the next one',
       ),
     ],
@@ -37,7 +40,7 @@ export const MEMBERSHIP: readonly Mutant[] = [
     why: 'The vote of a promoted learner that has not applied the change may be needed to elect a leader.',
     edits: [
       {
-        file: 'src/raft/raft.ts',
+        file: 'src/raft/core/raft.ts',
         find: 'const granted = mayGrant && isUpToDate(request, this.#logEnd);',
         replace:
           'const granted = mayGrant && isUpToDate(request, this.#logEnd) && isVoter(this.#configuration, this.#options.id);',
@@ -45,7 +48,7 @@ export const MEMBERSHIP: readonly Mutant[] = [
     ],
     catchers: [
       test(
-        'test/raft/classic-membership.test.ts',
+        'test/raft/core/classic-membership.test.ts',
         'row 20: a learner that does not yet know that it was promoted answers vote requests',
       ),
     ],
@@ -56,13 +59,13 @@ export const MEMBERSHIP: readonly Mutant[] = [
     why: 'The target cannot win, and proposals are rejected in the meantime.',
     edits: [
       {
-        file: 'src/raft/leadership.ts',
+        file: 'src/raft/core/leadership.ts',
         find: '&& target.match === this.#log.lastIndex;',
         replace: ';',
       },
     ],
     catchers: [
-      test('test/raft/transfer.test.ts', 'row 32: a target without the complete log on disk gets no timeout-now'),
+      test('test/raft/core/transfer.test.ts', 'row 32: a target without the complete log on disk gets no timeout-now'),
     ],
   },
   {
@@ -71,14 +74,14 @@ export const MEMBERSHIP: readonly Mutant[] = [
     why: 'Under load the target never has the complete log, and the transfer never ends.',
     edits: [
       {
-        file: 'src/raft/leadership.ts',
+        file: 'src/raft/core/leadership.ts',
         find: "if (this.#transfer !== null) return { ok: false, reason: 'transferring' };",
         replace: '',
       },
     ],
     catchers: [
       test(
-        'test/raft/transfer.test.ts',
+        'test/raft/core/transfer.test.ts',
         'row 32: proposals are rejected during a transfer, so that the target can catch up',
       ),
     ],
@@ -89,14 +92,14 @@ export const MEMBERSHIP: readonly Mutant[] = [
     why: 'If the target is unreachable, proposals are rejected forever.',
     edits: [
       {
-        file: 'src/raft/transfer.ts',
+        file: 'src/raft/core/transfer.ts',
         find: 'return ++this.#ticks >= this.#ticksMax;',
         replace: 'return ++this.#ticks >= Number.POSITIVE_INFINITY;',
       },
     ],
     catchers: [
       test(
-        'test/raft/transfer.test.ts',
+        'test/raft/core/transfer.test.ts',
         'row 32: a transfer to an unreachable target is aborted after one election timeout, and the leader continues',
       ),
     ],
@@ -107,12 +110,12 @@ export const MEMBERSHIP: readonly Mutant[] = [
     why: 'A member whose disk was wiped votes again, and its acknowledged entries are lost.',
     edits: [
       {
-        file: 'src/daemon/membership/formation.ts',
+        file: 'src/node/core/membership/formation.ts',
         find: 'if (member.instanceId !== hello.instanceId) {',
         replace: 'if (member.id !== hello.nodeId) {',
       },
     ],
-    catchers: [test('test/daemon/formation.test.ts', 'no member whose disk was wiped')],
+    catchers: [test('test/node/core/membership/formation.test.ts', 'no member whose disk was wiped')],
   },
   {
     row: 33,
@@ -120,14 +123,14 @@ export const MEMBERSHIP: readonly Mutant[] = [
     why: 'It still counts, and fails when it must commit an entry that it no longer has.',
     edits: [
       {
-        file: 'src/raft/raft.ts',
+        file: 'src/raft/core/raft.ts',
         find: 'const regressed = match > this.#log.lastIndex;',
         replace: 'const regressed = false;',
       },
     ],
     catchers: [
       test(
-        'test/raft/classic-membership.test.ts',
+        'test/raft/core/classic-membership.test.ts',
         'row 33: a follower that lost acknowledged entries is marked, and does not count until it is removed',
       ),
     ],

@@ -1,6 +1,6 @@
 /**
  * A mutant is a known bug: a text replacement in the source, and the tests that must detect it. Rows up to 35
- * are those of test/raft/classic.test.ts.
+ * are those of test/raft/core/classic.test.ts.
  */
 
 /** `find` must occur exactly once in the file. */

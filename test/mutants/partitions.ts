@@ -4,7 +4,7 @@
 import { type Mutant, SEEDS } from './mutant.ts';
 
 const TABLE = 'src/state/partitions/partition-table.ts';
-const HOLDER = 'src/daemon/partitions/partition-holder.ts';
+const HOLDER = 'src/worker/core/partition-holder.ts';
 
 export const PARTITIONS: readonly Mutant[] = [
   {
@@ -53,7 +53,7 @@ export const PARTITIONS: readonly Mutant[] = [
     row: 48,
     name: 'owners apply outputs as they are committed',
     why: 'Positions pass the rows of a slower task, so the result depends on the speed of the workers.',
-    edits: ['src/daemon/partitions/orders.ts', TABLE].map((file) => ({
+    edits: ['src/leader/partitions/orders.ts', TABLE].map((file) => ({
       file,
       find: 'const end = coveredEnd(job);',
       replace: 'const end = job.covered.at(-1)?.end ?? coveredEnd(job);',

@@ -29,7 +29,7 @@ export const POINTS: readonly Mutant[] = [
     row: 42,
     name: 'a program gets a lease with gaps',
     why: 'It works on all integers of its range, and changes rows that are not in the list.',
-    edits: [{ file: 'src/daemon/leader/leader.ts', find: "exposure !== 'window'", replace: 'exposure === undefined' }],
+    edits: [{ file: 'src/leader/leader.ts', find: "exposure !== 'window'", replace: 'exposure === undefined' }],
     catchers: [SEEDS],
   },
   {
@@ -38,7 +38,7 @@ export const POINTS: readonly Mutant[] = [
     why: 'It does not know that its order has points, and works on all integers of the range.',
     edits: [
       {
-        file: 'src/daemon/leader/leader.ts',
+        file: 'src/leader/leader.ts',
         find: 'return !isRunner(worker) && (protocolOf(worker) ?? 0) >= SINCE.gaps;',
         replace: 'return !isRunner(worker);',
       },
@@ -91,7 +91,7 @@ export const POINTS: readonly Mutant[] = [
     why: 'A crash repeats more than commitEvery points, and the proof lists too few of them.',
     edits: [
       {
-        file: 'src/daemon/worker/lease-holder.ts',
+        file: 'src/worker/core/lease-holder.ts',
         find: 'order.options.commitEvery - pending.overtakenPoints',
         replace: 'order.options.commitEvery',
       },

@@ -3,8 +3,8 @@
  */
 import { builtTest, type Mutant, SEEDS, test } from './mutant.ts';
 
-const HOST = 'src/jobhost/node/host-process.ts';
-const REUSE_TESTS = 'test/jobhost/host-reuse.test.ts';
+const HOST = 'src/worker/jobhost/node/host-process.ts';
+const REUSE_TESTS = 'test/worker/jobhost/host-reuse.test.ts';
 
 export const THROUGHPUT: readonly Mutant[] = [
   {
@@ -27,7 +27,7 @@ export const THROUGHPUT: readonly Mutant[] = [
     why: 'A crash repeats more than commitEvery points per slot.',
     edits: [
       {
-        file: 'src/daemon/worker/lease-holder.ts',
+        file: 'src/worker/core/lease-holder.ts',
         find: 'if (begun >= slots && windows > slots) return;',
         replace: '',
       },

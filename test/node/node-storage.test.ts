@@ -6,9 +6,9 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vi
 import { SILENT } from '../../src/base/logger.ts';
 import { nodeProcessConfig, type Settings } from '../../src/node/config.ts';
 import { createNodeData, type NodeData, openBlobStore } from '../../src/node/node-storage.ts';
-import { BUCKET, keysIn, type S3Server, startS3 } from '../blobs/store/bucket.ts';
-import { chunksOf, content, gather, hashOf } from '../blobs/store/content.ts';
-import { filesIn } from '../blobs/store/directory.ts';
+import { BUCKET, keysIn, type S3Server, startS3 } from '../data/blobs/store/bucket.ts';
+import { chunksOf, content, gather, hashOf } from '../data/blobs/store/content.ts';
+import { filesIn } from '../data/blobs/store/directory.ts';
 import { FakeNode } from '../http/fake-node.ts';
 import { Pen } from '../state/fixtures.ts';
 

@@ -16,8 +16,8 @@ import { isDeepStrictEqual } from 'node:util';
 import { RecordBatchReader, tableFromIPC } from 'apache-arrow';
 import { LocalCluster, type NodeSpec } from '../../chaos/cluster.ts';
 import { packageFiles } from '../../chaos/package-files.ts';
-import type { JobJson } from '../../src/api/jobs.ts';
 import { must } from '../../src/base/assert.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { countWords } from '../cluster/word-counts.ts';
 import { realText } from './real-text.ts';
 

@@ -4,7 +4,7 @@
  *
  *   tsx test/proof/many-runners.ts [RUNNERS]
  */
-import { RUNNERS_MAX } from '../../src/daemon/leader/runner-gateway.ts';
+import { RUNNERS_MAX } from '../../src/leader/runner-gateway.ts';
 import { type Load, runFleet } from '../sim/fleet.ts';
 
 const SEED = 1;

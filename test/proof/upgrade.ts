@@ -12,10 +12,10 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Answer, LocalCluster } from '../../chaos/cluster.ts';
-import type { JobJson } from '../../src/api/jobs.ts';
-import type { Problem } from '../../src/api/problem.ts';
 import { PROTOCOL } from '../../src/base/protocol.ts';
 import { PolarisClient } from '../../src/client/polaris-client.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
+import type { Problem } from '../../src/protocol/api/problem.ts';
 import { buildRelease, startRelease } from './release.ts';
 
 const RELEASES = [

@@ -1,8 +1,8 @@
 /** The rounds of `--catch-up`, with jobs that always leave a row behind. */
 import { expect, test } from 'vitest';
-import type { JobJson } from '../../src/api/jobs.ts';
 import { hostOf } from '../../src/cli/run/cli-host.ts';
 import type { CliIo } from '../../src/cli/terminal/io.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { catchUp } from '../../src/run/backfill/catch-up.ts';
 import type { Backend } from '../../src/run/model/backend.ts';
 import type { Work } from '../../src/run/model/work.ts';

@@ -1,7 +1,12 @@
 /** Which job a command of `sql` has, by the answer of its database. */
 import { expect, test } from 'vitest';
-import { type DatabaseMark, type FenceAnswer, fieldsHash, type RecordedJob } from '../../src/api/backfill-run.ts';
-import type { JobJson } from '../../src/api/jobs.ts';
+import {
+  type DatabaseMark,
+  type FenceAnswer,
+  fieldsHash,
+  type RecordedJob,
+} from '../../src/protocol/api/backfill-run.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { chooseJob } from '../../src/run/backfill/database-jobs.ts';
 import { jobOf } from '../cli/fake-io.ts';
 

@@ -2,11 +2,11 @@
 import { describe, expect, test } from 'vitest';
 import { Http } from '../../jobs/http/index.ts';
 import { Sql } from '../../jobs/sql/index.ts';
-import type { JobJson, VerifyJson } from '../../src/api/jobs.ts';
 import { withProgramDefaults } from '../../src/cli/job/program-defaults.ts';
 import { proofLine } from '../../src/cli/run/proof.ts';
 import type { SubmitRequest } from '../../src/client/polaris-client.ts';
-import { type Archive, writeArchive } from '../../src/code/archive.ts';
+import { type Archive, writeArchive } from '../../src/jobtype/code/archive.ts';
+import type { JobJson, VerifyJson } from '../../src/protocol/api/jobs.ts';
 import { refuseUnfinished, tableOf } from '../../src/run/backfill/backfills.ts';
 import { RunFolder } from '../../src/run/folder/run-folder.ts';
 import { keyOf, tuningOf } from '../../src/run/model/identity.ts';

@@ -3,12 +3,12 @@
 import { describe, expect, test } from 'vitest';
 import { exec } from '../../jobs/exec/index.ts';
 import { Http } from '../../jobs/http/index.ts';
-import { type FieldKind, type Fields, fieldDifferences } from '../../src/api/job-fields.ts';
-import type { FailedJson, JobJson } from '../../src/api/jobs.ts';
 import { withoutPasswordFields } from '../../src/base/secrets.ts';
 import type { Json } from '../../src/base/types.ts';
 import { hostOf } from '../../src/cli/run/cli-host.ts';
 import type { CliIo } from '../../src/cli/terminal/io.ts';
+import { type FieldKind, type Fields, fieldDifferences } from '../../src/protocol/api/job-fields.ts';
+import type { FailedJson, JobJson } from '../../src/protocol/api/jobs.ts';
 import { stoppedAtCredentials } from '../../src/run/backends/field-changes.ts';
 import { amendableFields, fieldsToSet, requestedChanges } from '../../src/run/model/amendments.ts';
 import type { Backend } from '../../src/run/model/backend.ts';

@@ -13,15 +13,15 @@ import {
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { PROGRAM } from '../../chaos/cluster.ts';
+import { RunFolder } from '../../src/run/folder/run-folder.ts';
+import { changedOpenedFiles, inheritOpenedFiles, knowsOpenedFiles } from '../../src/run/versions/opened-files.ts';
 import {
   OPENED_FILES_MAX,
   OpenedRecord,
   openedDirOf,
   SELECTED_FILES_MAX,
   stampOf,
-} from '../../src/jobhost/function/opened-record.ts';
-import { RunFolder } from '../../src/run/folder/run-folder.ts';
-import { changedOpenedFiles, inheritOpenedFiles, knowsOpenedFiles } from '../../src/run/versions/opened-files.ts';
+} from '../../src/worker/jobhost/function/opened-record.ts';
 import { needs } from '../support/needs.ts';
 import { testDirectory } from '../support/test-directory.ts';
 import { Call } from './calls.ts';

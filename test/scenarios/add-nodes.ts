@@ -3,9 +3,9 @@
  * accepted with a note.
  */
 import type { LogIndex, NodeId, Term } from '../../src/base/types.ts';
-import { configurationOf, NO_MEMBERS } from '../../src/raft/configuration.ts';
-import type { Entry, RaftOptions, Snapshot } from '../../src/raft/types.ts';
-import { MemoryDisk } from '../raft/network.ts';
+import { configurationOf, NO_MEMBERS } from '../../src/raft/core/configuration.ts';
+import type { Entry, RaftOptions, Snapshot } from '../../src/raft/core/types.ts';
+import { MemoryDisk } from '../raft/core/network.ts';
 import type { Cluster } from './cluster.ts';
 import type { Command } from './command.ts';
 import { ScenarioNode } from './node.ts';

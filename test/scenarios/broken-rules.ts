@@ -2,13 +2,13 @@
  * Known bugs of Raft cores, each with a scenario whose transcript must change when the bug is present. `install`
  * replaces a method of the core and returns a function that restores it.
  */
-import { DurableState } from '../../src/raft/durable-state.ts';
-import { ElectionTimer, VoteTally } from '../../src/raft/election.ts';
-import { Leadership } from '../../src/raft/leadership.ts';
-import { RaftLog } from '../../src/raft/log.ts';
-import { Progress } from '../../src/raft/progress.ts';
-import { PendingReads } from '../../src/raft/read-index.ts';
-import { LeaderDeparture, LeadershipTransfer } from '../../src/raft/transfer.ts';
+import { DurableState } from '../../src/raft/core/durable-state.ts';
+import { ElectionTimer, VoteTally } from '../../src/raft/core/election.ts';
+import { Leadership } from '../../src/raft/core/leadership.ts';
+import { RaftLog } from '../../src/raft/core/log.ts';
+import { Progress } from '../../src/raft/core/progress.ts';
+import { PendingReads } from '../../src/raft/core/read-index.ts';
+import { LeaderDeparture, LeadershipTransfer } from '../../src/raft/core/transfer.ts';
 
 export interface BrokenRule {
   readonly name: string;

@@ -3,7 +3,7 @@
  * the safety properties are checked; a violation fails the scenario.
  */
 import type { LogIndex, NodeId, Term } from '../../src/base/types.ts';
-import type { Entry, RaftMessage, RaftStatus } from '../../src/raft/types.ts';
+import type { Entry, RaftMessage, RaftStatus } from '../../src/raft/core/types.ts';
 import {
   committedImmutable,
   electionSafety,

@@ -13,7 +13,7 @@ import type {
   Role,
   Snapshot,
   Write,
-} from '../../src/raft/types.ts';
+} from '../../src/raft/core/types.ts';
 import { changeText, contentOf } from './payload.ts';
 
 /** Longer texts are shortened. */

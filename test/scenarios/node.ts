@@ -5,9 +5,9 @@
 import { must } from '../../src/base/assert.ts';
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import type { LogIndex, NodeId } from '../../src/base/types.ts';
-import { Raft } from '../../src/raft/raft.ts';
-import type { Entry, RaftOptions, Ready, Snapshot, Write } from '../../src/raft/types.ts';
-import type { MemoryDisk } from '../raft/network.ts';
+import { Raft } from '../../src/raft/core/raft.ts';
+import type { Entry, RaftOptions, Ready, Snapshot, Write } from '../../src/raft/core/types.ts';
+import type { MemoryDisk } from '../raft/core/network.ts';
 import { contentOf } from './payload.ts';
 
 /**

@@ -4,7 +4,7 @@
  */
 import { unreachable } from '../../src/base/assert.ts';
 import type { Term } from '../../src/base/types.ts';
-import type { ConfChange, Entry } from '../../src/raft/types.ts';
+import type { ConfChange, Entry } from '../../src/raft/core/types.ts';
 
 const CHANGE_MARK = '\u0001';
 

@@ -2,7 +2,7 @@
  * The status of a node as lines of a transcript.
  */
 import type { NodeId } from '../../src/base/types.ts';
-import type { MemberProgress } from '../../src/raft/types.ts';
+import type { MemberProgress } from '../../src/raft/core/types.ts';
 import { configurationText, roleName } from './describe.ts';
 import type { ScenarioNode } from './node.ts';
 

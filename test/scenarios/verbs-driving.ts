@@ -1,7 +1,7 @@
 /**
  * Verbs that do the work of the driver, step by step or until there is nothing left to do.
  */
-import type { RaftMessage } from '../../src/raft/types.ts';
+import type { RaftMessage } from '../../src/raft/core/types.ts';
 import { takeNodes, type Verb } from './arguments.ts';
 import type { Cluster } from './cluster.ts';
 import { messageTypeOf } from './describe.ts';

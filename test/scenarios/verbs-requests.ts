@@ -2,7 +2,7 @@
  * Verbs for requests to a node. Rejections are part of the transcript.
  */
 import { PolarisError } from '../../src/base/errors.ts';
-import type { ConfChange } from '../../src/raft/types.ts';
+import type { ConfChange } from '../../src/raft/core/types.ts';
 import { takeNode, type Verb } from './arguments.ts';
 import type { Cluster } from './cluster.ts';
 import type { ScenarioNode } from './node.ts';

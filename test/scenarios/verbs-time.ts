@@ -1,7 +1,7 @@
 /**
  * Verbs that advance time by ticks.
  */
-import { SNAPSHOT_LOST_TICKS } from '../../src/raft/progress.ts';
+import { SNAPSHOT_LOST_TICKS } from '../../src/raft/core/progress.ts';
 import { ELECTION_TICKS_MAX, ELECTION_TICKS_MIN } from './add-nodes.ts';
 import { takeNode, takeNodes, type Verb } from './arguments.ts';
 import type { Cluster } from './cluster.ts';

@@ -13,7 +13,7 @@ import { must } from '../../src/base/assert.ts';
 import { SINCE } from '../../src/base/protocol.ts';
 import { isRunner } from '../../src/base/runner-id.ts';
 import type { Epoch, JobId, NodeId } from '../../src/base/types.ts';
-import type { NodeApi } from '../../src/daemon/interfaces/node-api.ts';
+import type { NodeApi } from '../../src/protocol/interfaces/node-api.ts';
 import type { Command, CommandOf } from '../../src/state/commands/table.ts';
 import type { StateEvent } from '../../src/state/model/events.ts';
 import { isSentType } from '../../src/state/model/job-code.ts';

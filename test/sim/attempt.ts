@@ -9,8 +9,8 @@
  */
 
 import type { Point, Range } from '../../src/base/types.ts';
+import type { TaskOrder } from '../../src/protocol/wire/messages.ts';
 import { windowEnd } from '../../src/state/job/lease.ts';
-import type { TaskOrder } from '../../src/wire/messages.ts';
 import type { CalleeModel } from './callee.ts';
 import type { DataModel } from './emission.ts';
 import type { KeyedModel } from './keyed/words.ts';

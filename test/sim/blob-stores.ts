@@ -1,7 +1,7 @@
 /**
  * SimBlobStores: the blob copies of each node, and the reconciler that fetches and deletes them.
  *
- * A model of ReplicatedBlobStore, BlobReconciler and SpaceReclaimer (src/blobs), which need promises and files. A copy is a stamp here;
+ * A model of ReplicatedBlobStore, BlobReconciler and SpaceReclaimer (src/data/blobs), which need promises and files. A copy is a stamp here;
  * storing or deleting one is a turn of its node. As there, time passes between a look and the action: the stamp is read
  * before the content arrives, and garbage is deleted a little later, if its stamp has not changed. Small blobs that share a
  * sync there appear one by one here, which allows more orders.
@@ -17,7 +17,7 @@ import { CONDEMNED_PER_ENTRY_MAX } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { LogIndex, NodeId } from '../../src/base/types.ts';
 import { GIB, KIB } from '../../src/base/units.ts';
-import { belowMajority } from '../../src/blobs/removal-rule.ts';
+import { belowMajority } from '../../src/data/blobs/removal-rule.ts';
 import type { StateView } from '../../src/state/model/views.ts';
 import type { SimNode, World } from './world.ts';
 
@@ -87,7 +87,7 @@ export class SimBlobStores {
     return [...this.#blobStores].some(([other, stamps]) => membership.wasRemoved(other) && stamps.has(hash));
   }
 
-  /** The rule of a removal (src/blobs/removal-rule.ts), on the copies as they are now. */
+  /** The rule of a removal (src/data/blobs/removal-rule.ts), on the copies as they are now. */
   allowsRemoval(hashes: readonly BlobHash[], remaining: readonly NodeId[]): boolean {
     const holdings = remaining.map((id) => this.#stamps(id));
     return belowMajority(hashes, holdings).length === 0;

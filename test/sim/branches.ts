@@ -5,9 +5,9 @@
  * it.
  */
 import type { LogIndex, NodeId, Term } from '../../src/base/types.ts';
-import type { BasicStatus } from '../../src/raft/types.ts';
-import type { StoreBatch } from '../../src/store/types.ts';
-import type { WireMessage } from '../../src/wire/messages.ts';
+import type { WireMessage } from '../../src/protocol/wire/messages.ts';
+import type { BasicStatus } from '../../src/raft/core/types.ts';
+import type { StoreBatch } from '../../src/raft/store/types.ts';
 import type { CrashedWrite, DurableLog, SimDisk } from './disk.ts';
 import type { Process } from './process.ts';
 import type { Trace } from './trace.ts';

@@ -1,5 +1,5 @@
 /**
- * CallAttempt: one run of a task that makes calls. It drives the real `CallWindow` in simulated time, as src/calls/run-calls.ts does
+ * CallAttempt: one run of a task that makes calls. It drives the real `CallWindow` in simulated time, as src/jobtype/calls/run-calls.ts does
  * with promises, so the window alone decides which calls begin and how their points are settled.
  *
  * The outcome of a call is drawn when it begins, and that is when it has its effect.
@@ -9,15 +9,15 @@ import { isNonRetryable } from '../../src/base/non-retryable.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import { readRetryAfter } from '../../src/base/retry-after.ts';
 import type { Point, Range } from '../../src/base/types.ts';
-import { CallWindow, type Settlement, type Settling } from '../../src/calls/call-window.ts';
-import { CUT_OFF, type Ended, type Failed, type Outcome } from '../../src/calls/outcome.ts';
-import { throwIfUnfinished } from '../../src/calls/run-calls.ts';
-import type { ExecutorEnding } from '../../src/daemon/interfaces/env.ts';
+import { CallWindow, type Settlement, type Settling } from '../../src/jobtype/calls/call-window.ts';
+import { CUT_OFF, type Ended, type Failed, type Outcome } from '../../src/jobtype/calls/outcome.ts';
+import { throwIfUnfinished } from '../../src/jobtype/calls/run-calls.ts';
+import type { ExecutorEnding } from '../../src/protocol/interfaces/env.ts';
+import type { TaskOrder } from '../../src/protocol/wire/messages.ts';
 import { traitsOf } from '../../src/state/model/job-traits.ts';
 import type { LateOutcome } from '../../src/state/model/overtaken.ts';
 import type { SetAside } from '../../src/state/model/set-aside.ts';
 import { widthOf } from '../../src/state/model/width.ts';
-import type { TaskOrder } from '../../src/wire/messages.ts';
 import { Attempt, type JobModel } from './attempt.ts';
 import { drawOutcomes, STEADY } from './callee.ts';
 import { CONNECT_MS, outageRefusal } from './outages.ts';

@@ -3,7 +3,7 @@
  */
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import type { Point, Range } from '../../src/base/types.ts';
-import type { Effect, Ended, Outcome } from '../../src/calls/outcome.ts';
+import type { Effect, Ended, Outcome } from '../../src/jobtype/calls/outcome.ts';
 import type { JobSpec } from '../../src/state/model/job-types.ts';
 import type { JobModel } from './attempt.ts';
 import { lockoutWith } from './lockouts.ts';

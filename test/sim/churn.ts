@@ -8,9 +8,9 @@
 import { must } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { NodeId } from '../../src/base/types.ts';
-import type { NodeConfig } from '../../src/daemon/interfaces/env.ts';
-import type { MemberRequest, Result } from '../../src/daemon/interfaces/node-api.ts';
-import type { Node } from '../../src/daemon/node.ts';
+import type { Node } from '../../src/node/core/node.ts';
+import type { NodeConfig } from '../../src/protocol/interfaces/env.ts';
+import type { MemberRequest, Result } from '../../src/protocol/interfaces/node-api.ts';
 import { drawHost } from './plan.ts';
 import { expectThat } from './violation.ts';
 import type { SimNode, World } from './world.ts';

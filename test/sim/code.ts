@@ -15,7 +15,8 @@ import type { Prng } from '../../src/base/prng.ts';
 import { SINCE } from '../../src/base/protocol.ts';
 import { isRunner } from '../../src/base/runner-id.ts';
 import type { Epoch, JobId, LogIndex, Range } from '../../src/base/types.ts';
-import type { ExecutorEnding } from '../../src/daemon/interfaces/env.ts';
+import type { ExecutorEnding } from '../../src/protocol/interfaces/env.ts';
+import type { TaskOrder } from '../../src/protocol/wire/messages.ts';
 import type { Command } from '../../src/state/commands/table.ts';
 import { coveredByVersion } from '../../src/state/job/job-versions.ts';
 import { UNKNOWN, VERSION_RANGES_MAX, type VersionRange } from '../../src/state/model/code-versions.ts';
@@ -31,7 +32,6 @@ import {
 import type { ScheduledSpec } from '../../src/state/model/job-types.ts';
 import { pointsOf } from '../../src/state/model/selection.ts';
 import type { JobView } from '../../src/state/model/views.ts';
-import type { TaskOrder } from '../../src/wire/messages.ts';
 import type { AppliedCommand } from './auditor.ts';
 import { KEYED_TYPE } from './keyed/words.ts';
 import { expectThat } from './violation.ts';

@@ -1,8 +1,8 @@
 /** Damage of the simulator: the store must be able to detect all of it. */
 import { expect, test } from 'vitest';
 import { createPrng } from '../../src/base/prng.ts';
-import type { StoreBatch } from '../../src/store/types.ts';
-import { entries, hardState, snapshot, write } from '../store/conformance.ts';
+import type { StoreBatch } from '../../src/raft/store/types.ts';
+import { entries, hardState, snapshot, write } from '../raft/store/conformance.ts';
 import { MemoryDisk, openMemoryStore } from '../support/memory-store.ts';
 import { damageCells } from './damage.ts';
 import { FAIR_DISK, SimDisk } from './disk.ts';

@@ -11,8 +11,8 @@ import { crc32 } from 'node:zlib';
 import { must } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { LogIndex } from '../../src/base/types.ts';
-import { logIndexOf, logKey } from '../../src/store/store-records.ts';
-import type { StoreBatch } from '../../src/store/types.ts';
+import { logIndexOf, logKey } from '../../src/raft/store/store-records.ts';
+import type { StoreBatch } from '../../src/raft/store/types.ts';
 import type { MemoryDisk } from '../support/memory-store.ts';
 
 export const DAMAGES = ['bit-rot', 'cut-tail', 'dropped', 'misdirected'] as const;

@@ -13,7 +13,7 @@ import type { BlobHash, Handle } from '../../src/base/handle.ts';
 import { NAMING_TRIES_MAX } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { NodeId } from '../../src/base/types.ts';
-import type { Result } from '../../src/daemon/interfaces/node-api.ts';
+import type { Result } from '../../src/protocol/interfaces/node-api.ts';
 import type { Change } from '../../src/state/commands/table.ts';
 import type { Outcome } from '../../src/state/model/outcomes.ts';
 import type { Stored } from './blob-stores.ts';

@@ -9,8 +9,8 @@
  */
 import type { Prng } from '../../src/base/prng.ts';
 import type { LogIndex } from '../../src/base/types.ts';
-import type { Entry, HardState, SnapshotMeta } from '../../src/raft/types.ts';
-import type { Store, StoreBatch, StoreContents } from '../../src/store/types.ts';
+import type { Entry, HardState, SnapshotMeta } from '../../src/raft/core/types.ts';
+import type { Store, StoreBatch, StoreContents } from '../../src/raft/store/types.ts';
 import { type Leftover, MemoryDisk, openMemoryStore } from '../support/memory-store.ts';
 import { type Damage, damageCells, ignoreChecksums, misdirect } from './damage.ts';
 import type { Process } from './process.ts';

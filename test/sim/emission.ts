@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import type { BlobHash, Handle, SchemaHash } from '../../src/base/handle.ts';
 import type { Epoch, JobId, NodeId, Point, Range } from '../../src/base/types.ts';
-import type { TaskOrder } from '../../src/wire/messages.ts';
+import type { TaskOrder } from '../../src/protocol/wire/messages.ts';
 import type { Stored } from './blob-stores.ts';
 
 export interface DataModel {

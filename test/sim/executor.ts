@@ -26,7 +26,8 @@ import type {
   SinkQuestion,
   StartOrder,
   StartResult,
-} from '../../src/daemon/interfaces/env.ts';
+} from '../../src/protocol/interfaces/env.ts';
+import type { Demand, TaskOrder } from '../../src/protocol/wire/messages.ts';
 import type { JobCode } from '../../src/state/model/job-code.ts';
 import { traitsOf } from '../../src/state/model/job-traits.ts';
 import type { BrokenType, JobTypeInfo } from '../../src/state/model/job-type.ts';
@@ -34,7 +35,6 @@ import type { StampedOutput } from '../../src/state/model/job-types.ts';
 import { DELIVERIES } from '../../src/state/model/job-types.ts';
 import type { LateOutcome } from '../../src/state/model/overtaken.ts';
 import { selectionOf } from '../../src/state/model/selection.ts';
-import type { Demand, TaskOrder } from '../../src/wire/messages.ts';
 import { ADMISSION_SINCE, MIXED_TYPES, REVIEWED_TYPE } from './admission.ts';
 import { type Attempt, type JobModel, LoopAttempt } from './attempt.ts';
 import type { AwakeTime } from './awake-time.ts';

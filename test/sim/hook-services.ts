@@ -10,8 +10,8 @@
  */
 import type { Prng } from '../../src/base/prng.ts';
 import type { JobId, Term } from '../../src/base/types.ts';
-import type { HookAnswer, HookClient, HookDone, HookRequest } from '../../src/daemon/interfaces/hook-client.ts';
-import { HOOK_TIMEOUT_MS } from '../../src/daemon/system-hook-client.ts';
+import { HOOK_TIMEOUT_MS } from '../../src/node/system-hook-client.ts';
+import type { HookAnswer, HookClient, HookDone, HookRequest } from '../../src/protocol/interfaces/hook-client.ts';
 import type { JobState, Throttle } from '../../src/state/model/job-types.ts';
 import type { Process } from './process.ts';
 import type { Scheduler } from './scheduler.ts';

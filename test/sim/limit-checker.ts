@@ -8,9 +8,9 @@
  */
 import { amountOf, perSecond } from '../../src/base/spending.ts';
 import type { Epoch, JobId } from '../../src/base/types.ts';
-import { LIMIT_BURST_MS } from '../../src/daemon/dispatch/limit-meter.ts';
+import { LIMIT_BURST_MS } from '../../src/leader/dispatch/limit-meter.ts';
+import type { TaskOrder } from '../../src/protocol/wire/messages.ts';
 import type { JobView, StateView } from '../../src/state/model/views.ts';
-import type { TaskOrder } from '../../src/wire/messages.ts';
 import type { AppliedCommand, Auditor } from './auditor.ts';
 import type { Trace } from './trace.ts';
 import { expectThat } from './violation.ts';

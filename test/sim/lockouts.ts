@@ -8,7 +8,7 @@
 import { must } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { JobId } from '../../src/base/types.ts';
-import type { Failed } from '../../src/calls/outcome.ts';
+import type { Failed } from '../../src/jobtype/calls/outcome.ts';
 import { partsOfReason } from '../../src/state/model/reasons.ts';
 import type { JobView } from '../../src/state/model/views.ts';
 import type { Client } from './clients.ts';

@@ -9,7 +9,7 @@
 import { must } from '../../src/base/assert.ts';
 import type { BlobHash, Handle } from '../../src/base/handle.ts';
 import type { Prng } from '../../src/base/prng.ts';
-import type { CollectOrder, CollectResult } from '../../src/daemon/interfaces/env.ts';
+import type { CollectOrder, CollectResult } from '../../src/protocol/interfaces/env.ts';
 import type { AwakeTime } from './awake-time.ts';
 import { type Blobs, type EmittedRange, handleOfCollected } from './emission.ts';
 

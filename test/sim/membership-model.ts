@@ -9,7 +9,7 @@
  */
 import { must } from '../../src/base/assert.ts';
 import type { Address, InstanceId, NodeId } from '../../src/base/types.ts';
-import type { MemberChange } from '../../src/daemon/membership/roster.ts';
+import type { MemberChange } from '../../src/node/core/membership/roster.ts';
 import { expectThat } from './violation.ts';
 
 export interface ModelMember {

@@ -1,5 +1,5 @@
 /**
- * SimNetwork: the simulated counterpart of src/wire/peers.ts.
+ * SimNetwork: the simulated counterpart of src/protocol/wire/peers.ts.
  *
  * Connections are dialled, exchange hellos, are admitted or refused, break and are dialled again. Messages go through
  * the real codec, so no object is shared between nodes; each may be lost, duplicated, delayed or reordered. The crash
@@ -16,10 +16,16 @@ import { assert, must } from '../../src/base/assert.ts';
 import { HELLO_TIMEOUT_MS, PING_INTERVAL_MS, RECONNECT_MS_MAX, RECONNECT_MS_MIN } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { Address, NodeId } from '../../src/base/types.ts';
-import { PROBE_TIMEOUT_MS } from '../../src/wire/address-probe.ts';
-import { decodeFrame, decodeMessage, encodeHello, encodeMessage, encodeRefusal } from '../../src/wire/frames.ts';
-import type { Hello, Refusal, WireMessage } from '../../src/wire/messages.ts';
-import type { Channel, Network, NetworkHandler, ProbeOutcome } from '../../src/wire/network.ts';
+import { PROBE_TIMEOUT_MS } from '../../src/protocol/wire/address-probe.ts';
+import {
+  decodeFrame,
+  decodeMessage,
+  encodeHello,
+  encodeMessage,
+  encodeRefusal,
+} from '../../src/protocol/wire/frames.ts';
+import type { Hello, Refusal, WireMessage } from '../../src/protocol/wire/messages.ts';
+import type { Channel, Network, NetworkHandler, ProbeOutcome } from '../../src/protocol/wire/network.ts';
 import type { Links } from './links.ts';
 import type { Process } from './process.ts';
 import type { Scheduler } from './scheduler.ts';

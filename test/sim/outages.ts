@@ -9,7 +9,7 @@ import type { Prng } from '../../src/base/prng.ts';
 import { readRetryAfter, retryAfterText } from '../../src/base/retry-after.ts';
 import type { ServiceRefusal } from '../../src/base/services.ts';
 import type { Epoch } from '../../src/base/types.ts';
-import type { TaskOrder } from '../../src/wire/messages.ts';
+import type { TaskOrder } from '../../src/protocol/wire/messages.ts';
 import type { World } from './world.ts';
 
 /** The reason that job code gives. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { EXCUSED_TTLS_MAX } from '../../src/daemon/leader/session-table.ts';
+import { EXCUSED_TTLS_MAX } from '../../src/leader/session-table.ts';
 import { runOverload } from './overload.ts';
 import { TTL_MS } from './scenario.ts';
 

@@ -10,7 +10,7 @@
 import { assert } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { NodeId } from '../../src/base/types.ts';
-import type { Clock, Timers } from '../../src/daemon/interfaces/env.ts';
+import type { Clock, Timers } from '../../src/protocol/interfaces/env.ts';
 import { AwakeTime } from './awake-time.ts';
 import type { Scheduler } from './scheduler.ts';
 

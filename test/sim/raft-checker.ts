@@ -10,9 +10,9 @@
  */
 import { must } from '../../src/base/assert.ts';
 import type { LogIndex, NodeId, Term } from '../../src/base/types.ts';
-import type { BasicStatus, Entry, RaftMessage } from '../../src/raft/types.ts';
-import type { StoreBatch } from '../../src/store/types.ts';
-import type { WireMessage } from '../../src/wire/messages.ts';
+import type { WireMessage } from '../../src/protocol/wire/messages.ts';
+import type { BasicStatus, Entry, RaftMessage } from '../../src/raft/core/types.ts';
+import type { StoreBatch } from '../../src/raft/store/types.ts';
 import type { DurableLog } from './disk.ts';
 import type { MembershipModel } from './membership-model.ts';
 import type { Process } from './process.ts';

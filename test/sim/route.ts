@@ -4,7 +4,7 @@
 import { must } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { NodeId } from '../../src/base/types.ts';
-import type { Node } from '../../src/daemon/node.ts';
+import type { Node } from '../../src/node/core/node.ts';
 import type { Process } from './process.ts';
 import type { World } from './world.ts';
 

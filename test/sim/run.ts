@@ -11,7 +11,7 @@ import { TICK_MS } from '../../src/base/limits.ts';
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import { SINCE } from '../../src/base/protocol.ts';
 import type { JobId } from '../../src/base/types.ts';
-import { SNAPSHOT_LOST_TICKS } from '../../src/raft/progress.ts';
+import { SNAPSHOT_LOST_TICKS } from '../../src/raft/core/progress.ts';
 import { qualified } from '../../src/state/namespaces/namespace.ts';
 import { AnnotationClient } from './annotation-client.ts';
 import { ApprovalClient, TOKENS } from './approval-client.ts';

@@ -7,16 +7,16 @@
  * name. What it runs is audited like the tasks of nodes, and a request of it that is refused as malformed is a bug.
  */
 import { v4 as uuidv4 } from 'uuid';
-import type { RunnerAnswer } from '../../src/api/runner-api.ts';
 import { must } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import { runnerId } from '../../src/base/runner-id.ts';
 import { type RunnerCall, RunnerProtocol } from '../../src/client/runner/runner-protocol.ts';
-import type { Result } from '../../src/daemon/interfaces/node-api.ts';
-import { perform } from '../../src/daemon/worker/lease-holder.ts';
 import { answerText, parseClaim, parseReport, type ReportKind } from '../../src/http/tasks/task-schema.ts';
+import type { RunnerAnswer } from '../../src/protocol/api/runner-api.ts';
+import type { Result } from '../../src/protocol/interfaces/node-api.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
+import { perform } from '../../src/worker/core/lease-holder.ts';
 import { SimExecutor } from './executor.ts';
 import { Process } from './process.ts';
 import { Route } from './route.ts';

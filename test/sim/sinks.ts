@@ -7,7 +7,7 @@
 import { must } from '../../src/base/assert.ts';
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import type { Epoch, JobId, Range } from '../../src/base/types.ts';
-import type { Inspection, SinkQuestion } from '../../src/daemon/interfaces/env.ts';
+import type { Inspection, SinkQuestion } from '../../src/protocol/interfaces/env.ts';
 import { IntervalSet } from '../../src/state/model/interval-set.ts';
 import { pointsOf } from '../../src/state/model/selection.ts';
 import { MIXED_TYPES } from './admission.ts';

@@ -5,10 +5,11 @@
  * Requests of runners cost most, when they are read and when they are answered. A runner that gives up a request closes its
  * connection, and each round accepts only one new connection.
  */
-import type { RunnerAnswer, RunnerRequest } from '../../src/api/runner-api.ts';
+
 import { must } from '../../src/base/assert.ts';
 import type { NodeId } from '../../src/base/types.ts';
-import type { Done, NodeApi } from '../../src/daemon/interfaces/node-api.ts';
+import type { RunnerAnswer, RunnerRequest } from '../../src/protocol/api/runner-api.ts';
+import type { Done, NodeApi } from '../../src/protocol/interfaces/node-api.ts';
 import type { Cpu, Process, TurnKind } from './process.ts';
 import type { World } from './world.ts';
 

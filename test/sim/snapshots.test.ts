@@ -4,7 +4,7 @@
 import { describe, expect, it } from 'vitest';
 import { must } from '../../src/base/assert.ts';
 import type { NodeId } from '../../src/base/types.ts';
-import { SNAPSHOT_STUCK_MS } from '../../src/daemon/replica/snapshot-sender.ts';
+import { SNAPSHOT_STUCK_MS } from '../../src/node/core/replica/snapshot-sender.ts';
 import { seedsOfTier } from '../support/tiers.ts';
 import { FAIR_LINK } from './links.ts';
 import { divergedTable, Scenario } from './scenario.ts';

@@ -10,7 +10,7 @@ import { must } from '../../src/base/assert.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import { SINCE } from '../../src/base/protocol.ts';
 import type { JobId } from '../../src/base/types.ts';
-import type { StartOrder, StartResult } from '../../src/daemon/interfaces/env.ts';
+import type { StartOrder, StartResult } from '../../src/protocol/interfaces/env.ts';
 import { canonicalJson } from '../../src/state/model/job-spec.ts';
 import type { StartPlan } from '../../src/state/model/job-types.ts';
 import type { StateView } from '../../src/state/model/views.ts';

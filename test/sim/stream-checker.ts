@@ -8,10 +8,10 @@
 
 import type { BlobHash } from '../../src/base/handle.ts';
 import type { JobId, Point, Range } from '../../src/base/types.ts';
+import type { TaskOrder } from '../../src/protocol/wire/messages.ts';
 import type { AppendOutcome } from '../../src/state/model/outcomes.ts';
 import type { Append } from '../../src/state/model/stream-types.ts';
 import { checkStreams } from '../../src/state/streams/stream-invariants.ts';
-import type { TaskOrder } from '../../src/wire/messages.ts';
 import type { AppliedCommand, Auditor } from './auditor.ts';
 import type { Trace } from './trace.ts';
 import { expectThat } from './violation.ts';

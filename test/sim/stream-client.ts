@@ -11,7 +11,7 @@ import type { Handle } from '../../src/base/handle.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import { SINCE } from '../../src/base/protocol.ts';
 import type { LogIndex } from '../../src/base/types.ts';
-import type { Result } from '../../src/daemon/interfaces/node-api.ts';
+import type { Result } from '../../src/protocol/interfaces/node-api.ts';
 import type { Change } from '../../src/state/commands/table.ts';
 import type { JobSpec } from '../../src/state/model/job-types.ts';
 import { fillOptions } from '../../src/state/model/options.ts';

@@ -4,8 +4,8 @@
 import type { Prng } from '../../src/base/prng.ts';
 import { ROWS_BEGUN, type Units } from '../../src/base/spending.ts';
 import { Meter, type Taken } from '../../src/jobtype/meter.ts';
+import type { Demand, TaskOrder } from '../../src/protocol/wire/messages.ts';
 import { rowRateOf } from '../../src/state/model/metering.ts';
-import type { Demand, TaskOrder } from '../../src/wire/messages.ts';
 import type { AwakeTime } from './awake-time.ts';
 import type { LimitChecker } from './limit-checker.ts';
 

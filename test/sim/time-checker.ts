@@ -8,8 +8,8 @@
  */
 import { must } from '../../src/base/assert.ts';
 import type { NodeId, Term } from '../../src/base/types.ts';
-import type { Node } from '../../src/daemon/node.ts';
-import type { Replica } from '../../src/daemon/replica/replica.ts';
+import type { Node } from '../../src/node/core/node.ts';
+import type { Replica } from '../../src/node/core/replica/replica.ts';
 import { type Dataset, expiresAt } from '../../src/state/model/dataset-registry.ts';
 import type { Process } from './process.ts';
 import { expectThat } from './violation.ts';

@@ -2,7 +2,7 @@
  * SimVolume: the space on the file system of one node, shared by its log, its blobs, its ballast and other programs.
  *
  * It only counts bytes, and refuses what does not fit. What the node decides comes from the daemon's own src/base/disk-space.ts, at
- * the places of src/store/disk-room.ts and ballast.ts. The log is never compacted here, which can only make the disk fuller.
+ * the places of src/raft/store/disk-room.ts and ballast.ts. The log is never compacted here, which can only make the disk fuller.
  *
  * Invariants: a start always finds the space that it needs · a write to the log lacks space only while another program holds some.
  */

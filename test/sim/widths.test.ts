@@ -1,8 +1,8 @@
 /** The control `parallel`, in virtual time. The auditor checks the bound at each grant. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { must } from '../../src/base/assert.ts';
-import { LeaseHolder } from '../../src/daemon/worker/lease-holder.ts';
 import { Job } from '../../src/state/job/job.ts';
+import { LeaseHolder } from '../../src/worker/core/lease-holder.ts';
 import { Scenario, TTL_MS } from './scenario.ts';
 import { SHARING_TYPE, widthInUse } from './widths.ts';
 

@@ -4,8 +4,8 @@
  */
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import type { Epoch, JobId } from '../../src/base/types.ts';
+import type { TaskOrder } from '../../src/protocol/wire/messages.ts';
 import type { JobView } from '../../src/state/model/views.ts';
-import type { TaskOrder } from '../../src/wire/messages.ts';
 import type { SeedPlan } from './plan.ts';
 import { expectThat } from './violation.ts';
 

@@ -1,7 +1,7 @@
 /**
  * World: a whole cluster in one process, in virtual time, from one seed.
  *
- * The nodes are the real daemon (src/daemon/node.ts) with a simulated Env. The world provides machines, disks, network
+ * The nodes are the real daemon (src/node/core/node.ts) with a simulated Env. The world provides machines, disks, network
  * and job hosts, and runs the checkers after each turn. Faults are decided by faults.ts or by a test.
  *
  * Invariant: everything that happens is a function of the options. The first violation stops the world.
@@ -14,10 +14,10 @@ import type { Logger } from '../../src/base/logger.ts';
 import { createPrng, type Prng } from '../../src/base/prng.ts';
 import { PROTOCOL, SINCE } from '../../src/base/protocol.ts';
 import type { JobId, LogIndex, NodeId } from '../../src/base/types.ts';
-import type { Failed } from '../../src/calls/outcome.ts';
-import type { NodeConfig } from '../../src/daemon/interfaces/env.ts';
-import { Node } from '../../src/daemon/node.ts';
-import type { WireMessage } from '../../src/wire/messages.ts';
+import type { Failed } from '../../src/jobtype/calls/outcome.ts';
+import { Node } from '../../src/node/core/node.ts';
+import type { NodeConfig } from '../../src/protocol/interfaces/env.ts';
+import type { WireMessage } from '../../src/protocol/wire/messages.ts';
 import { ADMISSION_SINCE } from './admission.ts';
 import { AdmissionChecker } from './admission-checker.ts';
 import type { JobModel } from './attempt.ts';

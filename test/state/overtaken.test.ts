@@ -3,13 +3,13 @@
 import { expect, test } from 'vitest';
 import { REEXECUTED_RANGES_MAX } from '../../src/base/limits.ts';
 import { SINCE } from '../../src/base/protocol.ts';
-import { PendingOutputs } from '../../src/daemon/worker/pending-outputs.ts';
 import { progressJson, rangesJson } from '../../src/http/jobs/job-json.ts';
 import { jobMap } from '../../src/http/jobs/job-map.ts';
 import { copyOfJob } from '../../src/state/job/job-fields.ts';
 import type { LateOutcome } from '../../src/state/model/overtaken.ts';
 import { encodeRuns } from '../../src/state/model/selection.ts';
 import type { SetAside } from '../../src/state/model/set-aside.ts';
+import { PendingOutputs } from '../../src/worker/core/pending-outputs.ts';
 import { jobId, Pen, type SpecChanges } from './fixtures.ts';
 
 const HANDLE = { hash: 'a'.repeat(64), bytes: 10, rows: 1, schema: 'b'.repeat(16) };

@@ -1,9 +1,9 @@
 /** Jobs and schedules that hold their code, and changes of it. */
 
 import { describe, expect, test } from 'vitest';
-import { referencedBlobs } from '../../src/daemon/backup.ts';
-import { orderOf } from '../../src/daemon/leader/lease-notifier.ts';
 import { codeChangeOf } from '../../src/http/code/versions.ts';
+import { orderOf } from '../../src/leader/lease-notifier.ts';
+import { referencedBlobs } from '../../src/node/core/backup.ts';
 import { encodeCommand } from '../../src/state/commands/table.ts';
 import { coveredByVersion } from '../../src/state/job/job-versions.ts';
 import { CODE_OFFER, type CodeTraits, type JobCode } from '../../src/state/model/job-code.ts';

@@ -1,8 +1,8 @@
 /** Widths of leases, and points that a task sets aside. */
 import { expect, test } from 'vitest';
 import { SINCE } from '../../src/base/protocol.ts';
-import { PendingOutputs } from '../../src/daemon/worker/pending-outputs.ts';
 import type { SetAside } from '../../src/state/model/set-aside.ts';
+import { PendingOutputs } from '../../src/worker/core/pending-outputs.ts';
 import { jobId, Pen, type SpecChanges } from './fixtures.ts';
 
 function started(options: SpecChanges['options'] = {}, metadata = '{}') {

@@ -3,13 +3,13 @@
 import { describe, expect, test } from 'vitest';
 import { FAILED_RANGES_MAX } from '../../src/base/limits.ts';
 import { SINCE } from '../../src/base/protocol.ts';
-import { lostRanges } from '../../src/daemon/masters/sink-inspector.ts';
 import { verifyJson } from '../../src/http/jobs/job-json.ts';
-import { readSinkContents } from '../../src/jobhost/masters/sink-contents.ts';
+import { lostRanges } from '../../src/leader/masters/sink-inspector.ts';
 import { encodeCommand } from '../../src/state/commands/table.ts';
 import { LOSSES_MAX } from '../../src/state/job/sink-record.ts';
 import { encodeRuns } from '../../src/state/model/selection.ts';
 import { LOST_RANGES_MAX } from '../../src/state/model/sink-types.ts';
+import { readSinkContents } from '../../src/worker/jobhost/masters/sink-contents.ts';
 import { handleOf, jobId, type SpecChanges, specOf } from './fixtures.ts';
 import { StreamPen } from './streams/pen.ts';
 

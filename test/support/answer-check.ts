@@ -8,7 +8,7 @@ import { openapiDocument } from '../../src/http/openapi/document.ts';
 import type { Schema } from '../../src/http/openapi/schema.ts';
 import { ROUTES } from '../../src/http/routes.ts';
 
-const HINT = 'compare the route and the interface in src/api/; after a change of either: npm run openapi';
+const HINT = 'compare the route and the interface in src/protocol/api/; after a change of either: npm run openapi';
 /** RFC 9457 allows further fields. */
 const OPEN: readonly string[] = ['Problem'];
 const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3,6}Z$/;

@@ -12,16 +12,23 @@ import { assert } from '../../src/base/assert.ts';
 import { PolarisError } from '../../src/base/errors.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import { atOnce } from '../../src/base/steps.ts';
-import { boundsOf, type Change, type LogBounds, type Mark, markOf, planBatch } from '../../src/store/batch-plan.ts';
-import { readingContents } from '../../src/store/recovery.ts';
+import {
+  boundsOf,
+  type Change,
+  type LogBounds,
+  type Mark,
+  markOf,
+  planBatch,
+} from '../../src/raft/store/batch-plan.ts';
+import { readingContents } from '../../src/raft/store/recovery.ts';
 import {
   encodeIdentity,
   encodingSnapshot,
   IDENTITY_KEY,
   logDamaged,
   SNAPSHOT_KEY,
-} from '../../src/store/store-records.ts';
-import type { Store, StoreBatch, StoreContents } from '../../src/store/types.ts';
+} from '../../src/raft/store/store-records.ts';
+import type { Store, StoreBatch, StoreContents } from '../../src/raft/store/types.ts';
 
 /**
  * What a crash does to the write in flight: lost, durable though not acknowledged, or partly written and dropped by

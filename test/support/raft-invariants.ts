@@ -5,7 +5,7 @@
  * event.
  */
 import type { LogIndex, NodeId, Term } from '../../src/base/types.ts';
-import type { BasicStatus, Entry } from '../../src/raft/types.ts';
+import type { BasicStatus, Entry } from '../../src/raft/core/types.ts';
 
 /** The log of one node. */
 export interface LogView {

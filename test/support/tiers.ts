@@ -16,14 +16,16 @@ export const MODULE_TAG = `// @module-tag ${PROCESS_TAG}`;
 /** The core tier must pass within five minutes on two cores, without root and with nothing but Node.js. */
 export const CORE_FILES: readonly string[] = [
   // These test Raft, the replicated state and the daemon, alone and in the simulator.
-  'test/raft/',
+  'test/raft/core/',
   'test/scenarios/',
   'test/state/',
-  'test/daemon/',
+  'test/leader/',
+  'test/worker/core/',
+  'test/node/core/',
   'test/sim/sim.test.ts',
   // These test what a node stores, sends and answers.
-  'test/store/',
-  'test/wire/',
+  'test/raft/store/',
+  'test/protocol/wire/',
   'test/golden/golden.test.ts',
   'test/http/jobs.test.ts',
   'test/http/verify.test.ts',
@@ -46,11 +48,11 @@ export const SLOW_FILES: readonly string[] = [
   'test/sim/many-failures.test.ts',
   'test/sim/overload.test.ts',
   'test/sim/keyed/keyed.test.ts',
-  'test/daemon/upgrade.test.ts',
+  'test/node/core/upgrade.test.ts',
   // These repeat the suite of blob stores over HTTP.
-  'test/blobs/store/s3-blobs.test.ts',
-  'test/blobs/store/s3-servers.test.ts',
-  'test/blobs/cluster/replicated-blob-store.test.ts',
+  'test/data/blobs/store/s3-blobs.test.ts',
+  'test/data/blobs/store/s3-servers.test.ts',
+  'test/data/blobs/cluster/replicated-blob-store.test.ts',
   // These fill limits at their full size.
   'test/data/limits.test.ts',
   'test/state/limits.test.ts',

@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Sql } from '../../jobs/sql/index.ts';
-import type { JobJson } from '../../src/api/jobs.ts';
 import { withoutPasswordFields } from '../../src/base/secrets.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
 import { controlsOf, fillOptions } from '../../src/state/model/options.ts';
 import {
   formOfJob,

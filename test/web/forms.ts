@@ -2,7 +2,7 @@
 import { exec } from '../../jobs/exec/index.ts';
 import { METADATA_SCHEMA } from '../../jobs/http/metadata.ts';
 import { Sql } from '../../jobs/sql/index.ts';
-import { type JobTypeJson, jobTypeJson } from '../../src/api/job-types.ts';
+import { type JobTypeJson, jobTypeJson } from '../../src/protocol/api/job-types.ts';
 import { emptyForm, type JobForm } from '../../src/web/form/job-form.ts';
 
 const TYPES: readonly JobTypeJson[] = [

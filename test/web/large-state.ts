@@ -1,11 +1,12 @@
 /**
  * The largest state that the web page must stay smooth with, as the answers of a node. It moves a little with each answer.
  */
-import type { ClusterStatus, WorkerJson } from '../../src/api/cluster.ts';
-import { type JobMapJson, MAP_ITEMS_MAX } from '../../src/api/job-map.ts';
-import type { JobJson } from '../../src/api/jobs.ts';
-import type { OverviewJson } from '../../src/api/overview.ts';
+
 import { createPrng } from '../../src/base/prng.ts';
+import type { ClusterStatus, WorkerJson } from '../../src/protocol/api/cluster.ts';
+import { type JobMapJson, MAP_ITEMS_MAX } from '../../src/protocol/api/job-map.ts';
+import type { JobJson } from '../../src/protocol/api/jobs.ts';
+import type { OverviewJson } from '../../src/protocol/api/overview.ts';
 import { jobOf, workerOf } from '../cli/fake-io.ts';
 
 export const LARGE = { points: 1e9, openRanges: 20_000, failedRanges: 1_000, jobs: 10_000, workers: 100 } as const;

@@ -1,6 +1,6 @@
 /** The bar of a job: what its places stand for, and the same as a table. */
 import { expect, test } from 'vitest';
-import type { JobMapJson } from '../../src/api/job-map.ts';
+import type { JobMapJson } from '../../src/protocol/api/job-map.ts';
 import { groupFailures } from '../../src/web/data/failures.ts';
 import { parsePlace, placeHref } from '../../src/web/data/location.ts';
 import { bucketStart, fitted, isWhole, moved, pointAt, zoomed } from '../../src/web/strip/geometry.ts';

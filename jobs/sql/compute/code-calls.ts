@@ -3,11 +3,11 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Range } from '../../../src/base/types.ts';
-import { callRows } from '../../../src/calls/call-rows.ts';
-import { CallTurns } from '../../../src/calls/call-turns.ts';
-import type { Series } from '../../../src/calls/function-callee.ts';
-import { CUT_OFF, type Outcome } from '../../../src/calls/outcome.ts';
-import { WorkTimer } from '../../../src/jobhost/protocol/work-timer.ts';
+import { callRows } from '../../../src/jobtype/calls/call-rows.ts';
+import { CallTurns } from '../../../src/jobtype/calls/call-turns.ts';
+import type { Series } from '../../../src/jobtype/calls/function-callee.ts';
+import { CUT_OFF, type Outcome } from '../../../src/jobtype/calls/outcome.ts';
+import { WorkTimer } from '../../../src/worker/jobhost/protocol/work-timer.ts';
 import type { Cells } from './source.ts';
 import type { Receiver, Step, StepTask } from './step.ts';
 

@@ -2,8 +2,8 @@
  * The fields of the metadata that take rows out of the table, and through a service or code. Every node loads this file.
  */
 import type { Json } from '../../../src/base/types.ts';
-import { MATCH_SCHEMA, type Match } from '../../../src/calls/answer-matching.ts';
-import { PYTHON_SCHEMA, pythonEntry } from '../../../src/code/manifest.ts';
+import { MATCH_SCHEMA, type Match } from '../../../src/jobtype/calls/answer-matching.ts';
+import { PYTHON_SCHEMA, pythonEntry } from '../../../src/jobtype/code/manifest.ts';
 import { type HttpMetadata, METADATA_SCHEMA } from '../../http/metadata.ts';
 
 export interface ComputeMetadata {

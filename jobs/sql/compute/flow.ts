@@ -2,7 +2,7 @@
  * Flow: the source, the step and the target of a task, and the rows that are held between them.
  */
 import { errorText } from '../../../src/base/errors.ts';
-import type { ThreadWindow } from '../../../src/calls/task-window.ts';
+import type { ThreadWindow } from '../../../src/jobtype/calls/task-window.ts';
 import type { Limits, Session } from '../connection/session.ts';
 import type { Connected, Handover } from '../handover.ts';
 import type { Bounds } from '../keys/keys.ts';

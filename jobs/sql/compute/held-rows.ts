@@ -6,7 +6,7 @@
  *
  * Invariant: an answer goes to at most one of the rows that are selected together.
  */
-import type { FailedRow } from '../../../src/calls/call-rows.ts';
+import type { FailedRow } from '../../../src/jobtype/calls/call-rows.ts';
 import type { Cells } from './source.ts';
 
 export interface HeldRow<Output> {

@@ -13,10 +13,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '../../../src/base/errors.ts';
 import { ABORT_GRACE_MS, PIPES_CLOSE_MS } from '../../../src/base/limits.ts';
 import { MIB } from '../../../src/base/units.ts';
-import { LineSplitter } from '../../../src/jobhost/protocol/log-lines.ts';
-import { nodeStop, wasTerminated } from '../../../src/jobhost/protocol/node-stop.ts';
-import { lowerProgram } from '../../../src/jobhost/protocol/priority.ts';
-import { endStarted, killTree, terminateTree, treeEnded } from '../../../src/jobhost/protocol/started-processes.ts';
+import { LineSplitter } from '../../../src/worker/jobhost/protocol/log-lines.ts';
+import { nodeStop, wasTerminated } from '../../../src/worker/jobhost/protocol/node-stop.ts';
+import { lowerProgram } from '../../../src/worker/jobhost/protocol/priority.ts';
+import {
+  endStarted,
+  killTree,
+  terminateTree,
+  treeEnded,
+} from '../../../src/worker/jobhost/protocol/started-processes.ts';
 
 /** Of one answer. It becomes one string, and is parsed beside it. */
 const ANSWER_LINE_BYTES_MAX = 128 * MIB;

@@ -2,7 +2,7 @@
  * What the preflight and the dry run do for a job with `select`. Neither calls its step.
  */
 import { errorText, PolarisError } from '../../../src/base/errors.ts';
-import { keyColumn } from '../../../src/calls/answer-matching.ts';
+import { keyColumn } from '../../../src/jobtype/calls/answer-matching.ts';
 import type { Session } from '../connection/session.ts';
 import type { Table } from '../keys/table.ts';
 import type { Settings, SqlMetadata } from '../settings.ts';

@@ -5,9 +5,9 @@
  * tasks of its job in this thread, since it may take long to load a model.
  */
 import { abridged } from '../../../src/base/cut-text.ts';
-import { UnpairedAnswer, valueColumn } from '../../../src/calls/answers.ts';
-import { CUT_OFF, type Outcome, outcomeOf } from '../../../src/calls/outcome.ts';
 import { parseJson, writtenValues } from '../../../src/data/text/json-parser.ts';
+import { UnpairedAnswer, valueColumn } from '../../../src/jobtype/calls/answers.ts';
+import { CUT_OFF, type Outcome, outcomeOf } from '../../../src/jobtype/calls/outcome.ts';
 import { ANSWERED, type CodeCall, callsOf } from './code-calls.ts';
 import type { Column } from './columns.ts';
 import { CutOff, LineProgram, NotStarted } from './line-program.ts';

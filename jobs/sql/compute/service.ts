@@ -2,7 +2,7 @@
  * The step `http`: the rows go to a service, with the code of the job type `http`.
  */
 import { PolarisError } from '../../../src/base/errors.ts';
-import { keyColumn } from '../../../src/calls/answer-matching.ts';
+import { keyColumn } from '../../../src/jobtype/calls/answer-matching.ts';
 import { type InputRow, itemFields } from '../../http/calls.ts';
 import { type HttpMetadata, TIMEOUT_MS_DEFAULT } from '../../http/metadata.ts';
 import { type AnswerReceiver, RowCalls } from '../../http/row-calls.ts';

@@ -1,8 +1,8 @@
 /**
  * Step: what stands between `select` and `statement`. It is called outside of any transaction, at least once for each row.
  */
-import type { RowReceiver } from '../../../src/calls/call-rows.ts';
-import type { BundledTask } from '../../../src/calls/task-window.ts';
+import type { RowReceiver } from '../../../src/jobtype/calls/call-rows.ts';
+import type { BundledTask } from '../../../src/jobtype/calls/task-window.ts';
 import type { SqlMetadata } from '../settings.ts';
 import type { Column } from './columns.ts';
 import type { Cells } from './source.ts';

@@ -1,12 +1,13 @@
 /**
  * Target: where the answered rows of a task go. That is the statements of the job, or without any its result.
  */
-import { unwrittenText } from '../../../src/api/sink-text.ts';
+
 import { errorText } from '../../../src/base/errors.ts';
 import type { Range } from '../../../src/base/types.ts';
 import { MIB } from '../../../src/base/units.ts';
-import type { ThreadWindow } from '../../../src/calls/task-window.ts';
+import type { ThreadWindow } from '../../../src/jobtype/calls/task-window.ts';
 import type { TaskContext } from '../../../src/jobtype/client.ts';
+import { unwrittenText } from '../../../src/protocol/api/sink-text.ts';
 import { runBatch } from '../batch-run.ts';
 import type { BatchSize } from '../batch-size.ts';
 import type { Effect } from '../fence/task-progress.ts';

@@ -4,7 +4,7 @@
  * Invariant: an error of the state of a server is never `rows` or `wrong`, the two that fail a task. Where a smaller transaction
  * may fit into what the server lacks, it is `conflict`: the batch is halved, and the job waits if that does not help.
  */
-import { isSocketError } from '../../../src/sinks/unavailable.ts';
+import { isSocketError } from '../../../src/jobtype/sinks/unavailable.ts';
 
 /**
  * Why a statement failed, as far as it decides what happens next:

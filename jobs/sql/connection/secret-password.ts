@@ -3,9 +3,9 @@
  *
  * Anyone who may submit chooses the URL. So the secret must be for the server that is connected to, whatever the URL calls it.
  */
-import { ownSecrets } from '../../../src/secrets/job-secrets.ts';
-import { withSecrets } from '../../../src/secrets/placeholders.ts';
-import { serverOf } from '../../../src/secrets/rules-file.ts';
+import { ownSecrets } from '../../../src/base/secrets/job-secrets.ts';
+import { withSecrets } from '../../../src/base/secrets/placeholders.ts';
+import { serverOf } from '../../../src/base/secrets/rules-file.ts';
 import type { Address, Endpoint } from './address.ts';
 
 /** With the value of its password. @throws RulesError unless the secret is for all its servers */

@@ -11,7 +11,7 @@ import {
   OLDER_JOBS_MAX,
   type RecordedJob,
   type RunMark,
-} from '../../../src/api/backfill-run.ts';
+} from '../../../src/protocol/api/backfill-run.ts';
 import { readAddress } from '../connection/read-address.ts';
 import { codeOf, type Session } from '../connection/session.ts';
 import type { SqlMetadata } from '../settings.ts';

@@ -4,11 +4,11 @@
  * Invariant: only a server that accepts writes answers, since a replica may lack what its primary has.
  */
 
-import { earlierProgressText } from '../../../src/api/sink-text.ts';
 import { abridged, headOf } from '../../../src/base/cut-text.ts';
 import { errorText } from '../../../src/base/errors.ts';
 import type { JobId, Range } from '../../../src/base/types.ts';
 import type { InspectedJob, SinkContents, StartingJob } from '../../../src/jobtype/master.ts';
+import { earlierProgressText } from '../../../src/protocol/api/sink-text.ts';
 import { IntervalSet } from '../../../src/state/model/interval-set.ts';
 import { DETAILED_STATEMENTS_MAX, KEYS_LENGTH_MAX, type SinkDetails } from '../../../src/state/model/sink-types.ts';
 import { databaseAway, type Session } from '../connection/session.ts';

@@ -11,7 +11,13 @@
  */
 import type { Epoch, JobId, Point, Range } from '../../../src/base/types.ts';
 import type { SinkContents } from '../../../src/jobtype/master.ts';
-import { jobDropped, mergeSegments, openRange, type Segment, segmentChanges } from '../../../src/sinks/fence.ts';
+import {
+  jobDropped,
+  mergeSegments,
+  openRange,
+  type Segment,
+  segmentChanges,
+} from '../../../src/jobtype/sinks/fence.ts';
 import { type Answer, ask, type Row, type Session } from '../connection/session.ts';
 import type { Bounds } from '../keys/keys.ts';
 import { type FenceNames, type FencePlace, fenceNames, isMissingFence } from './fence-tables.ts';

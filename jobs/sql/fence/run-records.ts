@@ -9,9 +9,9 @@
  * no statement, address or credential.
  */
 import { deflateSync, inflateSync } from 'node:zlib';
-import type { CommandMark, DatabaseMark } from '../../../src/api/backfill-run.ts';
 import { derivedId } from '../../../src/base/derived-id.ts';
 import type { JobId, Range } from '../../../src/base/types.ts';
+import type { CommandMark, DatabaseMark } from '../../../src/protocol/api/backfill-run.ts';
 import { type Address, placeOf } from '../connection/address.ts';
 import { ask, type Session } from '../connection/session.ts';
 import type { Planned } from '../keys/points.ts';

@@ -7,10 +7,10 @@
  * Invariant: all tasks that have opened the fence of a job have the same plan.
  */
 import type { RecordBatch } from 'apache-arrow';
-import { fieldsHash, isSameDatabase, type RunMark, runMarkOf } from '../../../src/api/backfill-run.ts';
-import { earlierProgressText } from '../../../src/api/sink-text.ts';
 import type { JobId, Json, Range } from '../../../src/base/types.ts';
 import type { Plan } from '../../../src/jobtype/master.ts';
+import { fieldsHash, isSameDatabase, type RunMark, runMarkOf } from '../../../src/protocol/api/backfill-run.ts';
+import { earlierProgressText } from '../../../src/protocol/api/sink-text.ts';
 import type { Session } from '../connection/session.ts';
 import type { Planned } from '../keys/points.ts';
 import { readSettings, type Settings, type SqlMetadata } from '../settings.ts';

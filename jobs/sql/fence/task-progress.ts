@@ -5,10 +5,10 @@
  * Invariant: a point counts as done only if the fence said so, or a commit that marks it was answered.
  */
 
-import { type RunMark, runMarkOf } from '../../../src/api/backfill-run.ts';
 import type { Epoch, Point, Range } from '../../../src/base/types.ts';
 import type { TaskContext } from '../../../src/jobtype/client.ts';
-import { staleEpoch } from '../../../src/sinks/fence.ts';
+import { staleEpoch } from '../../../src/jobtype/sinks/fence.ts';
+import { type RunMark, runMarkOf } from '../../../src/protocol/api/backfill-run.ts';
 import type { Limits, Session } from '../connection/session.ts';
 import type { Bounds } from '../keys/keys.ts';
 import { pointsWithDoneRows, withoutDoneRows } from '../keys/planned-keys.ts';

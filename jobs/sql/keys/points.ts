@@ -7,9 +7,10 @@
  *
  * Invariant: the intervals of consecutive points are adjacent.
  */
-import type { FenceQuestion, PlannedColumn, PlannedFacts, RunMark } from '../../../src/api/backfill-run.ts';
+
 import { must } from '../../../src/base/assert.ts';
 import type { Point, Range } from '../../../src/base/types.ts';
+import type { FenceQuestion, PlannedColumn, PlannedFacts, RunMark } from '../../../src/protocol/api/backfill-run.ts';
 import type { Bounds, Key, KeyKind, Ordinals } from './keys.ts';
 
 /** What `plan` adds to the metadata. A job that has it needs workers of format version 7. */

@@ -1,11 +1,12 @@
 /**
  * polaris audit: who changed what, when and from where, the newest change last.
  */
-import type { AuditJson } from '../../api/audit.ts';
-import { shortVersion } from '../../api/code.ts';
+
 import { isoTime } from '../../base/iso-time.ts';
 import { PAGE_ITEMS_DEFAULT } from '../../base/limits.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { AuditJson } from '../../protocol/api/audit.ts';
+import { shortVersion } from '../../protocol/api/code.ts';
 import {
   type CliCommand,
   clientOf,

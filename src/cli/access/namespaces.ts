@@ -1,9 +1,10 @@
 /**
  * polaris namespace set|list
  */
-import type { NamespaceJson } from '../../api/namespaces.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { NamespaceJson } from '../../protocol/api/namespaces.ts';
 import type { Quotas } from '../../state/model/quotas.ts';
 import {
   type CliArguments,

@@ -1,10 +1,11 @@
 /**
  * polaris token create|list|revoke
  */
-import type { TokenJson } from '../../api/tokens.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { TokenJson } from '../../protocol/api/tokens.ts';
 import { ROLES } from '../../state/access/token.ts';
 import {
   type CliCommand,

@@ -9,8 +9,8 @@
  */
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
-import { cutPieces, DigestList, digestOf, hashOfDigests } from '../../blobs/store/pieces.ts';
-import { type Backup, decodeBackup, type ReferencedBlobs, referencedBlobs, tableOf } from '../../daemon/backup.ts';
+import { cutPieces, DigestList, digestOf, hashOfDigests } from '../../data/blobs/store/pieces.ts';
+import { type Backup, decodeBackup, type ReferencedBlobs, referencedBlobs, tableOf } from '../../node/core/backup.ts';
 import type { CliClient } from '../terminal/io.ts';
 import { type ArchivedBlob, archiveEnd, archiveHead } from './blob-archive.ts';
 import { allEnded, groupsOf } from './blob-groups.ts';

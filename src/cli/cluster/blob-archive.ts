@@ -2,7 +2,7 @@
  * A backup with the blobs that its state refers to, as one file of any size.
  *
  * Layout, big-endian: magic, 8 bytes | format u32 | contents of the blobs | index: hash, 32 bytes, offset u64 and length u64
- * of each blob | a backup without blobs, from `daemon/backup.ts` | number of blobs u64 | length of that backup u64 | SHA-256
+ * of each blob | a backup without blobs, from `node/core/backup.ts` | number of blobs u64 | length of that backup u64 | SHA-256
  * of the index and all that follows it.
  *
  * The end describes the file, so it can be written to a pipe without knowing what will be read. Contents are checked by
@@ -14,7 +14,7 @@ import { errorText, PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
-import { BACKUP_FORMAT_AT, BACKUP_MAGIC, type Backup, badBackup, decodeBackup } from '../../daemon/backup.ts';
+import { BACKUP_FORMAT_AT, BACKUP_MAGIC, type Backup, badBackup, decodeBackup } from '../../node/core/backup.ts';
 
 /** Far larger than any replicated state, and small enough to hold a few copies in memory. Also limits the index. */
 export const BACKUP_BYTES_MAX = 512 * MIB;

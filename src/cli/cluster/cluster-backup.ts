@@ -6,8 +6,8 @@
  */
 
 import { PolarisError } from '../../base/errors.ts';
-import type { Backup, ReferencedBlobs } from '../../daemon/backup.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { Backup, ReferencedBlobs } from '../../node/core/backup.ts';
 import {
   type CliCommand,
   clientOf,
@@ -74,7 +74,7 @@ interface Made {
 async function writeState(io: CliIo, client: CliClient, file: string): Promise<Made> {
   const bytes = await client.backup();
   // Loaded on demand: the other commands start faster without the state machine.
-  const { decodeBackup, referencedBlobs, tableOf } = await import('../../daemon/backup.ts');
+  const { decodeBackup, referencedBlobs, tableOf } = await import('../../node/core/backup.ts');
   const backup = decodeBackup(bytes);
   const table = tableOf(backup);
   await write(io, file, [bytes]);
@@ -85,7 +85,7 @@ async function writeState(io: CliIo, client: CliClient, file: string): Promise<M
 async function writeArchive(io: CliIo, client: CliClient, file: string): Promise<Made> {
   const [{ ArchiveSource }, { tableOf }] = await Promise.all([
     import('./archive-source.ts'),
-    import('../../daemon/backup.ts'),
+    import('../../node/core/backup.ts'),
   ]);
   const source = await ArchiveSource.open(client);
   const view = createTransferView(io, file === STDOUT_FILE ? 'backup' : file, totalBytes(source.referenced));
@@ -105,7 +105,7 @@ async function writeArchive(io: CliIo, client: CliClient, file: string): Promise
 
 async function write(io: CliIo, file: string, source: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<void> {
   if (file === STDOUT_FILE) return writeAll(io.stdout, source);
-  const { writeFileAtomic } = await import('../../blobs/files/atomic-file.ts');
+  const { writeFileAtomic } = await import('../../data/blobs/files/atomic-file.ts');
   await writeFileAtomic(file, source);
 }
 

@@ -1,9 +1,10 @@
 /**
  * polaris cluster add|remove|promote|transfer
  */
-import type { ClusterStatus } from '../../api/cluster.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { ClusterStatus } from '../../protocol/api/cluster.ts';
 import {
   type CliCommand,
   clientOf,

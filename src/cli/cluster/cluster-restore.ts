@@ -6,7 +6,6 @@ import { splitAddress } from '../../base/address.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { optionWords, shellLine } from '../../base/shell.ts';
 import type { Address, LogIndex } from '../../base/types.ts';
-import type { RestoreTarget } from '../../daemon/backup.ts';
 import {
   type NodeProcessConfig,
   nodeProcessConfig,
@@ -14,6 +13,7 @@ import {
   type SettingKey,
   type Settings,
 } from '../../node/config.ts';
+import type { RestoreTarget } from '../../node/core/backup.ts';
 import {
   type CliArguments,
   type CliCommand,

@@ -1,9 +1,10 @@
 /**
  * polaris cluster status: the view of one node. Without a leader it exits with 5.
  */
-import type { ClusterStatus, MemberStatus } from '../../api/cluster.ts';
+
 import { ERRORS } from '../../base/errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { ClusterStatus, MemberStatus } from '../../protocol/api/cluster.ts';
 import { type CliCommand, clientOf, outputOption, settingOptions, wantsJson } from '../terminal/command.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import type { CliIo } from '../terminal/io.ts';

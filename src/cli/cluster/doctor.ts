@@ -2,12 +2,18 @@
  * polaris doctor: says what is wrong and what to do next. Exits with 0 if it finds nothing.
  */
 
-import { clusterFindings, diskFindings, type Finding, scheduleFindings, workerFindings } from '../../api/findings.ts';
-import { jobFindings } from '../../api/job-findings.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import {
+  clusterFindings,
+  diskFindings,
+  type Finding,
+  scheduleFindings,
+  workerFindings,
+} from '../../protocol/api/findings.ts';
+import { jobFindings } from '../../protocol/api/job-findings.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import { reasonText } from '../../state/model/reasons.ts';
 import { DEFAULT_NAMESPACE, partsOf } from '../../state/namespaces/namespace.ts';
 import { type CliCommand, clientOf, outputOption, settingOptions, wantsJson } from '../terminal/command.ts';

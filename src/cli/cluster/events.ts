@@ -1,11 +1,12 @@
 /**
  * polaris events: what happens in the cluster, one line per event, until Ctrl-C.
  */
-import { type LiveEvent, TOPICS, type Topic } from '../../api/events.ts';
-import { plainText } from '../../api/message-text.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { type LiveEvent, TOPICS, type Topic } from '../../protocol/api/events.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import {
   type CliArguments,
   type CliCommand,

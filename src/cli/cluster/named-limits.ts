@@ -1,10 +1,11 @@
 /**
  * polaris limit set|list|delete
  */
-import type { LimitFields, NamedLimitJson } from '../../api/limits.ts';
-import { slowedText, spentText, usageTexts } from '../../api/spending-text.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { LimitFields, NamedLimitJson } from '../../protocol/api/limits.ts';
+import { slowedText, spentText, usageTexts } from '../../protocol/api/spending-text.ts';
 import { parseAssignments } from '../terminal/assignments.ts';
 import {
   type CliCommand,

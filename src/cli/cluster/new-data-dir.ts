@@ -11,14 +11,14 @@ import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { LogIndex } from '../../base/types.ts';
-import { type Backup, type RestoreTarget, restoreBatch } from '../../daemon/backup.ts';
-import { decodeImage } from '../../daemon/membership/roster.ts';
-import { systemPrng } from '../../daemon/system-env.ts';
+import { type Backup, type RestoreTarget, restoreBatch } from '../../node/core/backup.ts';
+import { decodeImage } from '../../node/core/membership/roster.ts';
+import { systemPrng } from '../../node/system-env.ts';
+import { openLevelStore } from '../../raft/store/level-store.ts';
+import { makePrivate } from '../../raft/store/private-directory.ts';
+import { syncDirectory } from '../../raft/store/sync-mark.ts';
+import type { Store, StoreBatch } from '../../raft/store/types.ts';
 import { decodeState } from '../../state/registries/state-snapshot.ts';
-import { openLevelStore } from '../../store/level-store.ts';
-import { makePrivate } from '../../store/private-directory.ts';
-import { syncDirectory } from '../../store/sync-mark.ts';
-import type { Store, StoreBatch } from '../../store/types.ts';
 
 const UNFINISHED = '.restoring';
 

@@ -1,16 +1,16 @@
 /**
  * Puts the blobs of a backup where the restored cluster looks for them, and gives it the place.
  *
- * A directory or bucket belongs to one cluster (`blobs/store/cluster-marks.ts`). That of the old cluster is taken over only on
+ * A directory or bucket belongs to one cluster (`data/blobs/store/cluster-marks.ts`). That of the old cluster is taken over only on
  * request: otherwise a restore for a test would take the data of a cluster that still runs.
  */
 import { join } from 'node:path';
 import { PolarisError } from '../../base/errors.ts';
 import type { ClusterId, LogIndex } from '../../base/types.ts';
-import { openFileBlobs } from '../../blobs/files/file-blobs.ts';
-import type { BlobStore } from '../../blobs/store/blob-store.ts';
-import { badBackup, referencedBlobs, tableOf } from '../../daemon/backup.ts';
+import { openFileBlobs } from '../../data/blobs/files/file-blobs.ts';
+import type { BlobStore } from '../../data/blobs/store/blob-store.ts';
 import type { NodeProcessConfig } from '../../node/config.ts';
+import { badBackup, referencedBlobs, tableOf } from '../../node/core/backup.ts';
 import { openBlobStore } from '../../node/node-storage.ts';
 import type { BackupFile } from './blob-archive.ts';
 import { allEnded, groupsOf } from './blob-groups.ts';

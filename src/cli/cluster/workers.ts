@@ -1,10 +1,11 @@
 /**
  * polaris worker list|drain.
  */
-import type { WorkerJson } from '../../api/cluster.ts';
-import { shortVersion } from '../../api/code.ts';
-import { plainText } from '../../api/message-text.ts';
+
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { WorkerJson } from '../../protocol/api/cluster.ts';
+import { shortVersion } from '../../protocol/api/code.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import {
   type CliCommand,
   clientOf,

@@ -2,12 +2,13 @@
  * The columns of a stored dataset. The log has only a hash of them, so they are taken from the start of its rows, which nodes of all
  * versions send.
  */
-import type { ColumnJson, DatasetJson } from '../../api/datasets.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { readArrowStream } from '../../data/arrow/arrow-stream.ts';
 import { typeText } from '../../data/arrow/column-type.ts';
 import { reader } from '../../data/arrow/column-values.ts';
 import { jsonWriter } from '../../data/text/json-writer.ts';
+import type { ColumnJson, DatasetJson } from '../../protocol/api/datasets.ts';
 import type { CliClient } from '../terminal/io.ts';
 
 /** Enough to recognize a column. */

@@ -1,10 +1,11 @@
 /**
  * polaris dataset list|show|rm|pin|unpin
  */
-import type { DatasetJson } from '../../api/datasets.ts';
-import { plainText } from '../../api/message-text.ts';
+
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { DatasetJson } from '../../protocol/api/datasets.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import {
   type CliCommand,
   clientOf,

@@ -2,11 +2,12 @@
  * polaris dataset put NAME FILE…|FOLDER|-: a terminal gets the rows and columns, and a script only the new version, for the next
  * --if-version.
  */
-import type { DatasetJson } from '../../api/datasets.ts';
+
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { IfVersion, PutOptions } from '../../client/datasets.ts';
 import type { DataSource } from '../../client/transport/upload.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { DatasetJson } from '../../protocol/api/datasets.ts';
 import {
   type CliArguments,
   type CliCommand,

@@ -12,7 +12,6 @@ import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Data, DataType, Field, Int64, Null, type RecordBatch, Schema, Utf8 } from 'apache-arrow';
-import type { TableReading } from '../../api/table-reading.ts';
 import { must } from '../../base/assert.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { BLOB_BYTES_MAX } from '../../base/limits.ts';
@@ -33,6 +32,7 @@ import { isMissing } from '../../data/text/spelled/words.ts';
 import { spelledJson } from '../../data/text/spelled-json.ts';
 import type { CellValue } from '../../data/text/spelled-values.ts';
 import { cellDataType, excerpt, type GivenTypes, givenType, missingColumn } from '../../data/text/text-cells.ts';
+import type { TableReading } from '../../protocol/api/table-reading.ts';
 import { commonType, converted } from './common-type.ts';
 import { partitionKeys, type TableFile } from './table-files.ts';
 

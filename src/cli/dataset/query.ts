@@ -4,11 +4,12 @@
  * An aligned table has to be buffered, so it is limited to QUERY_TABLE_ROWS_MAX rows. All other formats stream. With --job
  * the query runs as a job over ranges of rows, on all workers.
  */
-import type { DatasetJson, PlanJson } from '../../api/datasets.ts';
-import { MEDIA_TYPES } from '../../api/media-types.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import type { Content } from '../../client/transport/download.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { DatasetJson, PlanJson } from '../../protocol/api/datasets.ts';
+import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import {
   type CliArguments,
   type CliCommand,

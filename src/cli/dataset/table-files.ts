@@ -5,9 +5,9 @@
  */
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
-import { formatOfFile } from '../../api/input-files.ts';
-import { SOURCE_FORMATS, type SourceFormat } from '../../api/media-types.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
+import { formatOfFile } from '../../protocol/api/input-files.ts';
+import { SOURCE_FORMATS, type SourceFormat } from '../../protocol/api/media-types.ts';
 import { type CliArguments, STDOUT_FILE } from '../terminal/command.ts';
 import { formatOf, sourceFormat } from '../terminal/dataset-formats.ts';
 

@@ -2,10 +2,10 @@
  * `--all-rows`: every input row of a job with its answer and its error, for `run` and `job result`.
  */
 import { once } from 'node:events';
-import type { JobJson } from '../../api/jobs.ts';
-import { stdoutOf } from '../../api/program-result.ts';
 import { arrowFor } from '../../client/result-pages.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { stdoutOf } from '../../protocol/api/program-result.ts';
 import { writeConfirmed } from '../terminal/confirmed-output.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { formOf, type ResultChoice } from './result-output.ts';

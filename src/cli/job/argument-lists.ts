@@ -6,8 +6,8 @@
  */
 import { PolarisError } from '../../base/errors.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
-import { pathPart } from '../../jobhost/process/program-template.ts';
 import type { Input } from '../../run/model/input.ts';
+import { pathPart } from '../../worker/jobhost/process/program-template.ts';
 import { type CliArguments, STDOUT_FILE } from '../terminal/command.ts';
 import { openSource } from '../terminal/file-source.ts';
 import type { CliIo } from '../terminal/io.ts';

@@ -1,14 +1,15 @@
 /**
  * polaris job check ID: runs the `check` of a backfill over its table as it is now, as a job of its own that only reads.
  */
-import { runMarkOf } from '../../api/backfill-run.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
+
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import { hasMaskedPassword } from '../../base/secrets.ts';
 import type { Json } from '../../base/types.ts';
 import type { SubmitRequest } from '../../client/polaris-client.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { runMarkOf } from '../../protocol/api/backfill-run.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import {
   type CliCommand,
   clientOf,

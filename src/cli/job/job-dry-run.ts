@@ -1,7 +1,7 @@
 /**
  * polaris job submit NAME … --dry-run: prints what the job would do. Nothing but its lines goes to stdout.
  */
-import { outputText, printable } from '../../api/output-lines.ts';
+import { outputText, printable } from '../../protocol/api/output-lines.ts';
 import type { Submission } from '../../run/model/submission.ts';
 import type { CliClient, CliIo } from '../terminal/io.ts';
 import { waitForJob } from '../terminal/job-exit.ts';

@@ -2,16 +2,16 @@
  * polaris job failures ID
  */
 
+import { rangeText } from '../../base/range-text.ts';
+import { CLIENT_KEYS } from '../../node/config.ts';
 import {
   type FailureLine,
   failureLines,
   failuresCsv,
   failuresCsvWithInput,
   inputText,
-} from '../../api/failures-csv.ts';
-import type { FailuresJson } from '../../api/jobs.ts';
-import { rangeText } from '../../base/range-text.ts';
-import { CLIENT_KEYS } from '../../node/config.ts';
+} from '../../protocol/api/failures-csv.ts';
+import type { FailuresJson } from '../../protocol/api/jobs.ts';
 import { type CliCommand, clientOf, JOB_ID, positionalOf, settingOptions, textOf } from '../terminal/command.ts';
 import { type Column, renderFitted } from '../terminal/fitted-table.ts';
 import { type CliIo, writeAll } from '../terminal/io.ts';

@@ -2,10 +2,10 @@
  * Title and labels of jobs: the options `--title` and `--label`, and polaris job label ID key=value… key-…
  */
 import type { Options } from 'yargs';
-import { plainText } from '../../api/message-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { JobChanges, JobRequest } from '../../client/polaris-client.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import { type Labels, repetitionComplaint } from '../../state/model/annotations.ts';
 import {
   type CliArguments,

@@ -3,12 +3,12 @@
  * matter least are left out.
  */
 
-import { summaryOf } from '../../api/job-summary.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { aboutOf, shownProgress } from '../../api/point-names.ts';
 import { abridged } from '../../base/cut-text.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { summaryOf } from '../../protocol/api/job-summary.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { aboutOf, shownProgress } from '../../protocol/api/point-names.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { hasCause } from '../../state/model/reasons.ts';
 import { type CliCommand, clientOf, limitOf, outputOption, settingOptions, wantsJson } from '../terminal/command.ts';

@@ -1,10 +1,11 @@
 /**
  * polaris job logs ID: what the tasks of a job printed. Remarks about what is missing go to stderr.
  */
-import { type OutputLineJson, outputText, printable } from '../../api/output-lines.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { type OutputLineJson, outputText, printable } from '../../protocol/api/output-lines.ts';
 import {
   type CliArguments,
   type CliCommand,

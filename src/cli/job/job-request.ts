@@ -2,13 +2,13 @@
  * Options that describe a job, for `run`, `job submit` and `schedule put`.
  */
 import type { Options } from 'yargs';
-import { readPointFile, readPointList } from '../../api/point-list.ts';
-import { usesPoint } from '../../api/program-placeholders.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { roundingIn } from '../../base/json-numbers.ts';
 import { MIB } from '../../base/units.ts';
 import type { JobRequest, ScheduleRequest } from '../../client/polaris-client.ts';
-import { pythonEntry } from '../../code/manifest.ts';
+import { pythonEntry } from '../../jobtype/code/manifest.ts';
+import { readPointFile, readPointList } from '../../protocol/api/point-list.ts';
+import { usesPoint } from '../../protocol/api/program-placeholders.ts';
 import type { Packed, Submission } from '../../run/model/submission.ts';
 import { isFunction, sentTypeName } from '../../state/model/job-code.ts';
 import { type Assigned, assign, parseAssignments } from '../terminal/assignments.ts';

@@ -4,11 +4,12 @@
  * Of a running job it writes the rows that exist, and the exit code says that the result is incomplete. With --follow it
  * writes rows as they are committed, passing over failed points, until the job ends.
  */
-import { MEDIA_TYPES } from '../../api/media-types.ts';
+
 import { ERRORS, PolarisError } from '../../base/errors.ts';
 import type { ResultContent } from '../../client/results.ts';
 import { sourceOf } from '../../data/arrow/sources.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import {
   type CliArguments,
   type CliCommand,

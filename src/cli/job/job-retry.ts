@@ -1,9 +1,10 @@
 /**
  * polaris job retry|skip ID
  */
-import type { RangeJson } from '../../api/jobs.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { RangeJson } from '../../protocol/api/jobs.ts';
 import {
   type CliCommand,
   clientOf,

@@ -2,18 +2,18 @@
  * polaris job show ID
  */
 
-import { codeChangeText, shortVersion } from '../../api/code.ts';
-import { undeliveredText } from '../../api/job-findings.ts';
-import { summaryOf } from '../../api/job-summary.ts';
-import type { InputJson, JobJson } from '../../api/jobs.ts';
-import { plainText, pointsOf } from '../../api/message-text.ts';
-import type { PartitionJson, PartitionSummaryJson } from '../../api/partitions.ts';
-import { aboutOf, doneRowsText, pointUnitOf, shownProgress } from '../../api/point-names.ts';
-import { changedText, newRowsTexts, noChangeWarning, sinkName } from '../../api/sink-text.ts';
-import { spendingText } from '../../api/spending-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { codeChangeText, shortVersion } from '../../protocol/api/code.ts';
+import { undeliveredText } from '../../protocol/api/job-findings.ts';
+import { summaryOf } from '../../protocol/api/job-summary.ts';
+import type { InputJson, JobJson } from '../../protocol/api/jobs.ts';
+import { plainText, pointsOf } from '../../protocol/api/message-text.ts';
+import type { PartitionJson, PartitionSummaryJson } from '../../protocol/api/partitions.ts';
+import { aboutOf, doneRowsText, pointUnitOf, shownProgress } from '../../protocol/api/point-names.ts';
+import { changedText, newRowsTexts, noChangeWarning, sinkName } from '../../protocol/api/sink-text.ts';
+import { spendingText } from '../../protocol/api/spending-text.ts';
 import {
   type CliCommand,
   clientOf,

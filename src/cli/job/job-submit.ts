@@ -3,9 +3,9 @@
  * its key.
  */
 
-import { placeholdersIn } from '../../api/program-placeholders.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { placeholdersIn } from '../../protocol/api/program-placeholders.ts';
 import type { Input } from '../../run/model/input.ts';
 import type { Submission } from '../../run/model/submission.ts';
 import { defaultOptions } from '../../run/model/submission.ts';

@@ -1,11 +1,12 @@
 /**
  * polaris job types [NAME]: the job types of the cluster, or without one the bundled types; with a name, the fields of that type.
  */
-import type { JobTypeJson } from '../../api/job-types.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { nearestName } from '../../base/nearest-name.ts';
-import type { Archive } from '../../code/archive.ts';
+import type { Archive } from '../../jobtype/code/archive.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { JobTypeJson } from '../../protocol/api/job-types.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import {
   type CliArguments,

@@ -2,15 +2,15 @@
  * polaris job verify ID [--sink]
  */
 
-import { codeChangeText, versionsText } from '../../api/code.ts';
-import { fieldChangesText, LISTED_RANGES_MAX, type VerifyJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
-import { skippedText } from '../../api/partitions.ts';
-import { changedText, newRowsTexts, proofText, sinkName } from '../../api/sink-text.ts';
 import { ERRORS } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { shellWord } from '../../base/shell.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { codeChangeText, versionsText } from '../../protocol/api/code.ts';
+import { fieldChangesText, LISTED_RANGES_MAX, type VerifyJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { skippedText } from '../../protocol/api/partitions.ts';
+import { changedText, newRowsTexts, proofText, sinkName } from '../../protocol/api/sink-text.ts';
 import {
   type CliCommand,
   clientOf,

@@ -1,9 +1,10 @@
 /**
  * polaris job wait ID… | --label key=value: progress goes to stderr; stdout gets the ended jobs with -o json, and otherwise nothing.
  */
-import type { JobJson } from '../../api/jobs.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import {
   type CliArguments,
   type CliCommand,

@@ -1,7 +1,7 @@
 /**
  * Shows what the tasks of a job print above its progress, on a terminal.
  */
-import type { JobJson } from '../../api/jobs.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { CLEAR_LINE } from '../terminal/escape-codes.ts';
 import { type CliClient, type CliIo, colours } from '../terminal/io.ts';
 import type { ProgressView } from '../terminal/job-progress.ts';

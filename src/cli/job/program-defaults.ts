@@ -1,11 +1,12 @@
 /**
  * The metadata and options with which a program behaves as in the loop that `polaris run` replaces.
  */
-import { isOfData, isOfPoint, placeholdersIn } from '../../api/program-placeholders.ts';
+
 import { PolarisError } from '../../base/errors.ts';
-import { findScript, takesArgument } from '../../jobhost/process/program-shell.ts';
-import { CommandTemplate } from '../../jobhost/process/program-template.ts';
+import { isOfData, isOfPoint, placeholdersIn } from '../../protocol/api/program-placeholders.ts';
 import type { Submission } from '../../run/model/submission.ts';
+import { findScript, takesArgument } from '../../worker/jobhost/process/program-shell.ts';
+import { CommandTemplate } from '../../worker/jobhost/process/program-template.ts';
 import { startsParallel } from './request/program-words.ts';
 
 /** One word that no program is called, such as `grep x {} | wc -l`. */

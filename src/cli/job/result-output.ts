@@ -4,11 +4,11 @@
  * Invariant: one batch is in memory, and the next is requested when the reader has taken it.
  */
 import type { RecordBatch } from 'apache-arrow';
-import type { JobJson } from '../../api/jobs.ts';
-import { stdoutOf } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { FollowEnd, ResultFollowOptions } from '../../client/result-pages.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { stdoutOf } from '../../protocol/api/program-result.ts';
 import type { TableForm } from '../../run/model/input.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from '../terminal/command.ts';

@@ -2,13 +2,13 @@
  * Reads all that the web page shows of a job, and writes it with the page into one file.
  */
 import { readFileSync } from 'node:fs';
-import { MAP_ITEMS_MAX } from '../../api/job-map.ts';
-import type { FailuresJson, JobJson } from '../../api/jobs.ts';
-import { MEDIA_TYPES } from '../../api/media-types.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { builtPath } from '../../base/package.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
-import { writeFileAtomic } from '../../blobs/files/atomic-file.ts';
+import { writeFileAtomic } from '../../data/blobs/files/atomic-file.ts';
+import { MAP_ITEMS_MAX } from '../../protocol/api/job-map.ts';
+import type { FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
+import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import { firstRows, type Row, type Rows } from '../../web/data/first-rows.ts';
 import type { Report } from '../../web/data/report.ts';
 import { STDOUT_FILE } from '../terminal/command.ts';

@@ -1,10 +1,11 @@
 /**
  * polaris schedule put|list|show|rm
  */
-import type { ScheduleJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
+
 import { rangeText } from '../../base/range-text.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { ScheduleJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import {
   type CliCommand,
   clientOf,

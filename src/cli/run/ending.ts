@@ -3,12 +3,12 @@
  */
 
 import { statSync } from 'node:fs';
-import { runMarkOf } from '../../api/backfill-run.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
-import { countOf } from '../../api/point-names.ts';
 import { ERRORS } from '../../base/errors.ts';
 import { pointsText } from '../../base/range-text.ts';
+import { runMarkOf } from '../../protocol/api/backfill-run.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
 import { amendableFields } from '../../run/model/amendments.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
 import { AMEND_OR_AGAIN, changedFilesText } from '../../run/model/change-text.ts';

@@ -2,8 +2,8 @@
  * Shows the progress of a job and writes its result, until it has ended or paused itself.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { Interruption } from '../../run/model/backend.ts';
 import { writeAllRows } from '../job/all-rows.ts';
 import { followResult, type ResultChoice } from '../job/result-output.ts';

@@ -2,10 +2,10 @@
  * Words the notices of the engine for the command line. Each notice becomes one line, without its line feed.
  */
 
-import type { ReusedJson } from '../../api/jobs.ts';
-import { doneText, plainText, pointsOf } from '../../api/message-text.ts';
-import { aboutOf, countOf } from '../../api/point-names.ts';
 import { unreachable } from '../../base/assert.ts';
+import type { ReusedJson } from '../../protocol/api/jobs.ts';
+import { doneText, plainText, pointsOf } from '../../protocol/api/message-text.ts';
+import { aboutOf, countOf } from '../../protocol/api/point-names.ts';
 import { FOLDER, RUNS } from '../../run/folder/local-runs.ts';
 import { changedFilesText, fieldsRefusedText } from '../../run/model/change-text.ts';
 import type { BackfillNotice, FolderNotice, MachineNotice, Notice } from '../../run/model/notices.ts';

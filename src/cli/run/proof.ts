@@ -2,12 +2,12 @@
  * The last line of a run: what `verify` proves of its job.
  */
 
-import { plannedOf } from '../../api/backfill-run.ts';
-import { codeChangeText, shortVersion } from '../../api/code.ts';
-import { fieldChangesText, type JobJson, type VerifyJson } from '../../api/jobs.ts';
-import { doneText, plainText } from '../../api/message-text.ts';
-import { aboutOf, countOf, inputNameOf, pointUnitOf, shownProgress, unitOf } from '../../api/point-names.ts';
-import { changedText, newRowsTexts, sinkName } from '../../api/sink-text.ts';
+import { plannedOf } from '../../protocol/api/backfill-run.ts';
+import { codeChangeText, shortVersion } from '../../protocol/api/code.ts';
+import { fieldChangesText, type JobJson, type VerifyJson } from '../../protocol/api/jobs.ts';
+import { doneText, plainText } from '../../protocol/api/message-text.ts';
+import { aboutOf, countOf, inputNameOf, pointUnitOf, shownProgress, unitOf } from '../../protocol/api/point-names.ts';
+import { changedText, newRowsTexts, sinkName } from '../../protocol/api/sink-text.ts';
 import { DONE_BEFORE_LABEL } from '../../run/model/earlier.ts';
 import { isProven } from '../../run/run-steps.ts';
 import { traitsOf, traitsOfName } from '../../state/model/job-traits.ts';

@@ -3,12 +3,12 @@
  */
 
 import { existsSync, statSync } from 'node:fs';
-import { isResultName } from '../../api/job-tables.ts';
-import { plainText } from '../../api/message-text.ts';
-import { countOf } from '../../api/point-names.ts';
-import { stdoutOf } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { SCRIPT_FILE } from '../../client/code/code-source.ts';
+import { isResultName } from '../../protocol/api/job-tables.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
+import { stdoutOf } from '../../protocol/api/program-result.ts';
 import { describeWork } from '../../run/describe-work.ts';
 import { FOLDER } from '../../run/folder/local-runs.ts';
 import { isOwnPath } from '../../run/folder/own-paths.ts';

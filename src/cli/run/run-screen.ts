@@ -2,7 +2,7 @@
  * RunScreen: the result, the messages of tasks and the progress bar on one terminal. The bar is always the last line: it is erased
  * before other text, and waits while a line of the result is incomplete.
  */
-import type { JobJson } from '../../api/jobs.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { CLEAR_LINE } from '../terminal/escape-codes.ts';
 import { type CliIo, colours, type Output } from '../terminal/io.ts';
 import { createProgressView, type ProgressView } from '../terminal/job-progress.ts';

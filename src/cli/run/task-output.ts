@@ -1,7 +1,7 @@
 /**
  * What the tasks of a run print besides their result, such as the stderr of its programs, copied to stderr as it comes.
  */
-import { type OutputLineJson, outputText, printable } from '../../api/output-lines.ts';
+import { type OutputLineJson, outputText, printable } from '../../protocol/api/output-lines.ts';
 import type { CliClient, Output } from '../terminal/io.ts';
 
 /** Lines of several nodes arrive in about the order of time, so the last read begins this much before the newest line. */

@@ -2,8 +2,8 @@
  * Lets a command find the runs of the current folder. In a folder without runs that costs one system call, and loads nothing.
  */
 import { existsSync } from 'node:fs';
-import { plainText } from '../../api/message-text.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import type { FolderClients } from '../../run/folder/folder-clients.ts';
 import { RUNS } from '../../run/folder/local-runs.ts';
 import type { CliIo } from '../terminal/io.ts';

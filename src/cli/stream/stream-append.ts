@@ -3,10 +3,10 @@
  * come, and their number is printed at the end, also after Ctrl-C.
  */
 import { setImmediate } from 'node:timers/promises';
-import { type FormatName, SOURCE_FORMATS, SOURCE_TYPES, type SourceFormat } from '../../api/media-types.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { SendOptions } from '../../client/stream-producer.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { type FormatName, SOURCE_FORMATS, SOURCE_TYPES, type SourceFormat } from '../../protocol/api/media-types.ts';
 import {
   type CliArguments,
   type CliCommand,

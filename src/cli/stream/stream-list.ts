@@ -1,10 +1,11 @@
 /**
  * polaris stream list|show|set|seal|rm
  */
-import type { ColumnChangeJson, StreamJson } from '../../api/streams.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import type { ColumnChangeJson, StreamJson } from '../../protocol/api/streams.ts';
 import { COLUMN_TYPES } from '../../state/model/stream-types.ts';
 import {
   type CliArguments,

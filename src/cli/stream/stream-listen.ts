@@ -5,12 +5,12 @@
  * how many of its rows are stored, so that its sender can send the others again.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { MEDIA_TYPES } from '../../api/media-types.ts';
-import { plainText } from '../../api/message-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { KIB } from '../../base/units.ts';
 import type { SendOptions } from '../../client/stream-producer.ts';
 import { CLIENT_KEYS } from '../../node/config.ts';
+import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import {
   type CliCommand,
   clientOf,

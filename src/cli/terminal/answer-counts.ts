@@ -1,10 +1,11 @@
 /**
  * What the last line of a run says about the answers of its job.
  */
-import type { AnswersJson, JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
+
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
+import type { AnswersJson, JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { CliClient } from './io.ts';

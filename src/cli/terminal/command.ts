@@ -6,7 +6,6 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import type { Argv, Options } from 'yargs';
-import { plainText } from '../../api/message-text.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { withoutPasswords } from '../../base/secrets.ts';
 import { optionWords } from '../../base/shell.ts';
@@ -22,6 +21,7 @@ import {
   type Settings,
   unknownVariables,
 } from '../../node/config.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import type { CliClient, CliIo } from './io.ts';
 import { parseDuration, parseInteger, parseMoment } from './typed-values.ts';
 

@@ -2,10 +2,16 @@
  * Dataset formats on the command line, selected by name or by file extension.
  */
 import type { Options } from 'yargs';
-import { formatOfFile, isOtherWorkbook } from '../../api/input-files.ts';
-import { SOURCE_FORMATS, SOURCE_TYPES, type SourceFormat } from '../../api/media-types.ts';
-import { DATE_ORDERS, DECIMAL_MARKS, readingOf, SKIP_ROWS_MAX, type TableReading } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { formatOfFile, isOtherWorkbook } from '../../protocol/api/input-files.ts';
+import { SOURCE_FORMATS, SOURCE_TYPES, type SourceFormat } from '../../protocol/api/media-types.ts';
+import {
+  DATE_ORDERS,
+  DECIMAL_MARKS,
+  readingOf,
+  SKIP_ROWS_MAX,
+  type TableReading,
+} from '../../protocol/api/table-reading.ts';
 import { type CliArguments, STDOUT_FILE, textOf } from './command.ts';
 
 /** How the cells of a table are read. */

@@ -3,11 +3,11 @@
  * messages go to stderr.
  */
 
-import type { JobJson } from '../../api/jobs.ts';
-import { withSinkName } from '../../api/sink-text.ts';
 import { withOptions } from '../../base/shell.ts';
 import type { Access, Relocate } from '../../client/transport/endpoint.ts';
 import type { Settings } from '../../node/config.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { withSinkName } from '../../protocol/api/sink-text.ts';
 import type { RunClient } from '../../run/model/host.ts';
 import { reasonText } from '../../state/model/reasons.ts';
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';

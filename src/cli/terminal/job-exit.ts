@@ -2,10 +2,10 @@
  * Waits for a job and turns its end into an exit code, for `submit --wait`, `wait` and `watch`.
  */
 
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
 import { ERRORS } from '../../base/errors.ts';
 import { isRowDone } from '../../client/row-wait.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import type { CodePaths } from '../../run/model/submission.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
 import { type CliClient, type CliIo, hint, withHintedReason } from './io.ts';

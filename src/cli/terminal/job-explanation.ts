@@ -4,18 +4,18 @@
  * Each command stands behind a label, on a line of its own. So a user who pastes all lines does not run one after the other.
  */
 
-import { groupErrors } from '../../api/error-groups.ts';
-import { hasFailures } from '../../api/job-findings.ts';
-import type { FailedJson, FailuresJson, JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
-import { partitionFailureRows } from '../../api/partitions.ts';
-import { pointUnitOf, unitOf } from '../../api/point-names.ts';
-import { noChangeWarning, withSinkName } from '../../api/sink-text.ts';
-import { spendingText, trialLines } from '../../api/spending-text.ts';
 import { abridged } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { shellWord } from '../../base/shell.ts';
+import { groupErrors } from '../../protocol/api/error-groups.ts';
+import { hasFailures } from '../../protocol/api/job-findings.ts';
+import type { FailedJson, FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { partitionFailureRows } from '../../protocol/api/partitions.ts';
+import { pointUnitOf, unitOf } from '../../protocol/api/point-names.ts';
+import { noChangeWarning, withSinkName } from '../../protocol/api/sink-text.ts';
+import { spendingText, trialLines } from '../../protocol/api/spending-text.ts';
 import type { CodePaths } from '../../run/model/submission.ts';
 import { codeOptionText } from '../../run/model/submission.ts';
 import { hasPausedItself, isPausedFor, reasonText } from '../../state/model/reasons.ts';

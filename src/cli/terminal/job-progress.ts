@@ -2,11 +2,11 @@
  * Job progress: a bar on a terminal, and elsewhere one line per 5 % or change of state, so that CI logs stay short.
  */
 
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
-import { aboutOf, doneRowsText, pointUnitOf, shownProgress, unitOf } from '../../api/point-names.ts';
-import { changedText, sinkName } from '../../api/sink-text.ts';
 import { headOf } from '../../base/cut-text.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { aboutOf, doneRowsText, pointUnitOf, shownProgress, unitOf } from '../../protocol/api/point-names.ts';
+import { changedText, sinkName } from '../../protocol/api/sink-text.ts';
 import { CLEAR_LINE } from './escape-codes.ts';
 import { COLUMNS_DEFAULT, type Output } from './io.ts';
 import { coveredShare, percentOf, renderLag, renderRate, renderSeconds, renderState } from './render.ts';

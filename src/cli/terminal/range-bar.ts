@@ -3,7 +3,7 @@
  *
  * The state of a part shows in the character and in the colour, so the bar can be read without colours.
  */
-import type { JobMapJson } from '../../api/job-map.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { type Style, styled } from './escape-codes.ts';
 
 type Part = 'done' | 'partly' | 'leased' | 'pending' | 'failed' | 'uncertain';

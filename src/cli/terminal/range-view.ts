@@ -2,12 +2,12 @@
  * A job on a terminal: its range as a bar, who works where, speed and end, and what failed.
  */
 
-import type { JobMapJson } from '../../api/job-map.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
-import { aboutOf, doneRowsText, shownProgress } from '../../api/point-names.ts';
 import { headOf } from '../../base/cut-text.ts';
 import { pointsText } from '../../base/range-text.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { aboutOf, doneRowsText, shownProgress } from '../../protocol/api/point-names.ts';
 import type { CliClient, CliIo } from './io.ts';
 import { colours } from './io.ts';
 import type { ProgressView } from './job-progress.ts';

@@ -2,10 +2,6 @@
  * Text output: plain tables like those of kubectl, which `awk` can read.
  */
 
-import { type CodeJson, shortVersion } from '../../api/code.ts';
-import type { JobJson, RangeJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
-import { countOf, shownProgress } from '../../api/point-names.ts';
 import { withControlsSpelled } from '../../base/control-characters.ts';
 import { secondsText } from '../../base/duration-text.ts';
 import { rangeText } from '../../base/range-text.ts';
@@ -13,7 +9,11 @@ import { withoutPasswordFields } from '../../base/secrets.ts';
 import { readUnits, unitsText } from '../../base/spending.ts';
 import type { Json } from '../../base/types.ts';
 import type { CodeReport } from '../../client/code/code-source.ts';
-import type { Archive } from '../../code/archive.ts';
+import type { Archive } from '../../jobtype/code/archive.ts';
+import { type CodeJson, shortVersion } from '../../protocol/api/code.ts';
+import type { JobJson, RangeJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { countOf, shownProgress } from '../../protocol/api/point-names.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { type Style, styled } from './escape-codes.ts';
 import { renderBytes } from './transfer-progress.ts';

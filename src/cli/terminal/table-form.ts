@@ -4,13 +4,13 @@
  * Nodes write the formats of MEDIA_TYPES. TSV, other styles of CSV and workbooks are made here from Arrow, so they need no newer node.
  */
 import type { Options } from 'yargs';
-import { formatOfTarget } from '../../api/input-files.ts';
-import { FORMAT_NAMES, MEDIA_TYPES } from '../../api/media-types.ts';
-import { DECIMAL_MARKS } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { arrowFor } from '../../client/result-pages.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
 import type { CsvStyle } from '../../data/text/csv-style.ts';
+import { formatOfTarget } from '../../protocol/api/input-files.ts';
+import { FORMAT_NAMES, MEDIA_TYPES } from '../../protocol/api/media-types.ts';
+import { DECIMAL_MARKS } from '../../protocol/api/table-reading.ts';
 import type { TableForm } from '../../run/model/input.ts';
 import { type CliArguments, STDOUT_FILE } from './command.ts';
 import { formatOf } from './dataset-formats.ts';

@@ -51,7 +51,7 @@ export function noteArrow(io: CliIo, { isUnasked }: TableTarget): void {
 /** @throws PolarisError FILE_FAILED, and any error of the source */
 export async function writeOutput(io: CliIo, file: string, body: AsyncIterable<Uint8Array>): Promise<void> {
   if (file === STDOUT_FILE) return writeAll(io.stdout, body);
-  const { writeFileAtomic } = await import('../../blobs/files/atomic-file.ts');
+  const { writeFileAtomic } = await import('../../data/blobs/files/atomic-file.ts');
   return writeFileAtomic(file, body);
 }
 

@@ -3,10 +3,10 @@
  * does not say which points wait, or for how long they will.
  */
 
-import { errorPattern } from '../../api/error-groups.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText, pointsOf } from '../../api/message-text.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { errorPattern } from '../../protocol/api/error-groups.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText, pointsOf } from '../../protocol/api/message-text.ts';
 import { hasCause, ORDINARY_WAITS, partsOfReason } from '../../state/model/reasons.ts';
 import type { CliClient, CliIo } from './io.ts';
 import { renderRanges, renderSeconds } from './render.ts';

@@ -2,7 +2,7 @@
  * Warnings of a node go to stderr, so that stdout keeps only the answer.
  */
 
-import { plainText } from '../../api/message-text.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import type { CliIo } from './io.ts';
 
 export function printWarnings(io: CliIo, { warnings = [] }: { readonly warnings?: readonly string[] }): void {

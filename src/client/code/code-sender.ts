@@ -3,13 +3,14 @@
  *
  * The packer, and with it esbuild, is loaded by the first request that has a path.
  */
-import { CODE_TYPE, CODE_UPLOADS_MAX, type CodeReferenceJson } from '../../api/code.ts';
-import type { JobJson } from '../../api/jobs.ts';
+
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { CLIENT_SEND_TRIES_MIN } from '../../base/limits.ts';
-import type { Archive } from '../../code/archive.ts';
-import { badCode } from '../../code/manifest.ts';
+import type { Archive } from '../../jobtype/code/archive.ts';
+import { badCode } from '../../jobtype/code/manifest.ts';
+import { CODE_TYPE, CODE_UPLOADS_MAX, type CodeReferenceJson } from '../../protocol/api/code.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { sentTypeName } from '../../state/model/job-code.ts';
 import type { Retries } from '../transport/retries.ts';
 import { Upload } from '../transport/upload.ts';

@@ -1,8 +1,8 @@
 /**
  * How a user names code. This file loads nothing of the packer.
  */
-import type { Archive } from '../../code/archive.ts';
-import { pythonEntry } from '../../code/manifest.ts';
+import type { Archive } from '../../jobtype/code/archive.ts';
+import { pythonEntry } from '../../jobtype/code/manifest.ts';
 
 export interface CodePaths {
   /** A file with a default export, `FILE.py:NAME`, or the folder of a job type. Without it, the code is the folder of `exec`. */

@@ -16,8 +16,8 @@ import { dirname, join, relative } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { orNull } from '../../base/or-null.ts';
 import { KIB, MIB } from '../../base/units.ts';
-import { CODE_BYTES_MAX, CODE_FILES_MAX, sortedByPath } from '../../code/archive.ts';
-import { badCode, type CodeFile, type CodeManifest, codeTooLarge } from '../../code/manifest.ts';
+import { CODE_BYTES_MAX, CODE_FILES_MAX, sortedByPath } from '../../jobtype/code/archive.ts';
+import { badCode, type CodeFile, type CodeManifest, codeTooLarge } from '../../jobtype/code/manifest.ts';
 import { findUpward, isWithin } from './paths.ts';
 import type { SendRules } from './send-rules.ts';
 

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { PACKAGE_DIR } from '../../base/package.ts';
 import { MIB } from '../../base/units.ts';
-import { pythonWords } from '../../jobhost/function/python-command.ts';
+import { pythonWords } from '../../worker/jobhost/function/python-command.ts';
 import type { PackOptions } from './code-source.ts';
 import type { Selection } from './file-list.ts';
 import { findUpward } from './paths.ts';

@@ -4,7 +4,7 @@
  *
  * So the sent sources of bundled modules throw where the bundle has run. Other threads and processes may load them.
  */
-import type { CodeFile } from '../../code/manifest.ts';
+import type { CodeFile } from '../../jobtype/code/manifest.ts';
 import { SCRIPT_FILE } from './code-source.ts';
 
 const MARK = "globalThis[Symbol.for('polaris.bundle')]";

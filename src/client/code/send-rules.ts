@@ -5,7 +5,7 @@ import { existsSync, fstatSync, readdirSync, realpathSync, type Stats, statSync 
 import { basename, dirname, join, relative } from 'node:path';
 import type { PolarisError } from '../../base/errors.ts';
 import { movedRunsDir } from '../../base/runs-dir.ts';
-import { badCode } from '../../code/manifest.ts';
+import { badCode } from '../../jobtype/code/manifest.ts';
 import { GitIgnore } from './git-ignore.ts';
 import { isWithin } from './paths.ts';
 

@@ -7,11 +7,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { errorText } from '../../base/errors.ts';
 import { builtPath, PACKAGE_DIR } from '../../base/package.ts';
-import { badCode, type CodeFile, type CodeManifest, namedFolders } from '../../code/manifest.ts';
-import { removeFolder, unpack } from '../../jobhost/node/code-files.ts';
-import { loadProblem } from '../../jobhost/node/load-problem.ts';
-import { describeInChild } from '../../jobhost/node/type-loader.ts';
+import { badCode, type CodeFile, type CodeManifest, namedFolders } from '../../jobtype/code/manifest.ts';
 import type { Description } from '../../jobtype/exported-type.ts';
+import { removeFolder, unpack } from '../../worker/jobhost/node/code-files.ts';
+import { loadProblem } from '../../worker/jobhost/node/load-problem.ts';
+import { describeInChild } from '../../worker/jobhost/node/type-loader.ts';
 import { BUNDLE } from './bundle.ts';
 
 /** @param entry its index.ts or index.js, for errors @throws PolarisError BAD_CODE with file and line */
@@ -28,7 +28,7 @@ export async function describeFiles(
     for (const path of namedFolders(fields)) mkdirSync(join(folder, path), { recursive: true });
     const cwd = join(folder, fields.cwd ?? '');
     return await describeInChild(
-      builtPath('src/jobhost/process/describe-main.js'),
+      builtPath('src/worker/jobhost/process/describe-main.js'),
       join(folder, BUNDLE),
       undefined,
       cwd,

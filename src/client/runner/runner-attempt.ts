@@ -9,21 +9,21 @@
  * once · no point is begun or acknowledged after the attempt has ended, whatever its code has left running.
  */
 
-import type { OutputTicket } from '../../api/tasks.ts';
 import { errorText, outageReason } from '../../base/errors.ts';
 import { ABORT_GRACE_MS } from '../../base/limits.ts';
 import { isNonRetryable } from '../../base/non-retryable.ts';
+import { JobSecrets } from '../../base/secrets/job-secrets.ts';
+import { Mask } from '../../base/secrets/mask.ts';
 import type { Point } from '../../base/types.ts';
-import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
-import { timeoutReason } from '../../jobhost/process/attempt.ts';
-import { SharedProgress } from '../../jobhost/protocol/shared-progress.ts';
-import { WorkTimer } from '../../jobhost/protocol/work-timer.ts';
-import { RunningTask } from '../../jobhost/thread/running-task.ts';
 import type { TaskContext } from '../../jobtype/client.ts';
 import type { BatchTask } from '../../jobtype/pipeline.ts';
-import { JobSecrets } from '../../secrets/job-secrets.ts';
-import { Mask } from '../../secrets/mask.ts';
+import type { OutputTicket } from '../../protocol/api/tasks.ts';
+import type { ExecutorEnding } from '../../protocol/interfaces/env.ts';
 import { windowEnd } from '../../state/job/lease.ts';
+import { timeoutReason } from '../../worker/jobhost/process/attempt.ts';
+import { SharedProgress } from '../../worker/jobhost/protocol/shared-progress.ts';
+import { WorkTimer } from '../../worker/jobhost/protocol/work-timer.ts';
+import { RunningTask } from '../../worker/jobhost/thread/running-task.ts';
 import { RunnerCalls, type RunnerCallsOptions } from './runner-calls.ts';
 import { RunnerCheckpoints, type RunnerCheckpointsOptions } from './runner-checkpoints.ts';
 import { type MadeOutput, type ReadRows, RunnerData } from './runner-data.ts';

@@ -3,8 +3,9 @@
  *
  * Invariant: while a call waits, a demand is under way.
  */
-import { SendingMeter } from '../../jobhost/protocol/sending-meter.ts';
-import type { Admission, Demand, TaskOrder } from '../../wire/messages.ts';
+
+import type { Admission, Demand, TaskOrder } from '../../protocol/wire/messages.ts';
+import { SendingMeter } from '../../worker/jobhost/protocol/sending-meter.ts';
 
 /** One that waits, and a newer one, with which the leader answers the first. */
 const DEMANDS_IN_FLIGHT = 2;

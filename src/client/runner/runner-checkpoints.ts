@@ -7,9 +7,9 @@
  * Invariant: `save` resolves when its checkpoint is committed; until then `load` returns the previous one.
  */
 import type { RecordBatch } from 'apache-arrow';
-import type { OutputTicket } from '../../api/tasks.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Checkpoint, CheckpointStore } from '../../jobtype/pipeline.ts';
+import type { OutputTicket } from '../../protocol/api/tasks.ts';
 import type { StageCheckpoint, StampedCheckpoint } from '../../state/model/job-types.ts';
 import { type MadeOutput, type ReadRows, RUNNER_EMIT_BYTES_MAX, readRows, streamOf } from './runner-data.ts';
 
@@ -64,7 +64,7 @@ export class RunnerCheckpoints implements CheckpointStore {
 
 async function buffered(source: AsyncIterable<RecordBatch>): Promise<readonly RecordBatch[]> {
   const [{ plainBatches }, { batchBytes }, { tableFromArrays }] = await Promise.all([
-    import('../../jobhost/thread/plain-batches.ts'),
+    import('../../worker/jobhost/thread/plain-batches.ts'),
     import('../../data/arrow/batch-cutter.ts'),
     import('apache-arrow'),
   ]);

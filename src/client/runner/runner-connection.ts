@@ -5,11 +5,11 @@
  * time of sending decides how long tasks may run.
  */
 
-import { MEDIA_TYPES } from '../../api/media-types.ts';
-import { LEADER_HEADER, type OutputTicket, type ReportsJson, type RunnerJson } from '../../api/tasks.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { CLIENT_TRY_MS, SLOTS_MAX } from '../../base/limits.ts';
 import { ORIGINS_HEADER, ORIGINS_HEADER_LENGTH_MAX } from '../../base/row-origins.ts';
+import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
+import { LEADER_HEADER, type OutputTicket, type ReportsJson, type RunnerJson } from '../../protocol/api/tasks.ts';
 import { errorIn, type Tried } from '../transport/answers.ts';
 import { download } from '../transport/download.ts';
 import { type Access, type Endpoint, endpointsOf } from '../transport/endpoint.ts';

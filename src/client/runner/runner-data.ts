@@ -9,14 +9,14 @@
  * batches of a task have the same columns, or all its rows are plain · a call that throws has buffered nothing.
  */
 import type { RecordBatch, Schema } from 'apache-arrow';
-import type { TaskJson } from '../../api/tasks.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { encodeOrigins } from '../../base/row-origins.ts';
 import type { Point, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
 import { ColumnNames, mixedWithArrow, PlainRows } from '../../data/rows/plain-rows.ts';
-import type { TaskData } from '../../jobhost/thread/task-data.ts';
 import type { CheckpointStore } from '../../jobtype/pipeline.ts';
+import type { TaskJson } from '../../protocol/api/tasks.ts';
+import type { TaskData } from '../../worker/jobhost/thread/task-data.ts';
 
 /** Emitted bytes that are sent before the next report is due; until then `emit` waits. */
 export const RUNNER_SEAL_BYTES = 8 * MIB;
@@ -88,7 +88,7 @@ export class RunnerData implements TaskData {
   async emit(given: unknown, work: Range): Promise<void> {
     if (given instanceof PlainRows) return this.#emitRows(given, work);
     const [{ plainBatches }, { requireSameSchema }, { batchBytes, cutBatch }, { ArrowEncoder }] = await Promise.all([
-      import('../../jobhost/thread/plain-batches.ts'),
+      import('../../worker/jobhost/thread/plain-batches.ts'),
       import('../../data/arrow/table-schema.ts'),
       import('../../data/arrow/batch-cutter.ts'),
       import('../../data/arrow/arrow-writer.ts'),

@@ -6,7 +6,7 @@
  */
 import type { Range } from '../../base/types.ts';
 import { KIB } from '../../base/units.ts';
-import { OutputCapture } from '../../jobhost/protocol/log-lines.ts';
+import { OutputCapture } from '../../worker/jobhost/protocol/log-lines.ts';
 
 /** Lines wait for so long, to share a request. */
 const SEND_MS = 500;

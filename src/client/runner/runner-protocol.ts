@@ -8,7 +8,7 @@
  * Invariants: one claim, one renewal, and one report per task are under way at a time · a session begins when no task
  * of the former one runs.
  */
-import type { RunnerJson, TaskJson } from '../../api/tasks.ts';
+
 import type { PolarisError } from '../../base/errors.ts';
 import {
   CLAIM_WAIT_MS_MAX,
@@ -18,10 +18,11 @@ import {
   SESSION_TTL_MS,
 } from '../../base/limits.ts';
 import type { Epoch, Incarnation, Point } from '../../base/types.ts';
-import { LeaseHolder, type LeaseOrder } from '../../daemon/worker/lease-holder.ts';
+import type { RunnerJson, TaskJson } from '../../protocol/api/tasks.ts';
+import type { Demand, TaskReport } from '../../protocol/wire/messages.ts';
 import type { Delivery, JobOptions } from '../../state/model/job-types.ts';
 import { clipText } from '../../state/model/text.ts';
-import type { Demand, TaskReport } from '../../wire/messages.ts';
+import { LeaseHolder, type LeaseOrder } from '../../worker/core/lease-holder.ts';
 
 /** A request waits for this part of the TTL: two nodes may hang, and the answer of the third is in time. */
 export const RUNNER_TRIES_PER_TTL = 4;

@@ -6,16 +6,16 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { OutputTicket } from '../../api/tasks.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import { CLIENT_RETRY_MS_MAX, CLIENT_RETRY_MS_MIN, KEEP_ALIVES_PER_TTL, SLOTS_MAX } from '../../base/limits.ts';
 import { runnerId } from '../../base/runner-id.ts';
 import type { Epoch } from '../../base/types.ts';
 import { uptimeMs } from '../../base/uptime.ts';
-import type { ExecutorEnding } from '../../daemon/interfaces/env.ts';
-import { type LeaseExecutor, perform } from '../../daemon/worker/lease-holder.ts';
-import { DeadlineTimer } from '../../jobhost/protocol/deadline-timer.ts';
-import type { Admission, Demand } from '../../wire/messages.ts';
+import type { OutputTicket } from '../../protocol/api/tasks.ts';
+import type { ExecutorEnding } from '../../protocol/interfaces/env.ts';
+import type { Admission, Demand } from '../../protocol/wire/messages.ts';
+import { type LeaseExecutor, perform } from '../../worker/core/lease-holder.ts';
+import { DeadlineTimer } from '../../worker/jobhost/protocol/deadline-timer.ts';
 import type { TlsOptions } from '../transport/endpoint.ts';
 import { isPipeline, RunnerAttempt, type RunnerPipeline, type Work } from './runner-attempt.ts';
 import { RunnerConnection } from './runner-connection.ts';

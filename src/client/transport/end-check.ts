@@ -5,7 +5,7 @@
  * nginx did by default for years, a closed connection is a regular end, so that half a table would look complete.
  * Binary formats have a mark at their end; rows of text are counted.
  */
-import { MEDIA_TYPES } from '../../api/media-types.ts';
+import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 
 const QUOTE = 0x22;
 const LINE_FEED = 0x0a;

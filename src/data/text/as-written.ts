@@ -8,7 +8,7 @@
  * a text column of CSV mean; only functions, which get values, look at it. A fourth says that a function has returned these values.
  */
 import { type DataType, Field, Float64, Utf8 } from 'apache-arrow';
-import type { TableReading } from '../../api/table-reading.ts';
+import type { TableReading } from '../../protocol/api/table-reading.ts';
 import type { PartSpellings } from './column-spelling.ts';
 import type { CellType, GivenTypes } from './text-cells.ts';
 

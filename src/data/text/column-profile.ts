@@ -5,8 +5,9 @@
  *
  * Invariant: a column gets a type other than text only if each of its cells is a value of that type or a missing one.
  */
-import type { DateOrder, DecimalMark } from '../../api/table-reading.ts';
+
 import { PolarisError } from '../../base/errors.ts';
+import type { DateOrder, DecimalMark } from '../../protocol/api/table-reading.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
 import { type CsvRows, sheetFloat } from './csv-records.ts';
 import { DateProfile } from './date-profile.ts';

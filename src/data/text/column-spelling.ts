@@ -8,10 +8,10 @@
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { z } from 'zod';
-import { DATE_ORDERS, DECIMAL_MARKS } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { COLUMNS_MAX } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
+import { DATE_ORDERS, DECIMAL_MARKS } from '../../protocol/api/table-reading.ts';
 import type { Fact, PlacedCell } from './spelled/conventions.ts';
 import { excerpt, typesHint } from './text-cells.ts';
 import { areThousands } from './thousands-points.ts';

@@ -1,7 +1,7 @@
 /**
  * CsvStyle: how CSV is written where it is not RFC 4180 with LF, and how a given file is written.
  */
-import type { DecimalMark, TableReading } from '../../api/table-reading.ts';
+import type { DecimalMark, TableReading } from '../../protocol/api/table-reading.ts';
 import { detectLayout } from './csv-dialect.ts';
 import { type Dialect, recordsOf } from './csv-records.ts';
 import { THOUSANDS } from './stray-cells.ts';

@@ -1,7 +1,7 @@
 /**
  * DateProfile: the type and the order of day, month and year that fit all dates of a column so far.
  */
-import { DATE_ORDERS, type DateOrder } from '../../api/table-reading.ts';
+import { DATE_ORDERS, type DateOrder } from '../../protocol/api/table-reading.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
 import { Conventions, type Fact, type PlacedCell } from './spelled/conventions.ts';
 import { ISO_DATE_LENGTH, isoSeconds, type SpelledDate, spelledDate } from './spelled/dates.ts';

@@ -1,7 +1,7 @@
 /**
  * NumberProfile: the type and the decimal mark that fit all numbers of a column so far.
  */
-import { DECIMAL_MARKS, type DecimalMark } from '../../api/table-reading.ts';
+import { DECIMAL_MARKS, type DecimalMark } from '../../protocol/api/table-reading.ts';
 import { POINT, shortDecimal, shortInteger } from './cell-numbers.ts';
 import type { ColumnSpelling } from './column-spelling.ts';
 import { Conventions, type Fact, type PlacedCell } from './spelled/conventions.ts';

@@ -1,7 +1,7 @@
 /**
  * Dates, timestamps and decimals of JSON. Programs write it, so each value must be clear by itself or by the options.
  */
-import { DATE_ORDERS, type TableReading } from '../../api/table-reading.ts';
+import { DATE_ORDERS, type TableReading } from '../../protocol/api/table-reading.ts';
 import type { Json } from './json-parser.ts';
 import { jsonText, ShapeError } from './json-shapes.ts';
 import { spelledDate } from './spelled/dates.ts';

@@ -1,7 +1,7 @@
 /**
  * The value of a cell, once its type and the conventions of its column are known.
  */
-import type { DateOrder, DecimalMark } from '../../api/table-reading.ts';
+import type { DateOrder, DecimalMark } from '../../protocol/api/table-reading.ts';
 import { spelledDate, timestampOf } from './spelled/dates.ts';
 import { spelledNumber, unscaled } from './spelled/numbers.ts';
 import { givenBool, isMissing } from './spelled/words.ts';

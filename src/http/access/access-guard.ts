@@ -3,9 +3,9 @@
  * request is open.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { TokenJson } from '../../api/tokens.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { withoutPasswordsInJson } from '../../base/secrets.ts';
+import type { TokenJson } from '../../protocol/api/tokens.ts';
 import type { Role } from '../../state/access/token.ts';
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { takeNamespace } from '../namespaces/choice.ts';

@@ -9,7 +9,7 @@
 import { TLSSocket } from 'node:tls';
 import type { FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { TOKEN_COOKIE } from '../../api/tokens.ts';
+import { TOKEN_COOKIE } from '../../protocol/api/tokens.ts';
 import { ANY_OBJECT } from '../openapi/operation.ts';
 import { expectNothing, parse } from '../request/request-schema.ts';
 import { jsonBody } from '../route/body.ts';

@@ -6,10 +6,10 @@
  * calls a service or runs a program needs `http` or `exec` beside `sql`.
  */
 
-import type { TokenJson } from '../../api/tokens.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import type { TokenJson } from '../../protocol/api/tokens.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { ANY_JOB_TYPE, THROTTLE_COMMAND } from '../../state/access/token.ts';
 import { isSentType } from '../../state/model/job-code.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';

@@ -10,8 +10,8 @@
 import { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { FastifyReply } from 'fastify';
-import type { TokenJson } from '../../api/tokens.ts';
 import { PolarisError } from '../../base/errors.ts';
+import type { TokenJson } from '../../protocol/api/tokens.ts';
 import type { HttpContext } from '../request/context.ts';
 import { endWith, sendProblem, toPolarisError } from '../request/problem.ts';
 import type { TokenFinder } from './token-finder.ts';

@@ -4,10 +4,10 @@
  * Nodes share no counts: that would cost every request a round trip, and a flood would still reach the leader.
  */
 import { LRUCache } from 'lru-cache';
-import type { TokenJson } from '../../api/tokens.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { TOKENS_MAX } from '../../base/limits.ts';
-import { TokenBucket } from '../../daemon/replica/token-bucket.ts';
+import { TokenBucket } from '../../base/token-bucket.ts';
+import type { TokenJson } from '../../protocol/api/tokens.ts';
 
 export class RequestRates {
   /** By id and rate, so that a changed rate gets a new bucket. */

@@ -9,9 +9,9 @@
 import { timingSafeEqual } from 'node:crypto';
 import type { FastifyRequest } from 'fastify';
 import { LRUCache } from 'lru-cache';
-import type { AccessJson } from '../../api/tokens.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
+import type { AccessJson } from '../../protocol/api/tokens.ts';
 import { tokenId } from '../../state/access/token.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { HttpContext } from '../request/context.ts';

@@ -1,8 +1,9 @@
 /**
  * Tokens as JSON, for their list and for the requests that use them.
  */
-import type { TokenJson } from '../../api/tokens.ts';
+
 import { isoTime } from '../../base/iso-time.ts';
+import type { TokenJson } from '../../protocol/api/tokens.ts';
 import { ANY_JOB_TYPE, type Token, tokenId } from '../../state/access/token.ts';
 
 export function tokenJson(token: Token, now: number): TokenJson {

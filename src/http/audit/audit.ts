@@ -2,9 +2,9 @@
  * GET /v1/audit: who changed what, when and from where, the newest change first.
  */
 import { z } from 'zod';
-import type { AuditJson } from '../../api/audit.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { AUDIT_OBJECT_LENGTH_MAX, NAME_LENGTH_MAX } from '../../base/limits.ts';
+import type { AuditJson } from '../../protocol/api/audit.ts';
 import type { AuditRecord } from '../../state/model/requester.ts';
 import { pageOf } from '../openapi/operation.ts';
 import { pageText } from '../request/page.ts';

@@ -3,8 +3,8 @@
  */
 import { z } from 'zod';
 import { BLOB_BYTES_MAX } from '../../base/limits.ts';
-import { BYTES_HEADER } from '../../blobs/blob-peers.ts';
-import { checkHash } from '../../blobs/store/copy-name.ts';
+import { BYTES_HEADER } from '../../data/blobs/blob-peers.ts';
+import { checkHash } from '../../data/blobs/store/copy-name.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { BINARY } from '../openapi/operation.ts';
 import type { HttpContext } from '../request/context.ts';

@@ -4,8 +4,8 @@
  * They answer at once from what this node knows, because they are used when something is wrong.
  */
 import { z } from 'zod';
-import type { CacheJson, NodeJson } from '../../api/cluster.ts';
 import { PolarisError } from '../../base/errors.ts';
+import type { CacheJson, NodeJson } from '../../protocol/api/cluster.ts';
 import { PLAIN_TEXT } from '../openapi/operation.ts';
 import type { DataContext, HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';

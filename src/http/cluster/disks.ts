@@ -4,10 +4,10 @@
  * It needs no leader. A node that does not answer, or runs an older build, is left out.
  */
 import { z } from 'zod';
-import type { DiskJson } from '../../api/cluster.ts';
 import { reserveBytes, roomBytes } from '../../base/disk-space.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import type { Address, NodeId } from '../../base/types.ts';
+import type { DiskJson } from '../../protocol/api/cluster.ts';
 import type { HttpContext } from '../request/context.ts';
 import { readTable } from '../request/node-calls.ts';
 import { askPeer } from '../request/peers.ts';

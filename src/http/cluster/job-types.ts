@@ -1,10 +1,11 @@
 /**
  * /v1/job-types: lists the job types, and forgets what nodes have declared of one that no longer asks for approvals.
  */
-import { jobTypeJson } from '../../api/job-types.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { NAME_LENGTH_MAX } from '../../base/limits.ts';
 import { SINCE } from '../../base/protocol.ts';
+import { jobTypeJson } from '../../protocol/api/job-types.ts';
 import { isSentType } from '../../state/model/job-code.ts';
 import { approvalRemains } from '../../state/model/requirements.ts';
 import { ANY_OBJECT } from '../openapi/operation.ts';

@@ -3,9 +3,9 @@
  * /v1/cluster/transfer moves leadership. The leader responds once the change is in force, with its view of the cluster.
  */
 import { z } from 'zod';
-import type { ClusterStatus } from '../../api/cluster.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { MemberRequest } from '../../daemon/interfaces/node-api.ts';
+import type { ClusterStatus } from '../../protocol/api/cluster.ts';
+import type { MemberRequest } from '../../protocol/interfaces/node-api.ts';
 import type { Requester } from '../../state/model/requester.ts';
 import type { HttpContext } from '../request/context.ts';
 import { changeMembers } from '../request/node-calls.ts';

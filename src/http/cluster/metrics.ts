@@ -1,7 +1,7 @@
 /**
  * GET /metrics: this node for Prometheus. The answer is local, so it also tells of a cluster without a leader.
  */
-import type { NodeMetrics } from '../../metrics/node-metrics.ts';
+import type { NodeMetrics } from '../metrics/node-metrics.ts';
 import { PLAIN_TEXT } from '../openapi/operation.ts';
 import type { DataContext } from '../request/context.ts';
 import { readTable } from '../request/node-calls.ts';

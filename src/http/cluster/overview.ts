@@ -4,10 +4,10 @@
  * All jobs are counted at each computation: some ms for 100,000. `SharedAnswers` bounds how often.
  */
 
-import type { DiskJson } from '../../api/cluster.ts';
-import { clusterFindings, diskFindings, scheduleFindings, workerFindings } from '../../api/findings.ts';
-import { jobFindings } from '../../api/job-findings.ts';
-import type { OverviewJson } from '../../api/overview.ts';
+import type { DiskJson } from '../../protocol/api/cluster.ts';
+import { clusterFindings, diskFindings, scheduleFindings, workerFindings } from '../../protocol/api/findings.ts';
+import { jobFindings } from '../../protocol/api/job-findings.ts';
+import type { OverviewJson } from '../../protocol/api/overview.ts';
 import { type HookRight, hookRights } from '../../state/model/hook-rights.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';

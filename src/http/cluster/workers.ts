@@ -5,9 +5,9 @@
  * undone or the worker's process ends; the worker keeps its session and returns its tasks.
  */
 import { z } from 'zod';
-import type { WorkerJson } from '../../api/cluster.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { WorkerStatus } from '../../daemon/interfaces/node-api.ts';
+import type { WorkerJson } from '../../protocol/api/cluster.ts';
+import type { WorkerStatus } from '../../protocol/interfaces/node-api.ts';
 import { isSentType } from '../../state/model/job-code.ts';
 import type { StateView, WorkerView } from '../../state/model/views.ts';
 import { takesCode } from '../code/sent-code.ts';

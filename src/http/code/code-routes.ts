@@ -3,11 +3,12 @@
  *
  * The node that receives an upload checks and stores it; the leader has no part in that. No route returns the files.
  */
-import { CODE_TYPE, CODE_VERSION, type CodeInfoJson } from '../../api/code.ts';
-import { jobTypeJson } from '../../api/job-types.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
+import { CODE_TYPE, CODE_VERSION, type CodeInfoJson } from '../../protocol/api/code.ts';
+import { jobTypeJson } from '../../protocol/api/job-types.ts';
 import { sentTypeName } from '../../state/model/job-code.ts';
 import { checkCodeRight } from '../access/job-types.ts';
 import { BINARY } from '../openapi/operation.ts';

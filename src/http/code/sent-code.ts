@@ -6,18 +6,18 @@
  * CODE_MISSING, and uploads it again.
  */
 
-import { type CodeJson, type CodeReferenceJson, shortVersion } from '../../api/code.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { NAMING_TRIES_MAX } from '../../base/limits.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import type { JobId, LogIndex } from '../../base/types.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
-import { FUNCTION_DESCRIPTION } from '../../jobhost/function/description.ts';
-import { typeInfo } from '../../jobhost/node/type-loader.ts';
+import { type CodeJson, type CodeReferenceJson, shortVersion } from '../../protocol/api/code.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { CODE_OFFER, codeTraitsOf, isSentType, type JobCode, sentTypeName } from '../../state/model/job-code.ts';
 import { traitsOfName } from '../../state/model/job-traits.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { StateView, WorkerView } from '../../state/model/views.ts';
+import { FUNCTION_DESCRIPTION } from '../../worker/jobhost/function/description.ts';
+import { typeInfo } from '../../worker/jobhost/node/type-loader.ts';
 import type { DataContext, HttpContext } from '../request/context.ts';
 import { readTable } from '../request/node-calls.ts';
 import type { CheckedJob, SentCode } from '../request/request-schema.ts';

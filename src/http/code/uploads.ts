@@ -8,15 +8,15 @@
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
-import type { CodeReferenceJson } from '../../api/code.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash, Handle } from '../../base/handle.ts';
 import { BODY_BYTES_MAX } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
-import { ARCHIVE_BYTES_MAX, CODE_BYTES_MAX } from '../../code/archive.ts';
-import { codeHandle } from '../../code/code-blob.ts';
-import type { CodeManifest } from '../../code/manifest.ts';
 import { type ByteSource, sourceOf } from '../../data/arrow/sources.ts';
+import { ARCHIVE_BYTES_MAX, CODE_BYTES_MAX } from '../../jobtype/code/archive.ts';
+import { codeHandle } from '../../jobtype/code/code-blob.ts';
+import type { CodeManifest } from '../../jobtype/code/manifest.ts';
+import type { CodeReferenceJson } from '../../protocol/api/code.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { DataContext, DataPlane } from '../request/context.ts';
 import { RequestPool } from '../request/request-pool.ts';
@@ -120,7 +120,7 @@ async function withArchive<T>(
       hmac.update(chunk);
       chunks.push(chunk);
     }
-    const { readArchive } = await import('../../code/archive-reader.ts');
+    const { readArchive } = await import('../../jobtype/code/archive-reader.ts');
     const { manifest, version, bytes: archive } = readArchive(Buffer.concat(chunks.splice(0)));
     return await use({ manifest, version, bytes, hmac: hmac.digest('hex') }, archive);
   } finally {

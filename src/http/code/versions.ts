@@ -4,9 +4,9 @@
  * The version of a bundled job type is that of the build, which changes with each upgrade and tells a user nothing.
  */
 
-import type { WorkerJson } from '../../api/cluster.ts';
-import type { CodeChangeJson, VersionRangeJson } from '../../api/code.ts';
 import { isRunner } from '../../base/runner-id.ts';
+import type { WorkerJson } from '../../protocol/api/cluster.ts';
+import type { CodeChangeJson, VersionRangeJson } from '../../protocol/api/code.ts';
 import { versionSpans } from '../../state/job/job-versions.ts';
 import { sameVersions } from '../../state/model/code-versions.ts';
 import { isSentType } from '../../state/model/job-code.ts';

@@ -6,10 +6,10 @@
  * stored.
  */
 import type { FastifyRequest } from 'fastify';
-import type { TableResult, TableResults } from '../../api/datasets.ts';
-import { TABLES_TYPE } from '../../api/media-types.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
+import type { TableResult, TableResults } from '../../protocol/api/datasets.ts';
+import { TABLES_TYPE } from '../../protocol/api/media-types.ts';
 import { BINARY, json } from '../openapi/operation.ts';
 import { ref } from '../openapi/schema.ts';
 import { PartialFailure, problemOf, toPolarisError } from '../request/problem.ts';

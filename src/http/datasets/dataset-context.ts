@@ -1,7 +1,7 @@
 /**
  * What the routes for datasets, results and queries need.
  */
-import type { QueryService } from '../../query/query-service.ts';
+import type { QueryService } from '../query/query-service.ts';
 import type { DataPlane } from '../request/context.ts';
 import type { RequestPool } from '../request/request-pool.ts';
 import type { ReadContext } from '../request/state-reads.ts';

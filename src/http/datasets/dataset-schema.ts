@@ -2,12 +2,12 @@
  * Validates requests about datasets: names, versions as entity tags, retention, and handles of stored data.
  */
 import { z } from 'zod';
-import { MEDIA_TYPES } from '../../api/media-types.ts';
-import { DATE_ORDERS, DECIMAL_MARKS, SKIP_ROWS_MAX, type TableReading } from '../../api/table-reading.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { type Handle, isBlobHash, isSchemaHash } from '../../base/handle.ts';
 import { BLOB_BYTES_MAX, DATASET_NAME_LENGTH_MAX, DATASET_TTL_MS_MAX } from '../../base/limits.ts';
 import type { LogIndex } from '../../base/types.ts';
+import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
+import { DATE_ORDERS, DECIMAL_MARKS, SKIP_ROWS_MAX, type TableReading } from '../../protocol/api/table-reading.ts';
 import { type ExpectedVersion, isDatasetName } from '../../state/model/dataset-registry.ts';
 import { parse } from '../request/request-schema.ts';
 

@@ -10,15 +10,15 @@
 
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import type { DatasetJson } from '../../api/datasets.ts';
-import { SQL_TYPE } from '../../api/media-types.ts';
 import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { BODY_BYTES_MAX, NAMING_TRIES_MAX } from '../../base/limits.ts';
 import { readAll } from '../../base/read-all.ts';
-import { readLocalState } from '../../blobs/local-state.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
+import { readLocalState } from '../../data/blobs/local-state.ts';
+import type { DatasetJson } from '../../protocol/api/datasets.ts';
+import { SQL_TYPE } from '../../protocol/api/media-types.ts';
 import type { Change } from '../../state/commands/table.ts';
 import { type Dataset, expiresAt } from '../../state/model/dataset-registry.ts';
 import type { StateView } from '../../state/model/views.ts';

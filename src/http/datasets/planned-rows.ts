@@ -3,7 +3,7 @@
  */
 import { open, rm } from 'node:fs/promises';
 import type { FastifyRequest } from 'fastify';
-import type { DatasetJson } from '../../api/datasets.ts';
+import type { DatasetJson } from '../../protocol/api/datasets.ts';
 import { commitDataset, type StoreContext } from './datasets.ts';
 
 /** Much longer than a submit takes. */

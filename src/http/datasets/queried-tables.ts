@@ -6,16 +6,16 @@
  */
 
 import type { FastifyRequest } from 'fastify';
-import type { LookJson, ResultTableJson, VersionedDataset } from '../../api/datasets.ts';
-import type { KeysTableJson } from '../../api/partitions.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { QUERY_MATCHES_MAX } from '../../base/limits.ts';
-import { isMatch, isPattern } from '../../query/dataset-patterns.ts';
-import type { QueriedKeys, QueriedResult, QueryTable } from '../../query/query-tables.ts';
+import type { LookJson, ResultTableJson, VersionedDataset } from '../../protocol/api/datasets.ts';
+import type { KeysTableJson } from '../../protocol/api/partitions.ts';
 import type { Dataset } from '../../state/model/dataset-registry.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { bytesOfLog } from '../../state/partitions/partition-log.ts';
 import { smallestPosition } from '../../state/partitions/positions.ts';
+import { isMatch, isPattern } from '../query/dataset-patterns.ts';
+import type { QueriedKeys, QueriedResult, QueryTable } from '../query/query-tables.ts';
 import type { DataContext, HttpContext } from '../request/context.ts';
 import { findJob, partitionsOf } from '../request/find-job.ts';
 import { atLeader } from '../request/forward.ts';

@@ -7,11 +7,11 @@
 import { Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import type { PlanJson } from '../../api/datasets.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { QUERY_DATASETS_MAX } from '../../base/limits.ts';
-import type { QueryRequest, QueryResult, QueryService } from '../../query/query-service.ts';
+import type { PlanJson } from '../../protocol/api/datasets.ts';
 import { TABLE } from '../openapi/operation.ts';
+import type { QueryRequest, QueryResult, QueryService } from '../query/query-service.ts';
 import { onLeader } from '../request/forward.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';
 import { expectNothing, parse } from '../request/request-schema.ts';

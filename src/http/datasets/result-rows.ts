@@ -7,12 +7,12 @@
  * Loaded on demand, because it needs Arrow.
  */
 import { createHash } from 'node:crypto';
-import type { ResultTableJson } from '../../api/datasets.ts';
 import type { Handle } from '../../base/handle.ts';
 import { joinBatches } from '../../data/arrow/batch-joiner.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { stdoutAsText } from '../../data/program-output.ts';
 import { typedBatch } from '../../data/rows/shown-columns.ts';
+import type { ResultTableJson } from '../../protocol/api/datasets.ts';
 import type { DataContext, DataPlane, HttpContext } from '../request/context.ts';
 import { change, readTable } from '../request/node-calls.ts';
 import { perNamespace } from '../route/per-namespace.ts';

@@ -4,10 +4,11 @@
  * Only a job that is done has one: any other result may still grow, or lacks the rows of failed points, and nothing that is made of
  * it would say so.
  */
-import type { ResultTableJson } from '../../api/datasets.ts';
-import { jobOfResultName } from '../../api/job-tables.ts';
-import { isRaw } from '../../api/program-result.ts';
+
 import { PolarisError } from '../../base/errors.ts';
+import type { ResultTableJson } from '../../protocol/api/datasets.ts';
+import { jobOfResultName } from '../../protocol/api/job-tables.ts';
+import { isRaw } from '../../protocol/api/program-result.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { findJob } from '../request/find-job.ts';
 

@@ -11,8 +11,8 @@
 import { PolarisError } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
 import type { LogIndex } from '../../base/types.ts';
-import type { ReplicatedBlobStore } from '../../blobs/replicated-blob-store.ts';
 import { schemaHash } from '../../data/arrow/table-schema.ts';
+import type { ReplicatedBlobStore } from '../../data/blobs/replicated-blob-store.ts';
 import { openFile } from './table-bytes.ts';
 
 /** @throws PolarisError BLOB_MISSING, BAD_ARROW if it is not an Arrow file, BAD_REQUEST with the first mismatch */

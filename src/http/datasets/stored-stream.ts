@@ -4,11 +4,12 @@
  * A stored Arrow file has eight bytes, the batches and end mark of a stream, and a footer with the schema. So the stream is
  * the encoded schema followed by a part of the file.
  */
-import type { AdjacentReads } from '../../blobs/adjacent-reads.ts';
-import type { OpenBlob } from '../../blobs/replicated-blob-store.ts';
+
 import type { ArrowFile } from '../../data/arrow/arrow-file.ts';
 import { ArrowEncoder } from '../../data/arrow/arrow-writer.ts';
 import { type ByteSource, bytesOf } from '../../data/arrow/sources.ts';
+import type { AdjacentReads } from '../../data/blobs/adjacent-reads.ts';
+import type { OpenBlob } from '../../data/blobs/replicated-blob-store.ts';
 
 /** The magic bytes, padded to eight. */
 const START_BYTES = 8;

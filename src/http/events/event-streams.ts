@@ -7,20 +7,20 @@
  * Invariants: each namespace has at most its share of EVENT_STREAMS_MAX; without a client no timer runs and nothing is collected.
  */
 import { PassThrough } from 'node:stream';
-import type { JobEvent, StreamEvent } from '../../api/events.ts';
-import type { ProgressJson } from '../../api/jobs.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { EVENT_STREAMS_MAX } from '../../base/limits.ts';
 import { KIB } from '../../base/units.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
-import type { EventReader } from '../../live/events/event-reader.ts';
-import { eventText } from '../../live/events/event-reader.ts';
-import type { LiveState } from '../../live/live-state.ts';
-import { lagOf } from '../../metrics/stream-lag.ts';
+import type { JobEvent, StreamEvent } from '../../protocol/api/events.ts';
+import type { ProgressJson } from '../../protocol/api/jobs.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import { progressJson } from '../jobs/job-json.ts';
 import { jobSpeeds, logTime } from '../jobs/job-speed.ts';
+import type { EventReader } from '../live/events/event-reader.ts';
+import { eventText } from '../live/events/event-reader.ts';
+import type { LiveState } from '../live/live-state.ts';
+import { lagOf } from '../metrics/stream-lag.ts';
 import { type InNamespace, RequestPool } from '../request/request-pool.ts';
 
 /** Events of a busy cluster are written together: a write costs more than the event. */

@@ -2,9 +2,9 @@
  * Compares what is wrong with a job with what an operator has acknowledged.
  */
 import { createHash } from 'node:crypto';
-import { type ExaminedJob, troublesOf } from '../../api/job-findings.ts';
-import type { UndeliveredJson } from '../../api/jobs.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import { type ExaminedJob, troublesOf } from '../../protocol/api/job-findings.ts';
+import type { UndeliveredJson } from '../../protocol/api/jobs.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { jobReasons, undeliveredOf } from './job-reasons.ts';
 import { summaryJson } from './partitions.ts';

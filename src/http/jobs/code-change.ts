@@ -2,9 +2,9 @@
  * Checks the code with which a job is retried or resumed: the job must be one that could have been submitted with it.
  */
 import type { FastifyRequest } from 'fastify';
-import type { CodeReferenceJson } from '../../api/code.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { JobId } from '../../base/types.ts';
+import type { CodeReferenceJson } from '../../protocol/api/code.ts';
 import type { StampedCode } from '../../state/model/job-code.ts';
 import { checkJobChange } from '../access/job-types.ts';
 import { findCode, proposeWithCode } from '../code/sent-code.ts';

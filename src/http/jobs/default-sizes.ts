@@ -3,12 +3,12 @@
  */
 
 import { COMMIT_EVERY_MAX } from '../../base/limits.ts';
-import type { FunctionMetadata } from '../../calls/function-callee.ts';
-import { functionCommitEvery } from '../../jobhost/function/description.ts';
+import type { FunctionMetadata } from '../../jobtype/calls/function-callee.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { type Typed, traitsOf } from '../../state/model/job-traits.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { Delivery, JobSpec } from '../../state/model/job-types.ts';
+import { functionCommitEvery } from '../../worker/jobhost/function/description.ts';
 
 /**
  * The window of a task, in calls for each that it has in progress: it goes on while one call takes so many times as long as the

@@ -2,8 +2,8 @@
  * The failed ranges of a job by their kind of error. A million take some seconds, so other work has its turn in between.
  */
 import { setImmediate } from 'node:timers/promises';
-import { errorPattern } from '../../api/error-groups.ts';
-import type { FailedJson } from '../../api/jobs.ts';
+import { errorPattern } from '../../protocol/api/error-groups.ts';
+import type { FailedJson } from '../../protocol/api/jobs.ts';
 import type { JobPoints } from '../../state/model/selection.ts';
 import type { FailedRange } from '../../state/model/views.ts';
 

@@ -4,12 +4,12 @@
  * Loaded on demand, because it needs Arrow.
  */
 import type { DataType, RecordBatch } from 'apache-arrow';
-import type { InputRow } from '../../api/failures-csv.ts';
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import type { JobId, Range } from '../../base/types.ts';
 import { reader, type Value } from '../../data/arrow/column-values.ts';
 import { jsonWriter } from '../../data/text/json-writer.ts';
 import { shortestOf, textOf } from '../../data/text/value-text.ts';
+import type { InputRow } from '../../protocol/api/failures-csv.ts';
 import { type InputContext, JobInput } from '../results/job-input.ts';
 
 /** Errors matter more than their rows, so a list is sent without those that are gone. */

@@ -9,16 +9,16 @@ import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
+import { ANSWER_PIECE_CHARACTERS } from '../../base/limits.ts';
+import type { Point, Range } from '../../base/types.ts';
 import {
   type FailureLine,
   failureLines,
   failuresCsv,
   failuresCsvWithInput,
   inputText,
-} from '../../api/failures-csv.ts';
-import type { RetryingJson } from '../../api/jobs.ts';
-import { ANSWER_PIECE_CHARACTERS } from '../../base/limits.ts';
-import type { Point, Range } from '../../base/types.ts';
+} from '../../protocol/api/failures-csv.ts';
+import type { RetryingJson } from '../../protocol/api/jobs.ts';
 import { EVERYWHERE, firstOf } from '../../state/model/range-list.ts';
 import { pointsOf as pointsOfJob } from '../../state/model/selection.ts';
 import type { JobView, Returned } from '../../state/model/views.ts';

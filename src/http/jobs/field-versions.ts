@@ -5,15 +5,15 @@
  */
 
 import { createHash } from 'node:crypto';
+import type { Json } from '../../base/types.ts';
 import {
   type FieldDifference,
   fieldDifferences,
   judgesAnswers,
   maskedAt,
   withoutCredentials,
-} from '../../api/job-fields.ts';
-import type { VerifyJson } from '../../api/jobs.ts';
-import type { Json } from '../../base/types.ts';
+} from '../../protocol/api/job-fields.ts';
+import type { VerifyJson } from '../../protocol/api/jobs.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { rulesOf } from './bundled/bundled-rules.ts';

@@ -2,8 +2,8 @@
  * What a job has spent and what its trial has shown, with the estimates for its rest.
  */
 
-import type { JobJson, TrialJson } from '../../api/jobs.ts';
 import { addUnits, byUnit, NO_UNITS, type Units, withoutRowCounts } from '../../base/spending.ts';
+import type { JobJson, TrialJson } from '../../protocol/api/jobs.ts';
 import { isPausedFor } from '../../state/model/reasons.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import { hasReachedPause, trialSize } from '../../state/model/trial.ts';

@@ -5,6 +5,10 @@
  * `covered` is computed from the ranges themselves, never from a counter. With partitions, a point counts once all have applied it.
  */
 
+import { unreachable } from '../../base/assert.ts';
+import { isoTime } from '../../base/iso-time.ts';
+import { FAILED_RANGES_MAX } from '../../base/limits.ts';
+import type { JobId, Range } from '../../base/types.ts';
 import type {
   FailedJson,
   JobJson,
@@ -15,14 +19,10 @@ import type {
   UncertainJson,
   UndeliveredJson,
   VerifyJson,
-} from '../../api/jobs.ts';
-import { LISTED_RANGES_MAX } from '../../api/jobs.ts';
-import type { PartitionSummaryJson } from '../../api/partitions.ts';
-import { shownPoints } from '../../api/point-list.ts';
-import { unreachable } from '../../base/assert.ts';
-import { isoTime } from '../../base/iso-time.ts';
-import { FAILED_RANGES_MAX } from '../../base/limits.ts';
-import type { JobId, Range } from '../../base/types.ts';
+} from '../../protocol/api/jobs.ts';
+import { LISTED_RANGES_MAX } from '../../protocol/api/jobs.ts';
+import type { PartitionSummaryJson } from '../../protocol/api/partitions.ts';
+import { shownPoints } from '../../protocol/api/point-list.ts';
 import { SKIPPED_RANGES_MAX } from '../../state/job/skipped-rows.ts';
 import { IntervalSet } from '../../state/model/interval-set.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';

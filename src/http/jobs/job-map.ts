@@ -4,15 +4,15 @@
  * The cost grows with the buckets, not with the points or the failed ranges of the job.
  */
 
-import { type JobMapJson, MAP_ITEMS_MAX } from '../../api/job-map.ts';
 import { headOf } from '../../base/cut-text.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { firstAfter } from '../../base/search.ts';
 import type { NodeId, Point, Range } from '../../base/types.ts';
-import type { JobRecord } from '../../live/history/job-record.ts';
+import { type JobMapJson, MAP_ITEMS_MAX } from '../../protocol/api/job-map.ts';
 import { unsettledOf } from '../../state/model/overtaken.ts';
 import { EVERYWHERE, firstOf, type RangeList } from '../../state/model/range-list.ts';
 import type { JobView } from '../../state/model/views.ts';
+import type { JobRecord } from '../live/history/job-record.ts';
 
 /** Of the error of a failed range: a line on a screen. */
 const ERROR_SHOWN_MAX = 200;

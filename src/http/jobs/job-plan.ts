@@ -4,7 +4,7 @@
  * The node that receives the request runs the Master if it has the job type; otherwise the leader does. A plan reaches
  * the leader as the name and version of a dataset, and the leader looks the dataset up again. A job keeps the handle of
  * its input, so its points stay the same rows when another dataset is stored under that name. A request that is repeated
- * gets the points of the existing job. A job that starts later is planned by the leader at its start (daemon/masters/job-starter.ts).
+ * gets the points of the existing job. A job that starts later is planned by the leader at its start (leader/masters/job-starter.ts).
  *
  * Invariants: the rows that a Master counted are the rows that its job gets; the range of a job with an input lies within
  * its rows.
@@ -12,11 +12,11 @@
 
 import { rm } from 'node:fs/promises';
 import type { FastifyRequest } from 'fastify';
-import type { DatasetJson } from '../../api/datasets.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
 import { SINCE } from '../../base/protocol.ts';
 import type { JobId } from '../../base/types.ts';
+import type { DatasetJson } from '../../protocol/api/datasets.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';
 import { plannedRange, rangeWithin } from '../../state/model/planned-range.ts';
 import { mustBeApproved } from '../../state/model/requirements.ts';

@@ -2,9 +2,9 @@
  * Why jobs are paused, failed or make no progress, as far as this node knows.
  */
 
-import type { UndeliveredJson } from '../../api/jobs.ts';
 import { isoTime } from '../../base/iso-time.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import type { UndeliveredJson } from '../../protocol/api/jobs.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { mergesOutputs, nextOutputMerge } from '../../state/job/output-merge-plan.ts';
 import { firstWithLate } from '../../state/job/outputs.ts';
 import type { HookRight } from '../../state/model/hook-rights.ts';

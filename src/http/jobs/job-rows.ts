@@ -4,12 +4,12 @@
  * Invariant: a number is exact for the table at the time of the plan, or is marked as an estimate.
  */
 
-import { plannedOf } from '../../api/backfill-run.ts';
-import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { amountOf, ROWS_DONE } from '../../base/spending.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import { plannedOf } from '../../protocol/api/backfill-run.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { traitsOf, traitsOfName } from '../../state/model/job-traits.ts';
 import { rowRateOf } from '../../state/model/metering.ts';
 import { countPoints } from '../../state/model/selection.ts';

@@ -7,11 +7,11 @@
  * Invariant: each job is looked at once, unless it is removed meanwhile.
  */
 import { z } from 'zod';
-import type { JobJson } from '../../api/jobs.ts';
 import { headOf } from '../../base/cut-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { NAME_LENGTH_MAX } from '../../base/limits.ts';
-import type { Consistency } from '../../daemon/interfaces/node-api.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import {
   type Annotations,
   countComplaint,

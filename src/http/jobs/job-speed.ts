@@ -1,10 +1,10 @@
 /**
  * How fast jobs go, and when they end: as the leader measures it, and elsewhere as this node sees it in the log.
  */
-import type { JobPace, NodeApi } from '../../daemon/interfaces/node-api.ts';
-import type { JobHistory } from '../../live/history/job-history.ts';
+import type { JobPace, NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { countPoints } from '../../state/model/selection.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
+import type { JobHistory } from '../live/history/job-history.ts';
 
 export interface JobSpeed extends JobPace {
   readonly etaLowSeconds: number | null;

@@ -19,7 +19,7 @@ import { SINCE } from '../../base/protocol.ts';
 import { isRunner } from '../../base/runner-id.ts';
 import { readTraceparent } from '../../base/traceparent.ts';
 import type { JobId } from '../../base/types.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { isAnnotated } from '../../state/model/annotations.ts';
 import { needsHookSecrets } from '../../state/model/hooks.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';

@@ -3,11 +3,11 @@
  */
 
 import type { FastifyRequest } from 'fastify';
-import type { JobJson } from '../../api/jobs.ts';
-import { lagOf } from '../../metrics/stream-lag.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { hookRights } from '../../state/model/hook-rights.ts';
 import { limitWarning } from '../../state/model/metering.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
+import { lagOf } from '../metrics/stream-lag.ts';
 import { pageOf } from '../openapi/operation.ts';
 import type { HttpContext } from '../request/context.ts';
 import { findJob, JOB_ERRORS, parseGivenId, pathId } from '../request/find-job.ts';

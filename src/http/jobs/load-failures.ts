@@ -3,7 +3,7 @@
  */
 import { BROKEN_REASON_MAX, CANDIDATES_MAX } from '../../base/limits.ts';
 import type { NodeId } from '../../base/types.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import type { BrokenType } from '../../state/model/job-type.ts';
 import { clipText } from '../../state/model/text.ts';
 

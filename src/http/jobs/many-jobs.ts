@@ -5,8 +5,8 @@
  * Each job has its id before the request is forwarded, so all of it may be repeated.
  */
 import type { FastifyRequest } from 'fastify';
-import type { SubmitResultJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
+import type { SubmitResultJson } from '../../protocol/api/jobs.ts';
 import { withCode } from '../code/sent-code.ts';
 import { json } from '../openapi/operation.ts';
 import { accepted, listOf, objectOf, ref } from '../openapi/schema.ts';

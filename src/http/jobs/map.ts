@@ -2,11 +2,11 @@
  * GET /v1/jobs/:id/map: the range of a job in at most one bucket per pixel.
  */
 import { z } from 'zod';
-import { type JobMapJson, MAP_BUCKETS_MAX } from '../../api/job-map.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { rangeText } from '../../base/range-text.ts';
 import type { Range } from '../../base/types.ts';
+import { type JobMapJson, MAP_BUCKETS_MAX } from '../../protocol/api/job-map.ts';
 import type { JobView, StateView } from '../../state/model/views.ts';
 import { findJob, JOB_ERRORS, pathId } from '../request/find-job.ts';
 import { consistencySchema, countSchema } from '../request/query-parameters.ts';

@@ -5,10 +5,10 @@ import { runInNewContext } from 'node:vm';
 import type { ValidateFunction } from 'ajv/dist/2020.js';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { errorText, PolarisError } from '../../base/errors.ts';
-import { FUNCTION_DESCRIPTION } from '../../jobhost/function/description.ts';
 import { isSentType } from '../../state/model/job-code.ts';
 import type { JobTypeInfo, JsonSchema } from '../../state/model/job-type.ts';
 import { mergeFields } from '../../state/model/spec-changes.ts';
+import { FUNCTION_DESCRIPTION } from '../../worker/jobhost/function/description.ts';
 import type { JsonObject } from '../request/request-schema.ts';
 
 const AJV_OPTIONS = {

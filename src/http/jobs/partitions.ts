@@ -1,7 +1,7 @@
 /**
  * GET /v1/jobs/:id/partitions, and the partitions of a job in other answers.
  */
-import type { PartitionFailuresJson, PartitionSummaryJson, PartitionsJson } from '../../api/partitions.ts';
+import type { PartitionFailuresJson, PartitionSummaryJson, PartitionsJson } from '../../protocol/api/partitions.ts';
 import type { PartitionsView } from '../../state/model/partition-types.ts';
 import { pointsOf } from '../../state/model/selection.ts';
 import { shownClipped } from '../../state/model/text.ts';

@@ -2,7 +2,7 @@
  * Asks the Master of a job where its `pauseAfter` lies, at a submit and at a change. A job that starts later is asked at its start.
  */
 import { PolarisError } from '../../base/errors.ts';
-import { masterJob, masterTypeOf, noMaster } from '../../daemon/masters/master-type.ts';
+import { masterJob, masterTypeOf, noMaster } from '../../leader/masters/master-type.ts';
 import type { JobSpec, Tolerance } from '../../state/model/job-types.ts';
 import { hasFixedPoints } from '../../state/model/trial.ts';
 import type { HttpContext } from '../request/context.ts';

@@ -7,13 +7,13 @@
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { REUSE_WAIT_MS } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { NO_UNITS } from '../../base/spending.ts';
 import type { JobId, Range } from '../../base/types.ts';
-import type { EarlierJob, NewRows } from '../../reuse/comparison.ts';
+import type { EarlierJob, NewRows } from '../../data/reuse/comparison.ts';
+import { REUSE_WAIT_MS } from '../../protocol/api/reuse.ts';
 import { rangeList } from '../../state/codec/range-shapes.ts';
 import { handlesOf } from '../../state/job/checkpoints.ts';
 import { copyOfJob } from '../../state/job/job-fields.ts';
@@ -61,7 +61,7 @@ export const REUSE_ROUTES: readonly Route<HttpContext>[] = [
       return onLeader(context, { request, reply, write: false, patient }, async () => {
         const { handle: input } = await findDataset(context, body.input);
         const files = await filesOf(context, body.files, input);
-        const { compareRows } = await import('../../reuse/comparison.ts');
+        const { compareRows } = await import('../../data/reuse/comparison.ts');
         return reply.send(
           await withEarlier(context, pathId(request), { input, files, loose: body.loose, signal }, compareRows),
         );
@@ -98,7 +98,7 @@ export async function withReuse(
     const { id } = job.spec;
     const isContinued = hasRowsLeft(job);
     checkTakeOver(request, spec, earlier);
-    const { takeRows } = await import('../../reuse/comparison.ts');
+    const { takeRows } = await import('../../data/reuse/comparison.ts');
     const { done, uncertain, keys, outputs, warnings, ...taken } = await takeRows(earlier, rows);
     const doneRanges = rangeList(done);
     const coverage = uncertain.reduce(joined, doneRanges);

@@ -3,13 +3,13 @@
  * removes it, but not the jobs that it submitted.
  */
 
-import type { ScheduleJson } from '../../api/jobs.ts';
 import { parseCron } from '../../base/cron.ts';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
 import { SINCE } from '../../base/protocol.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import type { ScheduleJson } from '../../protocol/api/jobs.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { NO_ANNOTATIONS } from '../../state/model/annotations.ts';
 import type { JobOptions } from '../../state/model/job-types.ts';
 import type { Schedule, StateView } from '../../state/model/views.ts';

@@ -5,7 +5,7 @@
 
 import { PolarisError } from '../../base/errors.ts';
 import { METADATA_BYTES_MAX } from '../../base/limits.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import { exposureOf, type JobTypeInfo } from '../../state/model/job-type.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';

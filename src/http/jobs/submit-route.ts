@@ -6,10 +6,10 @@
  */
 
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { JobJson } from '../../api/jobs.ts';
-import { REUSE_WAIT_MS } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { MASTER_CALL_MS } from '../../base/limits.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { REUSE_WAIT_MS } from '../../protocol/api/reuse.ts';
 import { CODE_ERRORS, typeOfJob, withCode } from '../code/sent-code.ts';
 import { JOB_FIELDS, json } from '../openapi/operation.ts';
 import { accepted, ref, type Schema } from '../openapi/schema.ts';

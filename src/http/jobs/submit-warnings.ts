@@ -4,8 +4,8 @@
  */
 
 import { headOf } from '../../base/cut-text.ts';
+import { programPlaceholderWarnings } from '../../base/secrets/placeholders.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
-import { programPlaceholderWarnings } from '../../secrets/placeholders.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { CheckedJob } from '../request/request-schema.ts';
 import { warningsOf } from './job-preflight.ts';

@@ -3,8 +3,8 @@
  */
 
 import { errorText, PolarisError } from '../../base/errors.ts';
-import type { Env } from '../../daemon/interfaces/env.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import type { Env } from '../../protocol/interfaces/env.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { isFunction, type JobCode } from '../../state/model/job-code.ts';
 import type { JobTypeInfo } from '../../state/model/job-type.ts';
 import type { Delivery, JobOptions } from '../../state/model/job-types.ts';

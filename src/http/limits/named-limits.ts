@@ -3,11 +3,11 @@
  */
 
 import { z } from 'zod';
-import { type LimitUseJson, type NamedLimitJson, WAITING_LISTED_MAX } from '../../api/limits.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { addUnits, NO_UNITS, rateText, withoutRowCounts } from '../../base/spending.ts';
-import type { LimitUse, NodeApi } from '../../daemon/interfaces/node-api.ts';
+import { type LimitUseJson, type NamedLimitJson, WAITING_LISTED_MAX } from '../../protocol/api/limits.ts';
+import type { LimitUse, NodeApi } from '../../protocol/interfaces/node-api.ts';
 import { isLimitName, missingLimitText, type NamedLimit, readLimit } from '../../state/model/named-limits.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { readTable } from '../request/node-calls.ts';

@@ -2,8 +2,8 @@
  * The namespace of a request: that of its token, or for administrators and without tokens the one that `?namespace=` names.
  */
 import type { FastifyRequest } from 'fastify';
-import type { TokenJson } from '../../api/tokens.ts';
 import { PolarisError } from '../../base/errors.ts';
+import type { TokenJson } from '../../protocol/api/tokens.ts';
 import { ALL_NAMESPACES, DEFAULT_NAMESPACE, isNamespace } from '../../state/namespaces/namespace.ts';
 
 /** For errors, after what it is about. */

@@ -2,12 +2,12 @@
  * The OpenAPI 3.1 document: the routes with the schemas of requests and answers, the errors and the roles.
  */
 import { STATUS_CODES } from 'node:http';
-import { TOKEN_COOKIE } from '../../api/tokens.ts';
 import { must } from '../../base/assert.ts';
 import { ERRORS, type ErrorCode } from '../../base/errors.ts';
 import { BODY_BYTES_MAX } from '../../base/limits.ts';
 import { packageVersion } from '../../base/package.ts';
 import { MIB } from '../../base/units.ts';
+import { TOKEN_COOKIE } from '../../protocol/api/tokens.ts';
 import { throttleSchema } from '../../state/model/hooks.ts';
 import { CONTROLS } from '../../state/model/job-types.ts';
 import { NUMBER_OPTIONS } from '../../state/model/options.ts';

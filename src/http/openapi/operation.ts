@@ -1,11 +1,11 @@
 /**
  * Operation: what a route says about itself in `/openapi.json`.
  *
- * A JSON answer is named by its type in `src/api/`; `npm run openapi` makes the schema of that type.
+ * A JSON answer is named by its type in `src/protocol/api/`; `npm run openapi` makes the schema of that type.
  */
 import type { z } from 'zod';
-import { MEDIA_TYPES, SOURCE_TYPES } from '../../api/media-types.ts';
 import type { ErrorCode } from '../../base/errors.ts';
+import { MEDIA_TYPES, SOURCE_TYPES } from '../../protocol/api/media-types.ts';
 import type { Header } from './parameters.ts';
 import { listOf, objectOf, ref, type Schema, type SchemaName } from './schema.ts';
 

@@ -1,5 +1,5 @@
 /**
- * JSON Schema (2020-12) of requests and answers: from the zod schemas that validate, and from the interfaces of `src/api/`.
+ * JSON Schema (2020-12) of requests and answers: from the zod schemas that validate, and from the interfaces of `src/protocol/api/`.
  */
 import { z } from 'zod';
 import type answers from './answers.json';

@@ -5,8 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { NodeId } from '../../base/types.ts';
 import { KIB, MIB } from '../../base/units.ts';
-import { byRange, type OutputCursor, type OutputOrder, type OutputPage } from '../../output/reads.ts';
-import type { OutputRecord } from '../../output/record.ts';
+import { byRange, type OutputCursor, type OutputOrder, type OutputPage } from '../../worker/output/reads.ts';
+import type { OutputRecord } from '../../worker/output/record.ts';
 import { OUTPUT_WAIT_MS_MAX, type OutputSource, type PageRequest } from './output-sources.ts';
 
 /** Of all pages that are merged at a time. */

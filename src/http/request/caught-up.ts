@@ -3,11 +3,11 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FastifyRequest } from 'fastify';
-import type { ResultInfoJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { READ_WAIT_MS } from '../../base/limits.ts';
 import type { JobId } from '../../base/types.ts';
-import type { Consistency } from '../../daemon/interfaces/node-api.ts';
+import type { ResultInfoJson } from '../../protocol/api/jobs.ts';
+import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import type { JobView } from '../../state/model/views.ts';
 import type { HttpContext } from './context.ts';
 import { findJob, pathId } from './find-job.ts';

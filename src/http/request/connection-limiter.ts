@@ -4,7 +4,7 @@
  * Other voters connect to the same port, so a client that opens connections without end must not keep them out. A new
  * connection is therefore always accepted, and the connection that has been idle longest is closed for it. Because the
  * number of busy connections is limited too, there are always idle ones. Once a voter has identified itself, its connection
- * is counted elsewhere (wire/peers.ts).
+ * is counted elsewhere (protocol/wire/peers.ts).
  *
  * Nodes that forward requests keep their connections, and the outcome of a write would be unknown if one closed at that
  * moment. So those are closed last, as long as there is room for new ones.

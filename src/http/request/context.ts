@@ -3,16 +3,16 @@
  */
 import type { Logger } from '../../base/logger.ts';
 import type { Prng } from '../../base/prng.ts';
-import type { BlobReconciler } from '../../blobs/blob-reconciler.ts';
-import type { ReplicatedBlobStore } from '../../blobs/replicated-blob-store.ts';
-import type { BlobStore } from '../../blobs/store/blob-store.ts';
-import type { PieceCache } from '../../blobs/store/piece-cache.ts';
-import type { NodeApi } from '../../daemon/interfaces/node-api.ts';
+import type { PeerTls } from '../../base/tls/peer-tls.ts';
+import type { BlobReconciler } from '../../data/blobs/blob-reconciler.ts';
+import type { ReplicatedBlobStore } from '../../data/blobs/replicated-blob-store.ts';
+import type { BlobStore } from '../../data/blobs/store/blob-store.ts';
+import type { PieceCache } from '../../data/blobs/store/piece-cache.ts';
 import type { TableLimits } from '../../data/table-limits.ts';
-import type { Planner } from '../../jobhost/masters/master-planner.ts';
-import type { LiveState } from '../../live/live-state.ts';
-import type { DiskWatch } from '../../store/disk-watch.ts';
-import type { PeerTls } from '../../tls/peer-tls.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
+import type { DiskWatch } from '../../raft/store/disk-watch.ts';
+import type { Planner } from '../../worker/jobhost/masters/master-planner.ts';
+import type { LiveState } from '../live/live-state.ts';
 import type { LeaderAgents } from './leader-agents.ts';
 
 export interface HttpContext {

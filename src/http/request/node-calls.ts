@@ -3,11 +3,12 @@
  * and must not hold a request forever.
  */
 
-import type { RunnerAnswer, RunnerRequest } from '../../api/runner-api.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { COMMIT_WAIT_MS, MASTER_CALL_MS, READ_WAIT_MS } from '../../base/limits.ts';
 import type { JobId, LogIndex, NodeId, Range } from '../../base/types.ts';
-import type { Consistency, Done, MemberRequest, NodeApi, RunnerDemand } from '../../daemon/interfaces/node-api.ts';
+import type { RunnerAnswer, RunnerRequest } from '../../protocol/api/runner-api.ts';
+import type { Consistency, Done, MemberRequest, NodeApi, RunnerDemand } from '../../protocol/interfaces/node-api.ts';
+import type { Admission } from '../../protocol/wire/messages.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { Annotations } from '../../state/model/annotations.ts';
 import type { JobSpec, ScheduleSpec } from '../../state/model/job-types.ts';
@@ -16,7 +17,6 @@ import type { Requester } from '../../state/model/requester.ts';
 import type { ReusedRows } from '../../state/model/reuse.ts';
 import type { AppendGroup } from '../../state/model/stream-types.ts';
 import type { StateView } from '../../state/model/views.ts';
-import type { Admission } from '../../wire/messages.ts';
 
 export type SubmitOutcome = Extract<Outcome, { kind: 'created' | 'exists' }>;
 

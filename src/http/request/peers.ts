@@ -9,7 +9,7 @@ import { ERRORS, type ErrorCode, errorText, PolarisError } from '../../base/erro
 import { readAll } from '../../base/read-all.ts';
 import type { Address } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
-import { CLUSTER_HEADER } from '../../blobs/blob-peers.ts';
+import { CLUSTER_HEADER } from '../../data/blobs/blob-peers.ts';
 import type { HttpContext } from './context.ts';
 import { isForwarded } from './forward.ts';
 import { leaderAgents } from './leader-agents.ts';

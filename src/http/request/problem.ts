@@ -8,11 +8,11 @@ import { STATUS_CODES } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { FastifyError, FastifyReply } from 'fastify';
-import type { Problem } from '../../api/problem.ts';
 import { InvariantError } from '../../base/assert.ts';
 import { ERRORS, errorText, PolarisError } from '../../base/errors.ts';
 import { BODY_BYTES_MAX, CLOSE_GRACE_MS } from '../../base/limits.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { Problem } from '../../protocol/api/problem.ts';
 
 /** `Retry-After` of responses with status 503 or 429. At the lowest rate, a token gains one request in this time. */
 export const RETRY_AFTER_SECONDS = 1;

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import { DATASET_NAME_LENGTH_MAX, PAGE_ITEMS_DEFAULT, PAGE_ITEMS_MAX } from '../../base/limits.ts';
 import type { Range } from '../../base/types.ts';
-import type { Consistency } from '../../daemon/interfaces/node-api.ts';
+import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import { NAMESPACE_LENGTH_MAX } from '../../state/namespaces/namespace.ts';
 import { parse } from './request-schema.ts';
 

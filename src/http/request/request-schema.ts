@@ -7,14 +7,14 @@
  * integer and is rejected, but 5.00000000000000000001 cannot be told from 5.
  */
 import { z } from 'zod';
-import { CODE_VERSION, type CodeReferenceJson } from '../../api/code.ts';
-import { JOBS_PER_REQUEST_MAX } from '../../api/jobs.ts';
-import { type PointList, readPointList } from '../../api/point-list.ts';
 import { abridged } from '../../base/cut-text.ts';
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import { ADDRESS_LENGTH_MAX, DATASET_NAME_LENGTH_MAX, NAME_LENGTH_MAX } from '../../base/limits.ts';
 import { isRunner, RUNNER_NAME } from '../../base/runner-id.ts';
 import type { JobId, Json, LogIndex, NodeId, Point, Range } from '../../base/types.ts';
+import { CODE_VERSION, type CodeReferenceJson } from '../../protocol/api/code.ts';
+import { JOBS_PER_REQUEST_MAX } from '../../protocol/api/jobs.ts';
+import { type PointList, readPointList } from '../../protocol/api/point-list.ts';
 import {
   type Annotations,
   countComplaint,

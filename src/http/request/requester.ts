@@ -6,7 +6,7 @@
  */
 import { isIP } from 'node:net';
 import type { FastifyRequest } from 'fastify';
-import type { TokenJson } from '../../api/tokens.ts';
+import type { TokenJson } from '../../protocol/api/tokens.ts';
 import type { Requester } from '../../state/model/requester.ts';
 import type { HttpContext } from './context.ts';
 

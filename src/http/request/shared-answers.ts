@@ -7,7 +7,7 @@
 import { LRUCache } from 'lru-cache';
 import type { LogIndex } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
-import type { Consistency } from '../../daemon/interfaces/node-api.ts';
+import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 
 /** A page asks again each second. */
 const AGE_MS = 1_000;

@@ -7,7 +7,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { Consistency } from '../../daemon/interfaces/node-api.ts';
+import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { HttpContext } from './context.ts';
 import { onLeader } from './forward.ts';

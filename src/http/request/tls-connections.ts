@@ -1,6 +1,6 @@
 /**
  * TLS on the port of an HTTP server, which serves plain connections too: the first byte of a connection tells which it is.
- * Whether plain requests are answered is decided where they arrive (server.ts, wire/peers.ts), so that they get a reason.
+ * Whether plain requests are answered is decided where they arrive (server.ts, protocol/wire/peers.ts), so that they get a reason.
  *
  * Invariants: connections in their handshake count as idle ones, so their number is bounded and they end with the server; new
  * certificates apply to new connections, and the others stay.
@@ -8,7 +8,7 @@
 import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { createServer, type TLSSocket } from 'node:tls';
-import type { CredentialStore } from '../../tls/credentials.ts';
+import type { CredentialStore } from '../../base/tls/credentials.ts';
 import type { ConnectionLimiter } from './connection-limiter.ts';
 
 /** For the first byte, and then for the handshake. */
@@ -26,7 +26,7 @@ export function serveTls(server: Server, credentials: CredentialStore, connectio
     ...serverOptions(credentials),
     ALPNProtocols: ['http/1.1'],
     handshakeTimeout: HANDSHAKE_MS,
-    // A client needs no certificate. Nodes do, which is checked where they ask for something (tls/peer-tls.ts).
+    // A client needs no certificate. Nodes do, which is checked where they ask for something (base/tls/peer-tls.ts).
     requestCert: true,
     rejectUnauthorized: false,
   });

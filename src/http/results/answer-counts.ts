@@ -7,13 +7,13 @@
  * Invariant: one batch is in memory.
  */
 import type { Data, RecordBatch } from 'apache-arrow';
-import type { AnswersJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { pointsWithRows } from '../../base/row-origins.ts';
 import type { JobId } from '../../base/types.ts';
 import { kindOf } from '../../data/arrow/column-type.ts';
 import { reader } from '../../data/arrow/column-values.ts';
 import { CLEARED_COLUMN } from '../../data/rows/plain-rows.ts';
+import type { AnswersJson } from '../../protocol/api/jobs.ts';
 import { openFile, readPart } from '../datasets/table-bytes.ts';
 import type { AnswerShape } from './answer-shape.ts';
 import { type InputContext, JobInput } from './job-input.ts';

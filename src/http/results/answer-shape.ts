@@ -1,7 +1,7 @@
 /**
  * Where the answer to a point is in the result of its job, for the kinds of jobs that make one call per point or chunk.
  */
-import { stdoutOf } from '../../api/program-result.ts';
+import { stdoutOf } from '../../protocol/api/program-result.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';

@@ -2,11 +2,12 @@
  * The routes that account for the rows that a result lacks: `/answers` counts the done points without an answer, and `/rows` lists
  * every input row.
  */
-import type { AnswersJson } from '../../api/jobs.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { firstIndex } from '../../base/search.ts';
 import type { Point } from '../../base/types.ts';
+import type { AnswersJson } from '../../protocol/api/jobs.ts';
 import { countPoints, pointsOf } from '../../state/model/selection.ts';
 import type { JobView } from '../../state/model/views.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';

@@ -5,15 +5,15 @@
  */
 import type { RecordBatch } from 'apache-arrow';
 import { LRUCache } from 'lru-cache';
-import { RAW_TYPE } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
-import type { OpenBlob } from '../../blobs/replicated-blob-store.ts';
 import { emptyBatch } from '../../data/arrow/column-builder.ts';
 import type { BatchSource, ByteSource } from '../../data/arrow/sources.ts';
+import type { OpenBlob } from '../../data/blobs/replicated-blob-store.ts';
 import { pairedFor } from '../../data/paired-text.ts';
 import { stdoutBytes } from '../../data/program-output.ts';
 import { withCleared } from '../../data/rows/row-batches.ts';
+import { RAW_TYPE } from '../../protocol/api/program-result.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { type BlobOpener, commonReader, type GivenOut, giveOut, readPart, writerFor } from '../datasets/table-bytes.ts';
 import { allRows, type ListedJob } from './all-rows.ts';

@@ -2,8 +2,8 @@
  * What the specification of a job says about the rows of its result.
  */
 
-import { isRaw } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { isRaw } from '../../protocol/api/program-result.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import type { JobSpec } from '../../state/model/job-types.ts';

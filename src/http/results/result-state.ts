@@ -9,14 +9,14 @@
  * Invariant: outputs are in the order of their first points, committed, and listed once.
  */
 
-import { LISTED_RANGES_MAX, type RangeJson, type ResultInfoJson } from '../../api/jobs.ts';
-import { isRaw } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Handle } from '../../base/handle.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { firstFrom } from '../../base/search.ts';
 import type { JobId, Point, Range } from '../../base/types.ts';
 import { MIB } from '../../base/units.ts';
+import { LISTED_RANGES_MAX, type RangeJson, type ResultInfoJson } from '../../protocol/api/jobs.ts';
+import { isRaw } from '../../protocol/api/program-result.ts';
 import { passedEnd } from '../../state/job/skipped-rows.ts';
 import type { JobState, Output } from '../../state/model/job-types.ts';
 import type { PartitionLogView } from '../../state/model/partition-types.ts';

@@ -8,11 +8,11 @@
  * A result without rows is an error, because its columns are unknown, and an empty table would fail later in the client.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { ResultInfoJson } from '../../api/jobs.ts';
-import { RAW_TYPE } from '../../api/program-result.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Range } from '../../base/types.ts';
-import type { Consistency } from '../../daemon/interfaces/node-api.ts';
+import type { ResultInfoJson } from '../../protocol/api/jobs.ts';
+import { RAW_TYPE } from '../../protocol/api/program-result.ts';
+import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { BINARY, TABLE } from '../openapi/operation.ts';
 import { caughtUp, readJob } from '../request/caught-up.ts';

@@ -2,7 +2,7 @@
  * The contexts of handlers. Each namespace has one, whose `api` sees only that namespace, so a route cannot forget to ask for it.
  */
 import { LRUCache } from 'lru-cache';
-import { NamespaceApi } from '../../daemon/namespace-api.ts';
+import { NamespaceApi } from '../../protocol/interfaces/namespace-api.ts';
 import { ALL_NAMESPACES } from '../../state/namespaces/namespace.ts';
 import type { HttpContext } from '../request/context.ts';
 

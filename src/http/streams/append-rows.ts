@@ -9,7 +9,6 @@
  */
 
 import type { RecordBatch, Schema } from 'apache-arrow';
-import type { AppendJson } from '../../api/streams.ts';
 import { assert } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { GroupCollector, type GroupLimits } from '../../base/group-collector.ts';
@@ -18,6 +17,7 @@ import { batchBytes } from '../../data/arrow/batch-cutter.ts';
 import { joinBatches } from '../../data/arrow/batch-joiner.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import { nullableSchema, schemaHash } from '../../data/arrow/table-schema.ts';
+import type { AppendJson } from '../../protocol/api/streams.ts';
 import { APPENDS_PER_GROUP_MAX } from '../../state/codec/stream-shapes.ts';
 import type { AppendOutcome } from '../../state/model/outcomes.ts';
 import type { Append, AppendGroup } from '../../state/model/stream-types.ts';

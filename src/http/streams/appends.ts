@@ -4,12 +4,12 @@
  * A body of another type is lines of text, so `curl --data-binary @log.txt` works without a header.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { MEDIA_TYPES } from '../../api/media-types.ts';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { SINCE } from '../../base/protocol.ts';
 import { type BatchSource, type ByteSource, bytesOf, sourceOf } from '../../data/arrow/sources.ts';
 import type { Format } from '../../data/formats.ts';
+import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { mediaType } from '../datasets/datasets.ts';
 import { json, SENT_TABLE } from '../openapi/operation.ts';

@@ -6,10 +6,10 @@
 import type { Schema } from 'apache-arrow';
 import type { FastifyRequest } from 'fastify';
 import { LRUCache } from 'lru-cache';
-import type { StreamJson } from '../../api/streams.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Handle, SchemaHash } from '../../base/handle.ts';
 import { schemaWithRules } from '../../data/changed-columns.ts';
+import type { StreamJson } from '../../protocol/api/streams.ts';
 import { openFile } from '../datasets/table-bytes.ts';
 import type { DataContext } from '../request/context.ts';
 import { readTable } from '../request/node-calls.ts';

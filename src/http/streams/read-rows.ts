@@ -11,11 +11,11 @@
  * Invariant: a response that ends without an error has every row of its range once.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { STREAM_HEADER, type StreamJson } from '../../api/streams.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { BlobHash } from '../../base/handle.ts';
 import { READ_WAIT_MS, RESULT_WAIT_MS } from '../../base/limits.ts';
 import type { Point } from '../../base/types.ts';
+import { STREAM_HEADER, type StreamJson } from '../../protocol/api/streams.ts';
 import type { StreamView } from '../../state/model/stream-types.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { goneWith } from '../request/long-poll-limiter.ts';

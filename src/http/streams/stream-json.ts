@@ -2,9 +2,9 @@
  * Streams as JSON, and finding them.
  */
 import type { FastifyRequest } from 'fastify';
-import { STREAM_HEADER, type StreamJson } from '../../api/streams.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { isoTime } from '../../base/iso-time.ts';
+import { STREAM_HEADER, type StreamJson } from '../../protocol/api/streams.ts';
 import type { StreamView } from '../../state/model/stream-types.ts';
 import type { StateView } from '../../state/model/views.ts';
 import type { HttpContext } from '../request/context.ts';

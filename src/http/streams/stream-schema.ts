@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { PolarisError } from '../../base/errors.ts';
 import { ID_LENGTH_MAX } from '../../base/limits.ts';
 import { MIB } from '../../base/units.ts';
-import type { Consistency } from '../../daemon/interfaces/node-api.ts';
+import type { Consistency } from '../../protocol/interfaces/node-api.ts';
 import {
   type Append,
   type AppendGroup,

@@ -4,8 +4,8 @@
  */
 
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { STREAM_HEADER } from '../../api/streams.ts';
 import { SINCE } from '../../base/protocol.ts';
+import { STREAM_HEADER } from '../../protocol/api/streams.ts';
 import type { Change } from '../../state/commands/table.ts';
 import type { DatasetContext } from '../datasets/dataset-context.ts';
 import { TABLE } from '../openapi/operation.ts';

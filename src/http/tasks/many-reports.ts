@@ -5,11 +5,11 @@
  * be repeated, also one that had its effect.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { RunnerAnswer, RunnerReport } from '../../api/runner-api.ts';
-import type { ReportResultJson, ReportsJson } from '../../api/tasks.ts';
 import { must } from '../../base/assert.ts';
 import { type ErrorCode, PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
+import type { RunnerAnswer, RunnerReport } from '../../protocol/api/runner-api.ts';
+import type { ReportResultJson, ReportsJson } from '../../protocol/api/tasks.ts';
 import type { HttpContext } from '../request/context.ts';
 import { onLeader } from '../request/forward.ts';
 import { whenGone } from '../request/long-poll-limiter.ts';

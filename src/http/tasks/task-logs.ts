@@ -3,9 +3,9 @@
  * tasks.
  */
 import { z } from 'zod';
-import type { LeaseJson } from '../../api/tasks.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { rangeText } from '../../base/range-text.ts';
+import type { LeaseJson } from '../../protocol/api/tasks.ts';
 import { ANY_OBJECT } from '../openapi/operation.ts';
 import type { OutputContext } from '../output/output-sources.ts';
 import { expectNothing, parse } from '../request/request-schema.ts';

@@ -6,8 +6,6 @@
  */
 
 import { z } from 'zod';
-import type { RunnerAnswer, RunnerClaim, RunnerJoin, RunnerReport } from '../../api/runner-api.ts';
-import type { RunnerJson, TaskJson } from '../../api/tasks.ts';
 import { PolarisError } from '../../base/errors.ts';
 import {
   CLAIM_WAIT_MS_MAX,
@@ -24,11 +22,13 @@ import { RETRY_AFTER_MS_MAX, retryAfterText } from '../../base/retry-after.ts';
 import { RUNNER_NAME, runnerId } from '../../base/runner-id.ts';
 import { byUnit, readUnits } from '../../base/spending.ts';
 import type { Epoch, Point, Range } from '../../base/types.ts';
-import type { RunnerDemand } from '../../daemon/interfaces/node-api.ts';
+import type { RunnerAnswer, RunnerClaim, RunnerJoin, RunnerReport } from '../../protocol/api/runner-api.ts';
+import type { RunnerJson, TaskJson } from '../../protocol/api/tasks.ts';
+import type { RunnerDemand } from '../../protocol/interfaces/node-api.ts';
+import { CALLS_WAITING_MAX, type TaskOrder } from '../../protocol/wire/messages.ts';
 import { windowEnd } from '../../state/job/lease.ts';
 import { isSentType } from '../../state/model/job-code.ts';
 import { readWorkerLabels } from '../../state/model/worker-labels.ts';
-import { CALLS_WAITING_MAX, type TaskOrder } from '../../wire/messages.ts';
 import { handleSchema } from '../datasets/dataset-schema.ts';
 import { parse, UUID_V4 } from '../request/request-schema.ts';
 

@@ -9,15 +9,15 @@
  * Invariants: a lease that has ended accepts nothing · the output of a ticket is durable on as many voters as required.
  */
 import type { FastifyRequest } from 'fastify';
-import type { LeaseJson, OutputTicket } from '../../api/tasks.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { RUNNER_OUTPUT_BYTES_MAX } from '../../base/limits.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { ORIGINS_HEADER } from '../../base/row-origins.ts';
 import type { Epoch, Range } from '../../base/types.ts';
-import { streamRowsFor } from '../../daemon/leader/lease-notifier.ts';
 import type { ByteSource } from '../../data/arrow/sources.ts';
 import { ANY_TABLE } from '../../data/table-limits.ts';
+import { streamRowsFor } from '../../leader/lease-notifier.ts';
+import type { LeaseJson, OutputTicket } from '../../protocol/api/tasks.ts';
 import type { StateView } from '../../state/model/views.ts';
 import { refusalOfWork } from '../../state/model/worker-rights.ts';
 import { slicesOf } from '../../state/streams/slices.ts';

@@ -2,14 +2,14 @@
  * /v1/tasks: the HTTP API of runners, which are workers outside the cluster, in any language.
  *
  * `claim` begins a session or asks for tasks; the other routes report about one task, and `reports` about many. Each request is passed to the
- * leader (daemon/leader/runner-gateway.ts), which has the rules. This part protects the node: it bounds the number of
+ * leader (leader/runner-gateway.ts), which has the rules. This part protects the node: it bounds the number of
  * waiting claims and the bytes of unread answers, and withdraws a request whose client has disconnected, before a task
  * is granted for it.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import type { RunnerAnswer, RunnerReport } from '../../api/runner-api.ts';
-import { LEADER_HEADER } from '../../api/tasks.ts';
 import type { Json } from '../../base/types.ts';
+import type { RunnerAnswer, RunnerReport } from '../../protocol/api/runner-api.ts';
+import { LEADER_HEADER } from '../../protocol/api/tasks.ts';
 import { json, TEXT } from '../openapi/operation.ts';
 import { accepted, listOf } from '../openapi/schema.ts';
 import type { HttpContext } from '../request/context.ts';

@@ -2,9 +2,9 @@
  * A run on a cluster. Ctrl-C pauses its job, as it would end a loop; a lost terminal or process leaves the job running.
  */
 
-import { isInputName } from '../../api/input-files.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Settings } from '../../node/config.ts';
+import { isInputName } from '../../protocol/api/input-files.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { Backend, Engine } from '../model/backend.ts';
 import { INPUT_LABEL } from '../model/earlier.ts';

@@ -2,7 +2,7 @@
  * Whether a new token may continue a job.
  */
 
-import type { JobJson } from '../../api/jobs.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { quotesRefusedToken } from '../../state/model/reasons.ts';
 import type { RunClient } from '../model/host.ts';
 

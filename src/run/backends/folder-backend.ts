@@ -4,12 +4,12 @@
 
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { JobJson } from '../../api/jobs.ts';
 import { must } from '../../base/assert.ts';
 import { availableCores } from '../../base/available-cores.ts';
-import { ANY_FUNCTION } from '../../jobhost/protocol/code-entries.ts';
 import type { Settings } from '../../node/config.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isFunction } from '../../state/model/job-code.ts';
+import { ANY_FUNCTION } from '../../worker/jobhost/protocol/code-entries.ts';
 import { earlierRuns } from '../folder/earlier-runs.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import { jobsOfRun } from '../folder/visit-run.ts';

@@ -1,8 +1,9 @@
 /**
  * KnownRuns: the earlier runs of a folder or a cluster, as far as a command needs them to find its job.
  */
-import type { JobJson } from '../../api/jobs.ts';
+
 import { PolarisError } from '../../base/errors.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { tableOf } from '../backfill/backfills.ts';
 import type { RunFolder } from '../folder/run-folder.ts';
 import { jobsOfRun, Visit } from '../folder/visit-run.ts';

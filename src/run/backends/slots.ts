@@ -2,7 +2,7 @@
  * The slots of a local run. Each is a process for a Python function, and the calls beyond them share those processes.
  */
 import { SLOTS_MAX } from '../../base/limits.ts';
-import { type Code, pythonEntry } from '../../code/manifest.ts';
+import { type Code, pythonEntry } from '../../jobtype/code/manifest.ts';
 import type { RunHost } from '../model/host.ts';
 import type { Submission } from '../model/submission.ts';
 

@@ -1,6 +1,10 @@
 /**
  * Asks the database of a job of `sql` what it knows of a command, through the Master of the node that would run it.
  */
+
+import { derivedId } from '../../base/derived-id.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
 import {
   answerIn,
   type CommandMark,
@@ -8,11 +12,8 @@ import {
   type FenceQuestion,
   fieldsHash,
   runMarkOf,
-} from '../../api/backfill-run.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { derivedId } from '../../base/derived-id.ts';
-import { PolarisError } from '../../base/errors.ts';
-import type { Json } from '../../base/types.ts';
+} from '../../protocol/api/backfill-run.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { Invocation } from '../model/backend.ts';
 import { formerKeyOf, keyOf } from '../model/identity.ts';
 

@@ -2,6 +2,8 @@
  * What its database adds to the start of a command of `sql`: which of its jobs count, and the mark with which a job is submitted.
  */
 import { randomInt } from 'node:crypto';
+import { PolarisError } from '../../base/errors.ts';
+import type { Json } from '../../base/types.ts';
 import {
   type FenceAnswer,
   fieldsHash,
@@ -9,12 +11,10 @@ import {
   type RecordedJob,
   type RunMark,
   runMarkOf,
-} from '../../api/backfill-run.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
-import { isContinuable } from '../../api/reuse.ts';
-import { PolarisError } from '../../base/errors.ts';
-import type { Json } from '../../base/types.ts';
+} from '../../protocol/api/backfill-run.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { isContinuable } from '../../protocol/api/reuse.ts';
 import { NOTHING_TO_AMEND } from '../model/amendments.ts';
 import type { Invocation, Start } from '../model/backend.ts';
 import type { RunClient } from '../model/host.ts';

@@ -2,10 +2,10 @@
  * Two backfills of one table. An edited statement is another job, which would change the rows of an unfinished one a second time.
  */
 
-import type { JobJson } from '../../api/jobs.ts';
-import { doneText } from '../../api/message-text.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { doneText } from '../../protocol/api/message-text.ts';
 
 /** Scheme, hosts, database and parameters. Not `URL`: a database may have several hosts, or none. */
 const DATABASE_URL = /^(\w+):\/\/(?:[^/?]*@)?([^/?]*)\/?([^?]*)\??(.*)$/s;

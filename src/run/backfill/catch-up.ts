@@ -5,11 +5,11 @@
  * repeated command walks the same chain from any folder, and the fence refuses a second job over the same rows.
  */
 
-import { plannedOf } from '../../api/backfill-run.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { plannedOf } from '../../protocol/api/backfill-run.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import type { Backend } from '../model/backend.ts';
 import type { RunHost } from '../model/host.ts';
 import { keyOf } from '../model/identity.ts';

@@ -6,16 +6,17 @@
  *
  * Invariants: a result stands only if this fence has all its points · no job of another database is continued or cancelled.
  */
+
+import { PolarisError } from '../../base/errors.ts';
 import {
   type DatabaseMark,
   type FenceAnswer,
   isSameDatabase,
   type RecordedJob,
   runMarkOf,
-} from '../../api/backfill-run.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
-import { PolarisError } from '../../base/errors.ts';
+} from '../../protocol/api/backfill-run.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 
 export type Choice =
   | { readonly kind: 'known'; readonly job: JobJson }

@@ -8,10 +8,10 @@ import { randomUUID } from 'node:crypto';
 import { readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { JobJson } from '../../api/jobs.ts';
-import { systemPrng } from '../../daemon/system-env.ts';
-import { openLevelStore } from '../../store/level-store.ts';
-import { syncDirectory } from '../../store/sync-mark.ts';
+import { systemPrng } from '../../node/system-env.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { openLevelStore } from '../../raft/store/level-store.ts';
+import { syncDirectory } from '../../raft/store/sync-mark.ts';
 import { type RunFolder, usable } from './run-folder.ts';
 import { unlessBusy } from './visit-run.ts';
 

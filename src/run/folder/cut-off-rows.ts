@@ -2,11 +2,12 @@
  * The rows whose calls the stop of a run has cut off. They are among the points that its tasks had not settled when the stop began,
  * including overtaken ones, and have come back as begun, or with at-most-once as uncertain.
  */
-import { inputText } from '../../api/failures-csv.ts';
+
 import type { Point, Range } from '../../base/types.ts';
 import type { EarlierNode } from '../../http/request/context.ts';
 import { ReadQueue } from '../../http/request/read-queue.ts';
 import { hasInput } from '../../http/results/result-shape.ts';
+import { inputText } from '../../protocol/api/failures-csv.ts';
 import { traitsOf } from '../../state/model/job-traits.ts';
 import { unsettledOf } from '../../state/model/overtaken.ts';
 import { pointsOf } from '../../state/model/selection.ts';

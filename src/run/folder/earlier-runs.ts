@@ -2,8 +2,8 @@
  * The runs of a folder that may have the last job of a command whose input has changed.
  */
 
-import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { RunHost } from '../model/host.ts';
 import type { RunFolder } from './run-folder.ts';
 import { jobsOfRun } from './visit-run.ts';

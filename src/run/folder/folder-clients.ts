@@ -7,13 +7,13 @@
 
 import { randomUUID } from 'node:crypto';
 import { connect } from 'node:net';
-import { jobOfResultName } from '../../api/job-tables.ts';
-import type { JobJson } from '../../api/jobs.ts';
 import { must, unreachable } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { PAGE_ITEMS_DEFAULT } from '../../base/limits.ts';
 import type { ListOptions } from '../../client/polaris-client.ts';
 import { probedUrl, type Settings } from '../../node/config.ts';
+import { jobOfResultName } from '../../protocol/api/job-tables.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import type { FolderNotice } from '../model/notices.ts';
 import { withIdleGuard, withMethods } from './idle-guard.ts';
@@ -192,7 +192,7 @@ export class FolderClients {
 
   /** The results of several runs meet in a temporary one, which also has workers for `--job`. */
   async #forQuery({ sql, storesResult, isJob }: FolderQuery): Promise<RunClient | null> {
-    const { Database } = await import('../../duckdb/database.ts');
+    const { Database } = await import('../../data/duckdb/database.ts');
     const parser = await Database.open({ threads: 1 });
     const { datasets } = await parser.parse(sql).finally(() => parser.close());
     const tables = new Map<string, LocalJob>();

@@ -11,11 +11,11 @@
 import { chmodSync, lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import type { JobJson } from '../../api/jobs.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
 import type { Json } from '../../base/types.ts';
-import { startTimeOf } from '../../jobhost/protocol/processes.ts';
-import { syncDirectory } from '../../store/sync-mark.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { syncDirectory } from '../../raft/store/sync-mark.ts';
+import { startTimeOf } from '../../worker/jobhost/protocol/processes.ts';
 import { FOLDER, IS_MOVED, RUNS } from './local-runs.ts';
 
 /** Of the files of this module. Readers ignore fields that they do not know. */

@@ -2,10 +2,10 @@
  * RunJobs: the jobs of all runs of a folder, found by id or by a filter as a node would find them.
  */
 
-import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { CANDIDATES_MAX } from '../../base/limits.ts';
 import type { ListOptions } from '../../client/polaris-client.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { REASONS } from '../../state/model/reasons.ts';
 import type { RunHost } from '../model/host.ts';
 import type { RunFolder } from './run-folder.ts';

@@ -2,8 +2,8 @@
  * `ID.result` of a local run, for a node other than its own: each run has its own node, so the rows are copied.
  */
 import { createHash } from 'node:crypto';
-import { jobOfResultName } from '../../api/job-tables.ts';
 import { PolarisError } from '../../base/errors.ts';
+import { jobOfResultName } from '../../protocol/api/job-tables.ts';
 import type { RunHost } from '../model/host.ts';
 import type { Input, InputReader } from '../model/input.ts';
 import type { RunFolder } from './run-folder.ts';

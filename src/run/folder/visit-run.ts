@@ -6,9 +6,9 @@
  */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { JobJson } from '../../api/jobs.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { Settings } from '../../node/config.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import type { PrivateNode } from './private-node.ts';
 import type { Holder, RunFolder } from './run-folder.ts';

@@ -5,7 +5,7 @@
  *
  * Invariant: a copy that is too large to list is refused.
  */
-import { countOf } from '../../api/point-names.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
 import { type FileList, LISTED_MAX, type ListedFile } from './file-list.ts';
 
 /** Each request costs a round trip. */

@@ -8,7 +8,7 @@ import { appendFileSync, fstatSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { LRUCache } from 'lru-cache';
 import { orNull } from '../../base/or-null.ts';
-import { OpenedRecord, type Opening, stampOf } from '../../jobhost/function/opened-record.ts';
+import { OpenedRecord, type Opening, stampOf } from '../../worker/jobhost/function/opened-record.ts';
 import type { FolderKind, FoundFiles } from './channel.ts';
 import { type Disk, differenceOf, TOO_MANY } from './copy-comparison.ts';
 import { LISTED_MAX, listFiles } from './file-list.ts';

@@ -5,8 +5,8 @@ import { readdirSync, type Stats, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { relative, resolve } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { InputRow } from '../../api/failures-csv.ts';
 import { orNull } from '../../base/or-null.ts';
+import type { InputRow } from '../../protocol/api/failures-csv.ts';
 import { LISTED_MAX, STATS_PER_TURN } from './file-list.ts';
 import { isOfMachine, isOutside } from './needs.ts';
 

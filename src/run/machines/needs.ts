@@ -6,9 +6,9 @@ import { createReadStream, existsSync, statSync } from 'node:fs';
 import { delimiter, resolve } from 'node:path';
 import { errorText } from '../../base/errors.ts';
 import { orNull } from '../../base/or-null.ts';
-import { markOf } from '../../jobhost/function/opened-record.ts';
-import { readRules } from '../../secrets/rules.ts';
+import { readRules } from '../../base/secrets/rules.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
+import { markOf } from '../../worker/jobhost/function/opened-record.ts';
 
 export const SEND_ADVICE = '--code DIR sends a folder';
 

@@ -8,7 +8,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { createServer, type Http2Session, type ServerHttp2Stream } from 'node:http2';
 import { errorText } from '../../base/errors.ts';
 import { KIB } from '../../base/units.ts';
-import { signalGroup } from '../../jobhost/protocol/processes.ts';
+import { signalGroup } from '../../worker/jobhost/protocol/processes.ts';
 import * as channel from './channel.ts';
 
 /** This allows for a slow login, and for a start of Node.js from a busy network disk. */

@@ -16,7 +16,7 @@ import {
   textIfThere,
   WITHOUT_ORIGINALS,
   watchFileOf,
-} from '../../jobhost/function/opened-record.ts';
+} from '../../worker/jobhost/function/opened-record.ts';
 import { type OpenRun, openRun, type RunOptions } from '../folder/open-run.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import type { Machines } from '../model/backend.ts';

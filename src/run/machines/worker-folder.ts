@@ -11,7 +11,7 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { orNull } from '../../base/or-null.ts';
-import { type Opening, openedDirOf, watchFileOf } from '../../jobhost/function/opened-record.ts';
+import { type Opening, openedDirOf, watchFileOf } from '../../worker/jobhost/function/opened-record.ts';
 import type { FileRequest, FolderKind, FoundFiles, Setup } from './channel.ts';
 import { type FileList, listFiles } from './file-list.ts';
 import { digestAt, digestsOf, isOutside } from './needs.ts';

@@ -4,6 +4,9 @@
  * Three versions are compared: the submit, the job as it is now, and the command. A field that the command has as in the submit is
  * not a wish to change it back, so the first command continues a job after `job set` or `--amend`.
  */
+
+import type { Json } from '../../base/types.ts';
+import type { SubmitRequest } from '../../client/polaris-client.ts';
 import {
   type FieldDifference,
   type FieldPath,
@@ -11,10 +14,8 @@ import {
   fieldDifferences,
   isFields,
   partOf,
-} from '../../api/job-fields.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import type { Json } from '../../base/types.ts';
-import type { SubmitRequest } from '../../client/polaris-client.ts';
+} from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { tuningOf } from './identity.ts';
 
 const HTTP_FIELDS = ['url', 'method', 'headers', 'body', 'form', 'allowBraces', 'match'];

@@ -2,8 +2,8 @@
  * Backend: where a run has its jobs. That is the cluster of `--url`, or else a node of its own in the current folder.
  */
 
-import type { JobJson } from '../../api/jobs.ts';
 import type { Point, Range } from '../../base/types.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobTraits } from '../../state/model/job-traits.ts';
 import type { Candidate, Candidates } from './earlier.ts';
 import type { RunClient, RunHost } from './host.ts';

@@ -2,8 +2,8 @@
  * Descriptions of changes that appear both in errors of the engine and in the messages of a front end.
  */
 
-import { plainText } from '../../api/message-text.ts';
-import { countOf } from '../../api/point-names.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
 
 const FILES_SHOWN = 5;
 

@@ -4,12 +4,12 @@
  */
 import { createHash } from 'node:crypto';
 import { relative } from 'node:path';
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
 import type { PolarisError } from '../../base/errors.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
 
-export { INPUT_LABEL } from '../../api/point-names.ts';
+export { INPUT_LABEL } from '../../protocol/api/point-names.ts';
 
 /** Has the version of the script that a local program has run, or SEVERAL_PROGRAMS. */
 export const PROGRAM_LABEL = 'polaris-program';

@@ -2,11 +2,11 @@
  * RunHost: what the engine of a run needs from its front end. The engine parses no arguments and prints nothing.
  */
 
-import type { JobMapJson } from '../../api/job-map.ts';
 import type { ProcessLog } from '../../base/logger.ts';
 import type { MapOptions, PolarisClient } from '../../client/polaris-client.ts';
 import type { Access, Relocate } from '../../client/transport/endpoint.ts';
 import type { Settings } from '../../node/config.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import type { Notice } from './notices.ts';
 
 export interface RunHost {

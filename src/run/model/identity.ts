@@ -1,10 +1,11 @@
 /**
  * What makes two command lines the same run: the work that they describe, and not how fast it is done.
  */
-import { SQL_TUNING } from '../../api/job-fields.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { formerRunKey, type KeyedWork, runKey } from '../../api/run-key.ts';
+
 import type { SubmitRequest } from '../../client/polaris-client.ts';
+import { SQL_TUNING } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { formerRunKey, type KeyedWork, runKey } from '../../protocol/api/run-key.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 
 /** Has the key of the run on a job whose id is not that key. */

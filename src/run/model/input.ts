@@ -2,9 +2,9 @@
  * Input: the rows of a run, which the front end has read to their end and hashed.
  */
 
-import type { FormatName } from '../../api/media-types.ts';
 import type { BatchSource } from '../../data/arrow/sources.ts';
 import type { CsvStyle } from '../../data/text/csv-style.ts';
+import type { FormatName } from '../../protocol/api/media-types.ts';
 import type { RunClient, RunHost } from './host.ts';
 
 export interface Input {

@@ -4,10 +4,10 @@
  * Its strings may contain passwords and control characters, so a front end must mask them before it shows them.
  */
 
-import type { JobJson } from '../../api/jobs.ts';
 import type { ErrorCode } from '../../base/errors.ts';
 import type { CodeReport } from '../../client/code/code-source.ts';
-import type { Archive } from '../../code/archive.ts';
+import type { Archive } from '../../jobtype/code/archive.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 
 export type Notice =
   | JobNotice

@@ -2,10 +2,10 @@
  * Submission: the request for a job, with its code and its default options.
  */
 
-import type { JobJson } from '../../api/jobs.ts';
 import { optionWords, shellWord } from '../../base/shell.ts';
 import type { SubmitOptions, SubmitRequest } from '../../client/polaris-client.ts';
-import type { Archive } from '../../code/archive.ts';
+import type { Archive } from '../../jobtype/code/archive.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 
 /** Where the code of a job is, as it was typed. */
 export interface CodePaths {

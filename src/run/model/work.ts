@@ -2,7 +2,7 @@
  * Work: what a run asks for, with its input read to the end, since the input is part of its identity.
  */
 
-import type { RunMark } from '../../api/backfill-run.ts';
+import type { RunMark } from '../../protocol/api/backfill-run.ts';
 import type { Earlier } from './earlier.ts';
 import type { RunClient } from './host.ts';
 import type { Input, RowFiles } from './input.ts';

@@ -2,11 +2,12 @@
  * What a repeated command asks of its job that the job does not have: another `-j`, rate or guard. What the command leaves out stays
  * as it is, so a change by `job set` survives a crash; only a trial that has ended is lifted.
  */
-import type { JobJson } from '../../api/jobs.ts';
+
 import { PolarisError } from '../../base/errors.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
 import type { Json } from '../../base/types.ts';
 import type { SubmitRequest } from '../../client/polaris-client.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { canonicalJson } from '../../state/model/job-spec.ts';
 import { CONTROLS, type Controls } from '../../state/model/job-types.ts';
 import { fillOptions } from '../../state/model/options.ts';

@@ -2,12 +2,12 @@
  * Gives the job of a command the fields that the command has now, and says what changes and what does not.
  */
 
-import type { FieldDifference } from '../../api/job-fields.ts';
-import { judgesAnswers } from '../../api/job-fields.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { isContinuable } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { hasMaskedPassword } from '../../base/secrets.ts';
+import type { FieldDifference } from '../../protocol/api/job-fields.ts';
+import { judgesAnswers } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { isContinuable } from '../../protocol/api/reuse.ts';
 import {
   differencesOf,
   fieldsToSet,

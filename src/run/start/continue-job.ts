@@ -1,10 +1,11 @@
 /**
  * Makes the existing job of a command go on: its failed points run again, with the settings that the command has now.
  */
-import type { Fields } from '../../api/job-fields.ts';
-import type { JobJson } from '../../api/jobs.ts';
+
 import { availableCores } from '../../base/available-cores.ts';
 import { PolarisError } from '../../base/errors.ts';
+import type { Fields } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { Invocation, Start } from '../model/backend.ts';
 import type { RunClient } from '../model/host.ts';
 import { forwardWarnings } from '../model/host.ts';

@@ -4,12 +4,13 @@
  * Invariants: rows are reused only after a repair or with `--reuse` · without `--amend`, only from the same work, account and code · a
  * command that cannot take over a job with effects is refused, where it would otherwise repeat them against the user's wish.
  */
-import { fieldDifferences } from '../../api/job-fields.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText, pointsOf } from '../../api/message-text.ts';
-import { countOf } from '../../api/point-names.ts';
-import { hasEffects, isActive, isContinuable, isUnfinished } from '../../api/reuse.ts';
+
 import { PolarisError } from '../../base/errors.ts';
+import { fieldDifferences } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText, pointsOf } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
+import { hasEffects, isActive, isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
 import { differencesOf, isAmendable, NOTHING_TO_AMEND, namesOf, needsConsent } from '../model/amendments.ts';
 import type { Backend } from '../model/backend.ts';
 import { type Candidate, type Earlier, INPUT_LABEL, type Obstacle } from '../model/earlier.ts';

@@ -4,12 +4,13 @@
  * Invariants: a job gets other work or another account only with `--amend`, or a new token after a 401 or 403 · no job starts in
  * silence beside an unfinished relative · no message has a credential.
  */
-import { judgesAnswers, partOf } from '../../api/job-fields.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { doneText, plainText } from '../../api/message-text.ts';
-import { countOf } from '../../api/point-names.ts';
-import { hasEffects, isContinuable } from '../../api/reuse.ts';
+
 import { PolarisError } from '../../base/errors.ts';
+import { judgesAnswers, partOf } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { doneText, plainText } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
+import { hasEffects, isContinuable } from '../../protocol/api/reuse.ts';
 import { LABELS_MAX } from '../../state/model/annotations.ts';
 import { tableOf } from '../backfill/backfills.ts';
 import { RunFolder } from '../folder/run-folder.ts';

@@ -8,11 +8,11 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import type { JobJson } from '../../api/jobs.ts';
-import { isEarlierProgress } from '../../api/sink-text.ts';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { CodeReport } from '../../client/code/code-source.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { isEarlierProgress } from '../../protocol/api/sink-text.ts';
 import type { BackfillStatus } from '../backfill/backfill-start.ts';
 import { inThisDatabase, refuseSecondBackfill, statusOf, takenOver, withRunMark } from '../backfill/backfill-start.ts';
 import { tableOf } from '../backfill/backfills.ts';

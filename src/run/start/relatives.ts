@@ -5,12 +5,12 @@
  * the same service, table, program or function, and it only stands in the way if repeating its rows would repeat effects.
  */
 
-import { runMarkOf } from '../../api/backfill-run.ts';
-import { type FieldDifference, type Fields, isFields, partOf } from '../../api/job-fields.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { hasEffects } from '../../api/reuse.ts';
 import { hasMaskedPassword } from '../../base/secrets.ts';
 import type { Json } from '../../base/types.ts';
+import { runMarkOf } from '../../protocol/api/backfill-run.ts';
+import { type FieldDifference, type Fields, isFields, partOf } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { hasEffects } from '../../protocol/api/reuse.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { tableOf } from '../backfill/backfills.ts';
 import { differencesOf, needsConsent, requestedChanges } from '../model/amendments.ts';

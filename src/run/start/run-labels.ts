@@ -1,13 +1,14 @@
 /**
  * Gives a job of `polaris run` the labels of earlier.ts.
  */
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText } from '../../api/message-text.ts';
-import { hasEffects, isContinuable } from '../../api/reuse.ts';
+
 import { PolarisError } from '../../base/errors.ts';
-import { isShDash } from '../../jobhost/process/bash-syntax.ts';
-import { bashSyntaxOf } from '../../jobhost/process/program-shell.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { hasEffects, isContinuable } from '../../protocol/api/reuse.ts';
 import { LABELS_MAX } from '../../state/model/annotations.ts';
+import { isShDash } from '../../worker/jobhost/process/bash-syntax.ts';
+import { bashSyntaxOf } from '../../worker/jobhost/process/program-shell.ts';
 import type { Invocation } from '../model/backend.ts';
 import { type Earlier, FUNCTIONS_LABEL, INPUT_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from '../model/earlier.ts';
 import { forwardWarnings } from '../model/host.ts';

@@ -1,9 +1,10 @@
 /**
  * Compares an input with the earlier jobs of its command, and chooses the one whose rows the new job takes over.
  */
-import type { JobJson, RangeJson } from '../../api/jobs.ts';
-import { type CompareRequest, type ComparisonJson, hasEffects, isUnfinished } from '../../api/reuse.ts';
+
 import { must } from '../../base/assert.ts';
+import type { JobJson, RangeJson } from '../../protocol/api/jobs.ts';
+import { type CompareRequest, type ComparisonJson, hasEffects, isUnfinished } from '../../protocol/api/reuse.ts';
 import type { Invocation } from '../model/backend.ts';
 import type { Earlier } from '../model/earlier.ts';
 import type { Submission } from '../model/submission.ts';

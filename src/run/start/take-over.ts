@@ -3,13 +3,13 @@
  * with `--reuse`. Otherwise all rows run, and the user is told how many of them were done.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { JobJson } from '../../api/jobs.ts';
-import { plainText, pointsOf } from '../../api/message-text.ts';
-import { countOf } from '../../api/point-names.ts';
-import { hasEffects, isActive, isUnfinished } from '../../api/reuse.ts';
 import { must } from '../../base/assert.ts';
 import { PolarisError } from '../../base/errors.ts';
 import type { SubmitOptions } from '../../client/polaris-client.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { plainText, pointsOf } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
+import { hasEffects, isActive, isUnfinished } from '../../protocol/api/reuse.ts';
 import { differencesOf, namesOf } from '../model/amendments.ts';
 import type { Invocation } from '../model/backend.ts';
 import { DONE_BEFORE_LABEL, type Earlier } from '../model/earlier.ts';

@@ -2,11 +2,12 @@
  * A command whose code is not that of its last job. It starts anew where that is what a script would do, and loses nothing.
  * Otherwise the user chooses: neither are done points repeated in silence, nor does one result get rows of two versions.
  */
-import { shortVersion } from '../../api/code.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { pointsOf } from '../../api/message-text.ts';
-import { countOf } from '../../api/point-names.ts';
+
 import { PolarisError } from '../../base/errors.ts';
+import { shortVersion } from '../../protocol/api/code.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { pointsOf } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
 import type { RunFolder } from '../folder/run-folder.ts';
 import type { CodePaths, Submission } from '../model/submission.ts';
 import { codeOptionText } from '../model/submission.ts';

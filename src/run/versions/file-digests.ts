@@ -13,10 +13,10 @@ import { open } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { plainText } from '../../api/message-text.ts';
-import { countOf } from '../../api/point-names.ts';
 import { errorText, PolarisError } from '../../base/errors.ts';
-import { writeFileAtomic } from '../../blobs/files/atomic-file.ts';
+import { writeFileAtomic } from '../../data/blobs/files/atomic-file.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
 
 /** Files of one command, and entries of the cache. Each takes about 200 bytes on disk and 400 in memory. */
 export const DIGESTED_FILES_MAX = 1_000_000;

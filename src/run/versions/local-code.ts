@@ -4,7 +4,7 @@
  */
 import { statSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
-import { plainText } from '../../api/message-text.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
 import { type Candidate, PROGRAM_LABEL, SEVERAL_PROGRAMS } from '../model/earlier.ts';
 import type { Work } from '../model/work.ts';
 import { changedOpenedFiles } from './opened-files.ts';

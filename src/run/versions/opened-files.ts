@@ -1,15 +1,15 @@
 /**
  * The files that the function of a local job has opened beside its code, such as a model: whether they still have the content from
- * which its rows came. The function's thread or process keeps the record (jobhost/function/file-watcher.ts).
+ * which its rows came. The function's thread or process keeps the record (worker/jobhost/function/file-watcher.ts).
  */
 import { existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import type { JobJson } from '../../api/jobs.ts';
-import { pointsOf } from '../../api/message-text.ts';
-import { countOf } from '../../api/point-names.ts';
-import { isContinuable } from '../../api/reuse.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { MIB } from '../../base/units.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { pointsOf } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
+import { isContinuable } from '../../protocol/api/reuse.ts';
 import {
   markOf,
   OpenedRecord,
@@ -20,7 +20,7 @@ import {
   type Watch,
   WITHOUT_ORIGINALS,
   watchFileOf,
-} from '../../jobhost/function/opened-record.ts';
+} from '../../worker/jobhost/function/opened-record.ts';
 import { RunFolder, usable } from '../folder/run-folder.ts';
 import type { Invocation } from '../model/backend.ts';
 import { AMEND_OR_AGAIN, changedFilesText } from '../model/change-text.ts';

@@ -8,8 +8,8 @@ import { createHash } from 'node:crypto';
 import { closeSync, openSync, readSync, statSync } from 'node:fs';
 import { basename, delimiter, dirname, resolve } from 'node:path';
 import type { Json } from '../../base/types.ts';
-import { bashFunction, isBashFunction } from '../../jobhost/process/bash-syntax.ts';
-import { findScript } from '../../jobhost/process/program-shell.ts';
+import { bashFunction, isBashFunction } from '../../worker/jobhost/process/bash-syntax.ts';
+import { findScript } from '../../worker/jobhost/process/program-shell.ts';
 import { sha256OfFile } from './file-digests.ts';
 
 const VERSION_DIGITS = 12;

@@ -7,12 +7,12 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import type { RecordBatch } from 'apache-arrow';
-import { plainText } from '../../api/message-text.ts';
-import { countOf } from '../../api/point-names.ts';
-import { columnOf, PLACEHOLDER_SOURCE, placeholdersIn } from '../../api/program-placeholders.ts';
 import { PolarisError } from '../../base/errors.ts';
 import { reader } from '../../data/arrow/column-values.ts';
 import { sourceOf } from '../../data/arrow/sources.ts';
+import { plainText } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
+import { columnOf, PLACEHOLDER_SOURCE, placeholdersIn } from '../../protocol/api/program-placeholders.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import type { Input, InputReader, RowFiles } from '../model/input.ts';
 import { DIGESTED_FILES_MAX, FileDigests } from './file-digests.ts';

@@ -7,7 +7,7 @@ import { mapped, natural, nullable, optional, type Shape, type Struct, since, st
 import { requester } from '../codec/log-shapes.ts';
 import type { Requester } from '../model/requester.ts';
 
-/** The time of the cluster in epoch ms (daemon/leader/leader-clock.ts). */
+/** The time of the cluster in epoch ms (leader/leader-clock.ts). */
 export const at = natural;
 /** Who asked for the change, for the audit log. Absent: the cluster itself, or an old member would not understand it. */
 export const by = since(SINCE.audit, optional(struct<Requester>(requester)), undefined);

@@ -1,5 +1,5 @@
 /**
- * An operator has seen what is wrong with a job, so it is no finding until something else goes wrong (api/findings.ts).
+ * An operator has seen what is wrong with a job, so it is no finding until something else goes wrong (protocol/api/findings.ts).
  */
 
 /** Its state, its failed points, its failed partitions and a notice that is not delivered. */

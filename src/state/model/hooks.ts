@@ -5,8 +5,8 @@
 
 import { z } from 'zod';
 import { HOOK_URL_LENGTH_MAX } from '../../base/limits.ts';
-import { SECRET_PASSWORD, SECRET_URL } from '../../secrets/hook-url.ts';
-import { secretNames, withSecrets } from '../../secrets/placeholders.ts';
+import { SECRET_PASSWORD, SECRET_URL } from '../../base/secrets/hook-url.ts';
+import { secretNames, withSecrets } from '../../base/secrets/placeholders.ts';
 import type { JobOptions, Throttle } from './job-types.ts';
 import { isWellFormed } from './text.ts';
 

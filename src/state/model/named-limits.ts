@@ -2,7 +2,7 @@
  * Named limits: rates and a number of tasks that the jobs of a namespace share, and the options by which a job names them, gets
  * a budget, or a rate of its own.
  *
- * The state has the definitions and long debts. What is left of a rate is in the leader's memory (daemon/dispatch/limit-meter.ts).
+ * The state has the definitions and long debts. What is left of a rate is in the leader's memory (leader/dispatch/limit-meter.ts).
  */
 import { PolarisError } from '../../base/errors.ts';
 import {

@@ -115,7 +115,7 @@ export interface Task {
   readonly overtaken?: readonly Range[] | undefined;
 }
 
-/** Points wait for a service, without losing an attempt (daemon/dispatch/service-refusals.ts). */
+/** Points wait for a service, without losing an attempt (leader/dispatch/service-refusals.ts). */
 export interface Deferral {
   readonly service: ServiceId;
   /** Its first refusal of these points, and the later ones that count against them; 0 if it was not called for them. */

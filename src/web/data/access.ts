@@ -3,7 +3,7 @@
  */
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { AccessJson } from '../../api/tokens.ts';
+import type { AccessJson } from '../../protocol/api/tokens.ts';
 import type { Role } from '../../state/access/token.ts';
 import { hasRunEnded, RUN_BASE } from './local-run.ts';
 import { REPORT } from './request.ts';

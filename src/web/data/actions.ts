@@ -1,9 +1,10 @@
 /**
  * What a user can do, each as one value: the request that the page sends, and the same as a command and for curl.
  */
-import type { JobJson } from '../../api/jobs.ts';
+
 import { operandWords, optionWords, shellLine, shellWord } from '../../base/shell.ts';
 import type { Json } from '../../base/types.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { Role } from '../../state/access/token.ts';
 
 export interface Action {

@@ -5,7 +5,7 @@
  * would otherwise get no answer at all.
  */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type LiveEvent, TOPIC_OF } from '../../api/events.ts';
+import { type LiveEvent, TOPIC_OF } from '../../protocol/api/events.ts';
 import { checkRun, hasRunEnded, RUN_BASE } from './local-run.ts';
 import { addressOf, REPORT } from './request.ts';
 

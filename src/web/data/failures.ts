@@ -1,9 +1,9 @@
 /**
  * Failed ranges by their error: a thousand ranges that failed for one reason are one problem.
  */
-import { errorPattern } from '../../api/error-groups.ts';
-import type { JobMapJson } from '../../api/job-map.ts';
-import type { FailedJson, FailuresJson, RetryingJson } from '../../api/jobs.ts';
+import { errorPattern } from '../../protocol/api/error-groups.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
+import type { FailedJson, FailuresJson, RetryingJson } from '../../protocol/api/jobs.ts';
 
 /** One that has attempts left has no worker and no time. */
 export type Failure = RetryingJson & Partial<FailedJson>;

@@ -1,8 +1,9 @@
 /**
  * Labels as one line of text: `team=growth, kind=backfill`.
  */
-import type { JobJson } from '../../api/jobs.ts';
+
 import { optionWords } from '../../base/shell.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { Action } from './actions.ts';
 
 export type Labels = JobJson['labels'];

@@ -1,7 +1,7 @@
 /**
  * Requests to the node that served the page. A saved report has the answers inside it and sends none.
  */
-import type { Problem } from '../../api/problem.ts';
+import type { Problem } from '../../protocol/api/problem.ts';
 import { checkRun, hasRunEnded, RUN_BASE } from './local-run.ts';
 import { parsePlace } from './location.ts';
 import { REPORT_ELEMENT, type Report } from './report.ts';

@@ -1,7 +1,7 @@
 /**
  * The first rows of what the node streams; the rest is not transferred.
  */
-import { RAW_TYPE } from '../../api/program-result.ts';
+import { RAW_TYPE } from '../../protocol/api/program-result.ts';
 import { firstRows, type Rows } from './first-rows.ts';
 import { cutOff, REPORT, read, send } from './request.ts';
 

@@ -1,7 +1,7 @@
 /**
  * The warnings of the last submit. Only its answer has them, and the page of the job shows them.
  */
-import type { JobJson } from '../../api/jobs.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 
 let last: Pick<JobJson, 'id' | 'warnings'> | null = null;
 

@@ -2,10 +2,11 @@
  * The rows of a new job that are no dataset yet: a file, or the input of an earlier job. Each becomes a dataset that expires, since
  * a job keeps its rows.
  */
-import type { DatasetJson } from '../../api/datasets.ts';
-import { formatOfFile, inputName } from '../../api/input-files.ts';
-import { SOURCE_TYPES } from '../../api/media-types.ts';
+
 import type { Handle } from '../../base/handle.ts';
+import type { DatasetJson } from '../../protocol/api/datasets.ts';
+import { formatOfFile, inputName } from '../../protocol/api/input-files.ts';
+import { SOURCE_TYPES } from '../../protocol/api/media-types.ts';
 import { send } from '../data/request.ts';
 import { drawId } from './submission.ts';
 

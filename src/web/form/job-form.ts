@@ -4,11 +4,12 @@
  * Invariant: a form begins with no value that a user has not chosen. Where a job does not tell whether its range was chosen or
  * planned, the form asks: either guess would change other rows than the user meant.
  */
-import type { CodeJson } from '../../api/code.ts';
-import type { JobTypeJson } from '../../api/job-types.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { usesPoint } from '../../api/program-placeholders.ts';
+
 import type { Json } from '../../base/types.ts';
+import type { CodeJson } from '../../protocol/api/code.ts';
+import type { JobTypeJson } from '../../protocol/api/job-types.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { usesPoint } from '../../protocol/api/program-placeholders.ts';
 import { labelsText } from '../data/labels.ts';
 import {
   fieldsOf,

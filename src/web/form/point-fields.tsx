@@ -3,10 +3,10 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { DatasetJson } from '../../api/datasets.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import type { StreamJson } from '../../api/streams.ts';
 import { rangeText } from '../../base/range-text.ts';
+import type { DatasetJson } from '../../protocol/api/datasets.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { StreamJson } from '../../protocol/api/streams.ts';
 import { useFeed } from '../data/feeds.ts';
 import type { Rows } from '../data/first-rows.ts';
 import { RequestError } from '../data/request.ts';

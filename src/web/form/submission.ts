@@ -1,10 +1,11 @@
 /**
  * The form of a new job as a request and as a command. Empty fields are left out, so that the defaults of the cluster apply.
  */
-import type { CodeJson } from '../../api/code.ts';
+
 import { hasMaskedPassword } from '../../base/secrets.ts';
 import { optionWords } from '../../base/shell.ts';
 import type { Json } from '../../base/types.ts';
+import type { CodeJson } from '../../protocol/api/code.ts';
 import { type Action, assignment } from '../data/actions.ts';
 import { type Labels, labelsIn } from '../data/labels.ts';
 import { hasInput, type JobForm, sentProgram } from './job-form.ts';

@@ -3,8 +3,8 @@
  */
 
 import type { JSX } from 'preact';
-import type { JobJson } from '../../api/jobs.ts';
-import { shownProgress } from '../../api/point-names.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { shownProgress } from '../../protocol/api/point-names.ts';
 import { percent } from '../text/numbers.ts';
 
 export function Progress({ job }: { readonly job: Pick<JobJson, 'progress' | 'rows' | 'options'> }): JSX.Element {

@@ -2,7 +2,7 @@
  * The state of a job as a shape, a colour and a word.
  */
 import type { JSX } from 'preact';
-import type { JobJson } from '../../api/jobs.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 
 /** Inside a square of 16. */

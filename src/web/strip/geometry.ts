@@ -1,7 +1,7 @@
 /**
  * Places on the bar of a job: which points a part of it stands for, and how far a reader can zoom.
  */
-import type { JobMapJson } from '../../api/job-map.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
 
 /** The points `[from, to)` that the bar shows. */
 export interface View {
@@ -13,7 +13,7 @@ export function bucketStart(
   { start, end, buckets }: Pick<JobMapJson, 'start' | 'end' | 'buckets'>,
   at: number,
 ): number {
-  // As the node computes it (src/api/job-map.ts): another order of the factors may round to another point.
+  // As the node computes it (src/protocol/api/job-map.ts): another order of the factors may round to another point.
   return start + Math.floor((at * (end - start)) / buckets);
 }
 

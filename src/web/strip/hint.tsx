@@ -2,8 +2,8 @@
  * What is below the pointer.
  */
 import type { JSX } from 'preact';
-import type { JobMapJson } from '../../api/job-map.ts';
 import { pointsText } from '../../base/range-text.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { percent } from '../text/numbers.ts';
 import { duration } from '../text/times.ts';
 import { bucketStart, pointAt, type View } from './geometry.ts';

@@ -2,8 +2,8 @@
  * What the colours and shapes of the bar mean, and the same in words.
  */
 import type { JSX } from 'preact';
-import type { JobMapJson } from '../../api/job-map.ts';
 import { pointsText } from '../../base/range-text.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { Scrolls } from '../parts/scrolls.tsx';
 import { count, percent, rate } from '../text/numbers.ts';
 import { workerColour } from './colours.ts';

@@ -4,7 +4,7 @@
  * Neighbouring buckets that look the same become one rectangle, so the work depends on what there is to see and not on the
  * number of points.
  */
-import type { JobMapJson } from '../../api/job-map.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { costColour, type Palette, workerColour } from './colours.ts';
 import { bucketStart, shareOf, type View } from './geometry.ts';
 

@@ -1,7 +1,7 @@
 /**
  * The bar of a job as a table, for readers who do not see it: a few equal parts of the range.
  */
-import type { JobMapJson } from '../../api/job-map.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { bucketStart } from './geometry.ts';
 
 export interface MapPart {

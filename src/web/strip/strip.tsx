@@ -4,8 +4,8 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { JobMapJson } from '../../api/job-map.ts';
 import { rangeText } from '../../base/range-text.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { count, percent } from '../text/numbers.ts';
 import { onSchemeChange, palette } from './colours.ts';
 import { fitted, pointAt, shareOf, type View } from './geometry.ts';

@@ -2,9 +2,9 @@
  * Live events as sentences.
  */
 
-import type { LiveEvent } from '../../api/events.ts';
 import { unreachable } from '../../base/assert.ts';
 import { pointsText } from '../../base/range-text.ts';
+import type { LiveEvent } from '../../protocol/api/events.ts';
 import { reasonText } from '../../state/model/reasons.ts';
 import { count, percent } from './numbers.ts';
 

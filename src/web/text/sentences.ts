@@ -2,11 +2,11 @@
  * The state of the cluster and of a job as sentences.
  */
 
-import type { ClusterStatus } from '../../api/cluster.ts';
-import { summaryOf } from '../../api/job-summary.ts';
-import type { JobJson, ProgressJson } from '../../api/jobs.ts';
-import { shownProgress } from '../../api/point-names.ts';
 import { rangeText } from '../../base/range-text.ts';
+import type { ClusterStatus } from '../../protocol/api/cluster.ts';
+import { summaryOf } from '../../protocol/api/job-summary.ts';
+import type { JobJson, ProgressJson } from '../../protocol/api/jobs.ts';
+import { shownProgress } from '../../protocol/api/point-names.ts';
 import { count, plural, rate } from './numbers.ts';
 import { duration, durationBand } from './times.ts';
 

@@ -2,8 +2,8 @@
  * The members of the cluster, and how much of the log each has.
  */
 import type { JSX } from 'preact';
-import type { ClusterStatus, MemberStatus } from '../../api/cluster.ts';
 import { operandWords, shellWord } from '../../base/shell.ts';
+import type { ClusterStatus, MemberStatus } from '../../protocol/api/cluster.ts';
 import type { Action } from '../data/actions.ts';
 import { useFeed } from '../data/feeds.ts';
 import { Act, Copied } from '../parts/act.tsx';

@@ -3,8 +3,8 @@
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { DatasetJson } from '../../api/datasets.ts';
 import { operandWords } from '../../base/shell.ts';
+import type { DatasetJson } from '../../protocol/api/datasets.ts';
 import { useFeed } from '../data/feeds.ts';
 import type { Rows } from '../data/first-rows.ts';
 import type { Query } from '../data/location.ts';

@@ -2,7 +2,7 @@
  * What a dry run says that its job would do.
  */
 import type { JSX } from 'preact';
-import type { FailuresJson, JobJson } from '../../api/jobs.ts';
+import type { FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
 import { useFeed } from '../data/feeds.ts';
 import { Loaded } from '../parts/notes.tsx';
 import { scopeText } from '../text/sentences.ts';

@@ -3,8 +3,8 @@
  */
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import type { ClusterStatus } from '../../api/cluster.ts';
-import { type LiveEvent, TOPICS, type Topic } from '../../api/events.ts';
+import type { ClusterStatus } from '../../protocol/api/cluster.ts';
+import { type LiveEvent, TOPICS, type Topic } from '../../protocol/api/events.ts';
 import { useEvents } from '../data/events.ts';
 import { useFeed } from '../data/feeds.ts';
 import type { Query } from '../data/location.ts';

@@ -3,11 +3,11 @@
  */
 
 import type { JSX } from 'preact';
-import type { ClusterStatus } from '../../api/cluster.ts';
-import type { Finding } from '../../api/findings.ts';
-import type { FailuresJson, JobJson } from '../../api/jobs.ts';
-import type { OverviewJson } from '../../api/overview.ts';
 import { withOptions } from '../../base/shell.ts';
+import type { ClusterStatus } from '../../protocol/api/cluster.ts';
+import type { Finding } from '../../protocol/api/findings.ts';
+import type { FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
+import type { OverviewJson } from '../../protocol/api/overview.ts';
 import { reasonText } from '../../state/model/reasons.ts';
 import { useMay } from '../data/access.ts';
 import { type Action, drainAction, jobAction, originOptions, retryAction } from '../data/actions.ts';

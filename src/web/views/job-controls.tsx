@@ -3,8 +3,8 @@
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { JobJson } from '../../api/jobs.ts';
 import { unitsText } from '../../base/spending.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { Controls as ControlValues } from '../../state/model/job-types.ts';
 import { useMay } from '../data/access.ts';
 import { controlAction, type Setting } from '../data/actions.ts';

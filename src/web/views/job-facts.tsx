@@ -3,12 +3,12 @@
  */
 
 import type { JSX } from 'preact';
-import { codeText, shortVersion, versionsText } from '../../api/code.ts';
-import type { JobJson, VerifyJson } from '../../api/jobs.ts';
-import { inputNameOf, unitOf } from '../../api/point-names.ts';
-import { noChangeWarning, sinkName } from '../../api/sink-text.ts';
 import { rangeText } from '../../base/range-text.ts';
 import { shellLine } from '../../base/shell.ts';
+import { codeText, shortVersion, versionsText } from '../../protocol/api/code.ts';
+import type { JobJson, VerifyJson } from '../../protocol/api/jobs.ts';
+import { inputNameOf, unitOf } from '../../protocol/api/point-names.ts';
+import { noChangeWarning, sinkName } from '../../protocol/api/sink-text.ts';
 import { useFeed } from '../data/feeds.ts';
 import { How } from '../parts/act.tsx';
 import { Scrolls } from '../parts/scrolls.tsx';

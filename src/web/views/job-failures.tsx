@@ -4,11 +4,11 @@
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { type JobMapJson, MAP_ITEMS_MAX } from '../../api/job-map.ts';
-import type { FailuresJson, JobJson } from '../../api/jobs.ts';
-import { printable } from '../../api/output-lines.ts';
 import { abridged } from '../../base/cut-text.ts';
 import { pointsText } from '../../base/range-text.ts';
+import { type JobMapJson, MAP_ITEMS_MAX } from '../../protocol/api/job-map.ts';
+import type { FailuresJson, JobJson } from '../../protocol/api/jobs.ts';
+import { printable } from '../../protocol/api/output-lines.ts';
 import { retryAction } from '../data/actions.ts';
 import { type Failure, type FailureGroup, groupFailures, withInputs } from '../data/failures.ts';
 import { useFeed } from '../data/feeds.ts';

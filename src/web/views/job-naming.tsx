@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { JobJson } from '../../api/jobs.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { TITLE_LENGTH_MAX } from '../../state/model/annotations.ts';
 import { useMay } from '../data/access.ts';
 import { labelsIn, labelsText, namingAction } from '../data/labels.ts';

@@ -3,9 +3,9 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { JobJson } from '../../api/jobs.ts';
-import { type OutputLineJson, printable } from '../../api/output-lines.ts';
 import { pointsText } from '../../base/range-text.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { type OutputLineJson, printable } from '../../protocol/api/output-lines.ts';
 import { REPORT, RequestError } from '../data/request.ts';
 import { readRows } from '../data/rows.ts';
 import { How } from '../parts/act.tsx';

@@ -2,8 +2,8 @@
  * The partitions of a job with keyed state: first those that have failed, then those that are furthest behind.
  */
 import type { JSX } from 'preact';
-import type { JobJson } from '../../api/jobs.ts';
-import type { PartitionJson, PartitionsJson } from '../../api/partitions.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { PartitionJson, PartitionsJson } from '../../protocol/api/partitions.ts';
 import { useFeed } from '../data/feeds.ts';
 import { workerColour } from '../strip/colours.ts';
 import { count, plural } from '../text/numbers.ts';

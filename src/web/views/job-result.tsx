@@ -3,10 +3,10 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { JobJson, ResultInfoJson } from '../../api/jobs.ts';
-import { MEDIA_TYPES } from '../../api/media-types.ts';
-import { printable } from '../../api/output-lines.ts';
-import { RAW_TYPE } from '../../api/program-result.ts';
+import type { JobJson, ResultInfoJson } from '../../protocol/api/jobs.ts';
+import { MEDIA_TYPES } from '../../protocol/api/media-types.ts';
+import { printable } from '../../protocol/api/output-lines.ts';
+import { RAW_TYPE } from '../../protocol/api/program-result.ts';
 import { useFeed } from '../data/feeds.ts';
 import type { Rows } from '../data/first-rows.ts';
 import { REPORT, type RequestError } from '../data/request.ts';

@@ -3,7 +3,7 @@
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { SpeedsJson } from '../../api/job-map.ts';
+import type { SpeedsJson } from '../../protocol/api/job-map.ts';
 import { rate } from '../text/numbers.ts';
 import { clock, duration } from '../text/times.ts';
 

@@ -2,8 +2,8 @@
  * The tasks that are being worked in the part of the range that is in view.
  */
 import type { JSX } from 'preact';
-import type { JobMapJson } from '../../api/job-map.ts';
 import { pointsText } from '../../base/range-text.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import { workerColour } from '../strip/colours.ts';
 import type { View } from '../strip/geometry.ts';
 import { count, percent, plural } from '../text/numbers.ts';

@@ -4,12 +4,12 @@
 
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import type { JobMapJson } from '../../api/job-map.ts';
-import { summaryOf } from '../../api/job-summary.ts';
-import type { JobJson } from '../../api/jobs.ts';
-import { aboutOf, doneRowsText, inputNameOf, shownProgress, unitOf } from '../../api/point-names.ts';
-import { noChangeWarning, sinkName, unwrittenText, withSinkName } from '../../api/sink-text.ts';
-import { spendingText, trialLines } from '../../api/spending-text.ts';
+import type { JobMapJson } from '../../protocol/api/job-map.ts';
+import { summaryOf } from '../../protocol/api/job-summary.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { aboutOf, doneRowsText, inputNameOf, shownProgress, unitOf } from '../../protocol/api/point-names.ts';
+import { noChangeWarning, sinkName, unwrittenText, withSinkName } from '../../protocol/api/sink-text.ts';
+import { spendingText, trialLines } from '../../protocol/api/spending-text.ts';
 import { reasonText } from '../../state/model/reasons.ts';
 import { useMay } from '../data/access.ts';
 import { jobAction, retryAction } from '../data/actions.ts';

@@ -3,8 +3,8 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { summaryOf } from '../../api/job-summary.ts';
-import type { JobJson } from '../../api/jobs.ts';
+import { summaryOf } from '../../protocol/api/job-summary.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobState } from '../../state/model/job-types.ts';
 import { useMay } from '../data/access.ts';
 import { useFeed } from '../data/feeds.ts';

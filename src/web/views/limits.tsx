@@ -2,8 +2,8 @@
  * Named limits: what each allows, what its jobs use of that, and which of them wait.
  */
 import type { JSX } from 'preact';
-import type { NamedLimitJson } from '../../api/limits.ts';
-import { slowedText, spentText, usageTexts } from '../../api/spending-text.ts';
+import type { NamedLimitJson } from '../../protocol/api/limits.ts';
+import { slowedText, spentText, usageTexts } from '../../protocol/api/spending-text.ts';
 import { useFeed } from '../data/feeds.ts';
 import type { Query } from '../data/location.ts';
 import { linkTo } from '../data/place.ts';

@@ -2,8 +2,8 @@
  * Schedules by name: what each submits, and when.
  */
 import type { JSX } from 'preact';
-import { summaryOf } from '../../api/job-summary.ts';
-import type { ScheduleJson } from '../../api/jobs.ts';
+import { summaryOf } from '../../protocol/api/job-summary.ts';
+import type { ScheduleJson } from '../../protocol/api/jobs.ts';
 import { useFeed } from '../data/feeds.ts';
 import type { Query } from '../data/location.ts';
 import { linkTo } from '../data/place.ts';

@@ -2,8 +2,8 @@
  * Streams by name: the rows that each keeps, and who reads them.
  */
 import type { JSX } from 'preact';
-import type { StreamJson } from '../../api/streams.ts';
 import { rangeText } from '../../base/range-text.ts';
+import type { StreamJson } from '../../protocol/api/streams.ts';
 import { useFeed } from '../data/feeds.ts';
 import type { Query } from '../data/location.ts';
 import { linkTo } from '../data/place.ts';

@@ -3,9 +3,9 @@
  */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { type CodeInfoJson, codeText } from '../../api/code.ts';
-import { type JobTypeJson, jobTypeJson } from '../../api/job-types.ts';
-import type { JobJson } from '../../api/jobs.ts';
+import { type CodeInfoJson, codeText } from '../../protocol/api/code.ts';
+import { type JobTypeJson, jobTypeJson } from '../../protocol/api/job-types.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
 import { TITLE_LENGTH_MAX } from '../../state/model/annotations.ts';
 import { useMay } from '../data/access.ts';
 import { useFeed } from '../data/feeds.ts';

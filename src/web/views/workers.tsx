@@ -2,8 +2,8 @@
  * The workers, the slowest first: they are what a job waits for at its end.
  */
 import type { JSX } from 'preact';
-import type { WorkerJson } from '../../api/cluster.ts';
-import { shortVersion } from '../../api/code.ts';
+import type { WorkerJson } from '../../protocol/api/cluster.ts';
+import { shortVersion } from '../../protocol/api/code.ts';
 import { drainAction } from '../data/actions.ts';
 import { useFeed } from '../data/feeds.ts';
 import { Act, Copied } from '../parts/act.tsx';

@@ -2,8 +2,9 @@
  * A runner that reports progress of 64 tasks at a time, beside 64 puts at a time into etcd: both are answered after the
  * commit. Each side uses its own client.
  */
-import type { TaskJson } from '../../../src/api/tasks.ts';
+
 import { RunnerConnection } from '../../../src/client/runner/runner-connection.ts';
+import type { TaskJson } from '../../../src/protocol/api/tasks.ts';
 import { always, type Benchmark, type Session } from '../benchmark.ts';
 import { etcdClient, etcdMissing, startEtcd } from '../etcd.ts';
 import { startNodes } from '../nodes.ts';

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { Agent, type IncomingMessage, request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CLUSTER_HEADER } from '../../../src/blobs/blob-peers.ts';
+import { CLUSTER_HEADER } from '../../../src/data/blobs/blob-peers.ts';
 import { always, type Benchmark, type Session } from '../benchmark.ts';
 import { cpuMs } from '../cpu-time.ts';
 import { startNodes } from '../nodes.ts';

@@ -1,5 +1,5 @@
 /** What TLS costs: the same submits to the leaders of two clusters, whose clients and nodes use it in one of them. */
-import { Certificates } from '../../tls/certificates.ts';
+import { Certificates } from '../../base/tls/certificates.ts';
 import { always, type Benchmark, type Session } from '../benchmark.ts';
 import { startNodes } from '../nodes.ts';
 import { openSubmits } from '../submits.ts';

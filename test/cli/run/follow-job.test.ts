@@ -1,10 +1,10 @@
 /** The requests with which `polaris run` looks at its job. */
 import { expect, test, vi } from 'vitest';
-import type { JobJson } from '../../../src/api/jobs.ts';
 import type { CliInvocation } from '../../../src/cli/run/cli-host.ts';
 import { followJob } from '../../../src/cli/run/follow-job.ts';
 import type { RunScreen } from '../../../src/cli/run/run-screen.ts';
 import type { WaitOptions } from '../../../src/client/polaris-client.ts';
+import type { JobJson } from '../../../src/protocol/api/jobs.ts';
 
 test('one wait serves the progress and the result, and needs no pause after a result that has ended during a look', async () => {
   const job = { id: 'job', name: 'count', input: null, metadata: {}, finishedAt: 'now' } as unknown as JobJson;

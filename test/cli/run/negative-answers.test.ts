@@ -5,8 +5,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
+import { Call, type Ended } from '../../run/calls.ts';
 import { testDirectory } from '../../support/test-directory.ts';
-import { Call, type Ended } from './calls.ts';
 
 function run(words: readonly string[], stdin = ''): Promise<Ended> {
   return new Call(testDirectory(), [process.execPath, PROGRAM, 'run', ...words], { stdin }).ended;

@@ -2,10 +2,10 @@
 
 import { describe, expect, test } from 'vitest';
 import { PROTOCOL } from '../../../src/base/protocol.ts';
-import type { Done, NodeApi } from '../../../src/daemon/interfaces/node-api.ts';
+import type { Done, NodeApi } from '../../../src/protocol/interfaces/node-api.ts';
 import type { Requester } from '../../../src/state/model/requester.ts';
-import { FakeExecutor } from '../../daemon/fakes.ts';
-import { NodeCluster } from '../../daemon/node-cluster.ts';
+import { FakeExecutor } from '../../node/core/fakes.ts';
+import { NodeCluster } from '../../node/core/node-cluster.ts';
 import { jobId, Pen, specOf } from '../../state/fixtures.ts';
 import { FakeNode, serverOf } from '../fake-node.ts';
 import { bearer, putToken, tokenOf } from './fixtures.ts';

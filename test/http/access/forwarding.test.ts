@@ -2,7 +2,7 @@
 import type { FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { PolarisError } from '../../../src/base/errors.ts';
-import type { Consistency, Done } from '../../../src/daemon/interfaces/node-api.ts';
+import type { Consistency, Done } from '../../../src/protocol/interfaces/node-api.ts';
 import type { StateView } from '../../../src/state/model/views.ts';
 import { FakeNode, listen, serverOf } from '../fake-node.ts';
 import { bearer, putToken } from './fixtures.ts';

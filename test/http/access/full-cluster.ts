@@ -5,22 +5,22 @@
 
 import { join } from 'node:path';
 import type { FastifyInstance } from 'fastify';
-import type { ClusterStatus } from '../../../src/api/cluster.ts';
 import { must } from '../../../src/base/assert.ts';
 import { PolarisError } from '../../../src/base/errors.ts';
 import { SILENT } from '../../../src/base/logger.ts';
 import { createPrng } from '../../../src/base/prng.ts';
 import { PROTOCOL } from '../../../src/base/protocol.ts';
-import { RemoteBlobStore } from '../../../src/blobs/remote-blob-store.ts';
-import type { Consistency, Done } from '../../../src/daemon/interfaces/node-api.ts';
+import { RemoteBlobStore } from '../../../src/data/blobs/remote-blob-store.ts';
+import { loggedEvent } from '../../../src/http/live/events/logged-events.ts';
+import { NodeMetrics } from '../../../src/http/metrics/node-metrics.ts';
+import type { QueryService } from '../../../src/http/query/query-service.ts';
+import { arrowFileOf } from '../../../src/http/query/query-tables.ts';
 import { createHttpServer, type ServerContext } from '../../../src/http/server.ts';
-import { loggedEvent } from '../../../src/live/events/logged-events.ts';
-import { NodeMetrics } from '../../../src/metrics/node-metrics.ts';
-import { OutputStore } from '../../../src/output/output-store.ts';
-import type { QueryService } from '../../../src/query/query-service.ts';
-import { arrowFileOf } from '../../../src/query/query-tables.ts';
+import type { ClusterStatus } from '../../../src/protocol/api/cluster.ts';
+import type { Consistency, Done } from '../../../src/protocol/interfaces/node-api.ts';
 import type { StateView } from '../../../src/state/model/views.ts';
-import { DataCluster, type DataNode } from '../../blobs/cluster/cluster.ts';
+import { OutputStore } from '../../../src/worker/output/output-store.ts';
+import { DataCluster, type DataNode } from '../../data/blobs/cluster/cluster.ts';
 import { FakeNode, listen } from '../fake-node.ts';
 import { putToken } from './fixtures.ts';
 

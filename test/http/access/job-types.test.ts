@@ -9,7 +9,7 @@ import { ROUTES } from '../../../src/http/routes.ts';
 import { createHttpServer, type ServerContext } from '../../../src/http/server.ts';
 import type { JobTypeInfo } from '../../../src/state/model/job-type.ts';
 import { offerOf, type Requirements } from '../../../src/state/model/requirements.ts';
-import { LeaderBench } from '../../daemon/leader-bench.ts';
+import { LeaderBench } from '../../leader/leader-bench.ts';
 import { jobId } from '../../state/fixtures.ts';
 import { FakeNode, gated, ID_1 } from '../fake-node.ts';
 import { bearer, putToken, tokenOf } from './fixtures.ts';

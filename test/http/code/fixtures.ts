@@ -1,8 +1,8 @@
 /** Archives of each kind, as a client packs them. */
-import { type Archive, writeArchive } from '../../../src/code/archive.ts';
-import type { CodeManifest } from '../../../src/code/manifest.ts';
-import { FUNCTION_DESCRIPTION } from '../../../src/jobhost/function/description.ts';
+import { type Archive, writeArchive } from '../../../src/jobtype/code/archive.ts';
+import type { CodeManifest } from '../../../src/jobtype/code/manifest.ts';
 import type { Description } from '../../../src/jobtype/exported-type.ts';
+import { FUNCTION_DESCRIPTION } from '../../../src/worker/jobhost/function/description.ts';
 
 let made = 0;
 

@@ -2,14 +2,14 @@
  * Code over HTTP, on three nodes with real blob stores: its upload, and the requests that name it.
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { CodeReferenceJson } from '../../../src/api/code.ts';
 import { PROTOCOL } from '../../../src/base/protocol.ts';
 import { MIB } from '../../../src/base/units.ts';
-import { ARCHIVE_BYTES_MAX, type Archive, versionOf } from '../../../src/code/archive.ts';
-import type { MasterJob } from '../../../src/daemon/interfaces/env.ts';
-import type { Planner } from '../../../src/jobhost/masters/master-planner.ts';
+import { ARCHIVE_BYTES_MAX, type Archive, versionOf } from '../../../src/jobtype/code/archive.ts';
+import type { CodeReferenceJson } from '../../../src/protocol/api/code.ts';
+import type { MasterJob } from '../../../src/protocol/interfaces/env.ts';
 import { CODE_OFFER } from '../../../src/state/model/job-code.ts';
-import { DataCluster } from '../../blobs/cluster/cluster.ts';
+import type { Planner } from '../../../src/worker/jobhost/masters/master-planner.ts';
+import { DataCluster } from '../../data/blobs/cluster/cluster.ts';
 import { jobId, MAIL, type Pen } from '../../state/fixtures.ts';
 import { gated } from '../fake-node.ts';
 import { filesCode, functionCode, pythonCode, typeCode } from './fixtures.ts';

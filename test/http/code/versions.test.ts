@@ -2,9 +2,9 @@
  * The versions of installed job types: in the answers about workers and jobs, and in the findings.
  */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { versionsText } from '../../../src/api/code.ts';
-import type { Finding } from '../../../src/api/findings.ts';
 import { PROTOCOL } from '../../../src/base/protocol.ts';
+import { versionsText } from '../../../src/protocol/api/code.ts';
+import type { Finding } from '../../../src/protocol/api/findings.ts';
 import { CODE_OFFER } from '../../../src/state/model/job-code.ts';
 import type { Offer } from '../../../src/state/model/job-types.ts';
 import { offerOf } from '../../../src/state/model/requirements.ts';

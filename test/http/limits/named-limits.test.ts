@@ -1,11 +1,11 @@
 /** Limits, spending and trials as users see them: through the command line, the client and the routes. */
 import type { FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { trialLines } from '../../../src/api/spending-text.ts';
 import { PROTOCOL } from '../../../src/base/protocol.ts';
 import { main } from '../../../src/cli/main.ts';
 import { PolarisClient } from '../../../src/client/polaris-client.ts';
-import { ofLimitUse, spentByType } from '../../../src/metrics/limit-readings.ts';
+import { ofLimitUse, spentByType } from '../../../src/http/metrics/limit-readings.ts';
+import { trialLines } from '../../../src/protocol/api/spending-text.ts';
 import { MAIL } from '../../state/fixtures.ts';
 import { FakeNode, ID_1, listen, serverOf } from '../fake-node.ts';
 

@@ -3,7 +3,7 @@ import { type Table, tableFromArrays } from 'apache-arrow';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { PolarisError } from '../../../src/base/errors.ts';
 import { PolarisClient } from '../../../src/client/polaris-client.ts';
-import { QueryCluster } from '../../query/cluster.ts';
+import { QueryCluster } from '../query/cluster.ts';
 
 let cluster: QueryCluster;
 beforeEach(async () => {

@@ -1,7 +1,7 @@
 /** Followers of streams count per namespace, on a node with real connections. */
 import { expect, onTestFinished, test } from 'vitest';
 import { FOLLOWERS_MAX } from '../../../src/http/streams/read-rows.ts';
-import { DataCluster } from '../../blobs/cluster/cluster.ts';
+import { DataCluster } from '../../data/blobs/cluster/cluster.ts';
 
 test('a namespace with all its followers leaves room for those of another', async () => {
   const cluster = await DataCluster.open(1);

@@ -6,7 +6,7 @@ import { main } from '../../../src/cli/main.ts';
 import { PolarisClient } from '../../../src/client/polaris-client.ts';
 import type { Outcome } from '../../../src/state/model/outcomes.ts';
 import type { Quotas } from '../../../src/state/model/quotas.ts';
-import { PlannerBench } from '../../daemon/planner-bench.ts';
+import { PlannerBench } from '../../leader/dispatch/planner-bench.ts';
 import { handleOf, jobId, Pen } from '../../state/fixtures.ts';
 import { bearer, putToken } from '../access/fixtures.ts';
 import { FakeNode, ID_1, listen, serverOf } from '../fake-node.ts';

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { SILENT } from '../../../src/base/logger.ts';
 import { createPrng } from '../../../src/base/prng.ts';
 import { createHttpServer } from '../../../src/http/server.ts';
-import { OutputStore } from '../../../src/output/output-store.ts';
+import { OutputStore } from '../../../src/worker/output/output-store.ts';
 import { jobId } from '../../state/fixtures.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 import { FakeNode, listen } from '../fake-node.ts';

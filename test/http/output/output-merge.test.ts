@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { OutputMerge, type OutputPart } from '../../../src/http/output/output-merge.ts';
 import type { OutputSource } from '../../../src/http/output/output-sources.ts';
-import type { OutputRecord } from '../../../src/output/record.ts';
+import type { OutputRecord } from '../../../src/worker/output/record.ts';
 
 function recordOf(stamp: number, worker: string): OutputRecord {
   const place = { epoch: 1, attempt: 1, start: 0, end: 1, offset: 0 };

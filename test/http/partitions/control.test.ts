@@ -3,10 +3,10 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { must } from '../../../src/base/assert.ts';
 import { PolarisError } from '../../../src/base/errors.ts';
 import { PolarisClient } from '../../../src/client/polaris-client.ts';
-import { READINGS } from '../../../src/metrics/readings.ts';
+import { READINGS } from '../../../src/http/metrics/readings.ts';
 import { OPEN_END } from '../../../src/state/model/stream-types.ts';
-import { DataCluster } from '../../blobs/cluster/cluster.ts';
 import { run } from '../../cli/fake-io.ts';
+import { DataCluster } from '../../data/blobs/cluster/cluster.ts';
 import { jobId } from '../../state/fixtures.ts';
 import { KeyedJob } from './keyed-job.ts';
 

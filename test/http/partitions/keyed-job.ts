@@ -8,13 +8,13 @@ import { must } from '../../../src/base/assert.ts';
 import { PolarisError } from '../../../src/base/errors.ts';
 import type { Handle } from '../../../src/base/handle.ts';
 import { SINCE } from '../../../src/base/protocol.ts';
-import { storeRows } from '../../../src/blobs/task-blobs.ts';
 import { concatBatches } from '../../../src/data/arrow/row-copies.ts';
+import { storeRows } from '../../../src/data/blobs/task-blobs.ts';
 import { changelogBatches, DELETED } from '../../../src/data/keyed/changelog.ts';
 import { batchFrom } from '../../../src/data/keyed/named-columns.ts';
 import type { LogName, PartitionsView, StepPart } from '../../../src/state/model/partition-types.ts';
 import { joinedRuns } from '../../../src/state/partitions/partition-log.ts';
-import type { DataCluster } from '../../blobs/cluster/cluster.ts';
+import type { DataCluster } from '../../data/blobs/cluster/cluster.ts';
 import { type SpecChanges, specOf } from '../../state/fixtures.ts';
 
 export interface Applied extends Partial<Pick<StepPart, 'failure' | 'skipped' | 'compactedFrom'>> {

@@ -7,8 +7,8 @@ import { VALUE_FIELDS_MAX } from '../../../src/data/keyed/value-column.ts';
 import { KeyReader } from '../../../src/http/partitions/key-reader.ts';
 import { sortedKeys } from '../../../src/http/partitions/sorted-keys.ts';
 import { run } from '../../cli/fake-io.ts';
-import { QueryCluster } from '../../query/cluster.ts';
 import { jobId } from '../../state/fixtures.ts';
+import { QueryCluster } from '../query/cluster.ts';
 import { KeyedJob } from './keyed-job.ts';
 
 let cluster: QueryCluster;

@@ -5,14 +5,14 @@ import { createInterface } from 'node:readline';
 import { buffer, text } from 'node:stream/consumers';
 import { type RecordBatch, Utf8 } from 'apache-arrow';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { MEDIA_TYPES } from '../../../src/api/media-types.ts';
 import { PACKAGE_DIR } from '../../../src/base/package.ts';
 import { PolarisClient } from '../../../src/client/polaris-client.ts';
 import { writeArrowStream } from '../../../src/data/arrow/arrow-stream.ts';
 import { batchFrom, valuesNamed } from '../../../src/data/keyed/named-columns.ts';
 import { evenBatches } from '../../../src/http/partitions/even-batches.ts';
-import { DataCluster } from '../../blobs/cluster/cluster.ts';
+import { MEDIA_TYPES } from '../../../src/protocol/api/media-types.ts';
 import { run } from '../../cli/fake-io.ts';
+import { DataCluster } from '../../data/blobs/cluster/cluster.ts';
 import { needs } from '../../support/needs.ts';
 import { KeyedJob } from './keyed-job.ts';
 

@@ -5,10 +5,10 @@
 import { readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { NodeApi } from '../../../src/daemon/interfaces/node-api.ts';
 import { submissionSchema } from '../../../src/http/request/request-schema.ts';
 import type { RouteName } from '../../../src/http/route/route.ts';
 import { ROUTES } from '../../../src/http/routes.ts';
+import type { NodeApi } from '../../../src/protocol/interfaces/node-api.ts';
 import { ROLES, type Role } from '../../../src/state/access/token.ts';
 import { throttleSchema } from '../../../src/state/model/hooks.ts';
 import { CODE_OFFER } from '../../../src/state/model/job-code.ts';

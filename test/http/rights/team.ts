@@ -1,8 +1,8 @@
 /** A namespace with one object of each kind, and tokens for it. */
 import { expect } from 'vitest';
-import { CODE_TYPE } from '../../../src/api/code.ts';
-import type { DatasetJson } from '../../../src/api/datasets.ts';
 import { must } from '../../../src/base/assert.ts';
+import { CODE_TYPE } from '../../../src/protocol/api/code.ts';
+import type { DatasetJson } from '../../../src/protocol/api/datasets.ts';
 import type { Role } from '../../../src/state/access/token.ts';
 import { jobId, MAIL } from '../../state/fixtures.ts';
 import { bearer, putToken } from '../access/fixtures.ts';

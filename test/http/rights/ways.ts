@@ -2,9 +2,10 @@
  * Every way in which a token can make a node run, call or read something, and the right that it needs. This is written
  * independently of the declarations, and rights.test.ts compares the two with requests.
  */
-import { TABLES_TYPE } from '../../../src/api/media-types.ts';
+
 import type { ErrorCode } from '../../../src/base/errors.ts';
 import type { RouteName } from '../../../src/http/route/route.ts';
+import { TABLES_TYPE } from '../../../src/protocol/api/media-types.ts';
 import type { Role } from '../../../src/state/access/token.ts';
 import { MAIL } from '../../state/fixtures.ts';
 import { ID_1 } from '../fake-node.ts';
@@ -241,7 +242,7 @@ export type Effect =
   | 'none'
   /** The leader runs a program, which needs `throttle:command`. */
   | 'runs'
-  /** The leader calls a URL within the operator's rules (test/secrets/hook-rules.test.ts); to read the answer needs `http`. */
+  /** The leader calls a URL within the operator's rules (test/base/secrets/hook-rules.test.ts); to read the answer needs `http`. */
   | 'calls'
   /** Workers and the leader run it, which needs `code`. It must be of the namespace. */
   | 'sends'

@@ -1,10 +1,10 @@
 /** Streams over HTTP: appends through any node in any format, reads from any row, and named readers. */
 
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { AppendJson, StreamJson } from '../../../src/api/streams.ts';
 import { PolarisError } from '../../../src/base/errors.ts';
 import { StreamWatch } from '../../../src/http/streams/stream-watch.ts';
-import { DataCluster } from '../../blobs/cluster/cluster.ts';
+import type { AppendJson, StreamJson } from '../../../src/protocol/api/streams.ts';
+import { DataCluster } from '../../data/blobs/cluster/cluster.ts';
 import { FakeNode } from '../fake-node.ts';
 
 let cluster: DataCluster;

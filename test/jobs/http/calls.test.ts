@@ -14,9 +14,9 @@ import type { Call } from '../../../jobs/http/calls.ts';
 import { Http } from '../../../jobs/http/index.ts';
 import { Pace } from '../../../jobs/http/pace.ts';
 import { work } from '../../../jobs/http/work.ts';
-import { blockList, NODE_PORT_VARIABLE } from '../../../src/outbound/addresses.ts';
-import { ANSWER_BYTES_MAX, exchange } from '../../../src/outbound/exchange.ts';
-import { RULES_VARIABLE } from '../../../src/secrets/rules.ts';
+import { blockList, NODE_PORT_VARIABLE } from '../../../src/base/outbound/addresses.ts';
+import { ANSWER_BYTES_MAX, exchange } from '../../../src/base/outbound/exchange.ts';
+import { RULES_VARIABLE } from '../../../src/base/secrets/rules.ts';
 import { emittedBy, rowsIn } from '../memory-task.ts';
 import { FlakyService, OK, type ServedCall } from './flaky-service.ts';
 

@@ -13,9 +13,9 @@ import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { Http } from '../../../jobs/http/index.ts';
 import { RENEWAL_PAUSE_MS, TokenCache } from '../../../jobs/http/oauth.ts';
 import { work } from '../../../jobs/http/work.ts';
-import { Mask } from '../../../src/secrets/mask.ts';
-import { parseRules, RULES_VARIABLE } from '../../../src/secrets/rules.ts';
-import { Certificates } from '../../tls/certificates.ts';
+import { Mask } from '../../../src/base/secrets/mask.ts';
+import { parseRules, RULES_VARIABLE } from '../../../src/base/secrets/rules.ts';
+import { Certificates } from '../../base/tls/certificates.ts';
 import { emittedBy, rowsIn } from '../memory-task.ts';
 import { type Behaviour, FlakyService, OK, type ServedCall } from './flaky-service.ts';
 

@@ -9,9 +9,9 @@ import { rowsOf } from '../../../jobs/http/rows.ts';
 import { cut } from '../../../jobs/http/service.ts';
 import { actionFor } from '../../../jobs/http/verdict.ts';
 import { must } from '../../../src/base/assert.ts';
+import { parseRules } from '../../../src/base/secrets/rules.ts';
 import { schemaViolation } from '../../../src/http/jobs/metadata-check.ts';
-import { plainBatches } from '../../../src/jobhost/thread/plain-batches.ts';
-import { parseRules } from '../../../src/secrets/rules.ts';
+import { plainBatches } from '../../../src/worker/jobhost/thread/plain-batches.ts';
 import { rowsIn } from '../memory-task.ts';
 
 const ROW = { email: 'a b/ö?#&"@x.org', age: 17, id: 9007199254740993n, gone: null, dots: '..' };

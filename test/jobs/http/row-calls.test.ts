@@ -11,8 +11,8 @@ import type { HttpMetadata } from '../../../jobs/http/metadata.ts';
 import { type AnswerReceiver, RowCalls } from '../../../jobs/http/row-calls.ts';
 import { waitReason } from '../../../src/base/errors.ts';
 import { readPause } from '../../../src/base/task-pause.ts';
-import { SharedProgress } from '../../../src/jobhost/protocol/shared-progress.ts';
-import { RunningTask } from '../../../src/jobhost/thread/running-task.ts';
+import { SharedProgress } from '../../../src/worker/jobhost/protocol/shared-progress.ts';
+import { RunningTask } from '../../../src/worker/jobhost/thread/running-task.ts';
 
 // The pauses between the sends of a request.
 vi.mock('node:timers/promises', () => ({ setTimeout: async () => {} }));

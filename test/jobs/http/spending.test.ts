@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import type { Call } from '../../../jobs/http/calls.ts';
 import { contentOf } from '../../../jobs/http/fields.ts';
 import { Spending } from '../../../jobs/http/spending.ts';
+import type { Answer } from '../../../src/base/outbound/exchange.ts';
 import type { TaskContext } from '../../../src/jobtype/client.ts';
-import type { Answer } from '../../../src/outbound/exchange.ts';
 
 /** A task that makes one request. */
 async function work(job: string, body: object): Promise<void> {

@@ -10,8 +10,8 @@ import { checkBraces } from '../../../jobs/http/braces.ts';
 import { contentOf, Fields } from '../../../jobs/http/fields.ts';
 import { Http } from '../../../jobs/http/index.ts';
 import { fillUrl, parseTemplate, type Values } from '../../../jobs/http/template.ts';
+import { Mask } from '../../../src/base/secrets/mask.ts';
 import type { Json } from '../../../src/base/types.ts';
-import { Mask } from '../../../src/secrets/mask.ts';
 import { emittedBy, rowsIn } from '../memory-task.ts';
 import { FlakyService } from './flaky-service.ts';
 

@@ -5,11 +5,11 @@ import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { Http } from '../../../jobs/http/index.ts';
 import { TaskServices } from '../../../src/base/services.ts';
-import { SharedProgress } from '../../../src/jobhost/protocol/shared-progress.ts';
-import { RunningTask } from '../../../src/jobhost/thread/running-task.ts';
+import { MemoryData } from '../../../src/client/testing/memory-data.ts';
 import type { Delivery } from '../../../src/state/model/job-types.ts';
 import type { SetAside } from '../../../src/state/model/set-aside.ts';
-import { MemoryData } from '../../../src/testing/memory-data.ts';
+import { SharedProgress } from '../../../src/worker/jobhost/protocol/shared-progress.ts';
+import { RunningTask } from '../../../src/worker/jobhost/thread/running-task.ts';
 
 const END = 8;
 

@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import type { LocalCluster } from '../../../chaos/cluster.ts';
 import { type Primary, type Replica, runSql, startReplica } from '../../../chaos/replicas.ts';
 import { otherPostgresBinDir, startMariadb, startMysql, startPostgres } from '../../../chaos/servers.ts';
-import type { JobJson, RangesJson } from '../../../src/api/jobs.ts';
+import type { JobJson, RangesJson } from '../../../src/protocol/api/jobs.ts';
 import type { Need } from '../../support/needs.ts';
 import { type Front, startFront } from './faults-front.ts';
 

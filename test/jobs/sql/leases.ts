@@ -13,13 +13,13 @@ import { Sql } from '../../../jobs/sql/index.ts';
 import { planRange } from '../../../jobs/sql/plan.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
 import type { Range } from '../../../src/base/types.ts';
-import { SharedProgress } from '../../../src/jobhost/protocol/shared-progress.ts';
-import { RunningTask } from '../../../src/jobhost/thread/running-task.ts';
+import { type Emitted, MemoryData } from '../../../src/client/testing/memory-data.ts';
 import type { Meter } from '../../../src/jobtype/meter.ts';
 import type { Delivery } from '../../../src/state/model/job-types.ts';
 import type { LateOutcome } from '../../../src/state/model/overtaken.ts';
 import type { SetAside } from '../../../src/state/model/set-aside.ts';
-import { type Emitted, MemoryData } from '../../../src/testing/memory-data.ts';
+import { SharedProgress } from '../../../src/worker/jobhost/protocol/shared-progress.ts';
+import { RunningTask } from '../../../src/worker/jobhost/thread/running-task.ts';
 
 export interface Database {
   readonly url: string;

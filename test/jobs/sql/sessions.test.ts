@@ -10,8 +10,8 @@ import { takePorts } from '../../../chaos/ports.ts';
 import { type Primary, runSql } from '../../../chaos/replicas.ts';
 import { runsAsRoot, userNamed } from '../../../chaos/server-process.ts';
 import { type PostgresServer, startPgbouncer } from '../../../chaos/servers.ts';
+import { Certificates } from '../../base/tls/certificates.ts';
 import { describeEach, needs } from '../../support/needs.ts';
-import { Certificates } from '../../tls/certificates.ts';
 import { attempt, firstValue, open, outcomeOf, SERVERS, startRelay, startServer } from './connections.ts';
 import { planLease, runLease } from './leases.ts';
 

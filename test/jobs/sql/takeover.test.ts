@@ -8,8 +8,8 @@ import { answerQuestion } from '../../../jobs/sql/fence/answer.ts';
 import { compactFence } from '../../../jobs/sql/fence/proof.ts';
 import { SqlPlan } from '../../../jobs/sql/index.ts';
 import type { SqlMetadata } from '../../../jobs/sql/settings.ts';
-import { fieldsHash, type RunMark } from '../../../src/api/backfill-run.ts';
 import { must } from '../../../src/base/assert.ts';
+import { fieldsHash, type RunMark } from '../../../src/protocol/api/backfill-run.ts';
 import { describeEach } from '../../support/needs.ts';
 import { ALL_SERVERS, type Database, type LeaseOptions, runLease, startDatabase } from './leases.ts';
 

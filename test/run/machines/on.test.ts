@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { PROGRAM } from '../../../chaos/cluster.ts';
-import { startTimeOf } from '../../../src/jobhost/protocol/processes.ts';
+import { startTimeOf } from '../../../src/worker/jobhost/protocol/processes.ts';
 import { needs } from '../../support/needs.ts';
 import { testDirectory } from '../../support/test-directory.ts';
 import { Call, lastLine, writeScript } from '../calls.ts';

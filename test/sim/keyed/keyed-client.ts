@@ -1,6 +1,6 @@
 /**
  * KeyedClient: submits jobs with keyed state during the faults, pauses and cancels them, and retries or skips what has failed.
- * It also stands in for the merges and the garbage collection of src/blobs, and commits steps a second time.
+ * It also stands in for the merges and the garbage collection of src/data/blobs, and commits steps a second time.
  *
  * Invariant: after `stop`, once it awaits nothing, each worker has had its share of the partitions, each job has ended, and no
  * partition host is left.

@@ -4,7 +4,7 @@
 import { v4 as uuidv4 } from 'uuid';
 import { createPrng, type Prng } from '../../../src/base/prng.ts';
 import type { Point } from '../../../src/base/types.ts';
-import { STEP_BYTES_MAX } from '../../../src/daemon/partitions/orders.ts';
+import { STEP_BYTES_MAX } from '../../../src/leader/partitions/orders.ts';
 import type { JobSpec } from '../../../src/state/model/job-types.ts';
 import { fillOptions } from '../../../src/state/model/options.ts';
 import type { JobModel } from '../attempt.ts';

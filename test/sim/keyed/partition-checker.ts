@@ -13,8 +13,8 @@
 
 import { must } from '../../../src/base/assert.ts';
 import type { JobId, LogIndex, NodeId, Point, Range } from '../../../src/base/types.ts';
-import type { StepCall } from '../../../src/daemon/interfaces/partition-executor.ts';
 import { type Change, DELETED } from '../../../src/data/keyed/changelog.ts';
+import type { StepCall } from '../../../src/protocol/interfaces/partition-executor.ts';
 import type { Command } from '../../../src/state/commands/table.ts';
 import type { StateEvent } from '../../../src/state/model/events.ts';
 import type { Outcome } from '../../../src/state/model/outcomes.ts';

@@ -1,7 +1,7 @@
 /**
  * SimPartitionHosts: the simulated partition hosts of a node. They keep running totals (words.ts) in the real KeyStore.
  *
- * A model of src/jobhost/partitions, which needs promises and Arrow files. A call takes a random time. Hosts crash, blobs cannot be
+ * A model of src/worker/jobhost/partitions, which needs promises and Arrow files. A call takes a random time. Hosts crash, blobs cannot be
  * read or stored, and job code throws: always for bad rows, and now and then for others.
  *
  * Invariants: a partition is in one call at a time · the blobs of a step that is reported have enough copies.
@@ -10,16 +10,16 @@ import { assert, must } from '../../../src/base/assert.ts';
 import type { Handle } from '../../../src/base/handle.ts';
 import type { Prng } from '../../../src/base/prng.ts';
 import type { JobId, LogIndex, Range } from '../../../src/base/types.ts';
+import type { Change } from '../../../src/data/keyed/changelog.ts';
 import type {
   LoadCall,
   PartitionExecutor,
   StepCall,
   Stepped,
-} from '../../../src/daemon/interfaces/partition-executor.ts';
-import type { Change } from '../../../src/data/keyed/changelog.ts';
-import { KeyStore } from '../../../src/jobhost/partitions/key-store.ts';
+} from '../../../src/protocol/interfaces/partition-executor.ts';
+import type { OrderFailure } from '../../../src/protocol/wire/partition-messages.ts';
 import type { PartitionFailure, PartitionOutcome } from '../../../src/state/model/partition-types.ts';
-import type { OrderFailure } from '../../../src/wire/partition-messages.ts';
+import { KeyStore } from '../../../src/worker/jobhost/partitions/key-store.ts';
 import type { Stored } from '../blob-stores.ts';
 import type { Blobs } from '../emission.ts';
 import type { Process } from '../process.ts';

@@ -5,9 +5,9 @@
 import { must } from '../../../src/base/assert.ts';
 import { SINCE } from '../../../src/base/protocol.ts';
 import type { JobId, NodeId } from '../../../src/base/types.ts';
-import type { Done } from '../../../src/daemon/interfaces/node-api.ts';
-import type { Node } from '../../../src/daemon/node.ts';
 import type { Change } from '../../../src/data/keyed/changelog.ts';
+import type { Node } from '../../../src/node/core/node.ts';
+import type { Done } from '../../../src/protocol/interfaces/node-api.ts';
 import type { PartitionsView } from '../../../src/state/model/partition-types.ts';
 import { OPEN_END } from '../../../src/state/model/stream-types.ts';
 import type { JobView } from '../../../src/state/model/views.ts';

@@ -3,8 +3,8 @@
 import { expect, test } from 'vitest';
 import { OUTPUTS_PER_JOB_MAX, OUTPUTS_PER_REPORT_MAX } from '../../../src/base/limits.ts';
 import { SINCE } from '../../../src/base/protocol.ts';
-import type { NodeApi } from '../../../src/daemon/interfaces/node-api.ts';
 import { jobReasons } from '../../../src/http/jobs/job-reasons.ts';
+import type { NodeApi } from '../../../src/protocol/interfaces/node-api.ts';
 import { encodeCommand } from '../../../src/state/commands/table.ts';
 import {
   MERGE_RANGE_OUTPUTS_MIN,

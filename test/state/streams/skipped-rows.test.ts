@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { FAILED_RANGES_MAX } from '../../../src/base/limits.ts';
 import { createPrng } from '../../../src/base/prng.ts';
-import { CollectionPlanner } from '../../../src/daemon/masters/collection-planner.ts';
 import { followState, resultState } from '../../../src/http/results/result-state.ts';
+import { CollectionPlanner } from '../../../src/leader/masters/collection-planner.ts';
 import { checkInvariants } from '../../../src/state/state-invariants.ts';
 import { handleOf, jobId, type SpecChanges } from '../fixtures.ts';
 import { StreamPen } from './pen.ts';

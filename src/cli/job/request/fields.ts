@@ -6,12 +6,13 @@
  *
  * In the body of a request, the keys 0 to n-1 that dots have made are a list: `body.messages.0.role=user`.
  */
-import type { JobTypeJson } from '../../../api/job-types.ts';
+
 import { PolarisError } from '../../../base/errors.ts';
 import { JSON_DEPTH_MAX, METADATA_BYTES_MAX } from '../../../base/limits.ts';
 import { nearestName } from '../../../base/nearest-name.ts';
 import { withoutPasswords } from '../../../base/secrets.ts';
 import type { Json } from '../../../base/types.ts';
+import type { JobTypeJson } from '../../../protocol/api/job-types.ts';
 import { OPTION_NAMES } from '../../../state/model/options.ts';
 import type { Assigned } from '../../terminal/assignments.ts';
 import { readText } from '../../terminal/command.ts';

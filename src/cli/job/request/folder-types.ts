@@ -4,12 +4,12 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { type JobTypeJson, jobTypeJson } from '../../../api/job-types.ts';
 import { errorText, PolarisError } from '../../../base/errors.ts';
 import { builtPath } from '../../../base/package.ts';
-import { stopCompiler } from '../../../jobhost/node/type-compiler.ts';
-import { describeInChild } from '../../../jobhost/node/type-loader.ts';
-import { typeFolder, typeModules } from '../../../jobhost/node/type-modules.ts';
+import { type JobTypeJson, jobTypeJson } from '../../../protocol/api/job-types.ts';
+import { stopCompiler } from '../../../worker/jobhost/node/type-compiler.ts';
+import { describeInChild } from '../../../worker/jobhost/node/type-loader.ts';
+import { typeFolder, typeModules } from '../../../worker/jobhost/node/type-modules.ts';
 
 /** Null if the directory has no such type. @throws PolarisError UNKNOWN_JOB_TYPE if it cannot be loaded */
 export async function typeInFolder(directory: string, name: string): Promise<JobTypeJson | null> {
@@ -19,7 +19,7 @@ export async function typeInFolder(directory: string, name: string): Promise<Job
   try {
     const [module] = (await typeModules([folder], compiled)).values();
     if (module === undefined || module instanceof Error) throw module;
-    const description = await describeInChild(builtPath('src/jobhost/process/describe-main.js'), module.path);
+    const description = await describeInChild(builtPath('src/worker/jobhost/process/describe-main.js'), module.path);
     return jobTypeJson({ name, ...description });
   } catch (cause) {
     throw new PolarisError('UNKNOWN_JOB_TYPE', `${folder.path} cannot be loaded: ${errorText(cause)}`, { cause });

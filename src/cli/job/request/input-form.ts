@@ -1,7 +1,7 @@
 /**
  * `--like-input`: finds the form of an input file from its first rows, or for JSON from all.
  */
-import type { SourceFormat } from '../../../api/media-types.ts';
+
 import { BLOB_BYTES_MAX } from '../../../base/limits.ts';
 import { MIB } from '../../../base/units.ts';
 import type { ByteSource } from '../../../data/arrow/sources.ts';
@@ -11,6 +11,7 @@ import { missingKeys } from '../../../data/text/json-reader.ts';
 import { withoutByteOrderMark } from '../../../data/text/line-reader.ts';
 import { withEmptiedLines } from '../../../data/text/skipped-lines.ts';
 import { excerpt } from '../../../data/text/text-cells.ts';
+import type { SourceFormat } from '../../../protocol/api/media-types.ts';
 import type { TableForm } from '../../../run/model/input.ts';
 import { type CliArguments, textOf } from '../../terminal/command.ts';
 import { readingFrom } from '../../terminal/dataset-formats.ts';

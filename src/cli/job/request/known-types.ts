@@ -2,10 +2,10 @@
  * The job types that a command can know: those of a cluster, or without one those of this build and of `--jobs`.
  */
 import { readFileSync } from 'node:fs';
-import { type JobTypeJson, jobTypeJson } from '../../../api/job-types.ts';
 import { PolarisError } from '../../../base/errors.ts';
 import { builtPath } from '../../../base/package.ts';
 import type { Settings } from '../../../node/config.ts';
+import { type JobTypeJson, jobTypeJson } from '../../../protocol/api/job-types.ts';
 import type { JobTypeInfo } from '../../../state/model/job-type.ts';
 import type { CliClient } from '../../terminal/io.ts';
 

@@ -2,8 +2,8 @@
  * What the words behind `--` mean to a user of GNU parallel: where lists begin, and what would not do what that user expects.
  */
 import { basename } from 'node:path';
-import { isBashFunction } from '../../../jobhost/process/bash-syntax.ts';
-import { bashSyntaxIn, findScript, readScript } from '../../../jobhost/process/program-shell.ts';
+import { isBashFunction } from '../../../worker/jobhost/process/bash-syntax.ts';
+import { bashSyntaxIn, findScript, readScript } from '../../../worker/jobhost/process/program-shell.ts';
 
 export const LIST_MARK = /^::::?\+?$/;
 

@@ -2,11 +2,11 @@
  * The help page of a job type, from its JSON Schema: its `description`, its fields, and its `examples` as command lines.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { JobTypeJson } from '../../../api/job-types.ts';
-import { plainText } from '../../../api/message-text.ts';
 import { shellWord } from '../../../base/shell.ts';
 import type { Json } from '../../../base/types.ts';
-import { pythonEntry } from '../../../code/manifest.ts';
+import { pythonEntry } from '../../../jobtype/code/manifest.ts';
+import type { JobTypeJson } from '../../../protocol/api/job-types.ts';
+import { plainText } from '../../../protocol/api/message-text.ts';
 import { renderExamples, renderTerms, wrapped } from '../../terminal/help-text.ts';
 import { FieldSchema, isKeywords, listOf, typeText } from './field-schema.ts';
 import { withFields } from './fields.ts';

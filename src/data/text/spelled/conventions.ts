@@ -3,7 +3,7 @@
  *
  * Invariant: at least one is possible, and each possible one reads every accepted cell.
  */
-import type { DateOrder, DecimalMark } from '../../../api/table-reading.ts';
+import type { DateOrder, DecimalMark } from '../../../protocol/api/table-reading.ts';
 
 /** What the cells of a column show, for the other parts of its table. */
 export type Fact =

@@ -3,7 +3,7 @@
  *
  * A cell may have a value for each order of day, month and year. Which one holds is a property of its column.
  */
-import type { DateOrder } from '../../../api/table-reading.ts';
+import type { DateOrder } from '../../../protocol/api/table-reading.ts';
 
 export interface SpelledDate {
   /** By order, the days since 1970. At least one is set. */

@@ -3,7 +3,7 @@
  *
  * A cell may have a value for each decimal mark. Which one holds is a property of its column.
  */
-import type { DecimalMark } from '../../../api/table-reading.ts';
+import type { DecimalMark } from '../../../protocol/api/table-reading.ts';
 
 export interface SpelledNumber {
   /** By decimal mark, the number as `-?\d+(\.\d+)?(e-?\d+)?`. At least one is set. */

@@ -3,10 +3,10 @@
  */
 import { PolarisError } from '../../../base/errors.ts';
 import { SINCE } from '../../../base/protocol.ts';
-import type { NodeApi } from '../../../daemon/interfaces/node-api.ts';
-import { PLAN_TABLES } from '../../../duckdb/plan-tables.ts';
-import { FUNCTION_DESCRIPTION } from '../../../jobhost/function/description.ts';
+import { PLAN_TABLES } from '../../../data/duckdb/plan-tables.ts';
+import type { NodeApi } from '../../../protocol/interfaces/node-api.ts';
 import type { JobTypeInfo } from '../../../state/model/job-type.ts';
+import { FUNCTION_DESCRIPTION } from '../../../worker/jobhost/function/description.ts';
 import type { JsonObject } from '../../request/request-schema.ts';
 import { EXEC } from './exec.ts';
 import { HTTP } from './http.ts';

@@ -1,11 +1,12 @@
 /**
  * The rules of `exec`. Its placeholders are checked at the submit, since a mistake in one would fail each of its programs.
  */
-import { columnOf, placeholdersIn } from '../../../api/program-placeholders.ts';
+
 import { PolarisError } from '../../../base/errors.ts';
 import { SINCE } from '../../../base/protocol.ts';
-import { bashSyntaxOf } from '../../../jobhost/process/program-shell.ts';
-import { arrowFileOf } from '../../../query/query-tables.ts';
+import { columnOf, placeholdersIn } from '../../../protocol/api/program-placeholders.ts';
+import { bashSyntaxOf } from '../../../worker/jobhost/process/program-shell.ts';
+import { arrowFileOf } from '../../query/query-tables.ts';
 import type { JsonObject } from '../../request/request-schema.ts';
 import { type Feature, hasSecret, newFields, type Rules } from './rules.ts';
 
@@ -38,16 +39,16 @@ export const EXEC: Rules = {
       );
     }
     if (perPoint === undefined && stdout === undefined && metadata['tag'] === undefined) return;
-    (await import('../../../jobhost/process/program-command.ts')).metadataOf(spec);
+    (await import('../../../worker/jobhost/process/program-command.ts')).metadataOf(spec);
   },
 
   // The columns of a stream may change, so its tasks check them.
   async checkColumns({ data }, { spec, metadata }, { input, stream, start, end }) {
     // An empty input may have no columns.
     if (metadata['perPoint'] !== true || stream !== undefined || start === end || data === undefined) return;
-    const { dataNames } = (await import('../../../jobhost/process/program-command.ts')).metadataOf(spec);
+    const { dataNames } = (await import('../../../worker/jobhost/process/program-command.ts')).metadataOf(spec);
     if (dataNames.length === 0) return;
-    const { columnIndexOf } = await import('../../../jobhost/process/program-template.ts');
+    const { columnIndexOf } = await import('../../../worker/jobhost/process/program-template.ts');
     const file = input === null ? null : await arrowFileOf(await data.blobStore.open(input.hash));
     const columns = file?.schema.fields.map(({ name }) => name) ?? null;
     for (const name of dataNames) columnIndexOf(name, columns);

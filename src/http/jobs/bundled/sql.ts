@@ -1,10 +1,11 @@
 /**
  * The rules of `sql`.
  */
-import type { RunMark } from '../../../api/backfill-run.ts';
+
 import { PolarisError } from '../../../base/errors.ts';
 import { SINCE } from '../../../base/protocol.ts';
-import { pythonEntry } from '../../../code/manifest.ts';
+import { pythonEntry } from '../../../jobtype/code/manifest.ts';
+import type { RunMark } from '../../../protocol/api/backfill-run.ts';
 import type { JsonObject } from '../../request/request-schema.ts';
 import { answerFeatures, bodyFeatures, hasSecret, matchingFeatures, type Rules } from './rules.ts';
 

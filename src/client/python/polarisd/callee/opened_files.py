@@ -1,6 +1,6 @@
 """Records which files the function of a local run opens beside its code, such as a model or its settings.
 
-The rules and their bounds are those of src/jobhost/function/file-watcher.ts, and the record is that of opened-record.ts.
+The rules and their bounds are those of src/worker/jobhost/function/file-watcher.ts, and the record is that of opened-record.ts.
 
 An audit hook sees what Python opens, but not what a native library opens. So a database of `sqlite3` is recorded when it is connected,
 and a model file when a text in the code or in the parameters names it. No event tells that code asks whether a file exists, so the

@@ -1,4 +1,4 @@
-"""The archive of code (src/code/archive.ts): one line of canonical JSON, and the contents of the files that it lists."""
+"""The archive of code (src/jobtype/code/archive.ts): one line of canonical JSON, and the contents of the files that it lists."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The ways in which a program or a service may write a secret. They are those of a node (src/secrets/spellings.ts)."""
+"""The ways in which a program or a service may write a secret. They are those of a node (src/base/secrets/spellings.ts)."""
 
 from __future__ import annotations
 

@@ -1,0 +1,368 @@
+/**
+ * One HTTP exchange: sends a request and reads its answer, within limits of time and bytes.
+ *
+ * The caller needs to know whether a request without an answer can have had an effect. It cannot while no connection was
+ * made; after that it may have, so only the receiver's idempotency log makes another try safe.
+ *
+ * Servers close idle connections, and a request that meets this moment fails although nothing is wrong. It is sent again at
+ * once on a new connection, as browsers do. With at-most-once each request has a new connection instead.
+ */
+import { type LookupAddress, lookup } from 'node:dns';
+import * as http from 'node:http';
+import * as https from 'node:https';
+import { isIP, type LookupFunction } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { errorText } from '../errors.ts';
+import { MIB } from '../units.ts';
+import { type AddressRules, refusalOf } from './addresses.ts';
+import { bare, type Environment, type HttpProxy, portOf, proxyFor } from './proxy.ts';
+
+/** Bytes of an answer that are read: some hundred answers at a time fit into the heap of a job thread. */
+export const ANSWER_BYTES_MAX = 1 * MIB;
+/** Node's 16 KiB are meant for requests. Answers with cookies and policies have more; this is the limit of Chromium. */
+const HEADER_BYTES_MAX = 256 * 1_024;
+/** A connection that takes longer is one to a service that is away. */
+const CONNECT_MS_MAX = 10_000;
+/** Firewalls drop idle connections without a word, some after a minute. A request on such a one would wait for its timeout. */
+const IDLE_MS_MAX = 30_000;
+/** In TLS 1.3 the server judges the client's certificate after the client has begun to send, and before it reads the request. */
+const CERTIFICATE_REFUSED = /^ERR_SSL_.*ALERT_(.*CERTIFICATE|UNKNOWN_CA)/;
+
+export interface Outgoing {
+  readonly method: string;
+  readonly url: URL;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Buffer | null;
+}
+
+export interface Answer {
+  readonly status: number;
+  readonly statusText: string;
+  readonly headers: http.IncomingHttpHeaders;
+  /** The body has the first `bytesMax` bytes of the answer, as they were sent. */
+  readonly body: Buffer;
+  /** Why the body is incomplete; null when it is not. */
+  readonly broken: string | null;
+}
+
+/** There was no answer. */
+export class NoAnswer extends Error {
+  /** The service may have got the request. */
+  readonly isSent: boolean;
+  /** How often it was tried. */
+  readonly sends: number;
+
+  constructor(message: string, isSent: boolean, sends = 1) {
+    super(message);
+    this.sends = sends;
+    this.isSent = isSent;
+  }
+}
+
+/** Jobs may not call this address. */
+export class RefusedAddress extends Error {}
+
+export type ClientTls = Pick<https.RequestOptions, 'ca' | 'cert' | 'key' | 'passphrase'>;
+
+export interface ExchangeOptions {
+  readonly environment: Environment;
+  /** With null, any address may be called. */
+  readonly addresses: AddressRules | null;
+  readonly timeoutMs: number;
+  /** Bytes of the answer that are read. Default: ANSWER_BYTES_MAX. */
+  readonly bytesMax?: number;
+  /** An https URL uses these settings. By default it has no client certificate, and the usual CAs. */
+  readonly tls?: ClientTls;
+  /** Whether a connection may serve several requests. */
+  readonly keepAlive: boolean;
+  readonly signal?: AbortSignal;
+  /** Is called before the request is sent again on a new connection. The first one may have reached the service. */
+  readonly resent?: () => void;
+}
+
+/** @throws NoAnswer, RefusedAddress */
+export async function exchange(outgoing: Outgoing, options: ExchangeOptions): Promise<Answer> {
+  const proxy = proxyFor(outgoing.url, options.environment);
+  const deadline = performance.now() + options.timeoutMs;
+  const first = new Exchange(outgoing, proxy, options, deadline);
+  try {
+    return await first.answer;
+  } catch (thrown) {
+    if (!first.wasStale) throw thrown;
+  }
+  options.resent?.();
+  try {
+    return await new Exchange(outgoing, proxy, { ...options, keepAlive: false }, deadline).answer;
+  } catch (thrown) {
+    throw thrown instanceof NoAnswer ? new NoAnswer(thrown.message, thrown.isSent, 2) : thrown;
+  }
+}
+
+class Exchange {
+  readonly answer: Promise<Answer>;
+  readonly #options: ExchangeOptions;
+  readonly #request: http.ClientRequest;
+  #resolve: (answer: Answer) => void = () => {};
+  #reject: (error: Error) => void = () => {};
+  #isSent = false;
+  #isReset = false;
+  #isSettled = false;
+  #response: http.IncomingMessage | null = null;
+  readonly #parts: Buffer[] = [];
+  #bytes = 0;
+  readonly #timers: NodeJS.Timeout[];
+  readonly #abort = () => this.#stop('the task was stopped');
+
+  constructor(outgoing: Outgoing, proxy: HttpProxy | null, options: ExchangeOptions, deadline: number) {
+    this.#options = options;
+    this.answer = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
+    this.#request = startRequest(outgoing, proxy, options);
+    const leftMs = Math.max(1, deadline - performance.now());
+    this.#timers = [setTimeout(() => this.#stop(`no answer within ${options.timeoutMs} ms`), leftMs)];
+    if (!this.#request.reusedSocket) this.#timers.push(setTimeout(() => this.#requireConnection(), CONNECT_MS_MAX));
+    if (options.signal) aborts(options.signal).add(this.#abort);
+    if (options.signal?.aborted) this.#abort();
+    this.#listen(outgoing.url.protocol === 'https:');
+    // With the body as the argument of `end`, Node.js changes the bytes beyond ASCII in Content-Disposition.
+    if (outgoing.body) this.#request.write(outgoing.body);
+    this.#request.end();
+  }
+
+  /** The server had closed the connection before it could get the request. */
+  get wasStale(): boolean {
+    return this.#request.reusedSocket && this.#response === null && !this.#options.signal?.aborted && this.#isReset;
+  }
+
+  #listen(isSecure: boolean): void {
+    const request = this.#request;
+    // Each of these events comes at most once, and `once` would cost a wrapper and its removal.
+    request.on('socket', (socket) => {
+      const isOpen = !socket.connecting && !('secureConnecting' in socket && socket.secureConnecting === true);
+      if (isOpen) this.#isSent = true;
+      else
+        socket.once(isSecure ? 'secureConnect' : 'connect', () => {
+          this.#isSent = true;
+        });
+    });
+    request.on('error', (error) => this.#fail(error));
+    // After a 101, and after any answer to CONNECT, Node.js hands the connection over and emits no `response`.
+    for (const event of ['upgrade', 'connect']) {
+      request.on(event, (response: http.IncomingMessage, socket: Duplex) => {
+        this.#response = response;
+        socket.destroy();
+        this.#end(null);
+      });
+    }
+    request.on('response', (response) => {
+      this.#response = response;
+      response.on('data', (part: Buffer) => this.#add(part));
+      response.on('end', () => this.#end(null));
+      response.on('error', (error) => this.#end(errorText(error)));
+      response.on('close', () => this.#end('the connection was closed'));
+    });
+  }
+
+  #requireConnection(): void {
+    if (!this.#isSent) this.#stop(`no connection within ${CONNECT_MS_MAX} ms`);
+  }
+
+  #stop(why: string): void {
+    const error = new Error(why);
+    this.#request.destroy(error);
+    // There is no event `error` while a proxy has not answered, or if the socket is gone.
+    this.#fail(error);
+  }
+
+  #fail(error: NodeJS.ErrnoException): void {
+    this.#isReset = error.code === 'ECONNRESET' || error.code === 'EPIPE';
+    if (this.#response !== null) return this.#end(errorText(error));
+    const isRefused = CERTIFICATE_REFUSED.test(error.code ?? '');
+    const why = isRefused ? `it needs a valid client certificate (${error.code})` : errorText(error);
+    this.#settle(() => {
+      this.#reject(error instanceof RefusedAddress ? error : new NoAnswer(why, this.#isSent && !isRefused));
+    });
+  }
+
+  #add(part: Buffer): void {
+    const { bytesMax = ANSWER_BYTES_MAX } = this.#options;
+    const room = bytesMax - this.#bytes;
+    this.#bytes += part.length;
+    this.#parts.push(part.subarray(0, room));
+    if (part.length <= room) return;
+    this.#end(`it has more than ${bytesMax} bytes`);
+    this.#request.destroy();
+  }
+
+  #end(broken: string | null): void {
+    const response = this.#response;
+    if (response === null || this.#isSettled) return;
+    this.#settle(() => {
+      const { statusCode: status = 0, statusMessage: statusText = '', headers } = response;
+      // Node.js gives each byte as a character, which a URL would take for Latin-1 and encode again.
+      if (headers.location !== undefined) headers.location = headers.location.replace(/[\x80-\xff]/g, escapedByte);
+      this.#resolve({ status, statusText, headers, body: Buffer.concat(this.#parts), broken });
+    });
+  }
+
+  #settle(report: () => void): void {
+    this.#isSettled = true;
+    for (const timer of this.#timers) clearTimeout(timer);
+    if (this.#options.signal) aborts(this.#options.signal).delete(this.#abort);
+    report();
+  }
+}
+
+/** All exchanges of a signal share one listener, since a signal searches all its listeners to add or remove one. */
+class Aborts {
+  readonly #signal: AbortSignal;
+  readonly #aborts = new Set<() => void>();
+  readonly #abortAll = (): void => {
+    for (const abort of this.#aborts) abort();
+  };
+
+  constructor(signal: AbortSignal) {
+    this.#signal = signal;
+  }
+
+  add(abort: () => void): void {
+    if (this.#aborts.add(abort).size === 1) this.#signal.addEventListener('abort', this.#abortAll);
+  }
+
+  delete(abort: () => void): void {
+    if (this.#aborts.delete(abort) && this.#aborts.size === 0)
+      this.#signal.removeEventListener('abort', this.#abortAll);
+  }
+}
+
+const abortsOfSignals = new WeakMap<AbortSignal, Aborts>();
+
+function aborts(signal: AbortSignal): Aborts {
+  const known = abortsOfSignals.get(signal) ?? new Aborts(signal);
+  abortsOfSignals.set(signal, known);
+  return known;
+}
+
+function escapedByte(byte: string): string {
+  return `%${byte.charCodeAt(0).toString(16).toUpperCase()}`;
+}
+
+/** @throws RefusedAddress */
+function startRequest(outgoing: Outgoing, proxy: HttpProxy | null, options: ExchangeOptions): http.ClientRequest {
+  const { method, url, headers } = outgoing;
+  const { addresses, keepAlive, tls } = options;
+  const isSecure = url.protocol === 'https:';
+  const host = bare(url.hostname);
+  const port = portOf(url);
+  if (isIP(host) !== 0) checkAddress(host, port, addresses);
+  const path = `${url.pathname}${url.search}`;
+  const length = outgoing.body?.length ?? (method === 'GET' || method === 'HEAD' ? null : 0);
+  const sent: Record<string, string> = { host: url.host, ...headers };
+  if (length !== null) sent['content-length'] = String(length);
+  const common = { method, headers: sent, host, port, path, maxHeaderSize: HEADER_BYTES_MAX };
+  if (proxy === null) {
+    const lookup = lookupFor(port, addresses);
+    // Spreads come last: V8 of Node.js 20 takes 1 µs for each property after a leading one.
+    return isSecure
+      ? https.request({ lookup, agent: keepAlive ? SECURE : new https.Agent(), ...common, ...tls })
+      : http.request({ lookup, agent: keepAlive ? PLAIN : new http.Agent(), ...common });
+  }
+  // Only the proxy resolves the name, so its operator decides what it may reach.
+  if (isSecure) return https.request({ ...common, ...tls, agent: tunnelThrough(proxy, keepAlive) });
+  const authorization = proxy.authorization === null ? {} : { 'proxy-authorization': proxy.authorization };
+  return http.request({
+    ...{
+      ...common,
+      host: proxy.host,
+      port: proxy.port,
+      path: `${url.origin}${path}`,
+      headers: { ...sent, ...authorization },
+    },
+    agent: keepAlive ? PLAIN : new http.Agent(),
+  });
+}
+
+/** Most tasks call one address, and a check takes a twentieth of the time of a request. */
+const lastAllowed = new WeakMap<AddressRules, string>();
+
+/** @throws RefusedAddress */
+export function checkAddress(address: string, port: number, addresses: AddressRules | null): void {
+  const target = `${address} ${port}`;
+  if (addresses === null || lastAllowed.get(addresses) === target) return;
+  const refusal = refusalOf(address, port, addresses);
+  if (refusal !== null) throw new RefusedAddress(`${refusal}, which jobs may not call`);
+  lastAllowed.set(addresses, target);
+}
+
+/** Resolves a name for a connection, and refuses what the name stands for. */
+export function lookupFor(
+  port: number,
+  addresses: AddressRules | null,
+  resolve: typeof lookup = lookup,
+): LookupFunction {
+  return (hostname, options, callback) => {
+    resolve(hostname, { ...options, all: true }, (error, found: LookupAddress[]) => {
+      try {
+        if (error === null) for (const { address } of found) checkAddress(address, port, addresses);
+      } catch (thrown) {
+        return callback(thrown as Error, []);
+      }
+      const [first] = found ?? [];
+      if (error !== null || options.all === true || first === undefined) return callback(error, found ?? []);
+      callback(null, first.address, first.family);
+    });
+  };
+}
+
+// ---- connections ------------------------------------------------------------------------------------------------------
+
+/** Each thread has its own agents. They keep no process alive while they are idle. */
+const PLAIN = new http.Agent({ keepAlive: true, timeout: IDLE_MS_MAX });
+const SECURE = new https.Agent({ keepAlive: true, timeout: IDLE_MS_MAX });
+const tunnels = new Map<string, Tunnel>();
+
+function tunnelThrough(proxy: HttpProxy, keepAlive: boolean): Tunnel {
+  if (!keepAlive) return new Tunnel(proxy, false);
+  const key = JSON.stringify(proxy);
+  const tunnel = tunnels.get(key) ?? new Tunnel(proxy, true);
+  tunnels.set(key, tunnel);
+  return tunnel;
+}
+
+/** Connections to HTTPS services through a proxy, which passes on bytes that it cannot read. */
+class Tunnel extends https.Agent {
+  readonly #proxy: HttpProxy;
+
+  constructor(proxy: HttpProxy, keepAlive: boolean) {
+    super({ keepAlive, timeout: IDLE_MS_MAX });
+    this.#proxy = proxy;
+  }
+
+  override createConnection(
+    options: https.RequestOptions,
+    callback?: (error: Error | null, stream: Duplex) => void,
+  ): Duplex | null | undefined {
+    const { host, port, authorization } = this.#proxy;
+    const target = `${options.host?.includes(':') ? `[${options.host}]` : options.host}:${options.port}`;
+    const headers = { host: target, ...(authorization === null ? {} : { 'proxy-authorization': authorization }) };
+    const failed = (error: Error) => callback?.(error, undefined as unknown as Duplex);
+    const common = { host, port, headers, agent: false, timeout: CONNECT_MS_MAX };
+    const request = http.request({ ...common, method: 'CONNECT', path: target });
+    // The end of the request that needs the tunnel does not end this one.
+    request.once('timeout', () => request.destroy(new Error(`no tunnel within ${CONNECT_MS_MAX} ms`)));
+    request.once('error', failed);
+    request.once('connect', ({ statusCode }, socket) => {
+      socket.setTimeout(0);
+      if (statusCode === 200) {
+        callback?.(null, super.createConnection({ ...options, socket } as https.RequestOptions) as Duplex);
+        return;
+      }
+      socket.destroy();
+      failed(new Error(`the proxy ${host}:${port} answered ${statusCode} to CONNECT ${target}`));
+    });
+    request.end();
+    return undefined;
+  }
+}

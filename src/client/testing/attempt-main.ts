@@ -1,0 +1,71 @@
+/**
+ * Main of the thread of one attempt. At the requested step it reports its position and blocks until it is terminated, so that no
+ * further job code runs.
+ */
+
+import { pathToFileURL } from 'node:url';
+import { parentPort } from 'node:worker_threads';
+import type { RecordBatch } from 'apache-arrow';
+import { must } from '../../base/assert.ts';
+import { errorText } from '../../base/errors.ts';
+import { exportedType } from '../../jobtype/exported-type.ts';
+import { showSourceLines } from '../../worker/jobhost/protocol/source-lines.ts';
+import { attempt } from './attempt.ts';
+import type { AttemptOrder, AttemptReport } from './attempt-messages.ts';
+import { secretFrom } from './tested-secrets.ts';
+
+const port = must(parentPort, 'this module is the main of a worker thread');
+
+async function run({ module, order, input, checkpoint, secrets, stopAt }: AttemptOrder): Promise<void> {
+  const report = (message: AttemptReport): void => port.postMessage(message);
+  let stored = checkpoint;
+  let steps = 0;
+  let acknowledged = order.cursor;
+  let [begun, awaited] = [order.cursor, order.cursor];
+  try {
+    showSourceLines(module);
+    const exported = exportedType(await import(pathToFileURL(module).href));
+    if (exported.kind === 'program') throw new Error('a program has no code to run in a thread');
+    const isWhole = exported.kind === 'pipeline';
+    // It takes longer to load than most attempts run.
+    const arrow = isWhole || input !== null ? await import('apache-arrow') : null;
+    const batchesIn = (bytes: Uint8Array | null) => (bytes === null ? [] : (arrow?.tableFromIPC(bytes).batches ?? []));
+    const bytesOf = (batches: readonly RecordBatch[]): Uint8Array | null =>
+      arrow === null || batches.length === 0 ? null : arrow.tableToIPC(new arrow.Table([...batches]), 'stream');
+    const { progress, ending, error } = await attempt({
+      type: exported.type,
+      isWhole,
+      order,
+      input: input === null ? null : batchesIn(input),
+      checkpoint: checkpoint && { ...checkpoint, batches: batchesIn(checkpoint.rows) },
+      log: () => {},
+      secret: secretFrom(secrets),
+      step: (step, { progress: { cursor }, data }) => {
+        acknowledged = cursor;
+        if (step.call === 'checkpoint' && step.isDone && data.saved !== null) {
+          const { stage, fingerprint, batches } = data.saved;
+          stored = { stage, fingerprint, rows: bytesOf(batches) };
+        }
+        if (step.points !== null) begun = step.points.end;
+        if (step.call === 'commit' && step.isDone) awaited = cursor;
+        if (steps === stopAt) {
+          const position = { first: order.cursor, cursor, begun, awaited };
+          report({ kind: 'reached', step, position, checkpoint: stored });
+          // No callback runs any more: what was not awaited stays undone, as in a process that ended.
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)), 0, 0);
+        }
+        steps += 1;
+      },
+    });
+    report({ kind: 'ended', ending, error, steps, cursor: progress.cursor, checkpoint: stored });
+  } catch (thrown) {
+    const failed = { ending: 'fail', error: errorText(thrown), steps, cursor: acknowledged } as const;
+    report({ kind: 'ended', ...failed, checkpoint: stored });
+  }
+}
+
+// Once the order is here, the thread ends by itself when nothing is left to do.
+port.once('message', (order: AttemptOrder) => {
+  port.unref();
+  void run(order);
+});

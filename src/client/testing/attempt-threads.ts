@@ -1,0 +1,78 @@
+/**
+ * AttemptThreads: a new thread for each attempt. The next one starts while job code runs, since that takes as long as a test.
+ */
+
+import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
+import { PolarisError } from '../../base/errors.ts';
+import { builtPath } from '../../base/package.ts';
+import type { WorkOrder } from '../../worker/jobhost/thread/running-task.ts';
+import type { AttemptOrder, AttemptReport, StoredCheckpoint } from './attempt-messages.ts';
+import type { TestedSecrets } from './tested-secrets.ts';
+
+/** An attempt at a few points takes milliseconds; a longer one hangs. */
+const ATTEMPT_MS_MAX = 30_000;
+/** For effects that the code has not awaited, while the thread has pending work. */
+const SETTLE_MS_MAX = 250;
+
+export class AttemptThreads {
+  readonly #module: string;
+  readonly #input: Uint8Array | null;
+  readonly #secrets: TestedSecrets;
+  #next: Worker | null = null;
+
+  constructor(module: string, input: Uint8Array | null, secrets: TestedSecrets = {}) {
+    this.#module = module;
+    this.#input = input;
+    this.#secrets = secrets;
+  }
+
+  /** Resolves when no code of the attempt runs any more. @throws PolarisError TIMED_OUT */
+  async run(order: WorkOrder, checkpoint: StoredCheckpoint | null, stopAt: number | null): Promise<AttemptReport> {
+    const thread = this.#next ?? start();
+    this.#next = start();
+    thread.ref();
+    const exit = once(thread, 'exit');
+    // Also keeps the process of the test alive, which a signal with a timeout does not.
+    const { signal, timer } = deadline();
+    try {
+      const [module, input, secrets] = [this.#module, this.#input, this.#secrets];
+      thread.postMessage({ module, order, input, checkpoint, secrets, stopAt } satisfies AttemptOrder);
+      const [report] = (await Promise.race([once(thread, 'message', { signal }), exit.then(ended)])) as [AttemptReport];
+      if (report.kind === 'ended')
+        await Promise.race([exit, new Promise((resolve) => setTimeout(resolve, SETTLE_MS_MAX).unref())]);
+      return report;
+    } catch (thrown) {
+      if (!signal.aborted) throw thrown;
+      throw new PolarisError('TIMED_OUT', `the job did not end within ${ATTEMPT_MS_MAX / 1_000} s`);
+    } finally {
+      clearTimeout(timer);
+      await thread.terminate();
+    }
+  }
+
+  close(): void {
+    void this.#next?.terminate();
+    this.#next = null;
+  }
+}
+
+function deadline(): { readonly signal: AbortSignal; readonly timer: NodeJS.Timeout } {
+  const late = new AbortController();
+  return { signal: late.signal, timer: setTimeout(() => late.abort(), ATTEMPT_MS_MAX) };
+}
+
+function start(): Worker {
+  // What job code prints would appear once for each attempt.
+  const thread = new Worker(builtPath('src/client/testing/attempt-main.js'), {
+    execArgv: [],
+    stdout: true,
+    stderr: true,
+  });
+  thread.unref();
+  return thread;
+}
+
+function ended(): never {
+  throw new PolarisError('BAD_OPTION', 'the job code ended its process');
+}

@@ -1,0 +1,67 @@
+/**
+ * One attempt of a test at a task: a real `RunningTask` whose leader commits at once.
+ */
+
+import type { RecordBatch } from 'apache-arrow';
+import type { Units } from '../../base/spending.ts';
+import type { ClientClass } from '../../jobtype/exported-type.ts';
+import { Meter } from '../../jobtype/meter.ts';
+import { SharedProgress } from '../../worker/jobhost/protocol/shared-progress.ts';
+import type { WorkOrder } from '../../worker/jobhost/thread/running-task.ts';
+import { MemoryData, type SavedCheckpoint } from './memory-data.ts';
+import { type Step, SteppedTask } from './stepped-task.ts';
+
+export interface AttemptOptions {
+  readonly type: ClientClass;
+  readonly isWhole: boolean;
+  readonly order: WorkOrder;
+  readonly input: readonly RecordBatch[] | null;
+  /** Of an earlier attempt at the same range. */
+  readonly checkpoint?: SavedCheckpoint | null;
+  readonly log: (line: string) => void;
+  readonly secret: (name: string) => string;
+  readonly step: (step: Step, state: AttemptState) => void;
+}
+
+export interface AttemptState {
+  readonly progress: SharedProgress;
+  readonly data: MemoryData;
+}
+
+export interface Attempted extends ReturnType<SteppedTask['finish']>, AttemptState {
+  /** Null if the code did not take. */
+  readonly spent: Units | null;
+}
+
+/** @throws what `work` throws */
+export async function attempt(options: AttemptOptions): Promise<Attempted> {
+  const { type, isWhole, order, input, checkpoint, log, secret, step } = options;
+  const { cursor, end, options: job } = order;
+  const limitAfter = (committed: number): number => (isWhole ? end : Math.min(committed + job.commitEvery, end));
+  const progress = SharedProgress.create(cursor, limitAfter(cursor), end, Number.POSITIVE_INFINITY);
+  const data = new MemoryData(input, checkpoint);
+  const meter = new Meter({ epoch: order.epoch }, () => {});
+  const task = new SteppedTask(
+    {
+      order,
+      progress,
+      worker: 'test',
+      codeHash: 'test',
+      isWhole,
+      skipsBeyondWindow: true,
+      nudge: () => progress.commit(progress.cursor, limitAfter(progress.cursor)),
+      log,
+      secret,
+      data: () => data,
+      meter: () => meter,
+    },
+    (taken) => step(taken, { progress, data }),
+  );
+  try {
+    await new type().work(task);
+    await task.settle();
+    return { ...task.finish(), progress, data, spent: meter.isUsed ? meter.spent : null };
+  } finally {
+    task.close();
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * MemoryData: input, outputs and checkpoints of a task in the memory of a test.
+ */
+import type { RecordBatch } from 'apache-arrow';
+import { PolarisError } from '../../base/errors.ts';
+import type { Point, Range } from '../../base/types.ts';
+import { ColumnNames, mixedWithArrow, PlainRows } from '../../data/rows/plain-rows.ts';
+import type { CheckpointStore } from '../../jobtype/pipeline.ts';
+import type { TaskData } from '../../worker/jobhost/thread/task-data.ts';
+
+/** A batch that was emitted, and the points that it belongs to. */
+export interface Emitted extends Range {
+  readonly batch: RecordBatch;
+}
+
+/** The last checkpoint of a pipeline. */
+export interface SavedCheckpoint {
+  readonly stage: number;
+  readonly fingerprint: string;
+  readonly batches: readonly RecordBatch[];
+}
+
+export class MemoryData implements TaskData {
+  readonly #input: readonly RecordBatch[] | null;
+  /** Batches of acknowledged points. */
+  readonly emitted: Emitted[] = [];
+  #unacknowledged: Emitted[] = [];
+  readonly #rows: (Range & { readonly rows: PlainRows })[] = [];
+  #columns: ColumnNames | null = null;
+  #cursor: Point = Number.MIN_SAFE_INTEGER;
+  #saved: SavedCheckpoint | null;
+
+  /** @param saved by an earlier attempt */
+  constructor(input: readonly RecordBatch[] | null, saved: SavedCheckpoint | null = null) {
+    this.#input = input;
+    this.#saved = saved;
+  }
+
+  readonly checkpoint: CheckpointStore = {
+    load: async () => (this.#saved === null ? null : { ...this.#saved, batches: each(this.#saved.batches) }),
+    save: async (stage, fingerprint, batches) => {
+      const { plainBatches } = await import('../../worker/jobhost/thread/plain-batches.ts');
+      const written: RecordBatch[] = [];
+      for await (const batch of batches) written.push(...plainBatches(batch));
+      this.#saved = { stage, fingerprint, batches: written };
+    },
+  };
+
+  get saved(): SavedCheckpoint | null {
+    return this.#saved;
+  }
+
+  rows(start: Point, end: Point): AsyncIterable<RecordBatch> {
+    if (this.#input === null) throw new PolarisError('BAD_OPTION', 'the job has no input: name rows as `input`');
+    return each(rowsWithin(this.#input, start, end));
+  }
+
+  async emit(batch: unknown, work: Range): Promise<void> {
+    if (batch instanceof PlainRows) return this.#emitRows(batch, work);
+    if (this.#columns !== null) throw mixedWithArrow();
+    // Imported on demand: it needs Arrow, which takes longer to load than most attempts run.
+    const { plainBatches } = await import('../../worker/jobhost/thread/plain-batches.ts');
+    for (const plain of plainBatches(batch)) this.#unacknowledged.push({ ...work, batch: plain });
+  }
+
+  #emitRows(rows: PlainRows, work: Range): void {
+    if (rows.count === 0) return;
+    if (this.emitted.length + this.#unacknowledged.length > 0) throw mixedWithArrow();
+    this.#columns ??= new ColumnNames();
+    this.#columns.add(rows);
+    this.#rows.push({ ...work, rows });
+  }
+
+  /** All that acknowledged points have emitted. Plain rows are one output, as in a task on a cluster. */
+  async outputs(): Promise<readonly Emitted[]> {
+    const done = this.#rows.filter(({ end }) => end <= this.#cursor);
+    const [first, last] = [done[0], done.at(-1)];
+    if (first === undefined || last === undefined) return this.emitted;
+    const { batchesOfRows } = await import('../../data/rows/row-batches.ts');
+    const batches = batchesOfRows(() => done.map(({ rows }) => rows));
+    return Array.from(batches, (batch) => ({ start: first.start, end: last.end, batch }));
+  }
+
+  acknowledged(cursor: Point): void {
+    this.#cursor = cursor;
+    this.emitted.push(...this.#unacknowledged.filter(({ end }) => end <= cursor));
+    this.#unacknowledged = this.#unacknowledged.filter(({ end }) => end > cursor);
+  }
+
+  close(): void {
+    this.#unacknowledged = [];
+  }
+
+  seal(): void {}
+  wake(): void {}
+}
+
+function rowsWithin(batches: readonly RecordBatch[], start: Point, end: Point): RecordBatch[] {
+  let first = 0;
+  return batches.flatMap((batch) => {
+    const [from, to] = [Math.max(start - first, 0), Math.min(end - first, batch.numRows)];
+    first += batch.numRows;
+    return from < to ? [batch.slice(from, to)] : [];
+  });
+}
+
+async function* each(batches: readonly RecordBatch[]): AsyncGenerator<RecordBatch> {
+  yield* batches;
+}

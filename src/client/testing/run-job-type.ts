@@ -1,0 +1,125 @@
+/**
+ * runJobType(): works the points of a job once, in the process of the test, so that its mocks, debugger and coverage see
+ * the code of the job type.
+ */
+
+import { PolarisError } from '../../base/errors.ts';
+import { Mask } from '../../base/secrets/mask.ts';
+import type { Units } from '../../base/spending.ts';
+import type { Json, Point } from '../../base/types.ts';
+import { describeExports, exportedType } from '../../jobtype/exported-type.ts';
+import { mergeFields } from '../../state/model/spec-changes.ts';
+import { attempt } from './attempt.ts';
+import { checkedOptions, emittedRows, orderOf, type Row, rangeOf, type TestedJob, tableOf } from './tested-job.ts';
+import { planOf, preflightOf, resultOf } from './tested-master.ts';
+import { secretFrom } from './tested-secrets.ts';
+
+/** What a job type did with its points. */
+export interface JobTypeRun {
+  /** The points that the code got and finished, ascending. */
+  readonly points: readonly Point[];
+  /** What it emitted, as plain objects. */
+  readonly rows: readonly Row[];
+  /** What it wrote with `task.log`, with secrets as `***`. */
+  readonly lines: readonly string[];
+  /** What the Master returned from `finish`, or the rows of all partitions; null without either. */
+  readonly result: readonly Row[] | null;
+  /** The warnings of the Master's `preflight`; absent without any. */
+  readonly warnings?: readonly string[];
+  /** What its calls have cost, by `task.take`, which never waits here, and `settle`; absent without any. */
+  readonly spent?: Units;
+  /** The keyed state at the end; absent without a Partition. */
+  readonly keys?: Readonly<Record<string, Json>>;
+}
+
+/** A class with a `work` method, or all exports of an `index.js`: `import * as greet from './index.js'`. */
+export type JobTypeExports = (new () => object) | Readonly<Record<string, unknown>>;
+
+/**
+ * Runs a job type once over a few points, without a cluster:
+ *
+ * ```ts
+ * import { runJobType } from 'polarisd/testing';
+ * import { Prices } from '../jobs/prices/index.js';
+ *
+ * test('a price has two decimals', async () => {
+ *   const { rows } = await runJobType(Prices, { input: [{ cents: 199 }], metadata: { currency: 'EUR' } });
+ *   expect(rows).toEqual([{ price: '1.99 EUR' }]);
+ * });
+ * ```
+ *
+ * The job is checked as at a submit. With a Master among the exports, its `preflight` runs first. Its `plan` chooses the range or makes the rows if the job
+ * names no end, and it collects what was emitted; after each output another instance continues from the saved state, as if the
+ * leader had changed.
+ *
+ * With the option `dryRun`, the code only describes what it would do, in `lines`. Of a Master, only `preflight` and `plan` are called.
+ *
+ * @throws what `work`, the Master or the Partition throws.
+ */
+export async function runJobType(jobType: JobTypeExports, job: TestedJob = {}): Promise<JobTypeRun> {
+  const module = typeof jobType === 'function' ? { jobType } : jobType;
+  const exported = exportedType(module);
+  if (exported.kind === 'program') throw new PolarisError('BAD_OPTION', 'a program has no code to test');
+  const id = crypto.randomUUID();
+  const { options, delivery } = await checkedOptions(describeExports(module), job);
+  const lines: string[] = [];
+  const mask = new Mask();
+  const log = (line: string): void => void lines.push(mask.hide(String(line)));
+  const secret = (name: string): string => {
+    const value = secretFrom(job.secrets)(name);
+    mask.add(value, name);
+    return value;
+  };
+  const given = job.end === undefined || job.input !== undefined ? null : rangeOf(job, null);
+  const warnings = await preflightOf(exported.master, {
+    id,
+    metadata: job.metadata ?? {},
+    delivery,
+    range: given,
+    log,
+    secret,
+  });
+  const table = await tableOf(job.input);
+  const { input, fields = {}, ...range } = await planOf(exported.master, job, { id, log, secret, table, mask });
+  const metadata = mergeFields(job.metadata ?? {}, fields);
+  const points: Point[] = [];
+  // Without points, there is no task.
+  const ended =
+    range.start === range.end
+      ? null
+      : await attempt({
+          type: exported.type,
+          isWhole: exported.kind === 'pipeline',
+          order: orderOf({
+            job: id,
+            range,
+            cursor: range.start,
+            epoch: 1,
+            attempts: 0,
+            metadata,
+            options,
+          }),
+          input: input?.batches ?? null,
+          log,
+          secret,
+          step: ({ points: got }) => {
+            if (got !== null) for (let point = got.start; point < got.end; point++) points.push(point);
+          },
+        });
+  if (ended?.ending === 'fail') throw new PolarisError('BAD_OPTION', ended.error);
+  const emitted = (await ended?.data.outputs()) ?? [];
+  const run = {
+    points,
+    rows: await emittedRows(emitted.map(({ batch }) => batch)),
+    lines,
+    result: null,
+    ...(ended?.spent && { spent: ended.spent }),
+    ...(warnings.length > 0 && { warnings }),
+  };
+  const context = { job: id, metadata, log, secret };
+  if (options.dryRun) return run;
+  if (exported.partition === null) return { ...run, result: await resultOf(exported.master, emitted, context) };
+  // Imported on demand: it needs Arrow.
+  const { applyAll } = await import('./tested-partitions.ts');
+  return { ...run, ...(await applyAll(exported.partition, emitted, context)) };
+}

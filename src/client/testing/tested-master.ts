@@ -1,0 +1,98 @@
+/**
+ * The Master of a tested job: plans its range, and collects its outputs as on leaders that change after each of them.
+ */
+
+import type { RecordBatch, Table } from 'apache-arrow';
+import { PolarisError } from '../../base/errors.ts';
+import type { Mask } from '../../base/secrets/mask.ts';
+import type { Range } from '../../base/types.ts';
+import type { MasterClass } from '../../jobtype/exported-type.ts';
+import type { Batches, CollectingJob, Master, PlannedJob, StartingJob } from '../../jobtype/master.ts';
+import { plannedRange } from '../../state/model/planned-range.ts';
+import type { MetadataFields } from '../../state/model/spec-changes.ts';
+import { checkedPlan } from '../../worker/jobhost/masters/master-answers.ts';
+import { eachBatch } from '../../worker/jobhost/masters/master-files.ts';
+import { planWithoutSecrets } from '../../worker/jobhost/masters/plan-secrets.ts';
+import type { Emitted } from './memory-data.ts';
+import { type Row, rangeOf, rowsIn, TESTED, type TestedJob } from './tested-job.ts';
+
+/** The points of a job, and the rows that its code can read. */
+export interface TestedPlan extends Range {
+  readonly input: Table | null;
+  /** What the plan adds to the metadata. Absent: nothing. */
+  readonly fields?: MetadataFields | undefined;
+}
+
+/** Runs the `preflight` of the Master, if there is one. Resolves with its warnings. */
+export async function preflightOf(
+  type: MasterClass | null,
+  job: Omit<StartingJob, 'warn'>,
+): Promise<readonly string[]> {
+  const warnings: string[] = [];
+  if (typeof type?.prototype.preflight !== 'function') return warnings;
+  await new type().preflight?.({ ...job, warn: (text) => void warnings.push(String(text)) });
+  return warnings;
+}
+
+/** What the test names, or else what the Master plans. @throws PolarisError BAD_RANGE, BAD_PLAN, BAD_SCHEMA, NOT_FOUND */
+export async function planOf(
+  type: MasterClass | null,
+  job: TestedJob,
+  {
+    table,
+    mask,
+    ...context
+  }: Pick<PlannedJob, 'id' | 'log' | 'secret'> & { readonly table: Table | null; readonly mask: Mask },
+): Promise<TestedPlan> {
+  const master = job.end !== undefined || type === null ? null : new type();
+  if (typeof master?.plan !== 'function') return { ...rangeOf(job, table?.numRows ?? null), input: table };
+  const dataset = (name: string): Table => {
+    if (table !== null) return table;
+    throw new PolarisError('NOT_FOUND', `the test has no dataset "${name}": name its rows as \`input\``);
+  };
+  const rows = async (name: string): Promise<number> => dataset(name).numRows;
+  const made = await planWithoutSecrets(master, { ...context, metadata: job.metadata ?? {}, datasets: { rows } }, mask);
+  const { inputRows, ...rest } = typeof made === 'object' && made !== null ? made : { inputRows: undefined };
+  const planned = inputRows === undefined ? null : await storedRows(inputRows);
+  const plan = checkedPlan(TESTED, { plan: inputRows === undefined ? made : rest, hasRows: planned !== null });
+  const input = planned ?? (plan.input === null ? null : dataset(plan.input));
+  const range = plannedRange(plan, input === null ? null : { name: plan.input ?? TESTED, rows: input.numRows });
+  return { ...range, input, fields: plan.metadata };
+}
+
+/** The rows of a plan as the dataset that the cluster makes of them; null without a batch. */
+async function storedRows(rows: Batches): Promise<Table | null> {
+  const batches = await batchesOf(rows);
+  if (batches.length === 0) return null;
+  const [{ tableFromIPC }, { writeArrowFile }] = await Promise.all([
+    import('apache-arrow'),
+    import('../../data/arrow/arrow-file.ts'),
+  ]);
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of writeArrowFile(eachBatch(batches))) chunks.push(chunk);
+  return tableFromIPC(Buffer.concat(chunks));
+}
+
+/** The result of the job; null when the Master collects nothing. */
+export async function resultOf(
+  type: MasterClass | null,
+  emitted: readonly Emitted[],
+  job: CollectingJob,
+): Promise<Row[] | null> {
+  if (type === null || typeof type.prototype.collect !== 'function') return null;
+  let master: Master = new type();
+  for (const { start, end, batch } of emitted) {
+    if (batch.numRows === 0) continue;
+    await master.collect?.(batch, { ...job, start, end });
+    const state = await batchesOf(await master.state?.());
+    master = new type();
+    if (state.length > 0) await master.restore?.(state);
+  }
+  return rowsIn(await batchesOf((await master.finish?.(job)) ?? []));
+}
+
+async function batchesOf(given: unknown): Promise<RecordBatch[]> {
+  const batches: RecordBatch[] = [];
+  for await (const batch of eachBatch(given)) batches.push(batch);
+  return batches;
+}

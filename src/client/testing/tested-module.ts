@@ -1,0 +1,48 @@
+/**
+ * Finds the module of a job type on disk and describes it.
+ */
+import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, dirname, join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { PolarisError } from '../../base/errors.ts';
+import { builtPath } from '../../base/package.ts';
+import type { Description } from '../../jobtype/exported-type.ts';
+import { loadProblem } from '../../worker/jobhost/node/load-problem.ts';
+import { stopCompiler } from '../../worker/jobhost/node/type-compiler.ts';
+import { describeInChild } from '../../worker/jobhost/node/type-loader.ts';
+import { type TypeFolder, typeFolder, typeModules } from '../../worker/jobhost/node/type-modules.ts';
+
+export interface TestedModule extends Disposable {
+  /** Absolute path. */
+  readonly path: string;
+  readonly description: Description;
+}
+
+/** @throws PolarisError BAD_OPTION with the reason when it cannot be loaded */
+export async function openTested(jobType: string | URL): Promise<TestedModule> {
+  const folder = folderOf(jobType);
+  const compiledDir = mkdtempSync(join(tmpdir(), 'polaris-tested-'));
+  const remove = (): void => rmSync(compiledDir, { recursive: true, force: true });
+  try {
+    const module = (await typeModules([folder], compiledDir)).get(folder);
+    if (module === undefined || module instanceof Error) throw module;
+    const description = await describeInChild(builtPath('src/worker/jobhost/process/describe-main.js'), module.path);
+    return { path: module.path, description, [Symbol.dispose]: remove };
+  } catch (thrown) {
+    remove();
+    throw new PolarisError('BAD_OPTION', await loadProblem(folder.path, folder.entry, thrown), { cause: thrown });
+  } finally {
+    await stopCompiler();
+  }
+}
+
+function folderOf(jobType: string | URL): TypeFolder {
+  const isUrl = typeof jobType !== 'string' || jobType.startsWith('file:');
+  const path = isUrl ? fileURLToPath(jobType) : resolve(jobType);
+  const isFile = existsSync(path) && !statSync(path).isDirectory();
+  if (isFile) return { name: basename(path), path: dirname(path), entry: path, hasUnusedSource: false };
+  const folder = typeFolder(basename(path), path);
+  if (folder === null) throw new PolarisError('BAD_OPTION', `there is no job type at ${path}`);
+  return folder;
+}

@@ -1,0 +1,361 @@
+/**
+ * BlobReconciler: makes the blobs on this node's disk match what the replicated state refers to.
+ *
+ * Each round, every BLOB_SWEEP_MS, it
+ *
+ * - reads one copy from end to end every BLOB_SCRUB_MS, and deletes it if it is damaged;
+ * - fetches blobs that the state refers to and that are missing here, so that any voter can be replaced by an empty
+ *   one;
+ * - deletes copies that the log has condemned;
+ * - asks the leader to condemn blobs that nothing has referred to for BLOB_GRACE_MS, since a write may still be about
+ *   to name them;
+ * - on the leader, drops expired datasets.
+ *
+ * A directory or bucket that nodes share is listed rarely: all nodes have the same copies, each listing takes thousands of
+ * requests, and NFS lists the changes of other nodes late. Between two listings a round handles the unreferenced copies that
+ * it knows.
+ *
+ * Invariants: a copy is deleted only while the state allows it and its stamp is the one that was checked · rounds never
+ * overlap, and a failed round is logged and repeated.
+ */
+
+import { errorText, PolarisError } from '../../base/errors.ts';
+import type { BlobHash } from '../../base/handle.ts';
+import { CONDEMNED_MAX, CONDEMNED_PER_ENTRY_MAX } from '../../base/limits.ts';
+import type { Logger } from '../../base/logger.ts';
+import { SINCE } from '../../base/protocol.ts';
+import type { LogIndex, NodeId } from '../../base/types.ts';
+import type { Clock } from '../../protocol/interfaces/env.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
+import type { Change } from '../../state/commands/table.ts';
+import { type Dataset, expiresAt } from '../../state/model/dataset-registry.ts';
+import type { Outcome } from '../../state/model/outcomes.ts';
+import type { BlobPeers } from './blob-peers.ts';
+import { readLocalState } from './local-state.ts';
+import { lackingHere, removalBlocker } from './removal-check.ts';
+import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+import type { BlobEntry, BlobStore } from './store/blob-store.ts';
+
+/** How often a node looks for blobs that it lacks and for copies that can be deleted. */
+export const BLOB_SWEEP_MS = 5_000;
+/** 10 min between two listings of a shared place: garbage there is deleted some 20 min after its last reference. */
+export const SHARED_LIST_MS = 600_000;
+/** 1 h if no entry was applied since the last listing. What interrupted uploads have left is found then. */
+export const SHARED_LIST_IDLE_MS = 3_600_000;
+/** 2 min until a blob that a shared place does not list counts as missing: NFS caches a listing for up to 1 min. */
+export const LATE_LISTING_MS = 120_000;
+/** Missing blobs that one node fetches at a time. */
+export const BLOB_PULLS_MAX = 2;
+/**
+ * 10 min between two scrubs of one copy each: a thousand copies per week, so that damage is found while other copies
+ * are sound.
+ */
+export const BLOB_SCRUB_MS = 600_000;
+/** 10 min during which an unreferenced blob is not condemned: the write that stored it may not have named it yet. */
+export const BLOB_GRACE_MS = 600_000;
+/**
+ * A busy stream leaves hundreds of small blobs per second, and each round lists them all. From so many unreferenced copies on, the
+ * grace is a twentieth: 30 s. A write that takes longer stores its blob again.
+ */
+export const UNREFERENCED_MAX = CONDEMNED_MAX;
+const CROWDED_GRACE_SHARE = 1 / 20;
+/** Copies that are deleted at the same time, so that small ones share a sync. */
+const DELETES_AT_ONCE = 32;
+/**
+ * Blobs that one node condemns per round: more than can be stored in that time, and a quarter of what the state
+ * remembers.
+ */
+export const CONDEMNED_PER_ROUND_MAX = CONDEMNED_MAX / 4;
+
+export interface BlobReconcilerOptions {
+  readonly api: Pick<NodeApi, 'id' | 'status' | 'read' | 'leads' | 'leaderAddress' | 'change' | 'time'>;
+  readonly store: BlobStore;
+  readonly blobStore: Pick<ReplicatedBlobStore, 'pull' | 'isBeingStored' | 'isRetained'>;
+  readonly peers: Pick<BlobPeers, 'condemn' | 'lacking' | 'lackingOf'>;
+  /** Without the time in which the machine is suspended: until then, an upload has no time to be named. */
+  readonly clock: Pick<Clock, 'now'>;
+  readonly log: Logger;
+  /** Whether all nodes use the same directory or bucket. */
+  readonly isShared: boolean;
+  /** Shorter in tests. */
+  readonly graceMs?: number;
+  readonly scrubMs?: number;
+}
+
+/** Number of blobs that one round handled. */
+export interface Round {
+  readonly pulled: number;
+  readonly deleted: number;
+  readonly condemned: number;
+  readonly dropped: number;
+}
+
+/** Times are of the monotonic clock. */
+interface Unreferenced {
+  readonly stamp: LogIndex;
+  /** When it was first seen to be unreferenced, or was last condemned. */
+  readonly since: number;
+}
+
+export class BlobReconciler {
+  readonly #options: BlobReconcilerOptions;
+  #unreferenced = new Map<BlobHash, Unreferenced>();
+  /** When each referenced blob was first missing from a listing of a shared place. */
+  #missingSince = new Map<BlobHash, number>();
+  #lastListing: { readonly at: number; readonly index: LogIndex } | null = null;
+  /** The blob that was scrubbed last; the next one follows it in the order of hashes. */
+  #lastScrubbed: BlobHash = '';
+  #nextScrubAt = Number.NEGATIVE_INFINITY;
+  #timer: NodeJS.Timeout | null = null;
+  #round: Promise<void> = Promise.resolve();
+  #stopped = false;
+
+  constructor(options: BlobReconcilerOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    this.#timer = setTimeout(() => {
+      this.#round = this.round().then(
+        () => this.start(),
+        (cause: unknown) => {
+          this.#logFailure(cause);
+          this.start();
+        },
+      );
+    }, BLOB_SWEEP_MS);
+    this.#timer.unref();
+    if (this.#stopped) clearTimeout(this.#timer);
+  }
+
+  /** Resolves when the current round has ended. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    await this.#round;
+  }
+
+  /**
+   * Blobs that the state refers to and that have no copy here. @throws PolarisError NO_LEADER before the cluster is
+   * formed.
+   */
+  async lacking(): Promise<BlobHash[]> {
+    return this.#lackingIn(await this.#copies());
+  }
+
+  async #lackingIn(entries: readonly BlobEntry[]): Promise<BlobHash[]> {
+    const copies = new Set(entries.map(({ hash }) => hash));
+    const held = await readLocalState(this.#options.api, (table) => [...table.heldBlobs()]);
+    const lacking: BlobHash[] = [];
+    for (const hash of held) {
+      // The list can miss a copy that was restamped meanwhile.
+      if (!copies.has(hash) && (await this.#options.store.stat(hash)) === null) lacking.push(hash);
+    }
+    return lacking;
+  }
+
+  /** Those of the blobs that have no copy here; with `fetches`, after a short attempt to get them. */
+  lackingOf(hashes: readonly BlobHash[], fetches: boolean): Promise<BlobHash[]> {
+    return lackingHere(this.#options.store, hashes, fetches ? this.#options.blobStore : null);
+  }
+
+  /** Why removing this member now would risk data, or null. A shared place loses no copy with a member. */
+  async removalBlocker(leaving: NodeId): Promise<string | null> {
+    return this.#options.isShared ? null : removalBlocker(this.#options, leaving);
+  }
+
+  /** @throws PolarisError NO_LEADER before the cluster is formed, and errors of the store. */
+  async round(): Promise<Round> {
+    await this.#scrubNext();
+    const entries = await this.#listIfDue();
+    const pulled = entries === null ? 0 : await this.#pullMissing(await this.#missingIn(entries));
+    const known = [...this.#unreferenced].map(([hash, { stamp }]) => ({ hash, stamp }));
+    const { deleted, garbage } = await this.#deleteCondemned(entries ?? known);
+    return { pulled, deleted, condemned: await this.#condemn(garbage), dropped: await this.#dropExpired() };
+  }
+
+  /** Null when the last listing is recent enough. */
+  async #listIfDue(): Promise<BlobEntry[] | null> {
+    const { api, clock, isShared } = this.#options;
+    const [last, now] = [this.#lastListing, clock.now()];
+    const index = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
+    const isLate = [...this.#missingSince.values()].some((since) => last !== null && since >= last.at);
+    const waitMs = isLate ? LATE_LISTING_MS : index === last?.index ? SHARED_LIST_IDLE_MS : SHARED_LIST_MS;
+    if (isShared && last !== null && now - last.at < waitMs) return null;
+    const entries = await this.#copies();
+    this.#lastListing = { at: now, index };
+    return entries;
+  }
+
+  /** Blobs to fetch: the state refers to them, and they are missing here for certain. */
+  async #missingIn(entries: readonly BlobEntry[]): Promise<BlobHash[]> {
+    const { clock, isShared } = this.#options;
+    const lacking = await this.#lackingIn(entries);
+    if (!isShared) return lacking;
+    const now = clock.now();
+    this.#missingSince = new Map(lacking.map((hash) => [hash, this.#missingSince.get(hash) ?? now]));
+    return lacking.filter((hash) => now - (this.#missingSince.get(hash) ?? now) >= LATE_LISTING_MS);
+  }
+
+  /** All copies by one listing: a remote store needs one request per thousand entries. */
+  async #copies(): Promise<BlobEntry[]> {
+    const entries: BlobEntry[] = [];
+    for await (const entry of this.#options.store.list()) entries.push(entry);
+    return entries;
+  }
+
+  async #pullMissing(lacking: readonly BlobHash[]): Promise<number> {
+    const waiting = [...lacking];
+    let pulled = 0;
+    const lane = async (): Promise<void> => {
+      for (let hash = waiting.shift(); hash !== undefined && !this.#stopped; hash = waiting.shift()) {
+        try {
+          await this.#options.blobStore.pull(hash);
+          pulled += 1;
+          this.#options.log.info({ hash }, 'blob-pulled');
+        } catch (cause) {
+          this.#logFailure(cause);
+        }
+      }
+    };
+    await Promise.all(Array.from({ length: BLOB_PULLS_MAX }, lane));
+    return pulled;
+  }
+
+  /** Reads the next referenced copy from end to end. A damaged one is deleted, and the next step fetches it again. */
+  async #scrubNext(): Promise<void> {
+    const { api, clock, scrubMs = BLOB_SCRUB_MS } = this.#options;
+    if (clock.now() < this.#nextScrubAt) return;
+    const next = await readLocalState(api, (table) => nextInOrder(table.heldBlobs(), this.#lastScrubbed));
+    this.#nextScrubAt = clock.now() + scrubMs;
+    if (next === null) return;
+    this.#lastScrubbed = next;
+    if (await this.#options.store.discard(next)) this.#options.log.error({ hash: next }, 'blob-damaged');
+  }
+
+  /** Deletes condemned copies, and returns the blobs that have been unreferenced for long enough to be condemned. */
+  async #deleteCondemned(
+    entries: readonly Pick<BlobEntry, 'hash' | 'stamp'>[],
+  ): Promise<{ readonly deleted: number; readonly garbage: readonly BlobHash[] }> {
+    const { api, clock, graceMs = BLOB_GRACE_MS } = this.#options;
+    const checked = await readLocalState(api, (table) =>
+      entries.map(({ hash, stamp }) => ({
+        hash,
+        stamp,
+        isHeld: table.isHeld(hash),
+        canDelete: table.mayDeleteBlob(hash, stamp),
+      })),
+    );
+    const now = clock.now();
+    const unreferenced = new Map<BlobHash, Unreferenced>();
+    const garbage: BlobHash[] = [];
+    const condemned: Pick<BlobEntry, 'hash' | 'stamp'>[] = [];
+    const waitMs = this.#unreferenced.size < UNREFERENCED_MAX ? graceMs : graceMs * CROWDED_GRACE_SHARE;
+    for (const { hash, stamp, isHeld, canDelete } of checked) {
+      if (isHeld || this.#isInUse(hash)) continue;
+      if (canDelete) {
+        condemned.push({ hash, stamp });
+        continue;
+      }
+      const since = this.#unreferenced.get(hash)?.since ?? now;
+      unreferenced.set(hash, { stamp, since });
+      if (now - since >= waitMs) garbage.push(hash);
+    }
+    this.#unreferenced = unreferenced;
+    return { deleted: await this.#delete(condemned), garbage };
+  }
+
+  /** A blob that is being stored or read here is left alone, even if it is condemned. */
+  #isInUse(hash: BlobHash): boolean {
+    const { blobStore } = this.#options;
+    return blobStore.isBeingStored(hash) || blobStore.isRetained(hash);
+  }
+
+  /** A copy that was restamped since it was listed stays, and counts as new in the next listing. */
+  async #delete(copies: readonly Pick<BlobEntry, 'hash' | 'stamp'>[]): Promise<number> {
+    const { store } = this.#options;
+    let deleted = 0;
+    for (let at = 0; at < copies.length; at += DELETES_AT_ONCE) {
+      const unused = copies.slice(at, at + DELETES_AT_ONCE).filter(({ hash }) => !this.#isInUse(hash));
+      const results = await Promise.all(
+        unused.map(({ hash, stamp }) => unlessFull(store.deleteBelow(hash, stamp + 1))),
+      );
+      deleted += results.filter(Boolean).length;
+    }
+    return deleted;
+  }
+
+  /** One log entry per CONDEMNED_PER_ENTRY_MAX blobs. What exceeds the limit of a round is left to the next one. */
+  async #condemn(garbage: readonly BlobHash[]): Promise<number> {
+    const { api, peers } = this.#options;
+    const round = garbage.slice(0, CONDEMNED_PER_ROUND_MAX);
+    for (let at = 0; at < round.length; at += CONDEMNED_PER_ENTRY_MAX) {
+      const hashes = round.slice(at, at + CONDEMNED_PER_ENTRY_MAX);
+      if (api.leads()) await change(api, { kind: 'condemn', hashes });
+      else {
+        const leader = api.leaderAddress();
+        if (leader === null) return at;
+        await peers.condemn(leader, hashes);
+      }
+      const since = this.#options.clock.now();
+      for (const hash of hashes) {
+        const known = this.#unreferenced.get(hash);
+        if (known !== undefined) this.#unreferenced.set(hash, { ...known, since });
+      }
+    }
+    return round.length;
+  }
+
+  async #dropExpired(): Promise<number> {
+    const { api, log } = this.#options;
+    if (!api.leads()) return 0;
+    const { expired, protocol } = await readLocalState(api, (table) => {
+      const now = api.time();
+      const isExpired = (dataset: Dataset) => (expiresAt(dataset) ?? Number.POSITIVE_INFINITY) <= now;
+      return { expired: [...table.datasets()].filter(isExpired), protocol: table.protocol };
+    });
+    let dropped = 0;
+    for (const { name, version } of expired) {
+      const isOld = protocol < SINCE.clusterTime;
+      const outcome = await change(
+        api,
+        isOld ? { kind: 'drop-dataset', name, expected: version } : { kind: 'expire-dataset', name, version },
+      );
+      if (outcome.kind !== 'dropped') continue;
+      dropped += 1;
+      log.info({ dataset: name, version }, 'dataset-expired');
+    }
+    return dropped;
+  }
+
+  /** NO_LEADER is not logged: the node reports a missing leader itself. */
+  #logFailure(cause: unknown): void {
+    const hasNoLeader = cause instanceof PolarisError && cause.code === 'NO_LEADER';
+    if (!hasNoLeader && !this.#stopped) this.#options.log.warn({ error: errorText(cause) }, 'blob-reconciler-failed');
+  }
+}
+
+/** A full disk cannot record that a small blob was deleted. The large ones after it make room. */
+async function unlessFull(deletion: Promise<boolean>): Promise<boolean> {
+  return deletion.catch((cause: unknown) => {
+    if (cause instanceof PolarisError && cause.code === 'BLOB_STORE_FULL') return false;
+    throw cause;
+  });
+}
+
+/** The smallest hash above `last`; after the largest one, the smallest of all. Null when there is none. */
+function nextInOrder(hashes: Iterable<BlobHash>, last: BlobHash): BlobHash | null {
+  let first: BlobHash | null = null;
+  let next: BlobHash | null = null;
+  for (const hash of hashes) {
+    if (first === null || hash < first) first = hash;
+    if (hash > last && (next === null || hash < next)) next = hash;
+  }
+  return next ?? first;
+}
+
+function change(api: Pick<NodeApi, 'change'>, wanted: Change): Promise<Outcome> {
+  return new Promise((resolve, reject) => {
+    api.change(wanted, (result) => (result.ok ? resolve(result.value) : reject(result.error)));
+  });
+}

@@ -1,0 +1,196 @@
+/**
+ * BlobReplicator: puts copies of a blob on as many voters as are required.
+ *
+ * A blob is sent while this node stores it: small ones in packs, the others as a stream. A voter that fails meanwhile is
+ * replaced by another one, which gets the stored copy; for a pack that is late, another one gets it at once. Nodes of protocol version 1 accept neither packs nor streams without a
+ * hash, so theirs are always made in that way.
+ *
+ * Invariant: a stamp is counted only for a durable copy with the right hash on a current voter.
+ */
+import { errorText, PolarisError } from '../../base/errors.ts';
+import type { BlobHash } from '../../base/handle.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Address, LogIndex, NodeId } from '../../base/types.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
+import type { BlobPeers } from './blob-peers.ts';
+import { Branch } from './fork.ts';
+import type { SmallBlob } from './small/pack.ts';
+import { PackSender } from './small/pack-sender.ts';
+import type { BlobStore } from './store/blob-store.ts';
+
+export interface BlobReplicatorOptions {
+  readonly api: Pick<NodeApi, 'id' | 'status'>;
+  readonly store: Pick<BlobStore, 'read'>;
+  readonly peers: Pick<BlobPeers, 'copy' | 'pack' | 'push' | 'restamp'>;
+  readonly log: Logger;
+  /** Number of voters that must have a copy; null for a majority. */
+  readonly replicas: number | null;
+}
+
+interface Peer {
+  readonly id: NodeId;
+  readonly address: Address;
+}
+
+/** A pack takes some milliseconds, and on a busy disk more. After 1 s another voter gets its blobs, too, and those that follow. */
+const PACK_LATE_MS = 1_000;
+
+/** The stamps of copies on other nodes. */
+export type CopyStamps = ReadonlyMap<NodeId, LogIndex>;
+
+/** Copies that are made while this node stores the content. */
+export interface EarlyCopies {
+  /** Get the content. */
+  readonly branches: readonly Branch[];
+  /** Resolves when all copies are durable or have failed. */
+  stamps(hash: BlobHash): Promise<CopyStamps>;
+}
+
+export class BlobReplicator {
+  readonly #options: BlobReplicatorOptions;
+  readonly #packs: PackSender;
+  /** Selects the voters for the next blob. */
+  #turn = 0;
+  /** Copies on their way to each voter. One that is silent collects them, so others are preferred for large blobs. */
+  readonly #open = new Map<NodeId, number>();
+  /** Voters that have not answered a pack in time. */
+  readonly #late = new Set<NodeId>();
+
+  constructor(options: BlobReplicatorOptions) {
+    this.#options = options;
+    this.#packs = new PackSender((peer, blobs) => options.peers.pack(peer, blobs));
+  }
+
+  /** Begins to copy what is about to be stored here. */
+  begin(maxBytes: number): EarlyCopies {
+    const copies = this.#nextPeers().map((peer) => {
+      const branch = new Branch();
+      const copy = this.#attempt(peer, this.#options.peers.copy(peer.address, branch, maxBytes));
+      return { id: peer.id, branch, copy: copy.finally(() => branch.leave()) };
+    });
+    return {
+      branches: copies.map(({ branch }) => branch),
+      async stamps(hash) {
+        const stamps = new Map<NodeId, LogIndex>();
+        for (const { id, copy } of copies) {
+          const stored = await copy;
+          if (stored?.hash === hash) stamps.set(id, stored.stamp);
+        }
+        return stamps;
+      },
+    };
+  }
+
+  /**
+   * Copies that arrive together go to the same voters, since a pack costs far more than a blob in it. Resolves when there are
+   * enough, or none is on its way.
+   */
+  copySmall(blob: SmallBlob): Promise<CopyStamps> {
+    const stamps = new Map<NodeId, LogIndex>();
+    const { others, wanted } = this.#targets(this.#turn++);
+    const left = others.toSorted(
+      ({ id: one }, { id: other }) =>
+        Number(this.#late.has(one)) - Number(this.#late.has(other)) || this.#openTo(other) - this.#openTo(one),
+    );
+    let open = 0;
+    return new Promise((resolve) => {
+      const copyToNext = (): void => {
+        const peer = left.shift();
+        if (peer === undefined) return;
+        open += 1;
+        const timer = setTimeout(() => {
+          this.#late.add(peer.id);
+          copyToNext();
+        }, PACK_LATE_MS);
+        void this.#attempt(peer, this.#packs.send(peer.address, blob)).then((stamp) => {
+          clearTimeout(timer);
+          this.#late.delete(peer.id);
+          open -= 1;
+          if (stamp !== null) stamps.set(peer.id, stamp);
+          if (stamps.size >= wanted || open === 0) resolve(stamps);
+        });
+      };
+      for (let copies = 0; copies < wanted; copies++) copyToNext();
+      if (open === 0) resolve(stamps);
+    });
+  }
+
+  /**
+   * Copies a stored blob to as many more voters as are required, and returns the smallest stamp.
+   *
+   * @param own stamp of the copy on this node
+   * @param made copies that exist already
+   * @throws PolarisError TOO_FEW_COPIES
+   */
+  async replicate(hash: BlobHash, own: LogIndex, made: CopyStamps = new Map()): Promise<LogIndex> {
+    // The hash spreads copies over the cluster.
+    const { others, wanted, isVoter } = this.#targets(Number.parseInt(hash.slice(0, 8), 16));
+    const stamps = others.flatMap(({ id }) => made.get(id) ?? []);
+    const left = others.filter(({ id }) => !made.has(id));
+    const failures: string[] = [];
+    const lane = async (): Promise<void> => {
+      for (let peer = left.shift(); peer !== undefined; peer = left.shift()) {
+        const stamp = await this.#counted(peer, this.#copyTo(peer, hash)).catch((cause: Error) => {
+          failures.push(cause instanceof PolarisError ? cause.detail : cause.message);
+          return null;
+        });
+        if (stamp === null) continue;
+        stamps.push(stamp);
+        return;
+      }
+    };
+    await Promise.all(Array.from({ length: Math.max(0, wanted - stamps.length) }, lane));
+    if (isVoter) stamps.push(own);
+    const needed = wanted + (isVoter ? 1 : 0);
+    if (stamps.length >= needed && needed > 0) return Math.min(...stamps);
+    const why = failures.length === 0 ? '' : `: ${failures.join('; ')}`;
+    throw new PolarisError(
+      'TOO_FEW_COPIES',
+      `only ${stamps.length} of ${needed} copies of blob ${hash} were stored${why}`,
+    );
+  }
+
+  async #copyTo({ address }: Peer, hash: BlobHash): Promise<LogIndex> {
+    const { peers, store } = this.#options;
+    return (await peers.restamp(address, hash)) ?? (await peers.push(address, hash, store.read(hash)));
+  }
+
+  /** Null when it fails: then another voter gets a copy. */
+  #attempt<T>(peer: Peer, copy: Promise<T>): Promise<T | null> {
+    return this.#counted(peer, copy).catch((cause: unknown) => {
+      this.#options.log.debug({ peer: peer.id, error: errorText(cause) }, 'blob-copy-failed');
+      return null;
+    });
+  }
+
+  #counted<T>({ id }: Peer, copy: Promise<T>): Promise<T> {
+    this.#open.set(id, this.#openTo(id) + 1);
+    return copy.finally(() => this.#open.set(id, this.#openTo(id) - 1));
+  }
+
+  #openTo(id: NodeId): number {
+    return this.#open.get(id) ?? 0;
+  }
+
+  #nextPeers(): readonly Peer[] {
+    const { others, wanted } = this.#targets(this.#turn++);
+    return others.slice(0, wanted);
+  }
+
+  /** The other voters, beginning with another one for each `turn`, and how many of them must have a copy. */
+  #targets(turn: number): { readonly others: readonly Peer[]; readonly wanted: number; readonly isVoter: boolean } {
+    const { api, replicas } = this.#options;
+    const voters = api.status().members.filter(({ role }) => role !== 'learner');
+    const others = voters.filter(({ id }) => id !== api.id);
+    const first = turn % Math.max(1, others.length);
+    const isVoter = others.length < voters.length;
+    const copies = Math.min(voters.length, replicas ?? Math.floor(voters.length / 2) + 1);
+    return {
+      others: [...others.slice(first), ...others.slice(0, first)].toSorted(
+        (one, other) => this.#openTo(one.id) - this.#openTo(other.id),
+      ),
+      wanted: copies - (isVoter ? 1 : 0),
+      isVoter,
+    };
+  }
+}

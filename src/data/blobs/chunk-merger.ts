@@ -1,0 +1,91 @@
+/**
+ * ChunkMerger: on the leader, stores neighbouring small blobs as one, and proposes the entry that replaces them.
+ *
+ * Invariant: one merge runs at a time. One that fails, or whose chunks have changed meanwhile, leaves the state as it was.
+ */
+import { errorText, PolarisError } from '../../base/errors.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
+import { readLocalState } from './local-state.ts';
+import { dueMerges, type Merge, type MergeApi } from './merges.ts';
+import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+import { storeRows } from './task-blobs.ts';
+
+/** A stream gets some hundred chunks in this time, under the highest load. */
+const LOOK_EVERY_MS = 2_000;
+/** A blob that was deleted meanwhile looks like one on a node that is down, so its read would be repeated without end. */
+const READS_MS_MAX = 60_000;
+/** The chunks are others now, or in use. */
+const CHANGED: readonly PolarisError['code'][] = ['WRONG_STATE', 'NOT_FOUND', 'JOB_NOT_FOUND', 'BLOB_CONDEMNED'];
+
+export interface ChunkMergerOptions {
+  readonly api: Pick<NodeApi, 'leads' | 'read'> & MergeApi;
+  readonly blobStore: Pick<ReplicatedBlobStore, 'open' | 'store'>;
+  readonly log: Logger;
+}
+
+export class ChunkMerger {
+  readonly #options: ChunkMergerOptions;
+  readonly #stopping = new AbortController();
+  #timer: NodeJS.Timeout | null = null;
+  #round: Promise<void> = Promise.resolve();
+
+  constructor(options: ChunkMergerOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    if (this.#stopping.signal.aborted) return;
+    this.#timer = setTimeout(() => {
+      this.#round = this.round().catch((cause: unknown) => this.#failed(cause));
+      void this.#round.then(() => this.start());
+    }, LOOK_EVERY_MS);
+    this.#timer.unref();
+  }
+
+  /** Resolves when the merge in progress has ended. */
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    await this.#round;
+  }
+
+  /** Merges until nothing is left that can be merged now. All lists take turns, so a busy one keeps no other waiting. */
+  async round(): Promise<void> {
+    const { api } = this.#options;
+    for (let hasMerged = true; hasMerged && api.leads(); ) {
+      hasMerged = false;
+      for (const merge of await readLocalState(api, (table) => [...dueMerges(table)])) {
+        if (this.#stopping.signal.aborted) return;
+        if (await this.#merge(merge).catch((cause: unknown) => this.#failed(cause, merge))) hasMerged = true;
+      }
+    }
+  }
+
+  /** False if the chunks have changed. */
+  async #merge({ rows, origins, propose }: Merge): Promise<boolean> {
+    const { api, blobStore } = this.#options;
+    const { joinBatches } = await import('../arrow/batch-joiner.ts');
+    const reading = new AbortController();
+    const abort = (): void => reading.abort();
+    const timer = setTimeout(abort, READS_MS_MAX);
+    this.#stopping.signal.addEventListener('abort', abort);
+    const stored = await storeRows(blobStore, joinBatches(rows(blobStore, reading.signal)), origins).finally(() => {
+      clearTimeout(timer);
+      this.#stopping.signal.removeEventListener('abort', abort);
+    });
+    return new Promise((resolve, reject) => {
+      propose(api, stored, (result) => {
+        if (result.ok || CHANGED.includes(result.error.code)) resolve(result.ok);
+        else reject(result.error);
+      });
+    });
+  }
+
+  #failed(cause: unknown, merge?: Merge): void {
+    if (this.#stopping.signal.aborted) return;
+    const { api, log } = this.#options;
+    log.warn({ error: errorText(cause) }, 'chunks-not-merged');
+    if (cause instanceof PolarisError && !cause.row.retry) merge?.refused?.(api, errorText(cause));
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * The columns of a result whose outputs were made of plain rows, and so may each have others (data/rows/row-shape.ts).
+ *
+ * Loaded on demand, because it needs Arrow.
+ */
+
+import type { Schema } from 'apache-arrow';
+import type { BlobHash } from '../../base/handle.ts';
+import { readArrowFile } from '../arrow/arrow-file.ts';
+import { isInferred } from '../rows/row-batches.ts';
+import { RowShape } from '../rows/row-shape.ts';
+import { AdjacentReads } from './adjacent-reads.ts';
+import { BLOB_SOCKETS_MAX } from './blob-peers.ts';
+import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+
+type Blobs = Pick<ReplicatedBlobStore, 'open'>;
+
+interface Stored {
+  readonly hash: BlobHash;
+  readonly bytes?: number;
+}
+
+/** Thousands are read before the first row is sent, and each waits for a disk or another node: one for each connection to it. */
+const FOOTERS_AT_ONCE = BLOB_SOCKETS_MAX;
+
+/** Reads the footer of each output. Null if the first one says that all have its columns. @throws PolarisError BLOB_MISSING, BAD_SCHEMA */
+export async function commonColumns(
+  blobStore: Blobs,
+  outputs: Iterable<Stored>,
+  keepsKinds = true,
+): Promise<Schema | null> {
+  let shape: RowShape | null = null;
+  const all = [...outputs];
+  for (let at = 0, count = 1; at < all.length; at += count, count = FOOTERS_AT_ONCE) {
+    for (const schema of await Promise.all(all.slice(at, at + count).map((output) => schemaOf(blobStore, output)))) {
+      if (!isInferred(schema)) return null;
+      shape ??= new RowShape();
+      shape.addFields(schema.fields);
+    }
+  }
+  return shape?.outputSchema(keepsKinds) ?? null;
+}
+
+async function schemaOf(blobStore: Blobs, { hash, bytes }: Stored): Promise<Schema> {
+  const blob = await blobStore.open(hash, bytes);
+  const reads = new AdjacentReads(blob);
+  try {
+    return (await readArrowFile((start, end) => reads.read(start, end), blob.bytes)).schema;
+  } finally {
+    await reads.close();
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * Atomic file writes: readers see the old file or the complete new one, also after a power failure. The data goes to a
+ * temporary file in the same directory, which is synced and then renamed.
+ *
+ * Only a regular file is ever replaced: links are followed, and a pipe or a device is written into.
+ */
+import { constants, renameSync, rmSync } from 'node:fs';
+import { type FileHandle, lstat, open, readlink, realpath, stat } from 'node:fs/promises';
+import { basename, dirname, isAbsolute, join } from 'node:path';
+import { isatty } from 'node:tty';
+import { errorText, PolarisError } from '../../../base/errors.ts';
+import { syncDirectory } from '../../../raft/store/sync-mark.ts';
+import { BLOB_UNSYNCED_BYTES_MAX } from './file-copy.ts';
+
+/** Job metadata and datasets may be confidential. */
+const OWNER_ONLY = 0o600;
+/** As in Linux. */
+const LINK_HOPS = 40;
+
+type Source = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+type Fail = (cause: unknown) => never;
+
+/** @throws PolarisError FILE_FAILED, and any error of the source. The temporary file is removed. */
+export async function writeFileAtomic(path: string, source: Source): Promise<void> {
+  const fail = (cause: unknown): never => {
+    throw new PolarisError('FILE_FAILED', `${path} cannot be written: ${errorText(cause)}`, { cause });
+  };
+  const target = await replaceable(path).catch(fail);
+  await (target === null ? writeInto(path, source, fail) : replace(target, source, fail));
+}
+
+/** The regular file to which the path leads, which need not exist. Null if it leads to anything else. */
+async function replaceable(path: string): Promise<string | null> {
+  // Also fails for a link that the system forbids to follow, such as that of another user in /tmp.
+  if ((await stat(path).catch(unlessMissing))?.isFile() === false) return null;
+  let next = path;
+  for (let hop = 0; hop <= LINK_HOPS; hop++) {
+    const directory = await realpath(dirname(next));
+    // Where /dev/stdout leads: to a file that the shell has opened, perhaps to append to it.
+    if (directory.startsWith('/proc/')) return null;
+    const entry = join(directory, basename(next));
+    if ((await lstat(entry).catch(unlessMissing))?.isSymbolicLink() !== true) return entry;
+    const link = await readlink(entry);
+    // `join` would resolve `..` without regard to links.
+    next = isAbsolute(link) ? link : `${directory}/${link}`;
+  }
+  throw new Error('too many levels of symbolic links');
+}
+
+function unlessMissing(thrown: NodeJS.ErrnoException): null {
+  if (thrown.code === 'ENOENT') return null;
+  throw thrown;
+}
+
+async function writeInto(path: string, source: Source, fail: Fail): Promise<void> {
+  const file = await open(path, constants.O_WRONLY | constants.O_APPEND | constants.O_NOCTTY).catch(fail);
+  try {
+    // Only stdout keeps escape codes from it.
+    if (isatty(file.fd)) fail(new Error('it is a terminal; name - for stdout'));
+    for await (const chunk of source) await writeChunk(file, chunk).catch(fail);
+  } finally {
+    await file.close();
+  }
+}
+
+async function replace(target: string, source: Source, fail: Fail): Promise<void> {
+  const temporary = `${target}.${process.pid}.part`;
+  const file = await open(temporary, 'wx', OWNER_ONLY).catch(fail);
+  try {
+    try {
+      let unsyncedBytes = 0;
+      for await (const chunk of source) {
+        await writeChunk(file, chunk).catch(fail);
+        unsyncedBytes += chunk.length;
+        // A node on this machine could not sync its log while gigabytes are written at once.
+        if (unsyncedBytes < BLOB_UNSYNCED_BYTES_MAX) continue;
+        await file.datasync().catch(fail);
+        unsyncedBytes = 0;
+      }
+      await file.sync().catch(fail);
+    } finally {
+      await file.close();
+    }
+    try {
+      renameSync(temporary, target);
+      syncDirectory(dirname(target));
+    } catch (cause) {
+      fail(cause);
+    }
+  } catch (thrown) {
+    rmSync(temporary, { force: true });
+    throw thrown;
+  }
+}
+
+async function writeChunk(file: FileHandle, chunk: Uint8Array): Promise<void> {
+  for (let at = 0; at < chunk.length; ) at += (await file.write(chunk, at)).bytesWritten;
+}

@@ -1,0 +1,176 @@
+/**
+ * FileBackend: copies as files in a directory, `<first three digits of the hash>/<name>`, written under `unfinished/`
+ * and then renamed.
+ *
+ * Rename and unlink are atomic for all processes that have the directory open, also over a network file system with
+ * POSIX rename, so nodes can share a directory. Finding a copy lists the folder of its shard: 0.3 ms with a million
+ * blobs and 4,096 shards (7 ms with 256 shards; a second level would need 65,536 folders).
+ *
+ * Nothing outside the directory is read or written: paths are built from validated hashes only, symbolic links are
+ * refused, and only regular files count as copies.
+ *
+ * Invariants: a file is synced before it is renamed to its copy name · the folder is synced before a change of names is
+ * reported as durable.
+ */
+import type { BigIntStats } from 'node:fs';
+import { constants, type FileHandle, lstat, open, readdir, rename, unlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { BlobHash } from '../../../base/handle.ts';
+import { BLOB_BYTES_MAX } from '../../../base/limits.ts';
+import type { LogIndex } from '../../../base/types.ts';
+import type { BlobBackend, BlobUpload, OpenCopy } from '../store/blob-backend.ts';
+import { type Copy, copyOf, nameOf } from '../store/copy-name.ts';
+import { damagedBlob, storedBytes } from '../store/pieces.ts';
+import { FileUpload, OpenFile } from './file-copy.ts';
+import { errorCodeOf, fileError, isGone, unlessGone } from './file-errors.ts';
+import { checkFolder, makeFolder, syncFolder } from './folders.ts';
+import type { UnfinishedFiles } from './unfinished-files.ts';
+
+/** O_NONBLOCK: opening a FIFO would block. O_NOFOLLOW: a symbolic link could lead outside the directory. */
+const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+const SHARD_DIGITS = 3;
+const SHARD = /^[0-9a-f]{3}$/;
+
+export class FileBackend implements BlobBackend {
+  readonly contentBytesMax = BLOB_BYTES_MAX;
+  readonly #root: string;
+  readonly #unfinished: UnfinishedFiles;
+  /** Shard folders that were made durable. */
+  readonly #shards = new Set<string>();
+
+  /** @param root an absolute path without symbolic links. */
+  constructor(root: string, unfinished: UnfinishedFiles) {
+    this.#root = root;
+    this.#unfinished = unfinished;
+  }
+
+  async copies(hash: BlobHash): Promise<Copy[]> {
+    const prefix = `${hash}.`;
+    const names = await this.#names(shardOf(hash));
+    const listed = names.flatMap((name) => (name.startsWith(prefix) ? (copyOf(name) ?? []) : []));
+    // NFS lists a file for up to a minute after another node has renamed or removed it.
+    const identities = await Promise.all(listed.map((copy) => this.identify(copy)));
+    return listed.filter((_, at) => identities[at] !== null);
+  }
+
+  async *all(): AsyncGenerator<Copy> {
+    const shards = await readdir(this.#root).catch((cause) => {
+      throw fileError(`reading ${this.#root}`, cause);
+    });
+    for (const shard of shards.filter((name) => SHARD.test(name)).sort()) {
+      const names = await this.#names(shard);
+      for (const name of names.sort()) {
+        const copy = copyOf(name);
+        if (copy !== null && shardOf(copy.hash) === shard) yield copy;
+      }
+    }
+  }
+
+  restamp(copy: Copy, stamp: LogIndex): Promise<boolean> {
+    return unlessGone(`renaming ${nameOf(copy)}`, rename(this.#path(copy), this.#path({ ...copy, stamp })));
+  }
+
+  remove(copy: Copy): Promise<boolean> {
+    return unlessGone(`removing ${nameOf(copy)}`, unlink(this.#path(copy)));
+  }
+
+  async identify(copy: Copy): Promise<string | null> {
+    return identityOf(this.#path(copy));
+  }
+
+  /**
+   * No system call removes a name only while it refers to a certain file. So the file is moved aside, checked there,
+   * and moved back if an intact copy was published in the meantime. After a crash in between, the next open moves it
+   * back.
+   */
+  async removeOnly(copy: Copy, identity: string): Promise<boolean> {
+    const aside = this.#unfinished.asidePath(nameOf(copy));
+    if (!(await unlessGone(`moving ${nameOf(copy)} aside`, rename(this.#path(copy), aside)))) return false;
+    if ((await identityOf(aside)) === identity) return unlessGone(`removing ${nameOf(copy)}`, unlink(aside));
+    await unlessGone(`moving ${nameOf(copy)} back`, rename(aside, this.#path(copy)));
+    await this.sync(copy.hash);
+    return false;
+  }
+
+  sync(hash: BlobHash): Promise<void> {
+    return syncFolder(join(this.#root, shardOf(hash)));
+  }
+
+  async createUpload(): Promise<BlobUpload> {
+    const { path, file } = await this.#unfinished.create();
+    return new FileUpload(path, file, async (copy) => {
+      await this.#makeShard(shardOf(copy.hash));
+      return this.#path(copy);
+    });
+  }
+
+  async open(copy: Copy): Promise<OpenCopy | null> {
+    let file: FileHandle;
+    try {
+      file = await open(this.#path(copy), READ_FLAGS);
+    } catch (cause) {
+      if (isGone(cause)) return null;
+      if (errorCodeOf(cause) === 'ELOOP')
+        throw damagedBlob(copy.hash, 'it is a symbolic link, which is not followed', cause);
+      throw fileError(`opening ${nameOf(copy)}`, cause);
+    }
+    try {
+      const stats = await file.stat();
+      if (!stats.isFile()) throw damagedBlob(copy.hash, 'it is not a regular file');
+      const expected = storedBytes(copy.bytes);
+      if (stats.size !== expected) {
+        throw damagedBlob(copy.hash, `it has ${stats.size} bytes on disk instead of ${expected}`);
+      }
+      return new OpenFile(file, copy);
+    } catch (thrown) {
+      await file.close();
+      if (isGone(thrown)) return null;
+      throw thrown;
+    }
+  }
+
+  /** Moves a file back that `removeOnly` had moved aside before a crash. */
+  async putBack(aside: string, copy: Copy): Promise<void> {
+    await this.#makeShard(shardOf(copy.hash));
+    await unlessGone(`moving ${nameOf(copy)} back`, rename(aside, this.#path(copy)));
+    await this.sync(copy.hash);
+  }
+
+  #path(copy: Copy): string {
+    return join(this.#root, shardOf(copy.hash), nameOf(copy));
+  }
+
+  async #names(shard: string): Promise<string[]> {
+    const path = join(this.#root, shard);
+    try {
+      await checkFolder(path);
+      return await readdir(path);
+    } catch (cause) {
+      if (isGone(cause)) return [];
+      throw fileError(`reading ${path}`, cause);
+    }
+  }
+
+  async #makeShard(shard: string): Promise<void> {
+    const path = join(this.#root, shard);
+    // Checked each time: the folder may have been replaced by a link, or the whole directory by a new one.
+    if (this.#shards.has(shard) && (await unlessGone(`reading ${path}`, checkFolder(path)))) return;
+    await makeFolder(path, this.#root);
+    this.#shards.add(shard);
+  }
+}
+
+function shardOf(hash: BlobHash): string {
+  return hash.slice(0, SHARD_DIGITS);
+}
+
+/** Device, inode and modification time: a freed inode can be reused by another file. */
+async function identityOf(path: string): Promise<string | null> {
+  try {
+    const stats: BigIntStats = await lstat(path, { bigint: true });
+    return `${stats.dev}:${stats.ino}:${stats.mtimeNs}`;
+  } catch (cause) {
+    if (isGone(cause)) return null;
+    throw fileError(`reading the attributes of ${path}`, cause);
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * One copy as a file, while it is written and while it is read.
+ *
+ * An open file stays readable when it is renamed or deleted, so a reader needs only the handle. NFS makes an exception for
+ * files that another node deleted.
+ */
+import { type FileHandle, rename, unlink } from 'node:fs/promises';
+import { MIB } from '../../../base/units.ts';
+import { withRoom } from '../../../raft/store/disk-room.ts';
+import type { BlobUpload, OpenCopy } from '../store/blob-backend.ts';
+import { type Copy, nameOf } from '../store/copy-name.ts';
+import { damagedBlob } from '../store/pieces.ts';
+import { errorCodeOf, fileError, isGone } from './file-errors.ts';
+
+/**
+ * Bytes of an upload that are written but not synced. The Raft log is often on the same disk, and its next sync waits for all
+ * dirty data: 0.05 s with this limit, 0.4 s without. Half of them are being synced while the other half is written.
+ */
+export const BLOB_UNSYNCED_BYTES_MAX = 8 * MIB;
+
+export class FileUpload implements BlobUpload {
+  readonly #path: string;
+  readonly #file: FileHandle;
+  readonly #pathOf: (copy: Copy) => Promise<string>;
+  #state: 'open' | 'closed' | 'done' = 'open';
+  #unsyncedBytes = 0;
+  #syncing: Promise<void> = Promise.resolve();
+
+  constructor(path: string, file: FileHandle, pathOf: (copy: Copy) => Promise<string>) {
+    this.#path = path;
+    this.#file = file;
+    this.#pathOf = pathOf;
+  }
+
+  async append(bytes: Uint8Array): Promise<void> {
+    try {
+      await withRoom(this.#path, bytes.length, () => this.#file.appendFile(bytes));
+      this.#unsyncedBytes += bytes.length;
+      if (this.#unsyncedBytes < BLOB_UNSYNCED_BYTES_MAX / 2) return;
+      await this.#syncing;
+      this.#unsyncedBytes = 0;
+      this.#syncing = this.#file.datasync();
+      // Awaited before the next sync.
+      this.#syncing.catch(() => {});
+    } catch (cause) {
+      throw fileError('writing a blob', cause);
+    }
+  }
+
+  async publish(copy: Copy): Promise<void> {
+    try {
+      await this.#syncing;
+      await this.#file.datasync();
+      await this.#close();
+      await rename(this.#path, await this.#pathOf(copy));
+      this.#state = 'done';
+    } catch (cause) {
+      throw fileError(`storing ${nameOf(copy)}`, cause);
+    }
+  }
+
+  async abort(): Promise<void> {
+    if (this.#state === 'done') return;
+    // Not visible as a copy. If it cannot be removed now, the next open removes it.
+    await this.#close().catch(() => {});
+    await unlink(this.#path).catch(() => {});
+    this.#state = 'done';
+  }
+
+  async #close(): Promise<void> {
+    if (this.#state !== 'open') return;
+    this.#state = 'closed';
+    await this.#syncing.catch(() => {});
+    await this.#file.close();
+  }
+}
+
+export class OpenFile implements OpenCopy {
+  readonly #file: FileHandle;
+  readonly #copy: Copy;
+
+  constructor(file: FileHandle, copy: Copy) {
+    this.#file = file;
+    this.#copy = copy;
+  }
+
+  async read(start: number, end: number, _ahead: number, into?: Uint8Array): Promise<Uint8Array | null> {
+    // New memory is not filled with zeros first.
+    const bytes = into?.subarray(0, end - start) ?? new Uint8Array(Buffer.allocUnsafeSlow(end - start).buffer);
+    try {
+      for (let at = 0; at < bytes.length; ) {
+        const { bytesRead } = await this.#file.read(bytes, at, bytes.length - at, start + at);
+        if (bytesRead === 0) return bytes.subarray(0, at);
+        at += bytesRead;
+      }
+      return bytes;
+    } catch (cause) {
+      if (isGone(cause)) return null;
+      // An unreadable sector is damage like a flipped bit, and another node has a good copy.
+      const { hash } = this.#copy;
+      if (errorCodeOf(cause) === 'EIO') throw damagedBlob(hash, `bytes ${start} to ${end} cannot be read`, cause);
+      throw fileError(`reading ${nameOf(this.#copy)}`, cause);
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#file.close();
+  }
+}

@@ -1,0 +1,35 @@
+/**
+ * File system errors as PolarisErrors.
+ *
+ * Unlike a failed write to the Raft log, a failed write of a blob is never indeterminate: an unpublished copy has no
+ * name. So the process continues, and the caller may retry.
+ */
+import { errorText, PolarisError } from '../../../base/errors.ts';
+
+export function errorCodeOf(thrown: unknown): string {
+  return thrown instanceof Error && 'code' in thrown ? String(thrown.code) : '';
+}
+
+/** The file or a parent folder does not exist. On NFS, ESTALE: another node removed it while it was open here. */
+export function isGone(thrown: unknown): boolean {
+  return errorCodeOf(thrown) === 'ENOENT' || errorCodeOf(thrown) === 'ESTALE';
+}
+
+/** @param doing the failed operation, for the message: "reading x". */
+export function fileError(doing: string, cause: unknown): PolarisError {
+  if (cause instanceof PolarisError) return cause;
+  const isFull = errorCodeOf(cause) === 'ENOSPC' || errorCodeOf(cause) === 'EDQUOT';
+  const code = isFull ? 'BLOB_STORE_FULL' : 'BLOB_STORE_FAILED';
+  return new PolarisError(code, `${doing} failed: ${errorText(cause)}`, { cause });
+}
+
+/** @returns false when the file does not exist. */
+export async function unlessGone(doing: string, step: Promise<void>): Promise<boolean> {
+  try {
+    await step;
+    return true;
+  } catch (cause) {
+    if (isGone(cause)) return false;
+    throw fileError(doing, cause);
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * FileMarks: the mark of a cluster as a file in a directory.
+ */
+import { constants, open, readdir, unlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { ClusterId } from '../../../base/types.ts';
+import { type ClusterMarks, isMarkName, MARK_FOLDER, markName } from '../store/cluster-marks.ts';
+import { fileError, isGone, unlessGone } from './file-errors.ts';
+import { checkFolder, makeFolder, syncFolder } from './folders.ts';
+
+/** Without O_EXCL: another node of the cluster may have created the mark. */
+const CREATE_FLAGS = constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW;
+
+export class FileMarks implements ClusterMarks {
+  readonly place: string;
+  readonly #folder: string;
+
+  /** @param directory an absolute path. */
+  constructor(directory: string) {
+    this.place = directory;
+    this.#folder = join(directory, MARK_FOLDER);
+  }
+
+  pathOf(cluster: ClusterId): string {
+    return join(this.place, markName(cluster));
+  }
+
+  async list(): Promise<ClusterId[]> {
+    try {
+      await checkFolder(this.#folder);
+      return (await readdir(this.#folder)).filter(isMarkName).sort();
+    } catch (cause) {
+      if (isGone(cause)) return [];
+      throw fileError(`reading ${this.#folder}`, cause);
+    }
+  }
+
+  async add(cluster: ClusterId): Promise<void> {
+    const path = this.pathOf(cluster);
+    await makeFolder(this.#folder, this.place);
+    try {
+      const file = await open(path, CREATE_FLAGS, 0o600);
+      await file.close();
+    } catch (cause) {
+      throw fileError(`creating ${path}`, cause);
+    }
+    await syncFolder(this.#folder);
+  }
+
+  async remove(cluster: ClusterId): Promise<void> {
+    const path = this.pathOf(cluster);
+    if (await unlessGone(`removing ${path}`, unlink(path))) await syncFolder(this.#folder);
+  }
+}

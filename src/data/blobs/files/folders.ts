@@ -1,0 +1,35 @@
+/**
+ * Folders of a blob directory. Symbolic links are refused, since they could lead outside.
+ */
+import { constants, lstat, mkdir, open } from 'node:fs/promises';
+import { PolarisError } from '../../../base/errors.ts';
+import { errorCodeOf, fileError } from './file-errors.ts';
+
+/** Creates a folder if it is missing, and makes it durable in any case. */
+export async function makeFolder(path: string, parent: string): Promise<void> {
+  await mkdir(path, { mode: 0o700 }).catch((cause) => {
+    if (errorCodeOf(cause) !== 'EEXIST') throw fileError(`creating ${path}`, cause);
+  });
+  await checkFolder(path);
+  await syncFolder(parent);
+}
+
+export async function checkFolder(path: string): Promise<void> {
+  const stats = await lstat(path);
+  if (stats.isDirectory()) return;
+  const what = stats.isSymbolicLink() ? 'a symbolic link, which is not followed' : 'not a folder';
+  throw new PolarisError('BLOB_STORE_FAILED', `${path} is ${what}`);
+}
+
+export async function syncFolder(path: string): Promise<void> {
+  try {
+    const folder = await open(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+    try {
+      await folder.sync();
+    } finally {
+      await folder.close();
+    }
+  } catch (cause) {
+    throw fileError(`syncing ${path}`, cause);
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * The merges that are due: of the chunks of streams, of the outputs of jobs, and of the changelogs and results of partitions.
+ */
+
+import type { RecordBatch } from 'apache-arrow';
+import type { Handle } from '../../base/handle.ts';
+import { SINCE } from '../../base/protocol.ts';
+import type { LogIndex } from '../../base/types.ts';
+import type { Done, NodeApi } from '../../protocol/interfaces/node-api.ts';
+import { mergeOf, mergesOutputs, nextOutputMerge } from '../../state/job/output-merge-plan.ts';
+import type { Outcome } from '../../state/model/outcomes.ts';
+import type { LogChunk } from '../../state/model/partition-types.ts';
+import { FOR_OUTPUTS, hasCause } from '../../state/model/reasons.ts';
+import type { StreamView } from '../../state/model/stream-types.ts';
+import type { JobView, StateView } from '../../state/model/views.ts';
+import { nextLogMerge } from '../../state/partitions/log-merge-plan.ts';
+import { nextMerge } from '../../state/streams/merge-plan.ts';
+import { slicesOf } from '../../state/streams/slices.ts';
+import type { BatchSource } from '../arrow/sources.ts';
+import { mergedOutputs } from './merged-outputs.ts';
+import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+import { batchesOf } from './task-blobs.ts';
+
+type Blobs = Pick<ReplicatedBlobStore, 'open'>;
+export type MergeApi = Pick<NodeApi, 'change'>;
+
+export interface Merge {
+  /** The rows of the new blob. */
+  readonly rows: (blobStore: Blobs, signal: AbortSignal) => BatchSource;
+  /** For an output, this tells which points emitted the rows, once they were read. */
+  readonly origins?: () => string;
+  readonly propose: (
+    api: MergeApi,
+    stored: { readonly handle: Handle; readonly stamp: LogIndex },
+    done: Done<Outcome>,
+  ) => void;
+  /** Present if a job waits for this merge, and must be told of an error that a repetition would have again. */
+  readonly refused?: (api: MergeApi, error: string) => void;
+}
+
+/** The next merge of each list of chunks that has one. */
+export function* dueMerges(table: StateView): Generator<Merge> {
+  for (const stream of table.streams()) yield* mergeOfStream(table, stream);
+  if (table.protocol < SINCE.partitions) return;
+  for (const job of table.jobs()) {
+    if (job.spec.partitions !== undefined) yield* mergesOfPartitions(job);
+    // Most of 100,000 open jobs have none, and all are looked at in one turn.
+    else if (job.outputs.length > 1 && mergesOutputs(job, table.protocol)) yield* mergeOfOutputs(job, table.protocol);
+  }
+}
+
+function* mergeOfStream(table: StateView, { name, id, chunks, jobs }: StreamView): Generator<Merge> {
+  const range = nextMerge(
+    chunks,
+    0,
+    [...jobs].flatMap((job) => table.job(job)?.tasks ?? []),
+  );
+  if (range === null) return;
+  const slices = slicesOf(chunks, range);
+  yield {
+    async *rows(blobStore, signal) {
+      for (const { handle, offset, start, end } of slices) {
+        yield* batchesOf(blobStore, { handle, start: offset, end: offset + end - start }, signal);
+      }
+    },
+    propose: (api, stored, done) => api.change({ kind: 'merge-chunks', name, stream: id, ...range, ...stored }, done),
+  };
+}
+
+function* mergeOfOutputs(job: JobView, protocol: number): Generator<Merge> {
+  const outputs = nextOutputMerge(job);
+  if (outputs === null) return;
+  const range = mergeOf(outputs);
+  yield {
+    ...mergedOutputs(outputs, job, protocol >= SINCE.valueKinds),
+    propose: (api, stored, done) => api.change({ kind: 'merge-outputs', job: job.spec.id, ...range, ...stored }, done),
+    ...((range.late !== undefined || hasCause(job.reason, ...FOR_OUTPUTS)) && {
+      refused: (api, error) => api.change({ kind: 'merge-failed', job: job.spec.id, error }, () => {}),
+    }),
+  };
+}
+
+function* mergesOfPartitions({ spec, partitions }: JobView): Generator<Merge> {
+  for (const log of ['changes', 'results'] as const) {
+    const planned = partitions && nextLogMerge(partitions[log]);
+    if (planned === null) continue;
+    const { chunks, ...merge } = planned;
+    yield {
+      rows: (blobStore, signal) => rowsByPartition(blobStore, chunks, signal),
+      propose: (api, stored, done) =>
+        api.change({ kind: 'merge-partitions', job: spec.id, log, ...merge, ...stored }, done),
+    };
+  }
+}
+
+/** Partition after partition. Each blob is read once, so the rows of all are in memory. */
+async function* rowsByPartition(blobStore: Blobs, chunks: readonly LogChunk[], signal: AbortSignal): BatchSource {
+  const partitions: (RecordBatch[] | undefined)[] = [];
+  for (const { handle, runs } of chunks) {
+    let first = 0;
+    for await (const batch of batchesOf(blobStore, { handle, start: 0, end: handle.rows }, signal)) {
+      for (const { partition, offset, start, end } of runs) {
+        const from = Math.max(0, offset - first);
+        const to = Math.min(batch.numRows, offset + end - start - first);
+        if (from >= to) continue;
+        partitions[partition] ??= [];
+        partitions[partition].push(batch.slice(from, to));
+      }
+      first += batch.numRows;
+    }
+  }
+  for (const batches of partitions) yield* batches?.splice(0) ?? [];
+}

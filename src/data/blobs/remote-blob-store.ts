@@ -1,0 +1,74 @@
+/**
+ * RemoteBlobStore: the blobs of a cluster, for a node that has neither replicated state nor blobs of its own.
+ *
+ * Content from tasks or HTTP requests is sent to a voter, which stores it and answers when enough voters have a copy.
+ * Reads go to any node that has one.
+ *
+ * Invariants: as in ReplicatedBlobStore, a blob is durable when `store` resolves, and `open` returns only bytes that
+ * match the hash.
+ */
+import { PolarisError } from '../../base/errors.ts';
+import type { BlobHash } from '../../base/handle.ts';
+import type { Address, LogIndex } from '../../base/types.ts';
+import type { BlobPeers, StoredBlob } from './blob-peers.ts';
+import type { OpenBlob, ReplicatedBlobStore } from './replicated-blob-store.ts';
+
+export interface RemoteBlobStoreOptions {
+  readonly blobStore: Pick<ReplicatedBlobStore, 'isStamped' | 'open'>;
+  readonly peers: Pick<BlobPeers, 'store'>;
+  /** Addresses of the known voters. */
+  readonly voters: () => readonly Address[];
+}
+
+export class RemoteBlobStore {
+  readonly #options: RemoteBlobStoreOptions;
+  /** Failed calls so far; selects the voter for the next call. */
+  #failures = 0;
+
+  constructor(options: RemoteBlobStoreOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Makes one attempt with one voter. After a failure the next call uses another voter.
+   *
+   * @throws errors of the source and of the voter; PolarisError NO_LEADER when no voter is known, UNREACHABLE.
+   */
+  async store(source: AsyncIterable<Uint8Array>, maxBytes: number): Promise<StoredBlob> {
+    const voters = this.#options.voters();
+    const voter = voters[this.#failures % Math.max(1, voters.length)];
+    if (voter === undefined) throw new PolarisError('NO_LEADER', 'no voter is known yet that could store the data');
+    try {
+      return await this.#options.peers.store(voter, source, maxBytes);
+    } catch (cause) {
+      this.#failures += 1;
+      throw cause;
+    }
+  }
+
+  /**
+   * Gives the copies of a stored blob a new stamp, by sending the content to a voter again.
+   *
+   * @throws PolarisError as `store`, and BLOB_CONDEMNED when no copy is left.
+   */
+  async restamp(hash: BlobHash): Promise<LogIndex> {
+    const { bytes, read } = await this.open(hash).catch((cause: unknown) => {
+      const isGone = cause instanceof PolarisError && cause.code === 'BLOB_MISSING';
+      throw isGone ? new PolarisError('BLOB_CONDEMNED', `${cause.detail}; store it again`, { cause }) : cause;
+    });
+    return (await this.store(read(), bytes)).stamp;
+  }
+
+  /** Does nothing: this node has no copies that could be deleted during a read. */
+  retain(): () => void {
+    return () => {};
+  }
+
+  isStamped(hash: BlobHash, stamp: LogIndex): Promise<boolean> {
+    return this.#options.blobStore.isStamped(hash, stamp);
+  }
+
+  open(hash: BlobHash, size?: number): Promise<OpenBlob> {
+    return this.#options.blobStore.open(hash, size);
+  }
+}

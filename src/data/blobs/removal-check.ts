@@ -1,0 +1,119 @@
+/**
+ * Whether a voter can be removed without risk to blobs, by the rule of `removal-rule.ts`.
+ *
+ * While a stream is written, no voter ever has all blobs, so each is asked which ones it lacks. The newest blobs lack a copy until
+ * the next round of the reconcilers, so the voters are asked to fetch those at once.
+ *
+ * Invariant: a copy counts only if its voter has reported it during this check.
+ */
+import { PolarisError } from '../../base/errors.ts';
+import type { BlobHash } from '../../base/handle.ts';
+import type { Address, NodeId } from '../../base/types.ts';
+import { MIB } from '../../base/units.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
+import { type BlobPeers, HASHES_PER_QUESTION_MAX } from './blob-peers.ts';
+import { readLocalState } from './local-state.ts';
+import { belowHalf, belowMajority } from './removal-rule.ts';
+import type { ReplicatedBlobStore } from './replicated-blob-store.ts';
+import type { BlobStore } from './store/blob-store.ts';
+
+/** Time in which a voter fetches for one question: half of a client's attempt. Its reconciler fetches the rest. */
+const FETCH_MS = 2_000;
+/** Blobs that are looked up or fetched at a time, so that small ones share a sync. */
+const BLOBS_AT_ONCE = 16;
+/** Larger blobs are left to the reconciler: a repeated request would begin their transfer again. */
+const FETCH_BYTES_MAX = 16 * MIB;
+
+export interface RemovalCheckOptions {
+  readonly api: Pick<NodeApi, 'status' | 'read'>;
+  readonly peers: Pick<BlobPeers, 'lacking' | 'lackingOf'>;
+}
+
+interface Voter {
+  readonly id: NodeId;
+  readonly address: Address;
+  readonly copies: Set<BlobHash>;
+  /** It has not answered, and is not asked again. */
+  isSilent: boolean;
+}
+
+/** Why removing this member now would risk data, or null. On the leader, in the turn before it proposes the removal. */
+export async function removalBlocker({ api, peers }: RemovalCheckOptions, leaving: NodeId): Promise<string | null> {
+  const voters = () => api.status().members.filter(({ role }) => role !== 'learner');
+  const held = () => readLocalState(api, (table) => [...table.heldBlobs()]);
+  const before = voters();
+  const left = before.flatMap(({ id, address }): Voter[] =>
+    id === leaving ? [] : [{ id, address, copies: new Set(), isSilent: false }],
+  );
+  // The leader refuses to remove the last voter.
+  if (left.length === before.length || left.length === 0) return null;
+  const holdings = left.map(({ copies }) => copies);
+  const ask = (hashes: readonly BlobHash[], fetches: boolean) =>
+    Promise.all(left.map((voter) => askVoter(peers, voter, hashes, fetches)));
+
+  const requested = new Set(await held());
+  await ask([...requested], false);
+  await ask(belowMajority([...requested], holdings).slice(0, HASHES_PER_QUESTION_MAX), true);
+  const current = await held();
+  const older = current.filter((hash) => requested.has(hash));
+  const newer = current.filter((hash) => !requested.has(hash));
+  await ask(newer, false);
+
+  const idsOf = (members: readonly { readonly id: NodeId }[]) => members.map(({ id }) => id).join(', ');
+  // Another removal may have counted on the copies of this member, and this one on its copies.
+  if (idsOf(voters()) !== idsOf(before)) return 'the voters have changed while their copies were counted';
+  const short = belowMajority(older, holdings).length + belowHalf(newer, holdings).length;
+  if (short === 0) return null;
+  const silent = left.filter(({ isSilent }) => isSilent);
+  const why = silent.length === 0 ? 'they are still fetching them' : `no answer from ${idsOf(silent)}`;
+  return `${short} of ${current.length} blobs have too few copies on the ${left.length} remaining voters; ${why}`;
+}
+
+/** Adds those of the blobs that the voter has to its `copies`. */
+async function askVoter(
+  peers: RemovalCheckOptions['peers'],
+  voter: Voter,
+  hashes: readonly BlobHash[],
+  fetches: boolean,
+): Promise<void> {
+  const unknown = voter.isSilent ? [] : hashes.filter((hash) => !voter.copies.has(hash));
+  try {
+    for (let at = 0; at < unknown.length; at += HASHES_PER_QUESTION_MAX) {
+      const page = unknown.slice(at, at + HASHES_PER_QUESTION_MAX);
+      const lacking = await peers.lackingOf(voter.address, page, fetches).catch(async (cause: unknown) => {
+        if (!(cause instanceof PolarisError && cause.code === 'NOT_FOUND')) throw cause;
+        // An older build tells only whether it has all blobs.
+        return (await peers.lacking(voter.address)) === 0 ? [] : page;
+      });
+      const isLacking = new Set(lacking);
+      for (const hash of page) if (!isLacking.has(hash)) voter.copies.add(hash);
+    }
+  } catch {
+    voter.isSilent = true;
+  }
+}
+
+/**
+ * The answer of a voter: those of the blobs of which it has no copy.
+ *
+ * @param source where it first fetches them, as far as the time allows; null: it only looks
+ */
+export async function lackingHere(
+  store: Pick<BlobStore, 'stat'>,
+  hashes: readonly BlobHash[],
+  source: Pick<ReplicatedBlobStore, 'pull'> | null,
+): Promise<BlobHash[]> {
+  const deadline = performance.now() + FETCH_MS;
+  const waiting = [...hashes];
+  const lacking: BlobHash[] = [];
+  const lane = async (): Promise<void> => {
+    for (let hash = waiting.pop(); hash !== undefined; hash = waiting.pop()) {
+      if ((await store.stat(hash)) !== null) continue;
+      // A failure is logged when the reconciler has it too.
+      if (performance.now() < deadline) await source?.pull(hash, FETCH_BYTES_MAX).catch(() => {});
+      if (source === null || (await store.stat(hash)) === null) lacking.push(hash);
+    }
+  };
+  await Promise.all(Array.from({ length: BLOBS_AT_ONCE }, lane));
+  return lacking;
+}

@@ -1,0 +1,425 @@
+/**
+ * ReplicatedBlobStore: the blobs of a cluster, as one node reads and writes them.
+ *
+ * The order of a write makes it safe: store the blob here and on other voters (each copy durable), and only then propose the
+ * log entry that names it, with the smallest stamp of these copies. A read uses this node's copy and takes pieces that are
+ * missing or damaged from other nodes. Every piece is verified before it is returned.
+ *
+ * While a blob is being stored or read here, its local copy is not deleted even if it is condemned. Otherwise a slow
+ * peer could make the client send the same content again.
+ *
+ * Invariants: a blob is on `replicas` voters, durably, when `store` resolves · `open` returns only bytes that match the
+ * hash.
+ */
+
+import { errorText, PolarisError } from '../../base/errors.ts';
+import type { BlobHash } from '../../base/handle.ts';
+import { BLOB_PIECE_BYTES } from '../../base/limits.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Address, LogIndex, NodeId } from '../../base/types.ts';
+import type { NodeApi } from '../../protocol/interfaces/node-api.ts';
+import { bytesOf, sourceOf } from '../arrow/sources.ts';
+import type { BlobPeers, StoredBlob } from './blob-peers.ts';
+import { BlobReplicator } from './blob-replicator.ts';
+import { forked } from './fork.ts';
+import { readLocalState } from './local-state.ts';
+import { readHead } from './small/head.ts';
+import { hashOfSmall, putSmall, SMALL_BLOB_BYTES_MAX } from './small/small-blob-store.ts';
+import type { BlobStore, ByteRange } from './store/blob-store.ts';
+import { type PieceCache, readThrough } from './store/piece-cache.ts';
+import { checkDigests, checkPiece, cutPieces, digestOf } from './store/pieces.ts';
+
+/**
+ * A blob during whose transfer so many entries were applied gets a new stamp. On a cluster that is so busy, more blobs may have been
+ * condemned meanwhile than the state remembers, and each further attempt would be refused like the first.
+ */
+const STALE_STAMP_ENTRIES = 1_000;
+
+export interface ReplicatedBlobStoreOptions {
+  readonly api: Pick<NodeApi, 'id' | 'status' | 'read'>;
+  readonly store: BlobStore;
+  readonly peers: BlobPeers;
+  readonly cache: Pick<PieceCache, 'piece'>;
+  readonly log: Logger;
+  /** Number of voters that must have a copy before a write resolves; null for a majority. */
+  readonly replicas: number | null;
+  /**
+   * Where the store keeps its copies. A shared directory and a bucket serve all nodes, so nothing is copied between
+   * them. Reads of a bucket go through the piece cache, since each is a request; a mounted directory is cached by the
+   * system.
+   */
+  readonly place: 'local' | 'directory' | 's3';
+}
+
+/** A blob of which some node has a copy. */
+export interface OpenBlob {
+  readonly bytes: number;
+  /**
+   * Can fail after some chunks with BLOB_MISSING or BLOB_DAMAGED, when the last good copy disappears meanwhile. `lends` is as in
+   * `BlobStore.read`.
+   */
+  read(range?: ByteRange, lends?: boolean): AsyncIterable<Uint8Array>;
+}
+
+interface Peer {
+  readonly id: NodeId;
+  readonly address: Address;
+}
+
+/** A peer with a copy, and the digests that its pieces must match. */
+interface Holder extends Peer {
+  readonly digests: Uint8Array;
+}
+
+export class ReplicatedBlobStore {
+  readonly #options: ReplicatedBlobStoreOptions;
+  /** Blobs whose damaged local copy is being replaced. */
+  readonly #repairing = new Set<BlobHash>();
+  /** Writes in progress per blob, counted from when its hash is known. */
+  readonly #writeCounts = new Map<BlobHash, number>();
+  /** Readers per blob that have retained its local copy. */
+  readonly #readerCounts = new Map<BlobHash, number>();
+  readonly #replicator: BlobReplicator;
+
+  constructor(options: ReplicatedBlobStoreOptions) {
+    this.#options = options;
+    this.#replicator = new BlobReplicator(options);
+  }
+
+  /**
+   * Stores the content here and copies it to as many voters as are required.
+   *
+   * @throws errors of the source; PolarisError BLOB_TOO_LARGE, BLOB_STORE_FULL, TOO_FEW_COPIES when voters are
+   * unreachable.
+   */
+  async store(source: AsyncIterable<Uint8Array>, maxBytes: number): Promise<StoredBlob> {
+    const index = () => readLocalState(this.#options.api, ({ appliedIndex }) => appliedIndex);
+    const stamp = await index();
+    const stored = await this.#store(source, maxBytes, stamp);
+    const isFresh = stored.bytes <= SMALL_BLOB_BYTES_MAX || (await index()) - stamp < STALE_STAMP_ENTRIES;
+    return isFresh ? stored : { ...stored, stamp: await this.restamp(stored.hash) };
+  }
+
+  async #store(source: AsyncIterable<Uint8Array>, maxBytes: number, stamp: LogIndex): Promise<StoredBlob> {
+    const { store } = this.#options;
+    if (this.#options.place !== 'local') return { ...(await store.put(source, { stamp, maxBytes })), stamp };
+    const { content, whole, close } = await readHead(source, Math.min(maxBytes, SMALL_BLOB_BYTES_MAX));
+    if (content !== null) return this.#storeSmall(content, stamp);
+    const copies = this.#replicator.begin(maxBytes);
+    const { hash, bytes } = await store.put(forked(whole, copies.branches), { stamp, maxBytes }).finally(() => {
+      // A store that fails at once has read nothing, and the other nodes would wait.
+      for (const branch of copies.branches) branch.end(new Error('the blob was not stored'));
+      return close();
+    });
+    const replicated = this.#whileStoring(hash, async () =>
+      this.#replicator.replicate(hash, stamp, await copies.stamps(hash)),
+    );
+    return { hash, bytes, stamp: await replicated };
+  }
+
+  #storeSmall(content: Uint8Array, stamp: LogIndex): Promise<StoredBlob> {
+    const blob = { hash: hashOfSmall(content), content };
+    return this.#whileStoring(blob.hash, async () => {
+      const [stamps] = await Promise.all([
+        this.#replicator.copySmall(blob),
+        putSmall(this.#options.store, blob, stamp),
+      ]);
+      const replicated = await this.#replicator.replicate(blob.hash, stamp, stamps);
+      return { hash: blob.hash, bytes: content.length, stamp: replicated };
+    });
+  }
+
+  /**
+   * Gives the copies a new stamp, replaces missing ones, and returns the smallest stamp.
+   *
+   * @throws PolarisError as `store`, and BLOB_CONDEMNED when no copy is left.
+   */
+  async restamp(hash: BlobHash): Promise<LogIndex> {
+    const { store, api } = this.#options;
+    return this.#whileStoring(hash, async () => {
+      const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
+      if (!(await store.restamp(hash, stamp))) await this.#pullAgain(hash);
+      return this.#options.place === 'local' ? this.#replicator.replicate(hash, stamp) : stamp;
+    });
+  }
+
+  /** True while a write of this blob is in progress: its copy may be unreferenced, but is not garbage. */
+  isBeingStored(hash: BlobHash): boolean {
+    return this.#writeCounts.has(hash);
+  }
+
+  /**
+   * @throws PolarisError BLOB_MISSING when no node has a copy, UNREACHABLE when a node that may have one does not
+   * answer.
+   * @param size of the blob, if it is known: a small one then costs one round trip instead of four.
+   */
+  async open(hash: BlobHash, size?: number): Promise<OpenBlob> {
+    const own = await this.#options.store.stat(hash).catch((cause: PolarisError) => cause);
+    const content = own === null && size !== undefined ? await this.#fetchIfSmall(hash, size) : null;
+    if (content !== null)
+      return { bytes: content.length, read: (range) => sourceOf(content.subarray(range?.start, range?.end)) };
+    const found =
+      own !== null && 'bytes' in own
+        ? own
+        : await this.#findHolder(hash).catch((cause: unknown) => {
+            // This node cannot use its store, and its error says why.
+            throw own ?? cause;
+          });
+    const { bytes } = found;
+    if (bytes === size && isSmall(bytes)) return this.#openSmall(hash, bytes);
+    return { bytes, read: (range = { start: 0, end: bytes }, lends) => this.#read(hash, bytes, range, lends) };
+  }
+
+  /** Reads and verifies all of it once, since each part of an Arrow file would cost as much. */
+  #openSmall(hash: BlobHash, bytes: number): OpenBlob {
+    const readAll = () => bytesOf(this.#read(hash, bytes, { start: 0, end: bytes }));
+    let content: Uint8Array | null = null;
+    return {
+      bytes,
+      async *read(range) {
+        content ??= await readAll();
+        yield content.subarray(range?.start, range?.end);
+      },
+    };
+  }
+
+  /**
+   * Whether some copy has this stamp or a later one. An entry that names the blob with this stamp then finds it, or is
+   * rejected.
+   *
+   * @throws PolarisError TOO_FEW_COPIES when no reachable copy has it and an unreachable one may.
+   */
+  async isStamped(hash: BlobHash, stamp: LogIndex): Promise<boolean> {
+    const { store, peers } = this.#options;
+    // The leader checks this for all nodes, also while it cannot use its own store.
+    const own = await store.stat(hash).catch((cause: unknown) => errorText(cause));
+    if (own !== null && typeof own !== 'string' && own.stamp >= stamp) return true;
+    const requests = this.#others().map(async ({ address }) => {
+      const stat = await peers.stat(address, hash);
+      if (stat === null || stat.stamp < stamp) throw new PolarisError('BLOB_MISSING');
+    });
+    return Promise.any(requests).then(
+      () => true,
+      ({ errors }: AggregateError) => {
+        const unreachable = errors.find((error) => !(error instanceof PolarisError && error.code === 'BLOB_MISSING'));
+        if (unreachable === undefined && typeof own !== 'string') return false;
+        throw new PolarisError(
+          'TOO_FEW_COPIES',
+          `the copies of blob ${hash} cannot be checked: ${unreachable === undefined ? own : errorText(unreachable)}`,
+        );
+      },
+    );
+  }
+
+  /**
+   * Protects the local copies from deletion while a client reads them, although their job or dataset may be removed
+   * meanwhile. Call it before reading, and the returned function once afterwards.
+   */
+  retain(hashes: readonly BlobHash[]): () => void {
+    for (const hash of hashes) this.#readerCounts.set(hash, (this.#readerCounts.get(hash) ?? 0) + 1);
+    return () => {
+      for (const hash of hashes) {
+        const count = (this.#readerCounts.get(hash) ?? 0) - 1;
+        if (count > 0) this.#readerCounts.set(hash, count);
+        else this.#readerCounts.delete(hash);
+      }
+    };
+  }
+
+  isRetained(hash: BlobHash): boolean {
+    return this.#readerCounts.has(hash);
+  }
+
+  /** Fetches a copy from another node and stores it here, unless it is larger than `bytesMax`. */
+  async pull(hash: BlobHash, bytesMax = Number.POSITIVE_INFINITY): Promise<void> {
+    const { store, api } = this.#options;
+    const { bytes } = await this.#findHolder(hash);
+    if (bytes > bytesMax) return;
+    const stamp = await readLocalState(api, ({ appliedIndex }) => appliedIndex);
+    const small = await this.#fetchIfSmall(hash, bytes);
+    const source = small === null ? this.#readRemote(hash, bytes, { start: 0, end: bytes }) : sourceOf(small);
+    await store.put(source, { stamp, maxBytes: bytes, expected: hash });
+  }
+
+  async #whileStoring<T>(hash: BlobHash, run: () => Promise<T>): Promise<T> {
+    this.#writeCounts.set(hash, (this.#writeCounts.get(hash) ?? 0) + 1);
+    try {
+      return await run();
+    } finally {
+      const left = (this.#writeCounts.get(hash) ?? 1) - 1;
+      if (left > 0) this.#writeCounts.set(hash, left);
+      else this.#writeCounts.delete(hash);
+    }
+  }
+
+  async #pullAgain(hash: BlobHash): Promise<void> {
+    await this.pull(hash).catch((cause: unknown) => {
+      const isGone = cause instanceof PolarisError && cause.code === 'BLOB_MISSING';
+      if (isGone) throw new PolarisError('BLOB_CONDEMNED', `${cause.detail}; store it again`, { cause });
+      throw cause;
+    });
+  }
+
+  /** Reads from the local copy until that fails, then from other nodes. */
+  async *#read(hash: BlobHash, bytes: number, { start, end }: ByteRange, lends?: boolean): AsyncGenerator<Uint8Array> {
+    let position = start;
+    let damage: string | null = null;
+    try {
+      for await (const chunk of this.#readStore(hash, bytes, { start, end }, lends)) {
+        position += chunk.length;
+        yield chunk;
+      }
+      return;
+    } catch (cause) {
+      if (!isAboutCopy(cause)) throw cause;
+      if (cause.code === 'BLOB_DAMAGED') damage = cause.detail;
+    }
+    try {
+      yield* this.#readRemote(hash, bytes, { start: position, end });
+    } finally {
+      // After the read, whose pieces are then in the cache.
+      if (damage !== null) this.#repair(hash, damage);
+    }
+  }
+
+  #readStore(hash: BlobHash, bytes: number, range: ByteRange, lends?: boolean): AsyncIterable<Uint8Array> {
+    const { store, cache, place } = this.#options;
+    return place === 's3' ? readThrough(cache, store, { hash, bytes }, range) : store.read(hash, range, lends);
+  }
+
+  /** Replaces a damaged local copy by a good one. */
+  #repair(hash: BlobHash, found: string): void {
+    const { log, place } = this.#options;
+    if (this.#repairing.has(hash)) return;
+    log.error({ hash, error: found }, 'blob-damaged');
+    // In a shared store there is no other copy.
+    if (place !== 'local') return;
+    this.#repairing.add(hash);
+    this.pull(hash)
+      .then(() => log.info({ hash }, 'blob-repaired'))
+      .catch((cause: unknown) => log.warn({ hash, error: errorText(cause) }, 'blob-repair-failed'))
+      .finally(() => this.#repairing.delete(hash));
+  }
+
+  /** Asks all other nodes at once, and takes the first content that has the hash. If that fails, the usual read finds the reason. */
+  async #fetchIfSmall(hash: BlobHash, bytes: number): Promise<Uint8Array | null> {
+    if (!isSmall(bytes)) return null;
+    const { cache, peers } = this.#options;
+    const fetchFrom = async ({ address }: Peer): Promise<Uint8Array> => {
+      const { content, close } = await readHead(peers.read(address, hash, { start: 0, end: bytes }), bytes);
+      await close();
+      if (content === null || hashOfSmall(content) !== hash) throw new PolarisError('BLOB_DAMAGED');
+      // A view would keep the buffer of the socket in the cache.
+      return new Uint8Array(content);
+    };
+    return cache.piece(hash, 0, () => Promise.any(this.#others().map(fetchFrom))).catch(() => null);
+  }
+
+  /** Through the cache. */
+  #readRemote(hash: BlobHash, bytes: number, wanted: ByteRange): AsyncIterable<Uint8Array> {
+    const remote = { read: (_: BlobHash, range?: ByteRange) => this.#receive(hash, bytes, range) };
+    return readThrough(this.#options.cache, remote, { hash, bytes }, wanted);
+  }
+
+  /**
+   * Complete pieces from other nodes, each valid until the next but one. When a holder fails, another one continues with the same
+   * piece.
+   */
+  async *#receive(
+    hash: BlobHash,
+    bytes: number,
+    { start, end }: ByteRange = { start: 0, end: bytes },
+  ): AsyncGenerator<Uint8Array> {
+    const tried: FailedHolders = new Map();
+    let holder: Holder | null = null;
+    for (let position = start; position < end; ) {
+      holder ??= await this.#digestsFrom(hash, bytes, tried);
+      const begun = position;
+      try {
+        const source = this.#options.peers.read(holder.address, hash, { start: position, end });
+        for await (const piece of cutPieces(source, end - position)) {
+          const index = position / BLOB_PIECE_BYTES;
+          checkPiece(hash, index, await digestOf(piece), holder.digests);
+          position += piece.length;
+          yield piece;
+        }
+        if (position < end) throw new PolarisError('BAD_FRAME', `it ends ${end - position} bytes early`);
+      } catch (cause) {
+        // A connection that has delivered pieces ends when a slow reader lets it wait. The same holder then continues.
+        if (position > begun) continue;
+        await this.#markFailed(holder, hash, cause, tried);
+        holder = null;
+      }
+    }
+  }
+
+  async #digestsFrom(hash: BlobHash, bytes: number, tried: FailedHolders): Promise<Holder> {
+    for (;;) {
+      const holder = await this.#findHolder(hash, tried);
+      try {
+        const digests = await this.#options.peers.digests(holder.address, hash);
+        checkDigests(hash, bytes, digests);
+        return { ...holder, digests };
+      } catch (cause) {
+        await this.#markFailed(holder, hash, cause, tried);
+      }
+    }
+  }
+
+  /** A peer with a damaged copy aborts its response, as a crashed one does. Only the former still answers `stat`. */
+  async #markFailed({ id, address }: Peer, hash: BlobHash, cause: unknown, tried: FailedHolders): Promise<void> {
+    const { log, peers } = this.#options;
+    log.warn({ hash, peer: id, error: errorText(cause) }, 'blob-peer-failed');
+    const answers = await peers.stat(address, hash).then(
+      () => true,
+      () => false,
+    );
+    tried.set(id, answers ? 'unusable' : 'unreachable');
+  }
+
+  /** Asks all other nodes at once and returns the first one that has a copy. */
+  async #findHolder(hash: BlobHash, tried: FailedHolders = new Map()): Promise<Peer & { readonly bytes: number }> {
+    const { peers } = this.#options;
+    const unreachable = new Set([...tried].flatMap(([id, how]) => (how === 'unreachable' ? [id] : [])));
+    const requests = this.#others()
+      .filter(({ id }) => !tried.has(id))
+      .map(async ({ id, address }) => {
+        const stat = await peers.stat(address, hash).catch((cause: unknown) => {
+          unreachable.add(id);
+          throw cause;
+        });
+        if (stat === null) throw new PolarisError('BLOB_MISSING', `${id} has no copy of blob ${hash}`);
+        return { id, address, bytes: stat.bytes };
+      });
+    return Promise.any(requests).catch(() => {
+      // A worker that has just joined knows no members yet.
+      if (this.#members().length === 0) {
+        throw new PolarisError('UNREACHABLE', `blob ${hash} cannot be read: no voter is known yet`);
+      }
+      if (unreachable.size === 0) throw new PolarisError('BLOB_MISSING', `no node has a copy of blob ${hash}`);
+      const names = [...unreachable].sort().join(' and ');
+      throw new PolarisError('UNREACHABLE', `no reachable node has a copy of blob ${hash}; cannot reach ${names}`);
+    });
+  }
+
+  #others(): readonly Peer[] {
+    const { api } = this.#options;
+    return this.#members().filter(({ id }) => id !== api.id);
+  }
+
+  #members(): readonly (Peer & { readonly role: string })[] {
+    return this.#options.api.status().members;
+  }
+}
+
+/** Holders that failed during a read: unreachable ones, and those with a damaged or missing copy. */
+type FailedHolders = Map<NodeId, 'unreachable' | 'unusable'>;
+
+/** Whether the error concerns this copy only, so that another copy may be readable. */
+function isAboutCopy(cause: unknown): cause is PolarisError {
+  return cause instanceof PolarisError && (cause.code === 'BLOB_MISSING' || cause.code === 'BLOB_DAMAGED');
+}
+
+function isSmall(bytes: number): boolean {
+  return bytes > 0 && bytes <= SMALL_BLOB_BYTES_MAX;
+}

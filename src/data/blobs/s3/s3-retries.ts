@@ -1,0 +1,96 @@
+/**
+ * S3Retries: when the SDK repeats a request to S3.
+ *
+ * Retried are requests without a response, with status 5xx or 429, and with status 200 and an error in the body (S3
+ * sends the status before it has copied or joined an object). All requests are idempotent. Waits are random between
+ * zero and a doubling bound, so that nodes that were rejected together do not retry together. S3 answers 503 SlowDown
+ * for as long as it needs to adapt to more requests, so such answers are retried for longer.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { S3ServiceException } from '@aws-sdk/client-s3';
+import type { Prng } from '../../../base/prng.ts';
+
+/** Failed attempts per request. With the waits they cover a failure of a few seconds, not an outage. */
+export const S3_ATTEMPTS_MAX = 5;
+/**
+ * Waits after answers that ask for fewer requests (503, 429), added up: 1 min, the time without data after which clients
+ * close their connections.
+ */
+export const S3_BUSY_MS_MAX = 60_000;
+/** Longest wait before the second attempt. It doubles with each attempt, up to S3_RETRY_MS_MAX. */
+export const S3_RETRY_MS_MIN = 100;
+export const S3_RETRY_MS_MAX = 5_000;
+
+/** Codes with a status of 4xx although a retry can succeed: a slow client, and two changes of one object at a time. */
+const TRANSIENT_CODES: readonly string[] = ['RequestTimeout', 'OperationAborted'];
+/** Not implemented, and insufficient storage: statuses of 5xx that a retry does not help. */
+const LASTING_STATUSES: readonly number[] = [501, 507];
+
+/** What the SDK throws: an answer of S3 has a status, a broken connection has none. */
+export type S3Failure = Error & { readonly $metadata?: S3ServiceException['$metadata'] };
+
+/** The attempts at one request. */
+interface Attempts {
+  readonly made: number;
+  readonly failures: number;
+  readonly busyMs: number;
+  getRetryCount(): number;
+  getRetryDelay(): number;
+}
+
+export interface S3RetryOptions {
+  readonly prng: Prng;
+  /** Replaces the timer in tests. */
+  readonly wait?: (ms: number) => Promise<unknown>;
+}
+
+export class S3Retries {
+  readonly #prng: Prng;
+  readonly #wait: (ms: number) => Promise<unknown>;
+
+  constructor({ prng, wait = delay }: S3RetryOptions) {
+    this.#prng = prng;
+    this.#wait = wait;
+  }
+
+  async acquireInitialRetryToken(): Promise<Attempts> {
+    return attempts({ made: 0, failures: 0, busyMs: 0 });
+  }
+
+  /** Waits before the next attempt, or rethrows the error when there is none. */
+  async refreshRetryTokenForRetry(
+    before: Attempts,
+    { error, errorType }: { readonly error?: S3Failure; readonly errorType: string },
+  ): Promise<Attempts> {
+    const made = before.made + 1;
+    // The SDK itself has corrected its clock or fetched new keys after some answers, and calls them transient.
+    if (error === undefined || !(isTransient(error) || errorType === 'TRANSIENT')) throw error;
+    const bound = Math.min(S3_RETRY_MS_MAX, S3_RETRY_MS_MIN * 2 ** before.made);
+    const random = this.#prng.next() * bound;
+    const isBusy = statusOf(error) === 503 || statusOf(error) === 429 || error.name === 'SlowDown';
+    // At least half of the bound, which also limits the number of attempts.
+    const waitMs = isBusy ? (bound + random) / 2 : random;
+    const failures = before.failures + (isBusy ? 0 : 1);
+    const busyMs = before.busyMs + (isBusy ? waitMs : 0);
+    if (failures === S3_ATTEMPTS_MAX || busyMs > S3_BUSY_MS_MAX) throw error;
+    await this.#wait(waitMs);
+    return attempts({ made, failures, busyMs });
+  }
+
+  recordSuccess(): void {}
+}
+
+export function statusOf(error: S3Failure): number | undefined {
+  return error.$metadata?.httpStatusCode;
+}
+
+/** The wait is over when the SDK asks for it. */
+function attempts(counts: Pick<Attempts, 'made' | 'failures' | 'busyMs'>): Attempts {
+  return { ...counts, getRetryCount: () => counts.made, getRetryDelay: () => 0 };
+}
+
+function isTransient(error: S3Failure): boolean {
+  const status = statusOf(error);
+  if (status === undefined || status === 429 || TRANSIENT_CODES.includes(error.name)) return true;
+  return status >= 500 && !LASTING_STATUSES.includes(status);
+}

@@ -1,0 +1,329 @@
+/**
+ * SmallCopies: copies of small blobs, in a LevelDB apart from the Raft log.
+ *
+ * A file per blob costs a folder listing, a rename and two syncs. Here all changes that arrive while a batch is being synced
+ * form the next one. Each is decided on what the batches before it left, so a delete that checked a stamp cannot remove a copy
+ * whose stamp was raised meanwhile.
+ *
+ * A failed write can leave half a record in LevelDB's log, behind which later ones would be lost. So the database is opened
+ * again before the next write. Nothing that failed was acknowledged, and content is checked against its hash when it is read.
+ * What damage has destroyed is missing afterwards, like a lost file.
+ *
+ * Invariants: a change is synced when it resolves · a stamp never decreases · a listed copy has content.
+ */
+import { mkdirSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
+import { Level } from 'level';
+import { START_BYTES } from '../../../base/disk-space.ts';
+import { errorText, PolarisError } from '../../../base/errors.ts';
+import type { BlobHash } from '../../../base/handle.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { LogIndex } from '../../../base/types.ts';
+import { MIB } from '../../../base/units.ts';
+import { writeAheadBytes } from '../../../raft/store/ballast.ts';
+import { measureDisk } from '../../../raft/store/disk-room.ts';
+import { syncDirectory } from '../../../raft/store/sync-mark.ts';
+import type { BlobEntry, BlobStat } from '../store/blob-store.ts';
+
+/** Content of one synced batch: some milliseconds of a disk. */
+export const SMALL_BATCH_BYTES_MAX = 4 * MIB;
+/** A compaction writes all content again, so it waits until this share of it was deleted. */
+const COMPACTED_SHARE = 1 / 8;
+/** What one step of a compaction writes before it deletes its inputs: some tables of 2 MiB from two levels. */
+const COMPACTION_STEP_BYTES = 32 * MIB;
+
+type Database = Level<string, Uint8Array>;
+type Write = { type: 'put'; key: string; value: Uint8Array } | { type: 'del'; key: string };
+
+interface Change {
+  readonly hash: BlobHash;
+  readonly content: Uint8Array | null;
+  /**
+   * What becomes of the copy: null removes it, and the same object leaves it as it is. `isNew`: an earlier change of the same
+   * batch has stored it.
+   */
+  readonly decide: (current: BlobStat | null, isNew: boolean) => BlobStat | null | Promise<BlobStat | null>;
+  /** Called with the copy before the change. */
+  readonly done: (before: BlobStat | null) => void;
+  readonly failed: (cause: PolarisError) => void;
+}
+
+/** Prefixes of the keys. A listing reads no content. */
+const [CONTENT, STAT] = ['c', 's'];
+/** Behind all hashes. */
+const END = 'g';
+
+export class SmallCopies {
+  readonly #path: string;
+  readonly #log: Logger;
+  /** Replaced when it fails. */
+  #database: Promise<Database>;
+  /** A write has failed. Until there is space for the next one, the database can still be read. */
+  #isTorn = false;
+  #waiting: Change[] = [];
+  #writing: Promise<void> | null = null;
+  #closed = false;
+  /** Content that was deleted and may still be on the disk. What an earlier process has left is not known. */
+  #deletedBytes = Number.POSITIVE_INFINITY;
+  /** The deleted bytes from which a compaction is considered again. */
+  #compactsFrom = 1;
+
+  /** Creates the database if it does not exist. If it cannot be opened, calls fail, and each tries it again. */
+  constructor(path: string, log: Logger) {
+    this.#path = path;
+    this.#log = log;
+    this.#database = openDatabase(path, log);
+    this.#database.catch(() => {});
+  }
+
+  /** Keeps the higher stamp. `content` is not modified until it resolves. */
+  async put(hash: BlobHash, content: Uint8Array, stamp: LogIndex): Promise<void> {
+    await this.#change(hash, content, (current) => ({
+      bytes: content.length,
+      stamp: Math.max(stamp, current?.stamp ?? 0),
+    }));
+  }
+
+  /** False when there is no copy. */
+  async restamp(hash: BlobHash, stamp: LogIndex): Promise<boolean> {
+    const before = await this.#change(hash, null, (current) =>
+      current === null || current.stamp >= stamp ? current : { ...current, stamp },
+    );
+    return before !== null;
+  }
+
+  /** Removes the copy if its stamp is below `index`; true when it did. */
+  async deleteBelow(hash: BlobHash, index: LogIndex): Promise<boolean> {
+    const isBelow = (current: BlobStat | null) => current !== null && current.stamp < index;
+    const before = await this.#change(hash, null, (current) => (isBelow(current) ? null : current));
+    if (before === null || !isBelow(before)) return false;
+    this.#deletedBytes += before.bytes;
+    return true;
+  }
+
+  /**
+   * Returns the space of deleted copies to the file system, if that is worth it and there is space to do it. LevelDB would do so
+   * only after further writes.
+   */
+  async compact(): Promise<void> {
+    if (this.#deletedBytes < this.#compactsFrom) return;
+    let keptBytes = 0;
+    for await (const { bytes } of this.list()) keptBytes += bytes;
+    this.#compactsFrom = Math.max(1, keptBytes * COMPACTED_SHARE);
+    if (this.#deletedBytes < this.#compactsFrom) return;
+    await requireSpace(this.#path, 2 * Math.min(keptBytes, COMPACTION_STEP_BYTES));
+    this.#deletedBytes = 0;
+    // Not among the types of Level, since browsers have none.
+    type Compacting = { compactRange(start: string, end: string): Promise<void> };
+    await this.#use((database) => (database as unknown as Compacting).compactRange(CONTENT, STAT + END));
+  }
+
+  /** Removes the copy if its content is damaged; true when it did. */
+  async discard(hash: BlobHash, isSound: (content: Uint8Array) => boolean): Promise<boolean> {
+    let isDamaged = false;
+    await this.#change(hash, null, async (current, isNew) => {
+      if (current === null || isNew) return current;
+      // No other change happens meanwhile.
+      const content = await this.content(hash);
+      isDamaged = content === null || !isSound(content);
+      return isDamaged ? null : current;
+    });
+    return isDamaged;
+  }
+
+  async stat(hash: BlobHash): Promise<BlobStat | null> {
+    return decodeStat(await this.#use((database) => database.get(STAT + hash)));
+  }
+
+  /** The stored bytes, which may be damaged; null when there is no copy. */
+  async content(hash: BlobHash): Promise<Uint8Array | null> {
+    return (await this.#use((database) => database.get(CONTENT + hash))) ?? null;
+  }
+
+  /** In the order of the hashes. */
+  async *list(): AsyncGenerator<BlobEntry> {
+    const pageLength = 1_000;
+    for (let after = ''; ; ) {
+      const range = { gt: STAT + after, lt: STAT + END, limit: pageLength };
+      const page = await this.#use((database) => database.iterator(range).all());
+      for (const [key, value] of page) {
+        const stat = decodeStat(value);
+        if (stat !== null) yield { hash: key.slice(STAT.length), ...stat };
+      }
+      if (page.length < pageLength) return;
+      after = page.at(-1)?.[0].slice(STAT.length) ?? END;
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    await this.#writing;
+    await this.#database.then((database) => database.close()).catch(() => {});
+  }
+
+  #change(hash: BlobHash, content: Uint8Array | null, decide: Change['decide']): Promise<BlobStat | null> {
+    return new Promise((done, failed) => {
+      this.#waiting.push({ hash, content, decide, done, failed });
+      this.#writing ??= this.#write();
+    });
+  }
+
+  async #write(): Promise<void> {
+    while (this.#waiting.length > 0) {
+      // Requests that have arrived together share a sync.
+      await setImmediate();
+      const changes = this.#nextBatch();
+      try {
+        const before = await this.#use((database) => apply(database, changes), true);
+        for (const [at, { done }] of changes.entries()) done(before[at] ?? null);
+      } catch (cause) {
+        for (const { failed } of changes) failed(storeError(cause));
+      }
+    }
+    // In the turn that found nothing to write, so that the next change begins again.
+    this.#writing = null;
+  }
+
+  #nextBatch(): Change[] {
+    let bytes = 0;
+    const isFull = ({ content }: Change) => {
+      bytes += content?.length ?? 0;
+      return bytes > SMALL_BATCH_BYTES_MAX;
+    };
+    const end = this.#waiting.findIndex(isFull);
+    return this.#waiting.splice(0, end < 0 ? this.#waiting.length : Math.max(end, 1));
+  }
+
+  async #use<T>(run: (database: Database) => Promise<T>, writes = false): Promise<T> {
+    if (writes && this.#isTorn) {
+      // Otherwise the database could not be opened, and so not be read either.
+      await requireSpace(this.#path, 0);
+      this.#reopen(false);
+    }
+    const used = this.#database;
+    try {
+      return await run(await used);
+    } catch (cause) {
+      if (writes) this.#isTorn = true;
+      const isUnusable = isDamage(cause) || cause instanceof PolarisError;
+      // Another call may have opened it meanwhile.
+      if (isUnusable && this.#database === used) this.#reopen(isDamage(cause));
+      throw storeError(cause);
+    }
+  }
+
+  #reopen(isDamaged: boolean): void {
+    if (this.#closed) return;
+    this.#log.warn({ path: this.#path, isDamaged }, 'small-blobs-reopened');
+    this.#isTorn = false;
+    this.#database = this.#database
+      .then((database) => database.close())
+      .catch(() => {})
+      .then(() => openDatabase(this.#path, this.#log, isDamaged));
+    this.#database.catch(() => {});
+  }
+}
+
+/** Writes the changes in one synced batch, and returns the copies before each of them. */
+async function apply(database: Database, changes: readonly Change[]): Promise<(BlobStat | null)[]> {
+  const hashes = [...new Set(changes.map(({ hash }) => hash))];
+  const stats = await database.getMany(hashes.map((hash) => STAT + hash));
+  const current = new Map(hashes.map((hash, at) => [hash, decodeStat(stats[at])]));
+  const stored = new Set<BlobHash>();
+  const writes: Write[] = [];
+  const before: (BlobStat | null)[] = [];
+  for (const { hash, content, decide } of changes) {
+    const found = current.get(hash) ?? null;
+    before.push(found);
+    const next = await decide(found, stored.has(hash));
+    if (content !== null) {
+      writes.push({ type: 'put', key: CONTENT + hash, value: content });
+      stored.add(hash);
+    }
+    if (next === found) continue;
+    current.set(hash, next);
+    if (next !== null) writes.push({ type: 'put', key: STAT + hash, value: encodeStat(next) });
+    else writes.push({ type: 'del', key: STAT + hash }, { type: 'del', key: CONTENT + hash });
+  }
+  if (writes.length > 0) await database.batch(writes, { sync: true });
+  return before;
+}
+
+/** @param isDamaged known from a read */
+async function openDatabase(path: string, log: Logger, isDamaged = false): Promise<Database> {
+  try {
+    if (mkdirSync(path, { recursive: true, mode: 0o700 }) !== undefined) syncDirectory(dirname(path));
+    if (!isDamaged) return await openLevel(path);
+  } catch (thrown) {
+    const cause = thrown instanceof Error ? (thrown.cause ?? thrown) : thrown;
+    if (!isDamage(cause)) throw storeError(cause);
+  }
+  try {
+    log.error({ path }, 'small-blobs-damaged');
+    // Not among the types of Level, since browsers have none.
+    await (Level as unknown as { repair(location: string): Promise<void> }).repair(path);
+    const database = await openLevel(path);
+    await dropHalves(database);
+    return database;
+  } catch (cause) {
+    throw storeError(cause);
+  }
+}
+
+/** Space for LevelDB to write its log as tables, and `moreBytes`. @throws PolarisError BLOB_STORE_FULL */
+async function requireSpace(path: string, moreBytes: number): Promise<void> {
+  const bytes = START_BYTES + 2 * (await writeAheadBytes(path)) + moreBytes;
+  const space = await measureDisk(dirname(path));
+  if (space === null || space.freeBytes >= bytes) return;
+  const needed = `${Math.ceil(bytes / MIB)} MiB of free space`;
+  throw new PolarisError('BLOB_STORE_FULL', `the database of small blobs takes no more writes without ${needed}`);
+}
+
+async function openLevel(path: string): Promise<Database> {
+  const database: Database = new Level(path, { keyEncoding: 'utf8', valueEncoding: 'view' });
+  await database.open();
+  return database;
+}
+
+/** After a repair, a content may have lost its stamp, or the reverse. Such a copy counts as missing. */
+async function dropHalves(database: Database): Promise<void> {
+  const halves = new Set<BlobHash>();
+  for await (const key of database.keys()) {
+    const hash = key.slice(1);
+    if (!halves.delete(hash)) halves.add(hash);
+  }
+  const keys = [...halves].flatMap((hash) => [CONTENT + hash, STAT + hash]);
+  await database.batch(
+    keys.map((key) => ({ type: 'del', key })),
+    { sync: true },
+  );
+}
+
+function encodeStat({ bytes, stamp }: BlobStat): Uint8Array {
+  const value = new DataView(new ArrayBuffer(16));
+  value.setFloat64(0, bytes, true);
+  value.setFloat64(8, stamp, true);
+  return new Uint8Array(value.buffer);
+}
+
+function decodeStat(value: Uint8Array | undefined): BlobStat | null {
+  if (value === undefined) return null;
+  const view = new DataView(value.buffer, value.byteOffset, value.byteLength);
+  return { bytes: view.getFloat64(0, true), stamp: view.getFloat64(8, true) };
+}
+
+/** What LevelDB says when a file is missing, is truncated, or has an unreadable sector. */
+const DAMAGE = /No such file|Invalid argument|Input\/output error/;
+
+function isDamage(thrown: unknown): boolean {
+  const code = thrown instanceof Error && 'code' in thrown ? thrown.code : '';
+  return code === 'LEVEL_CORRUPTION' || DAMAGE.test(errorText(thrown));
+}
+
+function storeError(cause: unknown): PolarisError {
+  if (cause instanceof PolarisError) return cause;
+  const text = errorText(cause);
+  const code = text.includes('No space left') || text.includes('quota') ? 'BLOB_STORE_FULL' : 'BLOB_STORE_FAILED';
+  return new PolarisError(code, `the database of small blobs failed: ${text}`, { cause });
+}

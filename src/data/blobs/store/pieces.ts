@@ -1,0 +1,140 @@
+/**
+ * Pieces: how the content of a blob is split and verified.
+ *
+ * The hash of a blob is the hash of its list of digests, with one SHA-256 per piece of BLOB_PIECE_BYTES. The list is
+ * small (32 bytes per MiB) and is verified first; then each piece can be verified alone, in any order. With one hash
+ * over the content, a reader could verify nothing before the last byte.
+ *
+ * A stored copy is the content followed by the list. Both are in one file, so one rename publishes them together; the
+ * list comes last because it is known only at the end. The lengths of both follow from the length of the content.
+ *
+ * Digests are computed off the main thread, which also drives Raft: a MiB takes up to 6 ms on a processor without SHA
+ * instructions, and a large upload must not delay heartbeats.
+ */
+import { createHash, subtle } from 'node:crypto';
+import { assert } from '../../../base/assert.ts';
+import { PolarisError } from '../../../base/errors.ts';
+import type { BlobHash } from '../../../base/handle.ts';
+import { BLOB_BYTES_MAX, BLOB_PIECE_BYTES } from '../../../base/limits.ts';
+import type { ByteRange } from './blob-store.ts';
+
+/** SHA-256. */
+export const DIGEST_BYTES = 32;
+
+export function pieceCount(bytes: number): number {
+  return Math.ceil(bytes / BLOB_PIECE_BYTES);
+}
+
+/** Length of a stored copy: content and digests. */
+export function storedBytes(bytes: number): number {
+  return bytes + pieceCount(bytes) * DIGEST_BYTES;
+}
+
+/** The range of a piece in the content. */
+export function pieceRange(index: number, bytes: number): ByteRange {
+  assert(index >= 0 && index < pieceCount(bytes), `a blob of ${bytes} bytes has no piece ${index}`);
+  const start = index * BLOB_PIECE_BYTES;
+  return { start, end: Math.min(bytes, start + BLOB_PIECE_BYTES) };
+}
+
+export async function digestOf(piece: Uint8Array): Promise<Uint8Array> {
+  return new Uint8Array(await subtle.digest('SHA-256', piece));
+}
+
+/** The same, synchronously. For the store in memory. */
+export function digestNow(piece: Uint8Array): Uint8Array {
+  return createHash('sha256').update(piece).digest();
+}
+
+export function hashOfDigests(digests: Uint8Array): BlobHash {
+  return createHash('sha256').update(digests).digest('hex');
+}
+
+/** Collects the digests of a blob while it is written. */
+export class DigestList {
+  readonly #digests: Uint8Array[] = [];
+
+  add(digest: Uint8Array): void {
+    assert(digest.length === DIGEST_BYTES, 'a digest is a SHA-256');
+    this.#digests.push(digest);
+  }
+
+  get bytes(): Uint8Array {
+    return Buffer.concat(this.#digests);
+  }
+}
+
+/**
+ * Splits a stream into pieces of BLOB_PIECE_BYTES; the last one may be shorter. Two buffers take turns, so each piece
+ * is valid until the next but one is requested.
+ *
+ * @throws PolarisError BLOB_TOO_LARGE before it yields anything beyond the limit.
+ */
+export async function* cutPieces(source: AsyncIterable<Uint8Array>, maxBytes: number): AsyncGenerator<Uint8Array> {
+  const limit = Math.min(maxBytes, BLOB_BYTES_MAX);
+  const pieceBytes = Math.min(BLOB_PIECE_BYTES, limit);
+  let [piece, other] = [new Uint8Array(pieceBytes), new Uint8Array(pieceBytes)];
+  let held = 0;
+  let bytes = 0;
+  for await (const chunk of source) {
+    bytes += chunk.length;
+    if (bytes > limit) throw new PolarisError('BLOB_TOO_LARGE', `the blob has more than ${limit} bytes`);
+    for (let at = 0; at < chunk.length; ) {
+      const taken = Math.min(BLOB_PIECE_BYTES - held, chunk.length - at);
+      piece.set(chunk.subarray(at, at + taken), held);
+      held += taken;
+      at += taken;
+      if (held < BLOB_PIECE_BYTES) continue;
+      yield piece;
+      [piece, other] = [other, piece];
+      held = 0;
+    }
+  }
+  if (held > 0) yield piece.subarray(0, held);
+}
+
+/** The part of one piece that a range covers; `from` and `to` are offsets in the piece. */
+export interface PieceCut {
+  readonly index: number;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** The pieces that a range overlaps, in order. @throws PolarisError BAD_REQUEST for a range beyond the content. */
+export function cutsOf(bytes: number, range: ByteRange = { start: 0, end: bytes }): PieceCut[] {
+  const { start, end } = range;
+  const isRange = Number.isSafeInteger(start) && Number.isSafeInteger(end) && start >= 0 && start <= end;
+  if (!isRange || end > bytes) {
+    throw new PolarisError('BAD_REQUEST', `bytes ${start} to ${end} are not within a blob of ${bytes} bytes`);
+  }
+  if (start === end) return [];
+  const first = Math.floor(start / BLOB_PIECE_BYTES);
+  const last = Math.floor((end - 1) / BLOB_PIECE_BYTES);
+  return Array.from({ length: last - first + 1 }, (_, offset) => {
+    const index = first + offset;
+    const base = index * BLOB_PIECE_BYTES;
+    return { index, from: Math.max(0, start - base), to: Math.min(BLOB_PIECE_BYTES, end - base) };
+  });
+}
+
+/** Checks the length and hash of the list of digests. @throws PolarisError BLOB_DAMAGED. */
+export function checkDigests(hash: BlobHash, bytes: number, digests: Uint8Array): void {
+  if (digests.length !== pieceCount(bytes) * DIGEST_BYTES || hashOfDigests(digests) !== hash) {
+    throw damagedBlob(hash, 'its list of digests');
+  }
+}
+
+/** Checks the digest of one piece against the list. @throws PolarisError BLOB_DAMAGED. */
+export function checkPiece(hash: BlobHash, index: number, digest: Uint8Array, digests: Uint8Array): void {
+  const expected = digests.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES);
+  if (Buffer.compare(digest, expected) !== 0) throw damagedBlob(hash, `piece ${index}`);
+}
+
+/** @param what part of the copy is damaged, or how. */
+export function damagedBlob(hash: BlobHash, what: string, cause?: unknown): PolarisError {
+  return new PolarisError('BLOB_DAMAGED', `the copy of blob ${hash} is damaged: ${what}`, { cause });
+}
+
+export function missingBlob(hash: BlobHash): PolarisError {
+  return new PolarisError('BLOB_MISSING', `there is no copy of blob ${hash}`);
+}

@@ -1,0 +1,187 @@
+/**
+ * StampedBlobStore: implements `BlobStore` on the atomic steps of a `BlobBackend`.
+ */
+import { PolarisError } from '../../../base/errors.ts';
+import type { BlobHash } from '../../../base/handle.ts';
+import { BLOB_PIECE_BYTES } from '../../../base/limits.ts';
+import type { LogIndex } from '../../../base/types.ts';
+import type { BlobBackend, BlobUpload } from './blob-backend.ts';
+import type { BlobEntry, BlobPutOptions, BlobStat, BlobStore, ByteRange } from './blob-store.ts';
+import type { ClusterMarks } from './cluster-marks.ts';
+import { deleteBelow, install, newestOf, removeOlder, restamp } from './copies.ts';
+import { type Copy, checkHash, checkStamp } from './copy-name.ts';
+import { type DigestCache, PieceReader } from './piece-reader.ts';
+import { cutPieces, cutsOf, DigestList, damagedBlob, digestOf, hashOfDigests, pieceCount } from './pieces.ts';
+
+export class StampedBlobStore implements BlobStore {
+  readonly #backend: BlobBackend;
+  readonly #digestCache: DigestCache | null;
+  readonly marks: ClusterMarks;
+
+  constructor(backend: BlobBackend, marks: ClusterMarks, digestCache: DigestCache | null = null) {
+    this.#backend = backend;
+    this.marks = marks;
+    this.#digestCache = digestCache;
+  }
+
+  async put(source: AsyncIterable<Uint8Array>, options: BlobPutOptions): Promise<{ hash: BlobHash; bytes: number }> {
+    const { stamp, maxBytes, expected } = options;
+    checkStamp(stamp);
+    if (expected !== undefined) checkHash(expected);
+    const upload = await this.#backend.createUpload();
+    try {
+      const made = await write(upload, cutPieces(source, Math.min(maxBytes, this.#backend.contentBytesMax)));
+      if (expected !== undefined && made.hash !== expected) throw unexpectedContent(expected, made.hash);
+      await install(this.#backend, upload, { ...made, stamp });
+      return made;
+    } finally {
+      await upload.abort();
+    }
+  }
+
+  async stat(hash: BlobHash): Promise<BlobStat | null> {
+    checkHash(hash);
+    const newest = newestOf(await this.#backend.copies(hash));
+    return newest === null ? null : { bytes: newest.bytes, stamp: newest.stamp };
+  }
+
+  async *read(hash: BlobHash, range?: ByteRange, lends = false): AsyncGenerator<Uint8Array> {
+    checkHash(hash);
+    const reader = await PieceReader.open(this.#backend, hash, this.#digestCache);
+    let next: Promise<Uint8Array> | null = null;
+    try {
+      const cuts = cutsOf(reader.bytes, range);
+      const last = cuts.at(-1)?.index ?? 0;
+      // They take turns: one is lent to the caller while the next piece is read into the other.
+      const memory = lends && cuts.length > 1 ? [newPiece(), newPiece()] : [];
+      for (const { index, from, to } of cuts) {
+        const piece = await (next ?? reader.piece(index, last, memory[index % 2]));
+        // Read and verified while the caller uses this one.
+        next = index < last ? reader.piece(index + 1, last, memory[(index + 1) % 2]) : null;
+        next?.catch(() => {});
+        yield piece.subarray(from, to);
+      }
+    } finally {
+      await next?.catch(() => {});
+      await reader.close();
+    }
+  }
+
+  async digests(hash: BlobHash): Promise<Uint8Array> {
+    checkHash(hash);
+    const reader = await PieceReader.open(this.#backend, hash, this.#digestCache);
+    await reader.close();
+    // Copied, because the cache keeps the original. (`slice` of a Buffer would return a view.)
+    return new Uint8Array(reader.digests);
+  }
+
+  async restamp(hash: BlobHash, stamp: LogIndex): Promise<boolean> {
+    checkHash(hash);
+    checkStamp(stamp);
+    return restamp(this.#backend, hash, stamp);
+  }
+
+  async deleteBelow(hash: BlobHash, index: LogIndex): Promise<boolean> {
+    checkHash(hash);
+    checkStamp(index);
+    return deleteBelow(this.#backend, hash, index);
+  }
+
+  async *list(): AsyncGenerator<BlobEntry> {
+    let held: Copy | null = null;
+    for await (const copy of this.#backend.all()) {
+      if (held?.hash === copy.hash) held = await removeOlder(this.#backend, copy.hash);
+      else {
+        if (held !== null) yield held;
+        held = copy;
+      }
+    }
+    if (held !== null) yield held;
+  }
+
+  usage(): Promise<{ blobs: number; bytes: number }> {
+    return usageOf(this.list());
+  }
+
+  async scrub(hash: BlobHash): Promise<true> {
+    checkHash(hash);
+    // Without the digest cache: a scrub must read everything from the store.
+    const reader = await PieceReader.open(this.#backend, hash, null);
+    try {
+      const last = pieceCount(reader.bytes) - 1;
+      for (let index = 0; index <= last; index++) await reader.piece(index, last);
+      return true;
+    } finally {
+      await reader.close();
+    }
+  }
+
+  async discard(hash: BlobHash): Promise<boolean> {
+    checkHash(hash);
+    const newest = newestOf(await this.#backend.copies(hash));
+    const identity = newest === null ? null : await this.#backend.identify(newest);
+    if (newest === null || identity === null) return false;
+    // Identified before it is read, so that an intact copy that replaces it meanwhile is not removed.
+    if (await this.#isSound(hash)) return false;
+    this.#digestCache?.delete(hash);
+    return this.#backend.removeOnly(newest, identity);
+  }
+
+  async #isSound(hash: BlobHash): Promise<boolean> {
+    try {
+      return await this.scrub(hash);
+    } catch (thrown) {
+      if (thrown instanceof PolarisError && thrown.code === 'BLOB_DAMAGED') return false;
+      if (thrown instanceof PolarisError && thrown.code === 'BLOB_MISSING') return true;
+      throw thrown;
+    }
+  }
+}
+
+function newPiece(): Uint8Array {
+  return new Uint8Array(BLOB_PIECE_BYTES);
+}
+
+/** Hashes each piece while it is being written, and meanwhile takes the next one from the source. */
+async function write(
+  upload: BlobUpload,
+  pieces: AsyncIterable<Uint8Array>,
+): Promise<{ hash: BlobHash; bytes: number }> {
+  const list = new DigestList();
+  let bytes = 0;
+  const store = async (piece: Uint8Array): Promise<void> => {
+    const [digest] = await Promise.all([digestOf(piece), upload.append(piece)]);
+    list.add(digest);
+    bytes += piece.length;
+  };
+  let storing = Promise.resolve();
+  try {
+    for await (const piece of pieces) {
+      await storing;
+      storing = store(piece);
+      storing.catch(() => {});
+    }
+  } catch (thrown) {
+    // The upload is aborted next.
+    await storing.catch(() => {});
+    throw thrown;
+  }
+  await storing;
+  const digests = list.bytes;
+  await upload.append(digests);
+  return { hash: hashOfDigests(digests), bytes };
+}
+
+export async function usageOf(entries: AsyncIterable<BlobEntry>): Promise<{ blobs: number; bytes: number }> {
+  const usage = { blobs: 0, bytes: 0 };
+  for await (const { bytes } of entries) {
+    usage.blobs += 1;
+    usage.bytes += bytes;
+  }
+  return usage;
+}
+
+/** The content does not have the expected hash. */
+export function unexpectedContent(expected: BlobHash, hash: BlobHash): PolarisError {
+  return damagedBlob(expected, `the received content has the hash ${hash}`);
+}

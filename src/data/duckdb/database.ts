@@ -1,0 +1,156 @@
+/**
+ * Database: DuckDB in memory, without access to files, URLs or extensions, and its parser.
+ */
+import type { DuckDBConnection, DuckDBInstance } from '@duckdb/node-api';
+import { LRUCache } from 'lru-cache';
+import { PolarisError } from '../../base/errors.ts';
+import { KIB, MIB } from '../../base/units.ts';
+import { adapt, CREATE_MACROS } from './syntax/dialect.ts';
+import { hasKeywordAlias, respelled, withQuotedWord } from './syntax/respelling.ts';
+import { checkStatement, NOT_A_QUERY, QUERY_DEPTH_MAX, type Statement, TOO_DEEP } from './syntax/statement.ts';
+import { fromJson, type Node, quotedText, toJson } from './syntax/tree.ts';
+import { duckdb } from './vectors/binding.ts';
+
+/** Length of a query in characters; long reports have a few thousand. */
+export const QUERY_SQL_CHARACTERS_MAX = 64 * KIB;
+/** Keywords that one query uses as names without quotes. Each costs two more runs of the parser. */
+export const QUERY_KEYWORD_NAMES_MAX = 64;
+
+/** Trees and texts of recent queries, which a dashboard repeats. Each call of the parser costs a millisecond. */
+const CACHED_CHARACTERS = MIB;
+
+export interface DatabaseOptions {
+  readonly threads: number;
+  /** Beyond `memoryMb`, tables and intermediate results go into the directory. By default all stays in memory. */
+  readonly spill?: { readonly memoryMb: number; readonly dir: string };
+}
+
+const SETTINGS = {
+  // The text of a tree has brackets around each operation, which count too.
+  max_expression_depth: String(3 * QUERY_DEPTH_MAX),
+  integer_division: 'true',
+  error_on_division_by_zero: 'false',
+  autoinstall_known_extensions: 'false',
+  autoload_known_extensions: 'false',
+  allow_community_extensions: 'false',
+  allow_persistent_secrets: 'false',
+};
+
+interface Parsed {
+  readonly statements?: readonly { readonly node: Node }[];
+  readonly error_type?: string;
+  readonly error_message?: string;
+  /** In bytes. */
+  readonly position?: string;
+}
+
+export class Database {
+  readonly connection: DuckDBConnection;
+  readonly #instance: DuckDBInstance;
+  readonly #threads: number;
+  readonly #calls = new LRUCache<string, string>({
+    maxSize: CACHED_CHARACTERS,
+    sizeCalculation: (value, key) => value.length + key.length,
+  });
+  #session = '';
+
+  private constructor(instance: DuckDBInstance, connection: DuckDBConnection, threads: number) {
+    this.#instance = instance;
+    this.connection = connection;
+    this.#threads = threads;
+  }
+
+  static async open({ threads, spill }: DatabaseOptions): Promise<Database> {
+    const limits = spill && { memory_limit: `${spill.memoryMb}MiB` };
+    const settings = { ...SETTINGS, ...limits, threads: String(threads), temp_directory: spill?.dir ?? '' };
+    const instance = await duckdb.DuckDBInstance.create(':memory:', settings);
+    const connection = await instance.connect();
+    await connection.run(`${CREATE_MACROS}
+      SET enable_external_access = false; SET allowed_configs = ['TimeZone', 'threads']; SET lock_configuration = true`);
+    return new Database(instance, connection, threads);
+  }
+
+  close(): void {
+    this.connection.closeSync();
+    this.#instance.closeSync();
+  }
+
+  /** For the next query. With one thread, aggregates see the rows in their order. */
+  async configure(zone: string, isOrdered: boolean): Promise<void> {
+    const session = `SET TimeZone = ${quotedText(zone)}; SET threads = ${isOrdered ? 1 : this.#threads}`;
+    if (session === this.#session) return;
+    this.#session = '';
+    await this.connection.run(session);
+    this.#session = session;
+  }
+
+  /** @throws PolarisError BAD_QUERY */
+  async parse(sql: string): Promise<Statement> {
+    if (sql.length > QUERY_SQL_CHARACTERS_MAX) {
+      throw new PolarisError('BAD_QUERY', `the SQL is longer than ${QUERY_SQL_CHARACTERS_MAX} characters`);
+    }
+    // The parser would stop there.
+    if (sql.includes('\0')) throw new PolarisError('BAD_QUERY', 'the SQL contains a NUL');
+    const first = await this.#serialize(sql);
+    const { text, parsed } = first.statements !== undefined ? { text: sql, parsed: first } : await this.#respell(sql);
+    if (parsed.statements === undefined) throw parseError(sql, first);
+    const [only, second] = parsed.statements;
+    if (only === undefined || second !== undefined) throw new PolarisError('BAD_QUERY', NOT_A_QUERY);
+    if (text !== sql && hasKeywordAlias(only.node, sql, text)) throw parseError(sql, first);
+    const statement = checkStatement(only.node);
+    adapt(only.node, text);
+    return statement;
+  }
+
+  /** The text of a query. */
+  sqlOf(node: Node): Promise<string> {
+    return this.#call('json_deserialize_sql', toJson({ statements: [{ node }] }));
+  }
+
+  async #respell(sql: string): Promise<{ readonly text: string; readonly parsed: Parsed }> {
+    const attempt = async (text: string) => {
+      const parsed = await this.#serialize(text);
+      return { text, parsed, at: parsed.position === undefined ? Infinity : indexOf(text, parsed) };
+    };
+    let best = await attempt(respelled(sql));
+    for (let count = 0; count < QUERY_KEYWORD_NAMES_MAX && best.at < Infinity; count++) {
+      const last = best;
+      for (const text of withQuotedWord(last.text, last.at)) {
+        const next = await attempt(text);
+        // The quotes alone move the error by two characters.
+        if (next.at > Math.max(best.at, last.at + 2)) best = next;
+      }
+      if (best === last) break;
+    }
+    return best;
+  }
+
+  async #serialize(sql: string): Promise<Parsed> {
+    return fromJson(await this.#call('json_serialize_sql', sql)) as Parsed;
+  }
+
+  async #call(name: string, text: string): Promise<string> {
+    const sql = `SELECT ${name}(${quotedText(text)})`;
+    const value =
+      this.#calls.get(sql) ?? String((await this.connection.run(sql)).getChunk(0).getColumnVector(0).getItem(0));
+    this.#calls.set(sql, value);
+    return value;
+  }
+}
+
+function indexOf(sql: string, { position }: Parsed): number {
+  return Buffer.from(sql).toString('utf8', 0, Number(position)).length;
+}
+
+function parseError(sql: string, parsed: Parsed): PolarisError {
+  if (parsed.error_message?.startsWith('Only SELECT')) return new PolarisError('BAD_QUERY', NOT_A_QUERY);
+  const what = parsed.error_message?.startsWith('Max expression depth') ? TOO_DEEP : parsed.error_message;
+  if (parsed.position === undefined) return new PolarisError('BAD_QUERY', what);
+  const at = indexOf(sql, parsed);
+  const lines = sql.slice(0, at).split('\n');
+  const hint = /\w[*-]/.test(sql.slice(Math.max(0, at - 1), at + 1)) ? '; such a name needs double quotes' : '';
+  return new PolarisError(
+    'BAD_QUERY',
+    `line ${lines.length}, column ${(lines.at(-1)?.length ?? 0) + 1}: ${what}${hint}`,
+  );
+}

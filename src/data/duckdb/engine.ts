@@ -1,0 +1,172 @@
+/**
+ * Engine: runs checked statements over Arrow tables with DuckDB, one at a time.
+ *
+ * It loads the columns that a statement uses, puts them in place of the datasets in its tree, and prepares the text of
+ * that tree. DuckDB never runs the text that a client has sent.
+ */
+import { type DataType, Int64, type Schema, TimeNanosecond, Timestamp, TimeUnit } from 'apache-arrow';
+import { headOf } from '../../base/cut-text.ts';
+import { errorText, PolarisError } from '../../base/errors.ts';
+import { QUERY_ERROR_CHARACTERS_MAX } from '../../base/limits.ts';
+import { flatTypeOf } from '../arrow/column-casts.ts';
+import { typeText } from '../arrow/column-type.ts';
+import { Answer, type Wish } from './answer.ts';
+import { Database, type DatabaseOptions } from './database.ts';
+import { legacyQuery } from './legacy/columns.ts';
+import { type LoadedTable, LoadedTables, selectFrom, type TableRows } from './loaded-tables.ts';
+import { markNames, marksFor, unmarked, usedColumns } from './syntax/column-names.ts';
+import { zoneName } from './syntax/dialect.ts';
+import type { Statement } from './syntax/statement.ts';
+import { argumentsOf, type Node, nameOf, nodesOf, select } from './syntax/tree.ts';
+import { duckdb } from './vectors/binding.ts';
+
+/** Columns listed in an error about a wrong column name. */
+export const QUERY_COLUMNS_SHOWN_MAX = 30;
+
+const ID = duckdb.DuckDBTypeId;
+/** Aggregates whose result depends on the order of their rows. */
+const ORDERED = /^(first|last|any_value|arbitrary|list|array_agg|string_agg|listagg|group_concat)$/;
+
+/**
+ * Which names and types an answer gets. `query`: see legacy/columns.ts. `legacy-plan`: those that workers of release
+ * e3ef97b give to other parts of the same job. `plan`: the same for all rows, or those that `as_type` names.
+ */
+export type Typing = 'query' | 'legacy-plan' | 'plan';
+
+/** A statement, bound to tables. */
+export interface Bound {
+  /** What DuckDB runs, with the names of datasets. */
+  readonly tree: Node;
+  readonly zone: string;
+  readonly answer: Answer;
+}
+
+export class Engine {
+  readonly database: Database;
+  readonly tables: LoadedTables;
+
+  private constructor(database: Database) {
+    this.database = database;
+    this.tables = new LoadedTables(database.connection);
+  }
+
+  static async open(options: DatabaseOptions): Promise<Engine> {
+    return new Engine(await Database.open(options));
+  }
+
+  [Symbol.dispose](): void {
+    this.database.close();
+  }
+
+  /** The table of this key, if it has the columns that the statement uses. */
+  loaded({ tree }: Statement, key: string): LoadedTable | undefined {
+    const found = this.tables.find(key);
+    return found && usedColumns(tree, found.schema).every(({ name }) => found.columns.has(name)) ? found : undefined;
+  }
+
+  load({ tree }: Statement, key: string, dataset: string, rows: TableRows): Promise<LoadedTable> {
+    return this.tables.load(key, dataset, rows, usedColumns(tree, rows.schema));
+  }
+
+  /** @throws Error with the message of DuckDB */
+  async bind(
+    { tree }: Pick<Statement, 'tree'>,
+    tables: ReadonlyMap<string, LoadedTable>,
+    typing: Typing,
+  ): Promise<Bound> {
+    const schemas = new Map([...tables].map(([name, { schema }]) => [name, schema]));
+    const types = [...schemas.values()]
+      .flatMap((schema) => usedColumns(tree, schema))
+      .flatMap(({ type }) => leavesOf(type));
+    const [only, other] = new Set(types.flatMap((type) => (type as Timestamp).timezone || []));
+    const given = typing === 'plan' ? nodesOf(tree).find((node) => nameOf(node) === 'in_zone/1') : undefined;
+    const zone = given
+      ? (argumentsOf(given)[0]?.literal?.text ?? '')
+      : only !== undefined && other === undefined
+        ? only
+        : 'UTC';
+    const isOrdered = nodesOf(tree).some((node) => node.order_bys?.orders?.length === 0 && ORDERED.test(nameOf(node)));
+    await this.database.configure(zoneName(zone), isOrdered);
+    const prepare = (query: Node, wish: Wish) => this.#prepare(query, tables, zone, wish);
+    if (typing === 'plan') return prepare(structuredClone(tree), plannedTypes(tree, types, zone));
+    const legacy = legacyQuery(tree, schemas, { zone, hasWideSums: typing === 'query' });
+    // DuckDB's sums have 128 bits, which few programs can read.
+    const wide = (id: number): DataType | null => (id === ID.HUGEINT || id === ID.UHUGEINT ? new Int64() : null);
+    const asBefore: Wish = (at, { typeId }) => {
+      const { name, type } = legacy!.columns[at]!;
+      return { name, type: type ?? wide(typeId) };
+    };
+    // If DuckDB refuses the rewritten query, the error is about the query as it was written.
+    const bound = legacy && (await prepare(legacy.tree, asBefore).catch(() => null));
+    return bound ?? prepare(structuredClone(tree), (_at, { typeId }) => ({ type: wide(typeId) }));
+  }
+
+  async #prepare(tree: Node, tables: ReadonlyMap<string, LoadedTable>, zone: string, wish: Wish): Promise<Bound> {
+    const mark = marksFor([...tables.values()].map(({ schema }) => schema));
+    markNames(tree, mark);
+    const runnable = structuredClone(tree);
+    await this.#nameSubqueries(runnable);
+    for (const node of nodesOf(runnable)) {
+      const loaded = node.type === 'BASE_TABLE' ? tables.get(node.qualified_name?.path[0] ?? '') : undefined;
+      if (loaded !== undefined) Object.assign(node, { type: 'SUBQUERY', subquery: { node: selectFrom(loaded, mark) } });
+    }
+    const sql = await this.database.sqlOf(runnable);
+    return { tree, zone, answer: await Answer.prepare(this.database.connection, sql, zone, wish) };
+  }
+
+  /** DuckDB names a column by its text, which must not show the loaded tables. */
+  async #nameSubqueries({ select_list = [], children: [first] = [] }: Node): Promise<void> {
+    if (first !== undefined) await this.#nameSubqueries(first);
+    for (const item of select_list) {
+      if (item.alias || item.class === 'STAR' || !nodesOf(item).some(({ type }) => type === 'BASE_TABLE')) continue;
+      const written = structuredClone(item);
+      for (const node of nodesOf(written)) if (node.alias === node.qualified_name?.path[0]) node.alias = '';
+      item.alias = (await this.database.sqlOf(select([written]))).slice('SELECT '.length);
+    }
+  }
+}
+
+function leavesOf(type: DataType): DataType[] {
+  return type.children?.length ? type.children.flatMap((field) => leavesOf(field.type)) : [type];
+}
+
+/** A column of nanoseconds is loaded in microseconds where its rows allow it, which must not show in a partial result. */
+function plannedTypes({ select_list = [] }: Node, read: readonly DataType[], zone: string): Wish {
+  const has = (pattern: RegExp): boolean => read.some((type) => pattern.test(typeText(type)));
+  return (at, { typeId }) => {
+    const item = select_list[at];
+    if (item && nameOf(item) === 'as_type/2') return { type: flatTypeOf(argumentsOf(item)[1]?.literal?.text ?? '') };
+    if (typeId === ID.TIME && has(/^time64\(ns/)) return { type: new TimeNanosecond() };
+    const isFine = typeId === ID.TIMESTAMP_TZ && has(/^timestamp\(ns,/);
+    return { type: isFine ? new Timestamp(TimeUnit.NANOSECOND, zone) : null };
+  };
+}
+
+/** What an error of DuckDB means for the client, without the text that DuckDB was given. */
+export function queryError(thrown: unknown, schemas: ReadonlyMap<string, Schema>): PolarisError {
+  if (thrown instanceof PolarisError) return thrown;
+  const [head = ''] = unmarked(errorText(thrown)).split(/\n\s*LINE \d+:/);
+  const text = headOf(head.trim().replace(/\s*\n\s*/g, ' '), QUERY_ERROR_CHARACTERS_MAX);
+  if (/^(Failed to \w+: )?Out of Memory Error/.test(text)) {
+    return new PolarisError(
+      'QUERY_TOO_LARGE',
+      'the query needs too much memory; read fewer columns or rows, or group by less',
+    );
+  }
+  if (text.includes("'//(INTERVAL,")) {
+    return new PolarisError('BAD_QUERY', 'this query cannot divide an interval with /; write "/"(interval, number)');
+  }
+  const columns = [...schemas].flatMap(([table, { fields }]) =>
+    fields.map(({ name }) => (schemas.size === 1 ? name : `${table}.${name}`)),
+  );
+  if (!/Referenced column|does not have a column/.test(text) || columns.length === 0) {
+    return new PolarisError('BAD_QUERY', text);
+  }
+  // DuckDB's candidates are only those that were loaded.
+  const shown = columns.slice(0, QUERY_COLUMNS_SHOWN_MAX).join(', ');
+  const more = columns.length > QUERY_COLUMNS_SHOWN_MAX ? ` and ${columns.length - QUERY_COLUMNS_SHOWN_MAX} more` : '';
+  return new PolarisError(
+    'BAD_QUERY',
+    `${text.replace(/!? Candidate bindings.*|!$/, '')}; available columns: ${shown}${more}`,
+  );
+}

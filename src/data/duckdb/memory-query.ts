@@ -1,0 +1,72 @@
+/**
+ * Runs a query of a plan over batches in memory. Only used in job hosts, since a node runs queries in a process of their own.
+ */
+
+import { Field, Null, type RecordBatch, Schema } from 'apache-arrow';
+import { PolarisError } from '../../base/errors.ts';
+import { QUERY_TASK_BYTES_MAX } from '../../base/limits.ts';
+import { nameText, typeText } from '../arrow/column-type.ts';
+import { plainBatch } from '../arrow/plain-columns.ts';
+import { sourceOf } from '../arrow/sources.ts';
+import { Engine, queryError } from './engine.ts';
+import { LEGACY_PLAN_TABLES, PLAN_TABLES } from './plan-tables.ts';
+import { type Node, nodesOf } from './syntax/tree.ts';
+
+/**
+ * Null if there is no batch and the plan does not tell the columns.
+ *
+ * @param given All with the same schema.
+ * @throws PolarisError BAD_QUERY, QUERY_TOO_LARGE
+ */
+export async function queryBatches(
+  sql: string,
+  table: keyof typeof PLAN_TABLES,
+  given: readonly RecordBatch[],
+): Promise<readonly RecordBatch[] | null> {
+  const batches = given.map((batch) => plainBatch(batch));
+  const bytes = batches.reduce((sum, { data }) => sum + data.byteLength, 0);
+  if (bytes > QUERY_TASK_BYTES_MAX) {
+    throw new PolarisError(
+      'QUERY_TOO_LARGE',
+      `the rows have ${bytes} bytes; ${QUERY_TASK_BYTES_MAX} are allowed at once`,
+    );
+  }
+  // A task has one slot of its worker.
+  using engine = await Engine.open({ threads: 1 });
+  const statement = await engine.database.parse(sql);
+  const name = statement.datasets.includes(PLAN_TABLES[table]) ? PLAN_TABLES[table] : LEGACY_PLAN_TABLES[table];
+  if (statement.datasets.some((read) => read !== name))
+    throw new PolarisError('BAD_QUERY', `this query may read "${name}" only`);
+  const schema = batches[0]?.schema ?? schemaWithoutRows(statement.tree);
+  if (schema === null) return null;
+  try {
+    const loaded = await engine.load(statement, name, name, { schema, batches: () => sourceOf(...batches) });
+    // Such a duration is an integer here, and an interval in a task without one.
+    const odd = schema.fields.find(
+      (field) => loaded.fine.has(field.name) && typeText(field.type).includes('duration(ns)'),
+    );
+    if (odd !== undefined) {
+      const why = `column ${nameText(odd.name)} has durations with fractions of a microsecond, which a job cannot query`;
+      throw new PolarisError('BAD_QUERY', why);
+    }
+    const bound = await engine.bind(
+      statement,
+      new Map([[name, loaded]]),
+      name === PLAN_TABLES[table] ? 'plan' : 'legacy-plan',
+    );
+    using answer = bound.answer;
+    return await answer.writeTo(async (source) => {
+      const result: RecordBatch[] = [];
+      for await (const batch of source) result.push(batch);
+      return result;
+    });
+  } catch (thrown) {
+    throw queryError(thrown, new Map([[name, schema]]));
+  }
+}
+
+/** The final query of a plan reads its columns by position, and gives them their types. */
+function schemaWithoutRows(tree: Node): Schema | null {
+  const places = new Set(nodesOf(tree).flatMap(({ index }) => index ?? []));
+  return places.size === 0 ? null : new Schema([...places].map((place) => new Field(`c${place}`, new Null(), true)));
+}

@@ -1,0 +1,70 @@
+/**
+ * How the columns of two inputs differ. Job code may answer otherwise for an equal row then: for the number 7 and the text "7", or
+ * with a further empty cell.
+ */
+
+import type { Field, Schema } from 'apache-arrow';
+import { traitsOf } from '../../state/model/job-traits.ts';
+import type { JobSpec } from '../../state/model/job-types.ts';
+import { fieldText, kindOf } from '../arrow/column-type.ts';
+import { writtenKind } from '../rows/input-values.ts';
+import { meaningOf } from '../text/as-written.ts';
+
+/** Columns that a message names. */
+const NAMES_SHOWN = 5;
+
+export type Schemas = readonly [before: Schema, after: Schema];
+type Columns = ReadonlyMap<string, { readonly field: Field; readonly at: number }>;
+
+/** A column is identified by its name and the number of earlier ones with that name. */
+export function columnsOf({ fields }: Schema): Columns {
+  const columns = new Map<string, { readonly field: Field; readonly at: number }>();
+  for (const [at, field] of fields.entries()) {
+    let repeats = 0;
+    while (columns.has(`${repeats} ${field.name}`)) repeats++;
+    columns.set(`${repeats} ${field.name}`, { field, at });
+  }
+  return columns;
+}
+
+/** The names of those that only one table has. */
+export function unpairedColumns([before, after]: Schemas): readonly string[] {
+  const [old, now] = [columnsOf(before), columnsOf(after)];
+  return [...old, ...now].flatMap(([name, { field }]) => (old.has(name) && now.has(name) ? [] : field.name));
+}
+
+/** Describes the change in words. Returns null if the code of the job gets an equal row as it did before. */
+export function changeOfColumns(spec: JobSpec, schemas: Schemas): string | null {
+  const unpaired = unpairedColumns(schemas);
+  if (unpaired.length > 0) return `${listed(unpaired)} came or went`;
+  const [old, now] = [columnsOf(schemas[0]), columnsOf(schemas[1])];
+  const pairs = Array.from(old, ([key, one]) => [one, now.get(key)!] as const);
+  if (pairs.some(([one, other]) => one.at !== other.at)) return 'the order of the columns has changed';
+  // Programs get text.
+  if (traitsOf(spec).runsPrograms) return null;
+  const hasIntegers = spec.code?.kind === 'python';
+  const retyped = pairs.filter(
+    ([one, other]) => valueKind(one.field, hasIntegers) !== valueKind(other.field, hasIntegers),
+  );
+  if (retyped.length === 0) return null;
+  return `the type of ${listed(retyped.map(([{ field }]) => field.name))}, which --types can fix, has changed`;
+}
+
+export function listed(names: readonly string[]): string {
+  const shown = names.slice(0, NAMES_SHOWN).map((name) => JSON.stringify(name));
+  const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '';
+  return `the ${names.length === 1 ? 'column' : 'columns'} ${shown.join(', ')}${more}`;
+}
+
+/**
+ * What a function gets for a cell (data/rows/input-values.ts). A decimal comma gives the same text another value.
+ *
+ * @param hasIntegers whether its language tells 1 from 1.0
+ */
+function valueKind(field: Field, hasIntegers: boolean): string {
+  if ((field.type.children ?? []).length > 0) return fieldText(field.clone({ nullable: true }));
+  if (meaningOf(field) === 'comma-float') return 'comma-float';
+  const kind = writtenKind(field) ?? kindOf(field.type);
+  if (kind === 'int' && hasIntegers) return kind;
+  return kind === 'int' || kind === 'float' || kind === 'decimal' ? 'number' : kind === 'bool' ? 'boolean' : `${kind}`;
+}

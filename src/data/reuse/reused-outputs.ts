@@ -1,0 +1,282 @@
+/**
+ * The outputs of reused rows: the answers of an earlier job, under their new points and in that order.
+ *
+ * It is a distribution sort. The new points are divided into parts, each answer goes into the bucket of its part, and each part is
+ * sorted in memory and becomes one output.
+ *
+ * Invariants: an answer is in the outputs once for each reused row that it belongs to · an output begins and ends with a reused point.
+ */
+
+import { Field, Float64, type RecordBatch, Schema } from 'apache-arrow';
+import { PolarisError } from '../../base/errors.ts';
+import { BATCH_ROWS } from '../../base/limits.ts';
+import { rangeText } from '../../base/range-text.ts';
+import { encodeOrigins, type Origin, oneRowEach, originsOf } from '../../base/row-origins.ts';
+import { firstAfter } from '../../base/search.ts';
+import type { Point, Range } from '../../base/types.ts';
+import { MIB } from '../../base/units.ts';
+import { LATE_OUTPUTS_MAX } from '../../state/codec/range-shapes.ts';
+import type { Output, StampedOutput } from '../../state/model/job-types.ts';
+import { REUSED_OUTPUTS_MAX } from '../../state/model/reuse.ts';
+import { readArrowStream, writeArrowStream } from '../arrow/arrow-stream.ts';
+import { cutBatch } from '../arrow/batch-cutter.ts';
+import { batchOf, dataOf, makeColumn } from '../arrow/column-builder.ts';
+import { reader } from '../arrow/column-values.ts';
+import { concatBatches, takeRows } from '../arrow/row-copies.ts';
+import { bytesOf, sourceOf } from '../arrow/sources.ts';
+import { commonColumns } from '../blobs/common-columns.ts';
+import type { ReplicatedBlobStore } from '../blobs/replicated-blob-store.ts';
+import { batchesOf, storeRows } from '../blobs/task-blobs.ts';
+import { isNumeric } from '../rows/replaced-column.ts';
+import { fitted, narrowed } from '../rows/row-batches.ts';
+import { Buckets } from './buckets.ts';
+import { NO_ROW } from './match-rows.ts';
+import type { ReusePlan } from './reuse-plan.ts';
+
+/** A part is sorted in memory, and its origins must fit into a footer. */
+const PART_POINTS = 8 * BATCH_ROWS;
+const PART_BYTES = 8 * MIB;
+/** With so few ranges, each has outputs of its own. No output is then late, so the result is written as it arrives. */
+const SEPARATE_RANGES_MAX = 256;
+/** Small outputs share a sync. */
+const STORES_AT_ONCE = 4;
+/** Before the columns of an answer in a bucket: its new points. */
+const PLACE_FIELDS = ['start', 'end'].map((name) => new Field(`polaris.${name}`, new Float64(), false));
+
+export interface EarlierAnswers {
+  readonly blobStore: Pick<ReplicatedBlobStore, 'open'>;
+  readonly outputs: readonly Output[];
+  /** The columns that name the points of a row: none, its point, or the start and the end of its chunk. */
+  readonly pointColumns: readonly string[];
+}
+
+export interface OutputOptions {
+  readonly blobStore: Pick<ReplicatedBlobStore, 'store'>;
+  readonly spoolPath: string;
+  readonly signal: AbortSignal;
+}
+
+/** @throws PolarisError WRONG_STATE, BLOB_MISSING, TOO_FEW_COPIES */
+export async function reusedOutputs(
+  earlier: EarlierAnswers,
+  { targets, done }: Pick<ReusePlan, 'targets' | 'done'>,
+  { blobStore, spoolPath, signal }: OutputOptions,
+): Promise<readonly StampedOutput[]> {
+  if (done.length === 0) return [];
+  const parts = partsOf(done, earlier.outputs);
+  await using buckets = new Buckets(`${spoolPath}.answers`);
+  const common = await commonColumns(
+    earlier.blobStore,
+    earlier.outputs.map(({ handle }) => handle),
+  );
+  for (const { start, end, handle } of earlier.outputs) {
+    const whole = { start, end, rows: handle.rows };
+    let placer: RowPlacer | undefined;
+    const batches = batchesOf(earlier.blobStore, { handle, start: 0, end: handle.rows }, signal, ({ origins }) => {
+      placer = new RowPlacer(originsOf(origins, whole), targets, earlier.pointColumns, parts);
+    });
+    for await (const batch of batches) {
+      signal.throwIfAborted();
+      for (const [number, piece] of placer!.place(common === null ? batch : fitted(batch, common))) {
+        const bytes = await bytesOf(writeArrowStream(sourceOf(piece)));
+        buckets.add(number, new Uint8Array(Float64Array.of(bytes.length).buffer));
+        buckets.add(number, bytes);
+      }
+      await buckets.spillIfFull();
+    }
+  }
+  const outputs: (StampedOutput | null)[] = [];
+  for (let first = 0; first < parts.length; first += STORES_AT_ONCE) {
+    signal.throwIfAborted();
+    const storing = parts
+      .slice(first, first + STORES_AT_ONCE)
+      .map(async (_, at) => storePart(blobStore, await piecesIn(await buckets.take(first + at)), common !== null));
+    // The spool file stays open until all have ended.
+    await Promise.allSettled(storing);
+    outputs.push(...(await Promise.all(storing)));
+  }
+  return outputs.filter((output) => output !== null);
+}
+
+/** Ascending ranges that contain all done points. */
+function partsOf(done: readonly Range[], outputs: readonly Output[]): readonly Range[] {
+  const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
+  const widthOf = ({ start, end }: Range): number => end - start;
+  const pointBytes = sum(outputs.map(({ handle }) => handle.bytes)) / Math.max(1, sum(outputs.map(widthOf)));
+  const fitting = Math.min(PART_POINTS, Math.ceil(PART_BYTES / Math.max(1, pointBytes)));
+  // Half of the outputs are left for the parts that end with a range.
+  const pointsMax = Math.max(fitting, Math.ceil(sum(done.map(widthOf)) / (REUSED_OUTPUTS_MAX / 2)));
+  // One merge then takes in all late outputs of a part.
+  const rangesMax = done.length <= SEPARATE_RANGES_MAX ? 1 : LATE_OUTPUTS_MAX;
+  const parts: { start: Point; end: Point }[] = [];
+  let [points, ranges] = [pointsMax, 0];
+  for (const { start, end } of done) {
+    for (let from = start; from < end; ) {
+      if (points === pointsMax || ranges === rangesMax) {
+        parts.push({ start: from, end: from });
+        [points, ranges] = [0, 0];
+      }
+      const count = Math.min(end - from, pointsMax - points);
+      [from, points, ranges] = [from + count, points + count, ranges + 1];
+      parts[parts.length - 1]!.end = from;
+    }
+  }
+  return parts;
+}
+
+/** The rows of a batch that go into one part: their places in the batch, their new points, and how far these have moved. */
+interface Piece {
+  readonly rows: number[];
+  readonly starts: number[];
+  readonly ends: number[];
+  readonly shifts: number[];
+}
+
+/** Finds the new points of the rows of one output, batch after batch. */
+class RowPlacer {
+  readonly #origins: Iterator<Origin, void>;
+  readonly #targets: Int32Array;
+  readonly #pointColumns: readonly string[];
+  readonly #parts: readonly Range[];
+  #origin: Origin = { start: 0, end: 0, rows: 0 };
+  #rowsLeft = 0;
+  /** Whether all points of the origin are reused as neighbours, or none is reused. */
+  #isWhole = true;
+  #part = 0;
+
+  constructor(
+    origins: Iterator<Origin, void>,
+    targets: Int32Array,
+    pointColumns: readonly string[],
+    parts: readonly Range[],
+  ) {
+    this.#origins = origins;
+    this.#targets = targets;
+    this.#pointColumns = pointColumns;
+    this.#parts = parts;
+  }
+
+  /** By the number of a part: its rows, with PLACE_FIELDS before their columns. */
+  *place(batch: RecordBatch): Generator<readonly [number, RecordBatch]> {
+    const places = this.#pointColumns.map((name) =>
+      batch.schema.fields.findIndex((field) => field.name === name && isNumeric(field)),
+    );
+    const [startAt, endAt] = places.map((at) => (at < 0 ? undefined : reader(batch.data.children[at]!)));
+    const pieces = new Map<number, Piece>();
+    for (let row = 0; row < batch.numRows; row++) {
+      if (this.#rowsLeft === 0) this.#nextOrigin();
+      this.#rowsLeft--;
+      const origin = this.#origin;
+      if (this.#isWhole && endAt === undefined) {
+        this.#add(pieces, row, origin.start, origin.end);
+        continue;
+      }
+      const start = Number(startAt?.(row) ?? Number.NaN);
+      const end = endAt === undefined ? start + 1 : Number(endAt(row));
+      if (!(Number.isInteger(start) && origin.start <= start && start < end && end <= origin.end)) {
+        throw new PolarisError(
+          'WRONG_STATE',
+          `the earlier job has emitted rows for its points ${rangeText(origin.start, origin.end)} together, and these are apart now, so nothing ran`,
+        );
+      }
+      // The answer to a chunk is repeated for each piece of the chunk.
+      for (let from = start, to = start; from < end; from = to) {
+        to = this.#endOfNeighbours(from, end);
+        this.#add(pieces, row, from, to);
+      }
+    }
+    for (const [number, piece] of pieces) yield [number, moved(batch, piece, places)];
+  }
+
+  #nextOrigin(): void {
+    const origin = this.#origins.next().value!;
+    this.#origin = origin;
+    this.#rowsLeft = origin.rows;
+    this.#isWhole = this.#endOfNeighbours(origin.start, origin.end) === origin.end;
+  }
+
+  /** The first point whose new row does not follow that of the one before it. Points without a new row follow each other. */
+  #endOfNeighbours(start: Point, end: Point): Point {
+    const first = this.#targets[start]!;
+    let point = start + 1;
+    while (point < end && this.#targets[point] === (first === NO_ROW ? NO_ROW : first + point - start)) point++;
+    return point;
+  }
+
+  #add(pieces: Map<number, Piece>, row: number, start: Point, end: Point): void {
+    const target = this.#targets[start]!;
+    if (target === NO_ROW) return;
+    const part = this.#parts[this.#part]!;
+    if (target < part.start || target >= part.end) this.#part = firstAfter(this.#parts, target);
+    let piece = pieces.get(this.#part);
+    if (piece === undefined) {
+      piece = { rows: [], starts: [], ends: [], shifts: [] };
+      pieces.set(this.#part, piece);
+    }
+    piece.rows.push(row);
+    piece.starts.push(target);
+    piece.ends.push(target + end - start);
+    piece.shifts.push(target - start);
+  }
+}
+
+/** @param places of the point columns in the batch; -1 for one that it lacks */
+function moved(batch: RecordBatch, { rows, starts, ends, shifts }: Piece, places: readonly number[]): RecordBatch {
+  const { schema, data } = takeRows(batch, rows);
+  const columns = data.children.map((column, at) => {
+    if (!places.includes(at)) return column;
+    const read = reader(column);
+    const values = shifts.map((shift, row) => {
+      const value = read(row);
+      const shifted = Number(value) + shift;
+      // A column of that name may have another meaning.
+      const isPoint = value !== null && starts[row]! <= shifted && shifted < ends[row]!;
+      const point = places.length > 1 ? (at === places[0] ? starts : ends)[row]! : isPoint ? shifted : null;
+      return point === null ? value : typeof value === 'bigint' ? BigInt(point) : point;
+    });
+    return dataOf(column.type, values);
+  });
+  const placed = [starts, ends].map((points) =>
+    makeColumn({ type: new Float64(), length: rows.length, nullCount: 0, data: new Float64Array(points) }),
+  );
+  return batchOf(new Schema([...PLACE_FIELDS, ...schema.fields], schema.metadata), [...placed, ...columns]);
+}
+
+/** A bucket has Arrow streams, each behind its length. */
+async function piecesIn(bytes: Uint8Array): Promise<RecordBatch[]> {
+  const pieces: RecordBatch[] = [];
+  for (let at = 0; at < bytes.length; ) {
+    const start = at + Float64Array.BYTES_PER_ELEMENT;
+    at = start + new Float64Array(bytes.buffer, at, 1)[0]!;
+    for await (const batch of readArrowStream(sourceOf(bytes.subarray(start, at)))) pieces.push(batch);
+  }
+  return pieces;
+}
+
+/** Null for a part without rows. @param arePlain their columns were inferred from plain rows */
+async function storePart(
+  blobStore: OutputOptions['blobStore'],
+  pieces: readonly RecordBatch[],
+  arePlain: boolean,
+): Promise<StampedOutput | null> {
+  if (pieces.length === 0) return null;
+  let all = concatBatches(pieces);
+  const pointsAt = (column: number): Float64Array => all.data.children[column]!.values;
+  const unsorted = pointsAt(0);
+  if (unsorted.some((point, row) => point < (unsorted[row - 1] ?? point))) {
+    const order = Array.from(unsorted.keys()).sort((one, other) => unsorted[one]! - unsorted[other]!);
+    all = takeRows(all, order);
+  }
+  const [starts, ends] = [pointsAt(0), pointsAt(1)];
+  const range = { start: starts[0]!, end: ends[all.numRows - 1]! };
+  function* origins(): Generator<Origin> {
+    for (let row = 0; row < all.numRows; row++) yield { start: starts[row]!, end: ends[row]!, rows: 1 };
+  }
+  const isDense = range.end - range.start === all.numRows && starts.every((point, row) => point === range.start + row);
+  const originsText = (): string => (isDense ? oneRowEach(all.numRows) : encodeOrigins(range.start, origins()));
+  const { fields, metadata } = all.schema;
+  const own = new Schema(fields.slice(PLACE_FIELDS.length), metadata);
+  const rows = batchOf(own, all.data.children.slice(PLACE_FIELDS.length), all.numRows);
+  const batches = sourceOf(...cutBatch(arePlain ? narrowed(rows) : rows));
+  return { ...range, ...(await storeRows(blobStore, batches, originsText)) };
+}

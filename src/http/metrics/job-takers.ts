@@ -1,0 +1,48 @@
+/**
+ * The workers that may get tasks of a job, as metrics count them. A worker for other types, labels or namespaces is none of them.
+ */
+import { isRunner } from '../../base/runner-id.ts';
+import type { JobSpec } from '../../state/model/job-types.ts';
+import { exclusionFrom } from '../../state/model/requirements.ts';
+import type { StateView, WorkerView } from '../../state/model/views.ts';
+import { hasLabels } from '../../state/model/worker-labels.ts';
+import { offersFor } from '../../state/namespaces/namespace.ts';
+
+export type WorkerKind = 'node' | 'runner';
+
+export interface Takers {
+  /** `node` if there is one among them. */
+  readonly kind: WorkerKind;
+  /** Of those of that kind. */
+  readonly meanSlots: number;
+  readonly hasFreeSlot: boolean;
+}
+
+/** For one scrape: equal jobs share the search, since there may be 100,000 of them. Null for a job that no worker can take. */
+export function jobTakers(table: StateView | null): (spec: JobSpec) => Takers | null {
+  const workers = [...(table?.workers() ?? [])];
+  const known = new Map<string, Takers | null>();
+  return (spec) => {
+    const { namespace, name, code, isOwnType, isUndeclared, options } = spec;
+    const key = `${namespace} ${name} ${code?.kind} ${isOwnType} ${isUndeclared} ${options.delivery} ${options.requires}`;
+    if (!known.has(key)) known.set(key, summaryOf(workers.filter((worker) => mayTake(worker, spec))));
+    return known.get(key) ?? null;
+  };
+}
+
+function mayTake(worker: WorkerView, spec: JobSpec): boolean {
+  const { delivery, requires } = spec.options;
+  if (delivery === 'exactly-once' && isRunner(worker.id)) return false;
+  return offersFor(worker, spec) && hasLabels(worker.labels, requires) && exclusionFrom(worker, spec) === null;
+}
+
+function summaryOf(workers: readonly WorkerView[]): Takers | null {
+  if (workers.length === 0) return null;
+  const nodes = workers.filter(({ id }) => !isRunner(id));
+  const counted = nodes.length > 0 ? nodes : workers;
+  return {
+    kind: nodes.length > 0 ? 'node' : 'runner',
+    meanSlots: counted.reduce((sum, { slots }) => sum + slots, 0) / counted.length,
+    hasFreeSlot: workers.some(({ slots, leaseCount, sharingCount }) => leaseCount - sharingCount < slots),
+  };
+}

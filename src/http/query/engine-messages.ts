@@ -1,0 +1,54 @@
+/**
+ * Messages between a node and the process of its engine. Each request has one reply.
+ *
+ * A query is `parse`, and then `run` or `plan`, which are about the statement that was parsed last.
+ */
+
+import { type ErrorCode, PolarisError } from '../../base/errors.ts';
+import type { PlanJson } from '../../protocol/api/datasets.ts';
+
+/** The argument of the process, as JSON. */
+export interface EngineSettings {
+  readonly threads: number;
+  readonly memoryMb: number;
+  readonly spillDir: string;
+}
+
+/** A dataset, or all that match a pattern. */
+export interface EngineTable {
+  readonly name: string;
+  /** The same exactly for the same rows; null for rows that are not worth keeping. */
+  readonly key: string | null;
+  /** Arrow files. Left out until the engine has asked for them. */
+  readonly files?: readonly { readonly dataset: string; readonly path: string }[];
+}
+
+export interface EngineCalls {
+  parse(request: { readonly sql: string }): Promise<{ readonly datasets: readonly string[] }>;
+  /** Writes the result as an Arrow file, unless it needs the files of some tables. */
+  run(request: { readonly tables: readonly EngineTable[]; readonly resultPath: string }): Promise<RunReply>;
+  /** `path` is an Arrow file with the columns of the dataset. */
+  plan(request: { readonly path: string }): Promise<Omit<PlanJson, 'datasets'>>;
+}
+
+export interface RunReply {
+  readonly lacking: readonly string[];
+  /** In place of the file, if it is small. */
+  readonly result?: Uint8Array | undefined;
+}
+
+export interface EngineRequest {
+  readonly call: keyof EngineCalls;
+  readonly request: never;
+}
+
+export type EngineReply =
+  | { readonly value: unknown }
+  /** After an error that `isFatal`, the process is not used again. */
+  | { readonly code: ErrorCode; readonly detail: string; readonly isFatal: boolean };
+
+/** For a failed import of the engine's modules. */
+export function noEngine(cause: unknown): never {
+  const platform = `${process.platform} on ${process.arch}`;
+  throw new PolarisError('NO_QUERY_ENGINE', `the query engine cannot be loaded for ${platform}`, { cause });
+}

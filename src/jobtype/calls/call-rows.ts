@@ -1,0 +1,151 @@
+/**
+ * Calls for rows that are not the points of the task, such as those that a backfill has read. The window is in memory, and its points
+ * are the places of the rows.
+ *
+ * The leader cannot halve a chunk of such rows: a point may have many, and the first one bears the attempts of all. So a failed chunk
+ * is halved here, the first half first, and a failure that all rows share is found here (rule 8 of call-window.ts).
+ */
+
+import { gistOf, isShared, isSuspicious, type Streak, withFailure } from '../../base/shared-failures.ts';
+import type { Range } from '../../base/types.ts';
+import { reasonFor } from '../../state/model/reasons.ts';
+import type { SetAside } from '../../state/model/set-aside.ts';
+import { Halving } from './halving.ts';
+import { type Ended, errorOf, settlementOf } from './outcome.ts';
+import { type Callee, runCalls } from './run-calls.ts';
+import type { BundledTask, TaskWindow } from './task-window.ts';
+
+export interface RowCallee {
+  readonly chunk: number;
+  readonly width: number;
+  /** The budget of `Halving`. */
+  readonly failuresMax: number;
+  /** Waits until the next call may begin, or the task must stop. */
+  prepare?(): Promise<void>;
+  /** As `Callee.call`. The callee passes on its answers by itself, since a row has no cursor to wait for. */
+  call(rows: Range): Promise<readonly Ended<never>[]>;
+}
+
+export interface FailedRow {
+  readonly how: Extract<SetAside['how'], 'retry' | 'reject'>;
+  readonly error: string;
+}
+
+/** Takes what becomes of each row, by its place. */
+export interface RowReceiver {
+  failed(at: number, failed: FailedRow): void;
+  /** A call may have had its effect for the row, and gave no answer. A later answer is therefore that of a repeated call. */
+  mayHaveRun?(at: number): void;
+}
+
+/** A call can be cut off just before its task is told to stop. */
+const CUT_OFF_WAIT = {
+  kind: 'wait',
+  reason: 'a call was cut off',
+  ms: 1_000,
+  service: null,
+  effect: 'unknown',
+} as const;
+
+/** The streak of a task goes on over its batches, which have few rows if the calls are slow. */
+const streaks = new WeakMap<object, Streak | null>();
+
+/** When it settles, no call is in progress. @throws the wait, the pause or the stop that leaves rows without an outcome */
+export async function callRows(
+  callee: RowCallee,
+  count: number,
+  receiver: RowReceiver,
+  task: Pick<BundledTask<unknown>, 'delivery' | 'signal' | 'log' | 'stopped' | 'openWindow'>,
+): Promise<void> {
+  const { chunk, width } = callee;
+  const halving = new Halving(task.delivery === 'at-most-once' ? 0 : callee.failuresMax);
+  const { isWatched = false, sharedCalls } = task.openWindow();
+  let isCutOff = false;
+  let streak = streaks.get(task) ?? null;
+  /** The error that all rows share. */
+  let shared = null as string | null;
+  const calls: Callee<never> = {
+    bytesOf: () => 0,
+    emit: async () => {},
+    async prepare(start) {
+      if (start < count && !isCutOff) await callee.prepare?.();
+      if (start === count || isCutOff || shared !== null || task.stopped) return null;
+      if (isSuspicious(streak)) return 1;
+      return halving.endOf({ start, end: Math.min(start - (start % chunk) + chunk, count) }) - start;
+    },
+    async call(rows) {
+      const parts = await callee.call(rows);
+      for (const { range, outcome, isRepeated } of parts) {
+        if (outcome.kind === 'done') {
+          halving.succeeded();
+          streak = null;
+        } else if (outcome.kind === 'failed' && isWatched) {
+          streak = withFailure(streak, outcome.error, range.end - range.start);
+          if (isShared(streak, sharedCalls)) shared ??= outcome.error;
+        }
+        isCutOff ||= outcome.kind === 'stopped';
+        if (isRepeated || (outcome.kind !== 'done' && outcome.effect !== 'none'))
+          for (let at = range.start; at < range.end; at++) receiver.mayHaveRun?.(at);
+      }
+      // The rows of a part that is left out go into the next calls.
+      const last = parts.at(-1);
+      return last !== undefined && mayBeOfOneRow(last) && halving.halve(last.range) ? parts.slice(0, -1) : parts;
+    },
+  };
+  const window = new RowWindow(width);
+  const { interruption } = await runCalls(calls, window, task);
+  streaks.set(task, streak);
+  // With at-most-once, a row that may have had its effect must not be called again.
+  const spared = shared !== null && task.delivery !== 'at-most-once' ? gistOf(shared) : null;
+  for (const { start, end, ...failed } of window.failures)
+    if (spared === null || gistOf(failed.error) !== spared)
+      for (let at = start; at < end; at++) receiver.failed(at, failed);
+  if (shared !== null)
+    throw errorOf({ kind: 'pause', reason: reasonFor('sharedFailure', sharedCalls, shared), effect: 'unknown' });
+  if (interruption !== null) throw errorOf(interruption);
+  if (window.endedCount < count) throw task.signal.reason ?? errorOf(CUT_OFF_WAIT);
+}
+
+/** A call without effect has failed for its address or its key. */
+function mayBeOfOneRow({ range, outcome }: Ended<never>): boolean {
+  if (outcome.kind !== 'failed' || outcome.effect === 'none') return false;
+  return settlementOf(outcome, range, 'at-least-once').how !== 'reject';
+}
+
+class RowWindow implements TaskWindow {
+  readonly start = 0;
+  readonly settling = 'set-aside';
+  readonly width: number;
+  /** Rows that are done or have failed. */
+  endedCount = 0;
+  readonly failures: (Range & FailedRow)[] = [];
+  #begun = 0;
+  #cursor = 0;
+
+  constructor(width: number) {
+    this.width = width;
+  }
+
+  begin(size: number): Range {
+    this.#begun += size;
+    return { start: this.#begun - size, end: this.#begun };
+  }
+
+  acknowledge(end: number): void {
+    this.endedCount += end - this.#cursor;
+    this.#cursor = end;
+  }
+
+  setAside({ start, end, how, error }: SetAside): void {
+    this.#cursor = end;
+    if (how === 'release' || how === 'unsent') return;
+    // A chunk that was not halved may have good rows.
+    const isFinal = how === 'reject' || (how === 'fail' && end - start === 1);
+    this.failures.push({ start, end, how: isFinal ? 'reject' : 'retry', error });
+    this.endedCount += end - start;
+  }
+
+  /** This window is never full, and no call is overtaken. */
+  async room(): Promise<void> {}
+  settleLate(): void {}
+}

@@ -1,0 +1,56 @@
+/**
+ * CallTurns: the turns of calls at the limits of its job.
+ *
+ * Each call of a metered task counts as one request, so that a limit holds for a function that knows nothing of it. That ends in
+ * a thread with the first `take` of the function itself.
+ */
+import type { Units } from '../../base/spending.ts';
+import type { TaskContext } from '../client.ts';
+import type { Taken } from '../meter.ts';
+
+type MeteredTask = Pick<TaskContext, 'take'> & { readonly isMetered: boolean };
+
+export class CallTurns {
+  readonly #task: MeteredTask;
+  readonly #function: { takesItself: boolean };
+  /** This turn was taken for the next call. */
+  #next: Taken | null = null;
+
+  constructor(task: MeteredTask, called: { takesItself: boolean }) {
+    this.#task = task;
+    this.#function = called;
+  }
+
+  /** Whether each call needs `awaitNext`, and so a series of its own. */
+  get isImplicit(): boolean {
+    return this.#task.isMetered && !this.#function.takesItself;
+  }
+
+  /** Ends early if the task must stop. */
+  async awaitNext(): Promise<void> {
+    this.#next ??= await this.#task.take().catch(() => null);
+  }
+
+  /** A series begins. @returns the `take` of its calls, whose waits pause the timer */
+  begin(timer: { isPaused: boolean }): TaskContext['take'] {
+    let implicit = this.#next;
+    let waitingCount = 0;
+    this.#next = null;
+    return async (estimate?: Units) => {
+      this.#function.takesItself = true;
+      implicit?.settle({ requests: 0 });
+      implicit = null;
+      timer.isPaused = ++waitingCount > 0;
+      try {
+        return await this.#task.take(estimate);
+      } finally {
+        timer.isPaused = --waitingCount > 0;
+      }
+    };
+  }
+
+  /** Returns a turn that no call has used. */
+  close(): void {
+    this.#next?.settle({ requests: 0 });
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * FunctionCallee: a user's function, as the loop of a task sees it. It runs in the thread, or in a process that the thread has started.
+ *
+ * A call may take less time than a promise or a message. So the loop hands over a series of calls, sized by the time of earlier
+ * ones, and the callee ends a series early when its calls turn out to be slow.
+ */
+
+import type { RecordBatch } from 'apache-arrow';
+import { type KeyedTask, keyOfCall } from '../../base/kept-keys.ts';
+import type { Json, Point, Range } from '../../base/types.ts';
+import type { TaskContext } from '../client.ts';
+import type { Match } from './answer-matching.ts';
+
+export interface FunctionMetadata {
+  /** The function gets lists of at most so many rows or points. */
+  readonly chunk?: number;
+  /** What a Python function gets for a chunk. The default is a list. */
+  readonly chunkAs?: 'list' | 'columns' | 'pandas' | 'numpy';
+  /** How the answers to a chunk find their rows. Absent: by their place. */
+  readonly match?: Match;
+  /** The command that starts Python, such as `uv run`. */
+  readonly python?: string | readonly string[];
+  readonly params?: Readonly<Record<string, Json>>;
+  /** The job of a client's `map`: the column `item` has the argument, and the column `answer` gets what is returned, as JSON. */
+  readonly map?: boolean;
+  /** The client of `map` sends and reads arrays of numpy. Older clients expect lists. */
+  readonly arrays?: boolean;
+  /** The dtypes of the DataFrame that `map` was given. Each holds from the column with its number on. `index` and `series` have names too. */
+  readonly dtypes?: Readonly<Record<string, string>>;
+}
+
+/** What the context of a call has of its task. */
+export type CallingTask = Pick<
+  TaskContext<FunctionMetadata>,
+  'job' | 'attempts' | 'delivery' | 'metadata' | 'log' | 'secret' | 'retryAfter' | 'pauseJob' | 'nonRetryable'
+> &
+  KeyedTask;
+
+/** Rows that are not points of the job, such as those that a backfill has read. They are the arguments of one call. */
+export interface GivenRows {
+  readonly idempotencyKey: string;
+  /** A new copy for a JavaScript function. */
+  row(at: number): object;
+  /** For a Python function: each column with its name, and its cells as the tagged JSON of polarisd/tagged.py. */
+  tagged(): readonly (readonly [name: string, cells: readonly string[]])[];
+}
+
+/**
+ * Calls for the points `[start, end)`, to be made one after the other. With `chunk` it is one call with a list of all of them.
+ * Each call that was begun gets one of `returned`, `threw` and `lost`, in the order of the points.
+ */
+export interface Series extends Range {
+  readonly task: CallingTask;
+  /** Series of the task that may be in progress at once. */
+  readonly width: number;
+  /** One row for each point; null if the job has no input, and the function gets the points. */
+  readonly batches: readonly RecordBatch[] | null;
+  /** They take the place of `batches`. */
+  readonly given?: GivenRows;
+  /** After so long no further call of the series begins. */
+  readonly budgetMs: number;
+  /** The task must stop, or the present call has timed out. No further call begins. */
+  readonly signal: AbortSignal;
+  /** For its calls. */
+  readonly take: TaskContext['take'];
+  /** Takes a value, a row, a list of rows or nothing, and copies it. With `chunk`: a list of those, or nothing. Never throws. */
+  returned(value: unknown): void;
+  /**
+   * Errors of the task's `retryAfter`, `pauseJob` and `nonRetryable` have their meaning; the `stack` of any other is logged. A call
+   * that may have returned early because of the signal counts as having thrown.
+   */
+  threw(thrown: unknown): void;
+  /** The call may have run, and its answer was lost through no fault of its own. It costs no attempt. */
+  lost(): void;
+}
+
+export interface FunctionCallee {
+  /**
+   * Resolves when no call of the series is in progress, and at least one was answered unless the signal has aborted. The others
+   * were not begun, and come again in another series.
+   *
+   * @throws what ends the task, such as a failed set-up. Calls without an answer were not begun.
+   */
+  call(series: Series): Promise<void>;
+  /** Ends the series in progress, which have all timed out or must stop: their present calls throw. Further series may follow. */
+  abandon(): void;
+}
+
+/** The same in every attempt at these points. Only a chunk has an `end`. */
+export function idempotencyKey(task: KeyedTask, start: Point, end: Point | null): string {
+  const key = keyOfCall(task, { start, end: end ?? start + 1 });
+  return end === null ? `${key.job}/${key.start}` : `${key.job}/${key.start}-${key.end}`;
+}

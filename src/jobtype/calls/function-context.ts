@@ -1,0 +1,62 @@
+/**
+ * What the author of a function sees: its second argument, and its own type.
+ */
+import type { Units } from '../../base/spending.ts';
+import type { JobId, Json, Point } from '../../base/types.ts';
+import type { Taken } from '../meter.ts';
+
+type Params = Readonly<Record<string, Json>>;
+
+/**
+ * The second argument of a job's function. Its members may be taken apart.
+ *
+ * ```ts
+ * export default async (row: Customer, { idempotencyKey, signal, retryAfter }: FunctionContext) => {
+ *   const headers = { 'idempotency-key': idempotencyKey };
+ *   const response = await fetch(`http://crm/welcome/${row.id}`, { method: 'POST', headers, signal });
+ *   if (response.status === 429) throw retryAfter(10);
+ *   return { status: response.status };
+ * };
+ * ```
+ */
+export interface FunctionContext<P = Params> {
+  /** Id of the job. */
+  readonly job: JobId;
+  /** The point of the call, which with an input is the number of its row. Of a chunk, the first one. */
+  readonly point: Point;
+  /** The field `params` of the job; empty without one. */
+  readonly params: P;
+  /** How many attempts at these points failed before this one. */
+  readonly attempts: number;
+  /**
+   * `<job>/<point>`, the same in every attempt. That of a chunk is `<job>/<start>-<end>`, and changes when the chunk is cut in
+   * another place.
+   */
+  readonly idempotencyKey: string;
+  /**
+   * Aborts when the task must stop or the call has timed out. A call that has used the signal and ends after that does not count:
+   * it runs again, or with `at-most-once` is uncertain.
+   */
+  readonly signal: AbortSignal;
+  /** As `TaskContext.secret`: the value of a secret in the rules file of this worker. */
+  readonly secret: (name: string) => string;
+  /**
+   * As `TaskContext.take`: waits until the limits and the budget of the job allow a call to a service. A function that never takes
+   * counts as one request per call.
+   */
+  readonly take: (estimate?: Units) => Promise<Taken>;
+  /** As `TaskContext.retryAfter`: an error to throw when a service asks to wait. It costs no attempt. */
+  readonly retryAfter: (seconds: number, reason?: string) => Error;
+  /** As `TaskContext.pauseJob`: an error to throw when an operator must look first. */
+  readonly pauseJob: (reason: string) => Error;
+  /** As `TaskContext.nonRetryable`: an error to throw when no further attempt can succeed. */
+  readonly nonRetryable: (reason: string) => Error;
+  /** Writes one line to the log of the job. */
+  readonly log: (line: string) => void;
+}
+
+/**
+ * The default export of a file that is run as a job. It gets a row of the input, or without one a point, and returns a value, a
+ * row, a list of rows or nothing, or a promise of that. With `chunk`, `In` is a list, and it returns one answer for each item.
+ */
+export type JobFunction<In = Record<string, unknown>, P = Params> = (input: In, context: FunctionContext<P>) => unknown;

@@ -1,0 +1,21 @@
+/**
+ * A generator function answers with the list of what it yields.
+ */
+import { classOf } from '../../base/object-kinds.ts';
+import type { JobFunction } from './function-context.ts';
+
+/** Any other function is returned as it is. */
+export function collecting(called: JobFunction<unknown>): JobFunction<unknown> {
+  switch (classOf(called)) {
+    case 'GeneratorFunction':
+      return (input, context) => [...(called(input, context) as Iterable<unknown>)];
+    case 'AsyncGeneratorFunction':
+      return async (input, context) => {
+        const items: unknown[] = [];
+        for await (const item of called(input, context) as AsyncIterable<unknown>) items.push(item);
+        return items;
+      };
+    default:
+      return called;
+  }
+}

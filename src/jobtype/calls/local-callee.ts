@@ -1,0 +1,148 @@
+/**
+ * LocalCallee: a JavaScript function in this thread. A call that returns no promise costs none.
+ */
+import type { Point } from '../../base/types.ts';
+import { rowReader } from '../../data/rows/input-values.ts';
+import { isList, isReordered, REORDERED } from './answers.ts';
+import { type CallingTask, type FunctionCallee, idempotencyKey, type Series } from './function-callee.ts';
+import type { FunctionContext, JobFunction } from './function-context.ts';
+
+export class LocalCallee implements FunctionCallee {
+  readonly #function: JobFunction<unknown>;
+  /** Series in progress, and what ends each. */
+  readonly #open = new Map<Series, () => void>();
+
+  constructor(called: JobFunction<unknown>) {
+    this.#function = called;
+  }
+
+  call(series: Series): Promise<void> {
+    return new Promise<void>((resolve, reject) => {
+      this.#open.set(series, resolve);
+      this.#callAll(series).then(resolve, reject);
+    }).finally(() => this.#open.delete(series));
+  }
+
+  /** A promise cannot be ended, so what it answers later is ignored. */
+  abandon(): void {
+    for (const [series, resolve] of this.#open) {
+      series.threw(series.signal.reason);
+      this.#open.delete(series);
+      resolve();
+    }
+  }
+
+  async #callAll(series: Series): Promise<void> {
+    const { start, end, signal, task } = series;
+    const called = this.#function;
+    const next = argumentsOf(series);
+    const isChunk = task.metadata.chunk !== undefined;
+    const members = membersOf(task);
+    // By the wall clock, so that a machine that wakes from its sleep asks for its lease before the next call.
+    const begunAt = Date.now();
+    for (let point = start; point < end && !signal.aborted; point = isChunk ? end : point + 1) {
+      const context = new CallContext(members, series, point, isChunk ? end : null);
+      try {
+        const given = isChunk ? Array.from({ length: end - start }, next) : null;
+        const list = given && [...given];
+        const returned = called(list ?? next(), context);
+        const value = isThenable(returned) ? await returned : returned;
+        if (!this.#open.has(series)) return;
+        if (CallContext.isInterrupted(context)) throw signal.reason;
+        if (given && list && isList(value) && isReordered(list, given, task.metadata.match))
+          throw task.pauseJob(REORDERED);
+        series.returned(value);
+      } catch (thrown) {
+        if (this.#open.has(series)) series.threw(thrown);
+        return;
+      }
+      if (Math.abs(Date.now() - begunAt) > series.budgetMs) return;
+    }
+  }
+}
+
+/** Gives the row, or the point, of one point after the other. */
+export function argumentsOf({ start, batches, given }: Pick<Series, 'start' | 'batches' | 'given'>): () => unknown {
+  let at = 0;
+  if (given !== undefined) return () => given.row(at++);
+  if (batches === null) return () => start + at++;
+  const readers = batches.map((batch) => ({ read: rowReader(batch), count: batch.numRows }));
+  return () => {
+    while (at === readers[0]!.count) {
+      readers.shift();
+      at = 0;
+    }
+    return readers[0]!.read(at++);
+  };
+}
+
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as { readonly then?: unknown } | null | undefined)?.then === 'function';
+}
+
+type Members = Omit<FunctionContext, 'point' | 'idempotencyKey' | 'signal' | 'take'>;
+
+function membersOf(task: CallingTask): Members {
+  return {
+    job: task.job,
+    params: task.metadata.params ?? {},
+    attempts: task.attempts,
+    secret: (name) => task.secret(name),
+    retryAfter: (seconds, reason) => task.retryAfter(seconds, reason),
+    pauseJob: (reason) => task.pauseJob(reason),
+    nonRetryable: (reason) => task.nonRetryable(reason),
+    log: (line) => task.log(line),
+  };
+}
+
+class CallContext implements FunctionContext {
+  readonly job: FunctionContext['job'];
+  readonly point: Point;
+  readonly params: FunctionContext['params'];
+  readonly attempts: number;
+  readonly secret: FunctionContext['secret'];
+  readonly retryAfter: FunctionContext['retryAfter'];
+  readonly pauseJob: FunctionContext['pauseJob'];
+  readonly nonRetryable: FunctionContext['nonRetryable'];
+  readonly log: FunctionContext['log'];
+  readonly #series: Series;
+  readonly #chunkEnd: Point | null;
+  #isWatching = false;
+
+  constructor(members: Members, series: Series, point: Point, chunkEnd: Point | null) {
+    this.job = members.job;
+    this.point = point;
+    this.params = members.params;
+    this.attempts = members.attempts;
+    this.secret = members.secret;
+    this.retryAfter = members.retryAfter;
+    this.pauseJob = members.pauseJob;
+    this.nonRetryable = members.nonRetryable;
+    this.log = members.log;
+    this.#series = series;
+    this.#chunkEnd = chunkEnd;
+  }
+
+  /** Whether the call may have returned before its work was done. */
+  static isInterrupted(context: CallContext): boolean {
+    return context.#isWatching && context.#series.signal.aborted;
+  }
+
+  get idempotencyKey(): string {
+    return this.#series.given?.idempotencyKey ?? idempotencyKey(this.#series.task, this.point, this.#chunkEnd);
+  }
+
+  get signal(): AbortSignal {
+    this.#isWatching = true;
+    return this.#series.signal;
+  }
+
+  get take(): FunctionContext['take'] {
+    return (estimate) =>
+      this.#series.take(estimate).catch((thrown) => {
+        // A function that catches the error of a stop has not done its work.
+        this.#isWatching = true;
+        throw thrown;
+      });
+  }
+}

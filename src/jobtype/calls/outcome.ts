@@ -1,0 +1,109 @@
+/**
+ * How a call ends, whatever is called, and what that means for its points.
+ *
+ * `outcomeOf` is the only code that classifies the error of a call, and `settlementOf` the only code that chooses how points are set
+ * aside.
+ */
+import { errorText, PolarisError, waitReason } from '../../base/errors.ts';
+import { isNonRetryable } from '../../base/non-retryable.ts';
+import { readRetryAfter, retryAfterText } from '../../base/retry-after.ts';
+import { pauseText, readPause } from '../../base/task-pause.ts';
+import type { Range } from '../../base/types.ts';
+import type { Delivery } from '../../state/model/job-types.ts';
+import type { SetAside } from '../../state/model/set-aside.ts';
+
+/**
+ * What a call without a result may have done.
+ * - `none`: it was not made, or the callee has refused it.
+ * - `unknown`: it may have had its effect.
+ * - `accepted`: it has had its effect, and its answer is missing.
+ * - `answered`: it has ended with an answer that cannot be used, and would give the same one again.
+ */
+export type Effect = 'none' | 'unknown' | 'accepted' | 'answered';
+
+export interface Wait {
+  readonly kind: 'wait';
+  readonly reason: string;
+  /** Null if the callee names no time. */
+  readonly ms: number | null;
+  /** The service for which the leader defers the points. Null if the whole job waits. */
+  readonly service: string | null;
+  readonly effect: Effect;
+}
+
+export interface Pause {
+  readonly kind: 'pause';
+  readonly reason: string;
+  readonly effect: Effect;
+}
+
+export interface Failed {
+  readonly kind: 'failed';
+  readonly error: string;
+  /** Another attempt would end the same way. */
+  readonly isFinal: boolean;
+  readonly effect: Effect;
+  /** The call was paid for and its answer is lost, as those of the next calls would be. */
+  readonly pause?: Pause;
+}
+
+/** The call was cut off, or never made, through no fault of its own. */
+export interface Stopped {
+  readonly kind: 'stopped';
+  readonly effect: Effect;
+}
+
+export type Setback = Failed | Wait | Pause | Stopped;
+
+/** A call that is done may have used up a quota, so that the next ones must `wait`. */
+export type Outcome<Result> = { readonly kind: 'done'; readonly result: Result | null; readonly wait?: Wait } | Setback;
+
+/** The outcome of some consecutive points of a call. */
+export interface Ended<Result> {
+  readonly range: Range;
+  readonly outcome: Outcome<Result>;
+  /** The callee has sent it again after a try that may have had its effect. Absent: false. */
+  readonly isRepeated?: boolean;
+}
+
+export const CUT_OFF: Stopped = { kind: 'stopped', effect: 'unknown' };
+export const NOT_MADE: Stopped = { kind: 'stopped', effect: 'none' };
+
+export function outcomeOf(thrown: unknown, effect: Effect = 'unknown'): Failed | Wait | Pause {
+  const text = waitReason(thrown);
+  if (text === null) return { kind: 'failed', error: errorText(thrown), isFinal: isNonRetryable(thrown), effect };
+  const paused = readPause(text);
+  if (paused !== null) return { kind: 'pause', reason: paused, effect };
+  const { reason = text, ms = null } = readRetryAfter(text) ?? {};
+  return { kind: 'wait', reason, ms, service: null, effect };
+}
+
+/** Why no further call may begin after this one; undefined if one may. */
+export function interruptionBy(outcome: Outcome<unknown>): Wait | Pause | undefined {
+  if (outcome.kind === 'done') return outcome.wait;
+  return outcome.kind === 'failed' ? outcome.pause : outcome.kind === 'stopped' ? undefined : outcome;
+}
+
+/** The error by which a task tells the leader to wait or to pause. */
+export function errorOf(outcome: Wait | Pause): PolarisError {
+  const { reason } = outcome;
+  if (outcome.kind === 'pause') return new PolarisError('SERVICE_UNAVAILABLE', pauseText(reason));
+  return new PolarisError('SERVICE_UNAVAILABLE', outcome.ms === null ? reason : retryAfterText(outcome.ms, reason));
+}
+
+/** With `attempt` the leader tries again, unless the failure is final, and halves a chunk. With at-most-once it leaves the points uncertain. */
+const AFTER_FAILURE: Record<Effect, Record<'point' | 'chunk' | 'at-most-once', 'attempt' | 'reject'>> = {
+  none: { point: 'attempt', chunk: 'attempt', 'at-most-once': 'reject' },
+  unknown: { point: 'attempt', chunk: 'attempt', 'at-most-once': 'attempt' },
+  // The halves of a chunk would have other idempotency keys.
+  accepted: { point: 'attempt', chunk: 'reject', 'at-most-once': 'attempt' },
+  answered: { point: 'reject', chunk: 'reject', 'at-most-once': 'reject' },
+};
+
+export function settlementOf(setback: Setback, { start, end }: Range, delivery: Delivery): SetAside {
+  if (setback.kind !== 'failed')
+    return { start, end, how: setback.effect === 'none' ? 'unsent' : 'release', error: '' };
+  const { error, isFinal, effect } = setback;
+  const next = AFTER_FAILURE[effect][delivery === 'at-most-once' ? delivery : end - start > 1 ? 'chunk' : 'point'];
+  return { start, end, how: next === 'reject' ? next : isFinal ? 'fail' : 'retry', error };
+}

@@ -1,0 +1,92 @@
+/**
+ * Items and answers of `map` as JSON text. A table would change them: it fills missing fields, and turns a list into rows.
+ *
+ * What JSON lacks is an object with one key, its tag: `{"$bytes": "AQI="}`. The Python client has the same tags. Objects of the
+ * user's classes become their JSON.
+ */
+import { className, isRecord } from '../../base/object-kinds.ts';
+
+/** @throws TypeError for a value that is not data, such as a function */
+export function encodeValue(value: unknown): string {
+  return JSON.stringify(encoded(value, []));
+}
+
+export function decodeValue(text: string): unknown {
+  return text.includes('{"$') ? decoded(JSON.parse(text)) : JSON.parse(text);
+}
+
+function encoded(value: unknown, parents: readonly object[]): unknown {
+  if (typeof value === 'function' || typeof value === 'symbol') throw new TypeError(`a ${typeof value} is not data`);
+  if (value === undefined) return { $undefined: null };
+  if (typeof value === 'bigint') return { $int: value.toString(16) };
+  if (Object.is(value, -0)) return { $float: '-0' };
+  if (typeof value === 'number' && !Number.isFinite(value)) return { $float: String(value) };
+  if (typeof value !== 'object' || value === null) return value;
+  if (parents.includes(value)) throw new TypeError('a value that contains itself is not data');
+  const path = [...parents, value];
+  return encodedObject(value, (item) => encoded(item, path));
+}
+
+function encodedObject(value: object, inner: (item: unknown) => unknown): unknown {
+  if (Array.isArray(value)) return Array.from(value, inner);
+  // Python before 3.11 does not read the Z.
+  if (value instanceof Date) return { $datetime: value.toISOString().replace('Z', '+00:00') };
+  if (value instanceof Uint8Array) return { $bytes: Buffer.from(value).toString('base64') };
+  if (value instanceof Set) return { $set: Array.from(value, inner) };
+  if (value instanceof Map) return { $map: Array.from(value, inner) };
+  if (ArrayBuffer.isView(value) && Symbol.iterator in value) return Array.from(value as Iterable<unknown>, inner);
+  if ('toJSON' in value && typeof value.toJSON === 'function') return inner(value.toJSON());
+  if (!isRecord(value)) throw new TypeError(`a value of the class ${className(value)} is not data; convert it`);
+  const entries = Object.entries(value).map(([key, item]) => [key, inner(item)] as const);
+  return tagOf(entries) === null ? Object.fromEntries(entries) : { $dict: entries };
+}
+
+type Entries = readonly (readonly [key: unknown, value: unknown])[];
+
+function tagOf(entries: readonly (readonly [string, unknown])[]): string | null {
+  const [key = ''] = entries[0] ?? [];
+  return entries.length === 1 && key.startsWith('$') ? key : null;
+}
+
+function decoded(json: unknown): unknown {
+  if (typeof json !== 'object' || json === null) return json;
+  if (Array.isArray(json)) return json.map(decoded);
+  const entries = Object.entries(json).map(([key, item]) => [key, decoded(item)] as const);
+  const tag = tagOf(entries);
+  return tag === null ? Object.fromEntries(entries) : untagged(tag, entries[0]?.[1]);
+}
+
+function untagged(tag: string, content: unknown): unknown {
+  const text = content as string;
+  switch (tag) {
+    case '$undefined':
+      return undefined;
+    case '$int':
+      return text.startsWith('-') ? -BigInt(`0x${text.slice(1)}`) : BigInt(`0x${text}`);
+    case '$float':
+      return Number(text);
+    case '$datetime':
+      // A time of Python without a zone is not an instant.
+      return /[+-]\d\d:\d\d$/.test(text) ? new Date(text) : text;
+    case '$timestamp':
+      return untagged('$datetime', (content as readonly unknown[])[0]);
+    case '$bytes':
+      return Buffer.from(text, 'base64');
+    case '$set':
+    case '$frozenset':
+      return new Set(content as unknown[]);
+    case '$labelled':
+      return (content as readonly unknown[])[0];
+    case '$numpy':
+      return (content as readonly unknown[])[1];
+    case '$map':
+      return new Map(content as Entries);
+    case '$dict': {
+      const entries = content as Entries;
+      return entries.every(([key]) => typeof key === 'string') ? Object.fromEntries(entries) : new Map(entries);
+    }
+    default:
+      // Of Python: a tuple is an array, and a decimal, a date or a path is its text.
+      return content;
+  }
+}

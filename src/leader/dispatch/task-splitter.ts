@@ -1,0 +1,127 @@
+/**
+ * TaskSplitter: splits the slowest task at the end of a job, so that idle slots can take part of it.
+ *
+ * When a job has nothing left to grant while a slot is free, the leader asks the worker of the task that will take
+ * longest for a new end. The worker answers with an end after all points that it has started, and starts none beyond
+ * it. The leader then commits this end, and the points after it are granted again. No point is leased twice for this.
+ * If the answer is lost, the task just ends early.
+ *
+ * Not split are programs for a range, which have started their complete range; tasks with a checkpoint, which covers all their
+ * points; tasks of jobs with a rate limit, which would be charged twice for the same points; and tasks that are almost
+ * done.
+ */
+
+import type { Epoch, JobId, NodeId } from '../../base/types.ts';
+import type { LeaseOffer } from '../../protocol/wire/messages.ts';
+import { pointRateOf } from '../../state/model/metering.ts';
+import { inPlaces } from '../../state/model/selection.ts';
+import { pointsToGrant } from '../../state/model/trial.ts';
+import type { JobView, StateView, Task } from '../../state/model/views.ts';
+import type { RateEstimator } from './rate-estimator.ts';
+
+/** Interval between requests for one job. */
+export const SHRINK_EVERY_MS = 100;
+/** A task whose worker kept everything, or did not answer, is not asked again for this long. */
+export const SHRINK_AGAIN_MS = 2_000;
+/** A task that will end sooner is not worth the round trip and the additional grants. */
+export const SHRINK_LEFT_MS_MIN = 500;
+/** Points a task must have left, so that each part has at least one. */
+export const SHRINK_POINTS_MIN = 2;
+/** Unanswered requests over all jobs. */
+export const SHRINKS_ASKED_MAX = 64;
+
+export interface TaskSplitterOptions {
+  readonly table: Pick<StateView, 'job' | 'task'>;
+  readonly rates: Pick<RateEstimator, 'left'>;
+  /** Whether the job could use another slot if it had points to grant. */
+  readonly wantsMore: (job: JobView) => boolean;
+}
+
+export class TaskSplitter {
+  readonly #options: TaskSplitterOptions;
+  /** Tasks that were asked, and the time until which they are not asked again. */
+  readonly #asked = new Map<Epoch, number>();
+  /** New ends that are proposed and not yet applied. */
+  readonly #proposed = new Set<Epoch>();
+  /** Jobs that may have live tasks. */
+  readonly #granted = new Set<JobId>();
+  #nextPlanAt = 0;
+
+  constructor(options: TaskSplitterOptions) {
+    this.#options = options;
+  }
+
+  /** The job has a live task. */
+  granted(job: JobId): void {
+    this.#granted.add(job);
+  }
+
+  /** The tasks to ask now, at most one per job. */
+  plan(now: number): Task[] {
+    if (now < this.#nextPlanAt) return [];
+    this.#nextPlanAt = now + SHRINK_EVERY_MS;
+    for (const [epoch, until] of this.#asked) if (until <= now) this.#asked.delete(epoch);
+    const chosen: Task[] = [];
+    for (const id of this.#granted) {
+      if (this.#asked.size >= SHRINKS_ASKED_MAX) break;
+      const job = this.#options.table.job(id);
+      if (job === undefined || job.taskCount === 0) {
+        this.#granted.delete(id);
+        continue;
+      }
+      if (!isFullyGranted(job) || !this.#options.wantsMore(job)) continue;
+      const slowest = this.#slowest(job, now);
+      if (slowest === null) continue;
+      this.#asked.set(slowest.epoch, now + SHRINK_AGAIN_MS);
+      chosen.push(slowest);
+    }
+    return chosen;
+  }
+
+  /** Whether the new end or width offered by a worker must be committed. */
+  offered(worker: NodeId, { epoch, end, width }: LeaseOffer): boolean {
+    const task = this.#options.table.task(epoch);
+    if (task === undefined || task.worker !== worker || this.#proposed.has(epoch)) return false;
+    // If the worker keeps everything, the task is not asked again for a while.
+    const isNarrower = width !== undefined && width < (task.width ?? 0);
+    if (end < task.cursor || (Math.max(end, task.claimed) >= task.end && !isNarrower)) return false;
+    this.#proposed.add(epoch);
+    return true;
+  }
+
+  /** A task was shortened, and may be asked again. */
+  shrunk(epoch: Epoch): void {
+    this.#asked.delete(epoch);
+  }
+
+  /** The new end was applied, or its proposal failed. */
+  settled(epoch: Epoch): void {
+    this.#proposed.delete(epoch);
+  }
+
+  #slowest(job: JobView, now: number): Task | null {
+    let slowest: Task | null = null;
+    let longest = SHRINK_LEFT_MS_MIN;
+    for (const leased of job.tasks) {
+      const task = inPlaces(job.spec, leased);
+      const points = task.end - Math.max(task.cursor, task.claimed);
+      if (points < SHRINK_POINTS_MIN || task.checkpoint !== null) continue;
+      if (this.#asked.has(task.epoch) || this.#proposed.has(task.epoch)) continue;
+      const left = this.#options.rates.left(task, now);
+      if (left === null || left < longest) continue;
+      // If neither makes progress, choose the task with more points.
+      if (left === longest && slowest !== null && points <= slowest.end - slowest.cursor) continue;
+      longest = left;
+      slowest = task;
+    }
+    return slowest;
+  }
+}
+
+/** Whether all points are granted, except for failed ranges that wait for a retry. */
+function isFullyGranted(job: JobView): boolean {
+  const { spec, state, controls, taskCount } = job;
+  if (state !== 'running' || taskCount === 0) return false;
+  if (spec.exposure === 'task' || pointRateOf(controls) !== null) return false;
+  return pointsToGrant(job) === 0;
+}

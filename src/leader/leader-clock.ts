@@ -1,0 +1,107 @@
+/**
+ * LeaderClock: the time of the cluster, for one term. Dates, lifetimes, start times of jobs and schedules all follow it.
+ *
+ * It runs with the leader's monotonic clock and follows the wall clocks of a majority of the voters (voter-clocks.ts).
+ * Small differences are made up for gradually. A larger one is a clock that was set, or a restart of all nodes, and is
+ * corrected by a log entry that moves everything which is to last for a certain time. So a dataset keeps the time that it
+ * had left, while a job with `at` follows the corrected time.
+ *
+ * With members that know only protocol version 1, the time begins at the leader's wall clock, or at the latest time in
+ * the state, and is not corrected.
+ *
+ * Invariants: between corrections the time never goes back · `elapsedMs` never goes back, also across leaders.
+ */
+
+import { SINCE } from '../base/protocol.ts';
+import type { Env } from '../protocol/interfaces/env.ts';
+import type { Done } from '../protocol/interfaces/node-api.ts';
+import type { Command } from '../state/commands/table.ts';
+import type { Outcome } from '../state/model/outcomes.ts';
+import type { StateView } from '../state/model/views.ts';
+
+/** More than clocks that are synchronized differ, and than a long garbage collection delays a reading. */
+export const CORRECTED_MS_MIN = 2_000;
+/** Part of the passed time by which smaller differences are reduced: 2 s take 20 s. */
+export const SLEW_RATE = 0.1;
+/** An idle cluster records its time this often. A restart of all nodes extends lifetimes by up to this time. */
+export const RECORD_EVERY_MS = 600_000;
+/** Only for a warning, with protocol version 1. */
+const JUMP_MS_MAX = 60_000;
+
+export interface LeaderClockOptions {
+  readonly env: Pick<Env, 'clock' | 'log'>;
+  readonly table: StateView;
+  readonly propose: (command: Command, done: Done<Outcome>) => void;
+  /** `elapsedMs` according to the last leader; null if this node has not heard from one. */
+  readonly elapsedMs: number | null;
+  /** By how much a time is behind the clocks of the voters. */
+  readonly errorMs: (time: number) => number;
+}
+
+export class LeaderClock {
+  readonly #options: LeaderClockOptions;
+  /** `elapsedMs` minus the monotonic clock. */
+  #offset: number;
+  /** Includes a correction that is proposed and not yet applied. */
+  #shiftMs: number;
+  #isCorrecting = false;
+  #tickedAt: number;
+
+  constructor(options: LeaderClockOptions) {
+    this.#options = options;
+    const { clock } = options.env;
+    this.#tickedAt = clock.now();
+    this.#shiftMs = options.table.clock.shiftMs;
+    this.#offset = firstElapsedMs(options) - clock.now();
+    this.tick();
+  }
+
+  /** The time for the next command, in whole ms since 1970. */
+  stamp(): number {
+    return this.elapsedMs + this.#shiftMs;
+  }
+
+  /** The time to compare with the state: without corrections that are not yet applied. */
+  time(): number {
+    return this.elapsedMs + this.#options.table.clock.shiftMs;
+  }
+
+  get elapsedMs(): number {
+    return Math.floor(this.#options.env.clock.now() + this.#offset);
+  }
+
+  tick(): void {
+    const { env, table, errorMs } = this.#options;
+    const now = env.clock.now();
+    const slewMs = (now - this.#tickedAt) * SLEW_RATE;
+    this.#tickedAt = now;
+    if (table.protocol < SINCE.clusterTime || this.#isCorrecting) return;
+    const error = errorMs(now + this.#offset + this.#shiftMs);
+    if (Math.abs(error) >= CORRECTED_MS_MIN) return this.#correct(Math.round(error));
+    this.#offset += Math.max(-slewMs, Math.min(slewMs, error));
+    if (this.elapsedMs - table.clock.elapsedMs >= RECORD_EVERY_MS) this.#correct(0);
+  }
+
+  /** Later commands follow this one in the log, so they have the corrected time already. */
+  #correct(byMs: number): void {
+    this.#isCorrecting = true;
+    this.#shiftMs += byMs;
+    this.#options.propose({ kind: 'correct-clock', at: this.stamp(), byMs }, () => {
+      this.#isCorrecting = false;
+      // A proposal that was rejected has no effect.
+      this.#shiftMs = this.#options.table.clock.shiftMs;
+    });
+  }
+}
+
+function firstElapsedMs({ env, table, elapsedMs, errorMs }: LeaderClockOptions): number {
+  const recorded = table.clock.elapsedMs;
+  if (recorded > 0) return Math.max(recorded, elapsedMs ?? 0);
+  let floor = 0;
+  for (const job of table.jobs()) floor = Math.max(floor, job.createdAt, job.startedAt ?? 0, job.finishedAt ?? 0);
+  for (const { putAt } of table.datasets()) floor = Math.max(floor, putAt);
+  const own = env.clock.wall();
+  const wall = own + errorMs(own);
+  if (floor - wall > JUMP_MS_MAX) env.log.warn({ aheadMs: floor - wall }, 'clock-behind-the-log');
+  return Math.max(floor, elapsedMs ?? wall);
+}

@@ -1,0 +1,838 @@
+/**
+ * Leader: the leader's part of the job scheduler, for one term.
+ *
+ * It keeps the workers' sessions, fills free slots with tasks, turns reports into log entries and informs workers of
+ * their leases. This state is in memory and is discarded with the term; everything that must survive is in the log. The
+ * object is created once the no-op of the term is applied, because before that the state may lack entries committed by
+ * earlier leaders.
+ *
+ * Invariants: a worker gets an answer only while a quorum answered heartbeats within the shortest election timeout, and
+ * never between the proposal of a Suspect and the commit of the next Heard · sessions are checked only after pending
+ * input was processed.
+ */
+
+import { unreachable } from '../base/assert.ts';
+import { PolarisError } from '../base/errors.ts';
+import { KEEP_ALIVES_PER_TTL, WORKERS_MAX } from '../base/limits.ts';
+import { SINCE } from '../base/protocol.ts';
+import { isRunner } from '../base/runner-id.ts';
+import type { Steps } from '../base/steps.ts';
+import type { Address, Incarnation, JobId, LogIndex, NodeId } from '../base/types.ts';
+import type { Env } from '../protocol/interfaces/env.ts';
+import type {
+  Done,
+  JobPace,
+  LimitUse,
+  NoticeFailure,
+  ScheduleError,
+  WorkerStatus,
+} from '../protocol/interfaces/node-api.ts';
+import type { AdmittedMessage, LeaderMessage, WorkerMessage } from '../protocol/wire/messages.ts';
+import type { Command } from '../state/commands/table.ts';
+import type { StateEvent } from '../state/model/events.ts';
+import type { HookRight } from '../state/model/hook-rights.ts';
+import { protocolFor } from '../state/model/job-spec.ts';
+import type { JobSpec } from '../state/model/job-types.ts';
+import { isMetered, meteringVersion } from '../state/model/metering.ts';
+import type { Outcome } from '../state/model/outcomes.ts';
+import { suitsRunner } from '../state/model/pipelines.ts';
+import { exclusionFrom } from '../state/model/requirements.ts';
+import { countPoints } from '../state/model/selection.ts';
+import type { JobView, StateView, WorkerView } from '../state/model/views.ts';
+import { hasLabels } from '../state/model/worker-labels.ts';
+import { offersCode, offersFor, qualified } from '../state/namespaces/namespace.ts';
+import { AppendBatcher } from './append-batcher.ts';
+import { CrashDetector } from './crash-detector.ts';
+import { CallScheduler } from './dispatch/call-scheduler.ts';
+import { SharedLimits } from './dispatch/shared-limits.ts';
+import { TaskDispatcher } from './dispatch/task-dispatcher.ts';
+import { DrainRequests } from './drain-requests.ts';
+import { LeaderClock, type LeaderClockOptions } from './leader-clock.ts';
+import { LeaseNotifier } from './lease-notifier.ts';
+import { Collector } from './masters/collector.ts';
+import { CompletionNotifier } from './masters/completion-notifier.ts';
+import { guardMasters } from './masters/guarded-masters.ts';
+import { JobStarter } from './masters/job-starter.ts';
+import { ProgressNotifier } from './masters/progress-notifier.ts';
+import { SinkInspector } from './masters/sink-inspector.ts';
+import { PartitionScheduler } from './partitions/partition-scheduler.ts';
+import type { Standing } from './partitions/placement.ts';
+import { ReportBatcher } from './report-batcher.ts';
+import { RunnerDemands } from './runner-demands.ts';
+import { RunnerGateway } from './runner-gateway.ts';
+import { ScheduleTrigger } from './schedule-trigger.ts';
+import { type Session, SessionTable, type SessionTimeout } from './session-table.ts';
+import { StreamRetention } from './stream-retention.ts';
+import { SuspectIsolator } from './suspect-isolator.ts';
+
+/** Adopting one job costs this much in the unit of base/steps.ts: some 3 µs. */
+const ADOPTION_COST = 0.3;
+
+export interface LeaderOptions {
+  readonly env: Env;
+  readonly table: StateView;
+  readonly sessionTtlMs: number;
+  /** Returns the TTL of a node that has another one. */
+  readonly ttlOf?: (node: NodeId) => number | undefined;
+  readonly warmUpPieceRows?: number | undefined;
+  readonly propose: (command: Command, done: Done<Outcome>) => LogIndex | null;
+  /** Whether a quorum answered heartbeats that were sent within the shortest election timeout. */
+  readonly fresh: () => boolean;
+  readonly send: (to: NodeId, message: LeaderMessage | AdmittedMessage) => void;
+  readonly isConnected: (node: NodeId) => boolean;
+  /** The protocol version of a node; null when it is not connected. */
+  readonly protocolOf: (node: NodeId) => number | null;
+  /** Whether the node was ever reachable at this address of the leader's host. */
+  readonly listened: (node: NodeId, address: Address) => boolean;
+  readonly wake: () => void;
+  /** What the voters say about the time. */
+  readonly voterClocks: Pick<LeaderClockOptions, 'elapsedMs' | 'errorMs'>;
+}
+
+/**
+ * A new cluster starts with protocol version 1, which has no labels, and its first leader raises the version at once. Until then,
+ * for at most this long, a leader ignores the joins of workers with labels, which repeat them.
+ */
+const RAISE_MS = 5_000;
+
+const CRASHED = 'its address refused connections for 500 ms';
+
+type Join = Extract<WorkerMessage, { type: 'join' }>;
+type KeepAlive = Extract<WorkerMessage, { type: 'keep-alive' }>;
+
+export class Leader {
+  readonly #options: LeaderOptions;
+  readonly #sessions: SessionTable;
+  readonly #dispatcher: TaskDispatcher;
+  readonly #limits: SharedLimits;
+  readonly #calls: CallScheduler;
+  readonly #suspects: SuspectIsolator;
+  readonly #leaseNotifier: LeaseNotifier;
+  readonly #reports: ReportBatcher;
+  readonly #drainRequests = new DrainRequests();
+  readonly #completionNotifier: CompletionNotifier;
+  readonly #progressNotifier: ProgressNotifier;
+  readonly #collector: Collector;
+  readonly #starter: JobStarter;
+  /** Sinks of exactly-once jobs. */
+  readonly sinks: SinkInspector;
+  readonly #partitions: PartitionScheduler;
+  readonly #schedules: ScheduleTrigger;
+  readonly #crashDetector: CrashDetector;
+  readonly #beganAt: number;
+  readonly clock: LeaderClock;
+  /** Rows for streams. */
+  readonly appends: AppendBatcher;
+  readonly #streamRetention: StreamRetention;
+  /** External workers. */
+  readonly runners: RunnerGateway;
+  readonly demands: RunnerDemands;
+  /** A worker whose join is not yet applied has its nonce here. */
+  readonly #joining = new Map<NodeId, number>();
+  /** The idle time of the process at the last tick. */
+  #idleMs: number | undefined;
+
+  constructor(options: LeaderOptions) {
+    const send: LeaderOptions['send'] = (to, message) =>
+      isRunner(to) ? this.#sendToRunner(to, message) : options.send(to, message);
+    this.#options = { ...options, send };
+    const { env, table, wake, propose } = options;
+    const { clock, prng, hooks, log } = env;
+    const executor = guardMasters(env, table);
+    // First, because a correction must precede all commands with a time.
+    this.clock = new LeaderClock({ env, table, propose, ...options.voterClocks });
+    const stamp = () => this.clock.stamp();
+    this.runners = this.#makeRunners();
+    this.#sessions = new SessionTable(options.sessionTtlMs);
+    this.#leaseNotifier = new LeaseNotifier({
+      table,
+      send,
+      wake,
+      session: (worker) => this.#sessions.get(worker),
+      pointsMax: (task) => this.#dispatcher.pointsMax(task),
+      services: (job, task) => this.#dispatcher.servicesFor(job, task),
+    });
+    this.#reports = new ReportBatcher({
+      table,
+      stamp,
+      timers: env.timers,
+      wake,
+      propose,
+      send,
+      unavailable: (task, reason, refusal) => this.#dispatcher.serviceUnavailable(task, reason, refusal),
+      notSetUp: (task, cause, failure) => this.#dispatcher.setUpFailed(task, cause, failure),
+    });
+    this.#completionNotifier = new CompletionNotifier({ table, clock, prng, hooks, executor, log, stamp, propose });
+    this.#progressNotifier = new ProgressNotifier({ table, clock, executor, log });
+    this.#collector = new Collector({ table, clock, prng, executor, log, stamp, propose });
+    this.sinks = new SinkInspector({ table, clock, prng, executor, log, stamp, propose });
+    this.#starter = new JobStarter({ table, clock, prng, executor, log, stamp, propose });
+    this.#schedules = new ScheduleTrigger({
+      ...{ table, log, stamp, propose },
+      get types() {
+        return executor.types;
+      },
+      checkScheduled: env.checkScheduled,
+      refusalOfJobs: env.refusalOfJobs,
+    });
+    const proposed = (stream: string) => this.#streamChanged(stream);
+    this.appends = new AppendBatcher({ stamp, propose, wake, proposed });
+    this.#streamRetention = new StreamRetention({ table, stamp, propose });
+    this.#crashDetector = new CrashDetector(env, options.listened, (worker) => this.workerExited(worker, CRASHED));
+    const now = clock.now();
+    this.#beganAt = now;
+    for (const worker of table.workers()) {
+      this.#sessions.open(worker.id, worker.incarnation, now, worker.suspectQuarters, this.#ttlOf(worker.id));
+      if (!options.isConnected(worker.id)) this.#crashDetector.disconnected(worker.id, worker.address);
+    }
+    this.#partitions = new PartitionScheduler({
+      ...{ table, clock, prng, log, stamp, propose, send, wake },
+      warmUpPieceRows: options.warmUpPieceRows,
+      isStopping: (worker) => {
+        const session = this.#sessions.get(worker);
+        return session?.draining === true && !session.drainRequested;
+      },
+      standingOf: (worker) => this.#standingOf(worker),
+      mayGrant: (job) => this.#dispatcher.jobRetried(job),
+    });
+    this.#limits = new SharedLimits(table, clock.now(), stamp);
+    this.#calls = new CallScheduler({ ...this.#options, limits: this.#limits, stamp });
+    this.demands = this.#makeRunnerDemands();
+    this.#suspects = this.#makeSuspectIsolator();
+    this.#dispatcher = this.#makeDispatcher();
+  }
+
+  /** Until the last step, this leader gets events of the state, but no messages, ticks or requests. */
+  *adoptingJobs(): Steps {
+    for (const job of this.#options.table.jobs()) {
+      this.runners.jobChanged(job.spec.id);
+      this.#updateMasters(job);
+      this.#limits.adopt(job);
+      this.#dispatcher.adopt(job);
+      yield ADOPTION_COST;
+    }
+  }
+
+  #sendToRunner(runner: NodeId, message: LeaderMessage | AdmittedMessage): void {
+    if (message.type === 'admitted') this.demands.admitted(message.admissions);
+    else this.runners.receive(runner, message);
+  }
+
+  #makeSuspectIsolator(): SuspectIsolator {
+    return new SuspectIsolator({
+      table: this.#options.table,
+      canRun: (worker, job) => this.#isAvailable(worker) && isFor(job.spec, worker) && this.#mayRun(worker, job),
+      isHeld: (job) => this.#dispatcher.blockedReason(job) !== null,
+      isBehind: (job) => this.#isBehind(job),
+      inFlightOf: (worker) => this.#dispatcher.inFlightOf(worker),
+      freed: (worker) => this.#dispatcher.workerReady(worker, true),
+    });
+  }
+
+  #makeDispatcher(): TaskDispatcher {
+    const { env, table, wake, propose } = this.#options;
+    const stamp = () => this.clock.stamp();
+    return new TaskDispatcher({
+      env,
+      table,
+      stamp,
+      propose,
+      wake,
+      leaseNotifier: this.#leaseNotifier,
+      limits: this.#limits,
+      isAvailable: (worker) => this.#isAvailable(worker),
+      leasesMax: (worker) => this.runners.leasesMax(worker),
+      // Runners and nodes of protocol version 1 do not tell their types.
+      keepsQueue: ({ id }) => (this.#sessions.get(id)?.types ?? null) !== null,
+      understands: (worker, job) => this.#mayRun(worker, job) && this.#suspects.admits(worker, job),
+      isCandidate: (worker, job) => this.#isCandidate(worker, job),
+      keepsWidth: ({ id }) => !isRunner(id) && (this.#options.protocolOf(id) ?? 0) >= SINCE.widths,
+      skipsGaps: ({ id }, { spec }) => this.#skipsGaps(id, spec),
+      isBehind: (job) => this.#isBehind(job),
+      expectedRows: ({ spec }) => this.#expectedRows(spec),
+      settled: (worker) => this.#grantSettled(worker),
+    });
+  }
+
+  #mayRun(worker: WorkerView, job: JobView): boolean {
+    if (exclusionFrom(worker, job.spec) !== null) return false;
+    const isOld = !isRunner(worker.id) && (this.#options.protocolOf(worker.id) ?? 0) < meteringVersion(job.controls);
+    if (isOld) return false;
+    return this.#understands(worker.id, job.spec) && !this.#partitions.isCold(worker.id, job);
+  }
+
+  /** Whether the worker could get tasks of the job, now or once it has a free slot or answers again. */
+  #isCandidate(worker: WorkerView, { spec }: JobView): boolean {
+    const session = this.#sessions.get(worker.id);
+    if (session?.draining === true || session?.drainRequested === true) return false;
+    return isFor(spec, worker) && exclusionFrom(worker, spec) === null;
+  }
+
+  #isBehind(job: JobView): boolean {
+    return this.#collector.isBehind(job) || this.#partitions.isBehind(job);
+  }
+
+  #hasChangedColumns({ stream, namespace, inputName }: JobSpec): boolean {
+    if (stream === undefined || inputName === null) return false;
+    return (this.#options.table.stream(qualified(namespace, inputName))?.columnChanges.length ?? 0) > 0;
+  }
+
+  /** Whether the build of the worker knows what the job asks for. */
+  #understands(worker: NodeId, spec: JobSpec): boolean {
+    const { stream, options, partitions } = spec;
+    if (isRunner(worker) && !suitsRunner(spec, this.#options.table.worker(worker))) return false;
+    if (isRunner(worker)) {
+      // Runners have functions without declarations, and read their input from any member.
+      const isReadable = stream === undefined || this.#options.table.protocol >= SINCE.runnerStreams;
+      return !options.dryRun && isReadable && partitions === undefined;
+    }
+    const protocol = this.#options.protocolOf(worker) ?? 0;
+    return protocol >= protocolFor(spec) && (protocol >= SINCE.columnChanges || !this.#hasChangedColumns(spec));
+  }
+
+  /** A program gets its range as a whole. */
+  #skipsGaps(worker: NodeId, { points, exposure }: JobSpec): boolean {
+    const { table, protocolOf } = this.#options;
+    if (points === undefined || exposure !== 'window' || table.protocol < SINCE.gaps) return false;
+    return !isRunner(worker) && (protocolOf(worker) ?? 0) >= SINCE.gaps;
+  }
+
+  #expectedRows({ stream, inputName, namespace }: JobSpec): number {
+    return stream === undefined || inputName === null ? 0 : this.appends.expected(qualified(namespace, inputName));
+  }
+
+  #makeRunners(): RunnerGateway {
+    const { env, table, sessionTtlMs, fresh, wake } = this.#options;
+    return new RunnerGateway({
+      table,
+      clock: env.clock,
+      prng: env.prng,
+      sessionTtlMs,
+      fresh,
+      wake,
+      timers: env.timers,
+      acceptedCount: () => env.load?.acceptedCount() ?? 0,
+      arrived: (worker) => this.#sessions.arrived(worker, env.clock.now()),
+      workerCount: () => this.#sessions.size,
+      send: (from, message) => this.message(from, message),
+      retryAnswer: (worker) => this.#answerLate(worker),
+      available: (worker) => this.#dispatcher.workerReady(worker, true),
+    });
+  }
+
+  #makeRunnerDemands(): RunnerDemands {
+    return new RunnerDemands({
+      table: this.#options.table,
+      clock: this.#options.env.clock,
+      refusalOf: (request) => this.runners.refusalOf({ ...request, kind: 'demand' }),
+      demanded: (worker, demand) => this.#calls.demanded(worker, demand),
+    });
+  }
+
+  // ---- Requests of clients --------------------------------------------------------------------------------------
+
+  jobPace(job: JobView): JobPace {
+    return this.#dispatcher.jobPace(job);
+  }
+
+  isHeld(job: JobView): boolean {
+    return this.#dispatcher.isHeld(job);
+  }
+
+  /** Why an open job gets no new tasks or makes no progress at the moment, if its state does not show it. */
+  blockedReason(job: JobId, rights?: readonly HookRight[]): string | null {
+    return (
+      this.#starter.blockedReason(job) ??
+      this.sinks.blockedReason(job) ??
+      this.#versionReason(job) ??
+      this.#partitions.blockedReason(job) ??
+      this.#dispatcher.blockedReason(job, rights) ??
+      this.#collector.blockedReason(job) ??
+      this.#dispatcher.stalledTask(job)
+    );
+  }
+
+  /** Returns null unless all workers that could take the job are of an older build. */
+  #versionReason(id: JobId): string | null {
+    const { table, protocolOf } = this.#options;
+    const job = table.job(id);
+    if (job === undefined) return null;
+    const { spec } = job;
+    const { name, options } = spec;
+    const workerProtocol = Math.max(
+      spec.workerProtocol ?? 0,
+      meteringVersion(job.controls),
+      this.#hasChangedColumns(spec) ? SINCE.columnChanges : 0,
+    );
+    if (workerProtocol === 0) return null;
+    const versions = [...table.workers()]
+      .filter(({ slots, labels }) => slots > 0 && hasLabels(labels, options.requires))
+      .flatMap((worker) => (offersCode(worker, spec) ? (protocolOf(worker.id) ?? []) : []));
+    if (versions.length === 0 || versions.some((version) => version >= workerProtocol)) return null;
+    return `no worker that offers "${name}" has protocol version ${workerProtocol}: upgrade the workers`;
+  }
+
+  limitUse(name: string): LimitUse | null {
+    const { table, env } = this.#options;
+    const now = env.clock.now();
+    const meter = this.#limits.meter(name);
+    if (meter === null) return null;
+    const jobs = this.#limits.jobsOf(name);
+    const isFull = this.#limits.roomOf(name) <= 0;
+    const waiting = jobs.filter((id) => {
+      const job = table.job(id);
+      if (job === undefined || job.state === 'paused') return false;
+      return this.#calls.isWaiting(id) || (isFull && countPoints(job).ahead + job.freshPoints > 0);
+    });
+    return { tasks: this.#limits.tasksOf(name), jobs, waiting, ...meter.use(now) };
+  }
+
+  noticeFailure(id: JobId, rights?: readonly HookRight[]): NoticeFailure | null {
+    return this.#completionNotifier.failureOf(id, rights);
+  }
+
+  scheduleError(key: string): ScheduleError | null {
+    return this.#schedules.errorOf(key);
+  }
+
+  workers(): WorkerStatus[] {
+    const owned = this.#partitions.countByOwner();
+    return [...this.#options.table.workers()].map(({ id, address, slots, epochs }) => {
+      const session = this.#sessions.get(id);
+      const draining = session?.drainRequested === true || session?.draining === true;
+      const partitions = owned.get(id);
+      return {
+        id,
+        address,
+        slots,
+        busy: Math.min(slots, epochs.length),
+        draining,
+        types: session?.types ?? null,
+        ...(partitions !== undefined && { partitions }),
+      };
+    });
+  }
+
+  /** Failed points of a job can be granted again. */
+  jobRetried(job: JobId): void {
+    this.#dispatcher.jobRetried(job);
+  }
+
+  /** Drains a worker or lets it take tasks again. Calls back once the worker has confirmed. */
+  drain(worker: NodeId, resting: boolean, done: Done<void>): void {
+    // A deposed leader does not know what the worker does now.
+    if (!this.#options.fresh()) return done({ ok: false, error: new PolarisError('NO_LEADER') });
+    const session = this.#sessions.get(worker);
+    if (session === undefined || session.expiring) {
+      return done({ ok: false, error: new PolarisError('NOT_FOUND', `there is no worker "${worker}"`) });
+    }
+    this.#drainRequests.add(session, resting, this.#options.env.clock.now(), done);
+    this.#leaseNotifier.notifyLater(worker);
+    this.#dispatcher.workerReady(worker, true);
+    this.#options.wake();
+  }
+
+  // ---- Messages of workers --------------------------------------------------------------------------------------
+
+  message(from: NodeId, message: WorkerMessage): void {
+    switch (message.type) {
+      case 'join':
+        return this.#join(from, message);
+      case 'keep-alive':
+        return this.#keepAlive(from, message);
+      case 'report': {
+        const session = this.#recordContact(from, message.incarnation);
+        if (session === null) return;
+        this.#dispatcher.reported(from, message.reports);
+        return this.#reports.add(from, message.incarnation, message.sequence, message.reports);
+      }
+      case 'keep':
+        if (this.#recordContact(from, message.incarnation) !== null) this.#dispatcher.endsOffered(from, message.offers);
+        return;
+      case 'demand':
+        if (this.#recordContact(from, message.incarnation) === null) return;
+        for (const demand of message.demands) this.#calls.demanded(from, demand);
+        return;
+      case 'partitions-held':
+      case 'partitions-done':
+        if (this.#recordContact(from, message.incarnation) !== null) this.#partitions.message(from, message);
+        return;
+      default:
+        return unreachable(message);
+    }
+  }
+
+  connected(node: NodeId): void {
+    this.#crashDetector.clear(node);
+    this.#dispatcher.workerReady(node, true);
+  }
+
+  disconnected(node: NodeId): void {
+    const worker = this.#options.table.worker(node);
+    if (worker !== undefined) this.#crashDetector.disconnected(node, worker.address);
+  }
+
+  #join(from: NodeId, join: Join): void {
+    const { table, send, env } = this.#options;
+    const session = this.#sessions.get(from);
+    if (session !== undefined && session.nonce === join.nonce && !session.expiring) {
+      return this.#sendJoined(from, join.nonce, session.incarnation);
+    }
+    if (this.#joining.get(from) === join.nonce || this.#isTooEarly(from, join)) return;
+    if (table.worker(from) === undefined && this.#sessions.size >= WORKERS_MAX) {
+      const detail = `the cluster has ${WORKERS_MAX} workers already`;
+      return send(from, { type: 'join-refused', nonce: join.nonce, code: 'OVERLOADED', detail });
+    }
+    this.#joining.set(from, join.nonce);
+    const { instanceId, address, slots, offers, labels = [] } = join;
+    // Older members know no labels.
+    const isLabelled = labels.length > 0 && table.protocol >= SINCE.workerLabels;
+    const command: Command = {
+      kind: 'worker-join',
+      at: this.clock.stamp(),
+      worker: from,
+      instanceId,
+      address,
+      slots,
+      offers,
+      ...(isLabelled && { labels }),
+    };
+    this.#options.propose(command, (result) => {
+      if (this.#joining.get(from) === join.nonce) this.#joining.delete(from);
+      if (!result.ok) return this.runners.joinLost(from, join.nonce, result.error);
+      const { value } = result;
+      if (value.kind === 'refused') {
+        env.log.warn({ worker: from, code: value.code, detail: value.detail }, 'join-refused');
+        return send(from, { type: 'join-refused', nonce: join.nonce, code: value.code, detail: value.detail });
+      }
+      const opened = this.#sessions.get(from);
+      if (value.kind !== 'joined' || opened?.incarnation !== value.incarnation) return;
+      opened.nonce = join.nonce;
+      this.#sendJoined(from, join.nonce, value.incarnation);
+    });
+  }
+
+  #isTooEarly(from: NodeId, { labels = [] }: Join): boolean {
+    const { table, env } = this.#options;
+    if (labels.length === 0 || isRunner(from) || table.protocol >= SINCE.workerLabels) return false;
+    return env.clock.now() - this.#beganAt < RAISE_MS;
+  }
+
+  #sendJoined(worker: NodeId, nonce: number, incarnation: Incarnation): void {
+    // As for keep-alives, a deposed leader must not promise a session.
+    if (!this.#options.fresh()) return;
+    this.#options.send(worker, { type: 'joined', nonce, incarnation, sessionTtlMs: this.#ttlOf(worker) });
+  }
+
+  #ttlOf(worker: NodeId): number {
+    return (isRunner(worker) ? undefined : this.#options.ttlOf?.(worker)) ?? this.#options.sessionTtlMs;
+  }
+
+  #keepAlive(from: NodeId, message: KeepAlive): void {
+    const session = this.#recordContact(from, message.incarnation);
+    if (session === null) return;
+    const isNews = !session.keepAliveReceived || (session.draining && !message.draining);
+    if (isNews) this.#dispatcher.workerReady(from, true);
+    this.#drainRequests.keepAlive(session, message.draining);
+    session.unanswered = Math.max(session.unanswered, message.sequence);
+    session.knownLeases = new Set(message.epochs);
+    session.types = message.types;
+    this.#answer(session);
+  }
+
+  /**
+   * Records contact with a worker and returns its session; null if the incarnation has ended, of which it is informed.
+   */
+  #recordContact(from: NodeId, incarnation: Incarnation): Session | null {
+    const { table, send, env } = this.#options;
+    const session = this.#sessions.get(from);
+    if (session === undefined || session.incarnation !== incarnation) {
+      // A delayed message may refer to an older session than ours, which has ended only if the state does not know it.
+      const over = table.worker(from)?.incarnation !== incarnation && incarnation <= table.appliedIndex;
+      if (over && this.#options.fresh()) send(from, { type: 'ended', incarnation });
+      return null;
+    }
+    if (session.expiring) return null;
+    const isNews = !session.contacted || this.#isSilent(session);
+    session.lastContactAt = env.clock.now();
+    this.#dispatcher.workerReady(from, isNews);
+    session.contacted = true;
+    if (session.suspected > 0 && !session.heardProposed) this.#proposeHeard(session);
+    return session;
+  }
+
+  #proposeHeard(session: Session): void {
+    session.heardProposed = true;
+    const { worker, incarnation, suspected } = session;
+    this.#options.propose({ kind: 'worker-heard', worker, incarnation }, (result) => {
+      session.heardProposed = false;
+      // A Suspect proposed in the meantime follows this Heard in the log and needs another one.
+      if (!result.ok || session.expiring || session.suspected > suspected) return;
+      session.suspected = 0;
+      this.#dispatcher.workerReady(worker, true);
+      this.#answer(session);
+    });
+  }
+
+  /** Answers a keep-alive that could not be answered when it arrived. */
+  #answerLate(worker: NodeId): void {
+    const session = this.#sessions.get(worker);
+    if (session !== undefined) this.#answer(session);
+  }
+
+  /** Answers the latest keep-alive if the invariants allow it. Otherwise the worker sends another one. */
+  #answer(session: Session): void {
+    if (session.unanswered === 0 || session.suspected > 0 || session.expiring || !this.#options.fresh()) return;
+    // For a draining worker, an answer means that no further task will be granted to it.
+    if (session.draining && this.#dispatcher.inFlightOf(session.worker) > 0) return;
+    const sequence = session.unanswered;
+    session.unanswered = 0;
+    this.#leaseNotifier.sendLeases(session, sequence);
+  }
+
+  // ---- Events of the state machine ------------------------------------------------------------------------------
+
+  applied(event: StateEvent): void {
+    const now = this.#options.env.clock.now();
+    this.#limits.applied(event, now);
+    this.#calls.applied(event);
+    this.#dispatcher.applied(event);
+    this.#partitions.applied(event);
+    switch (event.kind) {
+      case 'worker-joined':
+        this.#sessions.open(event.worker, event.incarnation, now, 0, this.#ttlOf(event.worker)).contacted = true;
+        return;
+      case 'worker-ended':
+        this.#sessions.close(event.worker, event.incarnation);
+        this.#reports.forget(event.worker);
+        this.#leaseNotifier.forgetWorker(event.worker);
+        this.#drainRequests.ended(event.worker);
+        this.#crashDetector.clear(event.worker);
+        this.#options.send(event.worker, { type: 'ended', incarnation: event.incarnation });
+        return;
+      case 'clock-corrected':
+        return this.#schedules.clockCorrected();
+      case 'schedule-put':
+      case 'schedule-dropped':
+        return this.#schedules.changed(event.key);
+      case 'task-granted':
+        this.#suspects.granted(event.epoch);
+        return this.#leaseNotifier.notifyLater(event.worker);
+      case 'task-ended':
+        this.#leaseNotifier.ended(event.worker, event.epoch);
+        this.demands.taskEnded(event.epoch);
+        this.#suspects.taskEnded(event.job, event.epoch);
+        this.#collector.changed(event.job);
+        this.sinks.changed(event.job);
+        if (event.how === 'cancelled') this.#leaseNotifier.notifyLater(event.worker);
+        return;
+      case 'job-evicted':
+        this.#progressNotifier.forget(event.job);
+        this.#collector.forget(event.job);
+        this.sinks.forget(event.job);
+        return this.#completionNotifier.forget(event.job);
+      case 'task-checkpointed':
+        return this.#suspects.progressed(event.worker, event.epoch);
+      case 'task-progressed':
+        this.#suspects.progressed(event.worker, event.epoch);
+        this.#collector.changed(event.job);
+        this.sinks.changed(event.job);
+        return this.#progressNotifier.progressed(event.job);
+      case 'sink-confirmed':
+        return this.#collector.changed(event.job);
+      case 'points-lost':
+        this.sinks.changed(event.job);
+        return this.#dispatcher.jobRetried(event.job);
+      case 'job-submitted':
+      case 'job-state':
+      case 'job-finished':
+        return this.#jobChanged(event.job);
+      case 'job-set':
+        return this.#controlsChanged(event.job);
+      case 'metadata-set':
+        return this.#specChanged(event.job);
+      case 'code-set':
+        // The new Master takes the job with a new epoch, and loads the state of the former one.
+        this.#collector.forget(event.job);
+        this.#specChanged(event.job);
+        return this.#jobChanged(event.job);
+      case 'rows-appended':
+      case 'stream-changed':
+        return this.#streamChanged(event.stream);
+      default:
+    }
+  }
+
+  /** The jobs of the stream may have new rows soon, or know now that these were the last ones. */
+  #streamChanged(name: string): void {
+    for (const job of this.#options.table.stream(name)?.jobs ?? []) {
+      this.#dispatcher.jobRetried(job);
+      this.#collector.changed(job);
+      this.sinks.changed(job);
+    }
+  }
+
+  #jobChanged(id: JobId): void {
+    this.runners.jobChanged(id);
+    const job = this.#options.table.job(id);
+    if (job === undefined) return;
+    this.#updateMasters(job);
+    if (job.state === 'paused') this.#notifyWorkersOf(id);
+  }
+
+  #controlsChanged(id: JobId): void {
+    const job = this.#options.table.job(id);
+    if (job !== undefined && isMetered(job.controls)) this.#notifyWorkersOf(id);
+  }
+
+  #specChanged(id: JobId): void {
+    const job = this.#options.table.job(id);
+    if (job === undefined) return;
+    this.#starter.restart(job);
+    this.#notifyWorkersOf(id);
+  }
+
+  /** The workers may have to release the tasks of the job. */
+  #notifyWorkersOf(id: JobId): void {
+    for (const task of this.#options.table.job(id)?.tasks ?? []) this.#leaseNotifier.notifyLater(task.worker);
+  }
+
+  #updateMasters(job: JobView): void {
+    this.#starter.follow(job);
+    this.#completionNotifier.follow(job);
+    this.#progressNotifier.follow(job);
+    this.#collector.follow(job);
+    this.sinks.changed(job.spec.id);
+  }
+
+  // ---- Periodic work --------------------------------------------------------------------------------------------
+
+  /** The process was suspended for a while and received nothing. That time does not count as silence of the workers. */
+  stalled(ms: number, now: number): void {
+    this.#sessions.discountStall(ms, now);
+    // A plan made before this may have skipped workers as silent.
+    for (const { worker } of this.#sessions.all()) this.#dispatcher.workerReady(worker, true);
+  }
+
+  /** Must be called after pending input was processed. */
+  tick(): void {
+    const now = this.#options.env.clock.now();
+    this.clock.tick();
+    for (const timeout of this.#sessions.check(now, this.#wasBehind())) this.#handleTimeout(timeout);
+    this.#suspects.tick();
+    this.#dispatcher.tick(now);
+    this.#drainRequests.tick(now);
+    this.runners.tick();
+    this.demands.tick(now);
+    this.#completionNotifier.tick();
+    this.#progressNotifier.tick();
+    this.#collector.tick();
+    this.#starter.tick();
+    this.sinks.tick();
+    this.#partitions.tick();
+    this.#schedules.tick();
+    this.#streamRetention.tick(now);
+  }
+
+  /** Sends proposals and answers, at the end of a turn. */
+  flush(): void {
+    this.runners.flush();
+    // Before the dispatcher, whose grants then follow in the same synced batch.
+    this.appends.flush();
+    this.#reports.answer();
+    this.#reports.flush();
+    this.#leaseNotifier.flush();
+    this.#calls.flush();
+    this.#partitions.flush();
+    this.#dispatcher.flush();
+  }
+
+  close(): void {
+    this.appends.close();
+    this.runners.close();
+    this.demands.close();
+    this.#calls.close();
+    this.#crashDetector.close();
+    this.#dispatcher.close();
+    this.#completionNotifier.close();
+    this.#progressNotifier.close();
+    this.#collector.close();
+    this.#starter.close();
+    this.sinks.close();
+    this.#drainRequests.close();
+  }
+
+  /** Whether the process has had work all the time since the last tick. */
+  #wasBehind(): boolean {
+    const before = this.#idleMs;
+    this.#idleMs = this.#options.env.load?.idleMs();
+    return before !== undefined && this.#idleMs === before;
+  }
+
+  #handleTimeout(timeout: SessionTimeout): void {
+    const { session } = timeout;
+    const { worker, incarnation } = session;
+    if (timeout.kind === 'expire') return this.#expire(session, timeout.reason);
+    session.suspected = timeout.quarters;
+    this.#options.env.log.info({ worker, incarnation, quarters: timeout.quarters }, 'worker-suspected');
+    const command: Command = { kind: 'worker-suspect', worker, incarnation, quarters: timeout.quarters };
+    // If the proposal fails, the worker stays unanswered until a Heard is committed, which is safe.
+    this.#options.propose(command, () => {});
+  }
+
+  #expire(session: Session, reason: string): void {
+    session.expiring = true;
+    const { worker, incarnation } = session;
+    this.#options.env.log.warn({ worker, incarnation, reason }, 'worker-expiring');
+    const command: Command = { kind: 'worker-expire', at: this.clock.stamp(), worker, incarnation, reason };
+    this.#options.propose(command, (result) => {
+      if (result.ok) return;
+      session.expiring = false;
+      this.#dispatcher.workerReady(worker, true);
+    });
+  }
+
+  /** Requires proof that no job code of the worker runs any more. */
+  workerExited(worker: NodeId, reason: string): void {
+    const session = this.#sessions.get(worker);
+    if (session !== undefined && !session.expiring) this.#expire(session, reason);
+  }
+
+  /** Whether the worker can take a task now. */
+  #isAvailable(worker: WorkerView): boolean {
+    const session = this.#sessions.get(worker.id);
+    if (session === undefined || session.incarnation !== worker.incarnation) return false;
+    // A disconnected node cannot get an order, and its version is unknown. Jobs that any version can run would take its
+    // slots ahead of the others, whatever their priority and weight.
+    if (!isRunner(worker.id) && this.#options.protocolOf(worker.id) === null) return false;
+    // A new leader learns from the first keep-alive whether the worker is draining; reports do not contain it.
+    if (!session.contacted || !session.keepAliveReceived || session.draining || session.drainRequested) return false;
+    return !session.expiring && session.suspected === 0 && !this.#isSilent(session);
+  }
+
+  /** Whether the worker can own partitions. */
+  #standingOf(worker: WorkerView): Standing {
+    const session = this.#sessions.get(worker.id);
+    if (session === undefined || session.draining || session.drainRequested || isRunner(worker.id)) return 'leaving';
+    const protocol = this.#options.protocolOf(worker.id);
+    if (protocol !== null && protocol < SINCE.partitions) return 'leaving';
+    return this.#isAvailable(worker) ? 'ready' : 'silent';
+  }
+
+  /** Whether the worker missed more than two keep-alives. */
+  #isSilent({ lastContactAt, ttlMs }: Session): boolean {
+    const silence = this.#options.env.clock.now() - lastContactAt;
+    return silence > (3 * ttlMs) / KEEP_ALIVES_PER_TTL;
+  }
+
+  #grantSettled(worker: NodeId): void {
+    const session = this.#sessions.get(worker);
+    if (session?.draining) this.#answer(session);
+  }
+}
+
+/** Whether the worker offers what the job needs. Runners get no exactly-once jobs. */
+function isFor(spec: JobSpec, worker: WorkerView): boolean {
+  if (isRunner(worker.id) && spec.options.delivery === 'exactly-once') return false;
+  return offersFor(worker, spec) && hasLabels(worker.labels, spec.options.requires);
+}

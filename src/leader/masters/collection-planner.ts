@@ -1,0 +1,186 @@
+/**
+ * CollectionPlanner: decides when the Master of a job folds which outputs. Pure; `collector.ts` executes the steps.
+ *
+ * One entry stores the state that contains the folded outputs and removes these. An interrupted order therefore does no
+ * harm: state and outputs in the log are always consistent. Each fold writes the complete state, so a few outputs wait
+ * for more unless the job is covered.
+ *
+ * Invariants: one order at a time, under this leader's epoch · in order, an output is folded only when all points
+ * before it are covered or skipped · the Master finishes when everything is covered or skipped, and confirmed, and all outputs are folded.
+ */
+
+import { assert } from '../../base/assert.ts';
+import type { Prng } from '../../base/prng.ts';
+import type { LogIndex } from '../../base/types.ts';
+import { KIB, MIB } from '../../base/units.ts';
+import type { CollectResult } from '../../protocol/interfaces/env.ts';
+import { passedEnd, skippedPoints } from '../../state/job/skipped-rows.ts';
+import type { CollectMode } from '../../state/model/job-type.ts';
+import type { Output } from '../../state/model/job-types.ts';
+import { FOR_OUTPUTS, hasCause } from '../../state/model/reasons.ts';
+import { pointsOf } from '../../state/model/selection.ts';
+import type { JobView } from '../../state/model/views.ts';
+
+/** Outputs per fold. */
+export const FOLD_OUTPUTS_MAX = 256;
+/** Bytes of outputs per fold, which are read again if the Master's host is lost. A single output may be larger. */
+export const FOLD_BYTES_MAX = 256 * MIB;
+/** Time to wait for more outputs before a small fold. */
+export const FOLD_INTERVAL_MS = 1_000;
+/** With this many unfolded outputs, no new points of a job are granted. */
+export const FOLD_BACKLOG_MAX = 1 * KIB;
+/** Consecutive crashes of a Master's host, without a fold in between, after which the job pauses. */
+export const FOLD_CRASHES_MAX = 5;
+/** Delay after an order that failed without an error of the Master, doubled each time, with jitter. */
+export const FOLD_RETRY_MS_MIN = 200;
+export const FOLD_RETRY_MS_MAX = 10_000;
+
+/** The next step of a collection. */
+export type CollectionStep =
+  /** Nothing until this monotonic time or a change of the job; infinite if only a change helps. */
+  | { readonly kind: 'wait'; readonly until: number }
+  | { readonly kind: 'take' }
+  /** An order to the Master: to fold these outputs, or to finish (null). */
+  | { readonly kind: 'order'; readonly epoch: LogIndex; readonly outputs: readonly Output[] | null };
+
+export type CollectedJob = Pick<
+  JobView,
+  | 'spec'
+  | 'end'
+  | 'isOpenEnded'
+  | 'state'
+  | 'reason'
+  | 'coverage'
+  | 'coveredPoints'
+  | 'skipped'
+  | 'firstFailed'
+  | 'outputs'
+  | 'master'
+  | 'sink'
+>;
+
+const WAIT: CollectionStep = { kind: 'wait', until: Number.POSITIVE_INFINITY };
+
+export class CollectionPlanner {
+  readonly #collecting: CollectMode;
+  readonly #prng: Prng;
+  /** Epoch of this leader's `take-master` entry; null before it. */
+  #epoch: LogIndex | null = null;
+  #foldedAt = Number.NEGATIVE_INFINITY;
+  #crashes = 0;
+  #failures = 0;
+  #retryAt = Number.NEGATIVE_INFINITY;
+  #lastError: string | null = null;
+
+  constructor(collecting: CollectMode, prng: Prng) {
+    this.#collecting = collecting;
+    this.#prng = prng;
+  }
+
+  /** `backlogOf` with the mode of this Master. */
+  backlog(job: CollectedJob): string | null {
+    return backlogOf(job, this.#collecting);
+  }
+
+  /** The last error; null after a success. */
+  get lastError(): string | null {
+    return this.#lastError;
+  }
+
+  /** The next step. Call it only if no other step is in progress. */
+  next(job: CollectedJob, now: number): CollectionStep {
+    if (!mayCollect(job)) return WAIT;
+    const points = pointsOf(job.spec).count(job.spec.start, job.end);
+    const isCovered =
+      !job.isOpenEnded && job.coveredPoints + skippedPoints(job) === points && job.sink?.confirmedAt !== null;
+    const ready = this.#collecting === 'in-order' ? job.outputs.slice(0, countReady(job)) : job.outputs;
+    if (ready.length === 0 && !(isCovered && job.outputs.length === 0)) return WAIT;
+    if (now < this.#retryAt) return { kind: 'wait', until: this.#retryAt };
+    if (this.#epoch === null) return { kind: 'take' };
+    // Another leader took over the job, so this one has been deposed.
+    if (job.master?.epoch !== this.#epoch) return WAIT;
+    if (ready.length === 0) return { kind: 'order', epoch: this.#epoch, outputs: null };
+    const outputs = cut(ready);
+    const dueAt = this.#foldedAt + FOLD_INTERVAL_MS;
+    if (outputs.length === job.outputs.length && !isCovered && outputs.length < FOLD_OUTPUTS_MAX && now < dueAt) {
+      return { kind: 'wait', until: dueAt };
+    }
+    return { kind: 'order', epoch: this.#epoch, outputs };
+  }
+
+  taken(epoch: LogIndex): void {
+    assert(this.#epoch === null, 'a leader takes a job once');
+    this.#epoch = epoch;
+    this.#resetErrors();
+  }
+
+  /** The state with the folded outputs was committed. */
+  folded(now: number): void {
+    this.#foldedAt = now;
+    this.#resetErrors();
+  }
+
+  /** A step failed. Returns whether it is retried automatically; otherwise the job must pause. */
+  failed({ culprit, error }: Omit<Extract<CollectResult, { kind: 'failed' }>, 'kind'>, now: number): boolean {
+    this.#lastError = error;
+    this.#failures += 1;
+    if (culprit === 'host') this.#crashes += 1;
+    const full = Math.min(FOLD_RETRY_MS_MAX, FOLD_RETRY_MS_MIN * 2 ** (this.#failures - 1));
+    this.#retryAt = now + full / 2 + (this.#prng.next() * full) / 2;
+    const isHopeless = culprit === 'master' || this.#crashes >= FOLD_CRASHES_MAX;
+    // After the operator resumes the job, the count starts again.
+    if (isHopeless) this.#resetErrors();
+    return !isHopeless;
+  }
+
+  #resetErrors(): void {
+    this.#crashes = 0;
+    this.#failures = 0;
+    this.#retryAt = Number.NEGATIVE_INFINITY;
+    this.#lastError = null;
+  }
+}
+
+/** Whether the job is running, or is paused only because of unfolded outputs. */
+export function mayCollect({ state, reason }: Pick<JobView, 'state' | 'reason'>): boolean {
+  return state === 'running' || (state === 'paused' && hasCause(reason, ...FOR_OUTPUTS));
+}
+
+/**
+ * Why no new points of a job are granted because of its Master; null if they are. When outputs are folded in order,
+ * those after a failed point do not count: they cannot be folded before that point is retried, and the rest of the job
+ * should still be completed.
+ */
+export function backlogOf(
+  job: Pick<CollectedJob, 'spec' | 'coverage' | 'skipped' | 'firstFailed' | 'outputs'>,
+  collecting: CollectMode | null,
+): string | null {
+  const { spec, outputs } = job;
+  if (!spec.collects || outputs.length < FOLD_BACKLOG_MAX) return null;
+  const count = collecting === 'in-order' && isBlocked(job) ? countReady(job) : outputs.length;
+  return count < FOLD_BACKLOG_MAX ? null : `its Master has ${count} outputs to fold`;
+}
+
+/** Whether the first open point has failed. */
+function isBlocked(job: Pick<CollectedJob, 'spec' | 'coverage' | 'skipped' | 'firstFailed'>): boolean {
+  return job.firstFailed?.start === passedEnd(job, job.spec.start);
+}
+
+/** The number of outputs without an open point before them. */
+function countReady(job: Pick<CollectedJob, 'spec' | 'coverage' | 'skipped' | 'outputs'>): number {
+  const open = passedEnd(job, job.spec.start);
+  const first = job.outputs.findIndex(({ start }) => start >= open);
+  return first === -1 ? job.outputs.length : first;
+}
+
+/** Returns as many outputs as fit into one order, but at least one. */
+function cut(outputs: readonly Output[]): readonly Output[] {
+  let bytes = 0;
+  let count = 0;
+  for (const { handle } of outputs) {
+    bytes += handle.bytes;
+    if (count > 0 && (bytes > FOLD_BYTES_MAX || count === FOLD_OUTPUTS_MAX)) break;
+    count += 1;
+  }
+  return outputs.slice(0, count);
+}

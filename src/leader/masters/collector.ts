@@ -1,0 +1,228 @@
+/**
+ * Collector: lets the Masters of jobs fold the outputs of their points. Runs on the leader only.
+ *
+ * It takes over a job with an entry, gives one order at a time to its Master, and proposes the result. Entries carry
+ * the epoch of that first entry, and the state machine rejects older ones, so a deposed leader has no effect. Errors of
+ * the Master itself pause the job; errors of its host or the node are retried.
+ */
+
+import type { Logger } from '../../base/logger.ts';
+import type { Prng } from '../../base/prng.ts';
+import type { JobId, LogIndex } from '../../base/types.ts';
+import type { Clock, CollectResult, Executor } from '../../protocol/interfaces/env.ts';
+import type { Done, Result } from '../../protocol/interfaces/node-api.ts';
+import type { Command } from '../../state/commands/table.ts';
+import type { Outcome } from '../../state/model/outcomes.ts';
+import type { JobView, StateView } from '../../state/model/views.ts';
+import { backlogOf, CollectionPlanner, mayCollect } from './collection-planner.ts';
+import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
+
+/** Concurrent orders to Masters on the leader. */
+export const FOLDS_AT_ONCE_MAX = 4;
+
+interface Watch {
+  readonly job: JobId;
+  /** Null if this leader does not have the Master of the job type. */
+  readonly planner: CollectionPlanner | null;
+  /** The current order or entry: a new object each time, to ignore late results. Entries cannot be cancelled. */
+  busy: { readonly cancel: (() => void) | null } | null;
+  nextStepAt: number;
+}
+
+export interface CollectorOptions {
+  readonly table: Pick<StateView, 'job'>;
+  readonly clock: Clock;
+  readonly prng: Prng;
+  readonly executor: Pick<Executor, 'types' | 'takesCode' | 'fold'>;
+  readonly log: Logger;
+  readonly stamp: () => number;
+  readonly propose: (command: Command, done: Done<Outcome>) => void;
+}
+
+export class Collector {
+  readonly #options: CollectorOptions;
+  /** Unfinished jobs that collect. */
+  readonly #watches = new Map<JobId, Watch>();
+  #ordering = 0;
+
+  constructor(options: CollectorOptions) {
+    this.#options = options;
+  }
+
+  /** Starts, updates or ends the collection for a job. */
+  follow(job: JobView): void {
+    const { spec, state } = job;
+    if (!spec.collects) return;
+    const watch = this.#watches.get(spec.id);
+    if (state !== 'pending' && !mayCollect(job)) {
+      // A resumed job continues with the same Master, and so does the next run under the same leader.
+      if (watch !== undefined) this.#cancel(watch);
+      if (state === 'done' || state === 'cancelled') this.#watches.delete(spec.id);
+      return;
+    }
+    if (watch !== undefined) return this.changed(spec.id);
+    const type = masterTypeOf(spec, this.#options.executor);
+    const planner = type?.collects ? new CollectionPlanner(type.collects, this.#options.prng) : null;
+    this.#watches.set(spec.id, { job: spec.id, planner, busy: null, nextStepAt: 0 });
+  }
+
+  /** The job has changed. */
+  changed(job: JobId): void {
+    const watch = this.#watches.get(job);
+    if (watch !== undefined) watch.nextStepAt = 0;
+  }
+
+  forget(job: JobId): void {
+    const watch = this.#watches.get(job);
+    if (watch !== undefined) this.#cancel(watch);
+    this.#watches.delete(job);
+  }
+
+  /** Why the Master of a job prevents progress; null if it does not. */
+  blockedReason(id: JobId): string | null {
+    const watch = this.#watches.get(id);
+    const job = this.#options.table.job(id);
+    if (watch === undefined || job === undefined) return null;
+    if (watch.planner === null) return noMaster(job.spec, 'that collects');
+    return watch.planner.lastError ?? watch.planner.backlog(job);
+  }
+
+  /** Whether the Master of a job has so many outputs to fold that no new points are granted. */
+  isBehind(job: JobView): boolean {
+    const planner = this.#watches.get(job.spec.id)?.planner ?? null;
+    return (planner === null ? backlogOf(job, null) : planner.backlog(job)) !== null;
+  }
+
+  tick(): void {
+    if (this.#watches.size === 0) return;
+    const now = this.#options.clock.now();
+    for (const watch of this.#watches.values()) {
+      if (watch.busy === null && watch.planner !== null && now >= watch.nextStepAt) {
+        this.#nextStep(watch, watch.planner, now);
+      }
+    }
+  }
+
+  close(): void {
+    for (const watch of this.#watches.values()) this.#cancel(watch);
+    this.#watches.clear();
+  }
+
+  #nextStep(watch: Watch, planner: CollectionPlanner, now: number): void {
+    const job = this.#options.table.job(watch.job);
+    if (job === undefined) return;
+    const move = planner.next(job, now);
+    switch (move.kind) {
+      case 'wait':
+        watch.nextStepAt = move.until;
+        return;
+      case 'take':
+        return this.#take(watch, planner);
+      case 'order':
+        if (this.#ordering >= FOLDS_AT_ONCE_MAX) return;
+        // Move it to the end, so that all jobs get their turn despite the limit.
+        this.#watches.delete(watch.job);
+        this.#watches.set(watch.job, watch);
+        return this.#startOrder(watch, planner, { job, ...move });
+    }
+  }
+
+  #take(watch: Watch, planner: CollectionPlanner): void {
+    const { stamp } = this.#options;
+    this.#propose(watch, planner, { kind: 'take-master', at: stamp(), job: watch.job }, (outcome) => {
+      if (outcome.kind === 'taken') planner.taken(outcome.epoch);
+    });
+  }
+
+  #startOrder(
+    watch: Watch,
+    planner: CollectionPlanner,
+    { job, epoch, outputs }: { job: JobView; epoch: LogIndex; outputs: JobView['outputs'] | null },
+  ): void {
+    const { executor } = this.#options;
+    const order = { ...masterJob(job.spec), epoch, state: job.master?.state ?? null, outputs };
+    this.#ordering++;
+    let ended = false;
+    const end = () => {
+      if (!ended) this.#ordering--;
+      ended = true;
+    };
+    const cancelOrder = executor.fold(order, (ending) => {
+      end();
+      if (watch.busy !== busy) return;
+      watch.busy = null;
+      this.#handleResult(watch, planner, { ending, epoch, starts: (outputs ?? []).map(({ start }) => start) });
+    });
+    const busy = {
+      cancel: () => {
+        end();
+        cancelOrder();
+      },
+    };
+    watch.busy = busy;
+  }
+
+  #handleResult(
+    watch: Watch,
+    planner: CollectionPlanner,
+    { ending, epoch, starts }: { ending: CollectResult; epoch: LogIndex; starts: readonly number[] },
+  ): void {
+    const { job } = watch;
+    const at = this.#options.stamp();
+    switch (ending.kind) {
+      case 'folded': {
+        const { state, stamp } = ending;
+        const command = { kind: 'fold', at, job, epoch, outputs: starts, state, stamp } as const;
+        return this.#propose(watch, planner, command, () => planner.folded(this.#options.clock.now()));
+      }
+      case 'finished': {
+        const { result, stamp } = ending;
+        const command = { kind: 'finish-master', at, job, epoch, result, stamp } as const;
+        return this.#propose(watch, planner, command, () => {});
+      }
+      case 'failed':
+        return this.#failed(watch, planner, epoch, ending);
+    }
+  }
+
+  #failed(
+    watch: Watch,
+    planner: CollectionPlanner,
+    epoch: LogIndex,
+    ending: Extract<CollectResult, { kind: 'failed' }>,
+  ): void {
+    const { culprit, error } = ending;
+    const { log, clock, stamp } = this.#options;
+    const { job } = watch;
+    log.warn({ job, culprit, why: error }, 'fold-failed');
+    watch.nextStepAt = 0;
+    if (planner.failed(ending, clock.now())) return;
+    this.#propose(watch, planner, { kind: 'master-failed', at: stamp(), job, epoch, error }, () => {});
+  }
+
+  /** Calls `done` if the command was applied and not refused. */
+  #propose(watch: Watch, planner: CollectionPlanner, command: Command, done: (outcome: Outcome) => void): void {
+    const { propose, log, clock } = this.#options;
+    watch.busy = { cancel: null };
+    propose(command, (result) => {
+      watch.busy = null;
+      watch.nextStepAt = 0;
+      const error = refusalOf(result);
+      if (result.ok && error === null) return done(result.value);
+      log.warn({ job: watch.job, command: command.kind, why: error }, 'fold-refused');
+      planner.failed({ culprit: 'node', error: error ?? '' }, clock.now());
+    });
+  }
+
+  #cancel(watch: Watch): void {
+    watch.nextStepAt = 0;
+    if (watch.busy?.cancel == null) return;
+    watch.busy.cancel();
+    watch.busy = null;
+  }
+}
+
+function refusalOf(result: Result<Outcome>): string | null {
+  if (!result.ok) return result.error.message;
+  return result.value.kind === 'refused' ? result.value.detail : null;
+}

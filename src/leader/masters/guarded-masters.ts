@@ -1,0 +1,49 @@
+/**
+ * The Masters of the leader, which are not called for a job that excludes their code (state/model/requirements.ts). Such a call
+ * ends as if the leader lacked the Master, so it is repeated, and a leader with other code can answer it.
+ */
+import type { JobId } from '../../base/types.ts';
+import type { Env, Executor } from '../../protocol/interfaces/env.ts';
+import { exclusionOf } from '../../state/model/requirements.ts';
+import type { StateView } from '../../state/model/views.ts';
+
+export type Masters = Pick<Executor, 'types' | 'takesCode' | 'oversee' | 'fold' | 'inspect' | 'prepare'>;
+
+export function guardMasters(
+  { executor, timers }: Pick<Env, 'executor' | 'timers'>,
+  table: Pick<StateView, 'job'>,
+): Masters {
+  const refusalOf = (id: JobId): string | null => {
+    const spec = table.job(id)?.spec;
+    const type = executor.types.find(({ name }) => name === spec?.name);
+    const exclusion = spec === undefined || type === undefined ? null : exclusionOf(spec, type);
+    return exclusion === null ? null : `the leader may not call its Master: ${exclusion}`;
+  };
+  return {
+    get types() {
+      return executor.types;
+    },
+    takesCode: executor.takesCode === true,
+    oversee(call, done) {
+      const error = refusalOf(call.report.job);
+      if (error === null) executor.oversee(call, done);
+      else timers.soon(() => done(error));
+    },
+    fold(order, done) {
+      const error = refusalOf(order.job);
+      if (error === null) return executor.fold(order, done);
+      const timer = timers.after(0, () => done({ kind: 'failed', culprit: 'node', error }));
+      return () => timer.cancel();
+    },
+    inspect(question, done) {
+      const error = refusalOf(question.job);
+      if (error === null) executor.inspect(question, done);
+      else timers.soon(() => done({ kind: 'failed', isOutage: true, error }));
+    },
+    prepare(order, done) {
+      const reason = refusalOf(order.job);
+      if (reason === null) executor.prepare(order, done);
+      else timers.soon(() => done({ kind: 'held', reason }));
+    },
+  };
+}

@@ -1,0 +1,27 @@
+/**
+ * The report on a job that its Master and its webhook receive.
+ */
+
+import type { MasterCall } from '../../protocol/interfaces/env.ts';
+import type { JobReport } from '../../state/model/job-type.ts';
+import { countPoints } from '../../state/model/selection.ts';
+import type { JobView } from '../../state/model/views.ts';
+import { masterJob } from './master-type.ts';
+
+/** Reports on the given run, since the job may have been retried after it. */
+export function reportOf(job: JobView, { run, state }: Pick<JobView, 'run' | 'state'> = job): JobReport {
+  const { id, name, start, end } = job.spec;
+  const progress = {
+    total: countPoints(job).total,
+    done: job.coveredPoints,
+    failed: job.failedPoints,
+    uncertain: job.uncertainPoints,
+    reexecuted: job.reexecutedPoints,
+  };
+  return { job: id, name, start, end, run, state, progress };
+}
+
+export function masterCall(kind: MasterCall['kind'], job: JobView, report = reportOf(job)): MasterCall {
+  const { job: _, ...call } = masterJob(job.spec);
+  return { kind, ...call, report };
+}

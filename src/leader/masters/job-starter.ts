@@ -1,0 +1,208 @@
+/**
+ * JobStarter: has the Master of a job that starts later run its `preflight` and `plan` when its time has come. Runs on the leader only.
+ *
+ * The result is one entry, which the state machine applies only to a job that still waits for it. So an attempt may break off
+ * anywhere, and the next leader makes another. An outage holds the job, with growing pauses between the attempts; any other error
+ * pauses it. An attempt is dropped when its job is paused meanwhile, since the resume may come much later.
+ */
+
+import { unreachable } from '../../base/assert.ts';
+import { IndexedHeap } from '../../base/indexed-heap.ts';
+import { isoTime } from '../../base/iso-time.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Prng } from '../../base/prng.ts';
+import type { JobId } from '../../base/types.ts';
+import type { Clock, Executor, StartOrder, StartResult } from '../../protocol/interfaces/env.ts';
+import type { Done } from '../../protocol/interfaces/node-api.ts';
+import type { Command } from '../../state/commands/table.ts';
+import type { Controls } from '../../state/model/job-types.ts';
+import type { Outcome } from '../../state/model/outcomes.ts';
+import { REASONS } from '../../state/model/reasons.ts';
+import { awaitsStart } from '../../state/model/spec-changes.ts';
+import type { JobView, StateView } from '../../state/model/views.ts';
+import { qualified } from '../../state/namespaces/namespace.ts';
+import { OUTAGE_PAUSE_MS_MAX } from '../dispatch/outage-tracker.ts';
+import { backOffMs } from '../dispatch/retry-backoff.ts';
+import { masterJob, masterTypeOf, noMaster } from './master-type.ts';
+
+/** Starts get half of the plans that a node makes at a time, so that submits get the others. */
+export const STARTS_AT_ONCE_MAX = 2;
+
+/** A job that only its Master and its start time keep from starting. */
+interface Starting {
+  readonly job: JobView;
+  /** Among equals, jobs start in this order. */
+  readonly place: number;
+  /** Monotonic time of the next attempt. */
+  retryAt: number;
+  /** Attempts that found an outage, since when (epoch ms), and the last reason. */
+  held: { readonly attempts: number; readonly since: number; readonly reason: string } | null;
+}
+
+export interface JobStarterOptions {
+  readonly table: Pick<StateView, 'job' | 'dataset'>;
+  readonly clock: Clock;
+  readonly prng: Prng;
+  readonly executor: Pick<Executor, 'types' | 'takesCode' | 'prepare'>;
+  readonly log: Logger;
+  readonly stamp: () => number;
+  readonly propose: (command: Command, done: Done<Outcome>) => void;
+}
+
+export class JobStarter {
+  readonly #options: JobStarterOptions;
+  readonly #starting = new Map<JobId, Starting>();
+  /** These jobs wait for their start time, which is in the time of the cluster. */
+  readonly #early = new IndexedHeap<Starting>((one, other) => isBefore(one, other, startOf(one) - startOf(other)));
+  /** These jobs wait for their next attempt. */
+  readonly #due = new IndexedHeap<Starting>((one, other) => isBefore(one, other, one.retryAt - other.retryAt));
+  #places = 0;
+  #preparing = 0;
+
+  constructor(options: JobStarterOptions) {
+    this.#options = options;
+  }
+
+  /** The job was submitted or found, or its state has changed. */
+  follow(job: JobView): void {
+    const { id } = job.spec;
+    if (!awaitsStart(job)) return this.#forget(id);
+    if (this.#starting.has(id) || !this.#hasMaster(job)) return;
+    const starting = { job, place: ++this.#places, retryAt: 0, held: null };
+    this.#starting.set(id, starting);
+    this.#early.set(starting);
+  }
+
+  /** The metadata or the code of the job has changed, so an attempt that is under way does not count. */
+  restart(job: JobView): void {
+    this.#forget(job.spec.id);
+    this.follow(job);
+  }
+
+  /** Why a job whose time has come has not started; null if it does not await its Master. */
+  blockedReason(id: JobId): string | null {
+    const job = this.#options.table.job(id);
+    if (job === undefined || !awaitsStart(job)) return null;
+    if (!this.#hasMaster(job)) return noMaster(job.spec, 'that can start it');
+    const held = this.#starting.get(id)?.held ?? null;
+    if (held !== null) return `its start is held since ${isoTime(held.since)}: ${held.reason}`;
+    return job.spec.awaits === 'plan' ? REASONS.plan : REASONS.check;
+  }
+
+  tick(): void {
+    if (this.#starting.size === 0) return;
+    const now = this.#options.clock.now();
+    const at = this.#options.stamp();
+    for (let next = this.#early.first; next !== undefined && startOf(next) <= at; next = this.#early.first) {
+      this.#early.delete(next);
+      next.retryAt = now;
+      this.#due.set(next);
+    }
+    for (let next = this.#due.first; next !== undefined && next.retryAt <= now; next = this.#due.first) {
+      if (this.#preparing >= STARTS_AT_ONCE_MAX) return;
+      this.#due.delete(next);
+      this.#prepare(next);
+    }
+  }
+
+  close(): void {
+    this.#starting.clear();
+  }
+
+  #hasMaster({ spec }: JobView): boolean {
+    const type = masterTypeOf(spec, this.#options.executor);
+    return (spec.awaits === 'plan' ? type?.plans : type?.overseen) === true;
+  }
+
+  #prepare(starting: Starting): void {
+    this.#preparing++;
+    const { pauseAfter } = starting.job.controls;
+    this.#options.executor.prepare(this.#orderOf(starting.job), (result) => {
+      this.#preparing--;
+      if (this.#isCurrent(starting)) this.#handleResult(starting, result, pauseAfter);
+    });
+  }
+
+  #orderOf({ spec, controls: { pauseAfter } }: JobView): StartOrder {
+    const { options, start, end, namespace } = spec;
+    const plans = spec.awaits === 'plan';
+    return {
+      ...masterJob(spec),
+      delivery: options.delivery,
+      plans,
+      ...(pauseAfter !== null && spec.stream === undefined && { pause: { pauseAfter, start, end } }),
+      range: plans || spec.inputName !== null ? null : { start, end },
+      dataset: (dataset) => this.#options.table.dataset(qualified(namespace, dataset))?.handle ?? null,
+    };
+  }
+
+  /** @param pauseAfter as it was when the attempt began. The state refuses the result if it has changed. */
+  #handleResult(starting: Starting, result: StartResult, pauseAfter: Controls['pauseAfter']): void {
+    const { log, stamp } = this.#options;
+    const { id } = starting.job.spec;
+    switch (result.kind) {
+      case 'ready': {
+        for (const warning of result.warnings) log.warn({ job: id, warning }, 'preflight-warning');
+        const { plan, placedPause } = result;
+        return this.#propose(starting, {
+          kind: 'start-job',
+          at: stamp(),
+          id,
+          plan,
+          pauseAfter,
+          ...(placedPause && { placedPause }),
+        });
+      }
+      case 'held':
+        return this.#hold(starting, result.reason);
+      case 'failed':
+        return this.#fail(starting, result.error);
+      default:
+        return unreachable(result);
+    }
+  }
+
+  #fail(starting: Starting, error: string): void {
+    this.#propose(starting, { kind: 'start-failed', at: this.#options.stamp(), id: starting.job.spec.id, error });
+  }
+
+  /** A command that takes effect makes `follow` forget the job. */
+  #propose(starting: Starting, command: Command): void {
+    this.#options.propose(command, (result) => {
+      if (!this.#isCurrent(starting)) return;
+      if (!result.ok) return this.#hold(starting, result.error.detail);
+      if (result.value.kind !== 'refused') return;
+      const { code, detail } = result.value;
+      if (code === 'BAD_METADATA' || code === 'METADATA_TOO_LARGE') this.#fail(starting, detail);
+      else this.#hold(starting, detail);
+    });
+  }
+
+  #hold(starting: Starting, reason: string): void {
+    const { clock, prng, stamp } = this.#options;
+    const { attempts, since } = starting.held ?? { attempts: 0, since: stamp() };
+    starting.held = { attempts: attempts + 1, since, reason };
+    starting.retryAt = clock.now() + backOffMs(prng, attempts + 1, OUTAGE_PAUSE_MS_MAX);
+    this.#due.set(starting);
+  }
+
+  #isCurrent(starting: Starting): boolean {
+    return this.#starting.get(starting.job.spec.id) === starting;
+  }
+
+  #forget(id: JobId): void {
+    const starting = this.#starting.get(id);
+    if (starting === undefined) return;
+    this.#starting.delete(id);
+    this.#early.delete(starting);
+    this.#due.delete(starting);
+  }
+}
+
+function startOf({ job }: Starting): number {
+  return job.spec.options.at ?? 0;
+}
+
+function isBefore(one: Starting, other: Starting, differenceMs: number): boolean {
+  return differenceMs === 0 ? one.place < other.place : differenceMs < 0;
+}

@@ -1,0 +1,114 @@
+/**
+ * The orders for owners of partitions, made from the replicated state. Pure.
+ */
+import { MIB } from '../../base/units.ts';
+import {
+  type KeyedJob,
+  type LoadOrder,
+  type LoadPart,
+  STEP_OUTPUTS_MAX,
+  type StepOrder,
+} from '../../protocol/wire/partition-messages.ts';
+import type { Output } from '../../state/model/job-types.ts';
+import type { PartitionsView } from '../../state/model/partition-types.ts';
+import { OPEN_END } from '../../state/model/stream-types.ts';
+import type { JobView } from '../../state/model/views.ts';
+import { LOG_CHUNKS_MAX, slicesOfPartition } from '../../state/partitions/partition-log.ts';
+import { coveredEnd, hasAllOutputs } from '../../state/partitions/positions.ts';
+import { slicesOf } from '../../state/streams/slices.ts';
+
+/** Outputs of one step, which its owner holds in memory with their results. A single output may be larger. */
+export const STEP_BYTES_MAX = 8 * MIB;
+/** Keys of the partitions that finish in one step, since `finish` may return a row for each. */
+const FINISH_KEYS_MAX = 100_000;
+/** Slices in one order: all that one partition can have, 1 MB. */
+const LOAD_SLICES_MAX = LOG_CHUNKS_MAX;
+
+export type Unaddressed<Order> = Order extends unknown ? Omit<Order, 'incarnation' | 'nonce'> : never;
+
+/** For as many of the partitions as fit into one message. */
+export function loadOrder(job: JobView, view: PartitionsView, numbers: readonly number[]): Unaddressed<LoadOrder> {
+  const parts: LoadPart[] = [];
+  let count = 0;
+  for (const partition of numbers) {
+    const slices = slicesOfPartition(view.changes, partition);
+    count += slices.length;
+    if (count > LOAD_SLICES_MAX) break;
+    parts.push({ partition, lastStep: view.list[partition]!.lastStep, changes: view.changes.rows[partition]!, slices });
+  }
+  return { type: 'load-partitions', job: keyedJob(job, view), parts };
+}
+
+/** The rows of one partition's changelog below `end`. It names all of them, since only the receiver knows which it has. */
+export function pieceOrder(job: JobView, view: PartitionsView, partition: number, end: number): Unaddressed<LoadOrder> {
+  const changes = { start: view.changes.rows[partition]!.start, end };
+  const slices = slicesOf(slicesOfPartition(view.changes, partition), changes);
+  const part = { partition, lastStep: view.list[partition]!.lastStep, changes, slices };
+  return { type: 'load-partitions', job: keyedJob(job, view), parts: [part] };
+}
+
+/** The next step of these partitions, for those that are furthest behind; null if they have nothing to do. */
+export function stepOrder(
+  job: JobView,
+  view: PartitionsView,
+  numbers: readonly number[],
+): Unaddressed<StepOrder> | null {
+  const { list, changes, results } = view;
+  const working = numbers.filter((partition) => list[partition]!.failure === null && !list[partition]!.isFinished);
+  const end = coveredEnd(job);
+  const from = working.reduce((least, partition) => Math.min(least, list[partition]!.position), end);
+  const isLast = from === end;
+  if (working.length === 0 || (isLast && !hasAllOutputs(job))) return null;
+  const ready = job.outputs.filter(({ start }) => from <= start && start < end);
+  const outputs = cut(ready);
+  const to = ready[outputs.length]?.start ?? end;
+  const taken = isLast
+    ? working.slice(0, finishCount(view, working))
+    : working.filter((one) => list[one]!.position < to);
+  const parts = taken.map((partition) => {
+    const { epoch, position, lastStep, skipsBelow } = list[partition]!;
+    const skips = job.spec.options.skipFailed ? OPEN_END : skipsBelow;
+    return { partition, lastStep, changes: changes.rows[partition]!, epoch, from: position, skipsBelow: skips };
+  });
+  return { type: 'step-partitions', job: keyedJob(job, view), parts, to, isLast, outputs, schema: results.schema };
+}
+
+/** As many outputs as fit into one step, but at least one. */
+function cut(outputs: readonly Output[]): readonly Output[] {
+  const count = countWithin(
+    outputs.slice(0, STEP_OUTPUTS_MAX).map(({ handle }) => handle.bytes),
+    STEP_BYTES_MAX,
+  );
+  return outputs.slice(0, count);
+}
+
+function finishCount({ list }: PartitionsView, numbers: readonly number[]): number {
+  return countWithin(
+    numbers.map((partition) => list[partition]!.keys),
+    FINISH_KEYS_MAX,
+  );
+}
+
+/** How many of the first sizes are within the limit together; one even if it is larger. */
+function countWithin(sizes: readonly number[], limit: number): number {
+  let sum = 0;
+  for (const [at, size] of sizes.entries()) {
+    sum += size;
+    if (at > 0 && sum > limit) return at;
+  }
+  return sizes.length;
+}
+
+function keyedJob({ spec }: JobView, { list }: PartitionsView): KeyedJob {
+  const { id, name, namespace, metadata, options, routing, code } = spec;
+  return {
+    id,
+    name,
+    namespace,
+    metadata,
+    memoryMb: options.memoryMb,
+    partitions: list.length,
+    ...(routing !== undefined && { routing }),
+    ...(code !== undefined && { code }),
+  };
+}

@@ -1,0 +1,157 @@
+/**
+ * PartitionScheduler: the leader's side of the partitions of all open jobs, for one term.
+ *
+ * It passes events and answers to the coordinator of each job, says which workers can own partitions, and tells the task dispatcher
+ * when tasks would be in the way of steps.
+ */
+
+import type { JobId, NodeId } from '../../base/types.ts';
+import type { OwnerMessage } from '../../protocol/wire/partition-messages.ts';
+import type { StateEvent } from '../../state/model/events.ts';
+import { exclusionFrom } from '../../state/model/requirements.ts';
+import type { JobView, StateView, WorkerView } from '../../state/model/views.ts';
+import { hasLabels } from '../../state/model/worker-labels.ts';
+import { offersFor } from '../../state/namespaces/namespace.ts';
+import { PARTITION_BACKLOG_MAX } from '../../state/partitions/positions.ts';
+import { JobCoordinator, type JobCoordinatorOptions } from './job-coordinator.ts';
+import type { Candidate, Standing } from './placement.ts';
+
+/** A worker whose session ended gets partitions of others only after this time, in case it crashes again. */
+export const RETURN_DELAY_MS = 5_000;
+/** Drains and silence have no event, so placement is also checked this often. */
+const PLACE_EVERY_MS = 100;
+
+export interface PartitionSchedulerOptions extends Omit<JobCoordinatorOptions, 'changed'> {
+  readonly table: Pick<StateView, 'job' | 'jobs' | 'worker' | 'workers'>;
+  readonly wake: () => void;
+  readonly standingOf: (worker: WorkerView) => Standing;
+  /** The answers of `isBehind` or `isCold` for this job may have changed. */
+  readonly mayGrant: (job: JobId) => void;
+}
+
+export class PartitionScheduler {
+  readonly #options: PartitionSchedulerOptions;
+  readonly #coordinators = new Map<JobId, JobCoordinator>();
+  /** Jobs to drive at the end of this turn. */
+  readonly #changed = new Set<JobId>();
+  /** When the sessions of the last RETURN_DELAY_MS ended. */
+  readonly #endedAt = new Map<NodeId, number>();
+  #placeAt = Number.NEGATIVE_INFINITY;
+
+  constructor(options: PartitionSchedulerOptions) {
+    this.#options = options;
+    for (const job of options.table.jobs()) this.#follow(job);
+  }
+
+  applied(event: StateEvent): void {
+    const { table, clock } = this.#options;
+    // A new coordinator has the keys loaded again, and ignores the answers of the former code.
+    if (event.kind === 'job-submitted' || event.kind === 'code-set') this.#follow(table.job(event.job));
+    if (this.#coordinators.size === 0) return;
+    if (event.kind === 'task-progressed') this.#coordinators.get(event.job)?.affinity.completed(event.worker);
+    if (event.kind === 'job-finished') this.#coordinators.delete(event.job);
+    if (event.kind === 'worker-ended') {
+      this.#endedAt.set(event.worker, clock.now());
+      for (const coordinator of this.#coordinators.values()) coordinator.forget(event.worker);
+    }
+    if (event.kind === 'worker-ended' || event.kind === 'partitions-assigned') this.#placeAt = Number.NEGATIVE_INFINITY;
+    if ('job' in event && this.#coordinators.has(event.job)) this.#changed.add(event.job);
+  }
+
+  message(from: NodeId, message: OwnerMessage): void {
+    if (message.type === 'partitions-done') {
+      return this.#coordinators.get(message.job)?.answered(from, message.nonce, message.answer);
+    }
+    const all = Array.from(this.#coordinators, ([job, coordinator]) => ({ job, partitions: coordinator.keptBy(from) }));
+    const jobs = all.filter(({ partitions }) => partitions.length > 0);
+    this.#options.send(from, { type: 'keep-partitions', incarnation: message.incarnation, jobs });
+  }
+
+  /** Why partitions of a job make no progress; null if they do. */
+  blockedReason(job: JobId): string | null {
+    return this.#coordinators.get(job)?.blockedReason() ?? null;
+  }
+
+  /** Whether the partitions of a job have so much to apply that no new points are granted. */
+  isBehind(job: JobView): boolean {
+    return job.spec.partitions !== undefined && job.outputs.length >= PARTITION_BACKLOG_MAX;
+  }
+
+  /** Whether a task of the job is better left to other workers. */
+  isCold(worker: NodeId, job: JobView): boolean {
+    const { table, standingOf, clock } = this.#options;
+    const coordinator = this.#coordinators.get(job.spec.id);
+    if (coordinator === undefined) return false;
+    const warm = coordinator.warmWorkers().filter((id) => {
+      const other = table.worker(id);
+      const isOfJob = (epoch: number) => job.tasks.some((task) => task.epoch === epoch);
+      // One whose slots are all taken by other jobs may keep them for long.
+      const hasSlot = other !== undefined && (other.leaseCount < other.slots || other.epochs.some(isOfJob));
+      return hasSlot && standingOf(other) === 'ready';
+    });
+    const preferred = coordinator.affinity.preferred(job, warm, clock.now());
+    return preferred.length > 0 && !preferred.includes(worker);
+  }
+
+  /** Partitions of all jobs. */
+  countByOwner(): ReadonlyMap<NodeId, number> {
+    const counts = new Map<NodeId, number>();
+    for (const { view } of this.#coordinators.values()) {
+      for (const { owner } of view.list) if (owner !== null) counts.set(owner, (counts.get(owner) ?? 0) + 1);
+    }
+    return counts;
+  }
+
+  /** Orders are repeated, and retries begin, by time alone. */
+  tick(): void {
+    for (const job of this.#coordinators.keys()) {
+      this.#changed.add(job);
+      this.#options.mayGrant(job);
+    }
+  }
+
+  /** Called at the end of a turn. */
+  flush(): void {
+    if (this.#coordinators.size === 0) return this.#changed.clear();
+    const now = this.#options.clock.now();
+    if (now >= this.#placeAt) this.#place(now);
+    const changed = [...this.#changed];
+    this.#changed.clear();
+    for (const job of changed) this.#coordinators.get(job)?.drive();
+  }
+
+  #follow(job: JobView | undefined): void {
+    if (job?.spec.partitions === undefined || job.finishedAt !== null) return;
+    const changed = (): void => {
+      this.#changed.add(job.spec.id);
+      this.#options.wake();
+    };
+    this.#coordinators.set(job.spec.id, new JobCoordinator(job, { ...this.#options, changed }));
+    this.#placeAt = Number.NEGATIVE_INFINITY;
+  }
+
+  #place(now: number): void {
+    const { table, standingOf, stamp } = this.#options;
+    this.#placeAt = now + PLACE_EVERY_MS;
+    for (const [worker, at] of this.#endedAt) if (now - at >= RETURN_DELAY_MS) this.#endedAt.delete(worker);
+    const loads = this.countByOwner();
+    const candidateOf = (worker: WorkerView): Candidate => {
+      const { id, slots } = worker;
+      const room = this.#endedAt.has(id) ? 0 : Number.POSITIVE_INFINITY;
+      return { id, slots, standing: standingOf(worker), load: loads.get(id) ?? 0, room };
+    };
+    for (const [id, coordinator] of this.#coordinators) {
+      const { spec, startedAt, waitsFor, submitter } = coordinator.job;
+      if (spec.awaits !== undefined) continue;
+      const isHeld = waitsFor !== null || submitter !== null || (spec.options.at ?? 0) > stamp();
+      // No process is started for a job that may wait for days.
+      if (startedAt === null && isHeld && coordinator.view.list.every(({ owner }) => owner === null)) continue;
+      const canRun = (worker: WorkerView): boolean =>
+        offersFor(worker, spec) &&
+        hasLabels(worker.labels, spec.options.requires) &&
+        exclusionFrom(worker, spec) === null;
+      coordinator.place([...table.workers()].filter(canRun).map(candidateOf));
+      this.#changed.add(id);
+    }
+  }
+}

@@ -1,0 +1,401 @@
+/**
+ * ReportBatcher: turns the workers' task reports into log entries, and answers them.
+ *
+ * One entry contains the cursors of many tasks, another one the ends of many, and only one of each kind is in flight, so
+ * the number of entries does not depend on the number of tasks. A worker gets its answer when all entries for its report
+ * are applied. The answer reflects the state at that time, because only the log determines which epochs are live.
+ */
+
+import { must } from '../base/assert.ts';
+import {
+  CURSORS_PER_ENTRY_MAX,
+  ENDINGS_PER_ENTRY_MAX,
+  OUTPUTS_PER_ENTRY_MAX,
+  OUTPUTS_PER_REPORT_MAX,
+} from '../base/limits.ts';
+import { SINCE } from '../base/protocol.ts';
+import { isRunner } from '../base/runner-id.ts';
+import type { ServiceRefusal } from '../base/services.ts';
+import type { Epoch, Incarnation, LogIndex, NodeId, Point, Range } from '../base/types.ts';
+import type { Timers } from '../protocol/interfaces/env.ts';
+import type { Done } from '../protocol/interfaces/node-api.ts';
+import type { LeaderMessage, ReportResult, SetUpFailure, TaskReport } from '../protocol/wire/messages.ts';
+import type { Command } from '../state/commands/table.ts';
+import { goesFurther } from '../state/job/checkpoints.ts';
+import { freshOutputs } from '../state/job/outputs.ts';
+import type { StampedCheckpoint } from '../state/model/job-types.ts';
+import type { Headway, TaskEnding } from '../state/model/lease-types.ts';
+import type { Outcome } from '../state/model/outcomes.ts';
+import { rangeWith } from '../state/model/overtaken.ts';
+import { freshSetAside, loadOf } from '../state/model/set-aside.ts';
+import type { StateView, Task } from '../state/model/views.ts';
+import type { DeferredEnd } from './dispatch/task-dispatcher.ts';
+
+/**
+ * Workers whose cursors were committed usually report again within this time, since their code had to wait. The next entry
+ * waits for them: one entry for all workers, and not two that each have half of them.
+ */
+const NEXT_REPORTS_MS = 1;
+
+/** Unanswered reports of one worker. Nodes send REPORTS_IN_FLIGHT_MAX at most, and repeat what was not answered. */
+const REPORTS_WAITING_MAX = 16;
+
+/** A report of a worker, until it is answered. */
+interface Waiting {
+  readonly incarnation: Incarnation;
+  readonly sequence: number;
+  readonly reports: readonly TaskReport[];
+  /** The report can be answered when this index is applied. */
+  index: LogIndex;
+  /** Some of its cursors or ends are not proposed yet. */
+  isGathering: boolean;
+}
+
+interface GatheredEnd {
+  readonly worker: NodeId;
+  readonly ending: TaskEnding;
+}
+
+/** An entry that the log did not accept: its reports are answered at once, with the present state. */
+const NOT_PROPOSED: LogIndex = 1;
+
+export interface ReportBatcherOptions {
+  readonly table: StateView;
+  readonly stamp: () => number;
+  readonly timers: Pick<Timers, 'after'>;
+  /** Requests a turn, and with it a flush. */
+  readonly wake: () => void;
+  readonly propose: (command: Command, done: Done<Outcome>) => LogIndex | null;
+  readonly send: (to: NodeId, message: LeaderMessage) => void;
+  /** A task is released because its code cannot reach a service. Called before the release is proposed. */
+  readonly unavailable: (task: Task, reason: string, refusal: ServiceRefusal | null) => DeferredEnd | null;
+  /** A task is released because its worker could not set up its code. Called before the release is proposed. */
+  readonly notSetUp: (task: Task, cause: string, failure: SetUpFailure) => void;
+}
+
+export class ReportBatcher {
+  readonly #options: ReportBatcherOptions;
+  readonly #gathered = new Map<Epoch, Omit<Headway, 'epoch'>>();
+  /** A lease has at most one checkpoint that is proposed and not yet applied. */
+  readonly #checkpoints = new Map<Epoch, { readonly stage: number; readonly index: LogIndex }>();
+  /** Live leases whose outputs or checkpoint cannot be stored, until their workers are told to end them. */
+  readonly #refused = new Set<Epoch>();
+  /** Ends that are not proposed yet. */
+  readonly #gatheredEnds = new Map<Epoch, GatheredEnd>();
+  /** Ends that are proposed and not yet applied, with their log index, so that a repeated report proposes nothing. */
+  readonly #endings = new Map<Epoch, LogIndex>();
+  /** The committed cursors of ended tasks are kept by worker, until the reports that name them are answered. */
+  readonly #endedCursors = new Map<NodeId, Map<Epoch, Point>>();
+  /** The reports of each worker wait here, the oldest first. */
+  readonly #waiting = new Map<NodeId, Waiting[]>();
+  /** The applied index at which all waiting reports were last examined; null if some have got their index since. */
+  #examinedIndex: LogIndex | null = null;
+  /** Workers that have reported since the last answers. Thousands of others may wait for the same entry. */
+  readonly #unexamined = new Set<NodeId>();
+  /** Their cursors were in the last entry, and their next reports are about to arrive. */
+  #awaited: ReadonlySet<NodeId> = new Set();
+  #progressing = false;
+  #ending = false;
+
+  constructor(options: ReportBatcherOptions) {
+    this.#options = options;
+  }
+
+  add(worker: NodeId, incarnation: Incarnation, sequence: number, reports: readonly TaskReport[]): void {
+    const waiting: Waiting = { incarnation, sequence, reports, index: 0, isGathering: false };
+    for (const report of reports) {
+      const task = this.#options.table.task(report.epoch);
+      if (task === undefined || task.worker !== worker || task.incarnation !== incarnation) continue;
+      // Ignore invalid reports; the answer contains the actual state. `begun` beyond the end is valid: it may be
+      // derived for a crashed job host from the time before the task was shortened, and the state machine limits it to
+      // the lease.
+      if (report.cursor > task.end || report.begun < report.cursor || report.claimed < report.cursor) continue;
+      if (report.checkpoint !== null) {
+        waiting.index = Math.max(waiting.index, this.#checkpoint(task, report.checkpoint));
+      }
+      if (report.ending !== null) waiting.index = Math.max(waiting.index, this.#end(task, report, report.ending));
+      else if (!this.#gatheredEnds.has(report.epoch)) this.#gather(task, report);
+    }
+    // The end of a task replaces its gathered cursor, even one of the same report.
+    waiting.isGathering = this.#isGathering(waiting);
+    const open = this.#waiting.get(worker) ?? [];
+    if (open.length >= REPORTS_WAITING_MAX) open.shift();
+    open.push(waiting);
+    this.#unexamined.add(worker);
+    this.#waiting.set(worker, open);
+  }
+
+  #isGathering({ reports }: Waiting): boolean {
+    return reports.some(({ epoch }) => this.#gathered.has(epoch) || this.#gatheredEnds.has(epoch));
+  }
+
+  #gather(task: Task, { epoch, cursor, claimed, outputs, setAside = [], late = [], spent }: TaskReport): void {
+    const before = this.#gathered.get(epoch);
+    const known: Omit<Headway, 'epoch'> = before ?? { cursor: task.cursor, claimed: task.claimed, outputs: [] };
+    const fresh = freshOutputs(outputs, { start: task.start, cursor: known.cursor }, cursor);
+    // Ignore outputs that are invalid, or too many for one entry. In the second case the worker repeats them later.
+    const aside = freshSetAside(setAside, outputs, known.cursor, cursor);
+    if (fresh === null || aside === null) return;
+    const allAside = [...(known.setAside ?? []), ...aside];
+    const isNew = (one: Range): boolean =>
+      (one.end > task.cursor || rangeWith(task.overtaken, one) !== undefined) &&
+      known.late?.some(({ start }) => start === one.start) !== true;
+    const freshLate = late.filter(isNew);
+    const allLate = [...(known.late ?? []), ...freshLate];
+    const carried = {
+      outputs: [...known.outputs, ...fresh],
+      ...(allAside.length > 0 && { setAside: allAside }),
+      ...(allLate.length > 0 && { late: allLate }),
+    };
+    if (loadOf(carried) > OUTPUTS_PER_REPORT_MAX) return;
+    // The claim may have been requested before the task was shortened.
+    const wanted = Math.min(claimed, task.end);
+    if (cursor <= known.cursor && wanted <= known.claimed && freshLate.length === 0) return;
+    const next = Math.max(known.cursor, cursor);
+    this.#gathered.set(epoch, {
+      cursor: next,
+      claimed: Math.max(known.claimed, wanted, next),
+      ...carried,
+      ...this.#spentField(spent),
+    });
+  }
+
+  /** Proposes what was gathered, unless an entry of its kind is in flight. */
+  flush(): void {
+    const indexes = [this.#flushEnds(), this.#flushCursors()];
+    // What the log did not accept is answered at once, with the present state.
+    if (indexes.includes(NOT_PROPOSED)) this.answer();
+  }
+
+  /** Something that was gathered is in the entry with this index. */
+  #proposed(index: LogIndex): void {
+    this.#examinedIndex = null;
+    for (const open of this.#waiting.values()) {
+      for (const waiting of open) {
+        if (!waiting.isGathering) continue;
+        // What did not fit is proposed with the next entry.
+        waiting.isGathering = this.#isGathering(waiting);
+        waiting.index = Math.max(waiting.index, index);
+      }
+    }
+  }
+
+  #flushCursors(): LogIndex | null {
+    if (this.#progressing || this.#gathered.size === 0) return null;
+    for (const worker of this.#awaited) if (!this.#waiting.has(worker)) return null;
+    const { table, stamp, propose } = this.#options;
+    const cursors: Headway[] = [];
+    const workers = new Set<NodeId>();
+    let outputs = 0;
+    for (const [epoch, headway] of this.#gathered) {
+      // Three units take about as much room as an output.
+      outputs += loadOf(headway) + Math.ceil(Object.keys(headway.spent ?? {}).length / 3);
+      if (cursors.length >= CURSORS_PER_ENTRY_MAX || outputs > OUTPUTS_PER_ENTRY_MAX) break;
+      cursors.push({ epoch, ...headway });
+      this.#gathered.delete(epoch);
+      const worker = table.task(epoch)?.worker;
+      // The next report of a runner is a request of a client, and may take longer.
+      if (worker !== undefined && !isRunner(worker)) workers.add(worker);
+    }
+    this.#progressing = true;
+    const index = propose({ kind: 'progress', at: stamp(), cursors }, (result) => {
+      this.#progressing = false;
+      this.#await(workers);
+      if (!result.ok || result.value.kind !== 'progressed') return;
+      for (const epoch of result.value.refused ?? []) this.#refused.add(epoch);
+    });
+    this.#proposed(index ?? NOT_PROPOSED);
+    return index ?? NOT_PROPOSED;
+  }
+
+  /** The next entry with cursors waits until these workers have reported again, for a moment at most. */
+  #await(workers: ReadonlySet<NodeId>): void {
+    const { timers, wake } = this.#options;
+    this.#awaited = workers;
+    if (workers.size === 0) return;
+    timers.after(NEXT_REPORTS_MS, () => {
+      if (this.#awaited !== workers) return;
+      this.#awaited = new Set();
+      if (this.#gathered.size > 0) wake();
+    });
+  }
+
+  #flushEnds(): LogIndex | null {
+    if (this.#ending || this.#gatheredEnds.size === 0) return null;
+    const ends = this.#takeEnds();
+    const index = this.#options.table.protocol < SINCE.batches ? this.#proposeEach(ends) : this.#proposeTogether(ends);
+    this.#proposed(index);
+    return index;
+  }
+
+  #proposeTogether(ends: readonly GatheredEnd[]): LogIndex {
+    const { propose, stamp } = this.#options;
+    this.#ending = true;
+    const index = propose({ kind: 'endings', at: stamp(), endings: ends.map(({ ending }) => ending) }, (result) => {
+      this.#ending = false;
+      const outcomes = result.ok && result.value.kind === 'ended-many' ? result.value.outcomes : [];
+      for (const [place, end] of ends.entries()) this.#ended(end, outcomes[place] ?? null);
+    });
+    if (index === null) return NOT_PROPOSED;
+    for (const { ending } of ends) this.#endings.set(ending.epoch, index);
+    return index;
+  }
+
+  /** Older members do not know entries with many ends. */
+  #proposeEach(ends: readonly GatheredEnd[]): LogIndex {
+    const { propose, stamp } = this.#options;
+    const at = stamp();
+    let last = NOT_PROPOSED;
+    for (const end of ends) {
+      const { how, error, ...ending } = end.ending;
+      const command: Command = how === 'fail' ? { kind: how, at, error, ...ending } : { kind: how, at, ...ending };
+      const index = propose(command, (result) => this.#ended(end, result.ok ? result.value : null));
+      if (index === null) continue;
+      this.#endings.set(ending.epoch, index);
+      last = index;
+    }
+    return last;
+  }
+
+  /** Takes as many gathered ends as fit into one entry. */
+  #takeEnds(): GatheredEnd[] {
+    const ends: GatheredEnd[] = [];
+    let outputs = 0;
+    for (const [epoch, end] of this.#gatheredEnds) {
+      outputs += loadOf(end.ending);
+      if (ends.length >= ENDINGS_PER_ENTRY_MAX || outputs > OUTPUTS_PER_ENTRY_MAX) break;
+      ends.push(end);
+      this.#gatheredEnds.delete(epoch);
+    }
+    return ends;
+  }
+
+  #ended({ worker, ending: { epoch, cursor } }: GatheredEnd, outcome: Outcome | null): void {
+    this.#endings.delete(epoch);
+    if (outcome === null || outcome.kind === 'refused') return;
+    const settled = this.#endedCursors.get(worker) ?? new Map<Epoch, Point>();
+    this.#endedCursors.set(worker, settled.set(epoch, cursor));
+  }
+
+  /** Answers all reports whose entries are applied. */
+  answer(): void {
+    const { table, send } = this.#options;
+    const workers = [...(this.#examinedIndex === table.appliedIndex ? this.#unexamined : this.#waiting.keys())];
+    this.#examinedIndex = table.appliedIndex;
+    this.#unexamined.clear();
+    for (const worker of workers) {
+      const open = this.#waiting.get(worker) ?? [];
+      const due = open.filter(({ isGathering, index }) => !isGathering && index <= table.appliedIndex);
+      if (due.length === 0) continue;
+      // One answer for all of them: it reflects the same state.
+      const { incarnation, sequence } = must(due.at(-1), 'a report is due');
+      const reports = new Map(due.flatMap((waiting) => waiting.reports.map((report) => [report.epoch, report])));
+      const results = [...reports.values()].flatMap((report) => this.#result(worker, incarnation, report) ?? []);
+      if (due.length === open.length) this.forget(worker);
+      else
+        this.#keep(
+          worker,
+          open.filter((waiting) => !due.includes(waiting)),
+        );
+      // Last, because a runner sends its next report at once.
+      send(worker, { type: 'reported', incarnation, sequence, results });
+    }
+  }
+
+  /** These reports of the worker are not answered yet. A busy worker always has some. */
+  #keep(worker: NodeId, open: Waiting[]): void {
+    this.#waiting.set(worker, open);
+    const settled = this.#endedCursors.get(worker);
+    if (settled === undefined) return;
+    const named = new Set(open.flatMap(({ reports }) => reports.map(({ epoch }) => epoch)));
+    for (const epoch of settled.keys()) if (!named.has(epoch)) settled.delete(epoch);
+  }
+
+  /** All reports of the worker are answered, or its session ended. */
+  forget(worker: NodeId): void {
+    this.#waiting.delete(worker);
+    this.#endedCursors.delete(worker);
+  }
+
+  #checkpoint({ epoch, checkpoint: committed }: Task, { stamp, ...checkpoint }: StampedCheckpoint): LogIndex {
+    const { stage } = checkpoint;
+    const underWay = this.#checkpoints.get(epoch);
+    if (underWay !== undefined && underWay.stage >= stage) return underWay.index;
+    if (!goesFurther(checkpoint, { checkpoint: committed })) return 0;
+    const at = this.#options.stamp();
+    const index = this.#options.propose({ kind: 'checkpoint', at, epoch, checkpoint, stamp }, (result) => {
+      // The job code waits for this checkpoint, so its lease must end.
+      const isLost = result.ok && result.value.kind === 'refused' && result.value.code === 'BLOB_CONDEMNED';
+      if (isLost) this.#refused.add(epoch);
+      if (this.#checkpoints.get(epoch)?.stage === stage) this.#checkpoints.delete(epoch);
+    });
+    if (index === null) return 0;
+    this.#checkpoints.set(epoch, { stage, index });
+    return index;
+  }
+
+  /** Index of the entry with the end of the task; 0 if it is not proposed yet. */
+  #end(task: Task, report: TaskReport, how: TaskEnding['how']): LogIndex {
+    const { epoch, cursor, begun, error, outputs, setAside, late, setUp, spent } = report;
+    const underWay = this.#endings.get(epoch);
+    if (underWay !== undefined) return underWay;
+    this.#gathered.delete(epoch);
+    if (this.#gatheredEnds.has(epoch)) return 0;
+    if (how === 'release' && setUp !== undefined) this.#options.notSetUp(task, error, setUp);
+    const isUnavailable = how === 'release' && error !== '' && setUp === undefined;
+    const refusal = report.services?.refusal ?? null;
+    const deferred = isUnavailable ? this.#options.unavailable({ ...task, cursor }, error, refusal) : null;
+    // Until all members know the field, it is an ordinary failure.
+    const isFinal =
+      how === 'fail' && report.nonRetryable === true && this.#options.table.protocol >= SINCE.nonRetryable;
+    const isRefused = isUnavailable && refusal !== null && refusal.outcome !== 'unknown';
+    const hadNoEffect = isRefused && this.#options.table.protocol >= SINCE.lateOutcomes;
+    const ending: TaskEnding = {
+      ...{ how, epoch, cursor, begun, error: how === 'fail' ? error : '', outputs },
+      ...(isFinal && { nonRetryable: true }),
+      ...deferred,
+      ...(setAside && { setAside }),
+      ...(late && { late }),
+      ...(hadNoEffect && { hadNoEffect }),
+      ...this.#spentField(spent),
+    };
+    this.#gatheredEnds.set(epoch, { worker: task.worker, ending });
+    return 0;
+  }
+
+  /** Older members do not know it. */
+  #spentField(spent: TaskReport['spent']): Pick<Headway, 'spent'> {
+    return spent === undefined || this.#options.table.protocol < SINCE.namedLimits ? {} : { spent };
+  }
+
+  #result(worker: NodeId, incarnation: Incarnation, report: TaskReport): ReportResult | null {
+    const { epoch } = report;
+    const settled = this.#endedCursors.get(worker)?.get(epoch);
+    if (settled !== undefined) return endedResult(epoch, settled, 'ended');
+    const { table } = this.#options;
+    if (table.task(epoch) === undefined) this.#refused.delete(epoch);
+    // The state machine may not have applied the grant yet, so the lease has not ended.
+    if (epoch > table.epochMax) return null;
+    const task = table.task(epoch);
+    if (task === undefined || task.worker !== worker || task.incarnation !== incarnation) {
+      return endedResult(epoch, report.cursor, 'stale');
+    }
+    const { cursor, claimed, end, checkpoint, overtaken } = task;
+    // Reported once. If the answer is lost, the worker repeats its report, and the refusal occurs again.
+    const state = this.#refused.delete(epoch) ? 'refused' : 'live';
+    return {
+      epoch,
+      cursor,
+      claimed,
+      end,
+      state,
+      checkpoint: checkpoint?.stage ?? null,
+      ...(overtaken && { overtaken }),
+    };
+  }
+}
+
+/** The result for a lease that has ended. */
+function endedResult(epoch: Epoch, cursor: Point, state: 'ended' | 'stale'): ReportResult {
+  return { epoch, cursor, claimed: cursor, end: cursor, state, checkpoint: null };
+}

@@ -1,0 +1,425 @@
+/**
+ * RunnerGateway: serves runners, the workers outside the cluster, on the leader.
+ *
+ * Each request becomes the messages that a node would send, so sessions, epochs, windows and claims are those of the
+ * leader and its state, and runners get the same guarantees as nodes. The gateway stores nothing that must survive the
+ * leader: the next one starts with an empty gateway, and runners continue with their leases.
+ *
+ * A node is granted tasks while its session lives. A runner is granted one only while a claim of it waits, since it
+ * could not be notified later.
+ *
+ * Invariants: a request needs the instance id of its session, and a token for all its job types · only a join that names a
+ * session replaces it, because proxies may deliver a request again much later · a leader that may have been deposed does not
+ * answer · a runner holds no more leases than it claimed.
+ */
+
+import { must, unreachable } from '../base/assert.ts';
+import { PolarisError } from '../base/errors.ts';
+import { WORKERS_MAX } from '../base/limits.ts';
+import { Pool } from '../base/pool.ts';
+import type { Prng } from '../base/prng.ts';
+import { rangeText } from '../base/range-text.ts';
+import { isRunner } from '../base/runner-id.ts';
+import type { Epoch, Incarnation, InstanceId, JobId, LogIndex, NodeId, Range } from '../base/types.ts';
+import type { RunnerAnswer, RunnerClaim, RunnerJoin, RunnerReport, RunnerRequest } from '../protocol/api/runner-api.ts';
+import type { Clock, Timers } from '../protocol/interfaces/env.ts';
+import type { Done, Result, RunnerDemand } from '../protocol/interfaces/node-api.ts';
+import type { LeaderMessage, ReportResult, WorkerMessage } from '../protocol/wire/messages.ts';
+import { offersPipeline } from '../state/model/pipelines.ts';
+import type { StateView, WorkerView } from '../state/model/views.ts';
+import { refusalOfWork } from '../state/model/worker-rights.ts';
+import { namespaceOfWorker } from '../state/namespaces/namespace.ts';
+import { RUNNERS_PER_TURN, RunnerQueue } from './runner-queue.ts';
+import { limitOf, RunnerSession } from './runner-session.ts';
+import { WantedTypes } from './wanted-types.ts';
+
+/** Of one namespace: half of all workers. */
+export const RUNNERS_MAX = WORKERS_MAX / 2;
+/** Of all namespaces, so that runners with invented names cannot prevent nodes from joining. */
+export const RUNNERS_TOTAL_MAX = WORKERS_MAX - 1_000;
+/** Ended epochs that a leader remembers, to answer a repeated ending in the same way. */
+export const ENDED_EPOCHS_REMEMBERED = 10_000;
+
+export interface RunnerGatewayOptions {
+  readonly table: StateView;
+  readonly clock: Clock;
+  readonly timers: Pick<Timers, 'soon'>;
+  /** The connections that the node has accepted so far. */
+  readonly acceptedCount: () => number;
+  readonly prng: Prng;
+  readonly sessionTtlMs: number;
+  /** Whether no other node can be the leader now. */
+  readonly fresh: () => boolean;
+  /** Workers with a session, nodes included. */
+  readonly workerCount: () => number;
+  /** Passes a message to the leader, as if it came from a worker node. */
+  readonly send: (from: NodeId, message: WorkerMessage) => void;
+  /** A valid request of the worker has arrived, which the leader may be unable to answer yet. */
+  readonly arrived: (worker: NodeId) => void;
+  /** Requests another turn, and with it a flush. */
+  readonly wake: () => void;
+  /** The last keep-alive of this worker could not be answered at the time: try again. */
+  readonly retryAnswer: (worker: NodeId) => void;
+  /** The worker may be granted a task from now on. */
+  readonly available: (worker: NodeId) => void;
+}
+
+/** A join whose entry is not applied yet, and the requests that wait for it. */
+interface Joining {
+  readonly nonce: number;
+  readonly instanceId: InstanceId;
+  /** The applied index at the time of the request: the new session has a higher number. */
+  readonly after: LogIndex;
+  readonly waiting: Set<Done<RunnerAnswer>>;
+}
+
+/** The ending of a task that was reported, and its result. */
+type Ended = Pick<RunnerReport, 'worker' | 'session' | 'ending' | 'cursor'> & { readonly result: ReportResult };
+
+const NOTHING = { task: null, orders: [], stop: [], release: [], shrink: [], drain: false } as const;
+const NOT_WITHDRAWN = () => {};
+
+export class RunnerGateway {
+  readonly #options: RunnerGatewayOptions;
+  readonly #sessions = new Map<NodeId, RunnerSession>();
+  /** Sessions with reports of this turn. */
+  readonly #reporting = new Set<RunnerSession>();
+  /** By worker: a second entry would end the session that the first one began. */
+  readonly #joining = new Map<NodeId, Joining>();
+  /** The oldest first. Without it, the repetition of an ending whose answer was lost would look like a lost lease. */
+  readonly #ended = new Map<Epoch, Ended>();
+  readonly #wantedTypes = new WantedTypes();
+  /** A job type is wanted since this turn, so dormant claims may be due. */
+  #hasNewWork = false;
+  readonly #queue: RunnerQueue;
+  /** The sessions that the last tick has not reached yet; null if it has reached all. */
+  #unticked: Iterator<RunnerSession> | null = null;
+
+  constructor(options: RunnerGatewayOptions) {
+    this.#options = options;
+    this.#queue = new RunnerQueue({ ...options, serve: (request, done) => this.#admit(request, done) });
+  }
+
+  // ---- from runners ---------------------------------------------------------------------------------------------
+
+  /** Calls `done` once, unless the request is withdrawn with the returned function. */
+  ask(request: RunnerRequest, done: Done<RunnerAnswer>): () => void {
+    if (request.kind !== 'join' && this.#faultOf(request) === null) this.#options.arrived(request.worker);
+    return this.#queue.add(request, done);
+  }
+
+  #admit(request: RunnerRequest, done: Done<RunnerAnswer>): () => void {
+    const refusal = this.refusalOf(request);
+    if (refusal !== null) {
+      done({ ok: false, error: refusal });
+      return NOT_WITHDRAWN;
+    }
+    return request.kind === 'join' ? this.#join(request, done) : this.#serve(request, done);
+  }
+
+  /** Leases that a worker may hold. A runner gets only those that it waits for. */
+  leasesMax(worker: WorkerView): number {
+    return isRunner(worker.id) ? (this.#sessionOf(worker)?.leasesMax ?? 0) : worker.slots;
+  }
+
+  /** Why a runner may not ask this; null if it may. */
+  refusalOf(request: RunnerRequest | (RunnerDemand & { readonly kind: 'demand' })): PolarisError | null {
+    return this.#options.fresh() ? this.#faultOf(request) : new PolarisError('NO_LEADER');
+  }
+
+  #faultOf(request: RunnerRequest | (RunnerDemand & { readonly kind: 'demand' })): PolarisError | null {
+    const { table } = this.#options;
+    const worker = table.worker(request.worker);
+    if (worker !== undefined && worker.instanceId !== request.instanceId) return this.#otherInstance(request.worker);
+    // A session may have been opened with another token, or before its token was changed.
+    const offers = request.kind === 'join' ? request.offers : (worker?.offers ?? []);
+    const forbidden = refusalOfWork(request.token, offers, table.protocol);
+    if (forbidden !== null) return forbidden;
+    switch (request.kind) {
+      case 'join':
+        return worker === undefined ? this.#lackOfRoom(request.worker) : null;
+      case 'claim':
+      case 'report':
+      case 'demand':
+        if (worker?.incarnation !== request.session) return sessionEnded(request.session);
+        return request.kind === 'report' ? this.#beyondWindow(request) : null;
+      default:
+        return unreachable(request);
+    }
+  }
+
+  #otherInstance(worker: NodeId): PolarisError {
+    const detail =
+      `another instance has a session as ${worker}: take another name, ` +
+      `or try again when that session has been silent for ${this.#options.sessionTtlMs} ms`;
+    return new PolarisError('INSTANCE_MISMATCH', detail);
+  }
+
+  #lackOfRoom(joining: NodeId): PolarisError | null {
+    // To count them by namespace for each join would take quadratic time.
+    if (this.#options.workerCount() + this.#joining.size < RUNNERS_MAX) return null;
+    const runners = new Pool(RUNNERS_MAX);
+    for (const id of [...this.#joining.keys(), ...Array.from(this.#options.table.workers(), (worker) => worker.id)]) {
+      const namespace = namespaceOfWorker(id);
+      if (namespace !== null) runners.add(namespace, 1);
+    }
+    const full =
+      runners.total < RUNNERS_TOTAL_MAX
+        ? runners.refusal(must(namespaceOfWorker(joining), 'a runner has a namespace'), 'runners')
+        : `there are ${RUNNERS_TOTAL_MAX} runners`;
+    return full === null ? null : new PolarisError('OVERLOADED', `${full}; let some end, or give each more slots`);
+  }
+
+  /** Why a report breaks the rules of its lease; null when it does not, or when the lease belongs to another worker. */
+  #beyondWindow({
+    worker,
+    session,
+    epoch,
+    cursor,
+    begun,
+    claimed,
+    keep,
+    outputs,
+    checkpoint,
+  }: RunnerReport): PolarisError | null {
+    const { table } = this.#options;
+    const task = table.task(epoch);
+    const job = task === undefined ? undefined : table.job(task.job);
+    if (task === undefined || job === undefined || task.worker !== worker || task.incarnation !== session) return null;
+    const { start, end } = task;
+    const limit = limitOf(table, task, job);
+    const bad = (what: string) => new PolarisError('BAD_REQUEST', `${what} (epoch ${epoch})`);
+    if (cursor < start || cursor > end) return bad(`cursor ${cursor} is outside of the task ${rangeText(start, end)}`);
+    if (checkpoint !== undefined && !offersPipeline(table.worker(worker), job.spec.name)) {
+      return bad('only a job type that is offered as a pipeline has checkpoints');
+    }
+    const reached = begun ?? cursor;
+    if (reached < cursor) return bad(`begun ${reached} is before the cursor ${cursor}`);
+    if (Math.max(reached, cursor) > limit) {
+      return bad(
+        `points from ${limit} on may not be begun yet: report progress up to that point, and wait for the next limit`,
+      );
+    }
+    if (claimed !== null && (claimed < cursor || claimed > end)) {
+      return bad(`claimed ${claimed} must be between the cursor ${cursor} and the end ${end}`);
+    }
+    if (!areInOrder(outputs, { start, end: cursor })) {
+      return bad(
+        `outputs must ascend, not overlap, and be within ${rangeText(start, cursor)}, the task up to the cursor`,
+      );
+    }
+    if (keep !== null && (keep < reached || keep > end)) {
+      return bad(`keep ${keep} must be between the begun points and the end ${end}`);
+    }
+    return null;
+  }
+
+  #join(request: RunnerJoin, done: Done<RunnerAnswer>): () => void {
+    const { table, prng, send } = this.#options;
+    const { worker, instanceId, slots, offers, labels, replaces } = request;
+    const pending = this.#joining.get(worker);
+    if (pending !== undefined) return this.#joinPending(pending, request, done);
+    const current = table.worker(worker);
+    if (current !== undefined && current.incarnation !== replaces) {
+      done({ ok: true, value: this.#welcome(worker, current.incarnation) });
+      return NOT_WITHDRAWN;
+    }
+    const nonce = prng.integer(1, 2 ** 31);
+    const waiting = new Set([done]);
+    this.#joining.set(worker, { nonce, instanceId, after: table.appliedIndex, waiting });
+    send(worker, { type: 'join', nonce, instanceId, address: 'http', slots, offers, ...(labels && { labels }) });
+    return () => waiting.delete(done);
+  }
+
+  #joinPending({ instanceId, waiting }: Joining, request: RunnerJoin, done: Done<RunnerAnswer>): () => void {
+    if (instanceId !== request.instanceId) {
+      done({ ok: false, error: this.#otherInstance(request.worker) });
+      return NOT_WITHDRAWN;
+    }
+    waiting.add(done);
+    return () => waiting.delete(done);
+  }
+
+  #welcome(worker: NodeId, session: Incarnation): RunnerAnswer {
+    return { worker, session, sessionTtlMs: this.#options.sessionTtlMs, ...NOTHING };
+  }
+
+  #serve(request: RunnerClaim | RunnerReport, done: Done<RunnerAnswer>): () => void {
+    const runner = this.#openSession(request);
+    const settled = request.kind === 'report' ? this.#settledBefore(request) : null;
+    const withdraw = runner.ask(request, settled, done);
+    if (request.kind === 'report') this.#reporting.add(runner);
+    if (runner.leasesMax > 0) this.#options.available(request.worker);
+    return withdraw;
+  }
+
+  /** The result of the same report, if this leader has answered it before. */
+  #settledBefore({ worker, session, epoch, ending, cursor }: RunnerReport): ReportResult | null {
+    const ended = this.#ended.get(epoch);
+    if (ended === undefined) return null;
+    const isSame = ended.worker === worker && ended.session === session && ended.ending === ending;
+    return isSame && ended.cursor === cursor ? ended.result : null;
+  }
+
+  // ---- from the leader ------------------------------------------------------------------------------------------
+
+  receive(worker: NodeId, message: LeaderMessage): void {
+    switch (message.type) {
+      case 'joined':
+        return this.#answerJoin(worker, { ok: true, value: this.#welcome(worker, message.incarnation) });
+      case 'join-refused':
+        return this.joinLost(worker, message.nonce, this.#joinError(worker, message.code, message.detail));
+      case 'leases':
+        return this.#session(worker, message.incarnation)?.leases(message);
+      case 'reported':
+        return this.#session(worker, message.incarnation)?.reported(message.sequence, message.results);
+      case 'ended':
+        return this.#closeSession(worker, message.incarnation);
+      case 'leader':
+        return;
+      // Runners own no partitions.
+      case 'load-partitions':
+      case 'step-partitions':
+      case 'keep-partitions':
+        return;
+      default:
+        return unreachable(message);
+    }
+  }
+
+  /** A job was submitted, or its state has changed. */
+  jobChanged(id: JobId): void {
+    if (this.#wantedTypes.follow(id, this.#options.table.job(id))) this.#hasNewWork = true;
+  }
+
+  /** The entry of a join was not accepted by the log. */
+  joinLost(worker: NodeId, nonce: number, error: PolarisError): void {
+    if (this.#joining.get(worker)?.nonce === nonce) this.#answerJoin(worker, { ok: false, error });
+  }
+
+  /**
+   * Answers claims that have waited long enough, and retries answers that were not possible before. Call it regularly.
+   */
+  tick(): void {
+    if (this.#joining.size > 0 && this.#options.fresh()) this.#lookForJoined();
+    this.#queue.tick();
+    this.#unticked ??= this.#sessions.values();
+    this.#tickSessions();
+  }
+
+  /** Call it after each event. */
+  flush(): void {
+    this.#queue.flush();
+    for (const runner of this.#reporting) runner.flush();
+    this.#reporting.clear();
+    if (this.#hasNewWork) this.#unticked = this.#sessions.values();
+    this.#hasNewWork = false;
+    this.#tickSessions();
+    if (this.#unticked !== null) this.#options.wake();
+  }
+
+  /** Stops after the answers of one turn, since a new job makes the claims of all its runners due at once. */
+  #tickSessions(): void {
+    const now = this.#options.clock.now();
+    for (let answered = 0; this.#unticked !== null && answered < RUNNERS_PER_TURN; ) {
+      const { done, value: runner } = this.#unticked.next();
+      if (done === true) this.#unticked = null;
+      else if (runner.hasRequests) {
+        this.#tickSession(runner, now);
+        if (!runner.hasRequests) answered++;
+      }
+    }
+  }
+
+  #tickSession(runner: RunnerSession, now: number): void {
+    if (!runner.tick(now)) return;
+    this.#options.retryAnswer(runner.worker);
+    if (runner.leasesMax > 0) this.#options.available(runner.worker);
+  }
+
+  /** The leader has lost its term: reports in flight may be committed or not. */
+  close(): void {
+    const error = new PolarisError('OUTCOME_UNKNOWN', 'the leader changed meanwhile; send it again');
+    for (const worker of [...this.#joining.keys()]) this.#answerJoin(worker, { ok: false, error });
+    for (const runner of this.#sessions.values()) runner.close(error);
+    for (const { done } of this.#queue.takeAll()) done({ ok: false, error: new PolarisError('NO_LEADER') });
+    this.#sessions.clear();
+    this.#reporting.clear();
+  }
+
+  #answerJoin(worker: NodeId, result: Result<RunnerAnswer>): void {
+    const waiting = this.#joining.get(worker)?.waiting ?? [];
+    this.#joining.delete(worker);
+    for (const done of [...waiting]) done(result);
+  }
+
+  /** Answers joins that were applied while this leader had no quorum. */
+  #lookForJoined(): void {
+    for (const [worker, { instanceId, after }] of [...this.#joining]) {
+      const current = this.#options.table.worker(worker);
+      if (current?.instanceId !== instanceId || current.incarnation <= after) continue;
+      this.#answerJoin(worker, { ok: true, value: this.#welcome(worker, current.incarnation) });
+    }
+  }
+
+  #joinError(worker: NodeId, code: string, detail: string): PolarisError {
+    return code === 'INSTANCE_MISMATCH' ? this.#otherInstance(worker) : new PolarisError('OVERLOADED', detail);
+  }
+
+  #openSession({ worker, session }: RunnerClaim | RunnerReport): RunnerSession {
+    const known = this.#session(worker, session);
+    if (known !== undefined) return known;
+    const { table, clock, sessionTtlMs, send, workerCount } = this.#options;
+    const runner = new RunnerSession(worker, session, {
+      table,
+      clock,
+      sessionTtlMs,
+      send,
+      workerCount,
+      isWanted: (view) => this.#wantedTypes.concern(view),
+      ended: (...end) => this.#remember(...end),
+    });
+    this.#sessions.get(worker)?.close(sessionEnded(this.#sessions.get(worker)?.session ?? session));
+    this.#sessions.set(worker, runner);
+    return runner;
+  }
+
+  #closeSession(worker: NodeId, session: number): void {
+    const runner = this.#session(worker, session);
+    if (runner === undefined) return;
+    this.#sessions.delete(worker);
+    runner.close(sessionEnded(session));
+  }
+
+  #session(worker: NodeId, session: number): RunnerSession | undefined {
+    const runner = this.#sessions.get(worker);
+    return runner?.session === session ? runner : undefined;
+  }
+
+  #sessionOf({ id, incarnation }: WorkerView): RunnerSession | undefined {
+    return this.#session(id, incarnation);
+  }
+
+  #remember({ worker, session, epoch, ending, cursor }: RunnerReport, result: ReportResult): void {
+    this.#ended.set(epoch, { worker, session, ending, cursor, result });
+    const [oldest] = this.#ended.keys();
+    if (this.#ended.size > ENDED_EPOCHS_REMEMBERED && oldest !== undefined) this.#ended.delete(oldest);
+  }
+}
+
+function sessionEnded(session: number): PolarisError {
+  return new PolarisError(
+    'SESSION_ENDED',
+    `session ${session} has ended, and every lease with it: stop its tasks, and claim without a session`,
+  );
+}
+
+/** Whether the outputs ascend, do not overlap, and are within the range. */
+function areInOrder(outputs: readonly Range[], { start, end }: Range): boolean {
+  let before = start;
+  for (const output of outputs) {
+    if (output.start < before || output.end <= output.start) return false;
+    before = output.end;
+  }
+  return before <= end;
+}

@@ -1,0 +1,179 @@
+/**
+ * RunnerQueue: the requests of runners that the leader has not served yet.
+ *
+ * A leader that served each request on arrival would, when it is short of CPU, spend seconds in one turn of its event loop. It
+ * would send no heartbeat meanwhile. So a turn serves a few runners, and the others wait here.
+ *
+ * Node.js accepts one connection per turn, and a runner whose connection waits is silent to the leader. When it gives up, it opens
+ * another one. So turns serve no runner while connections arrive, which keeps them short.
+ *
+ * Runners with tasks come first, since their tasks stop without an answer. The claims of idle runners get the time that is left,
+ * so no more runners work than the leader can answer. The newest claim is served first: an old one can be granted nothing, because
+ * its runner counts the deadline of its tasks from the sending.
+ *
+ * Invariants: the requests that a runner sends together are served in one turn · each waiting request has an open connection, which
+ * bounds their number.
+ */
+
+import { KEEP_ALIVES_PER_TTL } from '../base/limits.ts';
+import type { NodeId } from '../base/types.ts';
+import type { RunnerAnswer, RunnerRequest } from '../protocol/api/runner-api.ts';
+import type { Clock, Timers } from '../protocol/interfaces/env.ts';
+import type { Done } from '../protocol/interfaces/node-api.ts';
+
+/** So many reports share a log entry, and take less than a heartbeat interval with a tenth of a core. */
+export const RUNNERS_PER_TURN = 16;
+/**
+ * While connections keep arriving, so many turns only accept, and then one serves runners. A time would not do: on a slow machine,
+ * serving would use all of it.
+ */
+export const ACCEPTING_TURNS = 2 * RUNNERS_PER_TURN;
+/** One idle runner is served this often even if others wait, so that busy runners cannot keep the runners of another job out. */
+const IDLE_EVERY_MS = 100;
+
+export interface QueuedRequest {
+  readonly request: RunnerRequest;
+  readonly done: Done<RunnerAnswer>;
+  readonly arrivedAt: number;
+}
+
+export interface RunnerQueueOptions {
+  readonly clock: Clock;
+  readonly timers: Pick<Timers, 'soon'>;
+  readonly sessionTtlMs: number;
+  readonly acceptedCount: () => number;
+  readonly fresh: () => boolean;
+  readonly wake: () => void;
+  /** Returns a function that withdraws the request. */
+  readonly serve: (request: RunnerRequest, done: Done<RunnerAnswer>) => () => void;
+}
+
+interface Entry extends QueuedRequest {
+  isWithdrawn: boolean;
+  withdraw: (() => void) | null;
+}
+
+export class RunnerQueue {
+  readonly #options: RunnerQueueOptions;
+  /** The runner that has waited longest comes first. */
+  readonly #urgent = new Map<NodeId, Entry[]>();
+  /** The newest claim comes last. */
+  #idle: Entry[] = [];
+  /** The wait of these claims is over, and their runners will soon give up. The oldest comes first. */
+  readonly #due: Entry[] = [];
+  /** These runners were served since the last flush. */
+  readonly #served = new Set<NodeId>();
+  /** The count is that of the last flush. */
+  #acceptedCount: number;
+  /** The queue has had its share of this turn of the event loop, in which there may be several flushes. */
+  #hadTurn = false;
+  /** These turns in a row have served no runner, in favour of connections. */
+  #yieldedTurns = 0;
+  #idleServedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(options: RunnerQueueOptions) {
+    this.#options = options;
+    this.#acceptedCount = options.acceptedCount();
+  }
+
+  /** Serves the request at once if the leader keeps up. Returns a function that withdraws it. */
+  add(request: RunnerRequest, done: Done<RunnerAnswer>): () => void {
+    const { clock, serve } = this.#options;
+    const hasRoom = this.#served.has(request.worker) || (this.#served.size < RUNNERS_PER_TURN && !this.#isAccepting);
+    if (this.#isEmpty && hasRoom) {
+      this.#served.add(request.worker);
+      return serve(request, done);
+    }
+    const entry: Entry = { request, done, arrivedAt: clock.now(), isWithdrawn: false, withdraw: null };
+    if (idleWaitMs(request) > 0) this.#idle.push(entry);
+    else this.#addUrgent(entry);
+    return () => {
+      entry.isWithdrawn = true;
+      entry.withdraw?.();
+    };
+  }
+
+  /** Serves the runners for which this turn has room. Call it after each event. */
+  flush(): void {
+    const { timers, clock, fresh, wake, acceptedCount } = this.#options;
+    const room = RUNNERS_PER_TURN - this.#served.size;
+    this.#served.clear();
+    // Waiting requests are not refused because heartbeats are late: their runners would return through other nodes, at twice the cost.
+    if (this.#hadTurn || (!this.#isEmpty && !fresh())) return;
+    const yields = this.#isAccepting && this.#yieldedTurns < ACCEPTING_TURNS;
+    this.#acceptedCount = acceptedCount();
+    if (this.#isEmpty) return;
+    this.#yieldedTurns = yields ? this.#yieldedTurns + 1 : 0;
+    if (!yields) this.#serveNext(room, clock.now());
+    this.#hadTurn = true;
+    timers.soon(() => {
+      this.#hadTurn = false;
+      if (!this.#isEmpty) wake();
+    });
+    if (!this.#isEmpty) wake();
+  }
+
+  tick(): void {
+    const { clock, sessionTtlMs } = this.#options;
+    const now = clock.now();
+    const isDue = ({ request, arrivedAt }: Entry) => now - arrivedAt >= Math.min(idleWaitMs(request), sessionTtlMs);
+    this.#due.push(...this.#idle.filter(isDue));
+    this.#idle = this.#idle.filter((entry) => !isDue(entry));
+  }
+
+  /** Empties the queue, and returns the requests that still need an answer. */
+  takeAll(): readonly QueuedRequest[] {
+    const all = [...[...this.#urgent.values()].flat(), ...this.#idle.splice(0), ...this.#due.splice(0)];
+    this.#urgent.clear();
+    return all.filter(({ isWithdrawn }) => !isWithdrawn);
+  }
+
+  get #isEmpty(): boolean {
+    return this.#urgent.size === 0 && this.#idle.length === 0 && this.#due.length === 0;
+  }
+
+  /** More connections may be waiting behind the one that was just accepted. */
+  get #isAccepting(): boolean {
+    return this.#options.acceptedCount() !== this.#acceptedCount;
+  }
+
+  #serveNext(count: number, now: number): void {
+    for (let left = count; left > 0 && !this.#isEmpty; ) {
+      const entries = this.#takeNext(now).filter(({ isWithdrawn }) => !isWithdrawn);
+      for (const entry of entries) entry.withdraw = this.#options.serve(this.#afterWait(entry, now), entry.done);
+      if (entries.length > 0) left--;
+    }
+  }
+
+  #addUrgent(entry: Entry): void {
+    const entries = this.#urgent.get(entry.request.worker);
+    if (entries === undefined) this.#urgent.set(entry.request.worker, [entry]);
+    else entries.push(entry);
+  }
+
+  #takeNext(now: number): readonly Entry[] {
+    if (this.#due.length > 0) return this.#due.splice(0, 1);
+    const [oldest] = this.#urgent;
+    if (oldest === undefined || (this.#idle.length > 0 && now - this.#idleServedAt >= IDLE_EVERY_MS)) {
+      this.#idleServedAt = now;
+      return this.#idle.splice(-1);
+    }
+    this.#urgent.delete(oldest[0]);
+    return oldest[1];
+  }
+
+  /** The time in the queue is part of the wait of a claim. An old claim of an idle runner only renews its session. */
+  #afterWait({ request, arrivedAt }: Entry, now: number): RunnerRequest {
+    if (request.kind !== 'claim') return request;
+    const waitedMs = now - arrivedAt;
+    const isOld = idleWaitMs(request) > 0 && waitedMs > this.#options.sessionTtlMs / KEEP_ALIVES_PER_TTL;
+    return isOld
+      ? { ...request, tasksMax: 0, waitMs: 0 }
+      : { ...request, waitMs: Math.max(0, request.waitMs - waitedMs) };
+  }
+}
+
+/** Returns 0 unless the request is the claim of a runner without tasks. */
+function idleWaitMs(request: RunnerRequest): number {
+  return request.kind === 'claim' && request.epochs.length === 0 && request.tasksMax > 0 ? request.waitMs : 0;
+}

@@ -1,0 +1,211 @@
+/**
+ * ScheduleTrigger: submits the jobs of schedules when they are due.
+ *
+ * The leader evaluates the cron expression and proposes the due time, the next one, the number of times missed without
+ * a leader, and a job id derived from key and due time, so that a repeated proposal creates no second job. If the last
+ * job is still running, the state machine skips this one.
+ *
+ * When the clock was set back, due times that have passed are not repeated, unless a schedule would then omit more than
+ * one. So a daily job does not run twice, and a job that runs every minute does not pause for hours.
+ *
+ * A submit can be refused although the schedule was accepted: since then, the job type requires approvals or other metadata, or a
+ * quota or the disk is used up. Its due times then pass without a job. The last refusal is kept in memory, so a new leader does not
+ * know it.
+ */
+
+import { type CronTimes, parseCron } from '../base/cron.ts';
+import { derivedId } from '../base/derived-id.ts';
+import { PolarisError } from '../base/errors.ts';
+import type { Logger } from '../base/logger.ts';
+import { SINCE } from '../base/protocol.ts';
+import type { JobId } from '../base/types.ts';
+import type { Env } from '../protocol/interfaces/env.ts';
+import type { Done, ScheduleError } from '../protocol/interfaces/node-api.ts';
+import type { Command } from '../state/commands/table.ts';
+import type { JobTypeInfo } from '../state/model/job-type.ts';
+import type { Outcome } from '../state/model/outcomes.ts';
+import { needsApproval } from '../state/model/requirements.ts';
+import type { Schedule, StateView } from '../state/model/views.ts';
+
+/** Missed times are counted up to this limit. */
+export const MISSED_TIMES_MAX = 1_000;
+
+/** Precision of due times: a tenth of a second, for cron's full seconds. */
+const LOOK_EVERY_MS = 100;
+
+export interface ScheduleTriggerOptions {
+  readonly table: Pick<
+    StateView,
+    'endOfEvicted' | 'job' | 'protocol' | 'schedule' | 'schedules' | 'tokenCount' | 'asksForApproval'
+  >;
+  /** Job types of this node. */
+  readonly types: readonly JobTypeInfo[];
+  readonly checkScheduled: Env['checkScheduled'];
+  readonly refusalOfJobs?: Env['refusalOfJobs'];
+  readonly log: Logger;
+  readonly stamp: () => number;
+  readonly propose: (command: Command, done: Done<Outcome>) => void;
+}
+
+/** A due time, and what follows it. */
+interface Fired extends FollowingTimes {
+  readonly schedule: Schedule;
+  readonly due: number;
+}
+
+interface FollowingTimes {
+  readonly next: number | null;
+  /** Due times before that, without a job. */
+  readonly missed: number;
+}
+
+export class ScheduleTrigger {
+  readonly #options: ScheduleTriggerOptions;
+  readonly #proposed = new Set<string>();
+  /** By key, of schedules that exist. */
+  readonly #errors = new Map<string, ScheduleError>();
+  #nextLookAt = 0;
+  /** The clock may have been set back since the next times were computed. */
+  #isUnchecked = true;
+
+  constructor(options: ScheduleTriggerOptions) {
+    this.#options = options;
+  }
+
+  /** Why the schedule submitted no job at its last due time; null if it did, or if its last job was still running. */
+  errorOf(key: string): ScheduleError | null {
+    return this.#errors.get(key) ?? null;
+  }
+
+  /** The schedule was replaced or dropped. */
+  changed(key: string): void {
+    this.#errors.delete(key);
+  }
+
+  clockCorrected(): void {
+    this.#isUnchecked = true;
+    this.#nextLookAt = 0;
+  }
+
+  tick(): void {
+    const { stamp, table } = this.#options;
+    const at = stamp();
+    if (at < this.#nextLookAt) return;
+    this.#nextLookAt = at + LOOK_EVERY_MS;
+    if (this.#isUnchecked && table.protocol >= SINCE.retimedSchedules) {
+      this.#isUnchecked = false;
+      for (const schedule of table.schedules()) this.#retime(schedule, at);
+    }
+    for (const schedule of table.schedules()) {
+      const { key, nextAt } = schedule;
+      if (nextAt !== null && nextAt <= at && !this.#proposed.has(key)) this.#fire(schedule, nextAt, at);
+    }
+  }
+
+  #retime(schedule: Schedule, at: number): void {
+    const { key, nextAt: from } = schedule;
+    const times = from === null || from <= at ? null : this.#timesOf(schedule, at);
+    const nextAt = times?.next(at) ?? null;
+    if (times === null || from === null || nextAt === null) return;
+    const second = times.next(nextAt);
+    if (second === null || second >= from) return;
+    this.#options.log.info({ key, from, nextAt }, 'schedule-retimed');
+    this.#options.propose({ kind: 'retime-schedule', at, key, from, nextAt }, (result) => {
+      if (!result.ok) this.#isUnchecked = true;
+    });
+  }
+
+  #fire(schedule: Schedule, due: number, at: number): void {
+    const { checkScheduled, table, types } = this.#options;
+    const { key, spec } = schedule;
+    const times = this.#timesOf(schedule, at);
+    if (times === null) return;
+    this.#proposed.add(key);
+    const fired = { schedule, due, ...timesAfter(times, due, at) };
+    if (needsApproval(spec, types, table)) return this.#pass(fired, approvalComplaint(spec.name));
+    const full = this.#options.refusalOfJobs?.() ?? null;
+    if (full !== null && table.protocol >= SINCE.retimedSchedules) return this.#pass(fired, full);
+    const type = types.find(({ name }) => name === spec.name);
+    // Members that know only protocol version 1 cannot let a due time pass.
+    if (type === undefined || checkScheduled === undefined || table.protocol < SINCE.retimedSchedules)
+      return this.#submit(fired);
+    checkScheduled(type, spec, (complaint) => {
+      if (table.schedule(key) !== schedule) this.#proposed.delete(key);
+      else if (complaint === null) this.#submit(fired);
+      else this.#pass(fired, complaint);
+    });
+  }
+
+  /** Lets a due time pass without a job. */
+  #pass({ schedule: { key }, due, next }: Fired, complaint: string): void {
+    const at = this.#options.stamp();
+    this.#refused(key, at, complaint);
+    this.#options.propose({ kind: 'retime-schedule', at, key, from: due, nextAt: next }, () => {
+      this.#proposed.delete(key);
+    });
+  }
+
+  #submit({ schedule: { key, spec }, due, next, missed }: Fired): void {
+    const { log, propose, stamp, table } = this.#options;
+    const at = stamp();
+    let id = scheduledId(key, due);
+    // After a correction of the clock, a time can be due again.
+    const isUsed = () => table.job(id) !== undefined || table.endOfEvicted(id, spec.namespace) !== null;
+    for (let repeat = 1; isUsed(); repeat++) id = scheduledId(key, due, repeat);
+    log.info({ key, due, id, next, missed }, 'schedule-due');
+    propose({ kind: 'fire-schedule', at, key, due, next, missed, id }, (result) => {
+      this.#proposed.delete(key);
+      if (!result.ok) return;
+      if (result.value.kind === 'refused') this.#refused(key, at, result.value.detail);
+      else this.#errors.delete(key);
+    });
+  }
+
+  #refused(key: string, at: number, text: string): void {
+    this.#options.log.error({ key, detail: text }, 'schedule-refused');
+    this.#errors.set(key, { at, text });
+  }
+
+  /** Null if the expression is invalid: it was valid when the schedule was stored, but the cron library has changed. */
+  #timesOf(schedule: Schedule, at: number): CronTimes | null {
+    const { key } = schedule;
+    const times = cronTimes(schedule);
+    if (!(times instanceof PolarisError)) return times;
+    // It stays due and is looked at again, so one line in the log must do.
+    if (this.#errors.get(key)?.text === times.detail) return null;
+    this.#options.log.error({ key, detail: times.detail }, 'schedule-unreadable');
+    this.#errors.set(key, { at, text: times.detail });
+    return null;
+  }
+}
+
+export function approvalComplaint(name: string): string {
+  return `each job of type "${name}" needs an approval, so no schedule can submit them`;
+}
+
+/** The times of a schedule, or the error in its cron expression. */
+export function cronTimes({ cron, timeZone }: Pick<Schedule, 'cron' | 'timeZone'>): CronTimes | PolarisError {
+  try {
+    return parseCron(cron, timeZone);
+  } catch (thrown) {
+    if (thrown instanceof PolarisError) return thrown;
+    throw thrown;
+  }
+}
+
+/** The id of the job that a schedule submits for a due time. */
+export function scheduledId(key: string, due: number, repeat = 0): JobId {
+  return derivedId('polaris schedule', repeat === 0 ? `${key}\0${due}` : `${key}\0${due}\0${repeat}`);
+}
+
+/** The next time after `at`, and the number of times between `due` and `at` that were missed. */
+function timesAfter(times: CronTimes, due: number, at: number): FollowingTimes {
+  let missed = 0;
+  let next = times.next(due);
+  while (next !== null && next <= at && missed < MISSED_TIMES_MAX) {
+    missed++;
+    next = times.next(next);
+  }
+  // Above the limit the remaining times are skipped without being counted.
+  return { next: next !== null && next <= at ? times.next(at) : next, missed };
+}

@@ -1,0 +1,198 @@
+/**
+ * Backup: the state of a cluster at one index as one file, and the first disk of a cluster that is restored from it.
+ *
+ * Layout, big-endian: magic, 8 bytes | format u32 | length of the header u32 | header as JSON | image | SHA-256 of all
+ * previous bytes. The image has the format of snapshots. The format number comes before all parts that may change.
+ *
+ * A restored cluster has a new id, and does not accept the nodes, workers and data directories of the old one. Its log
+ * begins far above the index of the backup, because the old cluster granted further epochs after it.
+ *
+ * Invariants: `decodeBackup` returns complete backups only · a restored cluster never grants an epoch that the old one may
+ * have granted.
+ */
+import { createHash } from 'node:crypto';
+import { z } from 'zod';
+import { assert } from '../../base/assert.ts';
+import { errorText, PolarisError } from '../../base/errors.ts';
+import type { BlobHash } from '../../base/handle.ts';
+import type { Address, ClusterId, InstanceId, LogIndex, NodeId, Term } from '../../base/types.ts';
+import { KIB } from '../../base/units.ts';
+import { configurationOf } from '../../raft/core/configuration.ts';
+import type { StoreBatch } from '../../raft/store/types.ts';
+import { handlesOf } from '../../state/job/checkpoints.ts';
+import type { StateView } from '../../state/model/views.ts';
+import { restoredIndex, restoreState } from '../../state/restored-state.ts';
+import { StateMachine } from '../../state/state-machine.ts';
+import { decodeImage, encodeImage, foundingRoster, Roster } from './membership/roster.ts';
+
+/** The header has a few ids and numbers. */
+export const BACKUP_HEADER_BYTES_MAX = 64 * KIB;
+
+export interface BackupHeader {
+  readonly clusterId: ClusterId;
+  readonly index: LogIndex;
+  readonly term: Term;
+  /** When the leader made it, epoch ms. */
+  readonly at: number;
+}
+
+export interface Backup extends BackupHeader {
+  /** Roster and job state, from `encodeImage`. */
+  readonly image: Uint8Array;
+}
+
+/** The first node of the restored cluster, and its only voter until others join. */
+export interface RestoreTarget {
+  /** A new id. */
+  readonly clusterId: ClusterId;
+  readonly id: NodeId;
+  readonly instanceId: InstanceId;
+  /** The address that other nodes connect to. */
+  readonly address: Address;
+  /** The last index of another cluster that was restored from the same backup, whose epochs must not be granted again either. */
+  readonly above: LogIndex;
+}
+
+/** Version of this layout. Backups with another version are refused. */
+export const BACKUP_FORMAT = 1;
+/** Followed by the number of the format, in all formats. */
+export const BACKUP_MAGIC = Buffer.from('PLRSBKUP', 'latin1');
+export const BACKUP_FORMAT_AT = BACKUP_MAGIC.length;
+const LENGTH_AT = BACKUP_FORMAT_AT + 4;
+const HEADER_AT = LENGTH_AT + 4;
+const HASH_BYTES = 32;
+
+const count = z.int().min(0);
+const headerSchema = z.strictObject({
+  clusterId: z.string().min(1),
+  index: count.min(1),
+  term: count.min(1),
+  at: count,
+});
+
+export function encodeBackup({ clusterId, index, term, at, image }: Backup): Uint8Array {
+  const header = Buffer.from(JSON.stringify({ clusterId, index, term, at } satisfies BackupHeader));
+  assert(header.length <= BACKUP_HEADER_BYTES_MAX, 'the header of a backup is small');
+  const imageAt = HEADER_AT + header.length;
+  const bytes = Buffer.allocUnsafeSlow(imageAt + image.length + HASH_BYTES);
+  BACKUP_MAGIC.copy(bytes);
+  bytes.writeUInt32BE(BACKUP_FORMAT, BACKUP_FORMAT_AT);
+  bytes.writeUInt32BE(header.length, LENGTH_AT);
+  bytes.set(header, HEADER_AT);
+  bytes.set(image, imageAt);
+  bytes.set(hashOf(bytes.subarray(0, -HASH_BYTES)), bytes.length - HASH_BYTES);
+  return bytes;
+}
+
+/** @throws PolarisError BAD_BACKUP if it is not a backup, has another format, or is truncated or changed. */
+export function decodeBackup(file: Uint8Array): Backup {
+  const bytes = Buffer.from(file.buffer, file.byteOffset, file.byteLength);
+  if (bytes.length < HEADER_AT || !bytes.subarray(0, BACKUP_FORMAT_AT).equals(BACKUP_MAGIC))
+    throw badBackup('it does not begin with the right bytes');
+  const format = bytes.readUInt32BE(BACKUP_FORMAT_AT);
+  if (format !== BACKUP_FORMAT)
+    throw badBackup(`it has format ${format}, and this version of Polaris reads format ${BACKUP_FORMAT}`);
+  const hashAt = bytes.length - HASH_BYTES;
+  if (hashAt < HEADER_AT || !bytes.subarray(hashAt).equals(hashOf(bytes.subarray(0, hashAt)))) {
+    throw badBackup('its checksum does not match, so it was truncated or changed');
+  }
+  const imageAt = HEADER_AT + bytes.readUInt32BE(LENGTH_AT);
+  if (imageAt > hashAt || imageAt - HEADER_AT > BACKUP_HEADER_BYTES_MAX) throw badBackup('its header is too long');
+  const header = readHeader(bytes.subarray(HEADER_AT, imageAt));
+  return { ...header, image: new Uint8Array(bytes.subarray(imageAt, hashAt)) };
+}
+
+/** The state machine as it was when the backup was made. @throws PolarisError BAD_BACKUP */
+export function tableOf({ index, image }: Backup): StateMachine {
+  return asBackupError(() => {
+    const table = new StateMachine();
+    table.restore(index, decodeImage(image).table);
+    return table;
+  });
+}
+
+/** The blobs that a state refers to. They are stored next to the log, and not in its backup. */
+export interface ReferencedBlobs {
+  readonly datasets: number;
+  readonly streams: number;
+  /** Jobs with a dataset as input, with sent code, outputs or a result. */
+  readonly jobs: number;
+  /** Schedules with sent code. */
+  readonly schedules: number;
+  /** Length of each blob. */
+  readonly bytes: ReadonlyMap<BlobHash, number>;
+}
+
+export function referencedBlobs(table: StateView): ReferencedBlobs {
+  const bytes = new Map<BlobHash, number>();
+  let datasets = 0;
+  let streams = 0;
+  let jobs = 0;
+  for (const { handle } of table.datasets()) {
+    datasets += 1;
+    bytes.set(handle.hash, handle.bytes);
+  }
+  for (const { chunks } of table.streams()) {
+    streams += 1;
+    for (const { handle } of chunks) bytes.set(handle.hash, handle.bytes);
+  }
+  for (const job of table.jobs()) {
+    const handles = [...handlesOf(job)];
+    if (handles.length > 0) jobs += 1;
+    for (const handle of handles) bytes.set(handle.hash, handle.bytes);
+  }
+  const scheduled = [...table.schedules()].flatMap(({ spec }) => spec.code?.handle ?? []);
+  for (const handle of scheduled) bytes.set(handle.hash, handle.bytes);
+  return { datasets, streams, jobs, schedules: scheduled.length, bytes };
+}
+
+/** What the first node of the restored cluster writes to its disk. @throws PolarisError BAD_BACKUP */
+export function restoreBatch(backup: Backup, { clusterId, id, instanceId, address, above }: RestoreTarget): StoreBatch {
+  const { index: oldIndex, term, at } = backup;
+  assert(clusterId !== backup.clusterId, 'a restored cluster has a new id');
+  const index = restoredIndex(Math.max(oldIndex, above));
+  assert(index > oldIndex && index > above, 'the new log begins above all previous ones');
+  const members = [{ id, instanceId, address }];
+  const table = asBackupError(() => {
+    const old = decodeImage(backup.image);
+    // No member is taken over, but a roster that cannot be read means that the backup is damaged.
+    new Roster().restore(old.roster);
+    return restoreState(oldIndex, old.table, at);
+  });
+  return {
+    formation: { clusterId, members },
+    hardState: { term, vote: null, commit: index },
+    snapshot: {
+      meta: { index, term, configuration: configurationOf([id]) },
+      data: encodeImage(foundingRoster(members), table),
+    },
+    resetLog: true,
+  };
+}
+
+function readHeader(json: Buffer): BackupHeader {
+  try {
+    return headerSchema.parse(JSON.parse(json.toString()));
+  } catch (cause) {
+    throw badBackup('its header is invalid', cause);
+  }
+}
+
+/** Reports a damaged snapshot as BAD_BACKUP, since LOG_DAMAGED would tell the user to move the data directory away. */
+function asBackupError<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (cause) {
+    if (cause instanceof PolarisError && cause.code !== 'LOG_DAMAGED') throw cause;
+    if (cause instanceof Error && cause.name === 'InvariantError') throw cause;
+    throw badBackup(errorText(cause), cause);
+  }
+}
+
+function hashOf(bytes: Uint8Array): Buffer {
+  return createHash('sha256').update(bytes).digest();
+}
+
+export function badBackup(reason: string, cause?: unknown): PolarisError {
+  return new PolarisError('BAD_BACKUP', `this file cannot be restored: ${reason}`, { cause });
+}

@@ -1,0 +1,145 @@
+/**
+ * Formation: how nodes with empty disks become one cluster, exactly once.
+ *
+ * The voter whose id sorts first is the founder. Once all other voters have reported empty disks, it writes a record that
+ * names the cluster and binds each node id to one data directory, and sends it to them. A node forms the cluster by
+ * installing a snapshot of an empty state at index 1, term 1, whose bytes are the same on all nodes. Before that it neither
+ * votes nor campaigns. Any formed member passes the record on, so a founder that dies early blocks nothing.
+ *
+ * Invariants: a founder writes one record, and only after all disks were empty · a node accepts a record only if it names
+ * its data directory · a wiped disk gets a new instance id, so it can neither vote under its old node id nor form a second
+ * cluster.
+ */
+import type { ErrorCode } from '../../../base/errors.ts';
+import type { Address, ClusterId, InstanceId, NodeId } from '../../../base/types.ts';
+import type { NodeConfig } from '../../../protocol/interfaces/env.ts';
+import type { Hello, Refusal } from '../../../protocol/wire/messages.ts';
+import { configurationOf } from '../../../raft/core/configuration.ts';
+import type { Formation, StoreBatch } from '../../../raft/store/types.ts';
+import { StateMachine } from '../../../state/state-machine.ts';
+import { encodeImage, foundingRoster, type Roster } from './roster.ts';
+
+/** The record of the new cluster; null if this node is not the founder, or some voters have not reported empty disks yet. */
+export function foundCluster(
+  config: NodeConfig,
+  instanceId: InstanceId,
+  empties: ReadonlyMap<NodeId, InstanceId>,
+  makeClusterId: () => ClusterId,
+): Formation | null {
+  const ids = config.peers.map((peer) => peer.id).sort();
+  if (config.role !== 'voter' || ids[0] !== config.id) return null;
+  const members: { id: NodeId; instanceId: InstanceId; address: Address }[] = [];
+  for (const id of ids) {
+    const bound = id === config.id ? instanceId : empties.get(id);
+    const address = config.peers.find((peer) => peer.id === id)?.address;
+    if (bound === undefined || address === undefined) return null;
+    members.push({ id, instanceId: bound, address });
+  }
+  return { clusterId: makeClusterId(), members };
+}
+
+/** The batch that a voter writes to become a member. */
+export function formationBatch(formation: Formation): StoreBatch {
+  const configuration = configurationOf(formation.members.map((member) => member.id));
+  return {
+    formation,
+    hardState: { term: 1, vote: null, commit: 1 },
+    snapshot: {
+      meta: { index: 1, term: 1, configuration },
+      data: encodeImage(foundingRoster(formation.members), emptyTable()),
+    },
+    resetLog: true,
+  };
+}
+
+/** The state at index 1, as a snapshot. */
+function emptyTable(): Uint8Array {
+  const table = new StateMachine();
+  table.apply(1, new Uint8Array(0));
+  return table.snapshot();
+}
+
+/** Whether the record binds the node id to this data directory. */
+export function binds(formation: Formation, id: NodeId, instanceId: InstanceId): boolean {
+  return formation.members.some((member) => member.id === id && member.instanceId === instanceId);
+}
+
+/**
+ * Whether a member accepts a connection; null accepts it. An unknown voter of the same cluster is accepted: it may have been
+ * added by an entry that this node has not applied yet, and may be needed to commit that entry.
+ */
+export function admitToCluster(clusterId: ClusterId, roster: Roster, hello: Hello): Refusal | null {
+  if (hello.clusterId !== null && hello.clusterId !== clusterId) {
+    return refusal(
+      'CLUSTER_MISMATCH',
+      `node "${hello.nodeId}" belongs to cluster ${hello.clusterId}, this is ${clusterId}`,
+    );
+  }
+  const member = roster.get(hello.nodeId);
+  if (hello.role === 'worker') {
+    if (member === undefined) return null;
+    return refusal('STRANGER', `the id "${hello.nodeId}" belongs to a voter; start the worker with another id`);
+  }
+  if (member === undefined) {
+    if (roster.wasRemoved(hello.nodeId)) {
+      return refusal(
+        'REMOVED',
+        `"${hello.nodeId}" was removed from the cluster; join with an empty data directory under a new id`,
+      );
+    }
+    if (hello.clusterId !== null || hello.joining) return null;
+    return refusal('STRANGER', `node "${hello.nodeId}" is not a member of cluster ${clusterId}`);
+  }
+  if (member.instanceId !== hello.instanceId) {
+    return refusal(
+      'INSTANCE_MISMATCH',
+      `the id "${hello.nodeId}" is bound to another data directory; a node that lost its disk must join under a new id`,
+    );
+  }
+  return null;
+}
+
+/**
+ * Voters must have the same session TTL. A worker keeps the TTL of the leader that it joined, so a new leader with a
+ * shorter one would grant its tasks to others while they still run.
+ */
+export function admitTtl(config: NodeConfig, hello: Hello): Refusal | null {
+  if (config.role !== 'voter' || hello.role !== 'voter' || hello.sessionTtlMs === config.sessionTtlMs) return null;
+  const detail = `node "${hello.nodeId}" has --session-ttl-ms ${hello.sessionTtlMs}, node "${config.id}" has ${config.sessionTtlMs}; all voters need the same`;
+  return refusal('CONFIG_MISMATCH', detail);
+}
+
+/** A member reads every entry of the log, so it must know the protocol version in effect. Workers do not read the log. */
+export function admitProtocol(protocol: number, hello: Hello): Refusal | null {
+  if (hello.role !== 'voter' || hello.protocol >= protocol) return null;
+  const detail = `the cluster uses protocol version ${protocol}, and node "${hello.nodeId}" knows versions up to ${hello.protocol}: start a newer build`;
+  return refusal('PROTOCOL_MISMATCH', detail);
+}
+
+/** Whether a node that is not a member yet accepts a connection: only from the nodes that its flags name. */
+export function admitBeforeFormation(config: NodeConfig, clusterId: string | null, hello: Hello): Refusal | null {
+  if (clusterId !== null && hello.clusterId !== null && hello.clusterId !== clusterId) {
+    return refusal(
+      'CLUSTER_MISMATCH',
+      `node "${config.id}" belongs to cluster ${clusterId}, not to ${hello.clusterId}`,
+    );
+  }
+  if (config.role === 'worker') {
+    if (hello.role !== 'voter') {
+      return refusal('STRANGER', `node "${config.id}" is a worker and accepts voters only`);
+    }
+    // Its hello may be older than its cluster, whose id this worker would then never learn. It connects again soon.
+    return clusterId === null && hello.clusterId === null
+      ? refusal('NO_LEADER', `node "${hello.nodeId}" has no cluster yet`)
+      : null;
+  }
+  if (config.join.length > 0 && hello.role === 'voter') return null;
+  if (hello.role === 'voter' && config.peers.some((peer) => peer.id === hello.nodeId)) return null;
+  const detail = `node "${config.id}" is not a member yet and accepts its --peers only`;
+  // A joining node may have been started before its cluster was formed, so it may retry.
+  return refusal(hello.role === 'worker' || hello.joining ? 'NO_LEADER' : 'STRANGER', detail);
+}
+
+function refusal(code: ErrorCode, detail: string): Refusal {
+  return { code, detail };
+}

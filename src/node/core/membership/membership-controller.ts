@@ -1,0 +1,198 @@
+/**
+ * Membership controller: how the leader changes the members, for one term.
+ *
+ * New members are added as learners and promoted to voters once they have caught up. A change is proposed only if the
+ * recently active voters are a majority of the voters after it; otherwise the cluster would lose its quorum. Whether a
+ * change is valid for the current configuration is checked by the Raft core (raft/core/confchange.ts).
+ */
+
+import { unreachable } from '../../../base/assert.ts';
+import { PolarisError } from '../../../base/errors.ts';
+import type { LogIndex, NodeId } from '../../../base/types.ts';
+import type { RosterMember } from '../../../protocol/api/cluster.ts';
+import type { Done, MemberRequest } from '../../../protocol/interfaces/node-api.ts';
+import type { EnlistMessage, Hello } from '../../../protocol/wire/messages.ts';
+import type { ConfChange, MemberProgress, RaftCore, RaftStatus } from '../../../raft/core/types.ts';
+import type { MemberChange, Roster } from './roster.ts';
+
+/** A learner has caught up when it is this close to the commit index: less than a heartbeat of a busy log. */
+export const CAUGHT_UP_ENTRIES = 200;
+
+/** How often learners and members with lost entries are checked. */
+const CHECK_EVERY_MS = 200;
+const DONE = { ok: true, value: undefined } as const;
+
+/** The part of the replica that the controller uses. */
+export interface MemberReplica {
+  readonly roster: Pick<Roster, 'get' | 'wasRemoved'>;
+  readonly raft: Pick<RaftCore, 'transferLeadership'>;
+  status(): RaftStatus;
+  proposeMembers(change: MemberChange, done: Done<void>): void;
+  announceCommit(done: Done<void>): void;
+}
+
+export interface MembershipControllerOptions {
+  readonly replica: MemberReplica;
+  readonly clusterId: string;
+  readonly send: (to: NodeId, message: EnlistMessage) => void;
+}
+
+export class MembershipController {
+  readonly #options: MembershipControllerOptions;
+  #nextCheckAt = 0;
+  /** An automatic promotion is in progress. */
+  #promoting = false;
+
+  constructor(options: MembershipControllerOptions) {
+    this.#options = options;
+  }
+
+  /** A node asks to join. It repeats the request until it is answered. */
+  enlist(hello: Hello, promote: boolean): void {
+    const { send, clusterId } = this.#options;
+    const { nodeId: id, instanceId, address } = hello;
+    this.add({ id, instanceId, address, promote }, (result) => {
+      if (result.ok) return send(id, { type: 'enlisted', id, clusterId });
+      const { code, detail, row } = result.error;
+      if (!row.retry) send(id, { type: 'enlist-refused', code, detail });
+    });
+  }
+
+  /** @param record as in `MemberChange` */
+  change(request: MemberRequest, done: Done<void>, record?: Uint8Array): void {
+    switch (request.kind) {
+      case 'add':
+        return this.add(request.member, done, record);
+      case 'promote':
+        return this.promote(request.id, done, record);
+      case 'remove':
+        return this.remove(request.id, done, record);
+      case 'transfer':
+        return this.transfer(request.to, done);
+      default:
+        return unreachable(request);
+    }
+  }
+
+  /** Adds a learner. Succeeds if it is already a member with the same data directory. */
+  add(member: RosterMember, done: Done<void>, record?: Uint8Array): void {
+    const { roster } = this.#options.replica;
+    const known = roster.get(member.id);
+    if (known?.instanceId === member.instanceId) return done(DONE);
+    if (known !== undefined)
+      return refuse(done, 'INSTANCE_MISMATCH', `the id "${member.id}" is bound to another data directory`);
+    if (roster.wasRemoved(member.id)) {
+      return refuse(done, 'BAD_MEMBERSHIP', `"${member.id}" was removed from the cluster; join under a new id`);
+    }
+    this.#propose([{ kind: 'add-learner', id: member.id }], [member], done, record);
+  }
+
+  /** Makes a learner a voter. */
+  promote(id: NodeId, done: Done<void>, record?: Uint8Array): void {
+    const status = this.#options.replica.status();
+    const { configuration, progress, commit } = status;
+    if (configuration.voters.includes(id)) return done(DONE);
+    const learner = progress.get(id);
+    if (learner === undefined) return refuse(done, 'BAD_MEMBERSHIP', `"${id}" is not a member`);
+    if (!hasCaughtUp(learner, commit)) {
+      const detail = `"${id}" has not caught up: it has ${learner.match} of ${commit} entries`;
+      return refuse(done, 'BAD_MEMBERSHIP', detail);
+    }
+    this.#propose([{ kind: 'add-voter', id }], [], done, record);
+  }
+
+  remove(id: NodeId, done: Done<void>, record?: Uint8Array): void {
+    const { roster } = this.#options.replica;
+    if (roster.get(id) === undefined) {
+      // It may have been removed a moment ago, by a leader that was lost.
+      if (roster.wasRemoved(id)) return this.#options.replica.announceCommit(done);
+      return refuse(done, 'BAD_MEMBERSHIP', `"${id}" is not a member`);
+    }
+    this.#propose([{ kind: 'remove', id }], [], done, record);
+  }
+
+  /** Calls back once the transfer has started; the status shows the new leader. */
+  transfer(to: NodeId, done: Done<void>): void {
+    const result = this.#options.replica.raft.transferLeadership(to);
+    if (result.ok || result.reason === 'leads-already') return done(DONE);
+    if (result.reason === 'not-a-voter')
+      return refuse(done, 'BAD_MEMBERSHIP', `"${to}" is not a voter, and cannot lead`);
+    done({ ok: false, error: new PolarisError(result.reason === 'transferring' ? 'MEMBERSHIP_BUSY' : 'NO_LEADER') });
+  }
+
+  tick(now: number): void {
+    if (now < this.#nextCheckAt) return;
+    this.#nextCheckAt = now + CHECK_EVERY_MS;
+    const { replica, send } = this.#options;
+    const status = replica.status();
+    for (const [id, { regressed }] of status.progress) {
+      if (!regressed) continue;
+      const detail = `"${id}" lost entries that it had acknowledged; its data directory is not reliable: join under a new id`;
+      send(id, { type: 'expelled', code: 'LOG_DAMAGED', detail });
+    }
+    if (!this.#promoting) this.#promoteNext(status);
+  }
+
+  #promoteNext({ configuration, progress, commit }: RaftStatus): void {
+    const { roster } = this.#options.replica;
+    const ready = configuration.learners.find((id) => {
+      const learner = progress.get(id);
+      return learner !== undefined && hasCaughtUp(learner, commit) && roster.get(id)?.promote === true;
+    });
+    if (ready === undefined) return;
+    this.#promoting = true;
+    // If it fails, the next check tries again.
+    this.promote(ready, () => {
+      this.#promoting = false;
+    });
+  }
+
+  #propose(
+    changes: ConfChange['changes'],
+    newcomers: readonly RosterMember[],
+    done: Done<void>,
+    record?: Uint8Array,
+  ): void {
+    const { replica } = this.#options;
+    const lost = quorumLost(replica.status(), changes);
+    if (lost !== null) return refuse(done, 'BAD_MEMBERSHIP', lost);
+    const change = { transition: 'auto', changes } as const;
+    replica.proposeMembers({ change, newcomers, ...(record !== undefined && { record }) }, done);
+  }
+}
+
+/** The recently active voter with the most of the leader's log; null when there is none. */
+export function successor({ id: own, configuration, progress }: RaftStatus): NodeId | null {
+  let next: NodeId | null = null;
+  for (const id of configuration.voters) {
+    const peer = progress.get(id);
+    if (id === own || peer === undefined || !peer.recentActive) continue;
+    if (next === null || peer.match > (progress.get(next)?.match ?? 0)) next = id;
+  }
+  return next;
+}
+
+/** With a short log every learner is near the commit index, so it must also have acknowledged an entry in this term. */
+function hasCaughtUp({ match, recentActive, regressed }: MemberProgress, commit: LogIndex): boolean {
+  return match > 0 && recentActive && !regressed && match + CAUGHT_UP_ENTRIES >= commit;
+}
+
+/** Why the cluster would have no quorum after the change, or null. */
+function quorumLost({ id: own, configuration, progress }: RaftStatus, changes: ConfChange['changes']): string | null {
+  const voters = new Set(configuration.voters);
+  for (const { kind, id } of changes) {
+    if (kind === 'add-voter') voters.add(id);
+    else voters.delete(id);
+  }
+  // Learners do not affect the quorum.
+  if (voters.size === configuration.voters.length && configuration.voters.every((id) => voters.has(id))) return null;
+  if (voters.size === 0) return 'the last voter cannot be removed';
+  const active = [...voters].filter((id) => id === own || progress.get(id)?.recentActive === true);
+  const needed = Math.floor(voters.size / 2) + 1;
+  if (active.length >= needed) return null;
+  return `the cluster would have ${voters.size} voters, of which ${active.length} answer and ${needed} are needed`;
+}
+
+function refuse(done: Done<void>, code: 'BAD_MEMBERSHIP' | 'INSTANCE_MISMATCH', detail: string): void {
+  done({ ok: false, error: new PolarisError(code, detail) });
+}

@@ -1,0 +1,445 @@
+/**
+ * Node requests: what HTTP handlers may ask of a node, as `NodeApi` describes it.
+ *
+ * A request is answered by the part of the node that knows the answer. Most changes become one command, which only the
+ * leader proposes; every other node answers NO_LEADER, and the HTTP layer forwards the request.
+ */
+
+import { assert, must } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { isoTime } from '../../base/iso-time.ts';
+import { SINCE } from '../../base/protocol.ts';
+import type { Address, InstanceId, JobId, LogIndex, NodeId, Range, Term } from '../../base/types.ts';
+import { refuseAfterDryRun, withoutEffects } from '../../leader/dry-run.ts';
+import type { Leader } from '../../leader/leader.ts';
+import { approvalComplaint, cronTimes } from '../../leader/schedule-trigger.ts';
+import type { VoterClocks } from '../../leader/voter-clocks.ts';
+import type { ClusterStatus, MemberStatus } from '../../protocol/api/cluster.ts';
+import type { RunnerAnswer, RunnerRequest } from '../../protocol/api/runner-api.ts';
+import type { Env, NodeConfig } from '../../protocol/interfaces/env.ts';
+import type {
+  Consistency,
+  Done,
+  JobPace,
+  LimitUse,
+  MemberRequest,
+  NodeApi,
+  NoticeFailure,
+  RunnerDemand,
+  ScheduleError,
+  WorkerStatus,
+} from '../../protocol/interfaces/node-api.ts';
+import type { Admission } from '../../protocol/wire/messages.ts';
+import type { RaftStatus } from '../../raft/core/types.ts';
+import type { Command } from '../../state/commands/table.ts';
+import { type Change, COMMANDS, encodeCommand } from '../../state/commands/table.ts';
+import type { Annotations } from '../../state/model/annotations.ts';
+import type { HookRight } from '../../state/model/hook-rights.ts';
+import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
+import type { JobSpec, ScheduledSpec, ScheduleSpec } from '../../state/model/job-types.ts';
+import { isOwnType } from '../../state/model/named-types.ts';
+import type { AppendOutcome, Outcome } from '../../state/model/outcomes.ts';
+import type { Requester } from '../../state/model/requester.ts';
+import { needsApproval } from '../../state/model/requirements.ts';
+import type { ReusedRows } from '../../state/model/reuse.ts';
+import type { AppendGroup } from '../../state/model/stream-types.ts';
+import type { JobView, StateView } from '../../state/model/views.ts';
+import { encodeBackup } from './backup.ts';
+import type { Membership } from './membership/membership.ts';
+import type { MembershipController } from './membership/membership-controller.ts';
+import type { Replica } from './replica/replica.ts';
+
+export type NodePhase = 'new' | 'running' | 'draining' | 'stopped';
+
+/** The parts that a node has only while it leads, for one term. */
+export interface Leadership {
+  readonly term: Term;
+  readonly leader: Leader;
+  readonly members: MembershipController;
+}
+
+/** The node, as far as requests need it. */
+export interface RequestContext {
+  readonly env: Env;
+  readonly config: NodeConfig;
+  readonly instanceId: InstanceId;
+  readonly membership: Membership;
+  readonly phase: () => NodePhase;
+  /** Null before the cluster is formed, and on a worker-role node. */
+  readonly replica: () => Replica | null;
+  /** Null where this node does not lead. */
+  readonly leadership: () => Leadership | null;
+  readonly leaderId: () => NodeId | null;
+  readonly voterClocks: VoterClocks;
+  /** Runs one event of the node. */
+  readonly turn: (run: () => void) => void;
+}
+
+export class NodeRequests implements NodeApi {
+  readonly id: NodeId;
+  readonly address: Address;
+  readonly instanceId: InstanceId;
+  readonly #node: RequestContext;
+  /** Requests that wait for a leader. */
+  readonly #waiting = new Set<(found: boolean) => void>();
+
+  constructor(node: RequestContext) {
+    this.id = node.config.id;
+    this.address = node.config.address;
+    this.instanceId = node.instanceId;
+    this.#node = node;
+  }
+
+  // ---- the cluster ------------------------------------------------------------------------------------------------
+
+  get types(): readonly JobTypeInfo[] {
+    return this.#node.env.executor.types;
+  }
+
+  get brokenTypes(): readonly BrokenType[] {
+    return this.#node.env.executor.brokenTypes;
+  }
+
+  get takesCode(): boolean {
+    return this.#node.env.executor.takesCode === true;
+  }
+
+  status(): ClusterStatus {
+    const { membership } = this.#node;
+    const replica = this.#node.replica();
+    const raft = replica?.status() ?? null;
+    const leader = this.#node.leaderId();
+    const members = membership.members();
+    return {
+      id: membership.clusterId,
+      leader,
+      term: raft?.term ?? membership.likelyLeaderTerm,
+      commitIndex: raft?.commit ?? 0,
+      appliedIndex: replica?.table.appliedIndex ?? 0,
+      protocol: replica?.table.protocol ?? null,
+      members: members.map(({ id, address }): MemberStatus => {
+        const matchIndex = this.leads() ? (raft?.progress.get(id)?.match ?? null) : null;
+        const since = membership.unreachableSince(id);
+        const unreachable = since === null ? {} : { unreachableSince: isoTime(since) };
+        return { id, address, role: memberRole(id, leader, raft), matchIndex, ...unreachable };
+      }),
+      // On demand: there may be thousands, and each request between nodes asks for the id or the members.
+      get workers() {
+        const workers = replica === null ? [] : [...replica.table.workers()];
+        return workers.map(({ id, slots, epochs }) => ({ id, slots, busy: Math.min(slots, epochs.length) }));
+      },
+    };
+  }
+
+  readiness(): readonly { readonly name: string; readonly ok: boolean }[] {
+    const { config, membership } = this.#node;
+    const replica = this.#node.replica();
+    // A worker-role node has no replica, so it has nothing to apply.
+    const hasApplied =
+      replica === null ? config.role === 'worker' : replica.table.appliedIndex >= replica.standing().commit;
+    return [
+      { name: 'formed', ok: membership.clusterId !== null },
+      { name: 'leader', ok: this.#node.leaderId() !== null },
+      { name: 'applied', ok: hasApplied },
+      { name: 'not-stopping', ok: this.#node.phase() === 'running' },
+    ];
+  }
+
+  leads(): boolean {
+    return this.#node.leadership() !== null;
+  }
+
+  time(): number {
+    const { env, voterClocks } = this.#node;
+    const leadership = this.#node.leadership();
+    if (leadership !== null) return leadership.leader.clock.time();
+    const { elapsedMs } = voterClocks;
+    const shiftMs = this.#node.replica()?.table.clock.shiftMs;
+    return elapsedMs === null || shiftMs === undefined ? env.clock.wall() : elapsedMs + shiftMs;
+  }
+
+  leaderAddress(): Address | null {
+    const leader = this.#node.leaderId();
+    return leader === null ? null : this.#node.membership.addressOf(leader);
+  }
+
+  awaitLeader(waitMs: number, done: (found: boolean) => void): void {
+    const isKnown = () => this.#node.leaderId() !== null;
+    if (isKnown()) return done(true);
+    const answer = (found: boolean) => {
+      timer.cancel();
+      this.#waiting.delete(answer);
+      done(found);
+    };
+    const timer = this.#node.env.timers.after(waitMs, () => answer(isKnown()));
+    this.#waiting.add(answer);
+  }
+
+  /** Answers the requests that wait for a leader: there is one, or this node stops and will not learn of one. */
+  leaderFound(found: boolean): void {
+    for (const answer of [...this.#waiting]) answer(found);
+  }
+
+  changeMembers(request: MemberRequest, done: Done<void>, by?: Requester): void {
+    const object = request.kind === 'add' ? request.member.id : request.kind === 'transfer' ? request.to : request.id;
+    const recordOf = (at: number) =>
+      ({ kind: 'record-change', at, action: `cluster ${request.kind}`, object }) as const;
+    if (request.kind === 'transfer') {
+      // A leader that hands over commits nothing any more.
+      const isChange = object !== this.id && this.#node.replica()?.raft.basicStatus().voters.includes(object) === true;
+      this.#record(recordOf, isChange ? by : undefined, done, () => {
+        this.#lead(done, ({ members }) => members.change(request, done));
+      });
+      return;
+    }
+    this.#lead(done, ({ leader, members }) => {
+      // In the entry of the change itself: a leader that removes itself could add no other.
+      const record = this.#isAudited(by) ? encodeCommand({ ...recordOf(leader.clock.stamp()), by }) : undefined;
+      members.change(request, done, record);
+    });
+  }
+
+  // ---- jobs, schedules and datasets -------------------------------------------------------------------------------
+
+  submit(
+    spec: JobSpec,
+    done: Done<Extract<Outcome, { kind: 'created' | 'exists' }>>,
+    by?: Requester,
+    annotations?: Annotations,
+    codeStamp?: LogIndex,
+    reused?: ReusedRows,
+  ): void {
+    const isKnown = this.#protocol >= SINCE.traces;
+    let admitted = spec;
+    try {
+      if (spec.options.dryRun) admitted = withoutEffects(spec, this.types);
+      else refuseAfterDryRun(spec, this.#node.replica()?.table);
+    } catch (thrown) {
+      if (!(thrown instanceof PolarisError)) throw thrown;
+      return done({ ok: false, error: thrown });
+    }
+    const { traceparent: _, ...untraced } = admitted;
+    this.#propose(
+      (at) => ({
+        kind: 'submit-job',
+        at,
+        spec: this.#marked(isKnown ? admitted : untraced),
+        stamp: null,
+        ...(annotations && { annotations }),
+        ...(codeStamp !== undefined && { codeStamp }),
+        ...(reused && { reused }),
+        ...(!spec.options.dryRun && this.#needsApproval(spec) && { needsApproval: true }),
+      }),
+      (result) => {
+        if (!result.ok) return done(result);
+        const { value } = result;
+        assert(value.kind === 'created' || value.kind === 'exists', 'a submit creates or finds');
+        done({ ok: true, value });
+      },
+      by,
+    );
+  }
+
+  change(change: Change, done: Done<Outcome>, by?: Requester): void {
+    const answer: Done<Outcome> = (result) => {
+      // The retry of an open job emits no event, because its state stays the same.
+      if (result.ok && change.kind === 'retry-job') this.#node.leadership()?.leader.jobRetried(change.id);
+      done(result);
+    };
+    this.#propose((at) => ({ ...change, at }), answer, COMMANDS[change.kind].audit === null ? undefined : by);
+  }
+
+  inspectSink(id: JobId, done: Done<readonly Range[]>, by?: Requester): void {
+    this.#lead(done, ({ leader }) => leader.sinks.request(id, done, by));
+  }
+
+  putSchedule(schedule: ScheduleSpec, done: Done<void>, by?: Requester, codeStamp?: LogIndex): void {
+    if (schedule.spec.options.dryRun) {
+      return done({ ok: false, error: new PolarisError('BAD_OPTION', 'the job of a schedule cannot be a dry run') });
+    }
+    if (this.#needsApproval(schedule.spec)) {
+      return done({ ok: false, error: new PolarisError('BAD_OPTION', approvalComplaint(schedule.spec.name)) });
+    }
+    const times = cronTimes(schedule);
+    if (times instanceof PolarisError) return done({ ok: false, error: times });
+    this.#propose(
+      (at) => ({
+        kind: 'put-schedule',
+        at,
+        schedule: { ...schedule, spec: this.#marked(schedule.spec) },
+        nextAt: times.next(at),
+        ...(codeStamp !== undefined && { codeStamp }),
+      }),
+      (result) => done(result.ok ? { ok: true, value: undefined } : result),
+      by,
+    );
+  }
+
+  appendRows(group: AppendGroup, done: Done<readonly AppendOutcome[]>): void {
+    this.#lead(done, ({ leader }) => {
+      const command: Command = { kind: 'append-rows', at: 0, groups: [group] };
+      const refusal = must(this.#node.replica(), 'a leader has a replica').refusalOf(command);
+      // Checked alone, since one entry has the groups of many nodes.
+      if (refusal !== null) done({ ok: false, error: refusal });
+      else leader.appends.add(group, done);
+    });
+  }
+
+  refusalBefore(version: number): PolarisError | null {
+    return this.#node.replica()?.refusalBefore(version) ?? null;
+  }
+
+  read<T>(consistency: Consistency, look: (table: StateView) => T, done: Done<T>): void {
+    const replica = this.#node.replica();
+    if (replica === null || this.#node.phase() === 'stopped') return done(noLeader());
+    if (consistency === 'local') return done({ ok: true, value: look(replica.table) });
+    this.#node.turn(() =>
+      replica.read((result) => done(result.ok ? { ok: true, value: look(replica.table) } : result)),
+    );
+  }
+
+  backup(done: Done<Uint8Array>, by?: Requester): void {
+    const recordOf = (at: number) => ({ kind: 'record-change', at, action: 'cluster backup', object: '' }) as const;
+    this.#record(recordOf, by, done, () => this.#backup(done));
+  }
+
+  #backup(done: Done<Uint8Array>): void {
+    this.#lead(done, ({ leader }) => {
+      const replica = must(this.#node.replica(), 'a leader has a replica');
+      const clusterId = must(this.#node.membership.clusterId, 'a leader has a cluster');
+      const at = leader.clock.stamp();
+      replica.read((result) => {
+        done(result.ok ? { ok: true, value: encodeBackup({ clusterId, at, ...replica.image() }) } : result);
+      });
+    });
+  }
+
+  pace(job: JobView): JobPace | null {
+    return this.#node.leadership()?.leader.jobPace(job) ?? null;
+  }
+
+  isHeld(job: JobView): boolean {
+    return this.#node.leadership()?.leader.isHeld(job) ?? false;
+  }
+
+  blockedReason(id: JobId, rights?: readonly HookRight[]): string | null {
+    return this.#node.leadership()?.leader.blockedReason(id, rights) ?? null;
+  }
+
+  noticeFailure(id: JobId, rights?: readonly HookRight[]): NoticeFailure | null {
+    return this.#node.leadership()?.leader.noticeFailure(id, rights) ?? null;
+  }
+
+  scheduleError(key: string): ScheduleError | null {
+    return this.#node.leadership()?.leader.scheduleError(key) ?? null;
+  }
+
+  // ---- workers ----------------------------------------------------------------------------------------------------
+
+  workers(): readonly WorkerStatus[] | null {
+    return this.#node.leadership()?.leader.workers() ?? null;
+  }
+
+  drainWorker(id: NodeId, draining: boolean, done: Done<void>, by?: Requester): void {
+    const action = draining ? 'worker drain' : 'worker drain --undo';
+    const recordOf = (at: number) => ({ kind: 'record-change', at, action, object: id }) as const;
+    this.#lead(done, ({ leader }) => {
+      leader.drain(id, draining, (result) => {
+        if (result.ok) this.#record(recordOf, by, done, () => done(result));
+        else done(result);
+      });
+    });
+  }
+
+  demand(request: RunnerDemand, done: Done<Admission>): () => void {
+    let cancel = () => {};
+    this.#lead(done, ({ leader }) => {
+      cancel = leader.demands.ask(request, done);
+    });
+    return () => this.#node.turn(cancel);
+  }
+
+  limitUse(name: string): LimitUse | null {
+    return this.#node.leadership()?.leader.limitUse(name) ?? null;
+  }
+
+  runner(request: RunnerRequest, done: Done<RunnerAnswer>): () => void {
+    let cancel = () => {};
+    this.#lead(done, ({ leader }) => {
+      cancel = leader.runners.ask(request, done);
+    });
+    return () => this.#node.turn(cancel);
+  }
+
+  // ---- commands ---------------------------------------------------------------------------------------------------
+
+  #needsApproval(spec: ScheduledSpec): boolean {
+    const table = this.#node.replica()?.table;
+    return table !== undefined && needsApproval(spec, this.types, table);
+  }
+
+  /** A token for all job types may submit the user's own `sql`, so no node that has the bundled one may get the job. */
+  #marked<S extends ScheduledSpec>(spec: S): S {
+    const hasTokens = (this.#node.replica()?.table.tokenCount ?? 0) > 0;
+    const isMarked = hasTokens && this.#protocol >= SINCE.declaredTypes && isOwnType(spec.name, this);
+    return isMarked ? { ...spec, isOwnType: true } : spec;
+  }
+
+  get #protocol(): number {
+    return this.#node.replica()?.table.protocol ?? 0;
+  }
+
+  #isAudited(by: Requester | undefined): by is Requester {
+    return by !== undefined && this.#protocol >= SINCE.audit;
+  }
+
+  /** Adds a change without a command of its own to the audit log, then continues. */
+  #record(
+    make: (at: number) => Omit<Extract<Command, { readonly kind: 'record-change' }>, 'by'>,
+    by: Requester | undefined,
+    done: Done<never>,
+    next: () => void,
+  ): void {
+    if (!this.#isAudited(by)) return next();
+    this.#propose(
+      (at) => ({ ...make(at), by }),
+      (result) => (result.ok ? next() : done(result)),
+    );
+  }
+
+  #propose(make: (at: number) => Command, done: Done<Outcome>, by?: Requester): void {
+    this.#lead(done, ({ leader }) => {
+      const replica = must(this.#node.replica(), 'a leader has a replica');
+      const made = make(leader.clock.stamp());
+      const command = this.#isAudited(by) ? ({ ...made, by } as Command) : made;
+      replica.propose(command, (result) => {
+        if (result.ok && result.value.kind === 'refused') {
+          return done({ ok: false, error: new PolarisError(result.value.code, result.value.detail) });
+        }
+        done(result);
+      });
+    });
+  }
+
+  /** Runs a request that only the leader can answer. */
+  #lead<T>(done: Done<T>, run: (leadership: Leadership) => void): void {
+    this.#node.turn(() => {
+      const leadership = this.#node.leadership();
+      if (leadership === null) done(noLeader());
+      else run(leadership);
+    });
+  }
+}
+
+function noLeader(): { readonly ok: false; readonly error: PolarisError } {
+  return { ok: false, error: new PolarisError('NO_LEADER') };
+}
+
+function memberRole(id: NodeId, leader: NodeId | null, raft: RaftStatus | null): MemberStatus['role'] {
+  if (id === leader) return 'leader';
+  if (raft?.configuration.learners.includes(id)) return 'learner';
+  if (raft !== null && id === raft.id) {
+    return raft.role === 'follower' || raft.role === 'leader' ? 'follower' : 'candidate';
+  }
+  return leader === null ? 'unknown' : 'follower';
+}

@@ -1,0 +1,718 @@
+/**
+ * Node: one member of a cluster, voter or worker or both. It owns the parts and carries events between them.
+ *
+ * Each event (a message, a tick, a synced write, a request) runs as one turn: it goes to the part that it concerns, and
+ * then the pump sends, writes and applies what has become ready. Time, network, disk and job hosts come through the Env,
+ * so the simulator runs this same class.
+ *
+ * Invariants: no part uses the network or the disk except through the Env · after `fatal` or `stop` no event runs · a
+ * broken invariant in any part ends the node, not only the turn.
+ */
+
+import { assert, must } from '../../base/assert.ts';
+import { ERRORS, type ErrorCode, PolarisError } from '../../base/errors.ts';
+import { TICK_MS } from '../../base/limits.ts';
+import { PROTOCOL_MIN, SINCE } from '../../base/protocol.ts';
+import { advance, type Steps } from '../../base/steps.ts';
+import type { Address, LogIndex, NodeId, Term } from '../../base/types.ts';
+import { Leader } from '../../leader/leader.ts';
+import { VoterClocks } from '../../leader/voter-clocks.ts';
+import type { Env, NodeConfig, Timer } from '../../protocol/interfaces/env.ts';
+import type { Hello, Refusal, WireMessage, WorkerMessage } from '../../protocol/wire/messages.ts';
+import { channelOf } from '../../protocol/wire/network.ts';
+import type { Formation, StoreContents } from '../../raft/store/types.ts';
+import type { StateEvent } from '../../state/model/events.ts';
+import type { StateMachine } from '../../state/state-machine.ts';
+import { Worker } from '../../worker/core/worker.ts';
+import { admitBeforeFormation, admitProtocol, admitToCluster, admitTtl } from './membership/formation.ts';
+import { Membership } from './membership/membership.ts';
+import { MembershipController, successor } from './membership/membership-controller.ts';
+import { ReachableAddresses } from './membership/reachable-addresses.ts';
+import { type Leadership, type NodePhase, NodeRequests } from './node-requests.ts';
+import { Features } from './replica/features.ts';
+import { HEARTBEAT_TICKS, Replica, type ReplicaMessage } from './replica/replica.ts';
+
+/** 200 ms: an idle leader sends every second heartbeat, two in the shortest election timeout. */
+const CALM_TICK_MS = 2 * HEARTBEAT_TICKS * TICK_MS;
+/** An idle follower ticks when a heartbeat arrives. After this time one is overdue, and it ticks at the full rate. */
+const HEARTBEAT_OVERDUE_MS = CALM_TICK_MS + 2 * TICK_MS;
+/** A tick that is late after a stall counts only this much of its delay: less than a heartbeat, far less than an election. */
+const LATE_MS_MAX = 4 * TICK_MS;
+/**
+ * A node is idle when for this long no entry was applied and no message arrived but those that are sent periodically. The progress
+ * of its own tasks does not count either, since it sets no deadline. With other members, their messages about that progress do.
+ */
+const CALM_AFTER_MS = 1_000;
+const PERIODIC: ReadonlySet<WireMessage['type']> = new Set([
+  'heartbeat',
+  'heartbeat-reply',
+  'keep-alive',
+  'leases',
+  'clock',
+  'clock-reply',
+  'partitions-held',
+  'keep-partitions',
+]);
+/** Like the events of tasks, these come many times per second. */
+const FREQUENT: ReadonlySet<StateEvent['kind']> = new Set([
+  'rows-appended',
+  'stream-changed',
+  'outputs-added',
+  'partitions-changed',
+]);
+/** A leader that stops waits this long for its successor: an election, at most. */
+export const HAND_OVER_MS = 1_000;
+/** A removed node runs for this long, so that the commit of its removal reaches the others. */
+export const FAREWELL_MS = 1_000;
+/** Time that a draining node gives its tasks to reach a point. */
+export const DRAIN_MS = 5_000;
+/** Time to commit the ends of tasks that were cut off: a report, and its repetition. */
+export const LAST_REPORT_MS = 2_000;
+
+/** A pause of the process longer than this is a stall, and does not count as silence of other nodes. */
+const STALL_MS = 100;
+
+export class Node {
+  readonly id: NodeId;
+  /** What HTTP handlers and clients ask of this node. */
+  readonly api: NodeRequests;
+  readonly #env: Env;
+  readonly #config: NodeConfig;
+  readonly #contents: StoreContents;
+  readonly #membership: Membership;
+  readonly #features: Features;
+  readonly #reachable: ReachableAddresses;
+  readonly #voterClocks: VoterClocks;
+  readonly #worker: Worker | null;
+  /** Whether changes of tasks are logged. They are so many that a line must not be made in vain. */
+  readonly #logsTasks: boolean;
+  #replica: Replica | null = null;
+  #leadership: Leadership | null = null;
+  /** A leadership that begins once it has adopted all jobs. */
+  #takeover: { readonly leadership: Leadership; readonly steps: Steps } | null = null;
+  /** The leader that workers and waiting requests were last notified of. */
+  #knownLeader: NodeId | null = null;
+  /** Ends this node once another one leads; set while it hands its leadership over. */
+  #handedOver: (() => void) | null = null;
+  /** Whether its drain has returned all leases; null until a drain has ended. */
+  #wasDrained: boolean | null = null;
+  #timer: Timer | null = null;
+  #tickedAt = 0;
+  #nextTickAt = 0;
+  /** At this time, something last happened that may need ticks at their full rate. */
+  #busyAt = 0;
+  #pumpScheduled = false;
+  #phase: NodePhase = 'new';
+
+  constructor(env: Env, config: NodeConfig, contents: StoreContents) {
+    this.id = config.id;
+    this.#config = config;
+    this.#contents = contents;
+    this.#features = new Features(config.id, config.protocolMax);
+    this.#reachable = new ReachableAddresses(env);
+    this.#env = this.#guardedEnv(env);
+    this.#logsTasks = env.log.level === undefined || env.log.level === 'debug';
+    this.#voterClocks = new VoterClocks({
+      id: config.id,
+      clock: env.clock,
+      send: (to, message) => this.#send(to, message),
+    });
+    this.#membership = new Membership({
+      env: this.#env,
+      config,
+      contents,
+      formed: (formed) => this.#becomeReplica(formed),
+      roster: () => this.#replica?.roster.members() ?? [],
+      wasRemoved: (id) => this.#replica?.roster.wasRemoved(id) ?? false,
+      send: (to, message) => this.#send(to, message),
+    });
+    this.#worker = config.slots === 0 ? null : this.#createWorker(config.slots);
+    this.api = new NodeRequests({
+      env: this.#env,
+      config,
+      instanceId: contents.instanceId,
+      membership: this.#membership,
+      phase: () => this.#phase,
+      replica: () => this.#replica,
+      leadership: () => this.#leadership,
+      leaderId: () => this.#leaderId(),
+      voterClocks: this.#voterClocks,
+      turn: (run) => this.#turn(run),
+    });
+  }
+
+  /** @param loaded the state of the stored snapshot. Without it, that is loaded in this turn. */
+  start(loaded?: StateMachine): void {
+    assert(this.#phase === 'new', 'a node is started once');
+    this.#phase = 'running';
+    this.#tickedAt = this.#env.clock.now();
+    this.#busy();
+    if (this.#membership.clusterId !== null && this.#config.role === 'voter')
+      this.#becomeReplica(this.#contents, loaded);
+    this.#env.network.start({
+      hello: () => this.#membership.hello(),
+      admit: (hello) => this.#admit(hello),
+      connected: (peer, dialled) => this.#turn(() => this.#connected(peer, dialled)),
+      disconnected: (peer) => this.#turn(() => this.#disconnected(peer)),
+      message: (from, message) => this.#messageTurn(from, message),
+      refused: (by, refusal) => this.#turn(() => this.#membership.refused(by, refusal)),
+    });
+    this.#membership.start();
+    this.#armTick();
+    this.#wake();
+  }
+
+  /** Makes the log smaller by a snapshot, unless that would have more bytes. */
+  snapshotWithin(bytesMax: number): void {
+    this.#turn(() => this.#replica?.snapshotWithin(bytesMax));
+  }
+
+  /** Ends the session of a worker that has said that all its job code has ended. */
+  workerExited(worker: NodeId): void {
+    this.#turn(() => this.#leadership?.leader.workerExited(worker, 'it has exited'));
+  }
+
+  /** Runs a turn without an event, after a change of what the Env answers. */
+  wake(): void {
+    this.#wake();
+  }
+
+  /**
+   * Returns the leases for good, and calls back with whether the leader has confirmed that. Tasks that still run after DRAIN_MS are
+   * cut off, which takes the grace of their processes. The session is kept alive meanwhile.
+   */
+  drain(done: (isConfirmed: boolean) => void): void {
+    const { executor, timers } = this.#env;
+    if (this.#worker === null || this.#wasDrained !== null) return done(this.#wasDrained ?? true);
+    const end = (isConfirmed: boolean): void => {
+      if (this.#wasDrained !== null) return;
+      this.#wasDrained = isConfirmed;
+      // The timer would keep a process alive that ends by itself, as that of `polaris run` does.
+      deadline.cancel();
+      done(isConfirmed);
+    };
+    const awaitReport = (): void => {
+      if (this.#wasDrained === null) deadline = timers.after(LAST_REPORT_MS, () => end(false));
+    };
+    let deadline = timers.after(DRAIN_MS, () => executor.cutOff?.(awaitReport) === true || end(false));
+    executor.beginStop?.();
+    this.#worker.drain(() => end(true));
+    this.#wake();
+  }
+
+  /** Drains, hands the leadership over, then ends. */
+  stop(done: () => void): void {
+    if (this.#phase !== 'running') return done();
+    this.#phase = 'draining';
+    let ended = false;
+    const end = () => {
+      if (ended) return;
+      ended = true;
+      this.#halt();
+      this.#env.executor.stop(done);
+    };
+    this.drain((isConfirmed) => (isConfirmed ? this.#handOver(end) : end()));
+  }
+
+  /** The replica is null before the cluster is formed, and on a worker-role node. Its state can still be read after `stop`. */
+  get replica(): Replica | null {
+    return this.#replica;
+  }
+
+  /** Tests read the record that formed the cluster. It is null before the formation. */
+  get formation(): Formation | null {
+    return this.#membership.formation;
+  }
+
+  // ---- turns ------------------------------------------------------------------------------------------------------
+
+  /** Runs one event, then the pump. Anything thrown is a broken invariant and ends the node. */
+  #turn(run: () => void): void {
+    if (this.#phase === 'stopped') return;
+    if (this.#runSafely(run)) this.#wake();
+  }
+
+  #runSafely(run: () => void): boolean {
+    try {
+      run();
+      return true;
+    } catch (thrown) {
+      this.#env.fatal(thrown instanceof Error ? thrown : new Error(String(thrown)));
+      return false;
+    }
+  }
+
+  #wake(): void {
+    if (this.#pumpScheduled || this.#phase === 'stopped') return;
+    this.#pumpScheduled = true;
+    this.#env.timers.soon(() => {
+      this.#pumpScheduled = false;
+      if (this.#phase === 'stopped') return;
+      this.#runSafely(() => {
+        if (this.#pump()) this.#wake();
+      });
+    });
+  }
+
+  /** Returns whether there is more to do than fits into one turn. */
+  #pump(): boolean {
+    const { startsAtOnce = false } = this.#config;
+    if (startsAtOnce) this.#replica?.raft.campaignIfAlone();
+    const hasMore = this.#replica?.pump() ?? false;
+    this.#followLeadership();
+    if (startsAtOnce && this.#leadership !== null) this.#worker?.beatIfDue();
+    this.#leadership?.leader.flush();
+    this.#worker?.flush();
+    return hasMore || this.#takeover !== null;
+  }
+
+  /** Runs the pump without another turn of the event loop: nothing that may arrive in this one is worth the wait. */
+  #turnAtOnce(run: () => void): void {
+    if (this.#phase === 'stopped') return;
+    // Each of many messages in one turn would do another slice of that work.
+    if (this.#replica?.isBusy === true || this.#takeover !== null) return this.#turn(run);
+    this.#runSafely(() => {
+      run();
+      // A drain may have ended in this turn.
+      if (this.#phase !== 'stopped' && this.#pump()) this.#wake();
+    });
+  }
+
+  #armTick(): void {
+    this.#timer?.cancel();
+    if (this.#phase === 'stopped') return;
+    const delayMs = this.#tickDelayMs;
+    this.#nextTickAt = this.#env.clock.now() + delayMs;
+    const timer = this.#env.timers.after(delayMs, () =>
+      // Waiting input is read before the tick: a node that is late must not mistake its own delay for silence of others.
+      this.#env.timers.soon(() => {
+        if (timer !== this.#timer) return;
+        if (this.#awaitsHeartbeat) this.#busyAt = this.#tickedAt;
+        this.#turnAtOnce(() => this.#tick());
+        this.#armTick();
+      }),
+    );
+    this.#timer = timer;
+  }
+
+  get #tickDelayMs(): number {
+    if (!this.#isCalm) return TICK_MS;
+    return this.#awaitsHeartbeat ? HEARTBEAT_OVERDUE_MS : CALM_TICK_MS;
+  }
+
+  get #isCalm(): boolean {
+    return this.#tickedAt - this.#busyAt > CALM_AFTER_MS;
+  }
+
+  get #awaitsHeartbeat(): boolean {
+    return this.#isCalm && this.#replica !== null && this.#leadership === null;
+  }
+
+  /** Outputs that a Master collects are more than progress, since a tick begins their fold. */
+  #isProgress(event: StateEvent): boolean {
+    if (event.kind === 'outputs-added') return this.#replica?.table.job(event.job)?.spec.collects === false;
+    return event.kind === 'task-progressed';
+  }
+
+  #busy(): void {
+    const wasCalm = this.#isCalm;
+    this.#busyAt = this.#tickedAt;
+    // A tick that is due already knows how late it is.
+    if (wasCalm && this.#env.clock.now() < this.#nextTickAt) this.#armTick();
+  }
+
+  #tick(): void {
+    const now = this.#env.clock.now();
+    const lateMs = now - this.#nextTickAt;
+    if (lateMs > LATE_MS_MAX) this.#tickedAt += lateMs - LATE_MS_MAX;
+    // Only the time beyond STALL_MS is excused: a leader whose every turn takes long must still expire dead workers.
+    if (lateMs > STALL_MS) this.#leadership?.leader.stalled(lateMs - STALL_MS, now);
+    for (; now - this.#tickedAt >= TICK_MS; this.#tickedAt += TICK_MS) this.#replica?.raft.tick();
+    this.#replica?.tick(now);
+    if (this.#replica !== null && this.#leadership !== null) {
+      this.#askClocks(this.#replica, this.#replica.standing().voters);
+    }
+    this.#membership.tick(now);
+    this.#worker?.tick();
+    this.#leadership?.leader.tick();
+    this.#leadership?.members.tick(now);
+  }
+
+  #halt(): void {
+    this.#phase = 'stopped';
+    this.#timer?.cancel();
+    this.#leadership?.leader.close();
+    this.#leadership = null;
+    this.#abandonTakeover();
+    this.#replica?.close();
+    this.api.leaderFound(false);
+  }
+
+  /** The Env for the parts of this node: each callback runs as a turn, and none runs after the node has ended. */
+  #guardedEnv(env: Env): Env {
+    const { store, hooks } = env;
+    return {
+      ...env,
+      store: {
+        // Others wait for what is on disk now, and the next write can begin.
+        write: (batch, done) => store.write(batch, (error) => this.#turnAtOnce(() => done(error))),
+        close: () => store.close(),
+      },
+      hooks: {
+        run: (command, done) => hooks.run(command, (answer) => this.#turn(() => done(answer))),
+        fetch: (request, done) => hooks.fetch(request, (answer) => this.#turn(() => done(answer))),
+      },
+      fatal: (error) => {
+        if (this.#phase === 'stopped') return;
+        this.#halt();
+        env.fatal(error);
+      },
+    };
+  }
+
+  // ---- leadership -------------------------------------------------------------------------------------------------
+
+  #createWorker(slots: number): Worker {
+    return new Worker({
+      env: this.#env,
+      instanceId: this.#contents.instanceId,
+      address: this.#config.address,
+      slots,
+      labels: this.#config.labels ?? [],
+      sessionTtlMs: this.#config.sessionTtlMs,
+      send: (message) => this.#sendToLeader(message),
+      turn: (run) => this.#turn(run),
+      leaderProtocol: () => this.#protocolOf(this.#leaderId() ?? this.id) ?? PROTOCOL_MIN,
+      doubtLeader: () => {
+        this.#membership.tryNextVoter();
+        // If another node names the doubted leader again, that counts as a new leader.
+        this.#knownLeader = this.#leaderId();
+      },
+    });
+  }
+
+  #becomeReplica(contents: StoreContents, loaded?: StateMachine): void {
+    const memberIds = () => this.#membership.members().map(({ id }) => id);
+    this.#replica = new Replica({
+      env: this.#env,
+      id: this.id,
+      contents,
+      loaded,
+      costPerTurn: this.#config.costPerTurn,
+      snapshotEveryEntries: this.#config.snapshotEveryEntries,
+      logTailEntries: this.#config.logTailEntries,
+      snapshotEveryBytes: this.#config.snapshotEveryBytes,
+      logTailBytes: this.#config.logTailBytes,
+      snapshotChunkBytes: this.#config.snapshotChunkBytes,
+      stateHashEveryEntries: this.#config.stateHashEveryEntries,
+      send: (to, message) => this.#send(to, message),
+      protocolMax: this.#config.protocolMax,
+      versions: {
+        level: () => this.#features.level(memberIds()),
+        refusal: (version) => this.#features.refusal(memberIds(), version),
+      },
+      wake: () => this.#wake(),
+      onApplied: (index, events) => {
+        if (events.length === 0 || !events.every((event) => this.#isProgress(event))) this.#busy();
+        for (const event of events) {
+          this.#logEvent(index, event);
+          this.#env.observer?.applied(event, must(this.#replica, 'a replica applies entries').table);
+          this.#leader?.applied(event);
+        }
+        this.#clockApplied();
+      },
+      onMembers: () => this.#membersChanged(),
+      onRestored: () => {
+        assert(this.#leadership === null, 'a leader receives no snapshot');
+        this.#restored();
+      },
+    });
+    this.#restored();
+    this.#wake();
+  }
+
+  #restored(): void {
+    this.#clockApplied();
+    this.#env.observer?.restored?.(must(this.#replica, 'a replica has a state').table);
+  }
+
+  #clockApplied(): void {
+    const { appliedTerm, table } = must(this.#replica, 'a replica applies entries');
+    this.#voterClocks.applied(appliedTerm, table.clock);
+  }
+
+  /** One line per state change. Those of tasks and streams are many, and logged at debug level. */
+  #logEvent(index: LogIndex, event: StateEvent): void {
+    const { kind, ...fields } = event;
+    const isFrequent = kind.startsWith('task-') || FREQUENT.has(kind);
+    if (isFrequent && !this.#logsTasks) return;
+    this.#env.log[isFrequent ? 'debug' : 'info']({ index, ...fields }, kind);
+  }
+
+  /** Starts and ends the duties of a leader, and notifies workers when the leader changes. */
+  #followLeadership(): void {
+    const replica = this.#replica;
+    if (replica === null) return;
+    const { role, term, voters } = replica.standing();
+    // Before the no-op of its own term is applied, the table may lack entries that the previous leader committed.
+    const leads = role === 'leader' && replica.appliedTerm === term && this.#phase !== 'stopped';
+    if (this.#leadership !== null && (!leads || term !== this.#leadership.term)) {
+      this.#leadership.leader.close();
+      this.#leadership = null;
+      this.#env.log.info({ term }, 'stepped-down');
+    }
+    if (!leads || term !== this.#takeover?.leadership.term) this.#abandonTakeover();
+    // A new leader asks the voters for their clocks here, and from then on with each tick.
+    const hasTime = role !== 'leader' || this.#leadership !== null || this.#askClocks(replica, voters);
+    // A job that is submitted just before the version rises would lack what that version adds, such as the check of its sink.
+    if (leads && hasTime && this.#leader === undefined && !replica.canRaiseProtocol) {
+      const leadership = this.#lead(replica, term);
+      this.#takeover = { leadership, steps: leadership.leader.adoptingJobs() };
+    }
+    if (this.#takeover !== null && advance(this.#takeover.steps, this.#config.costPerTurn).done === true) {
+      this.#leadership = this.#takeover.leadership;
+      this.#takeover = null;
+      this.#env.log.info({ term }, 'became-leader');
+    }
+    this.#noteLeader(this.#leaderId());
+  }
+
+  /** The leader is returned also during its takeover, in which it must miss no event. */
+  get #leader(): Leader | undefined {
+    return (this.#leadership ?? this.#takeover?.leadership)?.leader;
+  }
+
+  #abandonTakeover(): void {
+    this.#takeover?.leadership.leader.close();
+    this.#takeover = null;
+  }
+
+  /** Whether the leader can tell the time. With old members, it goes by its own clock. */
+  #askClocks({ table }: Replica, voters: readonly NodeId[]): boolean {
+    if (table.protocol < SINCE.clusterTime) return true;
+    this.#voterClocks.ask(voters, this.#leadership?.leader.clock.elapsedMs ?? null);
+    return this.#voterClocks.isKnown(voters);
+  }
+
+  #lead(replica: Replica, term: Term): Leadership {
+    const leader = new Leader({
+      env: this.#env,
+      table: replica.table,
+      sessionTtlMs: this.#config.sessionTtlMs,
+      ttlOf: (node) => (node === this.id ? undefined : this.#config.otherSessionTtlMs),
+      warmUpPieceRows: this.#config.warmUpPieceRows,
+      propose: (command, done) => {
+        const applied = this.#env.observer?.proposed();
+        return replica.propose(command, (result) => {
+          if (result.ok) applied?.();
+          done(result);
+        });
+      },
+      fresh: () => replica.fresh(),
+      send: (to, message) => this.#send(to, message),
+      listened: (node, address) => this.#reachable.has(node, address),
+      isConnected: (node) => node === this.id || this.#membership.isConnected(node),
+      protocolOf: (node) => this.#protocolOf(node),
+      wake: () => this.#wake(),
+      voterClocks: {
+        elapsedMs: this.#voterClocks.elapsedMs,
+        errorMs: (time) => this.#voterClocks.errorMs(replica.standing().voters, time),
+      },
+    });
+    const members = new MembershipController({
+      replica,
+      clusterId: must(this.#membership.clusterId, 'a leader has a cluster'),
+      send: (to, message) => this.#send(to, message),
+    });
+    return { term, leader, members };
+  }
+
+  /** Returns null when the node is not connected. */
+  #protocolOf(node: NodeId): number | null {
+    const hello = node === this.id ? this.#membership.hello() : this.#membership.helloOf(node);
+    return hello?.protocol ?? null;
+  }
+
+  #noteLeader(leader: NodeId | null): void {
+    if (leader === this.#knownLeader) return;
+    this.#knownLeader = leader;
+    if (this.#replica !== null) {
+      const { term } = this.#replica.standing();
+      this.#env.log.info({ leader, term }, 'leader-changed');
+      this.#env.observer?.leaderChanged?.(leader, term, this.#replica.table);
+    }
+    if (leader === null) return;
+    if (leader !== this.id) this.#handedOver?.();
+    this.#worker?.leaderChanged();
+    this.api.leaderFound(true);
+    for (const worker of this.#membership.connectedWorkers()) this.#sendLeader(worker);
+  }
+
+  /** The leader that this node names to others: itself only once its leadership has begun. */
+  #leaderId(): NodeId | null {
+    if (this.#phase === 'stopped') return null;
+    if (this.#replica === null) return this.#membership.likelyLeader;
+    const { role, leader } = this.#replica.standing();
+    if (role === 'leader') return this.#leadership === null ? null : this.id;
+    return leader;
+  }
+
+  /** A leader that stops transfers its leadership to the most up-to-date voter and waits until that one leads. */
+  #handOver(done: () => void): void {
+    const replica = this.#replica;
+    if (replica === null || this.#leadership === null) return done();
+    const next = successor(replica.status());
+    if (next === null || !replica.raft.transferLeadership(next).ok) return done();
+    this.#env.log.info({ to: next }, 'leadership-transfer');
+    this.#handedOver = done;
+    this.#env.timers.after(HAND_OVER_MS, done);
+    this.#wake();
+  }
+
+  // ---- messages ---------------------------------------------------------------------------------------------------
+
+  #admit(hello: Hello): Refusal | null {
+    const ttlRefusal = admitTtl(this.#config, hello);
+    if (ttlRefusal !== null) return ttlRefusal;
+    const { clusterId } = this.#membership;
+    const replica = this.#replica;
+    if (replica === null || clusterId === null) return admitBeforeFormation(this.#config, clusterId, hello);
+    return admitToCluster(clusterId, replica.roster, hello) ?? admitProtocol(replica.table.protocol, hello);
+  }
+
+  #connected(peer: Hello, dialled?: Address): void {
+    this.#busy();
+    this.#membership.connected(peer, dialled);
+    this.#features.announced(peer);
+    this.#reachable.connected(peer.nodeId, peer.address);
+    this.#leader?.connected(peer.nodeId);
+    if (peer.role === 'worker' || peer.joining) this.#sendLeader(peer.nodeId);
+  }
+
+  #disconnected(peer: NodeId): void {
+    this.#busy();
+    this.#membership.disconnected(peer);
+    this.#reachable.disconnected(peer);
+    this.#leader?.disconnected(peer);
+  }
+
+  #sendLeader(to: NodeId): void {
+    const replica = this.#replica;
+    if (replica === null) return;
+    const { term } = replica.standing();
+    const { appliedIndex } = replica.table;
+    const members = this.#membership.members();
+    this.#send(to, { type: 'leader', leader: this.#leaderId(), term, members, appliedIndex });
+  }
+
+  #send(to: NodeId, message: WireMessage): void {
+    if (to !== this.id) return this.#env.network.send(to, message, channelOf(message));
+    this.#env.timers.soon(() => this.#messageTurn(to, message));
+  }
+
+  #sendToLeader(message: WorkerMessage): void {
+    const leader = this.#leaderId();
+    if (leader !== null) this.#send(leader, message);
+  }
+
+  #messageTurn(from: NodeId, message: WireMessage): void {
+    // The ticks until now come first: after a heartbeat they would count as silence of the leader.
+    if (this.#leadership === null && this.#env.clock.now() - this.#tickedAt >= 2 * TICK_MS) {
+      this.#turnAtOnce(() => this.#tick());
+      this.#armTick();
+    }
+    const isOwnReport = from === this.id && (message.type === 'report' || message.type === 'reported');
+    if (!PERIODIC.has(message.type) && !isOwnReport) this.#busy();
+    const receive = (): void => this.#receive(from, message);
+    if (this.#isCalm || this.#replica?.isAwaiting(message) === true) this.#turnAtOnce(receive);
+    else this.#turn(receive);
+  }
+
+  #receive(from: NodeId, message: WireMessage): void {
+    switch (message.type) {
+      case 'join':
+      case 'keep-alive':
+      case 'report':
+      case 'keep':
+      case 'demand':
+      case 'partitions-held':
+      case 'partitions-done':
+        if (this.#leadership !== null) this.#leadership.leader.message(from, message);
+        else this.#sendLeader(from);
+        return;
+      case 'leader':
+        if (this.#membership.leaderAnnounced(from, message)) {
+          this.#noteLeader(this.#leaderId());
+        }
+        return;
+      case 'joined':
+      case 'join-refused':
+      case 'leases':
+      case 'reported':
+      case 'admitted':
+      case 'ended':
+      case 'load-partitions':
+      case 'step-partitions':
+      case 'keep-partitions':
+        this.#worker?.message(message);
+        return;
+      case 'clock':
+      case 'clock-reply':
+        return this.#voterClocks.message(from, message, from === this.#leaderId());
+      case 'form':
+      case 'formed':
+        return this.#membership.message(from, message);
+      case 'enlist':
+        return this.#enlist(from, message.promote);
+      case 'enlisted':
+        if (message.id === this.id) return this.#membership.enlisted(message.clusterId);
+        if (message.id === from) this.#membership.peerEnlisted(from, message.clusterId);
+        return;
+      case 'enlist-refused':
+      case 'expelled':
+        return this.#expelled(from, message.code, message.detail);
+      default:
+        return this.#toReplica(from, message);
+    }
+  }
+
+  /** The Raft core accepts messages from any sender, so those of workers and of nodes that still join are dropped here. */
+  #toReplica(from: NodeId, message: ReplicaMessage): void {
+    const replica = this.#replica;
+    if (replica === null || !this.#membership.isConnectedVoter(from)) return;
+    const isKnown = replica.roster.get(from) !== undefined || !this.#membership.isJoiningPeer(from);
+    if (isKnown) replica.receive(from, message);
+  }
+
+  #enlist(from: NodeId, promote: boolean): void {
+    const hello = this.#membership.helloOf(from);
+    if (hello === undefined || hello.role !== 'voter') return;
+    if (this.#leadership === null) return this.#sendLeader(from);
+    // A newer protocol version may have taken effect since the node connected.
+    const refusal = admitProtocol(this.#replica?.table.protocol ?? 1, hello);
+    if (refusal !== null) return this.#send(from, { type: 'enlist-refused', ...refusal });
+    this.#leadership.members.enlist(hello, promote);
+  }
+
+  /** Only the leader may expel this node; a removal may come from any voter, since a removed node may know no leader. */
+  #expelled(from: NodeId, code: string, detail: string): void {
+    const isTrusted = from === this.#leaderId() || (code === 'REMOVED' && this.#membership.isConnectedVoter(from));
+    if (!isTrusted || !Object.hasOwn(ERRORS, code)) return;
+    this.#env.fatal(new PolarisError(code as ErrorCode, detail));
+  }
+
+  /** The log has changed the members. A node that was removed ends. */
+  #membersChanged(): void {
+    this.#membership.rosterChanged();
+    for (const worker of this.#membership.connectedWorkers()) this.#sendLeader(worker);
+    if (this.#replica !== null) {
+      const members = this.#membership.members().map(({ id }) => id);
+      this.#env.observer?.membersChanged?.(members, this.#replica.table);
+    }
+    const roster = this.#replica?.roster;
+    if (roster === undefined || !roster.wasRemoved(this.id) || roster.get(this.id) !== undefined) return;
+    this.#env.log.warn({ id: this.id }, 'removed');
+    // A removed leader must still send the commit of its removal to the others.
+    this.#env.timers.after(FAREWELL_MS, () => this.#turn(() => this.#env.fatal(new PolarisError('REMOVED'))));
+  }
+}

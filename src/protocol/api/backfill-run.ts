@@ -1,0 +1,177 @@
+/**
+ * What `polaris run` and the Master of `sql` tell each other about a backfill.
+ *
+ * Only the Master can reach the database, since the variables and secrets are those of its node. So the command asks with a submit
+ * that has no statement and a question in `planned.ask`, and the preflight refuses it with the answer. No job is created.
+ *
+ * Invariant: no mark or answer has a credential, or is derived from one that is recognised.
+ */
+import { derivedId } from '../../base/derived-id.ts';
+import type { Json } from '../../base/types.ts';
+import { canonicalJson } from '../../state/model/job-spec.ts';
+import { type Fields, fieldDifferences, maskedAt, withoutCredentials } from './job-fields.ts';
+
+/** A table of one database, as hashes. */
+export type DatabaseMark = {
+  /** Survives a restart of the server. */
+  readonly address: string;
+  /** Survives another name of its host. */
+  readonly server: string;
+  /** Tells apart the servers behind one address, as that of a tunnel. Absent if the server does not show it. */
+  readonly data?: string;
+};
+
+/** What tells the commands over one table apart. */
+export type CommandMark = {
+  /** The key that the command has by itself. */
+  readonly key: string;
+  /** A hash of the range, the points, the input and the id that the command names. */
+  readonly range: string;
+  /** The version of the code that it sends; null without any. */
+  readonly code: string | null;
+  /** False for an export, a check and at-least-once delivery, which store nothing in the database. */
+  readonly isFenced: boolean;
+};
+
+/** `planned.run` in the metadata of a backfill of `polaris run`. */
+export type RunMark = CommandMark & {
+  /** Metadata that is submitted again has the mark of another job, which is ignored. */
+  readonly job: string;
+  readonly database: DatabaseMark;
+  /** Names the plan. Jobs that began independently in two databases can have the same id, but not the same origin. */
+  readonly origin: string;
+  /** Only tasks with the number that the fence has may work. */
+  readonly owner: number;
+  /** The job continues one that another folder or cluster began. Its epochs count from `owner` on. */
+  readonly isTakeover?: true;
+  /** A round of `--catch-up` has only the rows beyond the edge of another plan, by the key of that plan. */
+  readonly after?: { readonly edge: string; readonly key: readonly PlannedColumn[] };
+};
+
+/** A column of the key at the time of the plan. The points mean nothing for another one. */
+export type PlannedColumn = { readonly name: string; readonly order: string };
+
+/** The parts of the metadata field `planned` that are read outside of the job type. */
+export type PlannedFacts = {
+  readonly key?: readonly PlannedColumn[];
+  readonly rows?: {
+    readonly count: number;
+    readonly isExact: boolean;
+    /** Whether each row has a key of its own. */
+    readonly isUnique: boolean;
+    /** The size of the planned range; absent for a list of keys. */
+    readonly points?: number;
+    /** Where the keys of the plan end. */
+    readonly edge: string;
+  };
+  /** This says that the application may move the key. */
+  readonly warning?: string;
+  readonly run?: RunMark;
+};
+
+export function plannedOf({ metadata }: { readonly metadata: unknown }): PlannedFacts {
+  return (metadata as { readonly planned?: PlannedFacts } | null)?.planned ?? {};
+}
+
+export type FenceQuestion = CommandMark & {
+  /** The key of the run that it continues, and the one that older releases gave it. */
+  readonly otherKeys: readonly string[];
+  /** As `fieldsHash` gives it. */
+  readonly fields: string;
+  /** The statements say which rights another role needs to have run the same backfill. */
+  readonly statements?: readonly string[];
+  /** Whether a `twin` counts as the command's own job. */
+  readonly takesTwin?: boolean;
+  /** The jobs of the command that the folder or cluster has, newest first. */
+  readonly jobs: readonly { readonly id: string; readonly run: Pick<RunMark, 'origin' | 'database'> | null }[];
+};
+
+/** A job that the database has a record of, and that has begun. */
+export type RecordedJob = {
+  readonly job: string;
+  readonly origin: string;
+  /** Points that are done, and the size of the range. */
+  readonly done: number;
+  readonly total: number;
+  readonly isDone: boolean;
+  /** ISO 8601; null if its Master was not told of its end. */
+  readonly doneAt: string | null;
+  /** Whether its first rows have had other fields. */
+  readonly isAmended?: boolean;
+  /** Why this command cannot continue it; null if it can. */
+  readonly obstacle: 'amended' | 'code' | 'delivery' | 'deleted' | 'schema' | null;
+};
+
+export type FenceAnswer = {
+  readonly database: DatabaseMark;
+  /** The first job of the question that the fence has, and how many of its points. */
+  readonly held: { readonly job: string; readonly done: number } | null;
+  /** The newest job of the command. */
+  readonly own: RecordedJob | null;
+  /** The newest job with the same fields and rows, but another key: its command had another user, token or spelling of the place. */
+  readonly twin?: RecordedJob | null;
+  /** The jobs of the table that was there before it was created anew, emptied or rewritten, while their fence stayed. */
+  readonly outdated?: readonly string[];
+  /** Set if the server would not show that the table was emptied since the job of the command began. */
+  readonly hidesTruncate?: true;
+  /** A fence that this user cannot read, of a role that may have run the same backfill. The names are quoted for SQL. */
+  readonly hidden?: { readonly schema: string; readonly role: string };
+  /** Unfinished jobs of earlier releases, whose tables the fence does not name. */
+  readonly older?: readonly string[];
+  /** The newest job of the table, if it is unfinished and belongs to another command. */
+  readonly other: RecordedJob | null;
+  /** A job of the command that has progress without a plan. */
+  readonly planless: string | null;
+  /** The largest owner of any job of the table, and the largest epoch of `own`. */
+  readonly ownerMax: number;
+  readonly epochMax: number;
+};
+
+/** The most jobs in `older`. An answer is an error text, which is cut after 1,024 characters. */
+export const OLDER_JOBS_MAX = 8;
+
+const ANSWER = 'the fence answers ';
+
+export function answerText(answer: FenceAnswer): string {
+  return ANSWER + JSON.stringify(answer);
+}
+
+/** Null if the text is that of an error. */
+export function answerIn(text: string): FenceAnswer | null {
+  const at = text.indexOf(`${ANSWER}{`);
+  return at < 0 ? null : JSON.parse(text.slice(at + ANSWER.length));
+}
+
+export function runMarkOf({ id, metadata }: { readonly id: string; readonly metadata: unknown }): RunMark | null {
+  const { run } = plannedOf({ metadata });
+  return run?.job === id ? run : null;
+}
+
+export function isSameDatabase(one: DatabaseMark, other: DatabaseMark): boolean {
+  const hasOtherData = one.data !== undefined && other.data !== undefined && one.data !== other.data;
+  return one.server === other.server || (one.address === other.address && !hasOtherData);
+}
+
+/** Fields that say where a backfill runs, and which checks it may fail. */
+const NOT_OF_ROWS = ['url', 'table', 'fenceSchema', 'allow'];
+/** A mask would make two statements look alike. */
+const SQL_FIELDS = ['select', 'statement', 'check'];
+
+/** Stands for what a backfill does with a row. Passwords, tokens, time-outs and speed do not count. */
+export function fieldsHash(metadata: object): string {
+  const fields = metadata as Fields;
+  const parts = fieldDifferences('sql', fields['http'] === undefined ? {} : { http: {} }, fields)
+    .filter(({ kind, path: [field = ''] }) => kind === 'work' && !NOT_OF_ROWS.includes(field))
+    .map(({ path, after = null }): Json => {
+      const value = SQL_FIELDS.includes(path.join('.'))
+        ? withoutLayout(after)
+        : maskedAt(path, withoutCredentials(after));
+      return [path, value ?? null];
+    });
+  return derivedId('fields of a backfill', canonicalJson(parts));
+}
+
+function withoutLayout(sql: Json): Json {
+  if (Array.isArray(sql)) return sql.map(withoutLayout);
+  return typeof sql === 'string' ? sql.replace(/\s+/g, ' ').replace(/^ | ?;? ?$/g, '') : sql;
+}

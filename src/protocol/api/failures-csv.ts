@@ -1,0 +1,105 @@
+/**
+ * Failures of a job as CSV (RFC 4180), one row per range, or with their input one per point. The server and `polaris job failures`
+ * write the same text.
+ */
+
+import { abridged } from '../../base/cut-text.ts';
+import type { FailedJson, FailureInputJson, RetryingJson, UncertainJson } from './jobs.ts';
+import { type PartitionFailuresJson, partitionFailureRows } from './partitions.ts';
+
+const COLUMNS = ['kind', 'start', 'end', 'attempts', 'worker', 'epoch', 'at', 'error'] as const;
+const LINE_END = '\r\n';
+/** A path, or the first columns of a row. */
+const INPUT_SHOWN_LENGTH_MAX = 120;
+
+export type InputRow = NonNullable<FailureInputJson['input']>[number];
+
+export interface FailureRows extends PartitionFailuresJson {
+  readonly failed: Iterable<FailedJson>;
+  readonly uncertain: Iterable<UncertainJson>;
+  readonly retrying?: Iterable<RetryingJson>;
+}
+
+export interface FailureLine extends FailureInputJson {
+  readonly kind: 'failed' | 'skipped' | 'uncertain' | 'retrying' | 'partition';
+  readonly start: number;
+  readonly end: number;
+  readonly attempts?: number;
+  readonly worker?: string | null;
+  readonly epoch?: number;
+  readonly at?: string;
+  readonly error?: string;
+  /** Of partitions: only some points of the range have failed. */
+  readonly isKeyed?: true;
+}
+
+export function* failureLines({ failed, uncertain, retrying = [], ...keyed }: FailureRows): Generator<FailureLine> {
+  for (const range of failed) yield { ...range, kind: range.skipped ? 'skipped' : 'failed' };
+  for (const range of uncertain) yield { ...range, kind: 'uncertain' };
+  for (const range of retrying) yield { ...range, kind: 'retrying' };
+  for (const range of partitionFailureRows(keyed)) yield { ...range, isKeyed: true };
+}
+
+/** Yields one line at a time, the header first. */
+export function* failuresCsv(failures: FailureRows): Iterable<string> {
+  yield line(COLUMNS);
+  for (const failure of failureLines(failures)) yield line(cellsOf(failure));
+}
+
+/**
+ * The columns of the input follow those of the failure; one whose name is taken gets the prefix `input_`. The points of a range
+ * that have no row keep one line.
+ */
+export async function* failuresCsvWithInput(
+  failures: Iterable<FailureLine>,
+  columns: readonly string[],
+  rowsOf: (failure: FailureLine) => Iterable<InputRow> | AsyncIterable<InputRow>,
+): AsyncGenerator<string> {
+  const taken = new Set<string>([...COLUMNS, ...columns]);
+  const names = columns.map((column) => {
+    let name = column;
+    if (COLUMNS.some((own) => own === column)) while (taken.has(name)) name = `input_${name}`;
+    return name;
+  });
+  yield line([...COLUMNS, ...names]);
+  for (const failure of failures) {
+    let { start } = failure;
+    for await (const row of failure.isKeyed ? [] : rowsOf(failure)) {
+      yield line([...cellsOf({ ...failure, start, end: ++start }), ...columns.map((name) => inputCell(row[name]))]);
+    }
+    if (start < failure.end || start === failure.start)
+      yield line([...cellsOf({ ...failure, start }), ...columns.map(() => '')]);
+  }
+}
+
+/** The only value of a row, or `id=13 name=Ada`, in one short line. */
+export function inputText(columns: readonly string[], row: InputRow): string {
+  const cut = (name: string): string => abridged(row[name] ?? '', INPUT_SHOWN_LENGTH_MAX);
+  const text = columns.map((name) => (columns.length === 1 ? cut(name) : `${name}=${cut(name)}`)).join(' ');
+  return abridged(text.replace(/[\t\r\n]+/g, ' '), INPUT_SHOWN_LENGTH_MAX);
+}
+
+function cellsOf(failure: FailureLine): (string | number)[] {
+  return COLUMNS.map((name) => failure[name] ?? '');
+}
+
+/** A negative number is no formula. */
+function inputCell(text: string | null | undefined): string | { readonly number: string } {
+  return /^-\d+(\.\d+)?$/.test(text ?? '') ? { number: text ?? '' } : (text ?? '');
+}
+
+function line(cells: readonly (string | number | { readonly number: string })[]): string {
+  return `${cells.map((value) => (typeof value === 'object' ? value.number : cell(value))).join(',')}${LINE_END}`;
+}
+
+/**
+ * Where a spreadsheet would find a formula. One that separates cells by semicolons or tabs ignores quotes in the middle of a line,
+ * so a cell may also begin behind these, and behind a line end.
+ */
+const FORMULA_START = /(?<=^|[;\t\r\n])(?=[ "]*[=+\-@＝＋－＠])|^(?=[\t\r])/g;
+
+/** Untrusted text must not become a formula, so it gets a leading apostrophe. */
+function cell(value: string | number): string {
+  const text = typeof value === 'string' ? value.replace(FORMULA_START, "'") : String(value);
+  return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}

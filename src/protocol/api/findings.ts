@@ -1,0 +1,192 @@
+/**
+ * What keeps a cluster from working as it should, as sentences, each with the next step.
+ */
+
+import { type DiskSpace, freeText, isLow, roomBytes } from '../../base/disk-space.ts';
+import { PROTOCOL } from '../../base/protocol.ts';
+import { operandWords, shellLine } from '../../base/shell.ts';
+import type { NodeId } from '../../base/types.ts';
+import { MIB } from '../../base/units.ts';
+import type { ClusterStatus, DiskJson, MemberStatus, WorkerJson } from './cluster.ts';
+import { shortVersion } from './code.ts';
+import type { ScheduleJson } from './jobs.ts';
+
+export type FindingCode =
+  | 'not-formed'
+  | 'no-leader'
+  | 'member-lost'
+  | 'member-trails'
+  | 'disk-low'
+  | 'even-voters'
+  | 'old-protocol'
+  | 'no-workers'
+  | 'worker-drained'
+  | 'job-type-broken'
+  | 'job-type-differs'
+  | 'job-paused'
+  | 'job-unapproved'
+  | 'job-has-failures'
+  | 'job-stuck'
+  | 'notice-undelivered'
+  | 'schedule-refused';
+
+export interface Finding {
+  readonly code: FindingCode;
+  /** A sentence, which may quote untrusted text. */
+  readonly problem: string;
+  /** One command, or what to do. */
+  readonly next: string;
+  /** Of a job: the command that lets it continue once the cause is removed. Absent: there is none. */
+  readonly remedy?: string;
+  /** Of a job: its title, what it does, or its job type. Untrusted text. */
+  readonly title?: string;
+  /** Of a job: the problem without the words that name the job. */
+  readonly detail?: string;
+  /** Id of the job that it concerns; null if it concerns none. */
+  readonly job: string | null;
+  /** The same for a member or worker. */
+  readonly node: NodeId | null;
+}
+
+function finding(
+  code: FindingCode,
+  problem: string,
+  next: string,
+  about: Partial<Pick<Finding, 'job' | 'node'>> = {},
+): Finding {
+  return { code, problem, next, job: null, node: null, ...about };
+}
+
+function commandFor(verb: string, operand: string): string {
+  return shellLine(['polaris', ...verb.split(' '), ...operandWords(operand)]);
+}
+
+/** One second of a busy log: a member that lacks more is slower than the others. */
+const TRAILING_ENTRIES_MAX = 10_000;
+
+export function clusterFindings({ id, leader, commitIndex, protocol, members }: ClusterStatus): readonly Finding[] {
+  const findings: Finding[] = [];
+  const voters = members.filter(({ role }) => role !== 'learner');
+  const lost = voters.filter(({ unreachableSince }) => unreachableSince !== undefined);
+  if (id === null) {
+    const next = `start all of them, each with the same --peers: ${placesOf(members)}`;
+    return [
+      finding('not-formed', 'The cluster is not formed yet: all its first voters must run at the same time.', next),
+    ];
+  }
+  if (leader === null) {
+    const why =
+      lost.length === 0 ? 'An election is under way.' : `${lost.length} of ${voters.length} voters do not answer.`;
+    const next = lost.length === 0 ? 'run this command again in some seconds' : `start them: ${placesOf(lost)}`;
+    findings.push(finding('no-leader', `There is no leader, so no job makes progress. ${why}`, next));
+  } else findings.push(...lost.map(lostMember));
+  for (const { id: member, matchIndex } of members) {
+    const missing = commitIndex - (matchIndex ?? commitIndex);
+    if (missing <= TRAILING_ENTRIES_MAX) continue;
+    const problem = `${member} lacks the last ${missing} entries of the log.`;
+    const next = 'it catches up on its own; if the number grows, look at its disk and network';
+    findings.push(finding('member-trails', problem, next, { node: member }));
+  }
+  if (voters.length % 2 === 0) {
+    const problem = `${voters.length} voters survive no more losses than ${voters.length - 1}.`;
+    findings.push(finding('even-voters', problem, 'polaris node --id NEW --join HOST:PORT'));
+  }
+  if (protocol !== null && protocol < PROTOCOL) {
+    const problem = `Protocol version ${protocol} is in effect, and this program knows ${PROTOCOL}: a member runs an older build.`;
+    findings.push(finding('old-protocol', problem, 'upgrade the other nodes, one after the other'));
+  }
+  return findings;
+}
+
+function placesOf(members: readonly MemberStatus[]): string {
+  return members.map(({ id, address }) => `${id} (${address})`).join(', ');
+}
+
+function lostMember({ id, address, unreachableSince }: MemberStatus): Finding {
+  const problem = `${id} (${address}) has not answered since ${unreachableSince}.`;
+  const next = `start it again. If its disk is lost, add a node with a new id, then: ${commandFor('cluster remove', id)}`;
+  return finding('member-lost', problem, next, { node: id });
+}
+
+export function diskFindings(disks: readonly DiskJson[]): readonly Finding[] {
+  const findings = disks.filter(isLow).map((disk) => lowDisk(`The disk of ${disk.node}`, disk, disk.node));
+  // All nodes share that directory.
+  const { blobs, node } = disks.find((disk) => disk.blobs !== undefined && isLow(disk.blobs)) ?? {};
+  if (blobs !== undefined && node !== undefined) findings.push(lowDisk(`The disk of --blobs on ${node}`, blobs, node));
+  for (const { node } of disks.filter(({ refusesJobs }) => refusesJobs)) {
+    const problem = `The disk of ${node} has no room for a larger log. Submits are refused while ${node} leads.`;
+    const next = 'enlarge the disk, or cancel waiting jobs and keep fewer: polaris cluster set finishedJobs=N';
+    findings.push(finding('disk-low', problem, next, { node }));
+  }
+  return findings;
+}
+
+function lowDisk(subject: string, space: DiskSpace, node: NodeId): Finding {
+  const [room, total] = [roomBytes(space), space.totalBytes].map((bytes) => Math.floor(bytes / MIB));
+  const state =
+    space.freeInodes === undefined
+      ? `has room for ${room} MiB of data, of ${total} MiB`
+      : `is short of inodes: ${freeText(space)}`;
+  const effect = room === 0 ? 'Appends, uploads and outputs are refused there.' : 'Then data is refused there.';
+  const next = 'enlarge the disk, drop datasets or streams, or keep fewer jobs: polaris cluster set finishedJobs=N';
+  return finding('disk-low', `${subject} ${state}. ${effect}`, next, { node });
+}
+
+export function workerFindings(workers: readonly WorkerJson[]): readonly Finding[] {
+  const findings: Finding[] = [];
+  if (workers.every(({ slots }) => slots === 0)) {
+    const next = 'polaris node --id NEW --role worker --join HOST:PORT';
+    findings.push(finding('no-workers', 'No worker runs, so jobs wait.', next));
+  }
+  for (const { id, draining, brokenTypes, partitions = 0 } of workers) {
+    if (draining === true) {
+      const next = commandFor('worker drain --undo', id);
+      const state = partitions > 0 ? 'is giving away its partitions' : 'is drained';
+      findings.push(finding('worker-drained', `${id} ${state} and gets no tasks.`, next, { node: id }));
+    }
+    for (const { name, reason } of brokenTypes ?? []) {
+      const problem = `${id} cannot load the job type ${name}: ${reason}`;
+      const next = `repair the job type, and start ${id} again; one that only timed out is tried again by itself`;
+      findings.push(finding('job-type-broken', problem, next, { node: id }));
+    }
+  }
+  return [...findings, ...versionFindings(workers)];
+}
+
+/** Of each version in a finding; `worker list` has all. */
+const WORKERS_SHOWN = 5;
+
+/** A drained worker gets no tasks, as during a deployment that replaces one worker after the other. */
+function versionFindings(workers: readonly WorkerJson[]): readonly Finding[] {
+  const types = new Map<string, Map<string, NodeId[]>>();
+  for (const { id, versions = {}, slots, draining } of workers) {
+    if (slots === 0 || draining === true) continue;
+    for (const [name, version] of Object.entries(versions)) {
+      const holders = types.get(name) ?? new Map<string, NodeId[]>();
+      types.set(name, holders.set(version, [...(holders.get(version) ?? []), id]));
+    }
+  }
+  return [...types].flatMap(([name, holders]) => {
+    if (holders.size < 2) return [];
+    const places = Array.from(holders, ([version, ids]) => `${shortVersion(version)} on ${namesOf(ids)}`);
+    const problem = `Workers have different code for the job type ${name}, and its jobs may run on each: ${places.join('; ')}.`;
+    const next =
+      'give all the same folder and start them again, or drain those with the wrong one: polaris worker drain ID';
+    return [finding('job-type-differs', problem, next)];
+  });
+}
+
+function namesOf(ids: readonly NodeId[]): string {
+  const more = ids.length - WORKERS_SHOWN;
+  return `${ids.slice(0, WORKERS_SHOWN).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+}
+
+export function scheduleFindings(schedules: readonly Pick<ScheduleJson, 'key' | 'lastError'>[]): readonly Finding[] {
+  return schedules.flatMap(({ key, lastError }) => {
+    if (lastError === undefined) return [];
+    const problem = `The schedule ${key} submitted no job at ${lastError.at}: ${lastError.text}`;
+    return [
+      finding('schedule-refused', problem, `remove the cause, or the schedule: ${commandFor('schedule rm', key)}`),
+    ];
+  });
+}

@@ -1,0 +1,127 @@
+/**
+ * The fields of a job's metadata by kind, so that two versions of them can be compared: how fast or patiently a job works, how it
+ * gets into a database, which account it uses, and what it does.
+ *
+ * Invariant: in doubt a field is `work`, which never changes without the user's word.
+ */
+import { withoutPasswordFields } from '../../base/secrets.ts';
+import type { Json } from '../../base/types.ts';
+import { canonicalJson } from '../../state/model/job-spec.ts';
+
+export type FieldKind = 'tuning' | 'access' | 'tokens' | 'work';
+export type Fields = { readonly [name: string]: Json };
+/** From the top of the metadata. A name may have a dot. */
+export type FieldPath = readonly string[];
+
+export interface FieldDifference {
+  readonly path: FieldPath;
+  readonly kind: FieldKind;
+  /** Undefined if the field is absent. */
+  readonly before: Json | undefined;
+  readonly after: Json | undefined;
+}
+
+const HTTP_TUNING = ['status', 'concurrency', 'timeoutMs', 'expect', 'when', 'spend', 'newKeys', 'chunkBytes'];
+export const SQL_TUNING: readonly string[] = [
+  ...['batchSeconds', 'batchRows', 'lockSeconds', 'pauseSeconds', 'wrongRowsMax'],
+  ...['window', 'timeZone', 'lagMax', 'replicas', 'lockWaitsMax', 'activeMax', 'waitForVacuum', 'waitWhile'],
+];
+/** Objects whose parts are compared one by one. */
+const GROUPS = ['headers', 'http', 'http.headers', 'env', 'params'];
+
+/** Headers, parameters of a query and variables that carry a token. `Idempotency-Key` and `pageToken` do not. */
+const TOKEN_NAME =
+  /^(?!.*(?:page|next|continuation)[_-]?token$)(?:key|sig|.*(?:auth|authorization|token|secret|password|cookie|signature|credentials?|(?:api|access|account|subscription|functions|auth|app)[_-]?key))$/i;
+const PASSWORD_VARIABLES = ['PGPASSWORD', 'MYSQL_PWD'];
+/** As in jobs/sql/connection/url.ts, the user ends at the last `@` before the path. */
+const DATABASE_URL = /^((?:postgres(?:ql)?|mysql|mariadb):\/\/)(?:([^/@]*(?:@[^/?@]*)*)@)?([^?]*)(?:\?(.*))?$/s;
+const ACCESS_PARAMETER = /^(?:(?:ssl)?password|connect[_-]timeout)=/;
+
+/**
+ * The fields that differ, in the order of their names. A password that a cluster has masked in `before` counts as unchanged, but a
+ * masked token counts as changed, since nothing shows that the account is the same.
+ */
+export function fieldDifferences(type: string, before: Json, after: Json): readonly FieldDifference[] {
+  const differences: FieldDifference[] = [];
+  const compare = (path: FieldPath, old: Json | undefined, now: Json | undefined): void => {
+    if (textOf(old) === textOf(now) || (type === 'sql' && path.join('.') === 'planned')) return;
+    // A backfill that gains or loses its service is another kind of job.
+    const isGroup = path.length === 0 || (GROUPS.includes(path.join('.')) && (path.at(-1) !== 'http' || (old && now)));
+    if (isGroup && isFields(old ?? {}) && isFields(now ?? {})) {
+      const names = new Set([...Object.keys(old ?? {}), ...Object.keys(now ?? {})]);
+      for (const name of [...names].sort()) compare([...path, name], partOf(old, [name]), partOf(now, [name]));
+      return;
+    }
+    const kind = kindOf(type, path, old, now);
+    const isOnlyMasked = textOf(old).includes('***') && textOf(old) === textOf(maskedAt(path, now));
+    if (!isOnlyMasked || kind === 'tokens') differences.push({ path, kind, before: old, after: now });
+    else if (kind === 'work') differences.push({ path, kind: 'tokens', before: old, after: now });
+  };
+  compare([], before, after);
+  return differences;
+}
+
+function kindOf(type: string, path: FieldPath, before: Json | undefined, after: Json | undefined): FieldKind {
+  if (isTuning(type, path)) return 'tuning';
+  const [group, name = ''] = [path.at(-2), path.at(-1)];
+  const isSame = (bare: (value: Json) => Json): boolean => textOf(bare(before ?? null)) === textOf(bare(after ?? null));
+  if ((group === 'env' && PASSWORD_VARIABLES.includes(name)) || isSame(withoutDatabasePasswords)) return 'access';
+  if (name === 'url' && isSame(withoutQueryTokens)) return 'tokens';
+  const isOfRow = [before, after].some((value) => textOf(value).includes('{row'));
+  return group !== undefined && group !== 'http' && TOKEN_NAME.test(name) && !isOfRow ? 'tokens' : 'work';
+}
+
+export function isTuning(type: string, [field = '', part = '']: FieldPath): boolean {
+  if (type === 'http') return HTTP_TUNING.includes(field);
+  return type === 'sql' && (field === 'http' ? HTTP_TUNING.includes(part) : SQL_TUNING.includes(field));
+}
+
+/** Whether the field decides by the body of an answer if its row is done. */
+export function judgesAnswers({ path, kind }: FieldDifference): boolean {
+  return kind === 'tuning' && ['expect', 'when'].includes(path.at(-1) ?? '');
+}
+
+/** For the URL of a database, also as a word of a command. Any other value, and a URL without them, is returned as it is. */
+export function withoutDatabasePasswords(value: Json): Json {
+  if (Array.isArray(value)) return value.map(withoutDatabasePasswords);
+  const [url, scheme, credentials, place, query] = (typeof value === 'string' && DATABASE_URL.exec(value)) || [];
+  if (url === undefined) return value;
+  const user = credentials === undefined ? '' : `${credentials.split(':')[0]}@`;
+  return withQuery(`${scheme}${user}${place}`, query, (parameter) => !ACCESS_PARAMETER.test(parameter));
+}
+
+function withoutQueryTokens(value: Json): Json {
+  if (typeof value !== 'string' || !value.includes('?') || DATABASE_URL.test(value)) return value;
+  const at = value.indexOf('?');
+  const isToken = (parameter: string) =>
+    TOKEN_NAME.test(parameter.split('=')[0] ?? '') && !/\{(?!secret\.)/.test(parameter);
+  return withQuery(value.slice(0, at), value.slice(at + 1), (parameter) => !isToken(parameter));
+}
+
+function withQuery(head: string, query: string | undefined, stays: (parameter: string) => boolean): string {
+  const parameters = query?.split('&').filter(stays) ?? [];
+  return parameters.length === 0 ? head : `${head}?${parameters.join('&')}`;
+}
+
+/** The value without the passwords and tokens that are known by their place. */
+export function withoutCredentials(value: Json): Json {
+  return withoutQueryTokens(withoutDatabasePasswords(value));
+}
+
+/** As a cluster shows the field to a token that may not see passwords. */
+export function maskedAt(path: FieldPath, value: Json | undefined): Json | undefined {
+  const name = path.at(-1) ?? '';
+  return value === undefined ? undefined : withoutPasswordFields({ [name]: value })[name];
+}
+
+export function partOf(whole: Json | undefined, path: FieldPath): Json | undefined {
+  return path.reduce((part, name) => (isFields(part) && Object.hasOwn(part, name) ? part[name] : undefined), whole);
+}
+
+export function isFields(value: Json | undefined): value is Fields {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+function textOf(value: Json | undefined): string {
+  return value === undefined ? '' : canonicalJson(value);
+}

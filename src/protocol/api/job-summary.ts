@@ -1,0 +1,69 @@
+/**
+ * What a job does, in one line: its command, its statement or its URL. For lists and headings, in the CLI and on the web page.
+ */
+import { CONTROLS } from '../../base/control-characters.ts';
+import { abridged } from '../../base/cut-text.ts';
+import { withoutPasswordFields } from '../../base/secrets.ts';
+import { shellWord } from '../../base/shell.ts';
+import type { Json } from '../../base/types.ts';
+import { isInputName } from './input-files.ts';
+import type { JobJson } from './jobs.ts';
+
+/** Two lines of a terminal. The metadata has the rest. */
+const SUMMARY_SHOWN_MAX = 160;
+
+export interface SummarizedJob extends Pick<JobJson, 'name' | 'metadata'> {
+  readonly input?: Pick<NonNullable<JobJson['input']>, 'dataset'> | null;
+  readonly stream?: Pick<NonNullable<JobJson['stream']>, 'name'>;
+}
+
+type Fields = { readonly [field: string]: Json | undefined };
+
+/** Untrusted text without control characters and passwords; null if the job type is all that is known. */
+export function summaryOf({ name, metadata, input, stream }: SummarizedJob): string | null {
+  const isObject = typeof metadata === 'object' && metadata !== null && !Array.isArray(metadata);
+  const dataset = input?.dataset ?? null;
+  const source = stream?.name ?? (dataset === null || isInputName(dataset) ? null : dataset);
+  const text = (isObject ? actionOf(name, metadata as Fields) : null) ?? (source === null ? '' : `over ${source}`);
+  const line = text.replace(CONTROLS, ' ').replace(/\s+/g, ' ').trim();
+  return line === '' ? null : abridged(line, SUMMARY_SHOWN_MAX);
+}
+
+/** Fields are masked before they are joined or cut, since a password is recognized by its place. */
+function actionOf(name: string, { command, table, select, statement, method, url, body }: Fields): string | null {
+  switch (name) {
+    case 'exec':
+      return commandText(withoutPasswordFields(command));
+    case 'sql':
+      return typeof table === 'string' ? backfillText(table, withoutPasswordFields(statement ?? select)) : null;
+    case 'http': {
+      const verb = typeof method === 'string' ? method : body === undefined ? 'GET' : 'POST';
+      return typeof url === 'string' ? `${verb} ${withoutUser(withoutPasswordFields(url))}` : null;
+    }
+    default:
+      return null;
+  }
+}
+
+function commandText(command: Json | undefined): string | null {
+  if (!Array.isArray(command)) return typeof command === 'string' ? command : null;
+  return command.map((word) => wordText(String(word))).join(' ');
+}
+
+/** Placeholders need no quotes, as on the command line that they came from. */
+function wordText(word: string): string {
+  const literal = word.replace(/\{[\w./]*\}|\*\*\*/g, 'x');
+  return shellWord(literal) === literal ? word : shellWord(word.replace(/\s+/g, ' '));
+}
+
+function backfillText(table: string, statement: Json | undefined): string {
+  const text = [statement ?? []].flat().join('; ');
+  if (text === '') return `check of ${table}`;
+  const beginning = text.trim().split(/\s+/, 3);
+  return beginning.includes(table) ? text : `${table}: ${text}`;
+}
+
+/** Some services take a key as the name of the user. */
+function withoutUser(url: string): string {
+  return url.replace(/^(\w+:\/\/)[^/?#]*@/, '$1');
+}

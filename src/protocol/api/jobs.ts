@@ -1,0 +1,401 @@
+/**
+ * JSON of jobs, results and schedules, as the HTTP API sends it.
+ */
+
+import type { Handle } from '../../base/handle.ts';
+import type { Units } from '../../base/spending.ts';
+import type { Json, NodeId } from '../../base/types.ts';
+import type { Labels } from '../../state/model/annotations.ts';
+import type { Controls, JobOptions, JobState } from '../../state/model/job-types.ts';
+import type { Skipped } from '../../state/model/partition-types.ts';
+import type { SinkDetails } from '../../state/model/sink-types.ts';
+import type { FailedRange, Reexecuted, Uncertain } from '../../state/model/views.ts';
+import type { CodeChangeJson, CodeJson, VersionRangeJson } from './code.ts';
+import type { PartitionFailuresJson, PartitionSummaryJson } from './partitions.ts';
+import type { Problem } from './problem.ts';
+
+/** `[start, end)` as a pair. */
+export type RangeJson = readonly [start: number, end: number];
+
+/** Numbers of points, but for the last four fields. */
+export interface ProgressJson {
+  readonly total: number;
+  /** Acknowledged. */
+  readonly done: number;
+  readonly failed: number;
+  /** May have taken effect, and are not repeated because of the job's delivery. */
+  readonly uncertain: number;
+  /** In live tasks and not yet acknowledged. */
+  readonly leased: number;
+  readonly pending: number;
+  /** These may have run more than once. Each counts once, however often it ran. */
+  readonly reexecuted: number;
+  /** Points per second. Null before the first measurement. */
+  readonly ratePerSecond: number | null;
+  /** Estimated time to the end of the job; null if the rate is unknown. */
+  readonly etaSeconds: number | null;
+  /** The same if the job goes on as in its fastest and in its slowest of the last seconds, minute and ten minutes. */
+  readonly etaLowSeconds: number | null;
+  readonly etaHighSeconds: number | null;
+  /** Of a job over a stream: rows that are there and not done, without the failed ones. With partitions: not applied by all. */
+  readonly lagRows?: number;
+  /** Of a job over a stream: for how long the earliest of them has waited. */
+  readonly lagMs?: number;
+}
+
+/** The progress of a backfill, in the rows that its table had at the time of its plan. */
+export interface TableRowsJson {
+  readonly total: number;
+  readonly done: number;
+  readonly failed: number;
+  /** False if `total` is an estimate. */
+  readonly isTotalExact: boolean;
+  /** False if `done` and `failed` are estimates. */
+  readonly isExact: boolean;
+  /** Rows per second, and the time to the end at that speed; null if unknown. */
+  readonly ratePerSecond: number | null;
+  readonly etaSeconds: number | null;
+}
+
+export interface JobJson {
+  /** UUIDv4. */
+  readonly id: string;
+  /** Name of the job type. */
+  readonly name: string;
+  /** Present if the job runs code that was sent: that of its submit, or of the last retry or resume that changed it. */
+  readonly code?: CodeJson;
+  /** The versions of sent code or of the user's job type that have run its done points. Absent: none is known. */
+  readonly versions?: readonly string[];
+  /** Present if a Master or partitions may have run other versions than those of the points. */
+  readonly codeChange?: CodeChangeJson;
+  /** Null without one. */
+  readonly title: string | null;
+  readonly labels: Labels;
+  /** First point. */
+  readonly start: number;
+  /** End of the range, exclusive. */
+  readonly end: number;
+  /** The selected points of the range, such as `1,5,9:100:10`; a long list is truncated. Absent: all points. */
+  readonly points?: string;
+  /** Present until a job that starts later has been planned. Its range is [0, 0) until then. */
+  readonly awaitsPlan?: true;
+  /** As tasks get it: with the fields of its plan, and with later changes. */
+  readonly metadata: Json;
+  /** Present if a plan or a change has replaced the metadata of the submit. */
+  readonly submittedMetadata?: Json;
+  /** Only in the answer to a submit or a change: about a password in it, and from its preflight. Absent: none. */
+  readonly warnings?: readonly string[];
+  /** The input, of which point p is row p; null if there is none. */
+  readonly input: InputJson | null;
+  /**
+   * Present if the points are the rows of a stream, from `start` on. `end` and the numbers of the progress grow until it is
+   * sealed.
+   */
+  readonly stream?: { readonly name: string; readonly sealed: boolean };
+  /** Present if the job has keyed state. */
+  readonly partitions?: PartitionSummaryJson;
+  /** Present if the job ends only when its sink has confirmed it. */
+  readonly sink?: SinkJson;
+  /** As submitted. */
+  readonly options: JobOptions;
+  /** The header `traceparent` of the submit (W3C Trace Context); null if it had none. */
+  readonly traceparent: string | null;
+  /** The options that can change while the job runs, with their current values. */
+  readonly controls: Controls;
+  readonly state: JobState;
+  /** Present while the job waits for its approval, with another access token than that of the submit. */
+  readonly awaitsApproval?: true;
+  /** Why the job is paused, failed or makes no progress; otherwise null. */
+  readonly reason: string | null;
+  /** Present while `onDone` or the Master fails to accept a notice, and only in answers of the leader. */
+  readonly undelivered?: UndeliveredJson;
+  /** Present while all that is wrong with the job has been acknowledged: when, as ISO 8601. */
+  readonly acknowledgedAt?: string;
+  readonly progress: ProgressJson;
+  /** Present for a backfill whose plan has counted its table. */
+  readonly rows?: TableRowsJson;
+  /** Present while the job is paused at its `pauseAfter`. */
+  readonly trial?: TrialJson;
+  /** Present if it has started with the rows of an earlier job. They count as done. */
+  readonly reused?: ReusedJson;
+  /** Present if the content of the files that its rows name is known, so that a later job can compare it. */
+  readonly hasFiles?: true;
+  /** Present if a later job has taken over the rows that this one has left. */
+  readonly continuedBy?: string;
+  /** What its calls have cost in all runs, by unit. Absent: nothing. */
+  readonly spent?: Units;
+  /** The estimate for what is left of an unfinished job. Absent: there is none. */
+  readonly restSpending?: Units;
+  /** Present if its code seems to take nothing from its limits or its budget. */
+  readonly limitWarning?: string;
+  /** 1, plus the number of retries after the job had ended. */
+  readonly run: number;
+  /** ISO 8601, as are the next two. */
+  readonly createdAt: string;
+  readonly startedAt: string | null;
+  readonly finishedAt: string | null;
+  /** Absent for jobs of `default`. */
+  readonly namespace?: string;
+  /**
+   * Present if the record of this job was deleted, as it is some time after the end. Only `id` and `state` are then known, and
+   * the other fields are those of a job without points, created in 1970.
+   */
+  readonly deleted?: true;
+}
+
+/** The rows that a job has started with. */
+export interface ReusedJson {
+  /** The earlier job that had them. It may have been deleted since. */
+  readonly job: string;
+  readonly points: number;
+}
+
+/** What the trial of a job has shown. */
+export interface TrialJson {
+  /** What the numbers count. The rows of a large table are an estimate. */
+  readonly unit: 'points' | 'rows';
+  /** Done or failed. */
+  readonly worked: number;
+  /** Null for a stream that is not sealed. */
+  readonly rest: number | null;
+  /** From its first task, without the pauses of the job. */
+  readonly seconds: number;
+  /** At the same speed; null if that is unknown. */
+  readonly restSeconds: number | null;
+}
+
+/** A notice of the end or the pause of a job that is being repeated. */
+export interface UndeliveredJson {
+  readonly to: 'master' | 'webhook';
+  /** The run and the state that it reports. */
+  readonly run: number;
+  readonly state: JobState;
+  /** Of the last attempt. */
+  readonly error: string;
+  /** Failed ones of the present leader; 0 if the notice waits because of the answer to another job. */
+  readonly attempts: number;
+  /** ISO 8601. */
+  readonly nextAttemptAt: string;
+}
+
+/** What the sink of an exactly-once job has said. */
+export interface SinkJson {
+  /** When it held all acknowledged points, as ISO 8601; null before that. */
+  readonly confirmedAt: string | null;
+  /** Rows that the job has changed: exact with a confirmation, and some seconds old before. Null without a count. */
+  readonly changed: number | null;
+  /** Rows that the job has read and not written, counted with `changed`. Absent without a count. */
+  readonly unwritten?: number;
+  /** Present for a backfill. */
+  readonly details?: SinkDetails;
+  /** Acknowledged points that it lacked at some time. They ran again, or are failed. */
+  readonly lostPoints: number;
+}
+
+/** The input of a job. */
+export interface InputJson {
+  /** Name of the dataset at the time of the submit; null if the job has its input from elsewhere. */
+  readonly dataset: string | null;
+  readonly handle: Handle;
+}
+
+/** Of each list of ranges in an answer that is not sent in pieces. Only a job with thousands of failures has more. */
+export const LISTED_RANGES_MAX = 32_000;
+
+export interface RangesJson {
+  /** Present if a list was cut off: ask for a part with `range`. */
+  readonly hasMoreRanges?: true;
+  readonly done: readonly RangeJson[];
+  readonly pending: readonly RangeJson[];
+  /** Ranges that workers hold now. */
+  readonly tasks: readonly {
+    readonly start: number;
+    readonly end: number;
+    /** First point that is not yet acknowledged. */
+    readonly cursor: number;
+    readonly epoch: number;
+    readonly worker: NodeId;
+    /** Present if calls have ended behind a slow one: what the task still holds from `cursor` on. */
+    readonly open?: readonly RangeJson[];
+  }[];
+  readonly failed: readonly {
+    readonly start: number;
+    readonly end: number;
+    /** Error of the last attempt. */
+    readonly error: string;
+    readonly attempts: number;
+  }[];
+}
+
+export interface VerifyJson {
+  /** Whether the acknowledged ranges cover the job's range exactly, without gaps or overlaps. With partitions, all rows are also applied; with a sink, it has confirmed them. */
+  readonly covered: boolean;
+  /** Neither acknowledged nor failed, nor held by a sink that this request has asked. With partitions, also what not all of them have applied. */
+  readonly missing: readonly RangeJson[];
+  readonly failed: readonly RangeJson[];
+  /** Present if `missing` or `failed` has only its first ranges. `covered` is about all points. */
+  readonly hasMoreRanges?: true;
+  readonly uncertain: readonly RangeJson[];
+  readonly reexecuted: readonly Reexecuted[];
+  /** Present if the job has partitions: the rows that are left out of its state. */
+  readonly skipped?: readonly Skipped[];
+  /** Present if the job works a stream that is not sealed: all of this is about the rows that there are. */
+  readonly isOpenEnded?: true;
+  /**
+   * Whether the sink has confirmed the covered points, or workers have only acknowledged them, and when (ISO 8601; null while the
+   * job is open). Absent in the answers of older nodes.
+   */
+  readonly proof?: { readonly by: 'sink' | 'workers'; readonly at: string | null };
+  /** Present if a sink confirms the job. `lost` has the ranges of `lostPoints`. */
+  readonly sink?: SinkJson & { readonly lost: readonly RangeJson[] };
+  /** Which version of the code has run the done points, in their order. Absent: none is known. */
+  readonly versions?: readonly VersionRangeJson[];
+  /** Present if a Master or partitions may have run other versions than those of the points. */
+  readonly codeChange?: CodeChangeJson;
+  /** Present if some of the covered points were done by an earlier job. `reexecuted` counts the repetitions that came with them. */
+  readonly reused?: ReusedJson & { readonly reexecuted: number };
+  /** Present if the work, a token, `expect` or `when` of a bundled job type has changed since the submit, so done points may have had either. */
+  readonly fieldChanges?: readonly FieldChangeJson[];
+  /** Present for a dry run, of which all points are missing. */
+  readonly dryRun?: true;
+  /** What this proves about the job, as a sentence. */
+  readonly claim: string;
+}
+
+/** A field of the metadata that has changed. A version is a short hash of the value, `none`, or words that stand for a token. */
+export interface FieldChangeJson {
+  /** Such as `body` or `headers.Authorization`. */
+  readonly field: string;
+  /** The version of the submit. */
+  readonly first: string;
+  /** The present version. */
+  readonly last: string;
+}
+
+export function fieldChangesText({ fieldChanges = [] }: Pick<VerifyJson, 'fieldChanges'>): string {
+  return fieldChanges.map(({ field, first, last }) => `${field} from ${first} to ${last}`).join(', ');
+}
+
+/** A failed range. `at` is ISO 8601. */
+export type FailedJson = Omit<FailedRange, 'at'> & {
+  readonly at: string;
+  /** With `groups`: it stands for all failed ranges with an error like this one. */
+  readonly group?: { readonly points: number; readonly ranges: number };
+} & FailureInputJson;
+
+/** An uncertain range. `at` is ISO 8601. */
+export type UncertainJson = Omit<Uncertain, 'at'> & { readonly at: string } & FailureInputJson;
+
+/** A range whose last attempt failed, and which has attempts left. */
+export interface RetryingJson extends FailureInputJson {
+  readonly start: number;
+  readonly end: number;
+  readonly attempts: number;
+  readonly error: string;
+}
+
+/** Present if the input was requested, the job has one, and the rows can still be read. */
+export interface FailureInputJson {
+  /** The rows of the points from `start` on. Values are text, as in a CSV file. */
+  readonly input?: readonly { readonly [column: string]: string | null }[];
+  /** The first of them in one short line. */
+  readonly inputText?: string;
+}
+
+export interface FailuresJson extends PartitionFailuresJson {
+  readonly failed: readonly FailedJson[];
+  /** Present if `failed` was cut off by `count`: the `from` of the next page. */
+  readonly next?: number;
+  readonly uncertain: readonly UncertainJson[];
+  /** Absent: none. */
+  readonly retrying?: readonly RetryingJson[];
+  /** The columns of `input`, in their order. */
+  readonly inputColumns?: readonly string[];
+}
+
+export interface ScheduleJson {
+  /** Name of the schedule. */
+  readonly key: string;
+  readonly cron: string;
+  /** IANA time zone of `cron`. */
+  readonly timeZone: string;
+  /** The job that it submits. */
+  readonly job: {
+    readonly name: string;
+    readonly code?: CodeJson;
+    readonly start: number;
+    readonly end: number;
+    readonly metadata: Json;
+    readonly options: JobOptions;
+    readonly title: string | null;
+    readonly labels: Labels;
+  };
+  /** Present if each of its jobs is planned when it starts. `start` and `end` of `job` are then 0. */
+  readonly plansEachRun?: true;
+  /** Only in the answer to a PUT: as for a submit of its job. Absent: none. */
+  readonly warnings?: readonly string[];
+  /** ISO 8601; null if there is no next time. */
+  readonly nextAt: string | null;
+  /** Id of the last job that it submitted. */
+  readonly lastJob: string | null;
+  /** Times without a job, because the last one was still running, a limit refused it, or there was no leader. */
+  readonly skipped: number;
+  /**
+   * Why the submit at the last due time was refused, and when (ISO 8601). Absent: it was not, or the leader has changed since. Only
+   * the leader knows it.
+   */
+  readonly lastError?: { readonly at: string; readonly text: string };
+}
+
+/** The result of a job without its rows. */
+export interface ResultInfoJson {
+  /** Id of the job. */
+  readonly job: string;
+  readonly state: JobState;
+  /** Whether all requested points are done. */
+  readonly complete: boolean;
+  readonly rows: number;
+  readonly bytes: number;
+  /** Number of blobs that contain the rows. */
+  readonly outputs: number;
+  /** Hash of the columns; null while there are no rows. */
+  readonly schema: string | null;
+  /** Handle of the blob with all rows; null for a result in several blobs, and for one without rows. */
+  readonly handle: Handle | null;
+  /** Done ranges whose rows are in the result. */
+  readonly ranges: readonly RangeJson[];
+  /** Present if these are only the first of them. */
+  readonly hasMoreRanges?: true;
+  /** Of a job with partitions: the numbers of the rows that are left of each. */
+  readonly partitions?: readonly RangeJson[];
+  /** Present if the result is the stdout of programs, which `application/octet-stream` reads as it was written. */
+  readonly raw?: true;
+  /** Applied log index of the state that this describes. */
+  readonly index: number;
+}
+
+/** The counts are about functions, programs per point, and `http` with fields in `result`. Any other job has only `done`. */
+export interface AnswersJson {
+  /** The number of done points, reused ones included. */
+  readonly done: number;
+  /** For so many of them the function has returned nothing, the program has printed nothing, or all fields of `result` are empty. */
+  readonly unanswered: number;
+  /** The number of answers. Each row that a function returns is one. */
+  readonly answers: number;
+  /** The fields that are null or an empty text in some answers, except those that the input has. */
+  readonly emptyFields: readonly { readonly name: string; readonly empty: number }[];
+}
+
+/** Jobs that one request may submit: their checks keep the leader busy for some milliseconds. */
+export const JOBS_PER_REQUEST_MAX = 100;
+
+/** The result of one of many submits. */
+export interface SubmitResultJson {
+  readonly id: string;
+  /** False if the job exists already, or was refused. */
+  readonly created: boolean;
+  /** Why it was refused; else null. */
+  readonly problem: Problem | null;
+  /** As for a single submit. Absent: none. */
+  readonly warnings?: readonly string[];
+}

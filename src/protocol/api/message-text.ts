@@ -1,0 +1,22 @@
+/**
+ * Parts of sentences about jobs, for errors and messages.
+ */
+
+import { withoutPasswords } from '../../base/secrets.ts';
+import type { JobJson } from './jobs.ts';
+import { countOf, doneRowsText, unitOf } from './point-names.ts';
+
+/** For a cell or a sentence: on one line, and without passwords. */
+export function plainText(text: string): string {
+  return withoutPasswords(text).replace(/\p{Cc}/gu, ' ');
+}
+
+/** The points of a job over rows are called rows. */
+export function pointsOf(count: number, job: Parameters<typeof unitOf>[0] = {}): string {
+  return `${countOf(count)} ${unitOf(job)}${count === 1 ? '' : 's'}`;
+}
+
+/** `40 of 100 points`, or the rows of a backfill. @param named gives the name of the points */
+export function doneText({ progress, rows }: JobJson, named: Parameters<typeof unitOf>[0] = {}): string {
+  return rows === undefined ? `${countOf(progress.done)} of ${pointsOf(progress.total, named)}` : doneRowsText(rows);
+}

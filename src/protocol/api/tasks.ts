@@ -1,0 +1,114 @@
+/**
+ * JSON of tasks, as the HTTP API sends it to runners.
+ */
+import type { Handle } from '../../base/handle.ts';
+import type { Epoch, Json, NodeId, Point } from '../../base/types.ts';
+import type { Checkpoints, StageCheckpoint, StampedOutput } from '../../state/model/job-types.ts';
+import type { ColumnRule, Slice } from '../../state/model/stream-types.ts';
+import type { Problem } from './problem.ts';
+import type { RunnerAnswer } from './runner-api.ts';
+
+/** A task for a runner. */
+export interface TaskJson {
+  readonly epoch: number;
+  /** Id of the job. */
+  readonly job: string;
+  /** Name of the job type. */
+  readonly name: string;
+  /** The task is `[start, end)`. */
+  readonly start: number;
+  readonly end: number;
+  /** First point to run. */
+  readonly cursor: number;
+  /** No point at or beyond it may begin until a response raises it. It does not apply to a pipeline. */
+  readonly limit: number;
+  /** Earlier failures of this range. */
+  readonly attempts: number;
+  readonly delivery: string;
+  readonly commitEvery: number;
+  readonly commitIntervalMs: number;
+  readonly taskTimeoutMs: number | null;
+  /** The limit of the job for the whole cluster; null without one. Absent in the answer of an older leader. */
+  readonly pointsPerSecond?: number | null;
+  readonly metadata: { readonly [key: string]: Json };
+  /** The input, of which point p is row p; null if the job has none. Of a stream: the blob with the first row of the task. */
+  readonly input: Handle | null;
+  /** Of the job. Absent in the answer of an older leader. */
+  readonly namespace?: string;
+  /** The header `traceparent` of the submit, if it had one. */
+  readonly traceparent?: string;
+  /** Present if the job has limits or a budget: each call to a service must be admitted first. */
+  readonly metered?: boolean;
+  /** Present if all nodes can read the columns of several kinds that the TypeScript SDK makes of plain rows. */
+  readonly keepsKinds?: boolean;
+  /** The option of the job, if it has it. */
+  readonly checkpoints?: Checkpoints;
+  /** The last checkpoint of earlier attempts, if there is one. */
+  readonly checkpoint?: StageCheckpoint;
+}
+
+/** The response to every request of a runner. */
+export interface RunnerJson extends Omit<RunnerAnswer, 'orders' | 'task'> {
+  /** The reported task; null for a claim. */
+  readonly task: {
+    readonly epoch: number;
+    readonly state: 'live' | 'ended';
+    /** All points below it are committed and never run again. */
+    readonly cursor: number;
+    readonly end: number;
+    readonly limit: number;
+    /** The stage of its last committed checkpoint, if it has one. */
+    readonly checkpoint?: number;
+  } | null;
+  /** New tasks. */
+  readonly tasks: readonly TaskJson[];
+}
+
+/** The response to a demand. */
+export interface AdmissionJson {
+  readonly epoch: number;
+  /** So many calls of the task may have begun in all. */
+  readonly calls: number;
+}
+
+/** The result of one of many reports: the task, or why the report was refused. */
+export interface ReportResultJson {
+  readonly epoch: number;
+  readonly task: RunnerJson['task'];
+  readonly problem: Problem | null;
+}
+
+/** The response to many reports. */
+export interface ReportsJson extends Pick<RunnerAnswer, 'release' | 'shrink' | 'drain'> {
+  /** In the order of the reports. */
+  readonly results: readonly ReportResultJson[];
+}
+
+/** A live lease. */
+export interface LeaseJson {
+  readonly epoch: Epoch;
+  readonly job: string;
+  readonly name: string;
+  readonly worker: NodeId;
+  readonly start: Point;
+  readonly end: Point;
+  readonly cursor: Point;
+  /** Failed attempts at these points. Absent in the answer of an older leader. */
+  readonly attempts?: number;
+  /** The input, of which point p is row p; null if the job has none, or works a stream. */
+  readonly input: Handle | null;
+  /** Where the rows of the task are, if the job works a stream. */
+  readonly slices?: readonly Slice[];
+  /** How they are read, if the columns of the stream have changed. */
+  readonly columns?: readonly ColumnRule[];
+  /** An output of the job, whose columns all others must have. Absent while it has none. */
+  readonly output?: Handle;
+  /** The last committed checkpoint, if there is one. */
+  readonly checkpoint?: StageCheckpoint;
+}
+
+/** Stored output of some points. The runner sends it with the report whose cursor reaches the end of these points. */
+export type OutputTicket = StampedOutput;
+
+/** In the answer of a node that has forwarded a claim or a report: `HOST:PORT` of the leader. */
+export const LEADER_HEADER = 'polaris-leader';

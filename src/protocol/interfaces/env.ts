@@ -1,0 +1,366 @@
+/**
+ * Env: all that the daemon needs from outside: time, random numbers, network, disk, job hosts, hooks and logs.
+ *
+ * The same daemon runs in production and in the simulator (test/sim), each with its own Env. It uses callbacks and no
+ * promises, so that one event is one turn, and the simulator runs a turn as a plain call.
+ *
+ * Invariant: no code of the daemon uses a clock, timer, socket, file or random source except through the Env. The
+ * implementations for production are in system-env.ts and system-hook-client.ts.
+ */
+
+import type { Handle } from '../../base/handle.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Prng } from '../../base/prng.ts';
+import type { Address, Epoch, JobId, LogIndex, NodeId, Point, Range, Term } from '../../base/types.ts';
+import type { TraceEvent } from '../../raft/core/types.ts';
+import type { Store } from '../../raft/store/types.ts';
+import type { StateEvent } from '../../state/model/events.ts';
+import type { JobCode } from '../../state/model/job-code.ts';
+import type { BrokenType, JobReport, JobTypeInfo } from '../../state/model/job-type.ts';
+import type {
+  Delivery,
+  Output,
+  PlacedPause,
+  ScheduledSpec,
+  StampedCheckpoint,
+  StampedOutput,
+  StartPlan,
+  Tolerance,
+} from '../../state/model/job-types.ts';
+import type { LateOutcome } from '../../state/model/overtaken.ts';
+import type { SetAside } from '../../state/model/set-aside.ts';
+import type { SinkDetails } from '../../state/model/sink-types.ts';
+import type { ColumnRule } from '../../state/model/stream-types.ts';
+import type { StateView } from '../../state/model/views.ts';
+import type { Demand, TaskOrder, TaskReport } from '../wire/messages.ts';
+import type { Network } from '../wire/network.ts';
+import type { HookClient } from './hook-client.ts';
+import type { PartitionExecutor } from './partition-executor.ts';
+
+/** Counters that show whether the process keeps up with its input. */
+export interface Load {
+  /** The time for which the event loop has had nothing to do. While it stands still, input may be unread. */
+  idleMs(): number;
+  /** The connections that the port has accepted. Node.js accepts one per turn of the event loop. */
+  acceptedCount(): number;
+}
+
+export interface Clock {
+  /**
+   * Monotonic milliseconds, fractional, which count the time in which the machine was suspended; timers do not. The same clock
+   * in all processes of a machine.
+   */
+  now(): number;
+  /** Milliseconds since 1970. It may be wrong, and is set at any time: `NodeApi.time` is the time of the cluster. */
+  wall(): number;
+}
+
+export interface Timer {
+  cancel(): void;
+}
+
+export interface Timers {
+  after(delayMs: number, run: () => void): Timer;
+  /** Runs after all waiting input has been read. Several calls in one turn run in order. */
+  soon(run: () => void): void;
+}
+
+/** How an attempt at a task ended. Its worker passes this on in the last report. */
+export interface ExecutorEnding extends Omit<TaskReport, 'claimed' | 'checkpoint' | 'setAside' | 'late'> {
+  readonly ending: 'complete' | 'fail' | 'release';
+  /** Outputs since the last `progress`, with the same guarantees. */
+  readonly outputs: readonly StampedOutput[];
+}
+
+export interface ExecutorHandler {
+  /** The sent code of the task is set up. Called once, unless the task ends before, and never from within `run`. */
+  ready?(epoch: Epoch): void;
+  /**
+   * All points of the task below `cursor` are done, and `begun` is the first that was not started. Neither ever decreases.
+   * `outputs` are those since the last call: ascending, disjoint, below the cursor, and durable. The cursor never passes a
+   * point whose output is not durable.
+   */
+  progress(epoch: Epoch, cursor: Point, begun: Point, outputs: readonly StampedOutput[]): void;
+  /** These points are not done, although the cursor will pass them. Called before it does, in ascending order. */
+  setAside(epoch: Epoch, range: SetAside): void;
+  /** Points that were set aside as overtaken have ended, and their output is durable. */
+  settleLate(epoch: Epoch, outcome: LateOutcome): void;
+  /**
+   * A pipeline has finished a stage for the complete range of its task, and the checkpoint is durable. Stages only
+   * increase. A task with checkpoints answers `keep` with its end, because a finished stage cannot be split.
+   */
+  checkpoint(epoch: Epoch, checkpoint: StampedCheckpoint): void;
+  /** The task only waits for slow calls: it begins no point from `end` on, and has at most `width` in progress. May be repeated. */
+  narrowed?(epoch: Epoch, end: Point, width: number): void;
+  /** The calls of the task have changed. Of a task that is not metered, none waits. */
+  demanded?(demand: Demand): void;
+  /** The attempt is over, and none of its code runs. Called exactly once per `run`, unless the node stops first. */
+  ended(ending: ExecutorEnding): void;
+}
+
+/** Runs job code: in job hosts, or in the simulator as a model of them. */
+export interface Executor {
+  /** Grows when a broken type is loaded after all. */
+  readonly types: readonly JobTypeInfo[];
+  /** These types cannot be loaded, and therefore are not offered. */
+  readonly brokenTypes: readonly BrokenType[];
+  /** Whether it runs sent code. Otherwise it gets no order with `code`. Absent: no. */
+  readonly takesCode?: boolean;
+  /** Where job code stores its output and reads its input. Called once, before any task runs. The simulator makes handles itself. */
+  useBlobs(blobs: TaskBlobs): void;
+  start(handler: ExecutorHandler): void;
+  /**
+   * Tasks that `run` may have beyond the slots; absent: none. They begin in order, each when a slot is free, and end untouched
+   * when they are released before.
+   */
+  readonly ahead?: number;
+  /** Starts a task at `order.cursor`, under the current deadline. */
+  run(order: TaskOrder): void;
+  /** The cursor is committed, and points below `limit` may be started. Initially the limit is `windowEnd` of the order. */
+  committed(epoch: Epoch, cursor: Point, limit: Point): void;
+  /** So many calls of a metered task may have begun in all. */
+  admitted?(epoch: Epoch, calls: number): void;
+  /** The checkpoint after this stage, or a later one, is committed. */
+  checkpointed(epoch: Epoch, stage: number): void;
+  /**
+   * Splits a task. It starts no point at or beyond the end that it answers: about the middle of the points that are not
+   * started, or its present end if it cannot be split. A task that has ended does not answer.
+   */
+  keep(epoch: Epoch, answer: (end: Point) => void): void;
+  /** Stops a task at its next point; `ended` follows with 'release', or with an earlier ending. Code that ignores it is terminated. */
+  release(epoch: Epoch): void;
+  /** The lease is lost: terminates the task at once. `ended` follows, and its content is ignored. */
+  abort(epoch: Epoch): void;
+  /** Monotonic time (Clock.now) at which all running tasks are stopped, unless a later deadline is set before. */
+  deadline(at: number): void;
+  /**
+   * Notifies the Master of a job, whose type must have one. Calls back once, in a later turn and within MASTER_CALL_MS or soon
+   * after, with null or an error; never after `stop`.
+   */
+  oversee(call: MasterCall, done: (error: string | null) => void): void;
+  /**
+   * Has a Master collect outputs, or finish; its type must have one that collects. One order per job at a time. Returns a
+   * function that cancels the order; otherwise `done` is called once, in a later turn, and never after `stop`.
+   */
+  fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void;
+  /** Has a Master read the sink of a job; its type must have one that does. Calls back as `oversee` does. */
+  inspect(question: SinkQuestion, done: (inspection: Inspection) => void): void;
+  /** Has a Master check and plan a job that is about to start. Calls back once, in a later turn; never after `stop`. */
+  prepare(order: StartOrder, done: (result: StartResult) => void): void;
+  /** Keeps the keyed state of partitions, and applies rows to it. */
+  readonly partitions: PartitionExecutor;
+  /** The node stops, and releases its tasks next. Their calls stay undisturbed until `cutOff`. */
+  beginStop?(): void;
+  /**
+   * Ends the calls of all tasks, with a grace for their processes. Calls back in a later turn, when all have ended. Returns false, and
+   * does not call back, if no task runs.
+   */
+  cutOff?(done: () => void): boolean;
+  /** Ends all job code, then calls back. */
+  stop(done: () => void): void;
+}
+
+/** The rows `[start, end)` of a blob. */
+export interface BlobRows {
+  readonly handle: Handle;
+  readonly start: number;
+  readonly end: number;
+  /** These rules apply to the rows of a stream whose columns have changed. */
+  readonly columns?: readonly ColumnRule[] | undefined;
+}
+
+/** How job hosts access the blobs of their node. */
+export interface TaskBlobs {
+  /** Validates an Arrow IPC file, stores it and copies it to enough voters. The caller deletes the file. @throws PolarisError */
+  storeFile(path: string, signal: AbortSignal): Promise<{ readonly handle: Handle; readonly stamp: LogIndex }>;
+  /** Does what `storeFile` does, for a file in memory. */
+  storeBytes(file: Uint8Array): Promise<{ readonly handle: Handle; readonly stamp: LogIndex }>;
+  /** Some bytes as they are stored, with one attempt. @throws PolarisError */
+  readBytes(handle: Handle, bytes: Range): Promise<Uint8Array>;
+  /** Rows of blobs of Arrow batches, one part after the other, as one Arrow IPC stream. Waits while no copy can be reached. */
+  rows(parts: readonly BlobRows[], signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** The bytes as they are stored. */
+  open(handle: Handle): Promise<{ readonly bytes: number; read(): AsyncIterable<Uint8Array> }>;
+}
+
+/** A notification for a Master. */
+export interface MasterCall {
+  readonly kind: 'progress' | 'complete';
+  readonly name: string;
+  /** Whose secrets the Master gets. Absent: only those for all namespaces. */
+  readonly namespace?: string;
+  /** The job has brought this code. Without it, the installed type runs. */
+  readonly code?: JobCode;
+  /** Canonical JSON of an object. */
+  readonly metadata: string;
+  readonly memoryMb: number | null;
+  readonly report: JobReport;
+}
+
+/** Asks a Master what the sink of a job with this range holds. */
+export interface SinkQuestion extends Range, Pick<MasterCall, 'name' | 'namespace' | 'code' | 'metadata' | 'memoryMb'> {
+  readonly job: JobId;
+  /** Whether the answer confirms the job. Otherwise only its count is used. */
+  readonly isFinal: boolean;
+}
+
+export type Inspection =
+  /** `held` is ascending, and within the range of the question. */
+  | {
+      readonly kind: 'answered';
+      readonly held: readonly Range[];
+      readonly changed: number | null;
+      readonly unwritten?: number | undefined;
+      readonly details?: SinkDetails | undefined;
+    }
+  | { readonly kind: 'failed'; readonly isOutage: boolean; readonly error: string };
+
+/** A job, as far as a call of its Master needs it. */
+export interface MasterJob extends Pick<MasterCall, 'namespace' | 'code'> {
+  readonly job: JobId;
+  readonly name: string;
+  /** Canonical JSON of an object. */
+  readonly metadata: string;
+  readonly memoryMb: number | null;
+}
+
+export interface PreflightOrder extends MasterJob {
+  readonly delivery: Delivery;
+  /** The range is null if the job has none yet, or has an input. */
+  readonly range: Range | null;
+  /** The job is checked again when it starts. Absent: no. */
+  readonly startsLater?: boolean;
+}
+
+/** A job whose Master may say where its `pauseAfter` lies. */
+export interface PauseQuestion extends MasterJob {
+  readonly start: Point;
+  readonly end: Point;
+  readonly pauseAfter: Tolerance;
+}
+
+/** A job that starts later, and whose time has come. */
+export interface StartOrder extends PreflightOrder {
+  /** Whether it needs a plan after its preflight. */
+  readonly plans: boolean;
+  /** The pause of the job is to be placed too: in the points of its plan, or else in these. Absent: it has none. */
+  readonly pause?: Omit<PauseQuestion, keyof MasterJob>;
+  /** The present version of a dataset in the namespace of the job; null if there is none. */
+  readonly dataset: (name: string) => Handle | null;
+}
+
+export type StartResult =
+  /** The input of the plan is durable. */
+  | {
+      readonly kind: 'ready';
+      readonly plan: StartPlan | null;
+      readonly warnings: readonly string[];
+      readonly placedPause?: PlacedPause;
+    }
+  /** A service, the job host or this node was not available. */
+  | { readonly kind: 'held'; readonly reason: string }
+  | { readonly kind: 'failed'; readonly error: string };
+
+/** Outputs for a Master to collect. */
+export interface CollectOrder extends Pick<MasterCall, 'namespace' | 'code'> {
+  readonly job: JobId;
+  readonly name: string;
+  /** Canonical JSON of an object. */
+  readonly metadata: string;
+  readonly memoryMb: number | null;
+  /** The Master has this epoch, and its older instances are fenced off. */
+  readonly epoch: LogIndex;
+  /** The state after all previously collected outputs. */
+  readonly state: Handle | null;
+  /** Collected in this order; null when there are no more and the Master has to finish. */
+  readonly outputs: readonly Output[] | null;
+}
+
+/** The result of an order, already durable. */
+export type CollectResult =
+  /** An empty state or result is null, with stamp 0. */
+  | { readonly kind: 'folded'; readonly state: Handle | null; readonly stamp: LogIndex }
+  | { readonly kind: 'finished'; readonly result: Handle | null; readonly stamp: LogIndex }
+  | {
+      readonly kind: 'failed';
+      /** The Master threw or hung, its host ended, or this node could not read or store a blob. */
+      readonly culprit: 'master' | 'host' | 'node';
+      readonly error: string;
+    };
+
+/** Told of what happens in the node, for its metrics and its clients. It must not throw, and answers nothing. */
+export interface NodeObserver {
+  /** An applied entry led to this event. */
+  applied(event: StateEvent, table: StateView): void;
+  /** The state was read from a snapshot, at the start or from the leader: the events until then are unknown. */
+  restored?(table: StateView): void;
+  /** `leader` is null while this node knows none. */
+  leaderChanged?(leader: NodeId | null, term: Term, table: StateView): void;
+  membersChanged?(members: readonly NodeId[], table: StateView): void;
+  /** This node proposes a command. The returned function is called when it is committed and applied. */
+  proposed(): () => void;
+}
+
+export interface Env {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  /** Without it, the process always keeps up. */
+  readonly load?: Load;
+  readonly prng: Prng;
+  readonly network: Network;
+  readonly store: Store;
+  readonly executor: Executor;
+  readonly hooks: HookClient;
+  readonly log: Logger;
+  /** Receives each state change of the Raft core. Without it no events are created. */
+  readonly trace?: (event: TraceEvent) => void;
+  readonly observer?: NodeObserver;
+  /**
+   * Calls back, maybe in a later turn, with what is wrong with the job of a schedule by its present job type, or with null.
+   * Absent: nothing is checked.
+   */
+  readonly checkScheduled?: (type: JobTypeInfo, spec: ScheduledSpec, done: (complaint: string | null) => void) => void;
+  /** Why the disk has no room for more jobs, or null. Absent: it always has. */
+  readonly refusalOfJobs?: () => string | null;
+  /** While it is false, the leader grants no task; `Node.wake` makes it ask again. Absent: always true. */
+  readonly mayGrant?: () => boolean;
+  /** While it is true, further workers may come, so no job is paused because the present ones cannot set up its code. */
+  readonly expectsWorkers?: (() => boolean) | undefined;
+  /** An error that the node cannot survive: prints it and exits; the simulator stops the node. */
+  readonly fatal: (error: Error) => void;
+}
+
+export interface NodeConfig {
+  readonly id: NodeId;
+  readonly address: Address;
+  readonly role: 'voter' | 'worker';
+  /** The founding voters with their addresses, this node included; empty for a worker that joins by address. */
+  readonly peers: readonly { readonly id: NodeId; readonly address: Address }[];
+  /** Addresses of any members, for a worker and for a voter that joins their cluster. */
+  readonly join: readonly Address[];
+  /** Whether a joining voter gets its vote as soon as it has caught up (the default), or stays a learner until it is promoted. */
+  readonly promote?: boolean;
+  /** 0: the node runs no tasks. */
+  readonly slots: number;
+  /** The worker has these labels, which jobs may require. Absent: none. */
+  readonly labels?: readonly string[];
+  readonly sessionTtlMs: number;
+  /** The only voter of a cluster may give all workers but its own this TTL instead. */
+  readonly otherSessionTtlMs?: number | undefined;
+  /** As the only voter, the node campaigns and its worker joins without waiting for a timeout or a tick. */
+  readonly startsAtOnce?: boolean;
+  /** Smaller in tests, so that they cover snapshots. The defaults are in replica.ts. */
+  readonly snapshotEveryEntries?: number;
+  readonly logTailEntries?: number;
+  readonly snapshotChunkBytes?: number;
+  readonly stateHashEveryEntries?: number;
+  /** Smaller in tests, so that work on the state takes several turns. The default is in base/steps.ts. */
+  readonly costPerTurn?: number;
+  /** What the disk allows for the entries after a snapshot, and for those kept before it. Absent: as in replica.ts. */
+  readonly snapshotEveryBytes?: number;
+  readonly logTailBytes?: number;
+  /** Smaller in tests, so that partitions move in several pieces. The default is in partitions/warm-up.ts. */
+  readonly warmUpPieceRows?: number;
+  /** Lower than PROTOCOL in tests of upgrades, where the node behaves like an older build. */
+  readonly protocolMax?: number;
+}

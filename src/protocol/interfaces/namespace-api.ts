@@ -1,0 +1,240 @@
+/**
+ * NamespaceApi: a node as a client of one namespace sees it. All reads and changes of clients pass here, so no route has a
+ * check of its own.
+ *
+ * What belongs to another namespace is absent: a read does not find it, and a change is refused as if it did not exist.
+ */
+
+import { assert } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { ID_LENGTH_MAX } from '../../base/limits.ts';
+import { runnerId } from '../../base/runner-id.ts';
+import type { Address, InstanceId, JobId, LogIndex, NodeId, Range } from '../../base/types.ts';
+import type { Scope } from '../../state/commands/row.ts';
+import { type Change, COMMANDS } from '../../state/commands/table.ts';
+import type { Annotations } from '../../state/model/annotations.ts';
+import type { HookRight } from '../../state/model/hook-rights.ts';
+import type { BrokenType, JobTypeInfo } from '../../state/model/job-type.ts';
+import type { JobSpec, ScheduleSpec } from '../../state/model/job-types.ts';
+import type { AppendOutcome, Outcome } from '../../state/model/outcomes.ts';
+import type { Requester } from '../../state/model/requester.ts';
+import type { ReusedRows } from '../../state/model/reuse.ts';
+import type { AppendGroup } from '../../state/model/stream-types.ts';
+import type { JobView, StateView } from '../../state/model/views.ts';
+import { DEFAULT_NAMESPACE, namespaceOfWorker, qualified, servesNamespace } from '../../state/namespaces/namespace.ts';
+import { NamespaceView } from '../../state/namespaces/namespace-view.ts';
+import { evictedText } from '../../state/registries/ended-jobs.ts';
+import type { ClusterStatus } from '../api/cluster.ts';
+import type { RunnerAnswer, RunnerRequest } from '../api/runner-api.ts';
+import type { Admission } from '../wire/messages.ts';
+import type {
+  Consistency,
+  Done,
+  JobPace,
+  LimitUse,
+  MemberRequest,
+  NodeApi,
+  NoticeFailure,
+  RunnerDemand,
+  ScheduleError,
+  WorkerStatus,
+} from './node-api.ts';
+
+export class NamespaceApi implements NodeApi {
+  readonly #all: NodeApi;
+  readonly #namespace: string;
+
+  constructor(all: NodeApi, namespace: string) {
+    this.#all = all;
+    this.#namespace = namespace;
+  }
+
+  // ---- of the namespace -------------------------------------------------------------------------------------------
+
+  read<T>(consistency: Consistency, look: (table: StateView) => T, done: Done<T>): void {
+    this.#all.read(consistency, (table) => look(new NamespaceView(table, this.#namespace)), done);
+  }
+
+  submit(
+    spec: JobSpec,
+    done: Done<Extract<Outcome, { kind: 'created' | 'exists' }>>,
+    by?: Requester,
+    annotations?: Annotations,
+    codeStamp?: LogIndex,
+    reused?: ReusedRows,
+  ): void {
+    assert(spec.namespace === this.#namespace, 'a job is submitted to the namespace of its client');
+    this.#all.submit(spec, done, by, annotations, codeStamp, reused);
+  }
+
+  change(change: Change, done: Done<Outcome>, by?: Requester): void {
+    const scope: Scope = COMMANDS[change.kind].scope;
+    if (scope === 'cluster') return this.#all.change(change, done, by);
+    if ('job' in scope) return this.#ofJob(textOf(change, scope.job), done, () => this.#all.change(change, done, by));
+    const name = textOf(change, scope.name);
+    const named: Done<Outcome> = (result) => {
+      if (!result.ok || !('dataset' in result.value)) return done(result);
+      done({ ok: true, value: { ...result.value, dataset: { ...result.value.dataset, name } } });
+    };
+    this.#all.change({ ...change, [scope.name]: qualified(this.#namespace, name) }, named, by);
+  }
+
+  inspectSink(id: JobId, done: Done<readonly Range[]>, by?: Requester): void {
+    this.#ofJob(id, done, () => this.#all.inspectSink(id, done, by));
+  }
+
+  putSchedule(schedule: ScheduleSpec, done: Done<void>, by?: Requester, codeStamp?: LogIndex): void {
+    this.#all.putSchedule({ ...schedule, key: qualified(this.#namespace, schedule.key) }, done, by, codeStamp);
+  }
+
+  appendRows(group: AppendGroup, done: Done<readonly AppendOutcome[]>): void {
+    this.#all.appendRows({ ...group, stream: qualified(this.#namespace, group.stream) }, done);
+  }
+
+  runner(request: RunnerRequest, done: Done<RunnerAnswer>): () => void {
+    const worker = this.#runnerId(request.worker);
+    if (worker.length <= ID_LENGTH_MAX) return this.#all.runner({ ...request, worker }, done);
+    const detail = `the runner's name is too long for its namespace: ${worker} may have ${ID_LENGTH_MAX} characters`;
+    done({ ok: false, error: new PolarisError('BAD_REQUEST', detail) });
+    return () => {};
+  }
+
+  demand(request: RunnerDemand, done: Done<Admission>): () => void {
+    return this.#all.demand({ ...request, worker: this.#runnerId(request.worker) }, done);
+  }
+
+  #runnerId(plain: NodeId): NodeId {
+    return runnerId(qualified(this.#namespace, plain.slice(runnerId('').length)));
+  }
+
+  limitUse(name: string): LimitUse | null {
+    return this.#all.limitUse(qualified(this.#namespace, name));
+  }
+
+  status(): ClusterStatus {
+    const status = this.#all.status();
+    const { id, leader, term, commitIndex, appliedIndex, protocol, members } = status;
+    const namespace = this.#namespace;
+    return {
+      ...{ id, leader, term, commitIndex, appliedIndex, protocol, members },
+      // On demand, as those of the node.
+      get workers() {
+        return status.workers.filter((worker) => servesNamespace(worker.id, namespace));
+      },
+    };
+  }
+
+  workers(): readonly WorkerStatus[] | null {
+    return this.#all.workers()?.filter(({ id }) => servesNamespace(id, this.#namespace)) ?? null;
+  }
+
+  drainWorker(id: NodeId, draining: boolean, done: Done<void>, by?: Requester): void {
+    if (!servesNamespace(id, this.#namespace)) {
+      return done({ ok: false, error: new PolarisError('NOT_FOUND', `there is no worker "${id}"`) });
+    }
+    if (this.#namespace !== DEFAULT_NAMESPACE && namespaceOfWorker(id) === null) {
+      const detail = `node ${id} runs tasks of all namespaces: drain it from the namespace ${DEFAULT_NAMESPACE}`;
+      return done({ ok: false, error: new PolarisError('FORBIDDEN', detail) });
+    }
+    this.#all.drainWorker(id, draining, done, by);
+  }
+
+  /** Changes a job that this namespace has. A job never changes its namespace, and a leader knows all jobs. */
+  #ofJob<T>(id: JobId, done: Done<T>, change: () => void): void {
+    if (!this.leads()) return change();
+    const find = (table: StateView): string | null => {
+      if (table.job(id) !== undefined) return null;
+      const end = table.endOfEvicted(id);
+      return end === null ? `there is no job ${id}` : evictedText(id, end);
+    };
+    this.read('local', find, (result) => {
+      if (!result.ok) done(result);
+      else if (result.value === null) change();
+      else done({ ok: false, error: new PolarisError('JOB_NOT_FOUND', result.value) });
+    });
+  }
+
+  // ---- of the cluster ---------------------------------------------------------------------------------------------
+
+  get id(): NodeId {
+    return this.#all.id;
+  }
+
+  get address(): Address {
+    return this.#all.address;
+  }
+
+  get instanceId(): InstanceId {
+    return this.#all.instanceId;
+  }
+
+  get types(): readonly JobTypeInfo[] {
+    return this.#all.types;
+  }
+
+  get brokenTypes(): readonly BrokenType[] {
+    return this.#all.brokenTypes;
+  }
+
+  get takesCode(): boolean {
+    return this.#all.takesCode === true;
+  }
+
+  leads(): boolean {
+    return this.#all.leads();
+  }
+
+  time(): number {
+    return this.#all.time();
+  }
+
+  leaderAddress(): Address | null {
+    return this.#all.leaderAddress();
+  }
+
+  awaitLeader(waitMs: number, done: (found: boolean) => void): void {
+    this.#all.awaitLeader(waitMs, done);
+  }
+
+  changeMembers(request: MemberRequest, done: Done<void>, by?: Requester): void {
+    this.#all.changeMembers(request, done, by);
+  }
+
+  backup(done: Done<Uint8Array>, by?: Requester): void {
+    this.#all.backup(done, by);
+  }
+
+  refusalBefore(version: number): PolarisError | null {
+    return this.#all.refusalBefore(version);
+  }
+
+  pace(job: JobView): JobPace | null {
+    return this.#all.pace(job);
+  }
+
+  isHeld(job: JobView): boolean {
+    return this.#all.isHeld(job);
+  }
+
+  blockedReason(id: JobId, rights?: readonly HookRight[]): string | null {
+    return this.#all.blockedReason(id, rights);
+  }
+
+  noticeFailure(id: JobId, rights?: readonly HookRight[]): NoticeFailure | null {
+    return this.#all.noticeFailure(id, rights);
+  }
+
+  scheduleError(key: string): ScheduleError | null {
+    return this.#all.scheduleError(qualified(this.#namespace, key));
+  }
+
+  readiness(): readonly { readonly name: string; readonly ok: boolean }[] {
+    return this.#all.readiness();
+  }
+}
+
+function textOf(change: Change, field: string): string {
+  const text: unknown = Reflect.get(change, field);
+  assert(typeof text === 'string', 'the scope of a command names one of its texts');
+  return text;
+}

@@ -1,0 +1,82 @@
+/**
+ * Bulk connection: a second socket to a node for large messages, so that they do not delay heartbeats.
+ *
+ * The first message opens it, and it is closed after some idle time. It does not reconnect; the next message opens a new one.
+ * Receivers acknowledge what it carries, so a sender notices a broken connection by the missing acknowledgement.
+ *
+ * Invariants: messages keep their order · the queue before it opens is bounded · `ended` is called exactly once.
+ */
+import type { Socket } from 'node:net';
+import { WebSocket } from 'ws';
+import { SOCKET_QUEUE_BYTES_MAX } from '../../base/limits.ts';
+import type { PeerTransport } from '../../base/tls/peer-tls.ts';
+import type { Address } from '../../base/types.ts';
+import type { Connection } from './connection.ts';
+import { BULK_PATH, openSocket } from './dialler.ts';
+
+/** Messages that wait for the connection to open: more than SNAPSHOT_WINDOW_CHUNKS, which a sender keeps in flight. */
+export const BULK_WAITING_MESSAGES_MAX = 16;
+/** An idle connection is closed after this time, because snapshots are rare. */
+export const BULK_IDLE_MS = 10_000;
+
+export interface BulkConnectionOptions {
+  readonly address: Address;
+  readonly tls: PeerTransport | null;
+  /** Called in the turn in which the socket opens. Creates the connection, on which both sides then send their hello. */
+  readonly connect: (webSocket: WebSocket, socket: Socket) => void;
+  readonly ended: (connection: BulkConnection) => void;
+}
+
+export class BulkConnection {
+  readonly address: Address;
+  readonly #webSocket: WebSocket | null;
+  readonly #ended: (connection: BulkConnection) => void;
+  #connection: Connection | null = null;
+  #waiting: Uint8Array[] = [];
+  #idleTimer: NodeJS.Timeout | null = null;
+  #isOver = false;
+
+  constructor(options: BulkConnectionOptions) {
+    this.address = options.address;
+    this.#ended = options.ended;
+    this.#webSocket = openSocket(BULK_PATH, { ...options, opened: options.connect });
+    this.#webSocket?.on('close', () => this.#end());
+    if (this.#webSocket === null) process.nextTick(() => this.#end());
+  }
+
+  /** False when the message was dropped. */
+  send(frame: Uint8Array): boolean {
+    const connection = this.#connection;
+    if (this.#isOver) return false;
+    if (connection === null) {
+      if (this.#waiting.length >= BULK_WAITING_MESSAGES_MAX) return false;
+      this.#waiting.push(frame);
+      return true;
+    }
+    if (!connection.open || connection.queuedBytes > SOCKET_QUEUE_BYTES_MAX) return false;
+    this.#idleTimer?.refresh();
+    connection.write(frame);
+    return true;
+  }
+
+  /** Both sides have accepted the hello of the other. */
+  opened(connection: Connection): void {
+    this.#connection = connection;
+    this.#idleTimer = setTimeout(() => connection.close(), BULK_IDLE_MS).unref();
+    for (const frame of this.#waiting) connection.write(frame);
+    this.#waiting = [];
+  }
+
+  close(): void {
+    if (this.#webSocket?.readyState === WebSocket.CONNECTING) this.#webSocket.terminate();
+    else this.#connection?.close();
+  }
+
+  #end(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#waiting = [];
+    if (this.#idleTimer !== null) clearTimeout(this.#idleTimer);
+    this.#ended(this);
+  }
+}

@@ -1,0 +1,224 @@
+/**
+ * Connection: one WebSocket to another node, with its handshake.
+ *
+ * Both sides send a hello immediately, and accept the hello of the other with a welcome. The connection is open once this side
+ * has sent its welcome and received both frames, so a refused side never regards it as open. An invalid frame closes only
+ * this connection.
+ *
+ * Invariants: messages are delivered only while the connection is open · `ended` is called exactly once.
+ */
+import type { Socket } from 'node:net';
+import type { RawData, WebSocket } from 'ws';
+import { errorText, PolarisError } from '../../base/errors.ts';
+import * as limits from '../../base/limits.ts';
+import type { Address, NodeId } from '../../base/types.ts';
+import { badFrame } from './frame-scan.ts';
+import { decodeFrame, encodeHello, encodeRefusal, encodeWelcome, type Frame } from './frames.ts';
+import type { Hello, Refusal, WireMessage } from './messages.ts';
+import type { Channel } from './network.ts';
+
+export type Direction = 'dialled' | 'accepted';
+
+/** The decision on a hello: a welcome, a refusal, or closing without an answer. */
+export type Judgement = { readonly kind: 'welcome' | 'drop' } | { readonly kind: 'refuse'; readonly refusal: Refusal };
+
+export interface ConnectionEvents {
+  judge(connection: Connection, hello: Hello): Judgement;
+  opened(connection: Connection, hello: Hello): void;
+  message(from: NodeId, message: WireMessage): void;
+  refused(connection: Connection, refusal: Refusal): void;
+  /** An invalid frame was received. */
+  garbled(connection: Connection, error: PolarisError): void;
+  ended(connection: Connection): void;
+}
+
+const NORMAL_CLOSE = 1000;
+export const POLICY_CLOSE = 1008;
+
+export class Connection {
+  readonly direction: Direction;
+  readonly channel: Channel;
+  /** The dialled address. For an accepted connection the remote address, and after the hello the address where the node listens. */
+  address: Address;
+  /** The hello of the other side, once it is accepted. */
+  hello: Hello | null = null;
+  readonly #webSocket: WebSocket;
+  readonly #socket: Socket;
+  readonly #events: ConnectionEvents;
+  readonly #own: Hello;
+  #state: 'greeting' | 'open' | 'closing' | 'ended' = 'greeting';
+  #welcomed = false;
+  #refusing = false;
+  /** Checks since anything arrived. */
+  #silentChecks = 0;
+  /** Frames of this turn. */
+  #frameCount = 0;
+  /** The last turn had several frames. */
+  #isBusy = false;
+  readonly #helloTimer: NodeJS.Timeout;
+
+  constructor(options: {
+    readonly direction: Direction;
+    readonly channel: Channel;
+    readonly address: Address;
+    /** Already open. */
+    readonly webSocket: WebSocket;
+    readonly socket: Socket;
+    readonly hello: Hello;
+    readonly events: ConnectionEvents;
+  }) {
+    this.direction = options.direction;
+    this.channel = options.channel;
+    this.address = options.address;
+    this.#webSocket = options.webSocket;
+    this.#socket = options.socket;
+    this.#events = options.events;
+    this.#own = options.hello;
+    this.#socket.setNoDelay(true);
+    this.#helloTimer = setTimeout(() => this.terminate(), limits.HELLO_TIMEOUT_MS).unref();
+    this.#webSocket.on('message', (data, isBinary) => this.#receive(data, isBinary));
+    for (const sign of ['ping', 'pong'] as const) {
+      this.#webSocket.on(sign, () => {
+        this.#silentChecks = 0;
+      });
+    }
+    this.#webSocket.on('close', () => this.#end());
+    // 'close' follows every error.
+    this.#webSocket.on('error', (error) => this.#fail(error));
+    this.write(encodeHello(options.hello));
+  }
+
+  get open(): boolean {
+    return this.#state === 'open';
+  }
+
+  /** The lower protocol version of the two nodes: messages are encoded for it. */
+  get version(): number {
+    return Math.min(this.#own.protocol, this.hello?.protocol ?? this.#own.protocol);
+  }
+
+  get queuedBytes(): number {
+    return this.#webSocket.bufferedAmount;
+  }
+
+  /**
+   * Frames of one turn are sent together. While there is rarely more than one, the first leaves at once: the other node can
+   * begin before this turn ends.
+   */
+  write(frame: Uint8Array): void {
+    if (this.#webSocket.readyState !== this.#webSocket.OPEN) return;
+    this.#frameCount += 1;
+    if (this.#frameCount === 1) process.nextTick(() => this.#endTurn());
+    if (this.#frameCount === (this.#isBusy ? 1 : 2)) this.#socket.cork();
+    this.#webSocket.send(frame, { binary: true, compress: false });
+  }
+
+  #endTurn(): void {
+    if (this.#isBusy || this.#frameCount > 1) this.#socket.uncork();
+    this.#isBusy = this.#frameCount > 1;
+    this.#frameCount = 0;
+  }
+
+  refuse(refusal: Refusal): void {
+    this.#refusing = true;
+    this.write(encodeRefusal(refusal));
+    this.close(POLICY_CLOSE);
+  }
+
+  /** Sends what is queued, then closes. Received messages are ignored from here on. */
+  close(code = NORMAL_CLOSE): void {
+    if (this.#state === 'ended' || this.#state === 'closing') return;
+    this.#state = 'closing';
+    this.#webSocket.close(code);
+    setTimeout(() => this.terminate(), limits.CLOSE_GRACE_MS).unref();
+  }
+
+  terminate(): void {
+    this.#webSocket.terminate();
+  }
+
+  /** Called every PING_INTERVAL_MS: the second time without a sign of the other side it is pinged, the third time it is gone. */
+  checkSilence(): void {
+    this.#silentChecks += 1;
+    if (this.#silentChecks > 2) this.terminate();
+    else if (this.#silentChecks === 2 && this.#webSocket.readyState === this.#webSocket.OPEN) this.#webSocket.ping();
+  }
+
+  #receive(data: RawData, isBinary: boolean): void {
+    if (this.#state === 'closing') this.#receiveLast(data);
+    if (this.#state !== 'greeting' && this.#state !== 'open') return;
+    this.#silentChecks = 0;
+    let frame: Frame;
+    try {
+      if (!isBinary || !(data instanceof Uint8Array)) throw badFrame('it is a text');
+      frame = decodeFrame(data, this.#state === 'open' ? this.#ends() : null);
+      if (this.#state === 'open' && frame.kind !== 'message' && frame.kind !== 'refusal') {
+        throw badFrame(`a second ${frame.kind}`);
+      }
+    } catch (thrown) {
+      if (!(thrown instanceof PolarisError)) throw thrown;
+      this.#events.garbled(this, thrown);
+      this.refuse({ code: thrown.code, detail: thrown.detail });
+      return;
+    }
+    if (frame.kind === 'message') this.#events.message(this.#ends().from, frame.message);
+    else this.#greet(frame);
+  }
+
+  /** Both sides may refuse each other at the same time, and each reports the refusal that it receives. */
+  #receiveLast(data: RawData): void {
+    if (!this.#refusing || !(data instanceof Uint8Array)) return;
+    try {
+      const frame = decodeFrame(data, null);
+      if (frame.kind !== 'refusal') return;
+      this.#refusing = false;
+      this.#events.refused(this, frame.refusal);
+    } catch (thrown) {
+      if (!(thrown instanceof PolarisError)) throw thrown;
+    }
+  }
+
+  #greet(frame: Exclude<Frame, { kind: 'message' }>): void {
+    if (frame.kind === 'refusal') {
+      this.close();
+      this.#events.refused(this, frame.refusal);
+      return;
+    }
+    if (frame.kind === 'welcome') this.#welcomed = true;
+    else if (this.hello === null) this.#judge(frame.hello);
+    if (this.#welcomed && this.hello !== null && this.#state === 'greeting') {
+      this.#state = 'open';
+      clearTimeout(this.#helloTimer);
+      this.#events.opened(this, this.hello);
+    }
+  }
+
+  #judge(hello: Hello): void {
+    if (this.direction === 'accepted') this.address = hello.address;
+    const judgement = this.#events.judge(this, hello);
+    if (judgement.kind === 'refuse') this.refuse(judgement.refusal);
+    else if (judgement.kind === 'drop') this.close();
+    else {
+      this.hello = hello;
+      this.write(encodeWelcome());
+    }
+  }
+
+  #ends(): { from: NodeId; to: NodeId } {
+    return { from: this.hello?.nodeId ?? '', to: this.#own.nodeId };
+  }
+
+  /** Oversized frames and violations of the WebSocket protocol are reported like frames that cannot be decoded. */
+  #fail(error: Error): void {
+    if ('code' in error && String(error.code).startsWith('WS_ERR_')) {
+      this.#events.garbled(this, badFrame(errorText(error), error));
+    }
+  }
+
+  #end(): void {
+    if (this.#state === 'ended') return;
+    this.#state = 'ended';
+    clearTimeout(this.#helloTimer);
+    this.#events.ended(this);
+  }
+}

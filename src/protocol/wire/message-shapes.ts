@@ -1,0 +1,475 @@
+/**
+ * Shapes of all messages between nodes. `frames.ts` knows how a frame looks; this module knows what is in it.
+ *
+ * The order of fields is their order on the wire, and numbers of messages are never reused.
+ */
+
+import { PolarisError } from '../../base/errors.ts';
+import * as limits from '../../base/limits.ts';
+import { openRecord } from '../../base/log-record.ts';
+import { SINCE } from '../../base/protocol.ts';
+import {
+  HELD_SERVICES_MAX,
+  REACHED_SERVICES_MAX,
+  type ServiceOrder,
+  type ServiceRefusal,
+  type ServiceReport,
+} from '../../base/services.ts';
+import {
+  binary,
+  type Fields,
+  flag,
+  list,
+  mapped,
+  natural,
+  nullable,
+  oneOf,
+  optional,
+  point,
+  type Shape,
+  ShapeError,
+  since,
+  struct,
+  text,
+  type Union,
+  union,
+} from '../../base/shapes.ts';
+import type { Configuration, Entry, SnapshotMeta } from '../../raft/core/types.ts';
+import type { Formation } from '../../raft/store/types.ts';
+import {
+  checkpoint,
+  code,
+  handle,
+  jobNamespace,
+  jobOptions,
+  keptKeys,
+  late,
+  lateBit,
+  overtaken,
+  partitionCount,
+  points,
+  routing,
+  setAside,
+  sharesSlot,
+  stampedOutputs,
+  width,
+  workerLabels,
+} from '../../state/codec/log-shapes.ts';
+import { spent, units } from '../../state/codec/spending-shapes.ts';
+import { columnRules, slice } from '../../state/codec/stream-shapes.ts';
+import type { BrokenType } from '../../state/model/job-type.ts';
+import type { Offer, StageCheckpoint, StampedCheckpoint, Tolerance } from '../../state/model/job-types.ts';
+import { isTolerance } from '../../state/model/options.ts';
+import type { Slice } from '../../state/model/stream-types.ts';
+import { clipText } from '../../state/model/text.ts';
+import { CHUNKS_MAX } from '../../state/streams/stream-registry.ts';
+import type {
+  Hello,
+  LeaseOffer,
+  Place,
+  Refusal,
+  ReportResult,
+  TaskOrder,
+  TaskReport,
+  WireMessage,
+  WorkerTypes,
+} from './messages.ts';
+import { type Admission, CALLS_WAITING_MAX, type Demand } from './messages.ts';
+import { partitionMessages } from './partition-messages.ts';
+
+/** The first frames of a connection have numbers of their own. */
+export const HELLO_TAG = 0;
+export const REFUSAL_TAG = 1;
+export const WELCOME_TAG = 2;
+/** Reports in one message of a worker: one per slot. */
+export const REPORTS_PER_MESSAGE_MAX = limits.SLOTS_MAX;
+
+/** The connection knows the sender and the receiver, so messages do not carry them. */
+export type MessageBody = WireMessage extends infer M
+  ? M extends WireMessage
+    ? Omit<M, 'from' | 'to'>
+    : never
+  : never;
+
+const nodeId = text(1, limits.ID_LENGTH_MAX);
+const address = text(1, limits.ADDRESS_LENGTH_MAX);
+const token = text(1, limits.HASH_LENGTH_MAX);
+const typeName = text(1, limits.NAME_LENGTH_MAX);
+const epochs = list(natural, limits.SLOTS_MAX);
+/** Cut to its limit by the sender. */
+const cutText = (lengthMax: number): Shape<string> =>
+  mapped<string, string>(text(0, lengthMax), {
+    store: (value) => clipText(value, lengthMax),
+    load: (value) => value,
+  });
+const errorText = cutText(limits.ERROR_TEXT_MAX);
+
+const workerTypes = struct<WorkerTypes>({
+  broken: list(
+    struct<BrokenType>({ name: cutText(limits.NAME_LENGTH_MAX), reason: cutText(limits.BROKEN_REASON_MAX) }),
+    limits.BROKEN_TYPES_MAX,
+  ),
+  overseen: list(typeName, limits.OFFERS_MAX),
+});
+
+/** The receiver takes term and index from the record, under its checksum. */
+const entry: Shape<Entry> = {
+  encode: ({ record }) => record,
+  decode(raw, name, version) {
+    const record = binary.decode(raw, name, version);
+    try {
+      const { term, index } = openRecord(record);
+      return {
+        term: natural.decode(term, 'term', version),
+        index: natural.decode(index, 'index', version),
+        record,
+      };
+    } catch (cause) {
+      if (cause instanceof PolarisError) throw new ShapeError(cause.detail, { cause });
+      throw cause;
+    }
+  },
+};
+
+const members = list(nodeId, limits.MEMBERS_MAX);
+const places = list(struct<Place>({ id: nodeId, address }), limits.MEMBERS_MAX);
+const configuration = struct<Configuration>({
+  voters: members,
+  votersOutgoing: members,
+  learners: members,
+  learnersNext: members,
+  autoLeave: flag,
+});
+const snapshotMeta = struct<SnapshotMeta>({ index: natural, term: natural, configuration });
+const formation = struct<Formation>({
+  clusterId: token,
+  members: list(struct<Formation['members'][number]>({ id: nodeId, instanceId: token, address }), limits.MEMBERS_MAX),
+});
+
+const tolerance: Shape<Tolerance> = {
+  encode: (value) => value,
+  decode(raw, name) {
+    if (!isTolerance(raw)) throw new ShapeError(`${name} is neither a number of points nor a percentage`);
+    return raw;
+  },
+};
+
+const serviceOrder = struct<ServiceOrder>({
+  held: list(natural, HELD_SERVICES_MAX),
+  isDeferred: flag,
+  hasSucceeded: flag,
+});
+const serviceReport = struct<ServiceReport>({
+  reached: list(natural, REACHED_SERVICES_MAX),
+  refusal: nullable(
+    struct<ServiceRefusal>({
+      service: natural,
+      isOnly: flag,
+      waitMs: nullable(natural),
+      outcome: oneOf('held', 'refused', 'unknown', 'failed'),
+      sentPoints: natural,
+    }),
+  ),
+});
+
+/** The fields of an order that are the same for all tasks of a job. */
+const ofJob: Fields<
+  Pick<TaskOrder, 'job' | 'name' | 'metadata' | 'options' | 'input' | 'traceparent' | 'namespace' | 'code'>
+> = {
+  job: token,
+  name: typeName,
+  metadata: text(1, limits.METADATA_BYTES_MAX),
+  options: jobOptions(tolerance),
+  input: nullable(handle),
+  traceparent: optional(token),
+  namespace: jobNamespace,
+  code,
+};
+const ofTask: Fields<Omit<TaskOrder, keyof typeof ofJob>> = {
+  epoch: natural,
+  start: point,
+  end: point,
+  cursor: point,
+  claimed: point,
+  attempts: natural,
+  checkpoint: nullable(struct<StageCheckpoint>(checkpoint)),
+  pointsMax: optional(natural),
+  points: since(SINCE.gaps, optional(points), undefined),
+  slices: since(SINCE.streams, optional(list(struct<Slice>(slice), CHUNKS_MAX)), undefined),
+  partitions: partitionCount,
+  routing,
+  columns: columnRules,
+  services: since(SINCE.deferrals, optional(serviceOrder), undefined),
+  width,
+  sharesSlot,
+  metered: since(SINCE.namedLimits, optional(flag), undefined),
+  keptKeys: since(SINCE.reuse, optional(keptKeys), undefined),
+  mayOvertake: lateBit,
+  sharedCalls: since(SINCE.sharedFailures, optional(natural), undefined),
+  keepsKinds: since(SINCE.valueKinds, optional(flag), undefined),
+};
+
+/** Before version 2, each order had all its fields. */
+const singleOrders = list(
+  struct<TaskOrder>({
+    epoch: ofTask.epoch,
+    job: ofJob.job,
+    name: ofJob.name,
+    start: ofTask.start,
+    end: ofTask.end,
+    cursor: ofTask.cursor,
+    claimed: ofTask.claimed,
+    metadata: ofJob.metadata,
+    options: ofJob.options,
+    attempts: ofTask.attempts,
+    input: ofJob.input,
+    checkpoint: ofTask.checkpoint,
+    pointsMax: since(SINCE.taskBudgets, ofTask.pointsMax, undefined),
+    traceparent: since(SINCE.traces, ofJob.traceparent, undefined),
+    points: ofTask.points,
+    slices: ofTask.slices,
+    partitions: ofTask.partitions,
+    routing: ofTask.routing,
+    columns: ofTask.columns,
+    services: ofTask.services,
+    namespace: ofJob.namespace,
+    width,
+    sharesSlot,
+    code,
+    metered: ofTask.metered,
+    keptKeys: ofTask.keptKeys,
+    mayOvertake: lateBit,
+    sharedCalls: ofTask.sharedCalls,
+    keepsKinds: ofTask.keepsKinds,
+  }),
+  limits.ORDERS_PER_MESSAGE_MAX,
+);
+
+type JobOrders = Pick<TaskOrder, keyof typeof ofJob> & {
+  readonly tasks: readonly Omit<TaskOrder, keyof typeof ofJob>[];
+};
+/** Newer fields follow all older ones. */
+const { namespace, code: _, ...firstOfJob } = ofJob;
+const jobOrders = list(
+  struct<JobOrders>({ ...firstOfJob, tasks: list(struct(ofTask), limits.ORDERS_PER_MESSAGE_MAX), namespace, code }),
+  limits.ORDERS_PER_MESSAGE_MAX,
+);
+
+/** Orders of one job that follow each other have their common fields once. */
+const orders: Shape<readonly TaskOrder[]> = {
+  newest: SINCE.batches,
+  encode(values, version) {
+    if (version < SINCE.batches) return singleOrders.encode(values, version);
+    const jobs: { readonly first: TaskOrder; readonly tasks: TaskOrder[] }[] = [];
+    for (const value of values) {
+      const last = jobs.at(-1);
+      if (last !== undefined && hasSameJob(last.first, value)) last.tasks.push(value);
+      else jobs.push({ first: value, tasks: [value] });
+    }
+    return jobOrders.encode(
+      jobs.map(({ first, tasks }) => ({ ...first, tasks })),
+      version,
+    );
+  },
+  decode(raw, name, version) {
+    const [first] = Array.isArray(raw) ? raw : [];
+    const isSingle = Array.isArray(first) && typeof first[0] === 'number';
+    if (isSingle) return singleOrders.decode(raw, name, version);
+    const values = jobOrders.decode(raw, name, version).flatMap(({ tasks, ...job }) => {
+      return tasks.map((task) => ({ ...job, ...task }));
+    });
+    if (values.length > limits.ORDERS_PER_MESSAGE_MAX) throw new ShapeError(`${name} has too many tasks`);
+    return values;
+  },
+};
+
+/** The leader takes these fields of all orders from one specification. */
+function hasSameJob(one: TaskOrder, other: TaskOrder): boolean {
+  return (Object.keys(ofJob) as (keyof typeof ofJob)[]).every((name) => one[name] === other[name]);
+}
+
+const wholeReport = struct<TaskReport>({
+  epoch: natural,
+  cursor: point,
+  begun: point,
+  claimed: point,
+  ending: oneOf(null, 'complete', 'fail', 'release'),
+  error: errorText,
+  outputs: stampedOutputs,
+  checkpoint: nullable(struct<StampedCheckpoint>({ ...checkpoint, stamp: natural })),
+  skipped: since(SINCE.taskBudgets, optional(natural), undefined),
+  workedUs: since(SINCE.taskBudgets, optional(natural), undefined),
+  nonRetryable: since(SINCE.nonRetryable, optional(flag), undefined),
+  services: since(SINCE.deferrals, optional(serviceReport), undefined),
+  setAside,
+  setUp: since(SINCE.code, optional(oneOf('lasting', 'transient')), undefined),
+  spent,
+  late,
+});
+
+/** Amounts take the place of the end of a long error, so that the reports of all slots fit into a frame. */
+const SPENT_CHARACTERS = 128;
+const report = mapped<TaskReport, TaskReport>(wholeReport, {
+  store: (value) =>
+    value.spent === undefined
+      ? value
+      : { ...value, error: clipText(value.error, limits.ERROR_TEXT_MAX - SPENT_CHARACTERS) },
+  load: (value) => value,
+});
+
+const demand = struct<Demand>({
+  epoch: natural,
+  sequence: natural,
+  calls: natural,
+  settled: optional(natural),
+  spent: units,
+  waiting: list(units, CALLS_WAITING_MAX),
+  refusals: natural,
+  retryAfterMs: natural,
+});
+const admission = struct<Admission>({ epoch: natural, calls: natural });
+
+const result = struct<ReportResult>({
+  epoch: natural,
+  cursor: point,
+  claimed: point,
+  end: point,
+  state: oneOf('live', 'ended', 'stale', 'refused'),
+  checkpoint: nullable(natural),
+  overtaken,
+});
+
+/** Sent before the version of the other side is known: new fields need a new PROTOCOL_MIN. */
+export const hello = struct<Hello>({
+  protocol: natural,
+  protocolMin: natural,
+  clusterId: nullable(token),
+  nodeId,
+  instanceId: token,
+  role: oneOf('voter', 'worker'),
+  address,
+  joining: flag,
+  sessionTtlMs: natural,
+  empty: flag,
+  members: places,
+});
+
+const refusalFields: Fields<Refusal> = { code: token, detail: errorText };
+export const refusal = struct<Refusal>(refusalFields);
+
+/** Votes and their answers have these fields. */
+const commitClaim = { commit: natural, commitTerm: natural };
+
+export const messages: Union<MessageBody, 'type'> = union('type', {
+  'pre-vote': { number: 3, fields: { term: natural, lastIndex: natural, lastTerm: natural, ...commitClaim } },
+  'pre-vote-reply': { number: 4, fields: { term: natural, granted: flag, ...commitClaim } },
+  vote: { number: 5, fields: { term: natural, lastIndex: natural, lastTerm: natural, transfer: flag, ...commitClaim } },
+  'vote-reply': { number: 6, fields: { term: natural, granted: flag, ...commitClaim } },
+  append: {
+    number: 7,
+    fields: {
+      term: natural,
+      prevIndex: natural,
+      prevTerm: natural,
+      entries: list(entry, limits.FRAME_VALUES_MAX),
+      commit: natural,
+    },
+  },
+  'append-reply': {
+    number: 8,
+    fields: { term: natural, index: natural, rejected: flag, hintIndex: natural, hintTerm: natural },
+  },
+  heartbeat: { number: 9, fields: { term: natural, commit: natural, match: natural, round: natural } },
+  'heartbeat-reply': { number: 10, fields: { term: natural, round: natural, regressed: flag } },
+  'snapshot-offer': {
+    number: 11,
+    fields: { term: natural, attempt: natural, meta: snapshotMeta, bytes: natural, hash: token },
+  },
+  join: {
+    number: 12,
+    fields: {
+      nonce: natural,
+      instanceId: token,
+      address,
+      slots: natural,
+      offers: list(struct<Omit<Offer, 'pipeline'>>({ name: typeName, hash: token }), limits.OFFERS_MAX),
+      labels: since(SINCE.workerLabels, optional(workerLabels), undefined),
+    },
+  },
+  'keep-alive': {
+    number: 13,
+    fields: {
+      incarnation: natural,
+      sequence: natural,
+      epochs,
+      draining: flag,
+      types: since(SINCE.workerStatus, nullable(workerTypes), null),
+    },
+  },
+  report: {
+    number: 14,
+    fields: { incarnation: natural, sequence: natural, reports: list(report, REPORTS_PER_MESSAGE_MAX) },
+  },
+  joined: { number: 15, fields: { nonce: natural, incarnation: natural, sessionTtlMs: natural } },
+  'join-refused': { number: 16, fields: { nonce: natural, ...refusalFields } },
+  leases: {
+    number: 17,
+    fields: {
+      incarnation: natural,
+      sequence: natural,
+      appliedIndex: natural,
+      epochs,
+      orders,
+      release: epochs,
+      shrink: epochs,
+      drain: flag,
+    },
+  },
+  reported: {
+    number: 18,
+    fields: { incarnation: natural, sequence: natural, results: list(result, REPORTS_PER_MESSAGE_MAX) },
+  },
+  ended: { number: 19, fields: { incarnation: natural } },
+  leader: {
+    number: 20,
+    fields: {
+      leader: nullable(nodeId),
+      term: natural,
+      members: places,
+      appliedIndex: since(SINCE.workerStatus, natural, 0),
+    },
+  },
+  form: { number: 21, fields: { formation } },
+  formed: { number: 22, fields: {} },
+  'snapshot-chunk': {
+    number: 23,
+    fields: { term: natural, attempt: natural, offset: natural, crc: natural, data: binary },
+  },
+  'snapshot-ack': { number: 24, fields: { term: natural, attempt: natural, offset: natural } },
+  'state-hash': { number: 25, fields: { index: natural, hash: token } },
+  'timeout-now': { number: 26, fields: { term: natural, round: natural } },
+  enlist: { number: 27, fields: { promote: flag } },
+  enlisted: { number: 28, fields: { id: nodeId, clusterId: token } },
+  'enlist-refused': { number: 29, fields: refusalFields },
+  expelled: { number: 30, fields: refusalFields },
+  keep: {
+    number: 31,
+    fields: {
+      incarnation: natural,
+      offers: list(struct<LeaseOffer>({ epoch: natural, end: point, width }), limits.SLOTS_MAX),
+    },
+  },
+  clock: { number: 32, since: SINCE.clusterTime, fields: { round: natural, elapsedMs: nullable(natural) } },
+  'clock-reply': { number: 33, since: SINCE.clusterTime, fields: { round: natural, wallMs: natural } },
+  ...partitionMessages,
+  demand: {
+    number: 39,
+    since: SINCE.namedLimits,
+    fields: { incarnation: natural, demands: list(demand, limits.SLOTS_MAX) },
+  },
+  admitted: {
+    number: 40,
+    since: SINCE.namedLimits,
+    fields: { incarnation: natural, admissions: list(admission, limits.SLOTS_MAX) },
+  },
+});

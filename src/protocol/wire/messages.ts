@@ -1,0 +1,398 @@
+/**
+ * Messages between nodes: Raft, snapshots in chunks, state hashes, formation and membership, and the protocol between the
+ * leader and its workers. `message-shapes.ts` has their encoding.
+ */
+
+import type { Handle } from '../../base/handle.ts';
+import type { KeptKeys } from '../../base/kept-keys.ts';
+import type { ServiceOrder, ServiceReport } from '../../base/services.ts';
+import type { Units } from '../../base/spending.ts';
+import type {
+  Address,
+  ClusterId,
+  Epoch,
+  Incarnation,
+  InstanceId,
+  LogIndex,
+  NodeId,
+  Point,
+  Range,
+  Term,
+} from '../../base/types.ts';
+import type { RaftMessage, SnapshotMeta } from '../../raft/core/types.ts';
+import type { Formation } from '../../raft/store/types.ts';
+import type { JobCode } from '../../state/model/job-code.ts';
+import type { BrokenType } from '../../state/model/job-type.ts';
+import type {
+  JobOptions,
+  Offer,
+  StageCheckpoint,
+  StampedCheckpoint,
+  StampedOutput,
+} from '../../state/model/job-types.ts';
+import type { LateOutcome } from '../../state/model/overtaken.ts';
+import type { SetAside } from '../../state/model/set-aside.ts';
+import type { ColumnRule, Slice } from '../../state/model/stream-types.ts';
+import type { OwnerMessage, PartitionOrder } from './partition-messages.ts';
+
+/** A granted task, for its worker. */
+export interface TaskOrder {
+  readonly epoch: Epoch;
+  readonly job: string;
+  /** Job type. */
+  readonly name: string;
+  readonly start: Point;
+  readonly end: Point;
+  readonly cursor: Point;
+  readonly claimed: Point;
+  /** Canonical JSON text. */
+  readonly metadata: string;
+  readonly options: JobOptions;
+  readonly attempts: number;
+  /** Point p works on row p. */
+  readonly input: Handle | null;
+  /** The complete range can resume from this checkpoint. */
+  readonly checkpoint: StageCheckpoint | null;
+  /** The task ends after so many points, because its job has a rate limit. Skipped points do not count. Absent: no bound. */
+  readonly pointsMax?: number;
+  /** The W3C trace of the submit. Absent: none. */
+  readonly traceparent?: string;
+  /** The namespace of the job selects its secrets. A leader of an older build sends none. */
+  readonly namespace?: string;
+  /** Which points of the range the task has (state/model/selection.ts). Absent: all. */
+  readonly points?: Uint8Array;
+  /** Where the rows of the points from the cursor on are, for a job that works a stream. Absent: in `input`, if there is one. */
+  readonly slices?: readonly Slice[];
+  /** How the task gets the columns of that stream that were added or widened. Absent: there are none. */
+  readonly columns?: readonly ColumnRule[];
+  /** Number of partitions that apply what the task emits. Absent: the job has none. */
+  readonly partitions?: number;
+  /** The routing is that in the specification of the job. */
+  readonly routing?: string;
+  /** This is absent if the cluster cannot defer points. */
+  readonly services?: ServiceOrder;
+  /** Calls or programs that it may have in progress at once (state/model/width.ts). Absent: as its metadata says. */
+  readonly width?: number;
+  /** The task begins at once, and takes no slot. Absent: false. */
+  readonly sharesSlot?: boolean;
+  /** The task runs this code and no other. Absent: the installed type. */
+  readonly code?: JobCode;
+  /** Each of its calls waits until the leader admits it (see `Demand`). Absent: false. */
+  readonly metered?: boolean;
+  /** Points of the task whose idempotency keys are those of an earlier job. Absent: none. */
+  readonly keptKeys?: readonly KeptKeys[];
+  /** The leader takes late outcomes (state/model/overtaken.ts). Absent: false. */
+  readonly mayOvertake?: boolean;
+  /** The leader counts the failures of this task as a streak, and pauses at so many (state/job/failure-streak.ts). Absent: it does not. */
+  readonly sharedCalls?: number;
+  /** All members can read outputs that keep the kind of each value (data/rows/row-shape.ts). Absent: false. */
+  readonly keepsKinds?: boolean;
+}
+
+/**
+ * Why a worker could not set up the code of a task. 'lasting': it would fail again, as an import does. 'transient': it may
+ * succeed later, as a fetch may.
+ */
+export type SetUpFailure = 'lasting' | 'transient';
+
+/** Progress of a task. `ending` is null while it runs. */
+export interface TaskReport {
+  readonly epoch: Epoch;
+  readonly cursor: Point;
+  /** First point that was not started. */
+  readonly begun: Point;
+  /** With at-most-once delivery, the worker asks to start the points below. The cursor or the committed claim when it asks for none. */
+  readonly claimed: Point;
+  readonly ending: null | 'complete' | 'fail' | 'release';
+  /** Why the task failed, or which service a released task cannot reach; otherwise empty. */
+  readonly error: string;
+  /** Outputs of points below the cursor whose commit is not confirmed yet, ascending and disjoint. */
+  readonly outputs: readonly StampedOutput[];
+  /** The latest one, until its commit is confirmed. */
+  readonly checkpoint: StampedCheckpoint | null;
+  /** Job code skipped so many points below the cursor, because they do not exist. Absent: none, or the task has not ended. */
+  readonly skipped?: number;
+  /** Microseconds for which the code of an ended task ran, 0 if it never began. Absent: not measured, or the task has not ended. */
+  readonly workedUs?: number;
+  /** No further attempt at the points that failed can succeed. Absent: false. */
+  readonly nonRetryable?: boolean;
+  /** This is absent if the code names no services, or the task has not ended. */
+  readonly services?: ServiceReport;
+  /** Points below the cursor that are not done, until their commit is confirmed. Absent: none. */
+  readonly setAside?: readonly SetAside[];
+  /** The outcomes of overtaken points, until their commit is confirmed. Absent: none. */
+  readonly late?: readonly LateOutcome[];
+  /** The task is released untouched, and `error` is the cause. Absent: its code was set up, or the task has not ended. */
+  readonly setUp?: SetUpFailure;
+  /**
+   * As in `Demand`. Absent: nothing, or unknown because its code has not ended in order. A task that ends without it is charged
+   * what was reserved for it.
+   */
+  readonly spent?: Units;
+}
+
+/** A demand names at most so many of the waiting calls of a task. */
+export const CALLS_WAITING_MAX = 64;
+/** The largest demand has some 24 KB, and so many fit into a frame. */
+export const DEMANDS_PER_MESSAGE_MAX = 128;
+
+/**
+ * The calls of a metered task. The leader admits them by number, so a worker knows nothing of limits and budgets. All counts
+ * are of the whole task, so a demand or an admission may be lost or repeated.
+ */
+export interface Demand {
+  readonly epoch: Epoch;
+  /** The demand of a task with the highest number counts. */
+  readonly sequence: number;
+  /** Calls that have begun. */
+  readonly calls: number;
+  /** So many of those calls were settled or refused. Absent: none. */
+  readonly settled?: number;
+  /** The calls that have begun have spent this: their real cost if it is settled, otherwise their estimate. */
+  readonly spent: Units;
+  /** Estimates of the next calls, in order. */
+  readonly waiting: readonly Units[];
+  /** Calls that a service has refused for its rate limit. */
+  readonly refusals: number;
+  /** The longest wait that the latest of those refusals asked for; 0 if none did. */
+  readonly retryAfterMs: number;
+}
+
+/** A task may have begun so many calls in all. */
+export interface Admission {
+  readonly epoch: Epoch;
+  readonly calls: number;
+}
+
+/**
+ * Result of a report. `cursor`, `claimed` and `end` are the committed values. 'live': the task continues. 'ended': its end is
+ * committed. 'stale': the report had no effect. 'refused': the lease is live, but the task must stop, because its outputs cannot
+ * be stored.
+ */
+export interface ReportResult {
+  readonly epoch: Epoch;
+  readonly cursor: Point;
+  readonly claimed: Point;
+  readonly end: Point;
+  readonly state: 'live' | 'ended' | 'stale' | 'refused';
+  /** Stage of the last committed checkpoint of the lease. */
+  readonly checkpoint: number | null;
+  /** The lease has these overtaken ranges. Any other point below the cursor is settled. */
+  readonly overtaken?: readonly Range[] | undefined;
+}
+
+/** The end up to which a worker keeps a task. */
+export interface LeaseOffer {
+  readonly epoch: Epoch;
+  readonly end: Point;
+  /** The task will have no more calls in progress than this. Absent: it keeps its width. */
+  readonly width?: number | undefined;
+}
+
+/** What the leader must know of the job types of a worker in addition to its offers. */
+export interface WorkerTypes {
+  /** The first BROKEN_TYPES_MAX. */
+  readonly broken: readonly BrokenType[];
+  /** Names of the offered types that have a Master. */
+  readonly overseen: readonly string[];
+}
+
+/** A worker sends these messages to the leader. */
+export type WorkerMessage =
+  | OwnerMessage
+  | {
+      readonly type: 'join';
+      /** New for each attempt, and repeated in the response. */
+      readonly nonce: number;
+      readonly instanceId: InstanceId;
+      readonly address: Address;
+      readonly slots: number;
+      readonly offers: readonly Offer[];
+      /** The worker has these labels. Absent: none. */
+      readonly labels?: readonly string[];
+    }
+  | {
+      readonly type: 'keep-alive';
+      readonly incarnation: Incarnation;
+      /** Increases by one with each keep-alive of an incarnation. */
+      readonly sequence: number;
+      /** The leases that the worker holds. */
+      readonly epochs: readonly Epoch[];
+      /** The worker accepts no new tasks. */
+      readonly draining: boolean;
+      /** The types are null for runners and for nodes of protocol version 1. */
+      readonly types: WorkerTypes | null;
+    }
+  | { readonly type: 'demand'; readonly incarnation: Incarnation; readonly demands: readonly Demand[] }
+  /** Response to `shrink`: the worker starts no point at or beyond these ends. */
+  | { readonly type: 'keep'; readonly incarnation: Incarnation; readonly offers: readonly LeaseOffer[] }
+  | {
+      readonly type: 'report';
+      readonly incarnation: Incarnation;
+      readonly sequence: number;
+      readonly reports: readonly TaskReport[];
+    };
+
+/** A member and its address. */
+export interface Place {
+  readonly id: NodeId;
+  readonly address: Address;
+}
+
+/** The leader sends these messages to a worker, and any voter may send 'leader'. */
+export type LeaderMessage =
+  | PartitionOrder
+  | {
+      readonly type: 'joined';
+      readonly nonce: number;
+      readonly incarnation: Incarnation;
+      readonly sessionTtlMs: number;
+    }
+  | { readonly type: 'join-refused'; readonly nonce: number; readonly code: string; readonly detail: string }
+  /**
+   * Response to a keep-alive (`sequence` > 0), or a push after a grant (`sequence` 0, which does not extend the session).
+   * `epochs` are all live leases of the worker. A lease that the worker holds with an epoch up to `appliedIndex` and that is
+   * not in the list has ended. `orders` has the leases that the worker did not list, and `release` those that it must return.
+   */
+  | {
+      readonly type: 'leases';
+      readonly incarnation: Incarnation;
+      readonly sequence: number;
+      /** The largest epoch that the applied entries can have granted. With protocol version 1 that is their index. */
+      readonly appliedIndex: Epoch;
+      readonly epochs: readonly Epoch[];
+      readonly orders: readonly TaskOrder[];
+      readonly release: readonly Epoch[];
+      /** Asks up to which end the worker keeps these tasks, so that other workers can get the rest. */
+      readonly shrink: readonly Epoch[];
+      /** The worker must return its tasks and accept no new ones while this is set. */
+      readonly drain: boolean;
+    }
+  | {
+      readonly type: 'reported';
+      readonly incarnation: Incarnation;
+      readonly sequence: number;
+      readonly results: readonly ReportResult[];
+    }
+  /** The session has ended: the worker must join again. */
+  | { readonly type: 'ended'; readonly incarnation: Incarnation }
+  /**
+   * The leader, as far as the sender knows. Sent when a worker contacts another voter, and when the leader or the members
+   * change, so that workers always know the current voters.
+   */
+  | {
+      readonly type: 'leader';
+      readonly leader: NodeId | null;
+      readonly term: Term;
+      readonly members: readonly Place[];
+      /** That of the sender. An older message of the same leader may arrive later, over a previous connection. */
+      readonly appliedIndex: LogIndex;
+    };
+
+/** The leader tells a worker that calls of its tasks may begin. */
+export interface AdmittedMessage {
+  readonly type: 'admitted';
+  readonly incarnation: Incarnation;
+  readonly admissions: readonly Admission[];
+}
+
+/** A joining node and the members exchange these messages. */
+export type EnlistMessage =
+  /** Asks the leader to add the sender as a learner, and with `promote` to make it a voter once it has caught up. */
+  | { readonly type: 'enlist'; readonly promote: boolean }
+  /**
+   * The node `id` is a member now. The leader sends it to the new member, and the new member to nodes that it connected to
+   * before, until they answer with 'formed'.
+   */
+  | { readonly type: 'enlisted'; readonly id: NodeId; readonly clusterId: ClusterId }
+  | { readonly type: 'enlist-refused'; readonly code: string; readonly detail: string }
+  /** The leader sends this to a member that must stop, because it was removed or has lost data. */
+  | { readonly type: 'expelled'; readonly code: string; readonly detail: string };
+
+export type FormationMessage =
+  /** This is sent to every founding peer, and repeated until all have stored it. */
+  | { readonly type: 'form'; readonly formation: Formation }
+  /** The sender has synced the record. */
+  | { readonly type: 'formed' };
+
+/**
+ * Transfer of a snapshot to a follower. Within the sender's term, `attempt` identifies an offer with its chunks and
+ * acknowledgements, so that late messages of earlier offers are ignored.
+ */
+export type TransferMessage =
+  | {
+      readonly type: 'snapshot-offer';
+      readonly term: Term;
+      readonly attempt: number;
+      readonly meta: SnapshotMeta;
+      readonly bytes: number;
+      /** SHA-256 of the snapshot, in hexadecimal. */
+      readonly hash: string;
+    }
+  /** This message travels on the bulk channel. */
+  | {
+      readonly type: 'snapshot-chunk';
+      readonly term: Term;
+      readonly attempt: number;
+      readonly offset: number;
+      readonly crc: number;
+      readonly data: Uint8Array;
+    }
+  /** The follower has everything below `offset`. The first acknowledgement answers the offer: the transfer resumes there. */
+  | { readonly type: 'snapshot-ack'; readonly term: Term; readonly attempt: number; readonly offset: number };
+
+/** Hash of the sender's state at this applied index, sent between voters. */
+export interface StateHashMessage {
+  readonly type: 'state-hash';
+  readonly index: LogIndex;
+  /** The hash is in hexadecimal. */
+  readonly hash: string;
+}
+
+/** How voters and the leader learn the time (leader/voter-clocks.ts). */
+export type ClockMessage =
+  /** The leader sends this. `elapsedMs` is how long the cluster has run; null when the leader does not know it yet. */
+  | { readonly type: 'clock'; readonly round: number; readonly elapsedMs: number | null }
+  /** The wall clock of a voter, in ms since 1970. */
+  | { readonly type: 'clock-reply'; readonly round: number; readonly wallMs: number };
+
+/** Raft messages that are sent as they are. Snapshots are sent in chunks. */
+export type RaftWireMessage = Exclude<RaftMessage, { type: 'snapshot' }>;
+
+export type WireMessage =
+  | RaftWireMessage
+  | TransferMessage
+  | StateHashMessage
+  | ClockMessage
+  | WorkerMessage
+  | LeaderMessage
+  | AdmittedMessage
+  | FormationMessage
+  | EnlistMessage;
+
+/** The first frame that each side of a connection sends. */
+export interface Hello {
+  readonly protocol: number;
+  readonly protocolMin: number;
+  /** The id is null until the node belongs to a cluster. */
+  readonly clusterId: string | null;
+  readonly nodeId: NodeId;
+  readonly instanceId: InstanceId;
+  readonly role: 'voter' | 'worker';
+  /** Address on which the sender listens. */
+  readonly address: Address;
+  /** A voter without a cluster that wants to join this one. */
+  readonly joining: boolean;
+  /** Must be equal on all voters, because each of them may become the leader of existing sessions. */
+  readonly sessionTtlMs: number;
+  /** The disk of the node has no formation record, no HardState and no entries. */
+  readonly empty: boolean;
+  /** The voters, as far as the sender knows. Workers find other voters by it. */
+  readonly members: readonly Place[];
+}
+
+/** Answer to a refused hello, after which the connection closes. */
+export interface Refusal {
+  readonly code: string;
+  readonly detail: string;
+}

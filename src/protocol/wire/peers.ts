@@ -1,0 +1,350 @@
+/**
+ * Peers: the Network on WebSockets, at one path of the node's HTTP server.
+ *
+ * Two nodes can have two connections, one dialled by each side. When the queue of a socket is full, messages are dropped
+ * instead of delaying the sender, because Raft and sessions repeat what matters.
+ *
+ * Invariants: messages come only from admitted nodes · `disconnected` is called when the last control connection with a node has
+ * closed · a failing connection does not affect others · no callbacks after `close` · bulk connections are not reported.
+ */
+import { type IncomingMessage, type Server, STATUS_CODES } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import { type WebSocket, WebSocketServer } from 'ws';
+import { assert } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
+import * as limits from '../../base/limits.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { Prng } from '../../base/prng.ts';
+import type { PeerTransport } from '../../base/tls/peer-tls.ts';
+import type { Address, NodeId } from '../../base/types.ts';
+import { probe, sameHost } from './address-probe.ts';
+import { BulkConnection } from './bulk-connection.ts';
+import { Connection, type ConnectionEvents, type Direction, type Judgement, POLICY_CLOSE } from './connection.ts';
+import { BULK_PATH, Dialler, RAFT_PATH, SOCKET_OPTIONS } from './dialler.ts';
+import { encodeMessage, encodeRefusal, isKnownTo } from './frames.ts';
+import type { Hello, Refusal, WireMessage } from './messages.ts';
+import type { Channel, Network, NetworkHandler, ProbeOutcome } from './network.ts';
+
+/** Accepted connections that have not sent a hello yet. */
+export const PENDING_CONNECTIONS_MAX = 64;
+
+export interface PeersOptions {
+  readonly log: Logger;
+  readonly prng: Prng;
+  /** Where this node listens. It never dials this address. */
+  readonly address: Address;
+  /** Answers a refused upgrade and closes the socket. By default the answer is only a status line. */
+  readonly rejectUpgrade?: (socket: Duplex, error: PolarisError) => void;
+  /** Connects to other nodes, and tells who is one; null or absent: no TLS. */
+  readonly tls?: PeerTransport | null;
+  /** If this is given, no other connection may upgrade. */
+  readonly onlyFrom?: WeakSet<object> | undefined;
+}
+
+export interface Peers extends Network {
+  /** Accepts WebSocket upgrades of this server. */
+  attach(server: Server): void;
+  /** Sends what is queued, then closes all connections and timers. */
+  close(): Promise<void>;
+}
+
+export function createPeers(options: PeersOptions): Peers {
+  return new WebSocketPeers(options);
+}
+
+class WebSocketPeers implements Peers, ConnectionEvents {
+  readonly #log: Logger;
+  readonly #prng: Prng;
+  readonly #address: Address;
+  readonly #rejectUpgrade: (socket: Duplex, error: PolarisError) => void;
+  readonly #tls: PeerTransport | null;
+  readonly #onlyFrom: WeakSet<object> | undefined;
+  readonly #acceptor = new WebSocketServer({ ...SOCKET_OPTIONS, noServer: true, clientTracking: false });
+  readonly #diallers = new Map<Address, Dialler>();
+  /** All connections that have not ended, in any state. */
+  readonly #connections = new Set<Connection>();
+  /** Open connections by node; at least one side of an entry is set. */
+  readonly #nodes = new Map<NodeId, { dialled: Connection | null; accepted: Connection | null }>();
+  /** The latest bulk connection to each node, and from each node. */
+  readonly #bulkConnections = new Map<NodeId, BulkConnection>();
+  readonly #bulkAccepted = new Map<NodeId, Connection>();
+  /** They close when the other side has read why. */
+  readonly #turnedAway = new Set<WebSocket>();
+  readonly #servers: Server[] = [];
+  /** Nodes whose queue is full: only the first dropped message is logged. */
+  readonly #congested = new Set<NodeId>();
+  #handler: NetworkHandler | null = null;
+  /** One timer for all connections: each would wake up an idle node. */
+  #silenceTimer: NodeJS.Timeout | null = null;
+  #closing: (() => void) | null = null;
+  #closed = false;
+
+  constructor(options: PeersOptions) {
+    this.#log = options.log;
+    this.#prng = options.prng;
+    this.#address = options.address;
+    this.#rejectUpgrade = options.rejectUpgrade ?? rejectUpgrade;
+    this.#tls = options.tls ?? null;
+    this.#onlyFrom = options.onlyFrom;
+    this.#acceptor.on('wsClientError', (error, socket) => {
+      this.#rejectUpgrade(
+        socket,
+        new PolarisError('BAD_REQUEST', `this is not a WebSocket handshake: ${error.message}`),
+      );
+    });
+  }
+
+  start(handler: NetworkHandler): void {
+    assert(this.#handler === null, 'a network is started once');
+    this.#handler = handler;
+    this.#silenceTimer = setInterval(() => {
+      for (const connection of this.#connections) connection.checkSilence();
+    }, limits.PING_INTERVAL_MS).unref();
+    for (const dialler of this.#diallers.values()) dialler.start();
+  }
+
+  attach(server: Server): void {
+    this.#servers.push(server);
+    server.on('upgrade', this.#upgrade);
+  }
+
+  dial(address: Address): void {
+    if (this.#closed || address === this.#address || this.#diallers.has(address)) return;
+    const opened = (webSocket: WebSocket, socket: Socket) =>
+      this.#adopt('dialled', 'control', address, webSocket, socket);
+    const dialler = new Dialler({ address, prng: this.#prng, tls: this.#tls, opened });
+    this.#diallers.set(address, dialler);
+    if (this.#handler !== null) dialler.start();
+  }
+
+  forget(address: Address): void {
+    this.#diallers.get(address)?.stop();
+    this.#diallers.delete(address);
+    for (const connection of this.#connections) {
+      if (connection.direction === 'dialled' && connection.address === address) connection.close();
+    }
+    for (const bulk of this.#bulkConnections.values()) if (bulk.address === address) bulk.close();
+  }
+
+  send(to: NodeId, message: WireMessage, channel: Channel = 'control'): void {
+    const connections = this.#nodes.get(to);
+    const connection = connections?.dialled?.open ? connections.dialled : connections?.accepted;
+    if (!connection?.open) return;
+    if (channel === 'bulk') return this.#sendBulk(to, connection, message);
+    if (connection.queuedBytes > limits.SOCKET_QUEUE_BYTES_MAX) {
+      if (!this.#congested.has(to)) this.#log.warn({ to, queuedBytes: connection.queuedBytes }, 'messages-dropped');
+      this.#congested.add(to);
+      return;
+    }
+    const frame = this.#frame(to, message, connection.version);
+    if (frame === null) return;
+    this.#congested.delete(to);
+    connection.write(frame);
+  }
+
+  /** The hello on the control connection has the address of the node. */
+  #sendBulk(to: NodeId, control: Connection, message: WireMessage): void {
+    const address = control.hello?.address;
+    const frame = this.#frame(to, message, control.version);
+    if (this.#closed || address === undefined || frame === null) return;
+    let bulk = this.#bulkConnections.get(to);
+    if (bulk === undefined) {
+      bulk = new BulkConnection({
+        address,
+        tls: this.#tls,
+        connect: (webSocket, socket) => this.#adopt('dialled', 'bulk', address, webSocket, socket),
+        ended: (one) => {
+          if (this.#bulkConnections.get(to) === one) this.#bulkConnections.delete(to);
+        },
+      });
+      this.#bulkConnections.set(to, bulk);
+    }
+    if (!bulk.send(frame)) this.#log.debug({ to, type: message.type }, 'bulk-message-dropped');
+  }
+
+  #frame(to: NodeId, message: WireMessage, version: number): Uint8Array | null {
+    // An older node would close the connection.
+    if (!isKnownTo(version, message.type)) return null;
+    const frame = encodeMessage(message, version);
+    if (frame.length <= limits.FRAME_BYTES_MAX) return frame;
+    this.#log.error({ to, type: message.type, bytes: frame.length }, 'message-too-large');
+    return null;
+  }
+
+  probe(address: Address, done: (outcome: ProbeOutcome) => void): void {
+    probe(address, (outcome) => {
+      if (!this.#closed) done(outcome);
+    });
+  }
+
+  sameHost(address: Address): boolean {
+    return sameHost(address);
+  }
+
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    this.#closed = true;
+    for (const server of this.#servers) server.off('upgrade', this.#upgrade);
+    for (const dialler of this.#diallers.values()) dialler.stop();
+    this.#diallers.clear();
+    for (const bulk of this.#bulkConnections.values()) bulk.close();
+    const ended = new Promise<void>((resolve) => {
+      this.#closing = resolve;
+    });
+    for (const connection of this.#connections) connection.close();
+    if (this.#connections.size > 0) await ended;
+    this.#acceptor.close();
+    if (this.#silenceTimer !== null) clearInterval(this.#silenceTimer);
+  }
+
+  // ---- Events of connections ----------------------------------------------------------------------------------------
+
+  judge(connection: Connection, hello: Hello): Judgement {
+    if (this.#handler === null || this.#closed) return { kind: 'drop' };
+    const own = this.#handler.hello();
+    if (hello.nodeId === own.nodeId && hello.instanceId === own.instanceId) {
+      // The address of this node under another name.
+      this.#slowDown(connection);
+      return { kind: 'drop' };
+    }
+    if (hello.protocolMin > own.protocol || own.protocolMin > hello.protocol) {
+      const theirs = `${hello.protocolMin} to ${hello.protocol}`;
+      const detail = `${own.nodeId} supports protocol ${own.protocolMin} to ${own.protocol}, ${hello.nodeId} ${theirs}`;
+      return this.#refuse(connection, hello, { code: 'PROTOCOL_MISMATCH', detail });
+    }
+    const refusal = this.#handler.admit(hello);
+    if (refusal !== null) return this.#refuse(connection, hello, refusal);
+    // The same node under two addresses: at the other end the second connection would replace the first.
+    const isSecond = connection.channel === 'control' && this.#nodes.get(hello.nodeId)?.dialled?.open;
+    if (connection.direction === 'dialled' && isSecond) {
+      this.#slowDown(connection);
+      return { kind: 'drop' };
+    }
+    return { kind: 'welcome' };
+  }
+
+  opened(connection: Connection, hello: Hello): void {
+    if (connection.channel === 'bulk') return this.#bulkOpened(connection, hello.nodeId);
+    if (connection.direction === 'dialled') this.#diallers.get(connection.address)?.succeeded();
+    const connections = this.#nodes.get(hello.nodeId) ?? { dialled: null, accepted: null };
+    const older = connections[connection.direction];
+    connections[connection.direction] = connection;
+    this.#nodes.set(hello.nodeId, connections);
+    // The node reconnected before this side noticed that the old connection was lost.
+    older?.close();
+    this.#log.info({ peer: hello.nodeId, address: connection.address, how: connection.direction }, 'peer-connected');
+    this.#handler?.connected(hello, connection.direction === 'dialled' ? connection.address : undefined);
+  }
+
+  /** Not reported to the daemon: a bulk connection says nothing about which nodes are reachable. */
+  #bulkOpened(connection: Connection, peer: NodeId): void {
+    if (connection.direction === 'dialled') {
+      const bulk = this.#bulkConnections.get(peer);
+      // Another node listens there now.
+      if (bulk?.address !== connection.address) return connection.close();
+      return bulk.opened(connection);
+    }
+    this.#bulkAccepted.get(peer)?.close();
+    this.#bulkAccepted.set(peer, connection);
+  }
+
+  message(from: NodeId, message: WireMessage): void {
+    if (!this.#closed) this.#handler?.message(from, message);
+  }
+
+  refused(connection: Connection, refusal: Refusal): void {
+    this.#log.warn({ address: connection.address, ...refusal }, 'peer-refused-us');
+    this.#slowDown(connection);
+    if (!this.#closed) this.#handler?.refused(connection.address, refusal);
+  }
+
+  garbled(connection: Connection, error: PolarisError): void {
+    const peer = connection.hello?.nodeId ?? null;
+    this.#log.warn({ peer, address: connection.address, detail: error.detail }, 'bad-frame');
+  }
+
+  ended(connection: Connection): void {
+    this.#connections.delete(connection);
+    if (this.#connections.size === 0) this.#closing?.();
+    const peer = connection.hello?.nodeId;
+    if (connection.channel === 'bulk') {
+      if (peer !== undefined && this.#bulkAccepted.get(peer) === connection) this.#bulkAccepted.delete(peer);
+      return;
+    }
+    const connections = peer === undefined ? undefined : this.#nodes.get(peer);
+    // It was replaced, or never opened.
+    if (peer === undefined || connections === undefined || connections[connection.direction] !== connection) return;
+    connections[connection.direction] = null;
+    if (connections.dialled !== null || connections.accepted !== null) return;
+    this.#nodes.delete(peer);
+    this.#congested.delete(peer);
+    if (this.#closed) return;
+    this.#log.info({ peer, address: connection.address }, 'peer-disconnected');
+    this.#handler?.disconnected(peer);
+  }
+
+  // ---- New connections ----------------------------------------------------------------------------------------------
+
+  readonly #upgrade = (request: IncomingMessage, socket: Duplex, head: Buffer): void => {
+    const path = request.url?.split('?', 1)[0];
+    const channel = request.url === BULK_PATH ? 'bulk' : 'control';
+    if (path !== RAFT_PATH || this.#onlyFrom?.has(socket) === false)
+      return this.#rejectUpgrade(socket, new PolarisError('NOT_FOUND', 'there is no WebSocket at this path'));
+    // Only browsers send an origin, and no web page may connect.
+    if (request.headers.origin !== undefined) return this.#rejectUpgrade(socket, new PolarisError('FOREIGN_ORIGIN'));
+    if (this.#handler === null || this.#closed) {
+      return this.#rejectUpgrade(socket, new PolarisError('STOPPING', 'this node is starting or stopping'));
+    }
+    if (this.#pendingCount() >= PENDING_CONNECTIONS_MAX) {
+      return this.#rejectUpgrade(
+        socket,
+        new PolarisError('OVERLOADED', 'too many connections have not sent a hello yet'),
+      );
+    }
+    const address = `${request.socket.remoteAddress}:${request.socket.remotePort}`;
+    const refusal = this.#tls?.refusal(request) ?? null;
+    this.#acceptor.handleUpgrade(request, socket, head, (webSocket) => {
+      if (refusal === null) this.#adopt('accepted', channel, address, webSocket, request.socket);
+      else this.#turnAway(webSocket, refusal);
+    });
+  };
+
+  /** Tells the reason to a node without proof, and nothing about this one. */
+  #turnAway(webSocket: WebSocket, { code, detail }: PolarisError): void {
+    this.#turnedAway.add(webSocket);
+    webSocket.on('error', () => {});
+    webSocket.on('close', () => this.#turnedAway.delete(webSocket));
+    webSocket.send(encodeRefusal({ code, detail }));
+    webSocket.close(POLICY_CLOSE);
+    setTimeout(() => webSocket.terminate(), limits.CLOSE_GRACE_MS).unref();
+  }
+
+  #adopt(direction: Direction, channel: Channel, address: Address, webSocket: WebSocket, socket: Socket): void {
+    if (this.#handler === null || this.#closed) return webSocket.terminate();
+    const hello = this.#handler.hello();
+    this.#connections.add(new Connection({ direction, channel, address, webSocket, socket, hello, events: this }));
+  }
+
+  #pendingCount(): number {
+    let pendingCount = this.#turnedAway.size;
+    for (const { direction, open } of this.#connections) if (direction === 'accepted' && !open) pendingCount += 1;
+    return pendingCount;
+  }
+
+  #refuse(connection: Connection, hello: Hello, refusal: Refusal): Judgement {
+    this.#log.warn({ peer: hello.nodeId, address: connection.address, ...refusal }, 'peer-refused');
+    this.#slowDown(connection);
+    return { kind: 'refuse', refusal };
+  }
+
+  #slowDown(connection: Connection): void {
+    if (connection.direction !== 'dialled' || connection.channel === 'bulk') return;
+    this.#diallers.get(connection.address)?.slowDown();
+  }
+}
+
+function rejectUpgrade(socket: Duplex, { row: { status } }: PolarisError): void {
+  socket.on('error', () => {});
+  socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
+}

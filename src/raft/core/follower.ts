@@ -1,0 +1,68 @@
+/**
+ * Follower: handles appends and snapshots from the leader.
+ *
+ * The caller has checked that the message comes from the leader of the current term. That leader has all committed
+ * entries (Raft §5.4.3, Leader Completeness), so everything at or below our commit index matches without a check. Late
+ * appends, and appends that begin before our snapshot, are therefore harmless.
+ *
+ * Invariants: an append advances the commit index only over entries that it proved to match · entries at or below the
+ * commit index are never truncated.
+ */
+import { assert, must } from '../../base/assert.ts';
+import type { RaftLog } from './log.ts';
+import type { RaftMessage, Snapshot } from './types.ts';
+
+export type AppendMessage = Extract<RaftMessage, { type: 'append' }>;
+export type AppendResult = Pick<
+  Extract<RaftMessage, { type: 'append-reply' }>,
+  'index' | 'rejected' | 'hintIndex' | 'hintTerm'
+>;
+
+/** Appends the new entries and replies with the last index at which the logs are known to match. */
+export function acceptAppend(log: RaftLog, message: AppendMessage): AppendResult {
+  const { prevIndex, prevTerm, entries } = message;
+  if (prevIndex > log.commit && !log.matches(prevIndex, prevTerm)) return reject(log, prevIndex, prevTerm);
+  // Entries at or below the commit index are already here, or compacted into the snapshot.
+  const known = Math.max(0, log.commit - prevIndex);
+  log.merge(known === 0 ? entries : entries.slice(known));
+  const proven = Math.max(prevIndex + entries.length, log.commit);
+  // Entries after `proven` may stem from an earlier leader; the commit index of this message does not cover them.
+  log.commitTo(Math.min(message.commit, proven));
+  return accept(proven);
+}
+
+/**
+ * Backtracking by term (end of Raft §5.3): the leader's entry at `prevIndex` has `prevTerm`, and terms never decrease
+ * along the log, so none of our entries with a higher term can match. One reply skips all of them.
+ */
+function reject(log: RaftLog, prevIndex: number, prevTerm: number): AppendResult {
+  const hintIndex = log.findConflictByTerm(prevIndex, prevTerm);
+  assert(hintIndex >= log.commit, 'committed entries match the leader');
+  const hintTerm = must(log.termAt(hintIndex), 'the hint is an entry of the log');
+  return { index: prevIndex, rejected: true, hintIndex, hintTerm };
+}
+
+/** Installs the snapshot unless the log already contains its last entry. */
+export function acceptSnapshot(log: RaftLog, snapshot: Snapshot): AppendResult {
+  const { index, term } = snapshot.meta;
+  if (index <= log.commit) return accept(log.commit);
+  if (log.matches(index, term)) log.commitTo(index);
+  else log.restore(snapshot);
+  return accept(index);
+}
+
+function accept(index: number): AppendResult {
+  return { index, rejected: false, hintIndex: 0, hintTerm: 0 };
+}
+
+/** Whether the entries follow `prevIndex` without a gap and with non-decreasing terms. Other messages are dropped. */
+export function isWellFormed(message: AppendMessage): boolean {
+  let index = message.prevIndex;
+  let term = message.prevTerm;
+  for (const entry of message.entries) {
+    if (entry.index !== index + 1 || entry.term < term) return false;
+    index = entry.index;
+    term = entry.term;
+  }
+  return term <= message.term;
+}

@@ -1,0 +1,89 @@
+/**
+ * PlacedLeases: leases with gaps between their points, as a worker calculates with them.
+ *
+ * Windows, budgets and halves of a task are numbers of points. So from the order to the thread that runs the code, positions in such
+ * a task are places among its points: 0 is the first one. Messages to and from the leader name points, and are translated here.
+ *
+ * Invariant: a place has one point for as long as the lease lives, also after its end was lowered.
+ */
+import type { Epoch, Point, Range } from '../../base/types.ts';
+import type { ReportResult, TaskOrder, TaskReport } from '../../protocol/wire/messages.ts';
+import { type Selection, selectionOf } from '../../state/model/selection.ts';
+
+interface PlacedLease {
+  readonly selection: Selection;
+  readonly range: Range;
+}
+
+export class PlacedLeases {
+  readonly #leases = new Map<Epoch, PlacedLease>();
+
+  /** Translates an order of the leader into places. */
+  order(order: TaskOrder): TaskOrder {
+    const selection = selectionOf(order);
+    if (selection === null) return order;
+    const { epoch, start, end, cursor, claimed } = order;
+    this.#leases.set(epoch, { selection, range: { start, end } });
+    const placeOf = (point: Point): number => selection.count(start, point);
+    return { ...order, start: 0, end: selection.points, cursor: placeOf(cursor), claimed: placeOf(claimed) };
+  }
+
+  /** Translates an answer of the leader into places. */
+  result(result: ReportResult): ReportResult {
+    const lease = this.#leases.get(result.epoch);
+    if (lease === undefined) return result;
+    const placeOf = (point: Point): number => Math.max(0, lease.selection.count(lease.range.start, point));
+    const { cursor, claimed, end } = result;
+    const overtaken = result.overtaken?.map((range) => ({ start: placeOf(range.start), end: placeOf(range.end) }));
+    const places = { cursor: placeOf(cursor), claimed: placeOf(claimed), end: placeOf(end) };
+    return { ...result, ...places, ...(overtaken && { overtaken }) };
+  }
+
+  /** Translates a report to the leader into points. */
+  report(report: TaskReport): TaskReport {
+    const lease = this.#leases.get(report.epoch);
+    if (lease === undefined) return report;
+    const { cursor, begun, claimed, outputs, setAside, late } = report;
+    const withPoints = <T extends Range>(range: T): T => ({ ...range, ...rangeOf(lease, range) });
+    return {
+      ...report,
+      cursor: pointAt(lease, cursor),
+      begun: pointAt(lease, begun),
+      claimed: pointAt(lease, claimed),
+      outputs: outputs.map(withPoints),
+      ...(setAside && { setAside: setAside.map(withPoints) }),
+      ...(late && {
+        late: late.map((one) => ({ ...withPoints(one), ...(one.output && { output: withPoints(one.output) }) })),
+      }),
+    };
+  }
+
+  /** An end that is offered to the leader. */
+  end(epoch: Epoch, place: number): Point {
+    const lease = this.#leases.get(epoch);
+    return lease === undefined ? place : pointAt(lease, place);
+  }
+
+  /** Forgets all leases but these. */
+  keep(epochs: readonly Epoch[]): void {
+    if (this.#leases.size === 0) return;
+    const live = new Set(epochs);
+    for (const epoch of this.#leases.keys()) if (!live.has(epoch)) this.#leases.delete(epoch);
+  }
+}
+
+/** The points that the code of a task may work on, from its cursor on, for an order with places or points. */
+export function pointsOfOrder(order: Pick<TaskOrder, 'cursor' | 'end' | 'points'>): Range {
+  const selection = selectionOf(order);
+  const { cursor, end } = order;
+  return selection === null ? { start: cursor, end } : { start: selection.at(cursor), end: selection.at(end - 1) + 1 };
+}
+
+/** The point with this place; the end of the lease after the last one. */
+function pointAt({ selection, range }: PlacedLease, place: number): Point {
+  return place < selection.points ? selection.at(place) : range.end;
+}
+
+function rangeOf({ selection }: PlacedLease, { start, end }: Range): Range {
+  return { start: selection.at(start), end: selection.at(end - 1) + 1 };
+}

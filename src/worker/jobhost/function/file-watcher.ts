@@ -1,0 +1,312 @@
+/**
+ * FileWatcher: records which files the function of a local run opens beside its code, such as a model or its settings.
+ *
+ * A file that a row names is data. The rows in progress are looked at only when an unknown file is opened, so a call that opens none
+ * costs nothing. polarisd/callee/opened_files.py applies the same rules to Python.
+ */
+import childProcess from 'node:child_process';
+import { createHash } from 'node:crypto';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { basename, dirname, extname, join, normalize, relative, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { builtPath } from '../../../base/package.ts';
+import type { JobId } from '../../../base/types.ts';
+import { MIB } from '../../../base/units.ts';
+import type { FunctionCallee, Series } from '../../../jobtype/calls/function-callee.ts';
+import { argumentsOf } from '../../../jobtype/calls/local-callee.ts';
+import type { UnpackedCode } from '../protocol/unpacked-code.ts';
+import {
+  markOf,
+  OPENED_FILES_MAX,
+  OpenedRecord,
+  type Reading,
+  SELECTED_FILES_MAX,
+  stampOf,
+  textIfThere,
+  type Watch,
+  WITHOUT_ORIGINALS,
+  watchFileOf,
+} from './opened-record.ts';
+
+/** A thread or Python process hashes so much at most, in about a second. The command hashes the rest at the end of the job. */
+const HASHED_AT_OPEN_BYTES_MAX = 256 * MIB;
+/** Written paths that a thread remembers beyond the record, so that it knows its temporary files when it reads them. */
+const RECENT_WRITES = 10_000;
+/** A thread remembers so many of the commands that it has started, which is more than it runs at a time. */
+const RECENT_COMMANDS = 256;
+/** These folders have installed packages or the state of tools. */
+const OF_TOOLS = /\/(?:node_modules|site-packages|dist-packages|__pycache__|\.git|\.polaris)\//;
+const PYTHON_VARIABLE = '_POLARIS_WATCH';
+
+/**
+ * Called before the function is imported. Returns what wraps its callee. Does nothing on a cluster.
+ *
+ * @throws errors of the disk
+ */
+export function watchFiles(
+  { openedDir, manifest }: UnpackedCode,
+  job: JobId,
+): (callee: FunctionCallee) => FunctionCallee {
+  const text = openedDir === undefined ? null : textIfThere(watchFileOf(openedDir));
+  if (openedDir === undefined || text === null) return (callee) => callee;
+  const [given, file]: [Watch, string] = [JSON.parse(text), join(openedDir, job)];
+  const watch = { ...given, ignored: [...given.ignored, builtPath('.'), '/dev', '/proc', '/sys'] };
+  const record = new OpenedRecord(file);
+  // An empty record says that the function has opened nothing, and a missing one that this is unknown.
+  record.append();
+  if (manifest.kind === 'python') {
+    const limits = { files: OPENED_FILES_MAX, selected: SELECTED_FILES_MAX, bytes: HASHED_AT_OPEN_BYTES_MAX };
+    const rules = { ...limits, recentWrites: RECENT_WRITES, commands: RECENT_COMMANDS, ofTools: OF_TOOLS.source };
+    const { entryFolder } = watch;
+    const isCopyOnly = entryFolder === undefined || manifest.hasFolder || record.written.has(WITHOUT_ORIGINALS);
+    const original = isCopyOnly ? null : resolve(entryFolder, relative(dirname(`/${manifest.entry}`), '/'));
+    const folders = original === null ? watch.folders : [...watch.folders, original];
+    // A thread has an environment of its own, which its Python processes inherit.
+    process.env[PYTHON_VARIABLE] = JSON.stringify({ ...watch, ...rules, original, folders, record: file });
+    return (callee) => callee;
+  }
+  const watcher = new FileWatcher(watch, record);
+  interceptCommands((command) => watcher.noticeCommand(command));
+  interceptOpens((path, use) => watcher.notice(path, use));
+  return (callee) => ({ call: (series) => watcher.during(series, callee), abandon: () => callee.abandon() });
+}
+
+class FileWatcher {
+  readonly #watch: Watch;
+  readonly #record: OpenedRecord;
+  /** The series in progress, with the texts of their cells once those were needed. */
+  readonly #series = new Map<Series, ReadonlySet<string> | null>();
+  readonly #recentWrites = new Set<string>();
+  /** By path, the stamp of the last open, which spares a touched file from being hashed at each call. */
+  readonly #stamps = new Map<string, string>();
+  readonly #commands: string[] = [];
+  #hashedBytes = 0;
+
+  constructor(watch: Watch, record: OpenedRecord) {
+    this.#watch = watch;
+    this.#record = record;
+  }
+
+  during(series: Series, callee: FunctionCallee): Promise<void> {
+    this.#series.set(series, null);
+    return callee.call(series).finally(() => this.#series.delete(series));
+  }
+
+  /** @throws errors of the record's disk: the call fails, since its answer could not be told from a stale one */
+  notice(given: string, use: Use): void {
+    const absolute = this.#watched(resolve(given));
+    if (absolute === null) return;
+    const [record, path] = [this.#record, relative(this.#watch.base, absolute)];
+    if (record.written.has(path) || this.#recentWrites.has(path)) return;
+    if (use === 'make' && fs.existsSync(absolute)) return;
+    if (use === 'list') {
+      // The folders of the command and of the code get outputs, too.
+      if (!this.#watch.folders.includes(absolute)) this.#mark(absolute, `${path}/`);
+    } else if ((use === 'read' || use === 'test') && !fs.existsSync(absolute)) this.#mark(absolute, path);
+    else if (use === 'read') this.#read(absolute, path);
+    else if (use === 'test') return;
+    else if (record.readings.has(path) || record.written.size < OPENED_FILES_MAX) {
+      record.append({ kind: 'written', path });
+    } else {
+      if (this.#recentWrites.size >= RECENT_WRITES) this.#recentWrites.clear();
+      this.#recentWrites.add(path);
+    }
+  }
+
+  noticeCommand(command: string): void {
+    if (this.#commands.push(command) > RECENT_COMMANDS) this.#commands.shift();
+  }
+
+  /** The path as it is below a watched folder, to which it may lead through links. Null for any other file. */
+  #watched(path: string): string | null {
+    const { folders, ignored } = this.#watch;
+    if (isWithin(path, ignored)) return null;
+    const real = isWithin(path, folders) ? path : unlessFailing(() => withRealFolder(path));
+    if (real === null || isWithin(real, ignored)) return null;
+    return folders.some((top) => isWithin(real, [top]) && !OF_TOOLS.test(real.slice(top.length - 1))) ? real : null;
+  }
+
+  /** For a file that is missing, and a folder that is listed. They leave half of the record to files. */
+  #mark(absolute: string, path: string): void {
+    const record = this.#record;
+    if (record.readings.has(path) || record.readings.size >= OPENED_FILES_MAX / 2) return;
+    const kind = this.#classify(absolute, path);
+    const mark = kind === null ? null : unlessFailing(() => markOf(join(this.#watch.base, path)));
+    if (kind !== null && mark !== null) record.append({ kind: 'read', path, ...kind, stamp: mark, sha256: mark });
+  }
+
+  #read(absolute: string, path: string): void {
+    const record = this.#record;
+    const isCode = record.readings.has(path) && !record.selected.has(path);
+    const kind = isCode ? { among: null } : this.#classify(absolute, path);
+    const stats = kind === null ? null : unlessFailing(() => fs.statSync(absolute, { bigint: true }));
+    if (kind === null || stats?.isFile() !== true) return;
+    const [stamp, isSameKind] = [stampOf(stats), isCode || kind.among !== null];
+    if (isSameKind && this.#stamps.get(path) === stamp) return;
+    const versions = record.versionsOf(path);
+    // A third version would tell nothing new.
+    if (!isSameKind || (versions.length < 2 && versions[0]?.stamp !== stamp)) {
+      const sha256 = unlessFailing(() => this.#hash(absolute, Number(stats.size)));
+      const isKnown = isSameKind && sha256 !== null && versions[0]?.sha256 === sha256;
+      const isOutput = isSameKind && this.#isOutputOfChild(path, versions);
+      if (!isKnown)
+        record.append(isOutput ? { kind: 'written', path } : { kind: 'read', path, ...kind, stamp, sha256 });
+    }
+    this.#stamps.set(path, stamp);
+  }
+
+  /** The writes of a child process are not seen. A file that was read with a content from before this process is an input all the same. */
+  #isOutputOfChild(path: string, versions: readonly Reading[]): boolean {
+    const isNew = ({ stamp }: Reading) =>
+      stamp === 'absent' || Number(stamp.split(' ')[2]) / 1e6 > performance.timeOrigin;
+    return versions.length > 0 && versions.every(isNew) && this.#commands.some((one) => one.includes(basename(path)));
+  }
+
+  /** Null if the file is data, or the record is full. */
+  #classify(absolute: string, path: string): Pick<Reading, 'among'> | null {
+    if (this.#isCell(absolute)) return null;
+    const record = this.#record;
+    const { readings, selected } = record;
+    const isByName = this.#isCell(absolute.slice(0, absolute.length - extname(absolute).length));
+    if (!isByName && !this.#isCell(dirname(absolute))) {
+      return readings.size - selected.size < OPENED_FILES_MAX ? { among: null } : null;
+    }
+    const among = dirname(isByName ? path : dirname(path));
+    const hasRoom = selected.has(path) || selected.size < OPENED_FILES_MAX;
+    return hasRoom && !record.isDataFolder(among) ? { among } : null;
+  }
+
+  /** Whether a cell of a row in progress is the path, or its last parts. */
+  #isCell(path: string): boolean {
+    for (const [series, known] of this.#series) {
+      const cells = known ?? cellsOf(series);
+      if (known === null) this.#series.set(series, cells);
+      for (let at = 0; at >= 0; at = path.indexOf('/', at + 1)) if (cells.has(path.slice(at + 1))) return true;
+    }
+    return false;
+  }
+
+  #hash(path: string, size: number): string | null {
+    if (this.#hashedBytes + size > HASHED_AT_OPEN_BYTES_MAX) return null;
+    this.#hashedBytes += size;
+    const [hash, buffer] = [createHash('sha256'), Buffer.allocUnsafe(Math.min(size, MIB))];
+    const file = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK);
+    try {
+      for (let left = size, count = 1; left > 0 && count > 0; left -= count) {
+        count = fs.readSync(file, buffer, 0, Math.min(left, buffer.length), null);
+        hash.update(buffer.subarray(0, count));
+      }
+    } finally {
+      fs.closeSync(file);
+    }
+    return hash.digest('hex');
+  }
+}
+
+/** The cells as the last parts of a path: without a leading `/`, `./` or `../`. A job without an input has its points. */
+function cellsOf(series: Series): ReadonlySet<string> {
+  const cells = new Set<string>();
+  const add = (value: unknown): void => {
+    if (typeof value === 'string') cells.add(normalize(value).replace(/^(?:\.{0,2}\/)+|\/$/g, ''));
+    else if (typeof value === 'number' || typeof value === 'bigint') cells.add(String(value));
+    else if (typeof value === 'object' && value !== null && !ArrayBuffer.isView(value)) {
+      for (const inner of Object.values(value)) add(inner);
+    }
+  };
+  const next = argumentsOf(series);
+  for (let point = series.start; point < series.end; point++) add(unlessFailing(next));
+  return cells;
+}
+
+type Use = 'read' | 'write' | 'list' | 'test' | 'make';
+
+/** What a function of `node:fs` does with its first arguments. `flags` means that the second one says it. */
+const USES: Readonly<Record<string, readonly (Use | 'flags')[]>> = {
+  open: ['flags'],
+  readFile: ['read'],
+  openAsBlob: ['read'],
+  writeFile: ['write'],
+  appendFile: ['write'],
+  copyFile: ['read', 'write'],
+  rename: ['write', 'write'],
+  unlink: ['write'],
+  rm: ['write'],
+  readdir: ['list'],
+  opendir: ['list'],
+  access: ['test'],
+  stat: ['test'],
+  mkdir: ['make'],
+};
+
+/** Streams call `fs.open`. A native module calls none of these. */
+function interceptOpens(notice: (path: string, use: Use) => void): void {
+  // The watcher opens files itself.
+  let isNoticing = false;
+  const intercept = (owner: object, name: string, uses: (typeof USES)[string]): void => {
+    const apply = (target: () => unknown, self: unknown, args: unknown[]): unknown => {
+      if (isNoticing) return Reflect.apply(target, self, args);
+      isNoticing = true;
+      try {
+        for (const [at, use] of uses.entries()) {
+          const path = pathOf(args[at]);
+          if (path !== null) notice(path, use !== 'flags' ? use : writes(args[1]) ? 'write' : 'read');
+        }
+      } finally {
+        isNoticing = false;
+      }
+      return Reflect.apply(target, self, args);
+    };
+    if (name in owner) Reflect.set(owner, name, new Proxy(Reflect.get(owner, name), { apply }));
+  };
+  for (const [name, uses] of Object.entries(USES)) {
+    intercept(fs, name, uses);
+    intercept(fs, `${name}Sync`, uses);
+    intercept(fs.promises, name, uses);
+  }
+  intercept(fs, 'existsSync', ['test']);
+  syncBuiltinESMExports();
+}
+
+/** `promisify` bypasses a wrapper of `execFile`, so the method is wrapped through which all asynchronous starts go. */
+function interceptCommands(notice: (command: string) => void): void {
+  const intercept = (owner: object, name: string, wordsOf: (args: unknown[]) => unknown[]): void => {
+    const apply = (target: () => unknown, self: unknown, args: unknown[]): unknown => {
+      const words = wordsOf(args).filter((word) => typeof word === 'string');
+      notice(words.join(' '));
+      return Reflect.apply(target, self, args);
+    };
+    Reflect.set(owner, name, new Proxy(Reflect.get(owner, name), { apply }));
+  };
+  for (const name of ['execSync', 'execFileSync', 'spawnSync']) intercept(childProcess, name, (args) => args.flat());
+  intercept(childProcess.ChildProcess.prototype, 'spawn', ([options]) => (options as { args?: string[] }).args ?? []);
+  syncBuiltinESMExports();
+}
+
+/** Null for a descriptor, and for what `node:fs` will refuse. */
+function pathOf(given: unknown): string | null {
+  if (typeof given === 'string' || Buffer.isBuffer(given)) return given.toString();
+  return given instanceof URL ? unlessFailing(() => fileURLToPath(given)) : null;
+}
+
+function writes(flags: unknown): boolean {
+  if (typeof flags === 'number') return (flags & (fs.constants.O_WRONLY | fs.constants.O_RDWR)) !== 0;
+  return typeof flags === 'string' && /[wa+]/.test(flags);
+}
+
+function isWithin(path: string, tops: readonly string[]): boolean {
+  return tops.some((top) => path.startsWith(top) && (top.endsWith('/') || (path[top.length] ?? '/') === '/'));
+}
+
+function withRealFolder(path: string): string {
+  return join(fs.realpathSync.native(dirname(path)), basename(path));
+}
+
+/** The function meets the same error in its own call. */
+function unlessFailing<T>(attempt: () => T): T | null {
+  try {
+    return attempt();
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,249 @@
+/**
+ * FunctionLoop: works the tasks of one job in one thread, by calling its function.
+ *
+ * A call may take a microsecond or an hour. So points are begun, answered and emitted in series that are sized by the speed of
+ * the last one, and committed by time (commit-clock.ts). A slow call is a series of its own.
+ *
+ * A call that ends its thread cannot be set aside, so all points in progress get the failed attempt. They are then worked call by
+ * call, which leaves the next such failure to one point.
+ */
+
+import { setMaxListeners } from 'node:events';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { namedPoints } from '../../../base/range-text.ts';
+import type { Epoch, Point, Range } from '../../../base/types.ts';
+import { CallTurns } from '../../../jobtype/calls/call-turns.ts';
+import { CommitClock, reportIntervalMs } from '../../../jobtype/calls/commit-clock.ts';
+import type { FunctionCallee, FunctionMetadata } from '../../../jobtype/calls/function-callee.ts';
+import type { Ended } from '../../../jobtype/calls/outcome.ts';
+import { type Callee, runCalls, throwIfUnfinished } from '../../../jobtype/calls/run-calls.ts';
+import type { BundledTask, ThreadWindow } from '../../../jobtype/calls/task-window.ts';
+import { WorkTimer } from '../protocol/work-timer.ts';
+import { OpenSeries, type Returned, type SeriesTask } from './open-series.ts';
+import { SeriesInput } from './series-input.ts';
+
+/**
+ * A series costs more than a millisecond, mostly to wake threads and processes. A stop ends it after the present call. It is not
+ * longer, since its points cannot be split off, and a Python process that ends loses all its answers.
+ */
+const SOLE_SERIES_MS = 250;
+/** A series that is in progress when a report is due misses or delays that report, which adds its time to what a crash repeats. */
+const OVERLAPPING_SERIES_MS = 100;
+/** Series that run beside each other are shorter, since a slow call holds up the rest of its series and all later ones. */
+const SERIES_MS = 10;
+/** A call may exceed its `taskTimeoutMs` by the time of its series, so that time is at most this part of the limit. */
+const TIMEOUT_PART = 1 / 10;
+/** Their arguments are prepared before the first call. */
+const SERIES_CALLS_MAX = 8_192;
+/** A few fast calls say little about the next ones. */
+const SERIES_GROWTH_MAX = 4;
+/** A task may have 16 × width series at or beyond its cursor. Finished ones wait behind a slow one until it is overtaken. */
+const OPEN_ROUNDS_MAX = 16;
+/** Begun points cannot be split off a task. If calls have been slow for so long, and those left would take as long, they go back. */
+const BACKLOG_MS = 500;
+/** After a failed attempt, each call of so few points is committed, and those of more points after SERIES_MS. */
+const FEW_SUSPECTS = 256;
+/** Without `taskTimeoutMs`, a call that takes so long is named in the log. */
+const LONG_CALL_MS = 60_000;
+
+/** The series after this one has a single call. */
+const UNMEASURED = { calls: 0, callsPerMs: 0 };
+
+export type FunctionTask = BundledTask<FunctionMetadata>;
+
+export class FunctionLoop {
+  readonly callee: FunctionCallee;
+  /** The folder of the user's files. */
+  readonly directory: string;
+  /** The next series is sized by this one. */
+  lastSeries = UNMEASURED;
+  /** The function has called `take`. */
+  takesItself = false;
+  /** The parts of a lease with gaps are tasks of their own, and may each be shorter than an interval. */
+  #lease: { readonly epoch: Epoch; readonly clock: CommitClock } | null = null;
+
+  constructor(callee: FunctionCallee, directory: string) {
+    this.callee = callee;
+    this.directory = directory;
+  }
+
+  async work(task: FunctionTask): Promise<void> {
+    const { epoch, attempts, start, end } = task;
+    const suspectMs = end - start <= FEW_SUSPECTS ? 0 : SERIES_MS;
+    if (this.#lease?.epoch !== epoch) {
+      this.#lease = { epoch, clock: new CommitClock(attempts > 0 ? suspectMs : reportIntervalMs()) };
+      // Its points may be those that another task has found slow.
+      this.lastSeries = UNMEASURED;
+    }
+    await new TaskCalls(this, task, this.#lease.clock).run();
+    // Calls that returned after the signal are settled as well.
+    task.acknowledge();
+  }
+}
+
+class TaskCalls {
+  readonly #loop: FunctionLoop;
+  readonly #task: FunctionTask;
+  readonly #clock: CommitClock;
+  readonly #window: ThreadWindow;
+  readonly #input: SeriesInput | null;
+  readonly #shared: SeriesTask;
+  readonly #turns: CallTurns;
+  #interruption: { readonly thrown: unknown } | null = null;
+  /** Series in progress that have not timed out. */
+  readonly #timely = new Set<OpenSeries>();
+  #hasTimedOut = false;
+  /** When the last series began. */
+  #begunAt = Number.POSITIVE_INFINITY;
+  /** The points that a series did not reach, and when it ended. */
+  #backlog: (Range & { readonly at: number }) | null = null;
+
+  constructor(loop: FunctionLoop, task: FunctionTask, clock: CommitClock) {
+    const window = task.openWindow();
+    this.#loop = loop;
+    this.#task = task;
+    this.#clock = clock;
+    this.#window = task.attempts > 0 ? { ...window, width: 1 } : window;
+    this.#input = SeriesInput.of(task, window.start);
+    this.#turns = new CallTurns(task, loop);
+    this.#shared = {
+      task,
+      width: this.#window.width,
+      stop: task.signal,
+      noticeStop: () => void task.stopped,
+      directory: loop.directory,
+      interrupt: (thrown) => {
+        this.#interruption ??= { thrown };
+      },
+    };
+    // Each call in progress may listen.
+    setMaxListeners(0, task.signal);
+  }
+
+  async run(): Promise<void> {
+    const window = this.#clock.watch(this.#window);
+    const calls: Callee<Returned> = {
+      mayBlock: true,
+      openMax: OPEN_ROUNDS_MAX * window.width,
+      bytesOf: ({ rows }) => rows.bytes,
+      prepare: (start) => this.#prepare(start),
+      // With a width, they are shared within the task.
+      givesBack: (unreached) => {
+        const isSlow = window.width === 1 && this.#isSlow(unreached);
+        if (isSlow) this.#input?.release(unreached);
+        return isSlow;
+      },
+      call: (range) => this.#call(range),
+      emit: async (results) => {
+        for (const result of results) await window.emit(result.rows, result);
+      },
+    };
+    // What is settled need not run again if a call ends the thread.
+    const report = () => void this.#window.report();
+    process.on('exit', report);
+    try {
+      const unfinished = await runCalls(calls, window, this.#task);
+      if (this.#interruption !== null) throw this.#interruption.thrown;
+      throwIfUnfinished(unfinished, this.#task.signal);
+    } finally {
+      process.off('exit', report);
+      this.#turns.close();
+      this.#clock.rest();
+      await this.#input?.close();
+    }
+  }
+
+  /** The points of the series that begins here. */
+  async #prepare(start: Point): Promise<number | null> {
+    const { end, metadata } = this.#task;
+    if (start >= end) return null;
+    // Yield twice: the previous series yields once before it is settled, and must be settled before the next one blocks the thread.
+    if (this.#window.width > 1 && performance.now() - this.#begunAt > SERIES_MS) await nextTurn().then(nextTurn);
+    await this.#clock.turn(this.#window);
+    const size = Math.min(this.#sizeAt(start), end - start);
+    const read = (await this.#input?.read(start + (metadata.chunk === undefined ? 1 : size))) ?? end;
+    if (this.#turns.isImplicit && this.#mayBegin) await this.#turns.awaitNext();
+    return this.#mayBegin ? Math.min(size, read - start) : null;
+  }
+
+  get #mayBegin(): boolean {
+    return !this.#task.stopped && !this.#hasTimedOut && this.#interruption === null;
+  }
+
+  /** No call of a series that begins now begins after this time. */
+  get #budgetMs(): number {
+    const { width, timeoutMs } = this.#window;
+    const soleMs = Math.min(SOLE_SERIES_MS, Math.max(OVERLAPPING_SERIES_MS, this.#clock.leftMs));
+    return Math.min(width === 1 ? soleMs : SERIES_MS, TIMEOUT_PART * (timeoutMs ?? LONG_CALL_MS));
+  }
+
+  #isSlow({ start, end }: Range): boolean {
+    const now = performance.now();
+    if (this.#backlog?.end !== end) this.#backlog = { start, end, at: now };
+    const [tookMs, worked] = [now - this.#backlog.at, start - this.#backlog.start];
+    return tookMs > BACKLOG_MS && (end - start) * tookMs > BACKLOG_MS * worked;
+  }
+
+  #sizeAt(start: Point): number {
+    const { end, attempts, commitEvery, metadata } = this.#task;
+    const { chunk } = metadata;
+    // Chunks end at multiples of their size, so that the next attempt cuts them in the same places.
+    if (chunk !== undefined) return Math.min(chunk - (((start % chunk) + chunk) % chunk), commitEvery);
+    if (attempts > 0 || this.#turns.isImplicit) return 1;
+    // All that may be in progress get points, and half of the window is left for those that wait for their commit.
+    const share = Math.min(end - start, commitEvery / 2) / this.#window.width;
+    const { calls, callsPerMs } = this.#loop.lastSeries;
+    // It aims at four fifths, so that most series reach all their points.
+    const fitting = 0.8 * this.#budgetMs * callsPerMs;
+    return Math.max(1, Math.floor(Math.min(fitting, SERIES_GROWTH_MAX * calls, SERIES_CALLS_MAX, share)));
+  }
+
+  async #call(range: Range): Promise<readonly Ended<Returned>[]> {
+    const { stop, interrupt } = this.#shared;
+    const budgetMs = this.#budgetMs;
+    const { timeoutMs } = this.#window;
+    const timeout = timeoutMs === null ? null : new AbortController();
+    const abort = () => timeout?.abort(stop.reason);
+    if (timeout !== null) stop.addEventListener('abort', abort);
+    // Its last call begins within the budget.
+    const timer = new WorkTimer((timeoutMs ?? LONG_CALL_MS) + budgetMs, () => this.#tookLong(series, timeout));
+    const series = new OpenSeries(this.#shared, range, {
+      budgetMs,
+      batches: this.#input?.rows(range) ?? null,
+      signal: timeout?.signal ?? stop,
+      take: this.#turns.begin(timer),
+    });
+    const begunAt = performance.now();
+    this.#begunAt = begunAt;
+    this.#timely.add(series);
+    await this.#loop.callee.call(series).catch(interrupt);
+    timer.cancel();
+    if (timeout !== null) stop.removeEventListener('abort', abort);
+    const parts = series.finish();
+    this.#input?.release({ start: range.start, end: series.current.start });
+    this.#leave(series);
+    const [calls, tookMs] = [series.current.start - range.start, performance.now() - begunAt];
+    // A series that ends far beyond its budget has ended with a slow call, which an average hides.
+    const isLate = tookMs - budgetMs > Math.min(budgetMs, OVERLAPPING_SERIES_MS);
+    this.#loop.lastSeries = isLate ? UNMEASURED : { calls, callsPerMs: calls / Math.max(tookMs, Number.EPSILON) };
+    // A rejection that a call left unhandled ends the thread now, while its point is not acknowledged.
+    await nextTurn();
+    return parts;
+  }
+
+  #tookLong(series: OpenSeries, timeout: AbortController | null): void {
+    if (timeout === null) {
+      const text = `the call has not returned after ${LONG_CALL_MS / 1_000} s; the option taskTimeoutMs limits that time`;
+      return this.#task.log(`${namedPoints(series.current)}: ${text}`);
+    }
+    const error = `timed out: the call ran longer than the taskTimeoutMs of ${this.#window.timeoutMs} ms`;
+    timeout.abort(new DOMException(error, 'TimeoutError'));
+    this.#hasTimedOut = true;
+    this.#leave(series);
+  }
+
+  /** Calls that have timed out are given up only after all others have ended, since they may share a process. */
+  #leave(series: OpenSeries): void {
+    if (this.#timely.delete(series) && this.#timely.size === 0 && this.#hasTimedOut) this.#loop.callee.abandon();
+  }
+}

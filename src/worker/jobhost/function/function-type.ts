@@ -1,0 +1,88 @@
+/**
+ * The job type that a sent function stands for.
+ */
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { inspect } from 'node:util';
+import { must } from '../../../base/assert.ts';
+import type { JobId } from '../../../base/types.ts';
+import type { FunctionCallee, FunctionMetadata } from '../../../jobtype/calls/function-callee.ts';
+import type { JobFunction } from '../../../jobtype/calls/function-context.ts';
+import { collecting } from '../../../jobtype/calls/generator-function.ts';
+import { argumentsOf, LocalCallee } from '../../../jobtype/calls/local-callee.ts';
+import { pythonEntry } from '../../../jobtype/code/manifest.ts';
+import type { ClientClass } from '../../../jobtype/exported-type.ts';
+import { nodeStop } from '../protocol/node-stop.ts';
+import type { UnpackedCode } from '../protocol/unpacked-code.ts';
+import { watchFiles } from './file-watcher.ts';
+import { FunctionLoop, type FunctionTask } from './function-loop.ts';
+import { mapped } from './mapped-function.ts';
+import { preparedCommand, pythonWords } from './python-command.ts';
+import { startAhead } from './python-process.ts';
+import { SeriesInput } from './series-input.ts';
+
+/** Arguments that a dry run shows: enough to see their types, and what changes from one to the next. */
+const ARGUMENTS_SHOWN = 3;
+
+/** Any other command, such as `uv run`, may install packages at its first start, and so must be alone then. */
+const PLAIN_PYTHON = /^(?:\S*\/)?python[\d.]*$/;
+
+/** Starts the interpreter that `functionType` will use with these arguments. It imports no job code yet. @throws errors of the disk */
+export function startPython(code: UnpackedCode, metadata: unknown, job: JobId): void {
+  const words = pythonWords(metadata as FunctionMetadata);
+  if (!PLAIN_PYTHON.test(words.join(' '))) return;
+  const { directory, manifest } = code;
+  const { file } = must(pythonEntry(manifest.entry), 'the entry of an archive is checked');
+  watchFiles(code, job);
+  startAhead({ command: preparedCommand(words, directory, file), directory });
+}
+
+/**
+ * Resolves when the function is imported.
+ *
+ * @param metadata of the job, which matches FUNCTION_DESCRIPTION
+ * @throws what keeps the function from being called
+ */
+export async function functionType(code: UnpackedCode, metadata: unknown, job: JobId): Promise<ClientClass> {
+  const watched = watchFiles(code, job);
+  const loop = new FunctionLoop(watched(await calleeOf(code, metadata as FunctionMetadata)), code.directory);
+  return class {
+    work(task: unknown): Promise<void> {
+      const own = task as FunctionTask;
+      return own.dryRun ? describe(own, code.manifest.label) : loop.work(own);
+    }
+  };
+}
+
+async function calleeOf(code: UnpackedCode, metadata: FunctionMetadata): Promise<FunctionCallee> {
+  const { directory, manifest } = code;
+  if (manifest.kind === 'python') return (await import('./python-callee.ts')).openPython(code, metadata);
+  if ((metadata.chunkAs ?? 'list') !== 'list') throw new Error('chunkAs is for Python functions');
+  const exported: { readonly default?: unknown } = await import(pathToFileURL(join(directory, manifest.entry)).href);
+  if (typeof exported.default !== 'function')
+    throw new Error(`the default export of ${manifest.label} is not a function`);
+  const called = collecting(exported.default as JobFunction<unknown>);
+  const callee = new LocalCallee(metadata.map === true ? mapped(called, metadata.chunk !== undefined) : called);
+  // The calls that have finished are settled only when their series ends.
+  nodeStop.listen((step) => step === 'cut-off' && callee.abandon());
+  return callee;
+}
+
+/** A dry run: counts the calls, and shows what the first ones would get. */
+async function describe(task: FunctionTask, label: string): Promise<void> {
+  const { start, end, metadata } = task;
+  const input = SeriesInput.of(task, start);
+  const shown = { start, end: Math.min(end, start + ARGUMENTS_SHOWN) };
+  try {
+    await input?.read(shown.end);
+    const what = `${end - start} ${input === null ? 'point' : 'row'}${end - start === 1 ? '' : 's'}`;
+    task.log(
+      `${label} would get ${what}${metadata.chunk === undefined ? '' : `, in lists of up to ${metadata.chunk}`}:`,
+    );
+    const next = argumentsOf({ start, batches: input?.rows(shown) ?? null });
+    for (let point = start; point < shown.end; point++) task.log(inspect(next(), { breakLength: Infinity }));
+    if (shown.end < end) task.log('…');
+  } finally {
+    await input?.close();
+  }
+}

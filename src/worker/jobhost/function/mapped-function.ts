@@ -1,0 +1,38 @@
+/**
+ * The function of a client's `map`. Its items and answers may be any values, so they travel as JSON in one column.
+ */
+import { errorText } from '../../../base/errors.ts';
+import { NonRetryableError } from '../../../base/non-retryable.ts';
+import { isList } from '../../../jobtype/calls/answers.ts';
+import type { JobFunction } from '../../../jobtype/calls/function-context.ts';
+import { isThenable } from '../../../jobtype/calls/local-callee.ts';
+import { decodeValue, encodeValue } from '../../../jobtype/code/map-values.ts';
+
+/** Each item gets one row, also for an answer of nothing. */
+export function mapped(called: JobFunction<unknown>, isChunked: boolean): JobFunction<unknown> {
+  return (input, context) => {
+    const items = isChunked ? (input as readonly unknown[]).map(itemOf) : itemOf(input);
+    const count = isChunked ? (input as readonly unknown[]).length : null;
+    const answer = called(items, context);
+    return isThenable(answer) ? answer.then((value) => rowsOf(value, count)) : rowsOf(answer, count);
+  };
+}
+
+function itemOf(row: unknown): unknown {
+  return decodeValue((row as { readonly item: string }).item);
+}
+
+/** An answer that does not fit its chunk is passed on, and refused as that of any other function. */
+function rowsOf(answer: unknown, count: number | null): unknown {
+  if (count === null) return rowOf(answer);
+  const answers = answer ?? new Array(count).fill(answer);
+  return isList(answers) ? Array.from(answers, rowOf) : answers;
+}
+
+function rowOf(answer: unknown): object {
+  try {
+    return { answer: encodeValue(answer) };
+  } catch (thrown) {
+    throw new NonRetryableError(errorText(thrown));
+  }
+}

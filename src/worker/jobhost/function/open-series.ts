@@ -1,0 +1,177 @@
+/**
+ * OpenSeries: a series in progress, which turns what its calls answer into outcomes.
+ *
+ * Invariant: its outcomes are those of consecutive points from its start.
+ */
+
+import { pathToFileURL } from 'node:url';
+import type { RecordBatch } from 'apache-arrow';
+import { assert } from '../../../base/assert.ts';
+import { errorText } from '../../../base/errors.ts';
+import { OUTPUT_SEAL_BYTES } from '../../../base/limits.ts';
+import { namedPoints } from '../../../base/range-text.ts';
+import type { Point, Range } from '../../../base/types.ts';
+import { PlainRows } from '../../../data/rows/plain-rows.ts';
+import { answersOf, rowsOf, Unanswered, UnpairedAnswer, valueColumn } from '../../../jobtype/calls/answers.ts';
+import type { CallingTask, Series } from '../../../jobtype/calls/function-callee.ts';
+import { CUT_OFF, type Ended, type Outcome, outcomeOf } from '../../../jobtype/calls/outcome.ts';
+import { placeIn } from '../protocol/source-lines.ts';
+import { sentRowsOf } from './sent-rows.ts';
+
+/** The rows of consecutive calls that have succeeded. */
+export interface Returned extends Range {
+  readonly rows: PlainRows;
+}
+
+/** What the series of a task share. */
+export interface SeriesTask extends Pick<Series, 'task' | 'width'> {
+  /** Aborts when the task must stop. */
+  readonly stop: AbortSignal;
+  /** Aborts `stop` if that is due. A thread that calls block reads no message meanwhile. */
+  readonly noticeStop: () => void;
+  /** The folder of the user's files. */
+  readonly directory: string;
+  /** The task is to end with this error, once its calls have ended. */
+  readonly interrupt: (thrown: unknown) => void;
+}
+
+export class OpenSeries implements Series {
+  readonly start: Point;
+  readonly end: Point;
+  readonly task: CallingTask;
+  readonly width: number;
+  readonly batches: readonly RecordBatch[] | null;
+  readonly signal: AbortSignal;
+  readonly take: Series['take'];
+  readonly #shared: SeriesTask;
+  readonly #budgetMs: number;
+  readonly #isChunk: boolean;
+  readonly #inputColumns: readonly string[];
+  readonly #column: string;
+  /** Without an input, nothing else shows what a row belongs to. */
+  readonly #namesPoints: boolean;
+  readonly #parts: Ended<Returned>[] = [];
+  /** The calls from `#returnedFrom` to `#next` have succeeded with these rows. */
+  #rows = new PlainRows([]);
+  #returnedFrom: Point;
+  #next: Point;
+
+  constructor(
+    shared: SeriesTask,
+    { start, end }: Range,
+    { budgetMs, batches, signal, take }: Pick<Series, 'budgetMs' | 'batches' | 'signal' | 'take'>,
+  ) {
+    const { chunk, map = false } = shared.task.metadata;
+    this.start = start;
+    this.end = end;
+    this.task = shared.task;
+    this.width = shared.width;
+    this.batches = batches;
+    this.signal = signal;
+    this.take = take;
+    this.#shared = shared;
+    this.#budgetMs = budgetMs;
+    this.#isChunk = chunk !== undefined;
+    this.#inputColumns = batches?.[0]?.schema.fields.map(({ name }) => name) ?? [];
+    this.#column = valueColumn(this.#inputColumns);
+    this.#namesPoints = batches === null || map;
+    this.#returnedFrom = start;
+    this.#next = start;
+  }
+
+  /** The points of the first call without an answer. */
+  get current(): Range {
+    return { start: this.#next, end: this.#isChunk ? this.end : Math.min(this.#next + 1, this.end) };
+  }
+
+  /** The rows of a series are in memory, so it has no time left once they fill an output. */
+  get budgetMs(): number {
+    return this.#rows.bytes < OUTPUT_SEAL_BYTES ? this.#budgetMs : Number.NEGATIVE_INFINITY;
+  }
+
+  returned(value: unknown): void {
+    const count = this.#rows.count;
+    try {
+      if (this.#isChunk) this.#addChunk(value);
+      else this.#add(value, this.#next);
+      this.#next = this.#isChunk ? this.end : this.#next + 1;
+    } catch (thrown) {
+      this.#rows.truncate(count);
+      // The call has had its effect, and would return the same again. Halving a chunk finds the value that cannot be stored.
+      const effect = thrown instanceof UnpairedAnswer || !this.#isChunk ? 'answered' : 'unknown';
+      this.#close({ kind: 'failed', error: errorText(thrown), isFinal: true, effect });
+    }
+    this.#shared.noticeStop();
+  }
+
+  threw(thrown: unknown): void {
+    const { stop, interrupt, directory } = this.#shared;
+    const outcome = outcomeOf(thrown);
+    if (stop.aborted) {
+      interrupt(thrown);
+      this.#close(CUT_OFF);
+    } else if (outcome.kind !== 'failed') this.#close(outcome);
+    else if (this.signal.aborted) this.#close({ ...outcome, error: errorText(this.signal.reason), isFinal: false });
+    else {
+      // A client's `map` reads the traceback of each failed row from the log.
+      const isLogged = !outcome.isFinal || this.task.metadata.map === true;
+      if (isLogged && thrown instanceof Error)
+        this.task.log(`${namedPoints(this.current)}: ${traceOf(thrown, directory)}`);
+      const error = outcome.error || 'the function threw something without a message';
+      this.#close(outcome.isFinal ? outcome : { ...outcome, error: placeIn(thrown, directory) + error });
+    }
+  }
+
+  lost(): void {
+    this.#close(CUT_OFF);
+  }
+
+  finish(): readonly Ended<Returned>[] {
+    this.#closeReturned();
+    return this.#parts;
+  }
+
+  #addChunk(value: unknown): void {
+    const { metadata } = this.task;
+    const answers = answersOf(value, sentRowsOf(this, this.batches, metadata.map === true), metadata);
+    for (let at = 0; at < answers.length; at++) {
+      const answer = answers[at];
+      if (answer instanceof Unanswered) {
+        this.#next = this.start + at;
+        while (answer.isLike(answers[at + 1])) at++;
+        const range = { start: this.#next, end: this.start + at + 1 };
+        this.#close({ kind: 'failed', error: answer.error, isFinal: true, effect: 'answered' }, range);
+      } else this.#add(answer, this.start + at);
+    }
+  }
+
+  #add(answer: unknown, point: Point): void {
+    for (const row of rowsOf(answer, this.#column))
+      this.#rows.add(row, point - this.#returnedFrom, this.#namesPoints ? point : null, this.#inputColumns);
+  }
+
+  #close(outcome: Outcome<Returned>, range = this.current): void {
+    assert(range.start < range.end, 'a call is answered once');
+    this.#closeReturned();
+    this.#parts.push({ range, outcome });
+    this.#next = range.end;
+    this.#returnedFrom = range.end;
+  }
+
+  #closeReturned(): void {
+    const [start, end, rows] = [this.#returnedFrom, this.#next, this.#rows];
+    if (start === end) return;
+    const result = rows.count === 0 ? null : { start, end, rows };
+    this.#parts.push({ range: { start, end }, outcome: { kind: 'done', result } });
+    this.#rows = new PlainRows([]);
+    this.#returnedFrom = end;
+  }
+}
+
+/** Without the frames of the loop, which follow those of the user's files. */
+function traceOf({ stack, message }: Error, directory: string): string {
+  const lines = String(stack ?? message).split('\n');
+  const folders = [directory, pathToFileURL(directory).href];
+  const isOwn = (line: string) => !/^\s+at /.test(line) || folders.some((folder) => line.includes(folder));
+  return lines.slice(0, lines.findLastIndex(isOwn) + 1).join('\n');
+}

@@ -1,0 +1,269 @@
+/**
+ * PythonProcess: an interpreter that has imported the function of a job, and the thread's side of polarisd/callee/.
+ *
+ * Messages are lines of JSON on descriptor 3, so stdout and stderr belong to the function. Descriptor 4 is a file that the process
+ * maps into its memory. There it counts the calls that it begins, which costs no system call and can be read after a crash.
+ *
+ * It stays in the process group of its host, and its mark begins with that of its thread, so it ends with either of them at the latest.
+ *
+ * Invariant: `ended` resolves when neither the process nor anything that it started runs, and all its messages are passed on.
+ */
+
+import { type ChildProcess, spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import { closeSync, openSync, readSync, unlinkSync, writeFileSync, writeSync } from 'node:fs';
+import { constants } from 'node:os';
+import { join } from 'node:path';
+import type { Duplex } from 'node:stream';
+import { errorText } from '../../../base/errors.ts';
+import { PARALLEL_MAX, PIPES_CLOSE_MS } from '../../../base/limits.ts';
+import { MIB } from '../../../base/units.ts';
+import { LineSplitter } from '../protocol/log-lines.ts';
+import { watchMemory } from '../protocol/memory-watch.ts';
+import { nodeStop } from '../protocol/node-stop.ts';
+import { lowerProgram } from '../protocol/priority.ts';
+import { proportionalMb, residentMb } from '../protocol/processes.ts';
+import {
+  endStarted,
+  killTree,
+  MARK_VARIABLE,
+  type SeenProcess,
+  seenBelow,
+  terminateTree,
+  treeEnded,
+} from '../protocol/started-processes.ts';
+
+/** The answers of one series. It becomes one string, and V8 allows twice as much. */
+const PYTHON_ANSWER_BYTES_MAX = 256 * MIB;
+const COUNTER_BYTES = Uint32Array.BYTES_PER_ELEMENT;
+/** Last lines of stderr that explain why a command has ended before the import. */
+const TAIL_LINES = 4;
+/** A command that waits for Python, such as `uv run`, exits with this plus the number of the signal that ended it. */
+const SIGNAL_EXIT_BASE = 128;
+
+export interface PythonOptions {
+  readonly command: readonly string[];
+  readonly directory: string;
+  /** Resident memory of the process and all that it has started. Pages that they share count once. */
+  readonly memoryMb: number;
+  /** May throw, which ends the process. */
+  readonly line: (line: string) => void;
+  readonly output: (source: 'stdout' | 'stderr', bytes: Buffer) => void;
+}
+
+interface Started {
+  readonly child: ChildProcess;
+  readonly counters: number;
+  readonly mark: string;
+}
+
+type Command = Pick<PythonOptions, 'command' | 'directory'>;
+
+/** This process waits for its setup message, and has run no job code. */
+let ahead: Started | undefined;
+
+/** Starts the process that the next PythonProcess of this thread takes. Both must have the same command. @throws errors of the disk */
+export function startAhead(command: Command): void {
+  ahead = start(command);
+  // A process that has failed is not taken, and the one that replaces it reports the error.
+  ahead.child.on('error', () => {});
+}
+
+function takeAhead(): Started | undefined {
+  const taken = ahead;
+  ahead = undefined;
+  if (taken === undefined || runningPid(taken.child) !== null) return taken;
+  closeSync(taken.counters);
+  return undefined;
+}
+
+function start({ command: [program = '', ...args], directory }: Command): Started {
+  const counters = openCounters(directory);
+  const mark = `${process.env[MARK_VARIABLE] ?? ''}python-${randomUUID()}/`;
+  const child = spawn(program, args, {
+    cwd: directory,
+    env: { ...process.env, [MARK_VARIABLE]: mark },
+    stdio: ['ignore', 'pipe', 'pipe', 'pipe', counters],
+  });
+  lowerProgram(child);
+  return { child, counters, mark };
+}
+
+function runningPid({ pid, exitCode, signalCode }: ChildProcess): number | null {
+  return exitCode === null && signalCode === null ? (pid ?? null) : null;
+}
+
+export class PythonProcess {
+  /** With the cause, such as `killed by SIGSEGV`. */
+  readonly ended: Promise<string>;
+  readonly #options: PythonOptions;
+  readonly #child: ChildProcess;
+  readonly #channel: Duplex | undefined;
+  readonly #counters: number;
+  readonly #mark: string;
+  readonly #tail: string[] = [];
+  /** Of the line that is arriving. */
+  #pieces: Buffer[] = [];
+  #pieceBytes = 0;
+  /** Why it was killed. */
+  #killed: string | null = null;
+  /** The processes that it had started when it was signalled. */
+  #seen: readonly SeenProcess[] = [];
+  /** Kills the process at the end of its grace. */
+  #graceTimer: NodeJS.Timeout | undefined;
+
+  /** @throws errors of the disk */
+  constructor(options: PythonOptions) {
+    const { child, counters, mark } = takeAhead() ?? start(options);
+    this.#options = options;
+    this.#child = child;
+    this.#counters = counters;
+    this.#mark = mark;
+    // Without file descriptors, a child has no `stdio`.
+    this.#channel = this.#child.stdio?.[3] as Duplex | undefined;
+    this.#channel?.on('data', (bytes: Buffer) => this.#receive(bytes)).on('error', () => {});
+    this.ended = this.#watch();
+  }
+
+  /** The last lines of stderr. They are whole, so that secrets in them can be masked. */
+  get tail(): string {
+    return this.#tail.join('\n');
+  }
+
+  send(json: string): void {
+    this.#channel?.write(`${json}\n`);
+  }
+
+  /** Before a series gets this slot. */
+  resetCounter(slot: number): void {
+    writeSync(this.#counters, new Uint32Array(1), 0, COUNTER_BYTES, slot * COUNTER_BYTES);
+  }
+
+  /** Calls of the series in this slot that were begun. */
+  begun(slot: number): number {
+    const count = new Uint32Array(1);
+    readSync(this.#counters, count, 0, COUNTER_BYTES, slot * COUNTER_BYTES);
+    return count[0]!;
+  }
+
+  /** After `ended`. */
+  closeCounters(): void {
+    closeSync(this.#counters);
+  }
+
+  /** Lets Python exit by itself within the grace. @param isBusy whether calls are in progress, which SIGTERM interrupts */
+  end(isBusy: boolean): void {
+    const pid = runningPid(this.#child);
+    if (pid === null || this.#graceTimer !== undefined) return;
+    if (isBusy) this.#seen = terminateTree(pid);
+    const { graceMs } = nodeStop;
+    // The function may have replaced the handler of the signal.
+    this.send(JSON.stringify({ type: 'end', graceMs }));
+    this.#graceTimer = setTimeout(() => {
+      const cause = `Python did not exit within the ${graceMs} ms of --stop-grace-ms, and was killed`;
+      if (runningPid(this.#child) !== null)
+        this.#options.output('stderr', Buffer.from(`${cause}; its files may be incomplete\n`));
+      this.kill(cause);
+    }, graceMs);
+  }
+
+  kill(cause: string): void {
+    const pid = runningPid(this.#child);
+    this.#killed ??= cause;
+    if (pid === null) return;
+    this.#seen = [...this.#seen, ...seenBelow(pid)];
+    killTree(pid);
+    this.#child.kill('SIGKILL');
+  }
+
+  async #watch(): Promise<string> {
+    const child = this.#child;
+    const closed = new Promise((done) => child.once('close', done));
+    const splitter = new LineSplitter((line) => this.#addToTail(line));
+    child.stderr?.on('data', (bytes: Buffer) => splitter.write(bytes));
+    for (const source of ['stdout', 'stderr'] as const) {
+      child[source]?.on('data', (bytes: Buffer) => this.#options.output(source, bytes)).on('error', () => {});
+    }
+    const endMemoryWatch = watchMemory(() => this.#checkMemory());
+    const cause = await once(child, 'exit').then(
+      ([code, signal]) => exitCause(code, signal),
+      (thrown: NodeJS.ErrnoException) => (thrown.code === 'ENOENT' ? 'not found on this node' : errorText(thrown)),
+    );
+    endMemoryWatch();
+    const killed = this.#killed;
+    if (this.#seen.length > 0) await treeEnded(child.pid ?? 0, this.#seen, () => this.#killed !== null);
+    clearTimeout(this.#graceTimer);
+    await endStarted([this.#mark], this.#seen);
+    // A process that has cleared its environment may keep the pipes open.
+    const closePipes = (): void => child.stdio?.forEach((stream) => void stream?.destroy());
+    const pipesTimer = setTimeout(() => setImmediate(closePipes), PIPES_CLOSE_MS);
+    await closed;
+    clearTimeout(pipesTimer);
+    splitter.end();
+    return killed ?? cause;
+  }
+
+  #addToTail(line: string): void {
+    if (line.trim() !== '' && this.#tail.push(line.trim()) > TAIL_LINES) this.#tail.shift();
+  }
+
+  #receive(bytes: Buffer): void {
+    try {
+      let start = 0;
+      for (let end = bytes.indexOf('\n'); end >= 0; end = bytes.indexOf('\n', start)) {
+        const line = Buffer.concat([...this.#pieces, bytes.subarray(start, end)]).toString();
+        [this.#pieces, this.#pieceBytes, start] = [[], 0, end + 1];
+        this.#options.line(line);
+      }
+      this.#pieces.push(bytes.subarray(start));
+      this.#pieceBytes += bytes.length - start;
+    } catch (thrown) {
+      this.#refuse(`it wrote something to file descriptor 3 that is not an answer (${(thrown as Error).name})`);
+    }
+    if (this.#pieceBytes > PYTHON_ANSWER_BYTES_MAX) {
+      this.#refuse(`an answer has more than ${PYTHON_ANSWER_BYTES_MAX / MIB} MiB as JSON`);
+    }
+  }
+
+  /** What follows could be taken for the answers of other calls. */
+  #refuse(cause: string): void {
+    [this.#pieces, this.#pieceBytes] = [[], 0];
+    this.kill(cause);
+    this.#channel?.destroy();
+  }
+
+  #checkMemory(): number {
+    const { pid } = this.#child;
+    if (pid === undefined) return 0;
+    const { memoryMb } = this.#options;
+    let usedMb = Number.POSITIVE_INFINITY;
+    // The first measure is a cheap upper bound. The exact one is repeated, since a process that ends meanwhile passes its share on.
+    for (const sizeOf of [residentMb, proportionalMb, proportionalMb]) {
+      if (usedMb > memoryMb)
+        usedMb = seenBelow(pid).reduce((sum, one) => sum + (sizeOf(one.pid) ?? 0), sizeOf(pid) ?? 0);
+    }
+    if (usedMb > memoryMb) this.kill(`it used more than ${memoryMb} MB; the option memoryMb allows more`);
+    return memoryMb - usedMb;
+  }
+}
+
+/** Written in full, since a mapped page that finds no room on the disk would end the process. */
+function openCounters(directory: string): number {
+  const path = join(directory, `.calls-${randomUUID()}`);
+  const file = openSync(path, 'wx+', 0o600);
+  try {
+    unlinkSync(path);
+    writeFileSync(file, new Uint32Array(PARALLEL_MAX));
+    return file;
+  } catch (thrown) {
+    closeSync(file);
+    throw thrown;
+  }
+}
+
+function exitCause(code: number | null, signal: string | null): string {
+  if (code === null) return `killed by ${signal}`;
+  const named = Object.entries(constants.signals).find(([, number]) => number === code - SIGNAL_EXIT_BASE);
+  return named === undefined ? `exit ${code}` : `exit ${code}, as after ${named[0]}`;
+}

@@ -1,0 +1,190 @@
+/**
+ * Values on their way to and from a Python function, as the tagged JSON of polarisd/tagged.py.
+ *
+ * Invariant: no digit is lost. A date or time that Python's classes cannot hold, such as one with nanoseconds, stays ISO 8601 text.
+ */
+import type { Data, DataType, Field, RecordBatch } from 'apache-arrow';
+import { elementOf, kindOf, typeText, type Unit, unitOf } from '../../../data/arrow/column-type.ts';
+import { reader, type StructValue, type Value } from '../../../data/arrow/column-values.ts';
+import { plainReader, writtenKind } from '../../../data/rows/input-values.ts';
+import { type ItemType, TYPED_ARRAYS, withItemType } from '../../../data/rows/typed-lists.ts';
+import { decimalCell, floatCell, floatText, momentCell } from '../../../data/text/spelled-cell.ts';
+import { shortestOf, textOf } from '../../../data/text/value-text.ts';
+
+type Writer = (value: Value) => string;
+
+const NS_PER_UNIT: Readonly<Record<Unit, bigint>> = { s: 1_000_000_000n, ms: 1_000_000n, us: 1_000n, ns: 1n };
+/** `datetime.timedelta` has at most 999,999,999 days. */
+const TIMEDELTA_US = 999_999_999n * 86_400_000_000n;
+/** The years 1 to 9999, the hours 0 to 23, and microseconds. */
+const PYTHON_TIME = /^(?!0000)((?:\d{4}-\d\d-\d\dT?)?(?:(?!24)\d\d:\d\d:\d\d(?:\.\d{3}|\.\d{6})?)?)(?:000)?(Z?)$/;
+
+/** The fields `names` and `columns` of a message. */
+export function columnsJson(batches: readonly RecordBatch[] | null): string {
+  if (batches === null) return '"names":null,"columns":null';
+  const fields = batches[0]?.schema.fields ?? [];
+  const columns = fields.map((field, at) => {
+    const cells = batches.flatMap(({ data }) => (data.length === 0 ? [] : cellsJson(field, data.children[at]!)));
+    return `[${cells.join(',')}]`;
+  });
+  return `"names":${JSON.stringify(fields.map(({ name }) => name))},"columns":[${columns.join(',')}]`;
+}
+
+/** The dtypes of the columns with numbers or booleans, which a DataFrame cannot infer from one chunk. Those of lists end with `[]`. */
+export function dtypesOf(batches: readonly RecordBatch[] | null): Record<string, string> {
+  const dtypes = (batches?.[0]?.schema.fields ?? []).flatMap(({ name, type }) => {
+    const isList = kindOf(type) === 'list' || kindOf(type) === 'fixed-list';
+    const item = isList ? elementOf(type).type : type;
+    const isNumeric = kindOf(item) === 'int' || kindOf(item) === 'float' || kindOf(item) === 'bool';
+    return isNumeric ? [[name, `${typeText(item)}${isList ? '[]' : ''}`]] : [];
+  });
+  return Object.fromEntries(dtypes);
+}
+
+function vectorOf([type, base64]: readonly [ItemType, string], keepsKinds: boolean): readonly unknown[] {
+  // The copy is aligned.
+  const numbers = new TYPED_ARRAYS[type](new Uint8Array(Buffer.from(base64, 'base64')).buffer);
+  const areFloats = keepsKinds && type.startsWith('float');
+  const items: unknown[] = [];
+  for (const number of numbers) items.push(areFloats ? floatCell(number) : number);
+  return withItemType(items, keepsKinds && type !== 'float64' ? type : null);
+}
+
+function cellsJson(field: Field, data: Data): string {
+  const write = cellWriter(field, data);
+  let text = write(0);
+  for (let at = 1; at < data.length; at++) text += `,${write(at)}`;
+  return text;
+}
+
+/** A column of a file that was kept as written has the values that a JavaScript function gets. */
+function cellWriter(field: Field, data: Data): (at: number) => string {
+  const written = writtenKind(field);
+  if (written === 'number' || written === 'boolean') {
+    const read = plainReader(field, data);
+    return (at) => {
+      const value = read(at);
+      if (typeof value === 'number') return floatJson(value);
+      return typeof value === 'bigint' ? integerJson(value) : JSON.stringify(value);
+    };
+  }
+  const read = reader(data);
+  const write = written === 'json' ? nullOr((text) => `{"$json":${JSON.stringify(text)}}`) : writerOf(field.type);
+  return (at) => write(read(at));
+}
+
+function nullOr(write: Writer): Writer {
+  return (value) => (value === null ? 'null' : write(value));
+}
+
+function writerOf(type: DataType): Writer {
+  const text = textOf(type) ?? String;
+  switch (kindOf(type)) {
+    case 'float': {
+      const shortest = shortestOf(type);
+      return nullOr((value) => floatJson(shortest(value as number)));
+    }
+    case 'utf8':
+      return JSON.stringify as Writer;
+    case 'decimal':
+      return nullOr((value) => `{"$decimal":"${text(value)}"}`);
+    case 'binary':
+    case 'fixed-binary':
+      return nullOr((value) => `{"$bytes":"${text(value)}"}`);
+    case 'date':
+      return nullOr((value) => timeJson('$date', text(value)));
+    case 'time':
+      return nullOr((value) => timeJson('$time', text(value)));
+    case 'timestamp':
+      return nullOr((value) => timeJson('$datetime', text(value)));
+    case 'duration':
+      return nullOr((value) => durationJson(value as bigint, unitOf(type)));
+    case 'list':
+    case 'fixed-list': {
+      const item = writerOf(elementOf(type).type);
+      return nullOr((value) => `[${(value as readonly Value[]).map(item).join(',')}]`);
+    }
+    case 'map': {
+      // A list of pairs, as in pyarrow: a key may occur twice.
+      const [key, item] = (elementOf(type).type.children as Field[]).map((field) => writerOf(field.type));
+      const pair = ([one, other]: readonly Value[]) => `{"$tuple":[${key!(one!)},${item!(other!)}]}`;
+      return nullOr((value) => `[${(value as readonly Value[][]).map(pair).join(',')}]`);
+    }
+    case 'struct':
+      return nullOr(structWriter(type.children ?? []));
+    default:
+      return String;
+  }
+}
+
+function structWriter(fields: readonly Field[]): Writer {
+  const parts = fields.map(({ name, type }) => ({ name, key: JSON.stringify(name), write: writerOf(type) }));
+  const [only] = parts;
+  if (parts.length === 1 && only?.name.startsWith('$')) {
+    return (value) => `{"$dict":[[${only.key},${only.write((value as StructValue)[only.name]!)}]]}`;
+  }
+  return (value) =>
+    `{${parts.map(({ name, key, write }) => `${key}:${write((value as StructValue)[name]!)}`).join(',')}}`;
+}
+
+/** With a point, so that a whole one is a float there too. */
+function floatJson(value: number): string {
+  return Number.isFinite(value) ? floatText(value) : `{"$float":"${value}"}`;
+}
+
+function integerJson(value: bigint): string {
+  return `{"$int":"${value.toString(16)}"}`;
+}
+
+function timeJson(tag: string, text: string): string {
+  const [, local, zone] = PYTHON_TIME.exec(text) ?? [];
+  return local === undefined ? `"${text}"` : `{"${tag}":"${local}${zone === 'Z' ? '+00:00' : ''}"}`;
+}
+
+/** One that `timedelta` cannot hold is an integer in its unit. */
+function durationJson(value: bigint, unit: Unit): string {
+  const ns = value * NS_PER_UNIT[unit];
+  const us = ns / 1_000n;
+  return us * 1_000n === ns && -TIMEDELTA_US < us && us < TIMEDELTA_US ? `{"$timedelta":[0,0,${us}]}` : String(value);
+}
+
+/** Whether `untagged` can change anything of a line. In a string, the quote would be escaped. */
+export function hasTags(line: string): boolean {
+  return line.includes('{"$');
+}
+
+/**
+ * What a function returned, as `emit` takes it. It has only the tags of values that a table can store, which are replaced in place.
+ *
+ * @param keepsKinds false for a backfill, whose database has its own types
+ */
+export function untagged(value: unknown, keepsKinds: boolean): unknown {
+  if (typeof value !== 'object' || value === null) return value;
+  const items = value as Record<string | number, unknown>;
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length; at++) items[at] = untagged(items[at], keepsKinds);
+    return value;
+  }
+  const keys = Object.keys(value);
+  const tag = keys.length === 1 ? keys[0]! : '';
+  const content = items[tag] as string;
+  switch (tag) {
+    case '$int':
+      return content.startsWith('-') ? -BigInt(`0x${content.slice(1)}`) : BigInt(`0x${content}`);
+    case '$float':
+      return keepsKinds ? floatCell(Number(content)) : Number(content);
+    case '$moment':
+      return keepsKinds ? momentCell(content) : content;
+    case '$decimal':
+      return keepsKinds ? decimalCell(content) : content;
+    case '$bytes':
+      return Buffer.from(content, 'base64');
+    case '$vector':
+      return vectorOf(items[tag] as [ItemType, string], keepsKinds);
+    case '$dict':
+      return Object.fromEntries(untagged(content, keepsKinds) as [string, unknown][]);
+    default:
+      for (const key of keys) if (typeof items[key] === 'object') items[key] = untagged(items[key], keepsKinds);
+      return value;
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * The arguments of a chunk, for answer matching. They are read anew from the input, since the function may have changed the objects
+ * that it got, or runs in another process.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { RecordBatch } from 'apache-arrow';
+import type { Range } from '../../../base/types.ts';
+import { plainReader } from '../../../data/rows/input-values.ts';
+import { keysOf } from '../../../data/text/json-parser.ts';
+import { fieldOf, hasFields, type SentRows } from '../../../jobtype/calls/answer-matching.ts';
+import { decodeValue } from '../../../jobtype/code/map-values.ts';
+
+/** A point, and an item of `map` that has no fields, is its own key under any name. */
+export function sentRowsOf({ start, end }: Range, batches: readonly RecordBatch[] | null, isMap: boolean): SentRows {
+  const count = end - start;
+  if (batches === null) return { count, columns: ['point'], value: (at) => start + at, isSame: () => false };
+  const columns = batches[0]?.schema.fields.map(({ name }) => name) ?? [];
+  const readers = new Map(columns.map((name, index) => [name, columnReader(batches, index)]));
+  const value = (at: number, column: string) => readers.get(column)?.(at);
+  const isSame = (one: number, other: number) =>
+    columns.every((column) => isDeepStrictEqual(value(one, column), value(other, column)));
+  if (!isMap) return { count, columns, value, isSame };
+  // A row may have thousands of columns, each of which is read.
+  const items: unknown[] = [];
+  const itemAt = (at: number) => (items[at] ??= decodeValue(value(at, 'item') as string));
+  const first = itemAt(0);
+  return {
+    ...{ count, isSame },
+    columns: hasFields(first) ? Array.from(keysOf(first), String) : ['item'],
+    value(at, column) {
+      const item = itemAt(at);
+      return hasFields(item) ? fieldOf(item, column) : item;
+    },
+  };
+}
+
+function columnReader(batches: readonly RecordBatch[], index: number): (at: number) => unknown {
+  const readers: ((at: number) => unknown)[] = [];
+  return (at) => {
+    let [nth, row] = [0, at];
+    while (row >= batches[nth]!.numRows) row -= batches[nth++]!.numRows;
+    const { schema, data } = batches[nth]!;
+    readers[nth] ??= plainReader(schema.fields[index]!, data.children[index]!);
+    return readers[nth]!(row);
+  };
+}

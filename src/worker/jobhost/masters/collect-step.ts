@@ -1,0 +1,199 @@
+/**
+ * CollectStep: runs one order to collect outputs or to finish. It downloads blobs into files for the Master, and stores
+ * what the Master writes.
+ *
+ * The next output is downloaded while the Master collects the current one. A state or result is returned once it is
+ * stored on enough voters.
+ *
+ * Invariant: no file of an order remains after it.
+ */
+
+import { open, unlink } from 'node:fs/promises';
+import { errorText, PolarisError } from '../../../base/errors.ts';
+import { type Handle, sameHandle } from '../../../base/handle.ts';
+import { rangeText } from '../../../base/range-text.ts';
+import type { LogIndex } from '../../../base/types.ts';
+import { writeAll } from '../../../data/spool.ts';
+import type { CollectOrder, CollectResult, TaskBlobs } from '../../../protocol/interfaces/env.ts';
+import type { Output } from '../../../state/model/job-types.ts';
+import type { MasterOrder, MasterReturn } from '../protocol/host-messages.ts';
+
+/** A job host that stays alive until `release`. */
+export interface HostReference {
+  /** Identifies the process, while it runs this job. */
+  readonly host: object;
+  run(order: MasterOrder): Promise<MasterReturn>;
+  release(): void;
+}
+
+/** An instance of a Master, and the state in the log that it matches. */
+export interface MasterInstance {
+  readonly number: number;
+  readonly host: object;
+  readonly epoch: LogIndex;
+  readonly state: Handle | null;
+}
+
+export interface CollectStepOptions {
+  readonly order: CollectOrder;
+  readonly hostReference: HostReference;
+  /** Aborts when the order is cancelled. */
+  readonly signal: AbortSignal;
+  /** Returns the path of a new file. */
+  readonly file: () => string;
+  readonly blobs: TaskBlobs;
+}
+
+type Culprit = Extract<CollectResult, { kind: 'failed' }>['culprit'];
+
+class CollectFailure extends Error {
+  readonly culprit: Culprit;
+
+  constructor(culprit: Culprit, error: string) {
+    super(error);
+    this.culprit = culprit;
+  }
+}
+
+export function failureOf(thrown: unknown): CollectResult {
+  const culprit = thrown instanceof CollectFailure ? thrown.culprit : 'node';
+  return { kind: 'failed', culprit, error: errorText(thrown) };
+}
+
+interface StoredFile {
+  readonly handle: Handle | null;
+  readonly stamp: LogIndex;
+}
+
+export class CollectStep {
+  readonly #options: CollectStepOptions;
+
+  constructor(options: CollectStepOptions) {
+    this.#options = options;
+  }
+
+  /** The previous instance if it matches the state of the order, or else a new one with the given number. */
+  async instance(previous: MasterInstance | undefined, number: number): Promise<MasterInstance> {
+    const { order, hostReference } = this.#options;
+    const { epoch, state } = order;
+    if (previous?.host === hostReference.host && previous.epoch === epoch && sameHandle(previous.state, state)) {
+      return previous;
+    }
+    const create = (path: string | null) =>
+      this.#run({ kind: 'create', instance: number, job: order.job, metadata: order.metadata, state: path });
+    if (state === null) await create(null);
+    else await this.#withFile(this.#download(state), create);
+    return { number, host: hostReference.host, epoch, state };
+  }
+
+  async run({ number: instance }: MasterInstance): Promise<CollectResult> {
+    const { order } = this.#options;
+    if (order.outputs === null) return this.#finish(instance);
+    await this.#collect(instance, order.outputs);
+    const path = this.#options.file();
+    return this.#withFile(Promise.resolve(path), async () => {
+      const stored = await this.#storeWritten(path, 'state()', { kind: 'save', instance, path });
+      return { kind: 'folded', state: stored.handle, stamp: stored.stamp };
+    });
+  }
+
+  async #collect(instance: number, outputs: readonly Output[]): Promise<void> {
+    let next: Promise<string> | null = null;
+    try {
+      for (const [at, { start, end, handle }] of outputs.entries()) {
+        const current: Promise<string> = next ?? this.#download(handle);
+        next = null;
+        await this.#withFile(current, async (path) => {
+          const following = outputs[at + 1];
+          if (following !== undefined) next = this.#download(following.handle);
+          // If `collect` fails first, nothing awaits the download, and its error must not be an unhandled rejection.
+          next?.catch(() => {});
+          await this.#run({ kind: 'collect', instance, path, start, end });
+        });
+      }
+    } finally {
+      if (next !== null) await (next as Promise<string>).then(unlink).catch(() => {});
+    }
+  }
+
+  async #finish(instance: number): Promise<CollectResult> {
+    const path = this.#options.file();
+    return this.#withFile(Promise.resolve(path), async () => {
+      const stored = await this.#storeWritten(path, 'finish()', { kind: 'finish', instance, path });
+      return { kind: 'finished', result: stored.handle, stamp: stored.stamp };
+    });
+  }
+
+  /** Runs an order that writes a file, and stores it. The handle is null when the Master returned nothing. */
+  async #storeWritten(path: string, method: string, order: MasterOrder): Promise<StoredFile> {
+    const { value } = await this.#run(order);
+    return value === true ? this.#store(path, method) : { handle: null, stamp: 0 };
+  }
+
+  async #run(order: MasterOrder): Promise<MasterReturn> {
+    if (this.#options.signal.aborted) throw new CollectFailure('node', 'the order was cancelled');
+    const returned = await this.#options.hostReference.run(order);
+    if (returned.error === null) return returned;
+    // A Master whose database is away is tried again, like one whose blobs cannot be read.
+    const culprit = returned.code === 'SERVICE_UNAVAILABLE' ? 'node' : 'master';
+    throw new CollectFailure(returned.lost ? 'host' : culprit, whereItFailed(order, returned.error));
+  }
+
+  /** Validates and stores the file that the Master wrote. */
+  async #store(path: string, method: string): Promise<StoredFile> {
+    try {
+      return await this.#options.blobs.storeFile(path, this.#options.signal);
+    } catch (thrown) {
+      // An error that a retry cannot fix is caused by the content.
+      const isInvalid = thrown instanceof PolarisError && !thrown.row.retry && thrown.row.status < 500;
+      throw new CollectFailure(
+        isInvalid ? 'master' : 'node',
+        `what ${method} returned could not be stored: ${errorText(thrown)}`,
+      );
+    }
+  }
+
+  /** Writes a blob into a new file and returns its path. */
+  async #download(blob: Handle): Promise<string> {
+    const { blobs, signal, file } = this.#options;
+    const path = file();
+    const handle = await open(path, 'wx', 0o600);
+    try {
+      for await (const piece of (await blobs.open(blob)).read()) {
+        signal.throwIfAborted();
+        await writeAll(handle, path, piece, 'input');
+      }
+      await handle.close();
+      return path;
+    } catch (thrown) {
+      await handle.close();
+      await unlink(path);
+      throw thrown;
+    }
+  }
+
+  /** Removes the file afterwards. A file that the Master should write may not exist. */
+  async #withFile<T>(file: Promise<string>, use: (path: string) => Promise<T>): Promise<T> {
+    const path = await file;
+    try {
+      return await use(path);
+    } finally {
+      await unlink(path).catch(() => {});
+    }
+  }
+}
+
+function whereItFailed(order: MasterOrder, error: string): string {
+  switch (order.kind) {
+    case 'create':
+      return `it could not be started: ${error}`;
+    case 'collect':
+      return `collect of the points ${rangeText(order.start, order.end)}: ${error}`;
+    case 'save':
+      return `state: ${error}`;
+    case 'finish':
+      return `finish: ${error}`;
+    default:
+      return error;
+  }
+}

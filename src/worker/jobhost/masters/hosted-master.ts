@@ -1,0 +1,109 @@
+/**
+ * HostedMaster: the node's side of the Master in a job host.
+ *
+ * The host enforces the time limits of its Master; the longer ones here are for a host that is stopped or stuck.
+ *
+ * Invariant: every order is answered exactly once, at the latest when the host has ended.
+ */
+import { headOf } from '../../../base/cut-text.ts';
+import { errorText, PolarisError } from '../../../base/errors.ts';
+import { ABORT_GRACE_MS, ERROR_TEXT_MAX, MASTER_CALL_MS } from '../../../base/limits.ts';
+import type { HostOrder, HostReport, MasterOrder, MasterReturn } from '../protocol/host-messages.ts';
+
+/** Questions about datasets that one plan may ask. */
+export const MASTER_QUESTIONS_MAX = 1_000;
+
+/** Callbacks of one order. */
+export interface MasterEvents {
+  /** Number of rows of a dataset, for `plan`. */
+  readonly rows?: (dataset: string) => Promise<number>;
+  readonly returned: (returned: MasterReturn) => void;
+}
+
+interface PendingOrder {
+  readonly events: MasterEvents;
+  timeout: NodeJS.Timeout;
+  questions: number;
+}
+
+interface HostedMasterOptions {
+  readonly send: (order: HostOrder) => void;
+  /** An order took too long, and its host did not end it. */
+  readonly timedOut: () => void;
+  /** An order was answered. */
+  readonly ended: () => void;
+}
+
+/** The host runs one order at a time, so an order can wait for one other. */
+const MASTER_TIMEOUT_MS = 2 * MASTER_CALL_MS + ABORT_GRACE_MS;
+
+export class HostedMaster {
+  readonly #options: HostedMasterOptions;
+  /** By order id. */
+  readonly #orders = new Map<number, PendingOrder>();
+  #lastId = 0;
+
+  constructor(options: HostedMasterOptions) {
+    this.#options = options;
+  }
+
+  get isIdle(): boolean {
+    return this.#orders.size === 0;
+  }
+
+  run(order: MasterOrder, events: MasterEvents): void {
+    const id = ++this.#lastId;
+    this.#orders.set(id, { events, timeout: this.#startTimer(), questions: 0 });
+    this.#options.send({ type: 'master', id, order });
+  }
+
+  receive(report: Extract<HostReport, { type: 'master-returned' | 'master-progressed' | 'ask' }>): void {
+    const order = this.#orders.get(report.id);
+    if (order === undefined) return;
+    if (report.type === 'master-returned') this.#end(report.id, order, report.returned);
+    else if (report.type === 'ask') this.#answer(order, report);
+    // Orders that wait for this one get more time, too.
+    else for (const each of this.#orders.values()) this.#restartTimer(each);
+  }
+
+  /** The host has ended. */
+  close(reason: string): void {
+    for (const [id, order] of [...this.#orders]) this.#end(id, order, lostWith(reason));
+  }
+
+  #startTimer(): NodeJS.Timeout {
+    return setTimeout(this.#options.timedOut, MASTER_TIMEOUT_MS);
+  }
+
+  #restartTimer(order: PendingOrder): void {
+    clearTimeout(order.timeout);
+    order.timeout = this.#startTimer();
+  }
+
+  #end(id: number, { events, timeout }: PendingOrder, { error, ...returned }: MasterReturn): void {
+    this.#orders.delete(id);
+    clearTimeout(timeout);
+    events.returned({ ...returned, error: error === null ? null : headOf(String(error), ERROR_TEXT_MAX) });
+    this.#options.ended();
+  }
+
+  #answer(order: PendingOrder, { id, question, dataset }: Extract<HostReport, { type: 'ask' }>): void {
+    const { rows } = order.events;
+    order.questions += 1;
+    // Beyond the limit nothing is answered, and the order times out.
+    if (rows === undefined || order.questions > MASTER_QUESTIONS_MAX) return;
+    rows(String(dataset)).then(
+      (count) => this.#options.send({ type: 'answer', id, question, rows: count }),
+      (thrown: unknown) => {
+        const { code, detail } =
+          thrown instanceof PolarisError ? thrown : new PolarisError('INTERNAL', errorText(thrown));
+        this.#options.send({ type: 'answer', id, question, rows: null, code, detail });
+      },
+    );
+  }
+}
+
+/** The answer to orders of a host that has ended. */
+export function lostWith(reason: string): MasterReturn {
+  return { error: reason, code: null, lost: true, value: null };
+}

@@ -1,0 +1,108 @@
+/**
+ * Validates what the Master of a job type answers before a job starts. The answers come from job code.
+ */
+import { ERRORS, type ErrorCode, errorText, PolarisError } from '../../../base/errors.ts';
+import { ERROR_TEXT_MAX, METADATA_BYTES_MAX, WARNINGS_MAX } from '../../../base/limits.ts';
+import { withoutPasswords } from '../../../base/secrets.ts';
+import type { Json, Point } from '../../../base/types.ts';
+import type { PauseQuestion } from '../../../protocol/interfaces/env.ts';
+import { canonicalJson } from '../../../state/model/job-spec.ts';
+import { traitsOfName } from '../../../state/model/job-traits.ts';
+import type { PlacedPause } from '../../../state/model/job-types.ts';
+import type { MetadataFields } from '../../../state/model/spec-changes.ts';
+import { clipText } from '../../../state/model/text.ts';
+import type { MasterReturn, PlanReturn } from '../protocol/host-messages.ts';
+
+/** The plan of the Master; null for what it left out. */
+export interface MadePlan {
+  readonly input: string | null;
+  readonly start: Point | null;
+  readonly end: Point | null;
+  /** Absent: no fields. */
+  readonly metadata?: MetadataFields;
+  readonly isMetadataOptional?: boolean;
+  /** An Arrow file with the rows that the Master made. The caller removes it. */
+  readonly rowsPath?: string;
+}
+
+const KEYS = ['input', 'start', 'end', 'metadata', 'isMetadataOptional'];
+
+/** What the Master returned. @throws PolarisError BAD_PLAN, or the code of an error in the request */
+export function returnedValue(name: string, { error, code, lost, value }: MasterReturn): unknown {
+  if (error === null) return value;
+  const text = code === null ? error : error.replace(`${code}: `, '');
+  // An error of `rows` is returned with its own code.
+  if (code !== null && isErrorCode(code) && ERRORS[code].status < 500) throw new PolarisError(code, text);
+  const outage = lost || code === 'SERVICE_UNAVAILABLE' ? { cause: new PolarisError('SERVICE_UNAVAILABLE', text) } : {};
+  // The user of a backfill has written no Master, and its errors name the statement or the database.
+  const detail = traitsOfName(name).isBackfill ? text : `the Master of "${name}": ${error}`;
+  throw new PolarisError('BAD_PLAN', detail, outage);
+}
+
+/** Why a call of a Master may succeed later: a service, its job host or this node was not available. Null for other errors. */
+export function passingCause(thrown: unknown): string | null {
+  if (!(thrown instanceof PolarisError)) return null;
+  const { cause } = thrown;
+  if (cause instanceof PolarisError && cause.code === 'SERVICE_UNAVAILABLE') return withoutPasswords(cause.detail);
+  return thrown.row.retry ? thrown.detail : null;
+}
+
+export function checkedWarnings(value: unknown): readonly string[] {
+  const warnings: readonly unknown[] = Array.isArray(value) ? value.slice(0, WARNINGS_MAX) : [];
+  return warnings.map((warning) => clipText(withoutPasswords(String(warning)), ERROR_TEXT_MAX));
+}
+
+/** @throws PolarisError BAD_PLAN */
+export function checkedPlan(name: string, { plan: value, hasRows }: PlanReturn): Omit<MadePlan, 'rowsPath'> {
+  const reject = (reason: string): never => {
+    throw new PolarisError('BAD_PLAN', `the Master of "${name}": ${reason}`);
+  };
+  if (typeof value !== 'object' || value === null) return reject('its plan is not an object');
+  const unknown = Object.keys(value).find((key) => !KEYS.includes(key));
+  if (unknown !== undefined) {
+    const allowed = 'input, inputRows, start, end, metadata and isMetadataOptional';
+    return reject(`its plan has the field ${JSON.stringify(unknown)}; allowed are ${allowed}`);
+  }
+  const plan = value as Readonly<Record<string, unknown>>;
+  const { input = null, start = null, end = null, metadata = null, isMetadataOptional } = plan;
+  if (input !== null && typeof input !== 'string') return reject('the input of its plan is not the name of a dataset');
+  if (!hasRows && input === null && (start === null || end === null))
+    return reject('its plan has neither an input nor a range');
+  const points = { input, start: pointOf(start, 'start', reject), end: pointOf(end, 'end', reject) };
+  const fields = metadata === null ? {} : fieldsOf(metadata, reject);
+  if (Object.keys(fields).length === 0) return points;
+  return { ...points, metadata: fields, ...(isMetadataOptional === true && { isMetadataOptional }) };
+}
+
+/** The trial has at least the first point. @throws PolarisError BAD_PLAN */
+export function checkedPause({ name, start, end }: PauseQuestion, value: unknown): PlacedPause | null {
+  if (value === null) return null;
+  const { point, total } = value as PlacedPause;
+  if (Number.isSafeInteger(point) && Number.isSafeInteger(total) && total >= 0) {
+    return { point: Math.min(Math.max(point, start + 1), end), total };
+  }
+  throw new PolarisError('BAD_PLAN', `the Master of "${name}": placePause() must return the integers point and total`);
+}
+
+function pointOf(value: unknown, field: string, reject: (reason: string) => never): Point | null {
+  if (value === null) return null;
+  return typeof value === 'number' && Number.isSafeInteger(value)
+    ? value
+    : reject(`${field} of its plan is not an integer`);
+}
+
+function fieldsOf(value: unknown, reject: (reason: string) => never): MetadataFields {
+  let text: string;
+  try {
+    text = canonicalJson(value as Json);
+  } catch (thrown) {
+    return reject(`the metadata of its plan is not JSON: ${errorText(thrown)}`);
+  }
+  if (!text.startsWith('{')) return reject('the metadata of its plan is not an object');
+  if (Buffer.byteLength(text) <= METADATA_BYTES_MAX) return JSON.parse(text);
+  return reject(`the metadata of its plan has more than ${METADATA_BYTES_MAX} bytes`);
+}
+
+function isErrorCode(code: string): code is ErrorCode {
+  return Object.hasOwn(ERRORS, code);
+}

@@ -1,0 +1,149 @@
+/**
+ * Calls the methods of a Master with batches from files, and writes the batches that they return into files.
+ *
+ * Node and thread exchange outputs, states and results as Arrow files, which both read and write one batch at a time,
+ * so that neither has to buffer for the other.
+ */
+import { open } from 'node:fs/promises';
+import type { RecordBatch, Schema } from 'apache-arrow';
+import { PolarisError } from '../../../base/errors.ts';
+import { BATCH_ROWS, BLOB_BYTES_MAX, MASTER_STATE_BYTES_MAX } from '../../../base/limits.ts';
+import { type ArrowFile, readArrowFile, writeArrowFile } from '../../../data/arrow/arrow-file.ts';
+import { cutBatch, sliceRows } from '../../../data/arrow/batch-cutter.ts';
+import { emptyBatch } from '../../../data/arrow/column-builder.ts';
+import { nullableIn, plainBatch } from '../../../data/arrow/plain-columns.ts';
+import type { BatchSource } from '../../../data/arrow/sources.ts';
+import { plainSchema } from '../../../data/arrow/table-schema.ts';
+import { typedBatch } from '../../../data/rows/shown-columns.ts';
+import { rangeReader, writeAll } from '../../../data/spool.ts';
+import type { Batches, CollectedTask, CollectingJob, Master } from '../../../jobtype/master.ts';
+import { batchesIn } from '../thread/plain-batches.ts';
+
+/** Called after each batch, so that the time limit starts again. */
+export type Progressed = () => void;
+
+/** Calls `restore`. */
+export async function restoreState(master: Master, path: string): Promise<void> {
+  await withFile(path, async (file) => {
+    const batches: RecordBatch[] = [];
+    for await (const batch of file.batches()) batches.push(batch);
+    await master.restore?.(batches);
+  });
+}
+
+/** Calls `collect` for each batch that has rows. */
+export async function collectOutput(
+  master: Master,
+  path: string,
+  task: CollectedTask,
+  progressed: Progressed,
+): Promise<void> {
+  await withFile(path, async (file) => {
+    for await (const batch of file.batches()) {
+      if (batch.numRows > 0) await master.collect?.(typedBatch(batch), task);
+      progressed();
+    }
+  });
+}
+
+/** Calls `state` and returns whether there is one. @throws PolarisError BLOB_TOO_LARGE, BAD_SCHEMA */
+export async function saveState(master: Master, path: string, progressed: Progressed): Promise<boolean> {
+  return write(path, eachBatch(await master.state?.()), MASTER_STATE_BYTES_MAX, progressed);
+}
+
+/** Calls `finish` and returns whether there is a result. @throws PolarisError BAD_SCHEMA, BLOB_TOO_LARGE */
+export async function writeResult(
+  master: Master,
+  path: string,
+  job: CollectingJob,
+  progressed: Progressed,
+): Promise<boolean> {
+  const result = (await master.finish?.(job)) ?? [];
+  return write(path, eachBatch(result), BLOB_BYTES_MAX, progressed);
+}
+
+/** Writes the rows of a plan, and returns whether there is any batch. @throws PolarisError BAD_SCHEMA, BLOB_TOO_LARGE */
+export async function writeRows(path: string, rows: Batches, progressed: Progressed): Promise<boolean> {
+  return write(path, eachBatch(rows), BLOB_BYTES_MAX, progressed);
+}
+
+async function withFile(path: string, use: (file: ArrowFile) => Promise<void>): Promise<void> {
+  const handle = await open(path, 'r');
+  try {
+    const { size } = await handle.stat();
+    await use(await readArrowFile(rangeReader(handle), size));
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Writes a new file and returns whether there was any batch. The node validates the file before it stores it. */
+async function write(
+  path: string,
+  source: AsyncIterable<RecordBatch>,
+  bytesMax: number,
+  progressed: Progressed,
+): Promise<boolean> {
+  const batches = await nonEmpty(source);
+  if (batches === null) return false;
+  const handle = await open(path, 'wx', 0o600);
+  try {
+    let bytes = 0;
+    for await (const piece of writeArrowFile(batches)) {
+      bytes += piece.byteLength;
+      if (bytes > bytesMax) throw new PolarisError('BLOB_TOO_LARGE', `it has more than ${bytesMax} bytes`);
+      await writeAll(handle, path, piece);
+      progressed();
+    }
+    return true;
+  } finally {
+    await handle.close();
+  }
+}
+
+/** The same batches; null when there are none, because then the schema is unknown. */
+async function nonEmpty(source: AsyncIterable<RecordBatch>): Promise<BatchSource | null> {
+  const batches = source[Symbol.asyncIterator]();
+  const first = await batches.next();
+  if (first.done === true) return null;
+  async function* all(): BatchSource {
+    yield (first as IteratorYieldResult<RecordBatch>).value;
+    yield* { [Symbol.asyncIterator]: () => batches };
+  }
+  return all();
+}
+
+/**
+ * Everything that a Master returned as `Batches`, as single batches of at most the usual size. Large tables are split
+ * and not rejected, because a Master most easily returns its whole state as one table.
+ *
+ * @throws PolarisError BAD_SCHEMA, BATCH_TOO_LARGE for a single row, and errors of the iteration
+ */
+export async function* eachBatch(value: unknown): AsyncGenerator<RecordBatch> {
+  if (!isMany(value)) yield* piecesOf(value);
+  else for await (const item of value) yield* piecesOf(item);
+}
+
+/** A table without rows can have no batch, but still has a schema. */
+function* piecesOf(value: unknown): Generator<RecordBatch> {
+  const batches = batchesIn(value);
+  if (batches.length === 0) yield emptyBatch(plainSchema((value as { readonly schema: Schema }).schema));
+  const nullable = nullableIn(batches);
+  for (const batch of batches) yield* piecesOfBatch(batch, nullable(batch.schema));
+}
+
+/** Splits by rows before dictionaries are decoded, because a decoded batch can be much larger. */
+function* piecesOfBatch(batch: RecordBatch, schema: Schema): Generator<RecordBatch> {
+  let start = 0;
+  do {
+    const end = Math.min(start + BATCH_ROWS, batch.numRows);
+    yield* cutBatch(plainBatch(sliceRows(batch, start, end), schema));
+    start = end;
+  } while (start < batch.numRows);
+}
+
+/** Tables and batches are iterable, too (by row), so anything with a schema counts as one of them. */
+function isMany(value: unknown): value is Iterable<unknown> | AsyncIterable<unknown> {
+  if (typeof value !== 'object' || value === null || 'schema' in value) return false;
+  return Symbol.asyncIterator in value || Symbol.iterator in value;
+}

@@ -1,0 +1,80 @@
+/**
+ * MasterInstances: collects the outputs of jobs with the Masters of their job types.
+ *
+ * An instance of a Master stays alive for the next order of its job. Each order names the state in the log that it
+ * continues from. If the instance is not at that state (another leader collected meanwhile, an order failed or was
+ * cancelled, the host ended), it is discarded, and a new one restores the state from the log.
+ *
+ * Invariant: a returned state contains exactly the state and the outputs of its order.
+ */
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import type { JobId } from '../../../base/types.ts';
+import type { CollectOrder, CollectResult, TaskBlobs } from '../../../protocol/interfaces/env.ts';
+import { CollectStep, failureOf, type HostReference, type MasterInstance } from './collect-step.ts';
+
+export interface MasterInstancesOptions {
+  /** Directory for its files. Emptied before the first order. */
+  readonly directory: string;
+  readonly blobs: () => TaskBlobs;
+  /** Keeps the job host of the order alive until it is released. */
+  readonly hostReference: (order: CollectOrder) => HostReference;
+}
+
+export class MasterInstances {
+  readonly #options: MasterInstancesOptions;
+  /** Idle instances. */
+  readonly #idle = new Map<JobId, MasterInstance>();
+  #instanceCount = 0;
+  #fileCount = 0;
+  #isDirectoryReady = false;
+
+  constructor(options: MasterInstancesOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Runs an order and calls `done` once, in a later turn. The returned function cancels the order, and `done` is not
+   * called then.
+   */
+  fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void {
+    const cancel = new AbortController();
+    void this.#run(order, cancel.signal).then((ending) => {
+      if (!cancel.signal.aborted) done(ending);
+    });
+    return () => cancel.abort();
+  }
+
+  async #run(order: CollectOrder, signal: AbortSignal): Promise<CollectResult> {
+    const previous = this.#idle.get(order.job);
+    // While an instance works, its state matches none in the log.
+    this.#idle.delete(order.job);
+    const hostReference = this.#options.hostReference(order);
+    const file = () => this.#file();
+    try {
+      const step = new CollectStep({ order, hostReference, signal, file, blobs: this.#options.blobs() });
+      const instance = await step.instance(previous, ++this.#instanceCount);
+      const ending = await step.run(instance);
+      if (ending.kind === 'folded' && !signal.aborted) {
+        this.#idle.set(order.job, { ...instance, state: ending.state });
+      }
+      return ending;
+    } catch (thrown) {
+      return failureOf(thrown);
+    } finally {
+      hostReference.release();
+    }
+  }
+
+  /** Path for a new file. */
+  #file(): string {
+    const { directory } = this.#options;
+    if (!this.#isDirectoryReady) {
+      rmSync(directory, { recursive: true, force: true });
+      mkdirSync(directory, { recursive: true, mode: 0o700 });
+      this.#isDirectoryReady = true;
+    }
+    this.#fileCount += 1;
+    return join(directory, `${this.#fileCount}.arrow`);
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * MasterPlanner: lets the Master of a job type check a job, and choose its points.
+ *
+ * An error has no effect on any job; the caller decides what follows. The caller also supplies `rows` and remembers the versions
+ * that it answered with, so that the job gets the versions whose rows were counted.
+ */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { PolarisError } from '../../../base/errors.ts';
+import type { MasterJob, PauseQuestion, PreflightOrder } from '../../../protocol/interfaces/env.ts';
+import type { PlacedPause } from '../../../state/model/job-types.ts';
+import type { MasterOrder, MasterReturn, MetadataChange, PlanReturn } from '../protocol/host-messages.ts';
+import { checkedPause, checkedPlan, checkedWarnings, type MadePlan, returnedValue } from './master-answers.ts';
+
+/** Jobs that a node plans at a time; each needs a job host. */
+export const PLANS_AT_ONCE_MAX = 4;
+/** The same for checks. Further ones wait, since submits with a range may come in bursts. */
+export const CHECKS_AT_ONCE_MAX = 4;
+/** More would not get their turn within the time of a submit. */
+export const CHECKS_WAITING_MAX = 256;
+
+/** A job that has no range yet. */
+export interface PlanRequest extends MasterJob {
+  /** Number of rows of a dataset. Rejects with a PolarisError when there is none. */
+  readonly rows: (dataset: string) => Promise<number>;
+}
+
+/** A job with the metadata that it would have. */
+export interface ChangeRequest extends MasterJob {
+  readonly change?: MetadataChange;
+}
+
+export interface Planner {
+  /** @throws PolarisError BAD_PLAN, OVERLOADED, and errors of `rows` that the Master did not catch */
+  plan(request: PlanRequest): Promise<MadePlan>;
+  /**
+   * Resolves with the warnings.
+   * @param signal the result is no longer wanted: a check that still waits for its turn is dropped.
+   * @throws PolarisError BAD_PLAN, OVERLOADED
+   */
+  preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]>;
+  /** @throws PolarisError BAD_METADATA, OVERLOADED, SERVICE_UNAVAILABLE */
+  validate(job: ChangeRequest): Promise<void>;
+  /** Null if the Master leaves `pauseAfter` to count points. @throws PolarisError BAD_PLAN, OVERLOADED */
+  placePause(question: PauseQuestion): Promise<PlacedPause | null>;
+}
+
+export type RunMaster = (job: MasterJob, order: MasterOrder, rows?: PlanRequest['rows']) => Promise<MasterReturn>;
+
+export class MasterPlanner implements Planner {
+  readonly #runMaster: RunMaster;
+  readonly #spoolDir: string;
+  #files = 0;
+  #planning = 0;
+  #checking = 0;
+  /** Each starts a check that waits, the oldest first. */
+  readonly #waiting: (() => void)[] = [];
+
+  constructor(runMaster: RunMaster, spoolDir: string) {
+    this.#runMaster = runMaster;
+    this.#spoolDir = spoolDir;
+  }
+
+  async plan(request: PlanRequest): Promise<MadePlan> {
+    if (this.#planning >= PLANS_AT_ONCE_MAX) {
+      throw new PolarisError('OVERLOADED', `${PLANS_AT_ONCE_MAX} jobs are being planned; try again`);
+    }
+    this.#planning += 1;
+    const { job, name, metadata, rows } = request;
+    const path = join(this.#spoolDir, `plan-${++this.#files}`);
+    try {
+      const returned = await this.#runMaster(request, { kind: 'plan', job, metadata, path }, rows);
+      const { plan, hasRows = false } = (returnedValue(name, returned) ?? {}) as Partial<PlanReturn>;
+      return { ...checkedPlan(name, { plan, hasRows }), ...(hasRows ? { rowsPath: path } : {}) };
+    } catch (thrown) {
+      await rm(path, { force: true });
+      throw thrown;
+    } finally {
+      this.#planning -= 1;
+    }
+  }
+
+  async preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]> {
+    const { name, job, metadata, delivery, range, startsLater = false } = order;
+    const checked = { job, metadata, delivery, range, startsLater };
+    const returned = await this.#check(order, { kind: 'preflight', ...checked }, signal);
+    return checkedWarnings(returnedValue(name, returned));
+  }
+
+  async validate({ change, ...job }: ChangeRequest): Promise<void> {
+    const order = { kind: 'validate', job: job.job, metadata: job.metadata, ...(change && { change }) } as const;
+    const { error, code, lost } = await this.#check(job, order);
+    if (error === null) return;
+    const text = code === null ? error : error.replace(`${code}: `, '');
+    if (lost || code === 'SERVICE_UNAVAILABLE') throw new PolarisError('SERVICE_UNAVAILABLE', text);
+    throw new PolarisError('BAD_METADATA', `the job type "${job.name}" does not accept this metadata: ${text}`);
+  }
+
+  async placePause(question: PauseQuestion): Promise<PlacedPause | null> {
+    const { name, job, metadata, start, end, pauseAfter } = question;
+    const returned = await this.#check(question, { kind: 'place-pause', job, metadata, start, end, pauseAfter });
+    return checkedPause(question, returnedValue(name, returned));
+  }
+
+  async #check(job: MasterJob, order: MasterOrder, signal?: AbortSignal): Promise<MasterReturn> {
+    const overloaded = (): PolarisError => new PolarisError('OVERLOADED', 'too many jobs are being checked');
+    if (this.#checking < CHECKS_AT_ONCE_MAX) this.#checking += 1;
+    else if (this.#waiting.length >= CHECKS_WAITING_MAX) throw overloaded();
+    else await new Promise<void>((start) => this.#waiting.push(start));
+    try {
+      if (signal?.aborted === true) throw overloaded();
+      return await this.#runMaster(job, order);
+    } finally {
+      // The next check takes over the place of this one.
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#checking -= 1;
+      else next();
+    }
+  }
+}

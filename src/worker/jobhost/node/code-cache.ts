@@ -1,0 +1,240 @@
+/**
+ * CodeCache: the sent code of a worker. Each version is fetched and unpacked once, and each host copies it into a folder of its
+ * own (protocol/code-folder.ts), so no job runs in the cache.
+ *
+ * Nothing is synced. Each process of the node has its own directory and removes those of earlier ones, so files that a crash has
+ * torn are never read.
+ *
+ * Invariants: a version has its name only when it is complete · a version that a host uses is not removed · a failure is not cached.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, realpathSync, symlinkSync } from 'node:fs';
+import { rename } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { roomBytes } from '../../../base/disk-space.ts';
+import { errorText, PolarisError } from '../../../base/errors.ts';
+import { PACKAGE_DIR } from '../../../base/package.ts';
+import { KIB, MIB } from '../../../base/units.ts';
+import type { Archive } from '../../../jobtype/code/archive.ts';
+import type { TaskBlobs } from '../../../protocol/interfaces/env.ts';
+import { measureDisk, withRoom } from '../../../raft/store/disk-room.ts';
+import { isFunction, type JobCode } from '../../../state/model/job-code.ts';
+import { openedDirOf } from '../function/opened-record.ts';
+import type { CachedCode, CodeSetup } from '../protocol/code-folder.ts';
+import { SetUpError } from '../protocol/set-up.ts';
+import { removeFolder, unpack } from './code-files.ts';
+
+/** Versions that are kept while no host uses them: the jobs and schedules of a busy day. */
+export const CODE_CACHE_VERSIONS_MAX = 32;
+/** On the disk, of those versions: four of the largest. */
+export const CODE_CACHE_BYTES_MAX = 256 * MIB;
+/** The largest archive at 5 Mbit/s. */
+export const CODE_FETCH_MS = 120_000;
+/** An archive is in memory until it is unpacked, so larger ones are fetched one at a time. */
+const SMALL_ARCHIVE_BYTES = 4 * MIB;
+/** What a file takes on the disk beyond its content, at most. */
+const BLOCK_BYTES = 4 * KIB;
+/** Of the directories of processes. Others are not removed: a data directory may be one that has a folder `code`. */
+const ROOT_PREFIX = 'unpacked-';
+
+export interface CodeCacheOptions {
+  readonly dataDir: string;
+  readonly blobs: () => Pick<TaskBlobs, 'readBytes'>;
+  /** False: every lease fails. */
+  readonly takesCode: boolean;
+  /** Of a local run: the working directory of its command. */
+  readonly localCwd?: string | undefined;
+  /** Lower in tests. */
+  readonly versionsMax?: number;
+  readonly bytesMax?: number;
+  readonly fetchMs?: number;
+}
+
+/** A version and a folder, for one host. */
+export interface CodeLease {
+  /** Rejects with a SetUpError. */
+  readonly ready: Promise<CodeSetup>;
+  /** The cached files may be damaged, so the next lease fetches them again. */
+  discard(): void;
+  /** The host has ended: removes its folder. Called once. */
+  release(): void;
+}
+
+interface Entry {
+  readonly unpacked: Promise<CachedCode>;
+  /** On the disk; 0 until it is unpacked. */
+  bytes: number;
+  users: number;
+}
+
+export class CodeCache {
+  readonly #options: CodeCacheOptions;
+  /** By the hash of the blob, the least recently used first. */
+  readonly #entries = new Map<string, Entry>();
+  /** Writes and removals in progress. */
+  readonly #writes = new Set<Promise<unknown>>();
+  readonly #closing = new AbortController();
+  #root: string | null = null;
+  #folderCount = 0;
+  /** Settles when the last large archive is unpacked. */
+  #lastLarge: Promise<unknown> = Promise.resolve();
+
+  constructor(options: CodeCacheOptions) {
+    this.#options = options;
+    const parent = join(options.dataDir, 'code');
+    const names = existsSync(parent) ? readdirSync(parent) : [];
+    for (const name of names.filter((one) => one.startsWith(ROOT_PREFIX))) this.#remove(join(parent, name));
+  }
+
+  lease(code: JobCode): CodeLease {
+    const { hash } = code.handle;
+    const entry = this.#entries.get(hash) ?? this.#add(code);
+    const name = `job-${++this.#folderCount}`;
+    const discard = (): void => {
+      if (this.#entries.get(hash) === entry) this.#entries.delete(hash);
+    };
+    entry.users += 1;
+    const ready = entry.unpacked.then(async (cached) => {
+      await this.#withRoom(entry.bytes, async () => {});
+      const { manifest } = cached;
+      const directory = join(this.#openRoot(), name);
+      const { localCwd, dataDir } = this.#options;
+      const local = isFunction(manifest) && manifest.hasFolder !== true ? localCwd : undefined;
+      const watched = localCwd === undefined ? {} : { openedDir: openedDirOf(dataDir) };
+      return { ...cached, ...watched, directory, cwd: local ?? join(directory, manifest.cwd ?? '') };
+    });
+    entry.unpacked.catch(discard);
+    return {
+      ready: ready.catch((thrown) => Promise.reject(setUpErrorOf(thrown, 'unpacked'))),
+      discard,
+      release: () => {
+        if (this.#root !== null) this.#remove(join(this.#root, name));
+        this.#release(hash, entry);
+      },
+    };
+  }
+
+  /** Removes all code. Resolves when nothing is written any more. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await Promise.allSettled(this.#writes);
+    if (this.#root !== null) await removeFolder(this.#root);
+  }
+
+  #add(code: JobCode): Entry {
+    const load = async (): Promise<CachedCode> => {
+      const archive = await this.#fetch(code).catch((thrown) => Promise.reject(setUpErrorOf(thrown, 'fetched')));
+      const bytes = archive.contentBytes + archive.files.length * BLOCK_BYTES;
+      const cached = await this.#withRoom(bytes, () => this.#track(this.#unpack(archive)));
+      entry.bytes = bytes;
+      this.#trim();
+      return cached;
+    };
+    const isLarge = code.handle.bytes > SMALL_ARCHIVE_BYTES;
+    const entry: Entry = { unpacked: isLarge ? this.#lastLarge.then(load, load) : load(), bytes: 0, users: 0 };
+    if (isLarge) this.#lastLarge = entry.unpacked;
+    this.#entries.set(code.handle.hash, entry);
+    return entry;
+  }
+
+  async #fetch({ handle, version }: JobCode): Promise<Archive> {
+    const { blobs, takesCode, fetchMs = CODE_FETCH_MS } = this.#options;
+    if (!takesCode) throw new SetUpError('this node runs no sent code (--no-code)', { isLasting: false });
+    const settled = new AbortController();
+    const timeout = sleep(fetchMs, null, { signal: settled.signal, ref: false }).then(() => {
+      throw new Error(`it has not arrived after ${fetchMs} ms`);
+    });
+    const fetched = Promise.all([
+      blobs().readBytes(handle, { start: 0, end: handle.bytes }),
+      import('../../../jobtype/code/code-blob.ts'),
+    ]);
+    const [bytes, { readCode }] = await Promise.race([fetched, timeout]).finally(() => settled.abort());
+    return readCode(bytes, version);
+  }
+
+  async #unpack({ manifest, files, version }: Archive): Promise<CachedCode> {
+    const source = join(this.#openRoot(), `version-${++this.#folderCount}`);
+    const partial = `${source}.partial`;
+    try {
+      const listed = await unpack(files, partial, this.#closing.signal);
+      await rename(partial, source);
+      return { source, manifest, version, files: listed };
+    } catch (thrown) {
+      await removeFolder(partial);
+      throw thrown;
+    }
+  }
+
+  /** Unused versions go before a write is refused. @throws PolarisError BLOB_STORE_FULL */
+  async #withRoom<T>(bytes: number, write: () => Promise<T>): Promise<T> {
+    const { dataDir } = this.#options;
+    const space = await measureDisk(dataDir);
+    if (space !== null && roomBytes(space) < bytes) this.#trim(0);
+    return withRoom(dataDir, bytes, write);
+  }
+
+  #release(hash: string, entry: Entry): void {
+    entry.users -= 1;
+    if (this.#entries.get(hash) === entry) {
+      this.#entries.delete(hash);
+      this.#entries.set(hash, entry);
+      this.#trim();
+    } else if (entry.users === 0) this.#removeVersion(entry);
+  }
+
+  #trim(versionsMax = this.#options.versionsMax ?? CODE_CACHE_VERSIONS_MAX): void {
+    const { bytesMax = CODE_CACHE_BYTES_MAX } = this.#options;
+    const unused = [...this.#entries].filter(([, { users }]) => users === 0);
+    let bytes = unused.reduce((sum, [, entry]) => sum + entry.bytes, 0);
+    for (const [at, [hash, entry]] of unused.entries()) {
+      if (unused.length - at <= versionsMax && bytes <= bytesMax) return;
+      bytes -= entry.bytes;
+      this.#entries.delete(hash);
+      this.#removeVersion(entry);
+    }
+  }
+
+  #removeVersion({ unpacked }: Entry): void {
+    // One that failed has left nothing.
+    unpacked.then(({ source }) => this.#remove(source)).catch(() => {});
+  }
+
+  #remove(folder: string): void {
+    void this.#track(removeFolder(folder));
+  }
+
+  #track<T>(write: Promise<T>): Promise<T> {
+    this.#writes.add(write);
+    return write.finally(() => this.#writes.delete(write));
+  }
+
+  /** The directory of this process. Sent modules find the packages that they share with their host there. */
+  #openRoot(): string {
+    this.#closing.signal.throwIfAborted();
+    this.#root ??= join(realpathSync(this.#options.dataDir), 'code', `${ROOT_PREFIX}${randomUUID()}`);
+    const packages = join(this.#root, 'node_modules');
+    // Each time, since an operator who needs room may remove it.
+    mkdirSync(packages, { recursive: true, mode: 0o700 });
+    const shared = { polarisd: PACKAGE_DIR, 'apache-arrow': packageFolder('apache-arrow') };
+    for (const [name, folder] of Object.entries(shared)) {
+      if (folder !== undefined && !existsSync(join(packages, name))) symlinkSync(folder, join(packages, name));
+    }
+    return this.#root;
+  }
+}
+
+function packageFolder(name: string): string | undefined {
+  const parents = createRequire(join(PACKAGE_DIR, 'package.json')).resolve.paths(name) ?? [];
+  return parents.map((parent) => join(parent, name)).find((folder) => existsSync(folder));
+}
+
+/** Only an archive that is refused would fail again. */
+function setUpErrorOf(thrown: unknown, step: 'fetched' | 'unpacked'): SetUpError {
+  if (thrown instanceof SetUpError) return thrown;
+  const isLasting = thrown instanceof PolarisError && thrown.code === 'BAD_CODE';
+  const detail = thrown instanceof PolarisError ? thrown.detail : errorText(thrown);
+  return new SetUpError(`the code cannot be ${isLasting ? 'unpacked' : step}: ${detail}`, { isLasting, cause: thrown });
+}

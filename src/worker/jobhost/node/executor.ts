@@ -1,0 +1,613 @@
+/**
+ * Executor: runs job code for the daemon, in job hosts (child processes) with one job each at a time.
+ *
+ * A crash of job code therefore costs attempts of that job only, and the memory of a host can be attributed to its job. A
+ * host stays alive for a while after its last task, for the next task of the job or the next job of the same type and namespace.
+ * A host of sent code runs one job and one version only.
+ *
+ * More tasks than slots can be given. They wait, in the host of their job if it is at work, because a small task takes less
+ * time than the messages that end it and start the next.
+ *
+ * Invariants:
+ * - No job code runs in this process.
+ * - No more tasks run than there are slots, apart from those that share one.
+ * - `ended` is called exactly once for each `run`, and never from within `run`.
+ * - At the deadline every task stops: the host enforces it with its own clock, and this class kills a host that does
+ *   not.
+ */
+
+import { join, resolve } from 'node:path';
+import { assert, must } from '../../../base/assert.ts';
+import { PolarisError } from '../../../base/errors.ts';
+import { ABORT_GRACE_MS, STOP_GRACE_MS, THREAD_HEAP_MB } from '../../../base/limits.ts';
+import type { Logger } from '../../../base/logger.ts';
+import { secretVariables } from '../../../base/secrets/variables.ts';
+import type { Epoch, NodeId, Point } from '../../../base/types.ts';
+import { uptimeMs } from '../../../base/uptime.ts';
+import type {
+  CollectOrder,
+  CollectResult,
+  Executor,
+  ExecutorEnding,
+  ExecutorHandler,
+  Inspection,
+  MasterCall,
+  MasterJob,
+  PauseQuestion,
+  PreflightOrder,
+  SinkQuestion,
+  StartOrder,
+  StartResult,
+  TaskBlobs,
+} from '../../../protocol/interfaces/env.ts';
+import type { TaskOrder } from '../../../protocol/wire/messages.ts';
+import { type Coded, isFunction } from '../../../state/model/job-code.ts';
+import type { BrokenType, JobTypeInfo } from '../../../state/model/job-type.ts';
+import type { StampedCheckpoint, StampedOutput } from '../../../state/model/job-types.ts';
+import type { SetAside } from '../../../state/model/set-aside.ts';
+import { DEFAULT_NAMESPACE } from '../../../state/namespaces/namespace.ts';
+import type { HostReference } from '../masters/collect-step.ts';
+import { prepareJob } from '../masters/job-preparation.ts';
+import type { MadePlan } from '../masters/master-answers.ts';
+import { MasterInstances } from '../masters/master-instances.ts';
+import { MasterPlanner, type Planner, type PlanRequest } from '../masters/master-planner.ts';
+import { inspectionOf } from '../masters/sink-contents.ts';
+import { PartitionHosts } from '../partitions/partition-hosts.ts';
+import { ANY_FUNCTION } from '../protocol/code-entries.ts';
+import { DeadlineTimer } from '../protocol/deadline-timer.ts';
+import type { MasterOrder, MasterReturn } from '../protocol/host-messages.ts';
+import { watchMemory } from '../protocol/memory-watch.ts';
+import { recordsDirOf } from '../protocol/process-records.ts';
+import { machineMb } from '../protocol/processes.ts';
+import { setUpMsOf } from '../protocol/set-up.ts';
+import { emptySpool } from '../protocol/spool-files.ts';
+import { CodeCache } from './code-cache.ts';
+import { type ForkedHost, forkHost, type HostedJob, HostProcess } from './host-process.ts';
+import { type HostedType, hostedType, openModule } from './hosted-type.ts';
+import { JobLines, type OutputSink } from './job-lines.ts';
+import type { LoadedType, LoadedTypes } from './type-loader.ts';
+
+/** Limit for the resident memory of a job host. Beyond it the host is killed and its attempts fail. */
+export const HOST_MEMORY_MB = 1_024;
+/** The limit of a job with `memoryMb` is this, for Node itself and for Buffers, plus `memoryMb` per slot. */
+export const HOST_BASE_MB = 256;
+/** How long a job host stays alive after its last task. */
+export const HOST_IDLE_MS = 10_000;
+/** Idle hosts that may stay alive in addition to one per slot; the one that was idle longest is killed first. */
+export const HOSTS_SPARE = 4;
+
+/** Tasks that may be given in addition to one per slot: two threads full of small ones. */
+export const TASKS_AHEAD = 64;
+
+export { endLeftoverHosts } from '../protocol/process-records.ts';
+
+export interface ExecutorOptions {
+  readonly types: LoadedTypes;
+  readonly brokenTypes?: readonly BrokenType[];
+  readonly slots: number;
+  readonly dataDir: string;
+  readonly log: Logger;
+  /** Path of the compiled host-main.js. */
+  readonly hostEntry: string;
+  readonly nodeId: NodeId;
+  /** Where the output of tasks is stored; absent: only in the log. */
+  readonly output?: OutputSink;
+  /** Whether it runs sent code. Absent: yes. */
+  readonly takesCode?: boolean;
+  /** A local run passes the working directory of its command. */
+  readonly localCwd?: string | undefined;
+  /** Time limit for the set-up of sent code in a thread. Shorter in tests. */
+  readonly setUpMs?: number;
+  /** Time between SIGTERM and SIGKILL. Absent: STOP_GRACE_MS. */
+  readonly stopGraceMs?: number;
+}
+
+export interface NodeExecutor extends Executor, Planner {
+  /** A type that was broken has been loaded. */
+  addType(type: LoadedType): void;
+  /** Starts an idle host for the next job of this type in the default namespace, or for ANY_FUNCTION. Has no effect for an unknown type. */
+  startHost(name: string): void;
+  /** Lets the processes of idle hosts exit, such as Python, and resolves when they have. */
+  closeKept(): Promise<void>;
+}
+
+export function createExecutor(options: ExecutorOptions): NodeExecutor {
+  return new HostExecutor(options);
+}
+
+/** Used on a node without a blob store: job code that needs batches gets an error. */
+const NO_BLOBS: TaskBlobs = {
+  storeFile: async () => rejectBatches(),
+  storeBytes: async () => rejectBatches(),
+  readBytes: async () => rejectBatches(),
+  open: async () => rejectBatches(),
+  rows: () => rejectBatches(),
+};
+
+function rejectBatches(): never {
+  throw new PolarisError('BAD_OPTION', 'this node has no blob store for batches');
+}
+
+class HostExecutor implements NodeExecutor {
+  types: readonly JobTypeInfo[];
+  brokenTypes: readonly BrokenType[];
+  /** Tasks that it accepts beyond its slots. */
+  readonly ahead = TASKS_AHEAD;
+  readonly takesCode: boolean;
+  readonly partitions: PartitionHosts;
+  readonly #options: ExecutorOptions;
+  readonly #loaded: Map<string, LoadedType>;
+  readonly #codeCache: CodeCache;
+  readonly #recordsDir: string;
+  readonly #spoolDir: string;
+  #handler: ExecutorHandler | null = null;
+  /** Each idle host has a timer. Hosts are in order of last use: the one that was idle longest comes first. */
+  readonly #hosts = new Map<HostProcess, NodeJS.Timeout | null>();
+  /** This process waits for the first job of a function. */
+  #spare: ForkedHost | undefined;
+  readonly #hostOf = new Map<Epoch, HostProcess>();
+  /** Each task that runs programs holds these slots. */
+  readonly #slotsOf = new Map<Epoch, readonly number[]>();
+  /** Tasks that share a slot and have a host. */
+  readonly #sharing = new Set<Epoch>();
+  /** Tasks without a host, in the order in which they came. */
+  readonly #waiting = new Map<Epoch, TaskOrder>();
+  #deadline = Number.POSITIVE_INFINITY;
+  readonly #overdueTimer = new DeadlineTimer(() => this.#killOverdue());
+  #endMemoryWatch: (() => void) | null = null;
+  #stopped: (() => void) | null = null;
+  /** Each is called when a task or a host has ended, until it returns true. */
+  readonly #waits = new Set<() => boolean>();
+  #blobs: TaskBlobs | null = null;
+  readonly #masterInstances: MasterInstances;
+  readonly #masterPlanner: MasterPlanner;
+
+  constructor(options: ExecutorOptions) {
+    this.#options = options;
+    this.#loaded = new Map(options.types);
+    this.types = [...options.types.values()].map((type) => type.info);
+    this.brokenTypes = options.brokenTypes ?? [];
+    const { takesCode = true, localCwd } = options;
+    // Hosts of sent code have another working directory.
+    const dataDir = resolve(options.dataDir);
+    this.takesCode = takesCode;
+    this.#codeCache = new CodeCache({ dataDir, takesCode, localCwd, blobs: () => this.#blobs ?? NO_BLOBS });
+    this.#recordsDir = recordsDirOf(dataDir);
+    this.#spoolDir = emptySpool(dataDir);
+    this.#masterInstances = new MasterInstances({
+      directory: join(dataDir, 'folds'),
+      blobs: () => this.#blobs ?? NO_BLOBS,
+      hostReference: (order) => this.#hostReference(order),
+    });
+    this.#masterPlanner = new MasterPlanner((...call) => this.#askMaster(...call), this.#spoolDir);
+    this.partitions = this.#makePartitionHosts();
+    // Now, since the rules file may be gone when the first job starts.
+    secretVariables(process.env);
+  }
+
+  addType(type: LoadedType): void {
+    this.#loaded.set(type.info.name, type);
+    this.types = [...this.types, type.info].sort((left, right) => (left.name < right.name ? -1 : 1));
+    this.brokenTypes = this.brokenTypes.filter(({ name }) => name !== type.info.name);
+  }
+
+  startHost(name: string): void {
+    if (name === ANY_FUNCTION) {
+      this.#spare ??= forkHost(this.#options.hostEntry, [ANY_FUNCTION]);
+      // A process that has failed is not taken, and the one that replaces it reports the error.
+      this.#spare.child.on('error', () => {});
+    }
+    const type = this.#loaded.get(name);
+    if (type === undefined) return;
+    const host = this.#spawn({ job: '', name, namespace: DEFAULT_NAMESPACE, memoryMb: null }, type);
+    host.preload();
+    this.#idle(host);
+  }
+
+  useBlobs(blobs: TaskBlobs): void {
+    assert(this.#blobs === null, 'the blob store is set once');
+    this.#blobs = blobs;
+  }
+
+  start(handler: ExecutorHandler): void {
+    assert(this.#handler === null, 'an executor is started once');
+    this.#handler = handler;
+  }
+
+  run(order: TaskOrder): void {
+    assert(!this.#hostOf.has(order.epoch) && !this.#waiting.has(order.epoch), 'an epoch runs once');
+    if (this.#stopped !== null) return;
+    if (hostedType(this.#loaded, order) !== undefined) {
+      this.#waiting.set(order.epoch, order);
+      this.#startWaiting();
+    } else {
+      this.#endLater(order, 'fail', `this node does not have the job type ${order.name}`);
+    }
+  }
+
+  committed(epoch: Epoch, cursor: Point, limit: Point): void {
+    this.#hostOf.get(epoch)?.committed(epoch, cursor, limit);
+  }
+
+  admitted(epoch: Epoch, calls: number): void {
+    this.#hostOf.get(epoch)?.admitted(epoch, calls);
+  }
+
+  checkpointed(epoch: Epoch, stage: number): void {
+    this.#hostOf.get(epoch)?.checkpointed(epoch, stage);
+  }
+
+  keep(epoch: Epoch, answer: (end: Point) => void): void {
+    const waiting = this.#waiting.get(epoch);
+    if (waiting !== undefined) setImmediate(() => answer(waiting.end));
+    else this.#hostOf.get(epoch)?.keep(epoch, answer);
+  }
+
+  oversee(call: MasterCall, done: (error: string | null) => void): void {
+    if (this.#stopped !== null) return;
+    const type = this.#typeOf(call);
+    const host = this.#hostFor({ ...call, job: call.report.job }, type);
+    this.#occupy(host);
+    const returned = ({ error }: MasterReturn) => {
+      if (this.#stopped === null) done(error);
+    };
+    host.runMaster({ kind: 'notify', call }, { returned });
+  }
+
+  inspect(question: SinkQuestion, done: (inspection: Inspection) => void): void {
+    if (this.#stopped !== null) return;
+    const type = this.#typeOf(question);
+    const host = this.#hostFor(question, type);
+    this.#occupy(host);
+    const returned = (answer: MasterReturn) => {
+      if (this.#stopped === null) done(inspectionOf(answer));
+    };
+    host.runMaster({ kind: 'inspect', question }, { returned });
+  }
+
+  fold(order: CollectOrder, done: (ending: CollectResult) => void): () => void {
+    if (this.#stopped !== null) return () => {};
+    return this.#masterInstances.fold(order, (ending) => {
+      if (this.#stopped === null) done(ending);
+    });
+  }
+
+  plan(request: PlanRequest): Promise<MadePlan> {
+    return this.#masterPlanner.plan(request);
+  }
+
+  preflight(order: PreflightOrder, signal?: AbortSignal): Promise<readonly string[]> {
+    return this.#masterPlanner.preflight(order, signal);
+  }
+
+  placePause(question: PauseQuestion): ReturnType<Planner['placePause']> {
+    return this.#masterPlanner.placePause(question);
+  }
+
+  validate(job: MasterJob): Promise<void> {
+    return this.#masterPlanner.validate(job);
+  }
+
+  prepare(order: StartOrder, done: (result: StartResult) => void): void {
+    void prepareJob(this.#masterPlanner, this.#blobs ?? NO_BLOBS, order).then((result) => {
+      if (this.#stopped === null) done(result);
+    });
+  }
+
+  release(epoch: Epoch): void {
+    this.#hostOf.get(epoch)?.release(epoch);
+    this.#releaseWaiting(epoch);
+  }
+
+  abort(epoch: Epoch): void {
+    this.#hostOf.get(epoch)?.abort(epoch);
+    this.#releaseWaiting(epoch);
+  }
+
+  deadline(at: number): void {
+    this.#deadline = at;
+    for (const host of this.#hosts.keys()) host.deadline(at);
+    if (this.#hosts.size > 0) this.#overdueTimer.move(at + ABORT_GRACE_MS);
+  }
+
+  beginStop(): void {
+    for (const host of this.#hosts.keys()) host.beginStop();
+  }
+
+  cutOff(done: () => void): boolean {
+    if (this.#hostOf.size === 0) return false;
+    for (const host of this.#hosts.keys()) host.cutOff();
+    void this.#until(() => this.#hostOf.size === 0).then(done);
+    return true;
+  }
+
+  closeKept(): Promise<void> {
+    // A host that runs an order of its Master is closed with the executor.
+    const idle = [...this.#hosts.keys()].filter((host) => host.keepsProcesses && host.isIdle);
+    for (const host of idle) host.close('its work is over');
+    return this.#until(() => !idle.some((host) => this.#hosts.has(host)));
+  }
+
+  #until(isMet: () => boolean): Promise<void> {
+    return new Promise((resolve) => {
+      const check = (): boolean => {
+        if (isMet()) resolve();
+        return isMet();
+      };
+      if (!check()) this.#waits.add(check);
+    });
+  }
+
+  #checkWaits(): void {
+    for (const check of this.#waits) if (check()) this.#waits.delete(check);
+  }
+
+  stop(done: () => void): void {
+    assert(this.#stopped === null, 'an executor is stopped once');
+    this.#stopped = () => void this.#codeCache.close().then(done);
+    this.#overdueTimer.cancel();
+    for (const host of this.#hosts.keys()) host.close('the node stops');
+    this.#takeSpare()?.child.kill('SIGKILL');
+    this.partitions.stop();
+    if (this.#hosts.size === 0) setImmediate(this.#stopped);
+  }
+
+  #typeOf(job: Coded): HostedType {
+    return must(hostedType(this.#loaded, job), 'only nodes with the job type run its code');
+  }
+
+  #makePartitionHosts(): PartitionHosts {
+    const { log, nodeId, output = null } = this.#options;
+    return new PartitionHosts({
+      recordsDir: this.#recordsDir,
+      log,
+      blobs: () => this.#blobs ?? NO_BLOBS,
+      moduleOf: (job) => openModule(this.#typeOf(job), this.#codeCache),
+      linesOf: ({ id, name }) => {
+        const lines = new JobLines({ worker: nodeId, jobType: name, log, output });
+        return (line) => lines.pass(id, line, null);
+      },
+      warm: (job) => {
+        const host = this.#hostFor({ ...job, job: job.id }, this.#typeOf(job));
+        this.#occupy(host);
+        return { ready: host.warm(), release: host.retain() };
+      },
+    });
+  }
+
+  /** Ends a task that no host has. */
+  #endLater({ epoch, cursor }: TaskOrder, ending: ExecutorEnding['ending'], error: string): void {
+    setImmediate(() => this.#ended({ epoch, cursor, begun: cursor, ending, error, outputs: [] }));
+  }
+
+  #releaseWaiting(epoch: Epoch): void {
+    const order = this.#waiting.get(epoch);
+    if (order === undefined) return;
+    this.#waiting.delete(epoch);
+    this.#endLater(order, 'release', '');
+  }
+
+  /** Gives waiting tasks to hosts, as far as there are free slots or the host of their job is at work. */
+  #startWaiting(): void {
+    let free = this.#options.slots + this.#sharing.size;
+    for (const host of this.#hosts.keys()) free -= host.runningCount;
+    const waiting = [...this.#waiting.values()];
+    for (const order of waiting.sort((one, other) => Number(!one.sharesSlot) - Number(!other.sharesSlot))) {
+      const job = { ...order, memoryMb: order.options.memoryMb };
+      const type = this.#typeOf(order);
+      const atWork = this.#hostOfJob(job, type);
+      const waitsInHost = atWork !== null && atWork.runningCount > 0 && canWaitInHost(order, type);
+      // Later tasks wait behind it, or a job that always has more would keep all others out.
+      if (free <= 0 && !waitsInHost && !order.sharesSlot) break;
+      const host = atWork ?? this.#hostFor(job, type);
+      this.#waiting.delete(order.epoch);
+      this.#occupy(host);
+      this.#hostOf.set(order.epoch, host);
+      const begins = free > 0 || order.sharesSlot ? 1 : 0;
+      // The lanes are set also when the task only waits: the host may have had more slots before.
+      host.lanes = host.runningCount + begins;
+      if (order.sharesSlot) this.#sharing.add(order.epoch);
+      else free -= begins;
+      host.run(order, type.kind === 'program' ? this.#takeSlots(order) : undefined);
+    }
+    for (const host of this.#hosts.keys()) {
+      const more = Math.min(free, host.taskCount - host.runningCount);
+      if (more <= 0) continue;
+      host.lanes = host.runningCount + more;
+      free -= more;
+    }
+  }
+
+  /** The smallest values of `{slot}` that no other task of this node has. */
+  #takeSlots({ epoch, width = 1 }: TaskOrder): readonly number[] {
+    const taken = new Set([...this.#slotsOf.values()].flat());
+    const slots: number[] = [];
+    for (let slot = 0; slots.length < width; slot++) if (!taken.has(slot)) slots.push(slot);
+    this.#slotsOf.set(epoch, slots);
+    return slots;
+  }
+
+  #hostOfJob(job: HostedJob, type: HostedType): HostProcess | null {
+    for (const host of this.#hosts.keys()) if (host.runs(job, type)) return host;
+    return null;
+  }
+
+  #hostFor(order: HostedJob, type: HostedType): HostProcess {
+    const own = this.#hostOfJob(order, type);
+    if (own !== null) return own;
+    for (const host of this.#hosts.keys()) {
+      if (!host.canTake(order, type)) continue;
+      host.take(order);
+      return host;
+    }
+    if (this.#hosts.size >= this.#options.slots + HOSTS_SPARE) this.#endLongestIdle();
+    return this.#spawn(order, type);
+  }
+
+  /** Keeps the host of a job alive for several orders to its Master. */
+  #hostReference(hosted: HostedJob): HostReference {
+    const type = this.#typeOf(hosted);
+    const host = this.#hostFor(hosted, type);
+    this.#occupy(host);
+    const release = host.retain();
+    return {
+      host: host.tenure,
+      release,
+      run: (order) => new Promise((returned) => host.runMaster(order, { returned })),
+    };
+  }
+
+  #askMaster(job: MasterJob, order: MasterOrder, rows?: PlanRequest['rows']): Promise<MasterReturn> {
+    const type = this.#typeOf(job);
+    if (this.#stopped !== null) throw new PolarisError('STOPPING');
+    const host = this.#hostFor(job, type);
+    this.#occupy(host);
+    return new Promise((returned) => host.runMaster(order, { returned, ...(rows && { rows }) }));
+  }
+
+  #spawn(order: HostedJob, type: HostedType): HostProcess {
+    const { log, nodeId, hostEntry, slots, localCwd, output = null } = this.#options;
+    const { maxConcurrency, parallel } = order.options ?? {};
+    // The user's code shares a local node with no other job, and may use what it could in a loop.
+    const isUnlimited = localCwd !== undefined && (type.code !== undefined || type.info.isBundled !== true);
+    const memoryMb = order.memoryMb ?? (isUnlimited ? machineMb() : null);
+    const lines = new JobLines({ worker: nodeId, jobType: type.info.name, log, output });
+    const host = new HostProcess({
+      entry: hostEntry,
+      forked: isFunction(type.code) ? this.#takeSpare() : undefined,
+      job: order,
+      type,
+      module: openModule(type, this.#codeCache),
+      setUpMs: type.code === undefined || type.kind === 'program' ? 0 : (this.#options.setUpMs ?? setUpMsOf(type.code)),
+      stopGraceMs: this.#options.stopGraceMs ?? STOP_GRACE_MS,
+      worker: nodeId,
+      recordsDir: this.#recordsDir,
+      spoolDir: this.#spoolDir,
+      blobs: this.#blobs ?? NO_BLOBS,
+      deadline: this.#deadline,
+      tasksAtOnce: Math.min(slots, maxConcurrency ?? slots, parallel ?? slots),
+      heapMb: memoryMb ?? THREAD_HEAP_MB,
+      residentMb: memoryMb === null ? HOST_MEMORY_MB : HOST_BASE_MB + slots * memoryMb,
+      handler: {
+        progress: (epoch, cursor, begun, outputs) => this.#progress(epoch, cursor, begun, outputs),
+        setAside: (epoch, range) => this.#setAside(epoch, range),
+        settleLate: (epoch, outcome) => this.#stopped === null && this.#handler?.settleLate(epoch, outcome),
+        checkpoint: (epoch, checkpoint) => this.#checkpoint(epoch, checkpoint),
+        ready: (epoch) => this.#stopped === null && this.#handler?.ready?.(epoch),
+        demanded: (demand) => this.#stopped === null && this.#handler?.demanded?.(demand),
+        ended: (ending) => this.#ended(ending),
+      },
+      narrowed: ({ epoch, end, slots: kept }) => {
+        this.#slotsOf.set(epoch, kept);
+        if (this.#stopped === null) this.#handler?.narrowed?.(epoch, end, kept.length);
+      },
+      line: (...printed) => lines.pass(...printed),
+      idle: () => {
+        lines.end();
+        this.#idle(host);
+      },
+      exited: (reason) => {
+        lines.end();
+        this.#hostExited(host, reason);
+      },
+    });
+    log.info({ jobId: order.job, jobType: order.name, pid: host.pid }, 'job host started');
+    // Neither timer runs on an idle node, since each wakes it several times a second.
+    this.#endMemoryWatch ??= watchMemory(() => this.#checkMemory());
+    if (uptimeMs() < this.#deadline) this.#overdueTimer.move(this.#deadline + ABORT_GRACE_MS);
+    return host;
+  }
+
+  #takeSpare(): ForkedHost | undefined {
+    const spare = this.#spare;
+    this.#spare = undefined;
+    const { pid, connected, exitCode, signalCode } = spare?.child ?? {};
+    return pid !== undefined && connected && exitCode === null && signalCode === null ? spare : undefined;
+  }
+
+  #occupy(host: HostProcess): void {
+    const idle = this.#hosts.get(host);
+    if (idle) clearTimeout(idle);
+    this.#use(host, null);
+  }
+
+  /** Moves the host to the end of the order of use. */
+  #use(host: HostProcess, idleTimer: NodeJS.Timeout | null): void {
+    this.#hosts.delete(host);
+    this.#hosts.set(host, idleTimer);
+  }
+
+  #idle(host: HostProcess): void {
+    this.#use(
+      host,
+      setTimeout(() => host.close('idle'), HOST_IDLE_MS),
+    );
+  }
+
+  #endLongestIdle(): void {
+    for (const [host, idleTimer] of this.#hosts) {
+      if (idleTimer === null || !host.open) continue;
+      clearTimeout(idleTimer);
+      host.close('idle, and its place is needed');
+      return;
+    }
+  }
+
+  #progress(epoch: Epoch, cursor: Point, begun: Point, outputs: readonly StampedOutput[]): void {
+    if (this.#stopped === null)
+      must(this.#handler, 'the executor is started before it runs tasks').progress(epoch, cursor, begun, outputs);
+  }
+
+  #setAside(epoch: Epoch, range: SetAside): void {
+    if (this.#stopped === null)
+      must(this.#handler, 'the executor is started before it runs tasks').setAside(epoch, range);
+  }
+
+  #checkpoint(epoch: Epoch, checkpoint: StampedCheckpoint): void {
+    if (this.#stopped === null)
+      must(this.#handler, 'the executor is started before it runs tasks').checkpoint(epoch, checkpoint);
+  }
+
+  #ended(ending: ExecutorEnding): void {
+    const host = this.#hostOf.get(ending.epoch);
+    const isStopped = this.#stopped !== null;
+    if (host !== undefined) this.#options.output?.ended(host.job, ending.epoch, isStopped ? 'release' : ending.ending);
+    this.#hostOf.delete(ending.epoch);
+    this.#slotsOf.delete(ending.epoch);
+    this.#sharing.delete(ending.epoch);
+    this.#checkWaits();
+    if (this.#stopped !== null) return;
+    must(this.#handler, 'the executor is started before it runs tasks').ended(ending);
+    if (this.#waiting.size > 0 || this.#hostOf.size > 0) this.#startWaiting();
+  }
+
+  #hostExited(host: HostProcess, reason: string): void {
+    const idleTimer = this.#hosts.get(host);
+    if (idleTimer) clearTimeout(idleTimer);
+    this.#hosts.delete(host);
+    this.#checkWaits();
+    this.#options.log.info({ jobId: host.job, pid: host.pid, reason }, 'job host ended');
+    if (this.#hosts.size > 0) return;
+    this.#endMemoryWatch?.();
+    this.#endMemoryWatch = null;
+    this.#overdueTimer.cancel();
+    this.#stopped?.();
+  }
+
+  #checkMemory(): number {
+    return Math.min(...Array.from(this.#hosts.keys(), (host) => host.checkMemory()));
+  }
+
+  /** Hosts stop their tasks at the deadline themselves; one that did not is killed ABORT_GRACE_MS later. */
+  #killOverdue(): void {
+    for (const host of this.#hosts.keys()) {
+      if (host.taskCount > 0) host.kill('job host was killed: it worked beyond the deadline of its leases');
+    }
+  }
+}
+
+/** Any other task needs the host to know the moment at which it begins, or has to be started first. */
+function canWaitInHost({ options, input, checkpoint }: TaskOrder, type: HostedType): boolean {
+  const isPlain = input === null && checkpoint === null && options.taskTimeoutMs === null;
+  return type.kind === 'client' && isPlain && options.delivery === 'at-least-once';
+}

@@ -1,0 +1,35 @@
+/**
+ * Which variables with secrets a job host gets: none by inheritance, and in its setup those that its jobs may use.
+ */
+import type { Environment } from '../../../base/outbound/proxy.ts';
+import type { SecretsSetup } from '../../../base/secrets/job-secrets.ts';
+import { RulesError, readRules } from '../../../base/secrets/rules.ts';
+import { CODE, PROGRAMS, SENT_CODE } from '../../../base/secrets/rules-file.ts';
+import { secretVariables } from '../../../base/secrets/variables.ts';
+import { isSentType } from '../../../state/model/job-code.ts';
+import type { HostedType } from './hosted-type.ts';
+
+export interface HostVariables extends SecretsSetup {
+  /** Changes with the rules file if a new host would have other variables. */
+  readonly version: string;
+}
+
+export function hostVariables(environment: Environment, namespace: string | null, type: HostedType): HostVariables {
+  const withheld = secretVariables(environment);
+  const given = withheld.length === 0 ? [] : usableVariables(environment, namespace, type);
+  const variables = Object.fromEntries(given.map((name) => [name, environment[name]]));
+  return { namespace, variables, isSent: isSentType(type.info.name), version: JSON.stringify([withheld, given]) };
+}
+
+function usableVariables(environment: Environment, namespace: string | null, type: HostedType): readonly string[] {
+  // The bundled code checks the address that a secret goes to.
+  const ofInstalled = type.kind === 'program' ? PROGRAMS : type.info.isBundled === true ? null : CODE;
+  const target = isSentType(type.info.name) ? SENT_CODE : ofInstalled;
+  try {
+    return readRules(environment, namespace).variables(target);
+  } catch (thrown) {
+    // A job that needs the file reports this.
+    if (thrown instanceof RulesError) return [];
+    throw thrown;
+  }
+}

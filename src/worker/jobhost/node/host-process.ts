@@ -1,0 +1,872 @@
+/**
+ * HostProcess: the node's side of one job host, which runs one job at a time.
+ *
+ * The node never waits for a host. Everything that a host must do (release, stop, stay within its memory) has a time
+ * limit here as well, and a host that exceeds one is killed. When a host dies, this class reports the end of its tasks,
+ * with the last position that it knows.
+ *
+ * Tasks of sent code are held here until the host has set the code up. So a host that ends before has begun none of their points.
+ *
+ * Invariants:
+ * - Every task ends exactly once.
+ * - For a dead host, the reported `begun` is never lower than what its code may have begun.
+ */
+
+import { type ChildProcess, fork } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import type { Readable } from 'node:stream';
+import { assert, must, unreachable } from '../../../base/assert.ts';
+import { headOf } from '../../../base/cut-text.ts';
+import { errorText } from '../../../base/errors.ts';
+import { ABORT_GRACE_MS, ERROR_TEXT_MAX, PIPES_CLOSE_MS, TERMINATE_GRACE_MS } from '../../../base/limits.ts';
+import { Mask } from '../../../base/secrets/mask.ts';
+import { withoutSecrets } from '../../../base/secrets/variables.ts';
+import { NO_UNITS, readUnits } from '../../../base/spending.ts';
+import type { Epoch, JobId, Point } from '../../../base/types.ts';
+import { uptimeMs } from '../../../base/uptime.ts';
+import { readDemand } from '../../../jobtype/meter.ts';
+import type { ExecutorHandler, TaskBlobs } from '../../../protocol/interfaces/env.ts';
+import type { Demand, TaskOrder } from '../../../protocol/wire/messages.ts';
+import { windowEnd } from '../../../state/job/lease.ts';
+import type { Coded } from '../../../state/model/job-code.ts';
+import { traitsOf } from '../../../state/model/job-traits.ts';
+import { HostedMaster, lostWith, type MasterEvents } from '../masters/hosted-master.ts';
+import { releaseGraceMs, timeoutOfTask, timeoutReason } from '../process/attempt.ts';
+import type {
+  AttemptEnding,
+  HostOrder,
+  HostReport,
+  HostSettings,
+  JobLine,
+  MasterOrder,
+  ModuleSetup,
+  SetUpOrder,
+} from '../protocol/host-messages.ts';
+import type { HostModule } from '../protocol/host-module.ts';
+import { captureOutput, type PassLines } from '../protocol/log-lines.ts';
+import { KEEPS_PRIORITY } from '../protocol/priority.ts';
+import { killHostGroups, writeRecord } from '../protocol/process-records.ts';
+import { memoryReason, residentLimitMb, residentMb } from '../protocol/processes.ts';
+import type { FailedSetUp } from '../protocol/set-up.ts';
+import { relativeTo } from '../protocol/source-lines.ts';
+import { spoolOf } from '../protocol/spool-files.ts';
+import { endStarted, killTree, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
+import { TaskTimer } from '../protocol/work-timer.ts';
+import { type HostVariables, hostVariables } from './host-environment.ts';
+import { HostedData } from './hosted-data.ts';
+import { type HostedType, isSameType, keepsPriority } from './hosted-type.ts';
+
+/** Code that takes longer to load, or ends its thread, is left to the first task. */
+const WARM_UP_MS_MAX = 2_000;
+
+/** To start a program is to fork, which takes longer with each page of memory. A small young generation saves a quarter of that. */
+const PROGRAM_HOST_FLAGS = ['--max-semi-space-size=1'];
+
+/** The job that a host runs. */
+export interface HostedJob extends Coded {
+  readonly job: JobId;
+  /** The namespace is absent if it is unknown. */
+  readonly namespace?: string;
+  readonly memoryMb: number | null;
+  /** Only the order of a task has these. */
+  readonly options?: Partial<Pick<TaskOrder['options'], 'maxConcurrency' | 'parallel'>>;
+}
+
+export interface ForkedHost {
+  readonly child: ChildProcess;
+  readonly mark: string;
+}
+
+/** Until the process has its setup, it runs no job code, and exits when its channel closes. */
+export function forkHost(entry: string, args: readonly string[], execArgv: string[] = []): ForkedHost {
+  const mark = randomUUID();
+  const child = fork(entry, args, {
+    // It has its own process group, so that signals from a terminal or supervisor to the group of the node do not reach it.
+    detached: true,
+    serialization: 'advanced',
+    execArgv,
+    // The trace of the node's own start is not that of a job.
+    env: { ...withoutSecrets(process.env), TRACEPARENT: undefined, [MARK_VARIABLE]: mark },
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+  });
+  return { child, mark };
+}
+
+export interface HostProcessOptions extends HostSettings {
+  readonly entry: string;
+  /** This process was started ahead. Absent: a new one is started. */
+  readonly forked?: ForkedHost | undefined;
+  readonly job: HostedJob;
+  readonly type: HostedType;
+  readonly module: HostModule;
+  readonly blobs: TaskBlobs;
+  readonly handler: ExecutorHandler;
+  /** `order` is that of the running task that printed it; null when that is not known. */
+  readonly line: (job: JobId, line: JobLine, order: TaskOrder | null) => void;
+  readonly narrowed: (report: Extract<HostReport, { type: 'narrowed' }>) => void;
+  /** The last task or call ended; the process stays alive. */
+  readonly idle: () => void;
+  /** The process has ended, and so have all its tasks. `reason` is for the log. */
+  readonly exited: (reason: string) => void;
+}
+
+interface HostedTask {
+  readonly order: TaskOrder;
+  /** The orders of the task wait here for the set-up. The list is null once the host has the task. */
+  held: HostOrder[] | null;
+  /** The task ceased to wait at this time, in monotonic milliseconds; null if it never did. */
+  resumedAt: number | null;
+  /** The data is null until the code of the task reads or emits batches: most tasks never do. */
+  data: HostedData | null;
+  /** Last position from the host. */
+  cursor: Point;
+  begun: Point;
+  /** Last position that was passed on: its cursor stays below batches that are not stored yet. */
+  reported: { readonly cursor: Point; readonly begun: Point };
+  committed: Point;
+  /** First point that may not be begun. */
+  limit: Point;
+  /** End of the order, or the lower one after a split. */
+  end: Point;
+  /** Callbacks of pending splits, oldest first. */
+  readonly splits: ((end: Point) => void)[];
+  /** This timer runs once the task must stop, and kills the host when it fires. */
+  stopping: NodeJS.Timeout | null;
+  /** The task was released or aborted. */
+  mustStop: boolean;
+  /** Kills the host when `taskTimeoutMs` has passed and the host did not end the task. */
+  timeout: TaskTimer | null;
+  /** The ending is set when no code of the task runs any more. The task ends when its outputs are stored. */
+  ending: AttemptEnding | null;
+  /** Why its outputs cannot be stored. */
+  storeFailure: string | null;
+}
+
+export class HostProcess {
+  readonly type: HostedType;
+  readonly #options: HostProcessOptions;
+  readonly #child: ChildProcess;
+  /** The marks of the processes that it starts begin with it. */
+  readonly #mark: string;
+  #startedEnded: Promise<void> = Promise.resolve();
+  readonly #tasks = new Map<Epoch, HostedTask>();
+  readonly #master: HostedMaster;
+  readonly #variables: HostVariables;
+  /** This mask is for what the host prints itself. The host masks its own messages. */
+  readonly #mask = new Mask();
+  #retainCount = 0;
+  #warmed: () => void = () => {};
+  #job: HostedJob;
+  #tenure: object = {};
+  /** Orders of this turn of the event loop. They are sent together, since a message costs more than a small task. */
+  #orders: HostOrder[] = [];
+  /** Orders wait until the host has its setup. */
+  #hasSetup = false;
+  /** Tasks of sent code wait until its set-up is done. */
+  #setUp: 'needed' | 'asked' | 'done';
+  #failedSetUp: FailedSetUp | null = null;
+  #isDiscarded = false;
+  #withoutFolder = (text: string): string => text;
+  #lanes = 0;
+  #lanesMax = 0;
+  /** Every task so far ended by itself. Otherwise its code may have left something behind. */
+  #isClean = true;
+  /** Why the host was killed or ended itself. */
+  #reason: string | null = null;
+  /** The host has started a process that stays between calls. */
+  #keeps = false;
+  /** This timer runs while such processes exit, and kills the host when it fires. */
+  #closing: { readonly reason: string; readonly timer: NodeJS.Timeout } | null = null;
+  #isNodeStopping = false;
+  #lastErrorLine = '';
+  #exitText: string | null = null;
+  /** This timer runs between the exit of the process and the end of its channel, which come in either order. */
+  #halfEnded: NodeJS.Timeout | undefined;
+  #isClosed = false;
+
+  constructor(options: HostProcessOptions) {
+    this.#options = options;
+    this.#job = options.job;
+    this.type = options.type;
+    this.#setUp = options.type.code === undefined ? 'done' : 'needed';
+    this.#master = new HostedMaster({
+      send: (order) => this.#send(order),
+      timedOut: () => this.kill('job host was killed: its Master did not end a call in time'),
+      ended: () => this.#maybeIdle(),
+    });
+    this.#variables = hostVariables(process.env, options.job.namespace ?? null, options.type);
+    const { entry, type, forked } = options;
+    const flags = type.kind === 'program' ? PROGRAM_HOST_FLAGS : [];
+    const { child, mark } = forked ?? forkHost(entry, keepsPriority(type) ? [KEEPS_PRIORITY] : [], flags);
+    this.#child = child;
+    this.#mark = mark;
+    this.#listen();
+    this.#writeRecord();
+    options.module.whenReady(
+      (module) => this.#sendSetup(module),
+      (failed) => this.#setUpFailed(failed),
+    );
+  }
+
+  get job(): JobId {
+    return this.#job.job;
+  }
+
+  /** Stands for this process and the job that it runs now. What its Master keeps is gone with either. */
+  get tenure(): object {
+    return this.#tenure;
+  }
+
+  /** Whether it takes a further task or call of its own job. A submit may claim the id of a job of another namespace. */
+  runs(job: HostedJob, type: HostedType): boolean {
+    return this.job === job.job && !this.#isDiscarded && this.#serves(job, type);
+  }
+
+  /** Whether an idle host can run this job instead of its last one. The folder of sent code belongs to one job. */
+  canTake(job: HostedJob, type: HostedType): boolean {
+    const isFree = this.isIdle && this.#isClean && type.code === undefined;
+    return isFree && this.#job.memoryMb === job.memoryMb && this.#serves(job, type);
+  }
+
+  /** A host has the secrets of one namespace. Once it is idle, a change of the rules file may need another one. */
+  #serves(job: HostedJob, type: HostedType): boolean {
+    const { namespace, version } = this.#variables;
+    if (!this.open || !isSameType(this.type, type) || namespace !== (job.namespace ?? null)) return false;
+    return !this.isIdle || hostVariables(process.env, namespace, type).version === version;
+  }
+
+  take(job: HostedJob): void {
+    this.#job = job;
+    this.#tenure = {};
+    this.#send({ type: 'job' });
+  }
+
+  /** Tasks that the host may run at the same time. */
+  set lanes(count: number) {
+    if (count === this.#lanes) return;
+    this.#lanes = count;
+    this.#lanesMax = Math.max(this.#lanesMax, count);
+    this.#send({ type: 'lanes', count });
+  }
+
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
+  /** Whether the host accepts tasks. */
+  get open(): boolean {
+    return this.#isAlive && this.#closing === null;
+  }
+
+  get keepsProcesses(): boolean {
+    return this.#keeps;
+  }
+
+  get #isAlive(): boolean {
+    return this.#reason === null && this.#exitText === null;
+  }
+
+  get taskCount(): number {
+    return this.#tasks.size;
+  }
+
+  /** Tasks that may be running; the later ones wait in the host. */
+  get runningCount(): number {
+    return Math.min(this.#lanes, this.#tasks.size);
+  }
+
+  /** Whether the host runs nothing and is not retained. */
+  get isIdle(): boolean {
+    return this.#tasks.size === 0 && this.#master.isIdle && this.#retainCount === 0;
+  }
+
+  /** If the host is ending already, the task fails with its reason. */
+  run(order: TaskOrder, slots?: readonly number[]): void {
+    assert(!this.#isClosed, 'a task is not given to a host that has ended');
+    assert(!this.#tasks.has(order.epoch), 'an epoch runs once');
+    const { cursor } = order;
+    const limit = this.type.kind === 'pipeline' ? order.end : windowEnd(order, order.options);
+    const task: HostedTask = {
+      order,
+      held: this.#setUp === 'done' ? null : [],
+      resumedAt: null,
+      data: null,
+      cursor,
+      begun: cursor,
+      reported: { cursor, begun: cursor },
+      committed: cursor,
+      limit,
+      end: order.end,
+      splits: [],
+      stopping: null,
+      mustStop: false,
+      timeout: null,
+      ending: null,
+      storeFailure: null,
+    };
+    this.#tasks.set(order.epoch, task);
+    // The job host asks this node for rows, so it need not know where they are.
+    this.#sendFor(task, {
+      type: 'run',
+      order: order.slices === undefined ? order : { ...order, slices: [] },
+      ...(slots && { slots }),
+    });
+    if (task.held === null) this.#started(task);
+    else this.#askSetUp(order);
+  }
+
+  committed(epoch: Epoch, cursor: Point, limit: Point): void {
+    const task = this.#tasks.get(epoch);
+    if (task === undefined) return;
+    task.committed = Math.max(task.committed, cursor);
+    task.limit = Math.min(Math.max(task.limit, limit), task.end);
+    this.#sendFor(task, { type: 'committed', epoch, cursor, limit });
+  }
+
+  admitted(epoch: Epoch, calls: number): void {
+    this.#tasks.get(epoch)?.timeout?.admitted(calls);
+    this.#send({ type: 'admitted', epoch, calls });
+  }
+
+  checkpointed(epoch: Epoch, stage: number): void {
+    this.#tasks.get(epoch)?.data?.checkpointed(stage);
+  }
+
+  /** Runs one order to the Master. `returned` is called once, at the latest when the process has ended. */
+  runMaster(order: MasterOrder, events: MasterEvents): void {
+    if (this.#isClosed) setImmediate(() => events.returned(lostWith('the job host has ended')));
+    else this.#master.run(order, events);
+  }
+
+  /** Keeps the host from becoming idle between orders to its Master, until the returned function is called. */
+  retain(): () => void {
+    this.#retainCount += 1;
+    let isRetained = true;
+    return () => {
+      if (!isRetained) return;
+      isRetained = false;
+      this.#retainCount -= 1;
+      this.#maybeIdle();
+    };
+  }
+
+  /** Only a host that waits for its first job is preloaded. */
+  preload(): void {
+    this.#send({ type: 'preload' });
+  }
+
+  /** Resolves when the code of the job is loaded. */
+  warm(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#warmed = resolve;
+      setTimeout(resolve, WARM_UP_MS_MAX).unref();
+      if (this.type.code === undefined) this.#send({ type: 'warm', job: this.job });
+      else if (this.#setUp === 'done') resolve();
+      // Only functions read their metadata there, and they have no partitions.
+      else this.#askSetUp({ job: this.job, metadata: '{}' });
+    });
+  }
+
+  /** Splits the task. `answer` gets the new end, and is not called if the task ends first. */
+  keep(epoch: Epoch, answer: (end: Point) => void): void {
+    const task = this.#tasks.get(epoch);
+    if (task === undefined) return;
+    if (task.held !== null) return void setImmediate(() => this.#tasks.has(epoch) && answer(task.end));
+    task.splits.push(answer);
+    this.#send({ type: 'split', epoch });
+  }
+
+  /** The host enforces the grace itself; this longer limit is for a host that is stopped or stuck. */
+  release(epoch: Epoch): void {
+    const task = this.#tasks.get(epoch);
+    if (task === undefined) return;
+    const order = { type: 'release', epoch } as const;
+    if (
+      task.held === null &&
+      this.type.kind === 'program' &&
+      (this.#isNodeStopping || traitsOf(task.order).runsPerPoint)
+    ) {
+      // The programs of the task run on. An abort, the deadline and the cut-off still end them.
+      task.mustStop = true;
+      if (task.ending === null) this.#send(order);
+    } else this.#stopTask(epoch, order, releaseGraceMs(task.order) + this.#endingMs);
+  }
+
+  /** The node stops, and releases the tasks next. */
+  beginStop(): void {
+    this.#isNodeStopping = true;
+    this.#send({ type: 'node-stop', step: 'stopping' });
+  }
+
+  /** Ends the calls of released tasks: programs and Python get SIGTERM, and other code is terminated. */
+  cutOff(): void {
+    this.#send({ type: 'node-stop', step: 'cut-off' });
+    for (const task of this.#tasks.values()) if (task.held === null) this.#limitStop(task, this.#endingMs);
+  }
+
+  /** Ends an idle host after the processes that it keeps have exited. Any other host is killed at once. */
+  close(reason: string): void {
+    if (!this.open) return;
+    if (!this.#keeps || this.#tasks.size > 0) return this.kill(reason);
+    this.#closing = { reason, timer: setTimeout(() => this.kill(reason), this.#endingMs) };
+    this.#send({ type: 'close' });
+  }
+
+  /** The time that a host may take to end code: the grace, a moment to settle calls, and one to kill what is left. */
+  get #endingMs(): number {
+    const graceMs = this.type.kind === 'program' || this.#keeps ? this.#options.stopGraceMs + ABORT_GRACE_MS : 0;
+    return graceMs + ABORT_GRACE_MS + TERMINATE_GRACE_MS;
+  }
+
+  abort(epoch: Epoch): void {
+    this.#stopTask(epoch, { type: 'abort', epoch }, ABORT_GRACE_MS);
+  }
+
+  /** Monotonic milliseconds. */
+  deadline(at: number): void {
+    this.#send({ type: 'deadline', at });
+  }
+
+  /** Kills the process and everything that it started. Its tasks end with the reason. */
+  kill(reason: string): void {
+    if (!this.#isAlive) return;
+    this.#reason = reason;
+    const { pid } = this.#child;
+    if (pid !== undefined) killTree(pid);
+    // The group does not exist yet if the child has not called setsid.
+    this.#child.kill('SIGKILL');
+  }
+
+  /** Returns the megabytes that are left below the limit. */
+  checkMemory(): number {
+    const { pid } = this.#child;
+    if (pid === undefined || !this.open) return Number.POSITIVE_INFINITY;
+    const limitMb = residentLimitMb(this.#options.residentMb, this.#lanesMax);
+    const leftMb = limitMb - (residentMb(pid) ?? 0);
+    if (leftMb < 0) this.kill(memoryReason(limitMb));
+    return leftMb;
+  }
+
+  /** The host enforces `taskTimeoutMs` itself; as with `release`, this longer limit is for a host that cannot. */
+  #taskTimer(order: TaskOrder): TaskTimer | null {
+    const taskTimeoutMs = timeoutOfTask(order, this.type.kind);
+    if (taskTimeoutMs === null) return null;
+    const limitMs = Math.min(taskTimeoutMs + ABORT_GRACE_MS + this.#options.setUpMs, 2 ** 31 - 1);
+    const kill = (): void => this.kill(timeoutReason(taskTimeoutMs));
+    return new TaskTimer(limitMs, () => {
+      const task = this.#tasks.get(order.epoch);
+      // Only now is it known whether the code has started processes, which get their grace.
+      if (task === undefined || (this.type.kind !== 'program' && !this.#keeps)) kill();
+      else task.timeout = new TaskTimer(this.#options.stopGraceMs + ABORT_GRACE_MS, kill);
+    });
+  }
+
+  #sendSetup(module: ModuleSetup): void {
+    const { worker, recordsDir, spoolDir, deadline, heapMb, residentMb, setUpMs, stopGraceMs, tasksAtOnce } =
+      this.#options;
+    const { kind, reuse, info } = this.type;
+    const waiting = this.#orders.splice(0);
+    if (module.code !== undefined) this.#withoutFolder = relativeTo(module.code.directory);
+    this.#hasSetup = true;
+    this.#send({
+      ...{ type: 'setup', ...module, kind, reuse, codeHash: info.hash, secrets: this.#variables },
+      ...{ worker, recordsDir, spoolDir, deadline, heapMb, residentMb, setUpMs, stopGraceMs, tasksAtOnce },
+    });
+    for (const order of waiting) this.#send(order);
+  }
+
+  #askSetUp({ job, metadata }: Omit<SetUpOrder, 'type'>): void {
+    if (this.#setUp !== 'needed') return;
+    this.#setUp = 'asked';
+    this.#send({ type: 'set-up', job, metadata });
+  }
+
+  #setUpDone(): void {
+    // Tasks that a killed host got now would count as begun.
+    if (!this.open) return;
+    this.#setUp = 'done';
+    this.#warmed();
+    for (const task of this.#tasks.values()) {
+      if (task.held === null || task.ending !== null) continue;
+      for (const order of task.held) this.#send(order);
+      task.held = null;
+      task.resumedAt = uptimeMs();
+      this.#started(task);
+    }
+  }
+
+  /** The next task gets another host, and so another try. */
+  #setUpFailed({ error, setUp }: FailedSetUp): void {
+    if (!this.open) return;
+    this.#failedSetUp = {
+      error: headOf(String(error), ERROR_TEXT_MAX),
+      setUp: setUp === 'lasting' ? setUp : 'transient',
+    };
+    if (setUp !== 'lasting') this.#discardCode();
+    this.#warmed();
+    this.kill(this.#failedSetUp.error);
+  }
+
+  /** The files of the code may be damaged, so later tasks get another host, with the code fetched again. */
+  #discardCode(): void {
+    this.#isDiscarded = true;
+    this.#options.module.discard();
+  }
+
+  /** The host has the task. */
+  #started(task: HostedTask): void {
+    const { epoch, code } = task.order;
+    task.timeout = this.#taskTimer(task.order);
+    if (code !== undefined) setImmediate(() => this.#tasks.has(epoch) && this.#options.handler.ready?.(epoch));
+  }
+
+  #sendFor({ held }: HostedTask, order: HostOrder): void {
+    if (held === null) this.#send(order);
+    else held.push(order);
+  }
+
+  #stopTask(epoch: Epoch, order: HostOrder, killAfterMs: number): void {
+    const task = this.#tasks.get(epoch);
+    if (task === undefined) return;
+    if (task.held !== null) {
+      if (task.stopping !== null) clearTimeout(task.stopping);
+      task.ending = untouched(task);
+      task.stopping = setTimeout(() => this.#close(task, untouched(task)));
+      return;
+    }
+    this.#limitStop(task, killAfterMs);
+    if (task.ending === null) this.#send(order);
+    else if (order.type === 'abort') this.#close(task, task.ending);
+  }
+
+  /** If the code of the task has ended already, this is the time limit for storing its outputs. */
+  #limitStop(task: HostedTask, killAfterMs: number): void {
+    if (task.stopping !== null) clearTimeout(task.stopping);
+    task.mustStop = true;
+    task.stopping = setTimeout(() => {
+      if (task.ending !== null) this.#close(task, task.ending);
+      else this.kill('job host was killed: it did not stop a task in time');
+    }, killAfterMs);
+  }
+
+  #openData(order: TaskOrder): HostedData {
+    const { epoch } = order;
+    const { spoolDir, blobs, handler } = this.#options;
+    return new HostedData({
+      order,
+      blobs,
+      spool: spoolOf(spoolDir, epoch),
+      answer: (answer) => this.#send({ type: 'data', epoch, answer }),
+      sealed: (end) => this.#segmentSealed(epoch, end),
+      stored: () => this.#reportProgress(epoch),
+      setAside: (range) => handler.setAside(epoch, range),
+      settleLate: (outcome) => handler.settleLate(epoch, outcome),
+      checkpoint: (checkpoint) => handler.checkpoint(epoch, checkpoint),
+      failed: (error) => this.#outputsFailed(epoch, error),
+    });
+  }
+
+  #send(order: HostOrder): void {
+    if (this.#orders.push(order) > 1 || !this.#hasSetup) return;
+    queueMicrotask(() => {
+      const orders = this.#orders;
+      this.#orders = [];
+      // The end of a host is handled by its exit event.
+      if (this.#child.connected) this.#child.send(orders, () => {});
+    });
+  }
+
+  #listen(): void {
+    const child = this.#child;
+    child.on('message', (reports) => {
+      for (const report of reports as readonly HostReport[]) this.#receive(report);
+    });
+    child.on('error', (error) => {
+      // Without a pid the process was never started, and no exit event follows.
+      if (child.pid === undefined) this.#exited(`job host cannot be started: ${errorText(error)}`);
+    });
+    child.once('exit', (code, signal) => {
+      // V8 or Node may have printed the reason, but not before a SIGKILL.
+      const detail = signal === 'SIGKILL' || this.#lastErrorLine === '' ? '' : `: ${this.#lastErrorLine}`;
+      this.#exited(
+        (signal === null ? `job host exited with code ${code}` : `job host was killed by ${signal}`) + detail,
+      );
+    });
+    // Messages that it sent before it ended can arrive after the exit event; `disconnect` follows the last one.
+    child.once('disconnect', () => this.#disconnected());
+    this.#capture(child.stdout, 'stdout');
+    this.#capture(child.stderr, 'stderr');
+  }
+
+  #writeRecord(): void {
+    const { pid } = this.#child;
+    try {
+      if (pid !== undefined) writeRecord(this.#options.recordsDir, pid, null, threadMark(this.#mark, null));
+    } catch (thrown) {
+      this.kill(`job host was ended: its process record could not be written: ${errorText(thrown)}`);
+    }
+  }
+
+  /** There is no stream when the system had no free file descriptors for the process. */
+  #capture(stream: Readable | null | undefined, source: 'stdout' | 'stderr'): void {
+    if (!stream) return;
+    const pass: PassLines = (printed, dropped) => {
+      const line = this.#withoutFolder(printed);
+      if (source === 'stderr') this.#lastErrorLine = line.slice(line.lastIndexOf('\n') + 1);
+      this.#line({ type: 'line', job: null, epoch: this.#onlyEpoch(), source, line, dropped });
+    };
+    captureOutput(stream, pass, this.#mask);
+  }
+
+  /** Programs that a thread starts can print to the host itself. With one task at work, that is of this task. */
+  #onlyEpoch(): Epoch | null {
+    const [epoch = null] = this.#tasks.keys();
+    return this.runningCount === 1 ? epoch : null;
+  }
+
+  #line(line: JobLine): void {
+    const order = line.epoch === null ? undefined : this.#tasks.get(line.epoch)?.order;
+    this.#options.line(line.job ?? this.job, line, order ?? null);
+  }
+
+  #receive(report: HostReport): void {
+    switch (report.type) {
+      case 'progress':
+        for (const { epoch, cursor, begun } of report.positions) this.#progress(epoch, cursor, begun);
+        break;
+      case 'ended':
+        this.#ended(report.ending);
+        break;
+      case 'split':
+        if (this.#lowerEnd(report.epoch, report.end)) this.#tasks.get(report.epoch)?.splits.shift()?.(report.end);
+        break;
+      case 'narrowed':
+        // Job code cannot send this: a host of programs runs none.
+        if (this.type.kind === 'program' && this.#lowerEnd(report.epoch, report.end)) this.#options.narrowed(report);
+        break;
+      case 'data':
+        this.#data(report.epoch, report.request);
+        break;
+      case 'demand':
+        this.#demanded(readDemand(report.demand));
+        break;
+      case 'master-returned':
+      case 'master-progressed':
+      case 'ask':
+        this.#master.receive(report);
+        break;
+      case 'line':
+        this.#line(report);
+        break;
+      case 'secret':
+        this.#mask.add(String(report.value));
+        this.#send({ type: 'masked' });
+        break;
+      case 'warm':
+        this.#warmed();
+        break;
+      case 'set-up':
+        if (report.failed === null) this.#setUpDone();
+        else this.#setUpFailed(report.failed);
+        break;
+      case 'keeps':
+        this.#keeps = true;
+        break;
+      case 'closed':
+        if (this.#closing !== null) this.kill(this.#closing.reason);
+        break;
+      case 'dying':
+        this.#reason ??= report.reason;
+        break;
+      default:
+        unreachable(report);
+    }
+  }
+
+  /** Returns false for an invalid end, which is ignored. */
+  #lowerEnd(epoch: Epoch, end: Point): boolean {
+    const task = this.#tasks.get(epoch);
+    if (task === undefined || !Number.isSafeInteger(end) || end < task.begun || end > task.end) return false;
+    task.end = end;
+    task.limit = Math.min(task.limit, end);
+    return true;
+  }
+
+  #progress(epoch: Epoch, cursor: Point, begun: Point): void {
+    const task = this.#tasks.get(epoch);
+    if (task === undefined || !isValidPosition(task, cursor, begun)) return;
+    task.cursor = cursor;
+    task.begun = begun;
+    this.#reportProgress(epoch);
+  }
+
+  #demanded(demand: Demand | null): void {
+    if (demand === null) return this.kill('job host was killed: it sent an invalid message about its calls');
+    const task = this.#tasks.get(demand.epoch);
+    if (task === undefined) return;
+    task.timeout?.demanded(demand);
+    this.#options.handler.demanded?.(demand);
+  }
+
+  #data(epoch: Epoch, request: unknown): void {
+    const task = this.#tasks.get(epoch);
+    if (task === undefined || task.ending !== null) return;
+    task.data ??= this.#openData(task.order);
+    if (!task.data.receive(request)) this.kill('job host was killed: it sent an invalid message about batches');
+  }
+
+  /** A segment ends at `cursor`, so all points below it are acknowledged. */
+  #segmentSealed(epoch: Epoch, cursor: Point): void {
+    const task = must(this.#tasks.get(epoch), 'a segment belongs to a running task');
+    task.cursor = Math.max(task.cursor, cursor);
+    task.begun = Math.max(task.begun, cursor);
+  }
+
+  /** Reports new progress up to the last point whose outputs are stored, or the end of the task when all are. */
+  #reportProgress(epoch: Epoch): void {
+    const task = this.#tasks.get(epoch);
+    if (task === undefined) return;
+    if (task.ending !== null) {
+      if (task.data?.isStoring !== true) this.#close(task, task.ending);
+      return;
+    }
+    const { reported, data, begun } = task;
+    const cursor = Math.max(reported.cursor, data?.reportableCursor(task.cursor) ?? task.cursor);
+    const outputs = data?.takeOutputs(cursor) ?? [];
+    if (cursor === reported.cursor && begun === reported.begun) return;
+    task.reported = { cursor, begun };
+    this.#options.handler.progress(epoch, cursor, begun, outputs);
+  }
+
+  #outputsFailed(epoch: Epoch, error: string): void {
+    const task = this.#tasks.get(epoch);
+    if (task === undefined) return;
+    const failure = `what it emitted cannot be stored: ${error}`;
+    task.storeFailure = failure;
+    if (task.ending === null) this.#send({ type: 'fail', epoch, error: failure });
+    else task.ending = { ...task.ending, ending: 'fail', error: failure };
+  }
+
+  #ended(ending: AttemptEnding): void {
+    const task = this.#tasks.get(ending.epoch);
+    if (task === undefined || task.ending !== null) return;
+    const { skipped = 0, workedUs = 0, spent = NO_UNITS } = ending;
+    const areCounts = [skipped, workedUs].every((count) => Number.isSafeInteger(count) && count >= 0);
+    if (!isValidPosition(task, ending.cursor, ending.begun) || !areCounts || 'complaint' in readUnits(spent)) {
+      this.kill('job host was killed: it reported a position outside of its task');
+      return;
+    }
+    // The task may have completed before the order to fail arrived.
+    const error = ending.ending === 'complete' ? task.storeFailure : null;
+    task.ending = error === null ? ending : { ...ending, ending: 'fail', error };
+    task.timeout?.cancel();
+    if (task.data?.isStoring !== true) this.#close(task, task.ending);
+  }
+
+  #maybeIdle(): void {
+    if (this.isIdle && this.open) this.#options.idle();
+  }
+
+  /** Ends the task. Outputs that are not stored by now are dropped, and their points stay unacknowledged. */
+  #close(task: HostedTask, ending: AttemptEnding): void {
+    if (task.stopping !== null) clearTimeout(task.stopping);
+    task.timeout?.cancel();
+    this.#tasks.delete(ending.epoch);
+    const { data, reported } = task;
+    const cursor = Math.max(reported.cursor, data?.reportableCursor(ending.cursor) ?? ending.cursor);
+    const outputs = data?.takeOutputs(cursor) ?? [];
+    const isComplete = ending.ending === 'complete';
+    // Other code may have left a file that it did not announce.
+    if (data !== null) data.close(isComplete);
+    else if (!isComplete) this.#openData(task.order).close(false);
+    // A task that had to stop before it began has run no code.
+    const wasStopped = task.mustStop && ending.workedUs !== 0;
+    if (ending.ending === 'fail' || ending.error !== '' || wasStopped) this.#isClean = false;
+    if (ending.setUp === 'transient' && this.type.code !== undefined) this.#discardCode();
+    const isIncomplete = isComplete && cursor < ending.cursor;
+    const error = headOf(ending.error, ERROR_TEXT_MAX);
+    // Without a measurement, the leader would count the set-up as time of the points.
+    const measured = task.resumedAt === null ? {} : { workedUs: Math.ceil(1_000 * (uptimeMs() - task.resumedAt)) };
+    this.#options.handler.ended({
+      ...measured,
+      ...ending,
+      cursor,
+      ending: isIncomplete ? 'release' : ending.ending,
+      error,
+      outputs,
+    });
+    this.#maybeIdle();
+  }
+
+  #exited(exitText: string): void {
+    this.#exitText = exitText;
+    clearTimeout(this.#closing?.timer);
+    const { pid } = this.#child;
+    if (pid !== undefined) {
+      killHostGroups(this.#options.recordsDir, pid);
+      const programs = [...this.#tasks.keys()].map((epoch) => programMark(this.#mark, epoch));
+      this.#startedEnded = endStarted([threadMark(this.#mark, null), ...programs]);
+    }
+    if (!this.#child.connected) void this.#finish();
+    // A process outside of the group may keep the channel open.
+    else this.#halfEnded = setTimeout(() => void this.#finish(), PIPES_CLOSE_MS);
+  }
+
+  #disconnected(): void {
+    if (this.#exitText !== null) void this.#finish();
+    // The channel may close before the exit event.
+    else this.#halfEnded = setTimeout(() => this.kill('job host was killed: it closed its channel'), PIPES_CLOSE_MS);
+  }
+
+  /** The process has ended: ends its tasks and calls, once everything that it started has ended too. */
+  async #finish(): Promise<void> {
+    clearTimeout(this.#halfEnded);
+    await this.#startedEnded;
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    const reason = this.#reason ?? must(this.#exitText, 'a host is finished after its exit');
+    const tasks = [...this.#tasks.values()];
+    // Tasks begin in order, so only the first ones can have been at work. The others did not fail.
+    const atWork = new Set(tasks.filter(({ ending }) => ending === null).slice(0, this.#lanes));
+    for (const task of tasks) this.#close(task, this.#endingAfterExit(task, atWork.has(task), reason));
+    this.#master.close(reason);
+    this.#options.module.release();
+    this.#options.exited(reason);
+  }
+
+  #endingAfterExit(task: HostedTask, wasAtWork: boolean, reason: string): AttemptEnding {
+    if (task.ending !== null) return task.ending;
+    if (task.held !== null) return { ...untouched(task), ...(this.#failedSetUp ?? this.#diedInSetUp(reason)) };
+    const { epoch, options } = task.order;
+    const isOneProgram = this.type.kind === 'program' && !traitsOf(task.order).runsPerPoint;
+    const beginsAll = isOneProgram && options.delivery !== 'at-most-once';
+    const begun = Math.max(task.begun, beginsAll ? task.end : task.limit);
+    const position = { epoch, cursor: task.cursor, begun };
+    // A task that had to stop has stopped, however its host ended.
+    if (task.mustStop || !wasAtWork) return { ...position, ending: 'release', error: '' };
+    return { ...position, ending: 'fail', error: reason };
+  }
+
+  /** Lasting if the code took too much memory or crashed the process, and not if something else ended it. */
+  #diedInSetUp(reason: string): FailedSetUp {
+    const hasCrashed = ![null, 'SIGKILL'].includes(this.#child.signalCode);
+    const isLasting = hasCrashed || reason === memoryReason(residentLimitMb(this.#options.residentMb, this.#lanesMax));
+    return { error: reason, setUp: isLasting ? 'lasting' : 'transient' };
+  }
+}
+
+function untouched({ order: { epoch, cursor } }: HostedTask): AttemptEnding {
+  return { epoch, cursor, begun: cursor, ending: 'release', error: '', workedUs: 0 };
+}
+
+/** Whether a reported position is within the task and not lower than the last one. */
+function isValidPosition(task: HostedTask, cursor: Point, begun: Point): boolean {
+  return (
+    Number.isSafeInteger(cursor) &&
+    Number.isSafeInteger(begun) &&
+    task.cursor <= cursor &&
+    task.begun <= begun &&
+    cursor <= begun &&
+    begun <= task.end
+  );
+}

@@ -1,0 +1,296 @@
+/**
+ * HostedData: the node's side of the batches of one task. It stores segments and checkpoints as replicated blobs, and
+ * writes input into files for the thread.
+ *
+ * The reported cursor stays below every segment that is not stored yet, and each stored segment is reported with the
+ * first cursor that covers it. A failed copy is retried as long as the task lives; a file that is not valid Arrow fails
+ * the task.
+ *
+ * Invariants:
+ * - Segments count as stored in order. Files are stored one after the other; segments that came in messages at once, so that they
+ *   share a request and a sync.
+ * - No output is reported twice.
+ * - After `close` nothing is reported or answered, and the folder is removed, if there is one.
+ */
+
+import { setMaxListeners } from 'node:events';
+import { rm } from 'node:fs/promises';
+import { headOf } from '../../../base/cut-text.ts';
+import { errorText, PolarisError } from '../../../base/errors.ts';
+import { ERROR_TEXT_MAX } from '../../../base/limits.ts';
+import { rangeText } from '../../../base/range-text.ts';
+import type { Point, Range } from '../../../base/types.ts';
+import { withRetry } from '../../../data/blobs/blob-retry.ts';
+import type { BlobRows, TaskBlobs } from '../../../protocol/interfaces/env.ts';
+import type { TaskOrder } from '../../../protocol/wire/messages.ts';
+import type { StageCheckpoint, StampedCheckpoint, StampedOutput } from '../../../state/model/job-types.ts';
+import { type LateOutcome, rangeWith, withoutRange } from '../../../state/model/overtaken.ts';
+import type { SetAside } from '../../../state/model/set-aside.ts';
+import { slicesOf } from '../../../state/streams/slices.ts';
+import { pointsOfOrder } from '../../core/placed-leases.ts';
+import {
+  DATA_REQUEST,
+  type DataAnswer,
+  type DataRequest,
+  type InputSource,
+  type SealedSegment,
+  type WrittenCheckpoint,
+} from '../protocol/data-messages.ts';
+import { checkpointFile, HELD_SEGMENT_BYTES_MAX, segmentFile } from '../protocol/spool-files.ts';
+import { TaskInputs } from './task-inputs.ts';
+
+export interface HostedDataOptions {
+  readonly order: TaskOrder;
+  readonly spool: string;
+  readonly blobs: TaskBlobs;
+  /** Sends a message to the thread of the task. */
+  readonly answer: (answer: DataAnswer) => void;
+  /** A segment ends at this point, so all points below it are acknowledged. */
+  readonly sealed: (end: Point) => void;
+  /** A segment was stored, so a higher cursor may be reportable or the task may end. */
+  readonly stored: () => void;
+  readonly setAside: (range: SetAside) => void;
+  readonly settleLate: (outcome: LateOutcome) => void;
+  readonly checkpoint: (checkpoint: StampedCheckpoint) => void;
+  /** Outputs cannot be stored, and a retry would not help. */
+  readonly failed: (error: string) => void;
+}
+
+type Request<Kind> = Extract<DataRequest, { kind: Kind }>;
+type Stored = ReturnType<TaskBlobs['storeFile']>;
+
+interface Segment extends Omit<SealedSegment, 'content'> {
+  /** The output is null until the segment is stored. */
+  output: StampedOutput | null;
+}
+
+export class HostedData {
+  readonly #options: HostedDataOptions;
+  /** The inputs are null until the thread asks for rows. */
+  #inputs: TaskInputs | null = null;
+  readonly #closing = new AbortController();
+  /** Sealed segments that are not reported yet. */
+  #segments: Segment[] = [];
+  #lastSegment = 0;
+  /** The segments that came in messages and are not stored yet have so many bytes. */
+  #heldBytes = 0;
+  /** Where the last segment, or the last range that was set aside, ends. */
+  #end: Point;
+  /** Points that were set aside as overtaken, and have no late outcome yet. */
+  #overtaken: readonly Range[] = [];
+  /** A segment of such points waits here for their outcome. */
+  #lateSegment: Segment | null = null;
+  /** Stores segments and checkpoints one after the other; after a failure the remaining ones are skipped. */
+  #storing: Promise<void> = Promise.resolve();
+  #storingCount = 0;
+  #failed = false;
+  #committedCheckpoint: StageCheckpoint | null;
+  /** Reported, but not known to be committed. */
+  #reportedCheckpoint: StageCheckpoint | null = null;
+  readonly #pendingReads = new Set<Promise<void>>();
+  #hasFiles = false;
+
+  constructor(options: HostedDataOptions) {
+    // Each segment that waits for another attempt listens.
+    setMaxListeners(0, this.#closing.signal);
+    this.#options = options;
+    this.#end = options.order.cursor;
+    this.#committedCheckpoint = options.order.checkpoint;
+  }
+
+  /** Whether files are still being stored. */
+  get isStoring(): boolean {
+    return this.#storingCount > 0 && !this.#failed;
+  }
+
+  /** A request from the thread of the task. Returns false when it is invalid. */
+  receive(message: unknown): boolean {
+    const { success, data: request } = DATA_REQUEST.safeParse(message);
+    if (!success) return false;
+    this.#hasFiles = true;
+    switch (request.kind) {
+      case 'sealed':
+        return this.#sealed(request);
+      case 'set-aside':
+        return this.#setAside(request);
+      case 'late':
+        return this.#settleLate(request);
+      case 'checkpoint':
+        this.#store(() => this.#storeCheckpoint(request));
+        return true;
+      case 'read':
+        this.#inputs ??= this.#openInputs();
+        this.#track(this.#inputs.read(request.reader, request.source));
+        return true;
+      case 'close':
+        if (this.#inputs !== null) this.#track(this.#inputs.close(request.reader));
+        return true;
+    }
+  }
+
+  /** The highest cursor that can be reported: below the first segment that is not stored. */
+  reportableCursor(cursor: Point): Point {
+    const pending = this.#segments.find(({ output }) => output === null);
+    return pending === undefined ? cursor : Math.min(cursor, pending.start);
+  }
+
+  /** Removes and returns the outputs below a cursor, to be reported with it. */
+  takeOutputs(cursor: Point): readonly StampedOutput[] {
+    const taken: StampedOutput[] = [];
+    this.#segments = this.#segments.filter(({ end, output }) => {
+      if (output === null || end > cursor) return true;
+      taken.push(output);
+      return false;
+    });
+    return taken;
+  }
+
+  /** The checkpoint after this stage, or a later one, is committed. */
+  checkpointed(stage: number): void {
+    if (this.#reportedCheckpoint === null || stage < this.#reportedCheckpoint.stage) return;
+    this.#committedCheckpoint = this.#reportedCheckpoint;
+    this.#reportedCheckpoint = null;
+    this.#options.answer({ kind: 'checkpointed', stage });
+  }
+
+  /**
+   * The attempt ended. Code that completed its task has announced every file that it wrote; other code may have left one
+   * that it did not.
+   */
+  close(isComplete: boolean): void {
+    if (isComplete && !this.#hasFiles) return;
+    this.#closing.abort();
+    const settled = Promise.allSettled([this.#inputs?.end(), this.#storing, ...this.#pendingReads]);
+    // Files that cannot be removed are removed at the next start.
+    void settled.then(() => rm(this.#options.spool, { recursive: true, force: true })).catch(() => {});
+  }
+
+  #sealed({ segment, start, end, content }: SealedSegment): boolean {
+    const isLate = rangeWith(this.#overtaken, { start, end }) !== undefined;
+    if (segment !== this.#lastSegment + 1 || end <= start || this.#lateSegment !== null) return false;
+    if (!isLate && (start < this.#end || end > this.#options.order.end)) return false;
+    if (this.#heldBytes + (content?.byteLength ?? 0) > HELD_SEGMENT_BYTES_MAX) return false;
+    this.#lastSegment = segment;
+    this.#end = Math.max(this.#end, end);
+    const sealed: Segment = { segment, start, end, output: null };
+    if (isLate) this.#lateSegment = sealed;
+    else this.#segments.push(sealed);
+    const storing = content === undefined ? null : this.#storeContent(content);
+    // The promise is awaited in its turn, or after a failure not at all.
+    storing?.catch(() => {});
+    this.#store(() => this.#storeSegment(sealed, storing));
+    this.#options.sealed(end);
+    return true;
+  }
+
+  #setAside({ start, end, how, error, hadNoEffect, isOvertaken }: Request<'set-aside'>): boolean {
+    const { order, setAside } = this.#options;
+    if (start < this.#end || end <= start || end > order.end) return false;
+    if ((hadNoEffect || isOvertaken) && !order.mayOvertake) return false;
+    this.#end = end;
+    if (isOvertaken) this.#overtaken = [...this.#overtaken, { start, end }];
+    const marks = { ...(hadNoEffect && { hadNoEffect }), ...(isOvertaken && { isOvertaken }) };
+    setAside({ start, end, how, error: headOf(error, ERROR_TEXT_MAX), ...marks });
+    return true;
+  }
+
+  #settleLate({ start, end, how, error, hadNoEffect, isRepeated }: Request<'late'>): boolean {
+    const [range, segment] = [{ start, end }, this.#lateSegment];
+    if (end <= start || rangeWith(this.#overtaken, range) === undefined) return false;
+    if (segment !== null && (how !== 'done' || rangeWith([range], segment) === undefined)) return false;
+    this.#overtaken = withoutRange(this.#overtaken, range) ?? [];
+    this.#lateSegment = null;
+    const marks = { ...(hadNoEffect && { hadNoEffect }), ...(isRepeated && { isRepeated }) };
+    // The segment is stored first, and if that fails, the points get no outcome.
+    this.#store(async () => {
+      const stored = segment?.output && { output: segment.output };
+      this.#options.settleLate({ ...range, how, error: headOf(error, ERROR_TEXT_MAX), ...marks, ...stored });
+    });
+    return true;
+  }
+
+  #store(store: () => Promise<void>): void {
+    this.#storingCount += 1;
+    this.#storing = this.#storing.then(async () => {
+      try {
+        if (!this.#failed && !this.#closing.signal.aborted) await store();
+      } catch (thrown) {
+        if (!this.#closing.signal.aborted) this.#fail(errorText(thrown));
+      }
+      this.#storingCount -= 1;
+      if (!this.#closing.signal.aborted) this.#options.stored();
+    });
+  }
+
+  #fail(error: string): void {
+    this.#failed = true;
+    this.#options.failed(error);
+  }
+
+  async #storeSegment(sealed: Segment, storing: Stored | null): Promise<void> {
+    const { segment, start, end } = sealed;
+    const { handle, stamp } = await (storing ?? this.#storeFile(segmentFile(this.#options.spool, segment)));
+    sealed.output = { start, end, handle, stamp };
+    this.#options.answer({ kind: 'stored', segment });
+  }
+
+  async #storeCheckpoint({ number, stage, fingerprint }: WrittenCheckpoint): Promise<void> {
+    const { handle, stamp } = await this.#storeFile(checkpointFile(this.#options.spool, number));
+    this.#reportedCheckpoint = { stage, fingerprint, handle };
+    this.#options.checkpoint({ stage, fingerprint, handle, stamp });
+  }
+
+  async #storeContent(content: Uint8Array): Stored {
+    const { signal } = this.#closing;
+    this.#heldBytes += content.byteLength;
+    const stored = await withRetry(signal, () => this.#options.blobs.storeBytes(content));
+    signal.throwIfAborted();
+    this.#heldBytes -= content.byteLength;
+    return stored;
+  }
+
+  async #storeFile(path: string): Stored {
+    const { signal } = this.#closing;
+    return withRetry(signal, async () => {
+      const stored = await this.#options.blobs.storeFile(path, signal);
+      signal.throwIfAborted();
+      await rm(path, { force: true });
+      return stored;
+    });
+  }
+
+  #openInputs(): TaskInputs {
+    const { spool, answer } = this.#options;
+    return new TaskInputs({ spool, answer, open: (source) => this.#open(source) });
+  }
+
+  #track(read: Promise<void>): void {
+    this.#pendingReads.add(read);
+    void read.finally(() => this.#pendingReads.delete(read)).catch(() => {});
+  }
+
+  #open(source: InputSource): AsyncIterable<Uint8Array> {
+    const { blobs, order } = this.#options;
+    const { signal } = this.#closing;
+    if (source.of === 'checkpoint') {
+      if (this.#committedCheckpoint === null)
+        throw new PolarisError('BAD_OPTION', 'the task has no checkpoint to read');
+      const { handle } = this.#committedCheckpoint;
+      return blobs.rows([{ handle, start: 0, end: handle.rows }], signal);
+    }
+    const { start, end } = pointsOfOrder(order);
+    const parts = partsOf(order, source);
+    if (parts.length === 0 || source.start < start || source.end > end || source.start > source.end) {
+      throw new PolarisError('BAD_OPTION', `the task has no input rows ${rangeText(source.start, source.end)}`);
+    }
+    return blobs.rows(parts, signal);
+  }
+}
+
+/** Where the input rows of these points are: in one blob, or in those of a stream. */
+function partsOf({ input, slices, columns }: TaskOrder, { start, end }: Range): readonly BlobRows[] {
+  if (input !== null) return [{ handle: input, start, end }];
+  return slicesOf(slices ?? [], { start, end }).map(({ handle, offset, ...rows }) => {
+    return { handle, start: offset, end: offset + rows.end - rows.start, columns };
+  });
+}

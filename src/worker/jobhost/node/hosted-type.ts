@@ -1,0 +1,66 @@
+/**
+ * What a host runs for a job: an installed job type, or the code that the job brought. That is known from the order alone, so
+ * the host can start while the code is fetched.
+ */
+
+import { join } from 'node:path';
+import { must } from '../../../base/assert.ts';
+import type { Coded, JobCode } from '../../../state/model/job-code.ts';
+import { traitsOfName } from '../../../state/model/job-traits.ts';
+import type { JobTypeInfo } from '../../../state/model/job-type.ts';
+import type { HostModule } from '../protocol/host-module.ts';
+import { failedSetUp } from '../protocol/set-up.ts';
+import type { CodeCache } from './code-cache.ts';
+import type { LoadedType, LoadedTypes } from './type-loader.ts';
+
+export interface HostedType extends Pick<LoadedType, 'kind' | 'reuse' | 'files'> {
+  readonly info: Pick<JobTypeInfo, 'name' | 'hash' | 'isBundled'>;
+  /** Without a module, the host imports the entry of the sent code. */
+  readonly module?: string;
+  readonly code?: JobCode;
+}
+
+/** Returns undefined if this node lacks the job type. */
+export function hostedType(installed: LoadedTypes, { name, code }: Coded): HostedType | undefined {
+  if (code === undefined) return installed.get(name);
+  if (code.kind === 'files') {
+    // A user's type that takes the place of `exec` might not run in the folder.
+    const type = installed.get(name);
+    if (type?.kind === 'program') return { ...type, code };
+    return type !== undefined && isBackfill(type) ? { ...type, reuse: 'never', code } : undefined;
+  }
+  const { isPipeline, exposure } = code.traits;
+  const isProgram = code.kind === 'type' && exposure === 'task';
+  const kind = isPipeline ? 'pipeline' : isProgram ? 'program' : 'client';
+  return { info: { name, hash: code.version }, kind, reuse: 'never', code };
+}
+
+/** A backfill holds locks that an application waits for, so it must not starve. With sent code, it is job code like any other. */
+export function keepsPriority(type: HostedType): boolean {
+  return isBackfill(type) && type.code === undefined;
+}
+
+function isBackfill({ info }: HostedType): boolean {
+  return info.isBundled === true && traitsOfName(info.name).isBackfill;
+}
+
+export function isSameType(one: HostedType, other: HostedType): boolean {
+  if (one.code === undefined || other.code === undefined) return one === other;
+  return one.code.version === other.code.version && one.info.name === other.info.name;
+}
+
+export function openModule({ module, files: installed, code }: HostedType, cache: CodeCache): HostModule {
+  const lease = code && cache.lease(code);
+  return {
+    path: module,
+    whenReady(ready, failed) {
+      if (lease === undefined) return ready({ module: must(module, 'an installed type has a module'), installed });
+      lease.ready.then(
+        (setup) => ready({ module: module ?? join(setup.directory, setup.manifest.entry), installed, code: setup }),
+        (thrown) => failed(failedSetUp(thrown)),
+      );
+    },
+    discard: () => lease?.discard(),
+    release: () => lease?.release(),
+  };
+}

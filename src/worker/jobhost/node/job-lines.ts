@@ -1,0 +1,74 @@
+/**
+ * JobLines: what the code of a job host prints, as messages from that host. All of it goes into the stored output, and some
+ * lines per second also into the log of the node.
+ */
+import { JOB_LOG_LINES_PER_SECOND } from '../../../base/limits.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { JobId, NodeId, Range } from '../../../base/types.ts';
+import type { TaskOrder } from '../../../protocol/wire/messages.ts';
+import { pointsOfOrder } from '../../core/placed-leases.ts';
+import type { OutputStore } from '../../output/output-store.ts';
+import type { JobLine } from '../protocol/host-messages.ts';
+import { LineLimiter } from '../protocol/log-lines.ts';
+
+export type OutputSink = Pick<OutputStore, 'print' | 'ended'>;
+
+export interface JobLinesOptions {
+  readonly worker: NodeId;
+  readonly jobType: string;
+  readonly log: Logger;
+  /** Null where no output is stored. */
+  readonly output: OutputSink | null;
+}
+
+export class JobLines {
+  readonly #options: JobLinesOptions;
+  /** What the next line in the log belongs to. */
+  #fields: object = {};
+  readonly #limiter: LineLimiter;
+
+  constructor(options: JobLinesOptions) {
+    this.#options = options;
+    const { log, jobType } = options;
+    this.#limiter = new LineLimiter(JOB_LOG_LINES_PER_SECOND, (line) =>
+      log.info({ ...this.#fields, jobType, line }, 'job output'),
+    );
+  }
+
+  /** @param order of the running task that printed it; null when that is not known */
+  pass(job: JobId, { epoch, source, line, dropped = 0, points }: JobLine, order: TaskOrder | null): void {
+    // The host runs code that may send anything.
+    if (typeof line !== 'string' || !Number.isSafeInteger(dropped) || dropped < 0) return;
+    const range = order === null ? null : rangeOf(order, points);
+    this.#options.output?.print(job, {
+      epoch: order?.epoch ?? 0,
+      attempt: order === null ? 0 : order.attempts + 1,
+      start: range?.start ?? null,
+      end: range?.end ?? null,
+      worker: this.#options.worker,
+      kind: source,
+      text: line,
+      dropped,
+    });
+    this.#fields = { jobId: job, epoch, source };
+    if (dropped > 0) this.#limiter.drop(dropped);
+    // A call of `task.log` is one record, whatever its text.
+    const lines = source === 'log' ? [line] : line.split('\n');
+    for (const one of lines) this.#limiter.line(one);
+  }
+
+  /** The host is idle or has ended. */
+  end(): void {
+    this.#limiter.end();
+  }
+}
+
+/** The points that the code was working on, if they can be true; otherwise all that the attempt may work on. */
+function rangeOf(order: TaskOrder, points: Range | undefined): Range {
+  const { start, end } = pointsOfOrder(order);
+  const isInside =
+    Number.isSafeInteger(points?.start) && Number.isSafeInteger(points?.end) && points !== undefined
+      ? points.start >= start && points.start < points.end && points.end <= end
+      : false;
+  return isInside && points !== undefined ? points : { start, end };
+}

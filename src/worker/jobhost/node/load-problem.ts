@@ -1,0 +1,35 @@
+/**
+ * Why a job type cannot be loaded, as one line for its author: `index.ts:12: what is wrong: what to do`.
+ *
+ * Node.js reports no line for a syntax error or a missing package. The compiler then parses the files again to find it.
+ */
+import { readFile } from 'node:fs/promises';
+import { basename, sep } from 'node:path';
+import { errorText } from '../../../base/errors.ts';
+import { problemIn } from './type-compiler.ts';
+
+const PLACED = /^[^\s:]+:\d+: /;
+
+/**
+ * @param folder of the job type
+ * @param entry absolute path of its index.js or index.ts
+ */
+export async function loadProblem(folder: string, entry: string, thrown: unknown): Promise<string> {
+  const reason = errorText(thrown).trim().replaceAll(/\s+/g, ' ').replaceAll(`${folder}${sep}`, '');
+  if (PLACED.test(reason)) return reason;
+  const file = basename(entry);
+  const line = lineOf(reason, await readFile(entry, 'utf8').catch(() => ''));
+  if (line !== null) return `${file}:${line}: ${reason}`;
+  const problem = await problemIn(entry);
+  return problem ?? `${file}: ${reason}`;
+}
+
+/** The line of the static member or class that the reason names; null without one. */
+export function lineOf(reason: string, source: string): number | null {
+  const [, member] = /^static (\w+)/.exec(reason) ?? [];
+  const [, last] = /^it exports \d+ .* and (\w+): /.exec(reason) ?? [];
+  const declared = member === undefined ? `\\bclass ${last}\\b` : `\\bstatic\\b[^=({]*\\b${member}\\b`;
+  if (member === undefined && last === undefined) return null;
+  const at = source.search(new RegExp(declared));
+  return at < 0 ? null : source.slice(0, at).split('\n').length;
+}

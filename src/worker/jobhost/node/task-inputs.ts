@@ -1,0 +1,117 @@
+/**
+ * TaskInputs: writes input and checkpoints into files for a task, one piece per request. A few rows come in the answer instead,
+ * since a file would cost more than the rest of their task.
+ *
+ * Invariant: a reader has at most two pieces on the disk, the one being read and the next.
+ */
+import { mkdir, open, rm } from 'node:fs/promises';
+import { errorText, PolarisError } from '../../../base/errors.ts';
+import { KIB, MIB } from '../../../base/units.ts';
+import { readHead } from '../../../data/blobs/small/head.ts';
+import { writeAll } from '../../../data/spool.ts';
+import type { DataAnswer, InputSource } from '../protocol/data-messages.ts';
+import { pieceFile } from '../protocol/spool-files.ts';
+
+/** Size of a piece. */
+export const INPUT_PIECE_BYTES = 4 * MIB;
+/** A source up to this size is sent in the answer. Deadlines and releases share that channel, and must not wait behind it. */
+export const SENT_BYTES_MAX = 16 * KIB;
+/** Open readers per task: enough for a few iterations over its input, and a checkpoint. */
+export const READERS_MAX = 8;
+
+interface Reader {
+  readonly source: AsyncIterator<Uint8Array>;
+  /** The bytes for the files; null before the first one. */
+  unwritten: AsyncIterator<Uint8Array> | null;
+  piece: number;
+  isBusy: boolean;
+}
+
+export interface TaskInputsOptions {
+  readonly spool: string;
+  /** Opens an Arrow stream. */
+  readonly open: (source: InputSource) => AsyncIterable<Uint8Array>;
+  readonly answer: (answer: DataAnswer) => void;
+}
+
+export class TaskInputs {
+  readonly #options: TaskInputsOptions;
+  readonly #readers = new Map<number, Reader>();
+  #isClosed = false;
+
+  constructor(options: TaskInputsOptions) {
+    this.#options = options;
+  }
+
+  /** Writes the next piece and announces it, or the error. Never rejects. */
+  async read(number: number, source: InputSource): Promise<void> {
+    try {
+      const reader = this.#readers.get(number) ?? this.#begin(number, source);
+      // A second request before the answer is ignored.
+      if (reader.isBusy) return;
+      reader.isBusy = true;
+      const piece = await this.#nextPiece(number, reader);
+      reader.isBusy = false;
+      if (!this.#isClosed) this.#options.answer({ kind: 'piece', reader: number, piece: reader.piece, ...piece });
+    } catch (thrown) {
+      const code = thrown instanceof PolarisError ? thrown.code : 'BLOB_STORE_FAILED';
+      const detail = thrown instanceof PolarisError ? thrown.detail : errorText(thrown);
+      if (!this.#isClosed) this.#options.answer({ kind: 'unreadable', reader: number, code, detail });
+    }
+  }
+
+  async close(number: number): Promise<void> {
+    const reader = this.#readers.get(number);
+    if (reader === undefined) return;
+    this.#readers.delete(number);
+    await reader.source.return?.().catch(() => {});
+    // The last piece may not have been read.
+    if (reader.unwritten !== null) await rm(pieceFile(this.#options.spool, number, reader.piece), { force: true });
+  }
+
+  /** The task ended: closes all readers. */
+  async end(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all([...this.#readers.keys()].map((number) => this.close(number)));
+  }
+
+  #begin(number: number, source: InputSource): Reader {
+    if (this.#readers.size === READERS_MAX) {
+      throw new PolarisError(
+        'BAD_OPTION',
+        `a task may have ${READERS_MAX} open iterations over its rows: end some of them`,
+      );
+    }
+    const bytes = this.#options.open(source)[Symbol.asyncIterator]();
+    const reader = { source: bytes, unwritten: null, piece: 0, isBusy: false };
+    this.#readers.set(number, reader);
+    return reader;
+  }
+
+  async #nextPiece(number: number, reader: Reader): Promise<{ isLast: boolean; content?: Uint8Array }> {
+    const path = pieceFile(this.#options.spool, number, ++reader.piece);
+    if (reader.unwritten === null) {
+      const { content, whole } = await readHead({ [Symbol.asyncIterator]: () => reader.source }, SENT_BYTES_MAX);
+      if (content !== null) return { isLast: true, content };
+      reader.unwritten = whole[Symbol.asyncIterator]();
+    }
+    return { isLast: await this.#write(path, reader.unwritten) };
+  }
+
+  /** Returns whether it was the last piece. */
+  async #write(path: string, bytes: AsyncIterator<Uint8Array>): Promise<boolean> {
+    await mkdir(this.#options.spool, { recursive: true, mode: 0o700 });
+    const file = await open(path, 'wx', 0o600);
+    try {
+      for (let written = 0; written < INPUT_PIECE_BYTES; ) {
+        const { value, done } = await bytes.next();
+        if (done === true) return true;
+        await writeAll(file, path, value, 'input');
+        written += value.byteLength;
+      }
+      return false;
+    } finally {
+      await file.close();
+    }
+  }
+}

@@ -1,0 +1,336 @@
+/**
+ * Loads the job types of a node, without running user code in the node.
+ *
+ * A job type is a folder `<name>/index.js` or `<name>/index.ts`; with both, the built `index.js` runs. Folders without either and
+ * folders whose name starts with a dot are ignored. A user's type is imported by a child process that describes it and is
+ * killed afterwards. The build has described the bundled ones.
+ *
+ * A folder with an error disables its own job type only. A user's type takes the place of a bundled one of the same name, also when
+ * it cannot be loaded: a job must never run other code than the user's. So new bundled types cannot break what users have.
+ */
+
+import { fork } from 'node:child_process';
+import type { Dirent } from 'node:fs';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { join, relative, resolve } from 'node:path';
+import { z } from 'zod';
+import { must } from '../../../base/assert.ts';
+import { tailOf } from '../../../base/cut-text.ts';
+import { errorText, PolarisError } from '../../../base/errors.ts';
+import { METADATA_BYTES_MAX, NAME_LENGTH_MAX, OFFERS_MAX } from '../../../base/limits.ts';
+import { builtPath } from '../../../base/package.ts';
+import { withoutSecrets } from '../../../base/secrets/variables.ts';
+import { DESCRIPTION } from '../../../jobtype/code/description-schema.ts';
+import { type Description, describeModule, type JobTypeKind } from '../../../jobtype/exported-type.ts';
+import type { BrokenType, JobTypeInfo } from '../../../state/model/job-type.ts';
+import type { InstalledFile, ThreadReuse } from '../protocol/host-messages.ts';
+import { cpuMsOf, isRunnable } from '../protocol/processes.ts';
+import { killTree } from '../protocol/started-processes.ts';
+import { loadProblem } from './load-problem.ts';
+import { reuseOf } from './thread-reuse.ts';
+import { stopCompiler } from './type-compiler.ts';
+import { type TypeFolder, type TypeModule, typeFolder, typeModules } from './type-modules.ts';
+import { readVersion } from './type-version.ts';
+
+/**
+ * A job type that is imported may use so much CPU time, or wait so long. On a machine that is busy, as after a power cut,
+ * a process may get little CPU time, which is no reason to disable its type.
+ */
+export const DESCRIBE_MS = 10_000;
+/** The longest time in any case, in units of that. */
+const DESCRIBE_LIMITS_MAX = 6;
+/**
+ * All job types are described in one process, since each process costs some 200 ms of CPU time. After this time without a
+ * further answer, the others get processes of their own.
+ */
+const DESCRIBE_NEXT_MS = 2_000;
+/** A process that uses a smaller share of a core, and wants no more, only waits. */
+const BUSY_SHARE_MIN = 0.03;
+/** Folders that are loaded at the same time, so that a few that reach DESCRIBE_MS do not add up. */
+const LOADS_AT_ONCE = 4;
+
+/** In the directory of the bundled types. */
+const DESCRIBED = 'described.json';
+
+/** The answer of the child process. It runs user code, so the answer is validated. */
+const ANSWER = z.discriminatedUnion('ok', [
+  z.object({
+    ok: z.literal(true),
+    module: z.string(),
+    description: DESCRIPTION,
+  }),
+  z.object({ ok: z.literal(false), error: z.string() }),
+]);
+
+export interface LoadedType {
+  readonly info: JobTypeInfo;
+  readonly kind: JobTypeKind;
+  /** Absolute path of its `index.js`, or of what `index.ts` was compiled to. */
+  readonly module: string;
+  readonly reuse: ThreadReuse;
+  /** Its code as it was when the hash was taken. Absent for a bundled type. */
+  readonly files?: readonly InstalledFile[];
+}
+
+/** By name, in alphabetical order. */
+export type LoadedTypes = ReadonlyMap<string, LoadedType>;
+
+/** A folder whose job type is disabled. */
+export interface BrokenFolder extends BrokenType {
+  readonly path: string;
+  /** Set if loading took too long, which may be due to the machine: loads it again. */
+  readonly retry?: () => Promise<LoadedType | BrokenFolder>;
+}
+
+class LoadTimeout extends Error {}
+
+export interface LoadResult {
+  readonly types: LoadedTypes;
+  readonly broken: readonly BrokenFolder[];
+  /** Folders of users that take the place of bundled types. */
+  readonly replacing: readonly TypeFolder[];
+  /** Folders whose `index.ts` is not used, since there is an `index.js`. */
+  readonly unused: readonly TypeFolder[];
+}
+
+export interface LoadOptions {
+  readonly bundledDir: string;
+  /** From `--jobs`; null when there is none. */
+  readonly userDir: string | null;
+  /** For job types in TypeScript: where they are compiled to. */
+  readonly compiledDir: string;
+  /** Path of the compiled describe-main.js. Default: next to this file, which must be compiled then. */
+  readonly describerEntry?: string;
+  /** Shorter than DESCRIBE_MS in tests. */
+  readonly describeMs?: number;
+}
+
+const NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
+
+/** @throws PolarisError USAGE when a directory cannot be read or has too many job types. */
+export async function loadTypes(options: LoadOptions): Promise<LoadResult> {
+  const describerEntry = options.describerEntry ?? builtPath('src/worker/jobhost/process/describe-main.js');
+  const bundled = await bundledTypes(options.bundledDir);
+  const user = options.userDir === null ? [] : await typeFolders(options.userDir);
+  const count = bundled.length + user.length;
+  if (count > OFFERS_MAX) throw new PolarisError('USAGE', `${count} job types; ${OFFERS_MAX} are allowed`);
+  const userNames = new Set(user.map(({ name }) => name));
+  const bundledNames = new Set(bundled.map(({ info }) => info.name));
+  const modules = await typeModules(user, options.compiledDir);
+  const described = await describeTogether(
+    describerEntry,
+    [...modules.values()].flatMap((module) => (module instanceof Error ? [] : [module.path])),
+  );
+  const describeAlone = (module: string) => describeInChild(describerEntry, module, options.describeMs);
+  const describeUser = async (module: string) => described.get(module) ?? describeAlone(module);
+  // Compiled again, so that the hash is that of the code which runs.
+  const reload = async (folder: TypeFolder): Promise<LoadedType | BrokenFolder> => {
+    const [module] = (await typeModules([folder], options.compiledDir)).values();
+    return load(folder, must(module, 'each folder has a module'), describeAlone, reload).finally(stopCompiler);
+  };
+  const loads = Array.from(
+    modules,
+    ([folder, module]) =>
+      () =>
+        load(folder, module, describeUser, reload),
+  );
+  const types = new Map(bundled.flatMap((type) => (userNames.has(type.info.name) ? [] : [[type.info.name, type]])));
+  const broken: BrokenFolder[] = [];
+  const loadNext = async (): Promise<void> => {
+    for (let next = loads.shift(); next !== undefined; next = loads.shift()) {
+      const loaded = await next();
+      if ('reason' in loaded) broken.push(loaded);
+      else types.set(loaded.info.name, loaded);
+    }
+  };
+  await Promise.all(Array.from({ length: LOADS_AT_ONCE }, loadNext));
+  await stopCompiler();
+  return {
+    types: new Map([...types].sort(([left], [right]) => (left < right ? -1 : 1))),
+    broken: broken.sort((left, right) => (left.name < right.name ? -1 : 1)),
+    replacing: user.filter(({ name }) => bundledNames.has(name)),
+    unused: user.filter(({ hasUnusedSource }) => hasUnusedSource),
+  };
+}
+
+/** Part of the build: a node that described them itself would import Apache Arrow and all their code at each start. */
+export async function describeBundled(directory: string): Promise<void> {
+  const types: LoadedType[] = [];
+  for (const folder of await typeFolders(directory)) {
+    const type = await load(folder, { path: folder.entry, source: null }, describeModule);
+    if ('reason' in type) throw new Error(`${type.path}: ${type.reason}`);
+    // The package may be moved after it was built.
+    types.push({ ...type, module: relative(directory, type.module) });
+  }
+  await writeFile(join(directory, DESCRIBED), JSON.stringify(types));
+}
+
+async function bundledTypes(directory: string): Promise<LoadedType[]> {
+  const described = JSON.parse(await readFile(join(directory, DESCRIBED), 'utf8')) as LoadedType[];
+  return described.map((type) => ({ ...type, module: join(directory, type.module) }));
+}
+
+async function typeFolders(directory: string): Promise<readonly TypeFolder[]> {
+  let entries: Dirent[];
+  try {
+    entries = await readdir(directory, { withFileTypes: true });
+  } catch (thrown) {
+    throw new PolarisError('USAGE', `the job types of ${directory} cannot be read: ${errorText(thrown)}`);
+  }
+  const names = entries.map((entry) => entry.name).filter((name) => !name.startsWith('.'));
+  return names.sort().flatMap((name) => typeFolder(name, resolve(directory, name)) ?? []);
+}
+
+/** @param found without a source, the module is one of Polaris */
+async function load(
+  folder: TypeFolder,
+  found: TypeModule | Error,
+  describe: (module: string) => Promise<Description>,
+  reload?: (folder: TypeFolder) => Promise<LoadedType | BrokenFolder>,
+): Promise<LoadedType | BrokenFolder> {
+  const { name, path, entry } = folder;
+  if (!NAME_PATTERN.test(name) || name.length > NAME_LENGTH_MAX) {
+    return { name, path, reason: `the name of its folder must be 1 to ${NAME_LENGTH_MAX} of A-Z a-z 0-9 . _ -` };
+  }
+  try {
+    if (found instanceof Error) throw found;
+    const { path: module, source } = found;
+    const description = await describe(module);
+    const { hash, files } = await readVersion(path);
+    const type = {
+      info: typeInfo(description, { name, hash, isBundled: source === null }),
+      kind: description.kind,
+      module,
+    };
+    // No bundled module keeps anything between tasks.
+    return source === null ? { ...type, reuse: 'module' } : { ...type, reuse: reuseOf(source), files };
+  } catch (thrown) {
+    const mayRetry = thrown instanceof LoadTimeout && reload !== undefined;
+    return {
+      name,
+      path,
+      reason: await loadProblem(path, entry, thrown),
+      ...(mayRetry && { retry: () => reload(folder) }),
+    };
+  }
+}
+
+/**
+ * Describes a job type in a child process, which is killed when it takes too long.
+ *
+ * @throws Error with the reason when it is not a job type.
+ */
+export async function describeInChild(
+  describerEntry: string,
+  module: string,
+  limitMs = DESCRIBE_MS,
+  cwd?: string,
+): Promise<Description> {
+  let answer: unknown;
+  const answered = (message: unknown): void => {
+    answer = message;
+  };
+  await runDescriber(describerEntry, [module], limitMs, answered, cwd);
+  const parsed = ANSWER.safeParse(answer);
+  if (!parsed.success) throw new Error('its description is malformed');
+  if (!parsed.data.ok) throw new Error(parsed.data.error);
+  return parsed.data.description;
+}
+
+/** Describes job types in one child process, by module. Those that fail there are missing, and so may be later ones. */
+async function describeTogether(
+  describerEntry: string,
+  modules: readonly string[],
+): Promise<ReadonlyMap<string, Description>> {
+  const described = new Map<string, Description>();
+  if (modules.length < 2) return described;
+  try {
+    await runDescriber(describerEntry, modules, DESCRIBE_NEXT_MS, (message) => {
+      const { success, data } = ANSWER.safeParse(message);
+      if (success && data.ok) described.set(data.module, data.description);
+    });
+  } catch {
+    // The reason is found when the others are described alone.
+  }
+  return described;
+}
+
+/** Resolves after an answer for each module. @throws Error when the process ends before, or takes too long for one */
+async function runDescriber(
+  describerEntry: string,
+  modules: readonly string[],
+  limitMs: number,
+  answered: (message: unknown) => void,
+  cwd?: string,
+): Promise<void> {
+  await new Promise<void>((resolve, reject) => {
+    const child = fork(describerEntry, modules, {
+      cwd,
+      execArgv: [],
+      env: withoutSecrets(process.env),
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    });
+    const end = (): void => {
+      // A module may start processes as soon as it is imported.
+      if (child.pid !== undefined) killTree(child.pid);
+      child.kill('SIGKILL');
+    };
+    const watch = () =>
+      whenStuck(child.pid ?? 0, limitMs, (afterMs) => {
+        reject(new LoadTimeout(`it was not loaded after ${Math.ceil(afterMs / 1_000)} s`));
+        end();
+      });
+    // A module that loops would outlive a node that stops.
+    process.once('exit', end);
+    let timer = watch();
+    let left = modules.length;
+    let errorOutput = '';
+    child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      errorOutput = tailOf(errorOutput + text, METADATA_BYTES_MAX);
+    });
+    child.on('message', (message) => {
+      clearInterval(timer);
+      if (left === 0) return;
+      left -= 1;
+      answered(message);
+      if (left > 0) {
+        timer = watch();
+        return;
+      }
+      resolve();
+      end();
+    });
+    child.once('error', reject);
+    child.once('close', (code, signal) => {
+      process.off('exit', end);
+      clearInterval(timer);
+      reject(new Error(`loading it ended its process (${signal ?? `exit ${code}`}) ${errorOutput.trim()}`.trim()));
+    });
+  });
+}
+
+/** Calls back when the process has used the limit of CPU time from now on, or waited as long. */
+function whenStuck(pid: number, limitMs: number, stuck: (afterMs: number) => void): NodeJS.Timeout {
+  const checkMs = limitMs / 10;
+  const cpuMsBefore = cpuMsOf(pid);
+  let cpuMs = 0;
+  let waitedMs = 0;
+  let afterMs = 0;
+  const timer = setInterval(() => {
+    const usedMs = cpuMsOf(pid) - cpuMsBefore - cpuMs;
+    cpuMs += usedMs;
+    afterMs += checkMs;
+    waitedMs = usedMs < BUSY_SHARE_MIN * checkMs && !isRunnable(pid) ? waitedMs + checkMs : 0;
+    if (cpuMs < limitMs && waitedMs < limitMs && afterMs < DESCRIBE_LIMITS_MAX * limitMs) return;
+    clearInterval(timer);
+    stuck(afterMs);
+  }, checkMs);
+  return timer;
+}
+
+export function typeInfo(
+  { kind, ...declared }: Description,
+  origin: Pick<JobTypeInfo, 'name' | 'hash' | 'isBundled'>,
+): JobTypeInfo {
+  return { ...origin, exposure: kind === 'client' ? 'window' : 'task', isPipeline: kind === 'pipeline', ...declared };
+}

@@ -1,0 +1,194 @@
+/**
+ * PartitionHost: the node's side of the process that runs the partitions of one job.
+ *
+ * Invariants: every call is answered exactly once, at the latest when the process has ended · the process reads only the blobs
+ * that its calls name.
+ */
+
+import { type ChildProcess, fork } from 'node:child_process';
+import { errorText } from '../../../base/errors.ts';
+import type { Handle } from '../../../base/handle.ts';
+import { BLOB_PIECE_BYTES, MASTER_CALL_MS, PIPES_CLOSE_MS } from '../../../base/limits.ts';
+import { withoutSecrets } from '../../../base/secrets/variables.ts';
+import type { TaskBlobs } from '../../../protocol/interfaces/env.ts';
+import type { KeyedJob } from '../../../protocol/wire/partition-messages.ts';
+import { codeEntry } from '../protocol/code-entries.ts';
+import type { JobLine, ModuleSetup } from '../protocol/host-messages.ts';
+import type { HostModule } from '../protocol/host-module.ts';
+import { captureOutput } from '../protocol/log-lines.ts';
+import { killHostGroups, writeRecord } from '../protocol/process-records.ts';
+import { residentMb } from '../protocol/processes.ts';
+import { relativeTo } from '../protocol/source-lines.ts';
+import { PARTITION_HOST_REPORT, type PartitionHostOrder, type PartitionHostReport } from './partition-host-messages.ts';
+
+/** Heap for the keys of one job on one worker, unless the job sets `memoryMb`. */
+export const PARTITION_HEAP_MB = 2_048;
+/** Resident memory beyond the heap: Node itself, and the rows of the largest step. */
+const BUFFERS_MB = 1_024;
+const CHECK_MS = 1_000;
+
+type Call = Extract<PartitionHostOrder, { type: 'load' | 'step' }>;
+export type CallReport = Extract<PartitionHostReport, { type: 'loaded' | 'stepped' | 'failed' }>;
+
+export interface PartitionHostOptions {
+  readonly job: KeyedJob;
+  readonly module: HostModule;
+  readonly recordsDir: string;
+  readonly blobs: Pick<TaskBlobs, 'readBytes'>;
+  readonly line: (line: JobLine) => void;
+  readonly exited: (reason: string) => void;
+}
+
+export class PartitionHost {
+  readonly #options: PartitionHostOptions;
+  readonly #heapMb: number;
+  readonly #child: ChildProcess;
+  readonly #calls = new Map<
+    Call['type'],
+    { readonly handles: readonly Handle[]; readonly done: (report: CallReport) => void }
+  >();
+  readonly #timer = setInterval(() => this.#check(), CHECK_MS);
+  #readCount = 0;
+  /** For how long the process has owed a message. Counted by checks, so a stopped node does not blame its host. */
+  #silentMs = 0;
+  /** Orders that wait for the setup; null once that is sent. */
+  #held: PartitionHostOrder[] | null = [];
+  #withoutFolder = (text: string): string => text;
+  #reason: string | null = null;
+  /** Code that cannot be set up has not crashed. */
+  #culprit: 'host' | 'node' = 'host';
+  #hasExited = false;
+
+  constructor(options: PartitionHostOptions) {
+    const { job, module, recordsDir } = options;
+    this.#options = options;
+    this.#heapMb = job.memoryMb ?? PARTITION_HEAP_MB;
+    this.#child = fork(codeEntry('partition', { module: module.path }), [], {
+      detached: true,
+      serialization: 'advanced',
+      execArgv: [`--max-old-space-size=${this.#heapMb}`],
+      env: withoutSecrets(process.env),
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    });
+    this.#listen();
+    try {
+      if (this.pid !== undefined) writeRecord(recordsDir, this.pid, null);
+    } catch (thrown) {
+      this.kill(`the record of their process could not be written: ${errorText(thrown)}`);
+    }
+    module.whenReady(
+      (setup) => this.#begin(setup),
+      ({ error }) => this.#setUpFailed(error),
+    );
+  }
+
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
+  /** @param handles the blobs that it may read */
+  call(call: Call, handles: readonly Handle[]): Promise<CallReport> {
+    return new Promise((done) => {
+      this.#calls.set(call.type, { handles, done });
+      this.#send(call);
+    });
+  }
+
+  drop(partitions: readonly number[]): void {
+    this.#send({ type: 'drop', partitions });
+  }
+
+  kill(reason: string): void {
+    this.#reason ??= reason;
+    this.#child.kill('SIGKILL');
+  }
+
+  #begin(setup: ModuleSetup): void {
+    const held = this.#held ?? [];
+    this.#held = null;
+    if (setup.code !== undefined) this.#withoutFolder = relativeTo(setup.code.directory);
+    for (const order of [{ ...setup, type: 'setup', job: this.#options.job } as const, ...held]) this.#send(order);
+  }
+
+  #setUpFailed(error: string): void {
+    this.#culprit = 'node';
+    this.#options.module.discard();
+    this.kill(error);
+  }
+
+  #send(order: PartitionHostOrder): void {
+    if (this.#held !== null) this.#held.push(order);
+    else if (this.#child.connected) this.#child.send(order, () => {});
+  }
+
+  #listen(): void {
+    const child = this.#child;
+    const ended = () => this.#exited(`their process ended (${child.signalCode ?? `exit ${child.exitCode}`})`);
+    child.on('message', (message) => this.#receive(message));
+    child.on('error', (error) => {
+      if (child.pid === undefined) this.#exited(`their process cannot be started: ${errorText(error)}`);
+    });
+    // Its last lines may have the reason, but a process that it started may keep the pipes open.
+    child.once('close', ended).once('exit', () => setTimeout(ended, PIPES_CLOSE_MS).unref());
+    for (const source of ['stdout', 'stderr'] as const) {
+      const stream = child[source];
+      if (!stream) continue;
+      captureOutput(stream, (line, dropped) => {
+        if (line.includes('JavaScript heap out of memory')) this.#reason ??= this.#memoryReason;
+        this.#options.line({ type: 'line', job: null, epoch: null, source, line: this.#withoutFolder(line), dropped });
+      });
+    }
+  }
+
+  get #memoryReason(): string {
+    return `they need more than ${this.#heapMb} MB: add workers, or submit the job with a larger memoryMb`;
+  }
+
+  #receive(message: unknown): void {
+    const { success, data: report } = PARTITION_HOST_REPORT.safeParse(message);
+    if (!success) return this.kill('their process sent an invalid message');
+    this.#silentMs = 0;
+    if (report.type === 'read') void this.#read(report);
+    else if (report.type === 'unfit') this.#setUpFailed(report.error);
+    else if (report.type === 'failed')
+      this.#answer(report.call, { ...report, error: this.#withoutFolder(report.error) });
+    else if (report.type !== 'progressed') this.#answer(report.type === 'loaded' ? 'load' : 'step', report);
+  }
+
+  async #read({ read, hash, start, end }: Extract<PartitionHostReport, { type: 'read' }>): Promise<void> {
+    const handle = [...this.#calls.values()].flatMap(({ handles }) => handles).find((one) => one.hash === hash);
+    if (handle === undefined || start > end || end > Math.min(handle.bytes, start + BLOB_PIECE_BYTES)) {
+      return this.#send({ type: 'bytes', read, bytes: 'no call names these bytes' });
+    }
+    this.#readCount += 1;
+    const bytes = await this.#options.blobs.readBytes(handle, { start, end }).catch(errorText);
+    this.#readCount -= 1;
+    this.#send({ type: 'bytes', read, bytes });
+  }
+
+  #answer(type: Call['type'], report: CallReport): void {
+    const call = this.#calls.get(type);
+    this.#calls.delete(type);
+    call?.done(report);
+  }
+
+  #check(): void {
+    const owes = this.#held === null && this.#calls.size > 0 && this.#readCount === 0;
+    this.#silentMs = owes ? this.#silentMs + CHECK_MS : 0;
+    if (this.#silentMs > MASTER_CALL_MS) this.kill(`a call of their code took longer than ${MASTER_CALL_MS} ms`);
+    if (this.pid !== undefined && (residentMb(this.pid) ?? 0) > this.#heapMb + BUFFERS_MB)
+      this.kill(this.#memoryReason);
+  }
+
+  #exited(how: string): void {
+    if (this.#hasExited) return;
+    this.#hasExited = true;
+    clearInterval(this.#timer);
+    if (this.pid !== undefined) killHostGroups(this.#options.recordsDir, this.pid);
+    this.#options.module.release();
+    const error = this.#reason ?? how;
+    this.#options.exited(error);
+    const culprit = this.#culprit;
+    for (const call of [...this.#calls.keys()]) this.#answer(call, { type: 'failed', call, culprit, error });
+  }
+}

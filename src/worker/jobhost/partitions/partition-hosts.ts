@@ -1,0 +1,144 @@
+/**
+ * PartitionHosts: the `PartitionExecutor` of a node. It has one partition host for each job, and stores the rows of their steps.
+ */
+import { errorText } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/logger.ts';
+import type { JobId } from '../../../base/types.ts';
+import type { TaskBlobs } from '../../../protocol/interfaces/env.ts';
+import type {
+  LoadCall,
+  PartitionExecutor,
+  StepCall,
+  Stepped,
+} from '../../../protocol/interfaces/partition-executor.ts';
+import type { KeyedJob, OrderFailure } from '../../../protocol/wire/partition-messages.ts';
+import type { LogName } from '../../../state/model/partition-types.ts';
+import type { JobLine } from '../protocol/host-messages.ts';
+import type { HostModule } from '../protocol/host-module.ts';
+import { type CallReport, PartitionHost } from './partition-host.ts';
+
+/** A job host that has loaded the code of a job's tasks, and stays until it is released. */
+export interface WarmHost {
+  readonly ready: Promise<void>;
+  readonly release: () => void;
+}
+
+export interface PartitionHostsOptions {
+  readonly recordsDir: string;
+  readonly log: Logger;
+  readonly blobs: () => TaskBlobs;
+  readonly moduleOf: (job: KeyedJob) => HostModule;
+  readonly linesOf: (job: KeyedJob) => (line: JobLine) => void;
+  /** All partitions wait for each task, so none is to wait for the start of a process. */
+  readonly warm: (job: KeyedJob) => WarmHost;
+}
+
+interface OpenJob {
+  /** Null after a crash, until the next call. */
+  host: PartitionHost | null;
+  tasks: WarmHost;
+  /** Of its sent code. */
+  version: string | undefined;
+}
+
+export class PartitionHosts implements PartitionExecutor {
+  readonly #options: PartitionHostsOptions;
+  readonly #jobs = new Map<JobId, OpenJob>();
+
+  constructor(options: PartitionHostsOptions) {
+    this.#options = options;
+  }
+
+  load({ job, parts }: LoadCall, done: (result: { readonly kind: 'loaded' } | OrderFailure) => void): void {
+    const handles = parts.flatMap(({ slices }) => slices.map(({ handle }) => handle));
+    this.#run(job, done, async (host, tasks) => {
+      const [report] = await Promise.all([host.call({ type: 'load', parts }, handles), tasks.ready]);
+      return report.type === 'loaded' ? ({ kind: 'loaded' } as const) : failureOf(report);
+    });
+  }
+
+  step({ job, ...call }: StepCall, done: (result: Stepped | OrderFailure) => void): void {
+    const handles = call.outputs.map(({ handle }) => handle);
+    this.#run(job, done, async (host) => {
+      const report = await host.call({ type: 'step', ...call }, handles);
+      return report.type === 'stepped' ? this.#store(call.parts, report) : failureOf(report);
+    });
+  }
+
+  drop(job: JobId, partitions: readonly number[]): void {
+    this.#jobs.get(job)?.host?.drop(partitions);
+  }
+
+  close(job: JobId): void {
+    const open = this.#jobs.get(job);
+    this.#jobs.delete(job);
+    open?.host?.kill('it has no partitions left');
+    open?.tasks.release();
+  }
+
+  stop(): void {
+    for (const job of this.#jobs.keys()) this.close(job);
+  }
+
+  #run<T>(job: KeyedJob, done: (result: T) => void, call: (host: PartitionHost, tasks: WarmHost) => Promise<T>): void {
+    const version = job.code?.version;
+    const open = this.#jobs.get(job.id) ?? { host: null, tasks: this.#options.warm(job), version };
+    this.#jobs.set(job.id, open);
+    if (open.version !== version) {
+      // As after a crash, the keys are loaded again.
+      open.host?.kill('their job has other code now');
+      open.tasks.release();
+      Object.assign(open, { host: null, tasks: this.#options.warm(job), version } satisfies OpenJob);
+    }
+    open.host ??= this.#spawn(job, open);
+    void call(open.host, open.tasks).then((result) => {
+      if (this.#jobs.get(job.id) === open) done(result);
+    });
+  }
+
+  #spawn(job: KeyedJob, open: OpenJob): PartitionHost {
+    const { recordsDir, log, blobs, moduleOf, linesOf } = this.#options;
+    const exited = (reason: string): void => {
+      if (open.host === host) open.host = null;
+      log.info({ jobId: job.id, pid: host.pid, reason }, 'partition host ended');
+    };
+    const host: PartitionHost = new PartitionHost({
+      job,
+      module: moduleOf(job),
+      recordsDir,
+      blobs: blobs(),
+      line: linesOf(job),
+      exited,
+    });
+    log.info({ jobId: job.id, jobType: job.name, pid: host.pid }, 'partition host started');
+    return host;
+  }
+
+  async #store(
+    parts: StepCall['parts'],
+    report: Extract<CallReport, { type: 'stepped' }>,
+  ): Promise<Stepped | OrderFailure> {
+    const { outcomes } = report;
+    const store = async (log: LogName) => {
+      const file = report[log];
+      const stored = file === null ? null : await this.#options.blobs().storeBytes(file);
+      const isValid = outcomes.reduce((rows, outcome) => rows + outcome[log], 0) === (stored?.handle.rows ?? 0);
+      return { handle: stored?.handle ?? null, stamp: stored?.stamp ?? Number.MAX_SAFE_INTEGER, isValid };
+    };
+    try {
+      const [changes, results] = await Promise.all([store('changes'), store('results')]);
+      const hasParts =
+        outcomes.length === parts.length && parts.every(({ partition }, at) => outcomes[at]?.partition === partition);
+      if (!hasParts || !changes.isValid || !results.isValid) return failureOf(report);
+      const stamp = Math.min(changes.stamp, results.stamp);
+      return { kind: 'stepped', outcomes, changes: changes.handle, results: results.handle, stamp };
+    } catch (thrown) {
+      return { kind: 'failed', culprit: 'node', error: `a step cannot be stored: ${errorText(thrown)}` };
+    }
+  }
+}
+
+function failureOf(report: CallReport): OrderFailure {
+  if (report.type === 'failed') return { kind: 'failed', culprit: report.culprit, error: report.error };
+  return { kind: 'failed', culprit: 'host', error: 'their process sent an answer that does not fit its call' };
+}

@@ -1,0 +1,159 @@
+/**
+ * Main of a partition host: the child process with the keys and the code of one job's partitions.
+ *
+ * It is apart from the job host, so a task that crashes costs no reload of the keys. It needs no lease deadline, since `apply` has
+ * no effect before its step is committed.
+ */
+
+import type { RecordBatch } from 'apache-arrow';
+import { LRUCache } from 'lru-cache';
+import { must } from '../../../base/assert.ts';
+import { errorText } from '../../../base/errors.ts';
+import type { Handle } from '../../../base/handle.ts';
+import { BLOB_PIECE_BYTES } from '../../../base/limits.ts';
+import { MIB } from '../../../base/units.ts';
+import { type ArrowFile, readArrowFile, writeArrowFile } from '../../../data/arrow/arrow-file.ts';
+import { batchBytes } from '../../../data/arrow/batch-cutter.ts';
+import { joinBatches } from '../../../data/arrow/batch-joiner.ts';
+import { bytesOf } from '../../../data/arrow/sources.ts';
+import { partitionTypeOf, requirePartitions } from '../../../jobtype/partition-type.ts';
+import { CodeFolder } from '../protocol/code-folder.ts';
+import { closeInheritedFiles } from '../protocol/inherited-files.ts';
+import { importModule } from '../protocol/job-module.ts';
+import { lowerOwnPriority } from '../protocol/priority.ts';
+import { SetUpError } from '../protocol/set-up.ts';
+import type { PartitionHostOrder, PartitionHostReport } from './partition-host-messages.ts';
+import { PartitionRunner } from './partition-runner.ts';
+
+/** Changes, and results, of one step: 32 times its outputs. The node holds them in memory while it stores them. */
+const STEP_ROWS_BYTES_MAX = 256 * MIB;
+/** Much shorter than the time limit of a call. */
+const PROGRESSED_MS = 1_000;
+
+/** Longer than the leader pauses between the loads of a partition that moves. */
+const NEXT_LOAD_MS = 1_000;
+
+/** The node could not read a blob. */
+class Unreadable extends Error {}
+
+const reads = new Map<number, (bytes: Uint8Array | string) => void>();
+/** Partitions share the blobs of their changelog, and batches share pieces. Emptied when no call is under way or expected. */
+const pieces = new LRUCache<string, Promise<Uint8Array>>({ maxSize: 32 * MIB });
+let readCount = 0;
+let callCount = 0;
+/** Runs while a further load is expected. */
+let nextLoad: NodeJS.Timeout | null = null;
+let progressedAt = 0;
+let runner: Promise<PartitionRunner> | null = null;
+
+function report(message: PartitionHostReport): void {
+  if (process.connected) process.send?.(message, undefined, undefined, () => {});
+}
+
+function progressed(): void {
+  if (performance.now() - progressedAt < PROGRESSED_MS) return;
+  progressedAt = performance.now();
+  report({ type: 'progressed' });
+}
+
+/** The piece of a blob that begins at this byte: the unit in which the node verifies it. */
+function pieceOf({ hash, bytes }: Handle, start: number): Promise<Uint8Array> {
+  const known = pieces.get(`${hash} ${start}`);
+  if (known !== undefined) return known;
+  const end = Math.min(bytes, start + BLOB_PIECE_BYTES);
+  const piece = new Promise<Uint8Array>((resolve, reject) => {
+    reads.set(++readCount, (answer) => {
+      if (typeof answer !== 'string') return resolve(answer);
+      pieces.delete(`${hash} ${start}`);
+      reject(new Unreadable(answer));
+    });
+    report({ type: 'read', read: readCount, hash, start, end });
+  });
+  pieces.set(`${hash} ${start}`, piece, { size: end - start });
+  return piece;
+}
+
+function open(handle: Handle): Promise<ArrowFile> {
+  return readArrowFile(async function* (start, end) {
+    for (let at = start - (start % BLOB_PIECE_BYTES); at < end; at += BLOB_PIECE_BYTES) {
+      yield (await pieceOf(handle, at)).subarray(Math.max(0, start - at), end - at);
+    }
+  }, handle.bytes);
+}
+
+async function start({ job, ...setup }: Extract<PartitionHostOrder, { type: 'setup' }>): Promise<PartitionRunner> {
+  const log = (text: string): void => void process.stderr.write(`${text}\n`);
+  if (setup.code !== undefined) new CodeFolder(setup.code, log).restore();
+  const type = partitionTypeOf(await importModule(setup));
+  requirePartitions(type, job);
+  return new PartitionRunner({ job, type: must(type, 'the job has partitions'), open, progressed, log });
+}
+
+async function fileOf(batches: readonly RecordBatch[]): Promise<Uint8Array | null> {
+  const bytes = batches.reduce((sum, batch) => sum + batchBytes(batch), 0);
+  if (bytes > STEP_ROWS_BYTES_MAX) {
+    throw new Error(`one step made ${bytes} bytes of keys or results, and ${STEP_ROWS_BYTES_MAX} are allowed`);
+  }
+  return batches.length === 0 ? null : bytesOf(writeArrowFile(joinBatches(batches)));
+}
+
+async function call(order: Extract<PartitionHostOrder, { type: 'load' | 'step' }>): Promise<PartitionHostReport> {
+  callCount += 1;
+  try {
+    const started = await must(runner, 'the setup is the first order');
+    if (order.type === 'load') return await started.load(order).then(() => ({ type: 'loaded' }));
+    const { outcomes, changes, results } = await started.step(order);
+    return { type: 'stepped', outcomes, changes: await fileOf(changes), results: await fileOf(results) };
+  } catch (thrown) {
+    if (thrown instanceof SetUpError) return { type: 'unfit', error: thrown.message };
+    return {
+      type: 'failed',
+      call: order.type,
+      culprit: thrown instanceof Unreadable ? 'node' : 'host',
+      error: errorText(thrown),
+    };
+  } finally {
+    callCount -= 1;
+    if (order.type === 'load') expectLoad();
+    freePieces();
+  }
+}
+
+function expectLoad(): void {
+  if (nextLoad !== null) clearTimeout(nextLoad);
+  nextLoad = setTimeout(() => {
+    nextLoad = null;
+    freePieces();
+  }, NEXT_LOAD_MS);
+}
+
+function freePieces(): void {
+  if (callCount === 0 && nextLoad === null) pieces.clear();
+}
+
+function receive(order: PartitionHostOrder): void {
+  switch (order.type) {
+    case 'setup':
+      runner = start(order);
+      // Each call fails with its error.
+      return void runner.catch(() => {});
+    case 'load':
+    case 'step':
+      return void call(order).then(report);
+    case 'drop':
+      return void runner?.then((started) => started.drop(order.partitions)).catch(() => {});
+    case 'bytes':
+      reads.get(order.read)?.(order.bytes);
+      return void reads.delete(order.read);
+  }
+}
+
+closeInheritedFiles();
+try {
+  lowerOwnPriority();
+} catch {
+  // The job host reports the same error.
+}
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {});
+process.on('message', receive);
+process.once('disconnect', () => process.exit(1));

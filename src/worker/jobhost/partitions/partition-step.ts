@@ -1,0 +1,155 @@
+/**
+ * PartitionStep: what one partition does in one step. It calls the code of the job type, and gathers changes and result rows.
+ *
+ * Rows for which `apply` throws are halved until one is alone. Invariant: an output counts for a partition with all of its rows, but
+ * for skipped ones, or with none.
+ */
+import type { RecordBatch, Schema } from 'apache-arrow';
+import { errorText } from '../../../base/errors.ts';
+import type { SchemaHash } from '../../../base/handle.ts';
+import type { Point, Range } from '../../../base/types.ts';
+import { batchOf } from '../../../data/arrow/column-builder.ts';
+import { describeSchema, nullableSchema, sameSchema, schemaHash } from '../../../data/arrow/table-schema.ts';
+import type { Change } from '../../../data/keyed/changelog.ts';
+import { valuesNamed } from '../../../data/keyed/named-columns.ts';
+import type { Partition, PartitionContext, ResultRows } from '../../../jobtype/partition.ts';
+import { movedKeyError, type PartitionType, shownKey } from '../../../jobtype/partition-type.ts';
+import type { OrderedPart } from '../../../protocol/wire/partition-messages.ts';
+import type { PartitionFailure, PartitionOutcome } from '../../../state/model/partition-types.ts';
+import { plainBatches } from '../thread/plain-batches.ts';
+import type { KeyStore } from './key-store.ts';
+
+/** The columns of a job's result, which its first rows set. All of them count as nullable. */
+export class ResultColumns {
+  readonly #hash: SchemaHash | null;
+  #schema: Schema | null = null;
+
+  /** @param hash of the rows that are committed */
+  constructor(hash: SchemaHash | null) {
+    this.#hash = hash;
+  }
+
+  /** @throws Error for anything but rows with these columns */
+  batchesOf(returned: ResultRows): RecordBatch[] {
+    if (returned === null || returned === undefined) return [];
+    return plainBatches(returned)
+      .filter(({ numRows }) => numRows > 0)
+      .map((batch) => batchOf(this.#checked(nullableSchema(batch.schema)), batch.data.children));
+  }
+
+  #checked(schema: Schema): Schema {
+    if (this.#schema === null && (this.#hash === null || this.#hash === schemaHash(schema))) this.#schema = schema;
+    if (this.#schema !== null && sameSchema(this.#schema, schema)) return this.#schema;
+    throw new Error(`the result has other columns than before: ${describeSchema(schema)}`);
+  }
+}
+
+export interface PartitionStepOptions {
+  readonly type: PartitionType;
+  readonly part: Pick<OrderedPart, 'from' | 'skipsBelow' | 'changes'>;
+  readonly store: KeyStore;
+  readonly context: PartitionContext;
+  readonly columns: ResultColumns;
+  /** Job code has returned or thrown. */
+  readonly progressed: () => void;
+  /** Gets the stack trace of a row that failed. */
+  readonly log: (text: string) => void;
+}
+
+export class PartitionStep {
+  readonly results: RecordBatch[] = [];
+  readonly #changes: Change[][] = [];
+  readonly #options: PartitionStepOptions;
+  #instance: Partition | null = null;
+  /** What there was before the current output; null until that has a row of this partition. */
+  #before: { readonly savepoint: number; readonly results: number } | null = null;
+  #failure: PartitionFailure | null = null;
+  #skipped: PartitionOutcome['skipped'] = null;
+
+  constructor(options: PartitionStepOptions) {
+    this.#options = options;
+  }
+
+  /** Whether the partition applies the output of these points. */
+  takes({ start }: Range): boolean {
+    return this.#failure === null && start >= this.#options.part.from;
+  }
+
+  /** Some rows of an output. @throws Error for a row of another partition */
+  async apply(rows: RecordBatch, output: Range): Promise<void> {
+    const { store, context, type, part } = this.#options;
+    if (this.#failure !== null) return;
+    const savepoint = store.savepoint();
+    this.#before ??= { savepoint, results: this.results.length };
+    const thrown = await this.#call((instance) => instance.apply(rows, store, context), rows.numRows === 1);
+    if (thrown === null) return;
+    store.rollBack(savepoint);
+    if (rows.numRows > 1) {
+      await this.apply(rows.slice(0, rows.numRows >> 1), output);
+      return this.apply(rows.slice(rows.numRows >> 1), output);
+    }
+    const [key] = valuesNamed(rows, type.key);
+    // Other code has routed the row. It is not at fault, so it must not be skipped.
+    if (store.isForeign(String(key))) throw movedKeyError(String(key));
+    const failure = { start: output.start, end: output.end, error: `key ${shownKey(String(key))}: ${thrown}` };
+    if (output.end > part.skipsBelow) this.#failure = failure;
+    else this.#skipped = { ...(this.#skipped ?? failure), end: output.end, rows: (this.#skipped?.rows ?? 0) + 1 };
+  }
+
+  /** The output has no further rows. */
+  endOutput({ end }: Range): void {
+    const { store } = this.#options;
+    const before = this.#before;
+    if (before === null) return;
+    this.#before = null;
+    if (this.#failure === null) return void this.#changes.push(store.changesSince(before.savepoint, end));
+    store.rollBack(before.savepoint);
+    this.results.length = before.results;
+  }
+
+  async finish(): Promise<void> {
+    const { store, context, part } = this.#options;
+    const savepoint = store.savepoint();
+    const error = await this.#call((instance) => instance.finish?.(store, context), true);
+    store.rollBack(savepoint);
+    if (error !== null) this.#failure = { start: part.from, end: part.from, error };
+  }
+
+  /** Ends the step, and returns its rows for the changelog. */
+  end(to: Point): { readonly outcome: PartitionOutcome; readonly changes: readonly Change[] } {
+    const { store, context, part } = this.#options;
+    // Much faster than flat().
+    const changed = ([] as Change[]).concat(...this.#changes);
+    const position = this.#failure?.start ?? to;
+    const compacted = changed.length === 0 ? null : store.compact(part.changes.end + changed.length, position);
+    const changes = changed.concat(compacted?.changes ?? []);
+    const outcome = {
+      partition: context.partition,
+      changes: changes.length,
+      results: this.results.reduce((sum, { numRows }) => sum + numRows, 0),
+      keys: store.size,
+      compactedFrom: compacted?.from ?? null,
+      failure: this.#failure,
+      skipped: this.#skipped,
+    };
+    return { outcome, changes };
+  }
+
+  /** Adds what job code returns to the results. Resolves with the error if it throws, otherwise with null. */
+  async #call(
+    call: (instance: Partition) => ResultRows | Promise<ResultRows>,
+    isFinal: boolean,
+  ): Promise<string | null> {
+    const { type, columns, progressed, log } = this.#options;
+    try {
+      this.#instance ??= new type.type();
+      for (const batch of columns.batchesOf(await call(this.#instance))) this.results.push(batch);
+      return null;
+    } catch (thrown) {
+      if (isFinal && thrown instanceof Error && thrown.stack !== undefined) log(thrown.stack);
+      return errorText(thrown) || 'it threw something without a message';
+    } finally {
+      progressed();
+    }
+  }
+}

@@ -1,0 +1,31 @@
+/**
+ * Main of the child process that imports job types and sends their descriptions, one after the other. The node kills it after
+ * the last answer.
+ */
+import { fileURLToPath } from 'node:url';
+import { errorText } from '../../../base/errors.ts';
+import { PACKAGE_DIR } from '../../../base/package.ts';
+import { describeModule } from '../../../jobtype/exported-type.ts';
+import { closeInheritedFiles } from '../protocol/inherited-files.ts';
+import { showSourceLines } from '../protocol/source-lines.ts';
+
+closeInheritedFiles();
+for (const module of process.argv.slice(2)) {
+  showSourceLines(module);
+  try {
+    process.send?.({ ok: true, module, description: await describeModule(module) });
+  } catch (thrown) {
+    process.send?.({ ok: false, error: `${placeIn(thrown)}${errorText(thrown)}` });
+  }
+}
+
+/** `/jobs/greet/index.js:12: `, the first line of the job type or of its files in a stack trace; empty without one. */
+function placeIn(thrown: unknown): string {
+  const stack = thrown instanceof Error ? (thrown.stack ?? '') : '';
+  // Lines of compiled job types have plain paths.
+  for (const [, place = '', line] of stack.matchAll(/(?<![^\s(])((?:file:\/\/)?\/[^\s()]+?):(\d+)/g)) {
+    const path = place.startsWith('file:') ? fileURLToPath(place) : place;
+    if (!path.includes('/node_modules/') && !path.startsWith(`${PACKAGE_DIR}/dist/`)) return `${path}:${line}: `;
+  }
+  return '';
+}

@@ -1,0 +1,480 @@
+/**
+ * Main of a job host: the child process that runs the code of one job at a time, in worker threads or as programs.
+ *
+ * It isolates the node from job code. Its main thread runs no job code, so it stays responsive while a job loops. It
+ * enforces the deadline of the leases with its own clock, also while the node is stopped, and kills everything that it
+ * started when the channel to the node closes.
+ *
+ * Invariants:
+ * - At the deadline every attempt is terminated.
+ * - No process of a job outlives the channel.
+ * - Signals for the terminal or the supervisor do not end a host before its node; they cut off its programs (node-stop.ts).
+ * - No text of a message to the node has a secret that its jobs got.
+ * - No such text has the path of the folder of sent code.
+ * - No file of the node is open in a process that runs job code.
+ */
+
+import { assert, must, unreachable } from '../../../base/assert.ts';
+import { saveCodeCache } from '../../../base/compiled-code.ts';
+import { errorText } from '../../../base/errors.ts';
+import { PIPES_CLOSE_MS } from '../../../base/limits.ts';
+import { ownSecrets } from '../../../base/secrets/job-secrets.ts';
+import type { Epoch } from '../../../base/types.ts';
+import { INTERVAL_VARIABLE } from '../../../jobtype/calls/commit-clock.ts';
+import type { TaskOrder } from '../../../protocol/wire/messages.ts';
+import { traitsOf } from '../../../state/model/job-traits.ts';
+import { MasterThread } from '../masters/master-thread.ts';
+import { ANY_FUNCTION, codeEntry } from '../protocol/code-entries.ts';
+import { CodeFolder } from '../protocol/code-folder.ts';
+import { DeadlineTimer } from '../protocol/deadline-timer.ts';
+import type {
+  AttemptEnding,
+  HostOrder,
+  HostReport,
+  HostSetup,
+  MasterOrder,
+  Position,
+  SetUpOrder,
+  ThreadSetup,
+} from '../protocol/host-messages.ts';
+import { closeInheritedFiles } from '../protocol/inherited-files.ts';
+import { watchMemory } from '../protocol/memory-watch.ts';
+import { nodeStop } from '../protocol/node-stop.ts';
+import { KEEPS_PRIORITY, lowerOwnPriority } from '../protocol/priority.ts';
+import { killHostGroups, ProgramRecords } from '../protocol/process-records.ts';
+import { BYTES_PER_MB, memoryReason, residentLimitMb } from '../protocol/processes.ts';
+import { HostSecrets } from '../protocol/revealed-secrets.ts';
+import { type FailedSetUp, failedSetUp } from '../protocol/set-up.ts';
+import { relativeTo } from '../protocol/source-lines.ts';
+import { spoolOf } from '../protocol/spool-files.ts';
+import { killMarked, MARK_VARIABLE, programMark, threadMark } from '../protocol/started-processes.ts';
+import { TaskTimer } from '../protocol/work-timer.ts';
+import { type Attempt, type AttemptEvents, timeoutOfTask, timeoutReason } from './attempt.ts';
+import { JobThreads } from './job-threads.ts';
+import { preparePipes } from './output-pipes.ts';
+import { PointPrograms } from './point-programs.ts';
+import { Program } from './program.ts';
+import { type StandingCommand, standingCommandOf } from './program-command.ts';
+import { SpareThreads } from './spare-threads.ts';
+import { StandingPrograms } from './standing-programs.ts';
+
+/** Only a worker of `--on` sets this variable. */
+const IS_BEHIND_PREFIX = process.env[INTERVAL_VARIABLE] !== undefined;
+const HOST_MARK = must(process.env[MARK_VARIABLE], 'the node marks its hosts');
+
+/** The function is null unless the host runs sent code. */
+let withoutFolder: ((text: string) => string) | null = null;
+
+class Host {
+  readonly #setup: HostSetup;
+  readonly #threadSetup: ThreadSetup;
+  /** Only a host of sent code has a folder. */
+  readonly #folder: CodeFolder | undefined;
+  readonly #attempts = new Map<Epoch, Attempt>();
+  /** Timers for `taskTimeoutMs`. */
+  readonly #timers = new Map<Epoch, TaskTimer>();
+  readonly #events: AttemptEvents = {
+    nudge: () => this.#sampler.nudge(),
+    line: report,
+    data: (epoch, request) => report({ type: 'data', epoch, request }),
+    demand: (demand) => {
+      this.#timers.get(demand.epoch)?.demanded(demand);
+      report({ type: 'demand', demand });
+    },
+    narrowed: (epoch, end, slots) => report({ type: 'narrowed', epoch, end, slots }),
+    given: (order) => this.#limitTime(order),
+    ended: (ending) => this.#ended(ending),
+    stuck: (reason) => this.#dieWith(reason),
+  };
+  readonly #secrets: HostSecrets;
+  readonly #threads: JobThreads;
+  #lanesMax = 0;
+  readonly #standingPrograms: StandingPrograms;
+  readonly #records: ProgramRecords;
+  #markCount = 0;
+  #masterThread: MasterThread | null = null;
+  readonly #sampler: ProgressSampler;
+  readonly #deadlineTimer = new DeadlineTimer(() => this.#terminateAll());
+  #deadline: number;
+
+  constructor(setup: HostSetup, spares: SpareThreads | undefined) {
+    this.#setup = setup;
+    this.#deadline = setup.deadline;
+    const { module, installed, code, worker, heapMb, codeHash, spoolDir, kind, reuse, secrets, setUpMs } = setup;
+    const { stopGraceMs } = setup;
+    nodeStop.graceMs = stopGraceMs;
+    nodeStop.onKeep = () => report({ type: 'keeps' });
+    const unpacked = code && {
+      directory: code.directory,
+      cwd: code.cwd,
+      manifest: code.manifest,
+      version: code.version,
+      openedDir: code.openedDir,
+    };
+    this.#threadSetup = { module, installed, code: unpacked, worker, heapMb, secrets };
+    this.#folder = code && new CodeFolder(code, logLine);
+    withoutFolder = code ? relativeTo(code.directory) : null;
+    this.#secrets = new HostSecrets(secrets, (value) => report({ type: 'secret', value }));
+    this.#threads = new JobThreads({
+      entry: codeEntry('task', setup),
+      setup: { ...this.#threadSetup, codeHash, spoolDir, isWhole: kind === 'pipeline', reuse, stopGraceMs },
+      sent: code && { setUpMs, tasksAtOnce: setup.tasksAtOnce, restore: () => this.#restore() },
+      spares,
+      nextMark: () => this.#nextMark(),
+      deadline: () => this.#deadline,
+      line: report,
+      secret: (revealed) => this.#secrets.revealed(revealed),
+    });
+    this.#records = new ProgramRecords(setup.recordsDir);
+    this.#standingPrograms = new StandingPrograms({
+      folder: this.#folder,
+      records: this.#records,
+      nextMark: () => this.#nextMark(),
+      line: report,
+      stuck: (reason) => this.#dieWith(reason),
+    });
+    this.#sampler = new ProgressSampler(this.#attempts, (positions) => report({ type: 'progress', positions }));
+    this.#deadlineTimer.move(setup.deadline);
+    // The node checks as well; this check also works while the node is stopped.
+    watchMemory(() => this.#checkMemory());
+  }
+
+  receive(order: Exclude<HostOrder, HostSetup>): void {
+    switch (order.type) {
+      case 'run':
+        this.#run(order.order, order.slots ?? []);
+        break;
+      case 'committed':
+        this.#attempts.get(order.epoch)?.committed(order.cursor, order.limit);
+        break;
+      case 'admitted':
+        this.#timers.get(order.epoch)?.admitted(order.calls);
+        this.#attempts.get(order.epoch)?.admitted?.(order.calls);
+        break;
+      case 'split': {
+        const { epoch } = order;
+        const end = this.#attempts.get(epoch)?.split();
+        if (end !== undefined) report({ type: 'split', epoch, end });
+        break;
+      }
+      case 'release':
+        this.#attempts.get(order.epoch)?.release();
+        break;
+      case 'abort':
+        this.#attempts.get(order.epoch)?.terminate();
+        break;
+      case 'fail':
+        this.#attempts.get(order.epoch)?.fail(order.error);
+        break;
+      case 'data':
+        this.#attempts.get(order.epoch)?.data(order.answer);
+        break;
+      case 'masked':
+        this.#secrets.masked();
+        break;
+      case 'deadline':
+        this.#moveDeadline(order.at);
+        break;
+      case 'node-stop':
+        nodeStop.advance(order.step);
+        break;
+      case 'close':
+        void Promise.all([this.#threads.close(), nodeStop.closeKept()]).then(() => report({ type: 'closed' }));
+        break;
+      case 'job':
+        this.#leaveJob();
+        break;
+      case 'preload':
+        this.#preload();
+        break;
+      case 'warm':
+        this.#threads.warm(order.job, () => report({ type: 'warm' }));
+        break;
+      case 'set-up':
+        this.#setUp(order);
+        break;
+      case 'lanes':
+        this.#threads.lanes = order.count;
+        this.#lanesMax = Math.max(this.#lanesMax, order.count);
+        break;
+      case 'master':
+        this.#runMaster(order.id, order.order);
+        break;
+      case 'answer': {
+        const { type: _, ...answer } = order;
+        this.#masterThread?.answer(answer);
+        break;
+      }
+      default:
+        unreachable(order);
+    }
+  }
+
+  /** Kills this process and everything that it started. */
+  die(): never {
+    killMarked([
+      threadMark(HOST_MARK, null),
+      ...[...this.#attempts.keys()].map((epoch) => programMark(HOST_MARK, epoch)),
+    ]);
+    killHostGroups(this.#setup.recordsDir, process.pid);
+    process.exit(1);
+  }
+
+  #preload(): void {
+    if (this.#setup.kind === 'program') preparePrograms();
+    // Only a bundled type, whose import has no effect, keeps its module from one job to the next.
+    else if (this.#setup.reuse === 'module') this.#threads.warm('', () => {});
+  }
+
+  /** The module of the Master may have kept something of the last job. */
+  #leaveJob(): void {
+    this.#masterThread?.retire();
+    this.#masterThread = null;
+    this.#standingPrograms.retire();
+  }
+
+  #run(order: TaskOrder, slots: readonly number[]): void {
+    assert(!this.#attempts.has(order.epoch), 'an epoch runs once');
+    this.#attempts.set(order.epoch, this.#start(order, slots));
+    // A task of sent code may first wait for the set-up of a thread.
+    if (this.#folder === undefined || this.#setup.kind === 'program') this.#limitTime(order);
+    this.#sampler.began(order);
+    // If the deadline has passed already, the timer fires again for this task.
+    this.#deadlineTimer.move(this.#deadline);
+  }
+
+  #limitTime(order: TaskOrder): void {
+    const { epoch } = order;
+    const taskTimeoutMs = timeoutOfTask(order, this.#setup.kind);
+    if (taskTimeoutMs === null || this.#timers.has(epoch)) return;
+    const timer = new TaskTimer(taskTimeoutMs, () => this.#attempts.get(epoch)?.fail(timeoutReason(taskTimeoutMs)));
+    this.#timers.set(epoch, timer);
+  }
+
+  #setUp(order: SetUpOrder): void {
+    const done = (failed: FailedSetUp | null): void => report({ type: 'set-up', failed });
+    if (this.#setup.kind === 'program') done(this.#restore());
+    else this.#threads.setUp(order, done);
+  }
+
+  /** Returns null if the folder of sent code is ready, or there is none. */
+  #restore(): FailedSetUp | null {
+    try {
+      this.#folder?.restore();
+      return null;
+    } catch (thrown) {
+      return failedSetUp(thrown);
+    }
+  }
+
+  #start(order: TaskOrder, slots: readonly number[]): Attempt {
+    if (this.#setup.kind === 'program') return this.#startProgram(order, slots, this.#events);
+    return this.#threads.run(order, this.#events);
+  }
+
+  #ended(ending: AttemptEnding): void {
+    this.#attempts.delete(ending.epoch);
+    this.#timers.get(ending.epoch)?.cancel();
+    this.#timers.delete(ending.epoch);
+    this.#sampler.ended(ending.epoch);
+    this.#warnOfWrites();
+    saveCodeCache();
+    report({ type: 'ended', ending });
+  }
+
+  /** Programs often have scratch files there. With `--on`, their user may have added `--code` to a command that writes results. */
+  #warnOfWrites(): void {
+    if (this.#setup.kind !== 'program' || IS_BEHIND_PREFIX) this.#folder?.warnOfWrites();
+  }
+
+  #startProgram(order: TaskOrder, slots: readonly number[], events: AttemptEvents): Attempt {
+    const records = this.#records;
+    let standing: StandingCommand | null = null;
+    try {
+      standing = standingCommandOf(order);
+    } catch {
+      // The attempt fails with the reason.
+    }
+    if (standing !== null) return this.#standingPrograms.run(standing, order, events);
+    const spool = spoolOf(this.#setup.spoolDir, order.epoch);
+    const options = {
+      order,
+      slots,
+      folder: this.#folder,
+      records,
+      mark: programMark(HOST_MARK, order.epoch),
+      spool,
+      events,
+    };
+    return traitsOf(order).runsPerPoint ? new PointPrograms(options) : new Program(options);
+  }
+
+  #runMaster(id: number, order: MasterOrder): void {
+    const failed = this.#masterThread?.hasThread ? null : this.#restore();
+    // The node ends the host, and with it the order.
+    if (failed !== null) return report({ type: 'set-up', failed });
+    this.#masterThread ??= new MasterThread(this.#threadSetup, this.#nextMark(), report, (revealed) =>
+      this.#secrets.revealed(revealed),
+    );
+    this.#masterThread.run(id, order, {
+      progressed: () => report({ type: 'master-progressed', id }),
+      ask: (question, dataset) => report({ type: 'ask', id, question, dataset }),
+      returned: (returned) => {
+        this.#warnOfWrites();
+        report({ type: 'master-returned', id, returned });
+      },
+    });
+  }
+
+  #nextMark(): string {
+    this.#markCount += 1;
+    return threadMark(HOST_MARK, this.#markCount);
+  }
+
+  #moveDeadline(at: number): void {
+    this.#deadline = at;
+    this.#deadlineTimer.move(at);
+    for (const attempt of this.#attempts.values()) attempt.moveDeadline(at);
+  }
+
+  #terminateAll(): void {
+    for (const attempt of this.#attempts.values()) attempt.terminate();
+  }
+
+  #checkMemory(): number {
+    const residentMb = residentLimitMb(this.#setup.residentMb, this.#lanesMax);
+    const leftMb = residentMb - process.memoryUsage.rss() / BYTES_PER_MB;
+    if (leftMb < 0) this.#dieWith(memoryReason(residentMb));
+    return leftMb;
+  }
+
+  #dieWith(reason: string): void {
+    reports.push({ type: 'dying', reason });
+    sendReports(() => this.die());
+    // A stopped node does not read the report.
+    setTimeout(() => this.die(), PIPES_CLOSE_MS);
+  }
+}
+
+/** Arrow would delay the first program by some 40 ms. If it cannot be loaded, the task that needs it fails with the reason. */
+function preparePrograms(): void {
+  preparePipes();
+  void Promise.allSettled([import('./program-rows.ts'), import('./program-results.ts')]);
+}
+
+/** Reports of this turn of the event loop. They are sent together, since a message costs more than a small task. */
+let reports: HostReport[] = [];
+
+function report(message: HostReport): void {
+  if (reports.push(masked(message)) === 1) queueMicrotask(sendReports);
+}
+
+/** Lines are masked where they are printed, and here again for the secrets of other threads. The node cuts errors afterwards. */
+function masked(message: HostReport): HostReport {
+  const { mask } = ownSecrets();
+  if (mask.reach === 0 && withoutFolder === null) return message;
+  const hide = (text: string): string => withoutFolder?.(mask.hide(text)) ?? mask.hide(text);
+  if (message.type === 'set-up' && message.failed !== null)
+    return { ...message, failed: { ...message.failed, error: hide(message.failed.error) } };
+  if (message.type === 'line') return { ...message, line: hide(String(message.line)) };
+  if (message.type === 'ended') return { ...message, ending: { ...message.ending, error: hide(message.ending.error) } };
+  if (message.type === 'data' && 'error' in message.request)
+    return { ...message, request: { ...message.request, error: hide(message.request.error) } };
+  if (message.type !== 'master-returned' || message.returned.error === null) return message;
+  return { ...message, returned: { ...message.returned, error: hide(message.returned.error) } };
+}
+
+function logLine(line: string): void {
+  report({ type: 'line', job: null, epoch: null, source: 'log', line });
+}
+
+function sendReports(sent: () => void = () => {}): void {
+  if (process.connected) process.send?.(reports, undefined, undefined, sent);
+  reports = [];
+}
+
+function main(): void {
+  closeInheritedFiles();
+  try {
+    if (!process.argv.includes(KEEPS_PRIORITY)) lowerOwnPriority();
+  } catch (thrown) {
+    logLine(`the job host could not lower its priority: ${errorText(thrown)}`);
+  }
+  // Slurm may announce a time limit with SIGUSR1, at which Node.js would open the port of its debugger.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', ...(IS_BEHIND_PREFIX ? ['SIGUSR1', 'SIGUSR2'] : [])])
+    process.on(signal, () => nodeStop.advance('signalled'));
+  if (IS_BEHIND_PREFIX) nodeStop.expectScheduler();
+  const spares = process.argv.includes(ANY_FUNCTION) ? new SpareThreads(HOST_MARK) : undefined;
+  let host: Host | null = null;
+  process.on('message', (orders: readonly HostOrder[]) => {
+    for (const order of orders) {
+      if (order.type === 'setup') host = new Host(order, spares);
+      else must(host, 'the setup is the first order').receive(order);
+    }
+  });
+  process.once('disconnect', () => {
+    if (host === null) process.exit(1);
+    host.die();
+  });
+}
+
+main();
+
+/*
+ * Reports the positions of all attempts of a host in one message, each `commitIntervalMs` of their job.
+ *
+ * Positions are read from shared memory, so a report costs the same for one point and for a million. A nudge moves the
+ * next report to the end of this turn of the event loop, so that several nudges share it.
+ */
+class ProgressSampler {
+  readonly #attempts: ReadonlyMap<Epoch, Attempt>;
+  readonly #report: (positions: readonly Position[]) => void;
+  readonly #reported = new Map<Epoch, Position>();
+  #timer: NodeJS.Timeout | null = null;
+  #intervalMs = 0;
+  #isScheduled = false;
+
+  constructor(attempts: ReadonlyMap<Epoch, Attempt>, report: (positions: readonly Position[]) => void) {
+    this.#attempts = attempts;
+    this.#report = report;
+  }
+
+  began({ options: { commitIntervalMs } }: TaskOrder): void {
+    if (this.#timer !== null && this.#intervalMs === commitIntervalMs) return;
+    this.#stop();
+    this.#intervalMs = commitIntervalMs;
+    this.#timer = setInterval(() => this.#sample(), commitIntervalMs);
+  }
+
+  ended(epoch: Epoch): void {
+    this.#reported.delete(epoch);
+  }
+
+  nudge(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    setImmediate(() => {
+      this.#isScheduled = false;
+      this.#sample();
+    });
+  }
+
+  #stop(): void {
+    if (this.#timer !== null) clearInterval(this.#timer);
+    this.#timer = null;
+  }
+
+  #sample(): void {
+    // Not when the last attempt ends, because the next one usually follows soon.
+    if (this.#attempts.size === 0) return this.#stop();
+    const moved: Position[] = [];
+    for (const attempt of this.#attempts.values()) {
+      const position = attempt.position();
+      const last = this.#reported.get(position.epoch);
+      if (last?.cursor === position.cursor && last.begun === position.begun) continue;
+      this.#reported.set(position.epoch, position);
+      moved.push(position);
+    }
+    if (moved.length > 0) this.#report(moved);
+  }
+}

@@ -1,0 +1,530 @@
+/**
+ * JobThread: the host's side of a worker thread and of the attempt that runs in it.
+ *
+ * Job code can do anything to its thread: call `process.exit`, throw outside of `work`, fill the heap, or never return.
+ * The host therefore relies on shared memory and on `terminate()` only, and starts another thread for the next task.
+ * Tasks can wait in the thread, and are withdrawn when the one before them takes long or ends the thread.
+ *
+ * Invariants:
+ * - An attempt ends exactly once, by its own report or by the exit of its thread.
+ * - When a thread has exited, the processes that its code started end before the attempt does.
+ * - A thread that keeps processes is terminated only after they have had their grace, unless its lease is over.
+ * - After `work()` threw, the thread is terminated before the attempt ends, because parts of a `Promise.all` may still
+ *   run. It stays after a non-retryable error that left no timer, socket or request.
+ */
+
+import { Worker } from 'node:worker_threads';
+import { assert, must, unreachable } from '../../../base/assert.ts';
+import { errorText, waitReason } from '../../../base/errors.ts';
+import { ABORT_GRACE_MS, JOB_LOG_LINES_PER_SECOND, TERMINATE_GRACE_MS } from '../../../base/limits.ts';
+import { ownSecrets } from '../../../base/secrets/job-secrets.ts';
+import type { ServiceReport } from '../../../base/services.ts';
+import type { Units } from '../../../base/spending.ts';
+import type { Epoch, JobId, Point } from '../../../base/types.ts';
+import { uptimeMs } from '../../../base/uptime.ts';
+import type { ExecutorEnding } from '../../../protocol/interfaces/env.ts';
+import type { TaskOrder } from '../../../protocol/wire/messages.ts';
+import { windowEnd } from '../../../state/job/lease.ts';
+import { isFunction } from '../../../state/model/job-code.ts';
+import type { DataAnswer, DataRequest } from '../protocol/data-messages.ts';
+import type {
+  JobLine,
+  JobThreadData,
+  JobThreadSetup,
+  Position,
+  SetUpOrder,
+  ThreadOrder,
+  ThreadReport,
+} from '../protocol/host-messages.ts';
+import { captureLines } from '../protocol/log-lines.ts';
+import { nodeStop } from '../protocol/node-stop.ts';
+import type { RevealedSecret } from '../protocol/revealed-secrets.ts';
+import type { FailedSetUp } from '../protocol/set-up.ts';
+import { SharedProgress } from '../protocol/shared-progress.ts';
+import { placeIn } from '../protocol/source-lines.ts';
+import { endStarted, MARK_VARIABLE } from '../protocol/started-processes.ts';
+import { type Attempt, type AttemptEvents, releaseGraceMs, timesCalls } from './attempt.ts';
+import { watchBlocking } from './blocked-thread.ts';
+
+/**
+ * A terminated thread exits only when its pending system calls return. The longest that a lookup of a host name takes by
+ * default is 30 s (three servers, two tries of 5 s). The lease is still held meanwhile, and no code of the thread runs;
+ * when the lease ends, TERMINATE_GRACE_MS applies.
+ */
+const FAILED_THREAD_EXIT_MS = 60_000;
+/** A function that is cut off has this time to settle its series. It is part of the moment that the node allows for that. */
+const SETTLE_MS = ABORT_GRACE_MS / 2;
+
+/** Attempts that a thread can have at a time. */
+export const THREAD_LOAD_MAX = 32;
+
+/** A place in the shared memory of a thread. */
+interface Cell {
+  readonly cell: number;
+  readonly progress: SharedProgress;
+}
+
+interface Outcome {
+  readonly ending: ExecutorEnding['ending'];
+  readonly error: string;
+  readonly nonRetryable?: boolean;
+  readonly services?: ServiceReport;
+  readonly setUp?: FailedSetUp['setUp'];
+  readonly spent?: Units;
+}
+
+const RELEASED: Outcome = { ending: 'release', error: '' };
+
+/** An attempt that was given to a thread. A class, because closures for each would cost as much as a small task. */
+export class ThreadAttempt implements Attempt {
+  readonly order: TaskOrder;
+  readonly events: AttemptEvents;
+  readonly cell: Cell;
+  readonly progress: SharedProgress;
+  readonly #thread: JobThread;
+  grace: NodeJS.Timeout | null = null;
+  /** Of a function with a time limit. */
+  blockingWatch: NodeJS.Timeout | null = null;
+  /** The outcome to report when the thread has exited, if it is known before. */
+  outcome: Outcome | null = null;
+  /** Segments that the thread has announced. */
+  #segments = 0;
+  /** The last cursor that could be reported. */
+  #reported: Point;
+
+  constructor(order: TaskOrder, events: AttemptEvents, cell: Cell, thread: JobThread) {
+    this.order = order;
+    this.events = events;
+    this.cell = cell;
+    this.progress = cell.progress;
+    this.#thread = thread;
+    this.#reported = order.cursor;
+  }
+
+  /**
+   * Ends with an acknowledged point, which the node now counts. The thread can be terminated before it writes that to the
+   * shared memory.
+   */
+  sealed(end: Point): void {
+    this.#segments += 1;
+    this.#reported = Math.max(this.#reported, end);
+  }
+
+  /** While an announced segment is on its way from the thread, the cursor stays at its last reported value. */
+  position(): Position {
+    this.progress.heard();
+    const cursor = this.progress.reportableCursor(this.#segments) ?? this.#reported;
+    this.#reported = Math.max(this.#reported, cursor);
+    return { epoch: this.order.epoch, cursor: this.#reported, begun: this.progress.begun };
+  }
+
+  committed(cursor: Point, limit: Point): void {
+    this.progress.commit(cursor, limit);
+    this.#wake();
+  }
+
+  /** Wakes a thread that waits for a commit, because its task may have ended with the new end. */
+  split(): Point {
+    const end = this.progress.keepHalf();
+    this.#wake();
+    return end;
+  }
+
+  data(answer: DataAnswer): void {
+    this.#thread.post({ type: 'data', epoch: this.order.epoch, answer });
+  }
+
+  admitted(calls: number): void {
+    this.#thread.post({ type: 'admitted', epoch: this.order.epoch, calls });
+  }
+
+  moveDeadline(at: number): void {
+    this.progress.moveDeadline(at);
+  }
+
+  release(): void {
+    this.#thread.release(this);
+  }
+
+  terminate(): void {
+    this.#thread.terminate(this, TERMINATE_GRACE_MS);
+  }
+
+  fail(error: string): void {
+    this.#thread.fail(this, error);
+  }
+
+  /** Takes it back; false when the thread has begun it. */
+  withdraw(): boolean {
+    return this.#thread.withdraw(this);
+  }
+
+  #wake(): void {
+    if (this.progress.waiting) this.#thread.post({ type: 'wake' });
+  }
+}
+
+export interface JobThreadEvents {
+  readonly line: AttemptEvents['line'];
+  readonly secret: (revealed: RevealedSecret) => void;
+  /** An attempt ended, and the thread may be free. */
+  readonly ended: (epoch: Epoch, tookMs: number) => void;
+  readonly exited: () => void;
+  /** It has crashed before it began any attempt, as after a rejection that its import left unhandled. */
+  readonly neverWorked: (failed: FailedSetUp) => void;
+}
+
+export function startWorker(entry: string, mark: string, heapMb: number, workerData?: JobThreadData): Worker {
+  return new Worker(entry, {
+    workerData,
+    env: { ...process.env, [MARK_VARIABLE]: mark },
+    execArgv: [],
+    resourceLimits: { maxOldGenerationSizeMb: heapMb },
+    stdout: true,
+    stderr: true,
+  });
+}
+
+export class JobThread {
+  readonly #worker: Worker;
+  readonly #setup: JobThreadSetup;
+  /** Of the processes that its code starts. */
+  readonly #mark: string;
+  readonly #events: JobThreadEvents;
+  /** The first one runs, the others wait in the thread. */
+  readonly #attempts: ThreadAttempt[] = [];
+  readonly #memory = SharedProgress.memory(THREAD_LOAD_MAX);
+  /** Cells of the memory without an attempt. */
+  readonly #cells = Array.from({ length: THREAD_LOAD_MAX }, (_, cell) => ({
+    cell,
+    progress: new SharedProgress(this.#memory, cell),
+  }));
+  /** Of this turn of the event loop, for one message. */
+  #orders: ThreadOrder[] = [];
+  #job: JobId | null = null;
+  /** An attempt left something behind that the next job could notice. */
+  #isUsed = false;
+  /** Terminated because another job needs a thread. */
+  #isRetired = false;
+  /** Why the thread will exit, if an error event said so. */
+  #error: string | null = null;
+  /** Which service was not available, if that was the error. */
+  #outage: string | null = null;
+  /** Set while the thread is terminated; ends the host when it fires. */
+  #terminating: { readonly timer: NodeJS.Timeout; readonly at: number } | null = null;
+  /** Its code has started a process that stays between calls. */
+  #keeps = false;
+  /** Set from the order to close on; terminates the thread when it fires. */
+  #closing: NodeJS.Timeout | null = null;
+  #isClosed = false;
+  /** Resolves when the thread and its processes have ended. */
+  readonly gone: Promise<void>;
+  #hasExited = false;
+  #hasWorked = false;
+  #warmed: () => void = () => {};
+  /** Set while sent code is set up. */
+  #setUpEnded: ((failed: FailedSetUp | null) => void) | null = null;
+
+  /** @param spare was started with this entry and mark, and waits for its data */
+  constructor(entry: string, setup: JobThreadSetup, mark: string, events: JobThreadEvents, spare?: Worker) {
+    this.#mark = mark;
+    this.#events = events;
+    this.#setup = setup;
+    const data: JobThreadData = { ...setup, progress: this.#memory };
+    this.#worker = spare ?? startWorker(entry, mark, setup.heapMb, data);
+    spare?.postMessage(data);
+    this.#worker.on('message', (reports: readonly ThreadReport[]) => {
+      for (const report of reports) this.#receive(report);
+    });
+    this.#worker.on('error', (error) => {
+      const place = setup.code === undefined ? '' : placeIn(error, setup.code.directory);
+      if (place !== '') this.#line({ source: 'log', line: String(error.stack) });
+      this.#error = exitReason(error, setup.heapMb, place);
+      this.#outage = waitReason(error);
+    });
+    const unlisten = nodeStop.listen((step) =>
+      step === 'cut-off' ? this.#cutOff() : this.post({ type: 'node-stop', step }),
+    );
+    this.gone = new Promise((resolve) => {
+      this.#worker.once('exit', (code) => {
+        unlisten();
+        resolve(this.#exited(code));
+      });
+    });
+    for (const source of ['stdout', 'stderr'] as const) {
+      // What Node.js prints before the thread captures its output itself.
+      captureLines(
+        this.#worker[source],
+        JOB_LOG_LINES_PER_SECOND,
+        (line) => this.#line({ source, line }),
+        ownSecrets().mask,
+      );
+    }
+  }
+
+  /** Attempts that it was given and that have not ended. */
+  get load(): number {
+    return this.#attempts.length;
+  }
+
+  get #isEnding(): boolean {
+    return this.#terminating !== null || this.#closing !== null;
+  }
+
+  /** Whether the thread accepts an attempt of a job. */
+  isOpenTo(job: JobId): boolean {
+    if (this.#isEnding || this.#error !== null || this.#isRetired) return false;
+    if (this.#job === null || this.#job === job) return true;
+    return this.load === 0 && this.#setup.reuse !== 'never' && !this.#isUsed;
+  }
+
+  /** Ends a thread that runs nothing. */
+  retire(): void {
+    assert(this.load === 0, 'a thread with an attempt is not retired');
+    this.#isRetired = true;
+    this.#close(null, 0);
+  }
+
+  /** The answers of a series are in the thread until its last call ends, so a function is first asked to abandon that call. */
+  #cutOff(attempt = this.#attempts[0]): void {
+    if (attempt === undefined) return;
+    if (this.#keeps || this.#isEnding || !isFunction(attempt.order.code))
+      return this.#close(attempt, TERMINATE_GRACE_MS);
+    attempt.progress.stop();
+    this.post({ type: 'stop', epoch: attempt.order.epoch });
+    this.post({ type: 'node-stop', step: 'cut-off' });
+    this.#closing = setTimeout(() => this.terminate(attempt, TERMINATE_GRACE_MS), SETTLE_MS);
+  }
+
+  /** Terminates the thread, but first lets the processes that it keeps exit. The thread enforces their grace, unless it is blocked. */
+  #close(attempt: ThreadAttempt | null, exitMs: number): void {
+    const terminate = (): void => (attempt === null ? void this.#worker.terminate() : this.terminate(attempt, exitMs));
+    if (!this.#keeps || this.#isClosed) return terminate();
+    if (this.#isEnding) return;
+    attempt?.progress.stop();
+    this.post({ type: 'close' });
+    this.#closing = setTimeout(terminate, nodeStop.graceMs + ABORT_GRACE_MS);
+  }
+
+  /** An attempt that still runs gets a moment to settle the calls that have finished. */
+  #closed(): void {
+    const [running] = this.#attempts;
+    this.#isClosed = true;
+    if (running === undefined) return void this.#worker.terminate();
+    clearTimeout(this.#closing ?? undefined);
+    const delayMs = running.outcome === null ? ABORT_GRACE_MS : 0;
+    this.#closing = setTimeout(() => this.terminate(running, FAILED_THREAD_EXIT_MS), delayMs);
+  }
+
+  run(order: TaskOrder, deadline: number, events: AttemptEvents): ThreadAttempt {
+    assert(this.isOpenTo(order.job), 'a thread runs one job at a time');
+    this.#job = order.job;
+    const free = must(this.#cells.pop(), 'a thread has a cell for each attempt');
+    const limit = this.#setup.isWhole ? order.end : windowEnd(order, order.options);
+    const ticket = free.progress.reset(order.cursor, limit, order.end, deadline);
+    const attempt = new ThreadAttempt(order, events, free, this);
+    this.#attempts.push(attempt);
+    this.post({ type: 'run', order, cell: free.cell, ticket });
+    const { taskTimeoutMs } = order.options;
+    if (taskTimeoutMs !== null && timesCalls(order)) {
+      attempt.blockingWatch = watchBlocking(this.#worker, free.progress, taskTimeoutMs, (error) => attempt.fail(error));
+    }
+    return attempt;
+  }
+
+  /** Loads sent code, and calls back once. After a failure the thread is retired. */
+  setUp(
+    { job, metadata }: Omit<SetUpOrder, 'type'>,
+    limitMs: number,
+    done: (failed: FailedSetUp | null) => void,
+  ): void {
+    const error = `the code was not loaded after ${limitMs / 1_000} s`;
+    const timer = setTimeout(() => this.#setUpEnded?.({ error, setUp: 'lasting' }), limitMs);
+    this.#setUpEnded = (failed) => {
+      this.#setUpEnded = null;
+      clearTimeout(timer);
+      if (failed !== null) this.retire();
+      done(failed);
+    };
+    this.#job = job;
+    this.post({ type: 'set-up', job, metadata });
+  }
+
+  /** Loads the code of a job, and calls back unless that ends the thread. */
+  warm(job: JobId, done: () => void): void {
+    this.#job = job;
+    this.#warmed = done;
+    this.post({ type: 'warm', job });
+  }
+
+  post(order: ThreadOrder): void {
+    if (this.#orders.push(order) > 1) return;
+    queueMicrotask(() => {
+      this.#worker.postMessage(this.#orders);
+      this.#orders = [];
+    });
+  }
+
+  withdraw(attempt: ThreadAttempt): boolean {
+    if (!attempt.progress.withdraw()) return false;
+    this.#forget(attempt);
+    return true;
+  }
+
+  #forget(attempt: ThreadAttempt): void {
+    if (attempt.blockingWatch !== null) clearInterval(attempt.blockingWatch);
+    this.#attempts.splice(this.#attempts.indexOf(attempt), 1);
+    this.#cells.push(attempt.cell);
+  }
+
+  release(attempt: ThreadAttempt): void {
+    if (!this.#attempts.includes(attempt) || attempt.grace !== null) return;
+    attempt.progress.stop();
+    this.post({ type: 'stop', epoch: attempt.order.epoch });
+    attempt.grace = setTimeout(() => this.#cutOff(attempt), releaseGraceMs(attempt.order));
+  }
+
+  /**
+   * Stops the thread. If it has not exited after `exitMs`, its host ends, and with it the other tasks of the job.
+   * A later call can only shorten that time.
+   */
+  terminate(attempt: ThreadAttempt, exitMs: number): void {
+    if (!this.#attempts.includes(attempt) || this.#hasExited) return;
+    const at = uptimeMs() + exitMs;
+    if (this.#terminating !== null && this.#terminating.at <= at) return;
+    attempt.progress.stop();
+    clearTimeout(this.#terminating?.timer);
+    const timer = setTimeout(() => {
+      attempt.events.stuck('job host was ended: one of its threads could not be terminated');
+    }, exitMs);
+    this.#terminating = { timer, at };
+    void this.#worker.terminate();
+  }
+
+  fail(attempt: ThreadAttempt, error: string): void {
+    // A task that must stop is released, however long that takes.
+    if (!this.#attempts.includes(attempt) || attempt.grace !== null || this.#isEnding) return;
+    attempt.outcome = { ending: 'fail', error };
+    this.#close(attempt, FAILED_THREAD_EXIT_MS);
+  }
+
+  #receive(report: ThreadReport): void {
+    const running = this.#attempts[0];
+    switch (report.type) {
+      case 'warm':
+        this.#warmed();
+        break;
+      case 'set-up':
+        this.#setUpEnded?.(report.failed);
+        break;
+      case 'secret':
+        this.#events.secret(report);
+        break;
+      case 'keeps':
+        this.#keeps = true;
+        nodeStop.onKeep();
+        break;
+      case 'closed':
+        this.#closed();
+        break;
+      case 'nudge':
+        running?.events.nudge();
+        break;
+      case 'data':
+        this.#relay(this.#attemptOf(report.epoch), report.request);
+        break;
+      case 'demand':
+        this.#attemptOf(report.demand.epoch).events.demand(report.demand);
+        break;
+      case 'line':
+        this.#line(report);
+        break;
+      case 'ended':
+        this.#isUsed ||= report.isBusy;
+        this.#reportedEnd(this.#attemptOf(report.epoch), report);
+        break;
+      default:
+        unreachable(report);
+    }
+  }
+
+  #line(line: Pick<JobLine, 'source' | 'line' | 'dropped' | 'points'>): void {
+    const epoch = this.#attempts[0]?.order.epoch ?? null;
+    this.#events.line({ ...line, type: 'line', job: this.#job, epoch });
+  }
+
+  #attemptOf(epoch: Epoch): ThreadAttempt {
+    return must(
+      this.#attempts.find(({ order }) => order.epoch === epoch),
+      'a thread reports on attempts that have not ended',
+    );
+  }
+
+  #relay(attempt: ThreadAttempt, request: DataRequest): void {
+    if (request.kind === 'sealed') attempt.sealed(request.end);
+    // Counted like a segment, so that no cursor passes the range before the node knows of it.
+    if (request.kind === 'set-aside') attempt.sealed(attempt.order.cursor);
+    attempt.events.data(attempt.order.epoch, request);
+  }
+
+  #reportedEnd(attempt: ThreadAttempt, report: Extract<ThreadReport, { type: 'ended' }>): void {
+    const { ending, error, nonRetryable, services, setUp, spent, threw, tookMs } = report;
+    // The task was stopped in order to fail.
+    if (this.#closing !== null && attempt.outcome !== null && ending === 'release') return;
+    attempt.outcome = nonRetryable ? { ending, error, nonRetryable } : { ending, error };
+    if (services !== undefined) attempt.outcome = { ...attempt.outcome, services };
+    if (setUp !== undefined) attempt.outcome = { ...attempt.outcome, setUp };
+    if (spent !== undefined) attempt.outcome = { ...attempt.outcome, spent };
+    if (threw || this.#closing !== null) this.#close(attempt, FAILED_THREAD_EXIT_MS);
+    else if (this.#terminating === null) this.#end(attempt, attempt.outcome, tookMs);
+  }
+
+  async #exited(code: number): Promise<void> {
+    this.#hasExited = true;
+    clearTimeout(this.#terminating?.timer);
+    clearTimeout(this.#closing ?? undefined);
+    // Takes back the attempts that were not begun. The last one that was begun ended with the thread.
+    this.#events.exited();
+    const last = this.#attempts.at(-1);
+    const reason = this.#error ?? `job code ended its thread: process.exit(${code})`;
+    const failed: FailedSetUp = {
+      error: this.#outage ?? reason,
+      setUp: this.#outage === null ? 'lasting' : 'transient',
+    };
+    if (this.#setUpEnded !== null) this.#setUpEnded(failed);
+    else if (last === undefined && !this.#hasWorked && !this.#isRetired) this.#events.neverWorked(failed);
+    // A task that had to stop has stopped, however its thread ended.
+    const stopped = this.#isEnding || (last !== undefined && last.grace !== null);
+    await endStarted([this.#mark]);
+    if (last === undefined && !this.#isRetired) this.#line({ source: 'log', line: `idle thread ended: ${reason}` });
+    const crashed: Outcome =
+      this.#outage === null ? { ending: 'fail', error: reason } : { ending: 'release', error: this.#outage };
+    for (const attempt of [...this.#attempts]) {
+      const unreported = attempt === last ? (stopped ? RELEASED : crashed) : outcomeBefore(attempt);
+      this.#end(attempt, attempt.outcome ?? unreported);
+    }
+  }
+
+  #end(attempt: ThreadAttempt, outcome: Outcome, tookMs = Number.POSITIVE_INFINITY): void {
+    if (attempt.grace !== null) clearTimeout(attempt.grace);
+    this.#hasWorked = true;
+    const { skipped } = attempt.progress;
+    const position = attempt.position();
+    this.#forget(attempt);
+    const skips = skipped > 0 ? { skipped } : {};
+    const measured = Number.isFinite(tookMs) ? { workedUs: Math.ceil(1_000 * tookMs) } : {};
+    // V8 of Node.js 20 takes 1 µs for each property after a spread.
+    attempt.events.ended(Object.assign(position, outcome, skips, measured));
+    this.#events.ended(attempt.order.epoch, tookMs);
+  }
+}
+
+/** Of an attempt whose end the thread could not report, because the next one ended the thread. */
+function outcomeBefore({ progress }: ThreadAttempt): Outcome {
+  return progress.cursor === progress.end ? { ending: 'complete', error: '' } : RELEASED;
+}
+
+function exitReason(error: Error & { code?: unknown }, heapMb: number, place: string): string {
+  if (error.code === 'ERR_WORKER_OUT_OF_MEMORY') return `job code used more than ${heapMb} MB of heap`;
+  return `uncaught error in job code: ${place}${errorText(error)}`;
+}

@@ -1,0 +1,348 @@
+/**
+ * JobThreads: gives the tasks of a host to its worker threads.
+ *
+ * A message between threads costs more than a small task, so while tasks are quick, several of them wait in a thread. They
+ * are taken back as soon as the one before them turns out to be slow, and go to the next free thread.
+ *
+ * A new thread of sent code gets its first task when it has loaded the code. Until then that task can go to any other thread.
+ *
+ * The first thread loads sent code alone, since an import may download a model or fill a cache. The interpreters of further threads
+ * start meanwhile, and wait.
+ *
+ * Invariants: no more tasks run than there are lanes · tasks begin in the order in which they came · threads that run at
+ * the same time belong to one job.
+ */
+import { must } from '../../../base/assert.ts';
+import { availableCores } from '../../../base/available-cores.ts';
+import type { Epoch, JobId, Point } from '../../../base/types.ts';
+import { pythonEntry } from '../../../jobtype/code/manifest.ts';
+import type { TaskOrder } from '../../../protocol/wire/messages.ts';
+import type { DataAnswer } from '../protocol/data-messages.ts';
+import type { AttemptEnding, HostSettings, JobThreadSetup, Position, SetUpOrder } from '../protocol/host-messages.ts';
+import type { FailedSetUp } from '../protocol/set-up.ts';
+import type { Attempt, AttemptEvents } from './attempt.ts';
+import { JobThread, type JobThreadEvents, THREAD_LOAD_MAX, type ThreadAttempt } from './job-thread.ts';
+import type { SpareThreads } from './spare-threads.ts';
+
+/** The next task may wait behind one that takes less. */
+const QUICK_MS = 1;
+/** Tasks that have waited in a thread for as long are taken back. */
+const WITHDRAW_MS = 5;
+
+export interface SentCode extends Pick<HostSettings, 'tasksAtOnce'> {
+  /** Time limit for its set-up in a thread. */
+  readonly setUpMs: number;
+  /** Makes its folder ready for a new thread; null if that has succeeded. */
+  readonly restore: () => FailedSetUp | null;
+}
+
+export interface JobThreadsOptions {
+  readonly entry: string;
+  readonly setup: JobThreadSetup;
+  /** Present for sent code. */
+  readonly sent?: SentCode | undefined;
+  readonly spares?: SpareThreads | undefined;
+  /** Mark of the processes that the next thread starts. */
+  readonly nextMark: () => string;
+  readonly deadline: () => number;
+  readonly line: AttemptEvents['line'];
+  readonly secret: JobThreadEvents['secret'];
+}
+
+/** An attempt that waits for a thread, in one or in the host. */
+class PooledAttempt implements Attempt {
+  order: TaskOrder;
+  readonly events: AttemptEvents;
+  readonly #pool: JobThreads;
+  given: ThreadAttempt | null = null;
+  thread: JobThread | null = null;
+  /** The claim of an at-most-once task may be committed before a thread has the task. */
+  lastCommit: readonly [cursor: Point, limit: Point] | null = null;
+
+  constructor(order: TaskOrder, events: AttemptEvents, pool: JobThreads) {
+    this.order = order;
+    this.events = events;
+    this.#pool = pool;
+  }
+
+  position(): Position {
+    const { epoch, cursor } = this.order;
+    return this.given?.position() ?? { epoch, cursor, begun: cursor };
+  }
+
+  committed(cursor: Point, limit: Point): void {
+    this.lastCommit = [cursor, limit];
+    this.given?.committed(cursor, limit);
+  }
+
+  split(): Point {
+    const end = this.given?.split() ?? this.order.end;
+    // The task may be taken back and given to another thread.
+    this.order = { ...this.order, end };
+    return end;
+  }
+
+  data(answer: DataAnswer): void {
+    this.given?.data(answer);
+  }
+
+  admitted(calls: number): void {
+    this.given?.admitted(calls);
+  }
+
+  moveDeadline(at: number): void {
+    this.given?.moveDeadline(at);
+  }
+
+  release(): void {
+    if (this.#pool.isBegun(this)) this.given?.release();
+    else this.#pool.end(this, { ending: 'release', error: '' });
+  }
+
+  terminate(): void {
+    if (this.#pool.isBegun(this)) this.given?.terminate();
+    else this.#pool.end(this, { ending: 'release', error: '' });
+  }
+
+  fail(error: string): void {
+    if (this.#pool.isBegun(this)) this.given?.fail(error);
+    else this.#pool.end(this, { ending: 'fail', error });
+  }
+}
+
+export class JobThreads {
+  readonly #options: JobThreadsOptions;
+  readonly #threads = new Set<JobThread>();
+  /** The waiting attempts are kept by epoch, in the order in which they came. */
+  readonly #waiting = new Map<Epoch, PooledAttempt>();
+  /** Given to a thread. */
+  readonly #given = new Map<Epoch, PooledAttempt>();
+  #lanes = Number.POSITIVE_INFINITY;
+  /** The last task was quick. */
+  #isQuick = false;
+  #endedCount = 0;
+  /** Threads that load sent code, and are not among the others yet. */
+  #loadingCount = 0;
+  /** This order is set while the first thread imports a Python function. */
+  #firstImport: Omit<SetUpOrder, 'type'> | null = null;
+  /** These threads have started Python, and are set up after that import. */
+  readonly #ahead = new Set<JobThread>();
+  /** Each thread has the smallest number that was free at its start. */
+  readonly #slots = new Set<number>();
+  #withdrawTimer: NodeJS.Timeout | null = null;
+
+  constructor(options: JobThreadsOptions) {
+    this.#options = options;
+  }
+
+  /** Tasks that may run at the same time. */
+  set lanes(count: number) {
+    this.#lanes = count;
+    this.#startAhead();
+    this.#assign();
+  }
+
+  run(order: TaskOrder, events: AttemptEvents): Attempt {
+    const attempt = new PooledAttempt(order, events, this);
+    this.#waiting.set(order.epoch, attempt);
+    this.#assign();
+    return attempt;
+  }
+
+  /** Has a thread load the code of a job, unless one runs it already. */
+  warm(job: JobId, done: () => void): void {
+    const thread = this.#given.size > 0 ? null : this.#threadFor({ job });
+    if (thread === null) done();
+    else thread.warm(job, done);
+  }
+
+  /** Starts the first thread of sent code. Calls back once, in a later turn. After a failure the node ends the host. */
+  setUp(order: Omit<SetUpOrder, 'type'>, done: (failed: FailedSetUp | null) => void): void {
+    this.#load(order, (failed) => {
+      this.#firstImport = null;
+      done(failed);
+      if (failed !== null) return;
+      for (const thread of this.#ahead) this.#load(order, (later) => this.#releaseFirst(later), thread);
+      this.#ahead.clear();
+    });
+    if (this.#options.setup.code?.manifest.kind === 'python') this.#firstImport = order;
+    this.#startAhead();
+  }
+
+  /** More interpreters than cores would delay the first one. */
+  #startAhead(): void {
+    if (this.#firstImport === null) return;
+    const { job, metadata } = this.#firstImport;
+    const count = Math.min(this.#lanes, availableCores()) - 1;
+    while (this.#ahead.size < count) {
+      const thread = this.#start();
+      this.#ahead.add(thread);
+      thread.post({ type: 'start-python', job, metadata });
+    }
+  }
+
+  /** Has a new thread load the sent code. Calls back once, in a later turn. */
+  #load(order: Omit<SetUpOrder, 'type'>, done: (failed: FailedSetUp | null) => void, ahead?: JobThread): void {
+    const { restore, setUpMs } = must(this.#options.sent, 'only sent code is set up');
+    const ended = (failed: FailedSetUp | null): void => {
+      this.#loadingCount -= 1;
+      done(failed);
+      this.#assign();
+    };
+    this.#loadingCount += 1;
+    const unrestored = restore();
+    if (unrestored !== null) {
+      ahead?.retire();
+      return void setImmediate(ended, unrestored);
+    }
+    const thread = ahead ?? this.#start();
+    thread.setUp(order, setUpMs, (failed) => {
+      if (failed === null) this.#threads.add(thread);
+      ended(failed);
+    });
+  }
+
+  /** Retires the idle threads, and resolves when they and their processes have ended. */
+  async close(): Promise<void> {
+    const idle = [...this.#threads].filter((thread) => thread.load === 0);
+    for (const thread of idle) thread.retire();
+    await Promise.all(idle.map((thread) => thread.gone));
+  }
+
+  /** Ends an attempt that no thread has begun. */
+  end(
+    { order: { epoch, cursor }, events }: PooledAttempt,
+    how: Pick<AttemptEnding, 'ending' | 'error' | 'setUp'>,
+  ): void {
+    this.#waiting.delete(epoch);
+    events.ended({ epoch, cursor, begun: cursor, ...how, workedUs: 0 });
+    // Its thread may have been waiting for it alone.
+    this.#assign();
+  }
+
+  /** Takes the attempt back if its thread has not begun it. */
+  isBegun(attempt: PooledAttempt): boolean {
+    if (attempt.given === null) return false;
+    if (!attempt.given.withdraw()) return true;
+    this.#given.delete(attempt.order.epoch);
+    attempt.given = null;
+    attempt.thread = null;
+    return false;
+  }
+
+  #assign(): void {
+    for (const attempt of this.#waiting.values()) {
+      const thread = this.#threadFor(attempt.order);
+      if (thread === null) return this.#loadMore(attempt.order);
+      this.#give(attempt, thread);
+    }
+  }
+
+  /** Starts threads of sent code for the tasks that wait and have a lane. */
+  #loadMore(order: TaskOrder): void {
+    if (this.#options.sent === undefined) return;
+    const busyCount = [...this.#threads].filter((thread) => thread.load > 0).length;
+    while (this.#loadingCount < Math.min(this.#lanes - busyCount, this.#waiting.size)) {
+      this.#load(order, (failed) => this.#releaseFirst(failed));
+    }
+  }
+
+  /** Each failed set-up ends a task, so that threads are not started without end. */
+  #releaseFirst(failed: FailedSetUp | null): void {
+    const [first] = this.#waiting.values();
+    if (failed !== null && first !== undefined) this.end(first, { ending: 'release', ...failed });
+  }
+
+  /** Returns null when the task has to wait. */
+  #threadFor({ job }: Pick<TaskOrder, 'job'>): JobThread | null {
+    const busy = [...this.#threads].filter((thread) => thread.load > 0);
+    if (busy.length < this.#lanes) {
+      for (const thread of this.#threads) if (thread.load === 0 && thread.isOpenTo(job)) return thread;
+      for (const thread of this.#threads) if (thread.load === 0) thread.retire();
+      if (this.#options.sent !== undefined) return null;
+      const started = this.#start();
+      this.#threads.add(started);
+      return started;
+    }
+    if (!this.#isQuick) return null;
+    const open = busy.filter((thread) => thread.load < THREAD_LOAD_MAX && thread.isOpenTo(job));
+    return open.sort((one, other) => one.load - other.load)[0] ?? null;
+  }
+
+  #start(): JobThread {
+    const { entry, nextMark, line, spares } = this.#options;
+    let slot = 0;
+    while (this.#slots.has(slot)) slot += 1;
+    this.#slots.add(slot);
+    const setup = { ...this.#options.setup, variables: this.#variablesOf(slot) };
+    const events: JobThreadEvents = {
+      line,
+      secret: this.#options.secret,
+      ended: (epoch, tookMs) => {
+        this.#given.delete(epoch);
+        this.#isQuick = tookMs < QUICK_MS;
+        this.#endedCount += 1;
+        this.#assign();
+      },
+      neverWorked: (failed) => {
+        if (this.#options.sent !== undefined) this.#releaseFirst(failed);
+      },
+      exited: () => {
+        this.#slots.delete(slot);
+        this.#threads.delete(thread);
+        this.#ahead.delete(thread);
+        this.#withdraw(thread);
+        this.#assign();
+      },
+    };
+    const spare = spares?.take(entry, setup.heapMb);
+    const thread: JobThread = new JobThread(entry, setup, spare?.mark ?? nextMark(), events, spare?.worker);
+    return thread;
+  }
+
+  /** OpenBLAS, MKL, BLIS and PyTorch fall back on the variable of OpenMP. Their own variables would override what the user sets there. */
+  #variablesOf(slot: number): Record<string, string> {
+    const { setup, sent } = this.#options;
+    if (sent === undefined || pythonEntry(setup.code?.manifest.entry ?? '') === null) return {};
+    const share = Math.max(1, Math.floor(availableCores() / Math.max(sent.tasksAtOnce, slot + 1)));
+    const { OMP_NUM_THREADS = String(share), VECLIB_MAXIMUM_THREADS = OMP_NUM_THREADS } = process.env;
+    return { POLARIS_SLOT: String(slot), OMP_NUM_THREADS, VECLIB_MAXIMUM_THREADS };
+  }
+
+  #give(attempt: PooledAttempt, thread: JobThread): void {
+    const { order, events } = attempt;
+    if (thread.load > 0) this.#watch();
+    this.#waiting.delete(order.epoch);
+    this.#given.set(order.epoch, attempt);
+    attempt.thread = thread;
+    attempt.given = thread.run(order, this.#options.deadline(), events);
+    if (attempt.lastCommit !== null) attempt.given.committed(...attempt.lastCommit);
+    events.given?.(order);
+  }
+
+  /** Takes back what waits in the threads when no task ends for some time. */
+  #watch(): void {
+    const before = this.#endedCount;
+    this.#withdrawTimer ??= setTimeout(() => {
+      this.#withdrawTimer = null;
+      if (this.#endedCount > before) {
+        if (this.#given.size > 0) this.#watch();
+        return;
+      }
+      this.#isQuick = false;
+      this.#withdraw(null);
+      this.#assign();
+    }, WITHDRAW_MS);
+  }
+
+  /** Tasks that wait in a thread, or in any, wait here again, before those that came later. */
+  #withdraw(from: JobThread | null): void {
+    const later = [...this.#waiting];
+    this.#waiting.clear();
+    // The last one first: the thread goes on meanwhile, and would begin one behind those that are taken back.
+    const taken = [...this.#given]
+      .reverse()
+      .filter(([, attempt]) => (from === null || attempt.thread === from) && !this.isBegun(attempt));
+    for (const [epoch, attempt] of [...taken.reverse(), ...later]) this.#waiting.set(epoch, attempt);
+  }
+}

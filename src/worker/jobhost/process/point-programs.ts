@@ -1,0 +1,305 @@
+/**
+ * PointPrograms: an attempt that runs one program per point, several at a time (`perPoint` of jobs/exec). It is the callee whose calls
+ * are programs, and has their slots.
+ *
+ * Invariants: no two running programs have the same slot · when the attempt has ended, none runs.
+ */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { must } from '../../../base/assert.ts';
+import { errorText } from '../../../base/errors.ts';
+import type { Point, Range } from '../../../base/types.ts';
+import { CUT_OFF, type Outcome, outcomeOf } from '../../../jobtype/calls/outcome.ts';
+import { type Callee, runCalls } from '../../../jobtype/calls/run-calls.ts';
+import { ONE_REQUEST, type Taken } from '../../../jobtype/meter.ts';
+import type { TaskOrder } from '../../../protocol/wire/messages.ts';
+import { selectionOf } from '../../../state/model/selection.ts';
+import type { DataAnswer } from '../protocol/data-messages.ts';
+import type { Position } from '../protocol/host-messages.ts';
+import type { SendingMeter } from '../protocol/sending-meter.ts';
+import { InputReader } from '../thread/input-reader.ts';
+import { type Attempt, timeoutReason } from './attempt.ts';
+import { metadataOf, pointCommandOf } from './program-command.ts';
+import { NEEDS_INPUT } from './program-input.ts';
+import { planOfPoints } from './program-plan.ts';
+import type { PointsOutput, ProgramResults } from './program-results.ts';
+import type { ProgramRow, ProgramRows } from './program-rows.ts';
+import {
+  closeMeter,
+  isRefusal,
+  meterOf,
+  openResults,
+  type ProgramOptions,
+  ProgramRun,
+  RELEASED,
+  refusalOf,
+  type Setback,
+} from './program-run.ts';
+import { ProgramWindow } from './program-window.ts';
+
+/** A task that could begin nothing in its free slots for up to so long gives them back. A commit takes much less. */
+const STALLED_MS = 500;
+
+/** What the next program gets. */
+interface Prepared {
+  readonly row: ProgramRow | null;
+  /** The bytes for its stdin, or why the row cannot be written in that format. */
+  readonly input: Buffer | Error | null;
+}
+
+export class PointPrograms implements Attempt {
+  readonly order: TaskOrder;
+  readonly #options: ProgramOptions;
+  readonly #window: ProgramWindow;
+  readonly #freeSlots: number[];
+  /** Each has its slot. */
+  readonly #running = new Map<ProgramRun, number>();
+  /** The outputs of programs that have succeeded, until they are written. */
+  readonly #outputs = new Set<PointsOutput>();
+  /** Aborts when no further program may begin. */
+  readonly #stopping = new AbortController();
+  /** Aborts when nothing more may be read or written. */
+  readonly #failing = new AbortController();
+  readonly #reader: InputReader;
+  /** The meter is null unless the task is metered. */
+  readonly #meter: SendingMeter | null;
+  #results: ProgramResults | null = null;
+  #rows: ProgramRows | null = null;
+  #prepared: Prepared | null = null;
+  /** The turn at the limits of the job that the next program has. */
+  #turn: Taken | null = null;
+  #isPreparing = false;
+  #failure: string | null = null;
+  #segmentStored = (): void => {};
+
+  constructor(options: ProgramOptions) {
+    const { order, slots, spool, events } = options;
+    this.order = order;
+    this.#options = options;
+    this.#window = new ProgramWindow(options);
+    this.#freeSlots = slots.toReversed();
+    this.#reader = new InputReader({
+      spool,
+      send: events.data.bind(events, order.epoch),
+      signal: this.#stopping.signal,
+    });
+    this.#meter = meterOf(options);
+    // The work begins in a later turn, so that the host knows the attempt before it can end.
+    setImmediate(() => void this.#work());
+  }
+
+  position(): Position {
+    return { epoch: this.order.epoch, cursor: this.#window.cursor, begun: this.#window.begun };
+  }
+
+  committed(_cursor: Point, limit: Point): void {
+    this.#window.raiseLimit(limit);
+  }
+
+  /** Beside a running program it keeps the smaller half, so that even one waiting point can go to an idle slot. */
+  split(): Point {
+    const { begun, end } = this.#window;
+    return this.#window.lowerEnd(begun + (this.#running.size > 0 ? Math.floor : Math.ceil)((end - begun) / 2));
+  }
+
+  data(answer: DataAnswer): void {
+    if (answer.kind === 'stored') {
+      this.#results?.stored(answer.segment);
+      this.#segmentStored();
+    } else if (answer.kind !== 'checkpointed') this.#reader.arrived(answer);
+  }
+
+  admitted(calls: number): void {
+    this.#meter?.admitted(calls);
+  }
+
+  /** Only threads read the deadline; programs are killed by the timer of the host. */
+  moveDeadline(): void {}
+
+  /** Running programs go on, however long they take: one that is stopped would have to begin again. */
+  release(): void {
+    this.#stopping.abort();
+    this.#meter?.stop();
+    this.#segmentStored();
+  }
+
+  terminate(): void {
+    this.release();
+    for (const run of this.#running.keys()) run.kill(null);
+  }
+
+  fail(error: string): void {
+    this.#failure ??= error;
+    this.#failing.abort();
+    this.terminate();
+  }
+
+  async #work(): Promise<void> {
+    const stallTimer = this.#watchStalls();
+    const setback = await (this.order.options.dryRun ? this.#describe() : this.#runAll()).catch((thrown) => {
+      return this.#stopping.signal.aborted ? RELEASED : { ending: 'fail' as const, error: errorText(thrown) };
+    });
+    clearInterval(stallTimer);
+    this.release();
+    for (const { output } of this.#outputs) output.discard();
+    const isComplete = this.#window.cursor === this.#window.end;
+    const failed = this.#failure === null ? null : { ending: 'fail' as const, error: this.#failure };
+    const ending = failed ?? setback ?? (isComplete ? { ending: 'complete' as const, error: '' } : RELEASED);
+    this.#options.events.ended({ ...this.position(), ...ending, ...closeMeter(this.#meter) });
+  }
+
+  /** Returns the refusal with which the attempt ends, if a program has asked to wait. @throws if the input cannot be read */
+  async #runAll(): Promise<Setback | null> {
+    const { delivery, commitEvery, commitIntervalMs } = this.order.options;
+    const callee: Callee<PointsOutput> = {
+      // Fast programs share a segment. After half a window the commit still arrives before the other half is used up.
+      gather: { ms: commitIntervalMs, points: commitEvery / 2 },
+      bytesOf: ({ output }) => output.bytes,
+      pointsOf: ({ start }) => this.#pointsAt(start),
+      prepare: (place) => this.#prepare(place),
+      call: async (range) => [{ range, outcome: await this.#run(range.start) }],
+      emit: (outputs, { end }) => this.#write(outputs, end),
+    };
+    const task = { delivery, signal: this.#stopping.signal, log: (line: string) => this.#log(line) };
+    const { interruption } = await runCalls(callee, this.#window, task).finally(() =>
+      this.#turn?.settle({ requests: 0 }),
+    );
+    return interruption && refusalOf(interruption.reason, 'refused');
+  }
+
+  /** While it only waits for slow programs, another task can do more with its other slots and points. */
+  #watchStalls(): NodeJS.Timeout | undefined {
+    if (this.#freeSlots.length === 1) return undefined;
+    let begunBefore: Point | null = null;
+    return setInterval(() => {
+      const { begun } = this.#window;
+      const isBlocked = this.#freeSlots.length > 0 && !this.#isPreparing;
+      const isStalled = isBlocked && this.#running.size > 0 && begun === begunBefore;
+      begunBefore = isBlocked ? begun : null;
+      // This is repeated at each check, since the message to the leader may be lost.
+      if (isStalled)
+        this.#options.events.narrowed(this.order.epoch, this.#window.lowerEnd(begun), [...this.#running.values()]);
+    }, STALLED_MS / 2);
+  }
+
+  async #describe(): Promise<null> {
+    const lines = await planOfPoints(this.order, async (place) => {
+      const point = this.#pointsAt(this.order.cursor + place).start;
+      return pointCommandOf(this.order, 0, point, await this.#rowAt(point));
+    });
+    for (const line of lines) this.#log(line);
+    this.#window.cursor = this.#window.begun = this.#window.lowerEnd(this.order.end);
+    return null;
+  }
+
+  async #prepare(place: Point): Promise<1 | null> {
+    const [window, meter] = [this.#window, this.#meter];
+    this.#isPreparing = true;
+    try {
+      // A start blocks for milliseconds, and the host has deadlines to look after.
+      await nextTurn();
+      if (!window.hasMore || this.#stopping.signal.aborted) return null;
+      this.#prepared ??= await this.#inputOf(this.#pointsAt(place).start);
+      // A turn is not taken before the program can start.
+      if (meter === null || window.isFull) return 1;
+      this.#turn ??= await new Promise<Taken | null>((resolve) => meter.request(ONE_REQUEST, resolve));
+      return this.#turn === null ? null : 1;
+    } finally {
+      this.#isPreparing = false;
+    }
+  }
+
+  async #inputOf(point: Point): Promise<Prepared> {
+    const { stdin } = metadataOf(this.order);
+    const row = await this.#rowAt(point);
+    return { row, input: stdin === null ? null : await must(row, 'stdin has rows').bytes(stdin).catch(errorOf) };
+  }
+
+  /** Returns null if the programs need no row. */
+  async #rowAt(point: Point): Promise<ProgramRow | null> {
+    const { stdin, dataNames, tag } = metadataOf(this.order);
+    const hasInput = this.order.input !== null || this.order.slices !== undefined;
+    if (stdin !== null && !hasInput) throw new Error(NEEDS_INPUT);
+    if (!hasInput || (stdin === null && dataNames.length === 0 && tag !== true)) return null;
+    // Arrow is loaded here, since few programs need it.
+    this.#rows ??= new (await import('./program-rows.ts')).ProgramRows(this.order, this.#reader);
+    return this.#rows.at(point);
+  }
+
+  #run(place: Point): Promise<Outcome<PointsOutput>> {
+    const { row, input } = must(this.#prepared, 'a program is prepared before it starts');
+    const slot = must(this.#freeSlots.pop(), 'a program begins in a free slot');
+    const points = this.#pointsAt(place);
+    const { taskTimeoutMs } = this.order.options;
+    [this.#prepared, this.#turn] = [null, null];
+    return new Promise<Outcome<PointsOutput>>((resolve) => {
+      if (input instanceof Error) throw input;
+      const run: ProgramRun = new ProgramRun(this.#options, {
+        ...{ command: pointCommandOf(this.order, slot, points.start, row), points, progress: null },
+        ended: (setback) => {
+          clearTimeout(timer);
+          this.#running.delete(run);
+          resolve(setback === null ? this.#succeeded(run, points, place) : this.#outcomeOf(setback, run));
+        },
+      });
+      const timer =
+        taskTimeoutMs === null ? undefined : setTimeout(() => run.kill(timeoutReason(taskTimeoutMs)), taskTimeoutMs);
+      this.#running.set(run, slot);
+      if (input !== null) run.process.stdin?.end(input);
+    })
+      .catch((thrown) => outcomeOf(thrown, 'none'))
+      .finally(() => this.#freeSlots.push(slot));
+  }
+
+  #succeeded({ output, tag }: ProgramRun, points: Range, place: Point): Outcome<PointsOutput> {
+    if (output === null || output.bytes === 0) return { kind: 'done', result: null };
+    const result = { points, place, output, tag };
+    this.#outputs.add(result);
+    return { kind: 'done', result };
+  }
+
+  #outcomeOf(setback: Setback, run: ProgramRun): Outcome<never> {
+    const { ending, error, nonRetryable: isFinal = false, services } = setback;
+    if (isRefusal(setback)) {
+      // The next programs would be told to wait, too.
+      this.#meter?.refused();
+      this.#meter?.stop();
+      return { kind: 'wait', reason: error, ms: null, service: '', effect: 'none' };
+    }
+    if (ending === 'release' && services === undefined) return CUT_OFF;
+    return { kind: 'failed', error, isFinal, effect: run.process.hasStarted ? 'unknown' : 'none' };
+  }
+
+  async #write(outputs: readonly PointsOutput[], end: Point): Promise<void> {
+    try {
+      this.#results ??= await openResults(this.#options);
+      while (this.#results.isFull && !this.#stopping.signal.aborted) {
+        await new Promise<void>((resolve) => {
+          this.#segmentStored = resolve;
+        });
+      }
+      await this.#results.write(outputs, end, this.#failing.signal);
+    } catch (thrown) {
+      this.fail(`its stdout cannot be stored: ${errorText(thrown)}`);
+      throw thrown;
+    }
+    for (const written of outputs) {
+      written.output.discard();
+      this.#outputs.delete(written);
+    }
+  }
+
+  #pointsAt(place: Point): Range {
+    const point = selectionOf(this.order)?.at(place) ?? place;
+    return { start: point, end: point + 1 };
+  }
+
+  #log(line: string): void {
+    const { job, epoch } = this.order;
+    this.#options.events.line({ type: 'line', job, epoch, source: 'log', line, dropped: 0 });
+  }
+}
+
+function errorOf(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(errorText(thrown));
+}

@@ -1,0 +1,311 @@
+/**
+ * ProgramProcess: a process with the command of a job, its output and its end.
+ *
+ * It leads a process group, so that everything it starts can be killed with it. On file descriptor 3 it can write lines
+ * about its progress.
+ *
+ * Invariants: `closed` is called once, when the process has ended, no process of its group runs, and its output is read.
+ * Unless it succeeded, nothing that it started runs by then. After `stop`, all its processes have the grace; `kill` ends that at once.
+ */
+
+import { type ChildProcess, spawn } from 'node:child_process';
+import type { EventEmitter } from 'node:events';
+import { closeSync, existsSync } from 'node:fs';
+import { isAbsolute, resolve } from 'node:path';
+import type { Readable, Writable } from 'node:stream';
+import { StringDecoder } from 'node:string_decoder';
+import { decodeCut } from '../../../base/cut-text.ts';
+import { errorText } from '../../../base/errors.ts';
+import { PIPES_CLOSE_MS, TERMINATE_GRACE_MS } from '../../../base/limits.ts';
+import { NonRetryableError } from '../../../base/non-retryable.ts';
+import { ownSecrets } from '../../../base/secrets/job-secrets.ts';
+import { MaskedStream } from '../../../base/secrets/mask.ts';
+import type { CodeFolder } from '../protocol/code-folder.ts';
+import type { JobLine } from '../protocol/host-messages.ts';
+import { captureOutput, LineSplitter } from '../protocol/log-lines.ts';
+import { nodeStop, wasTerminated } from '../protocol/node-stop.ts';
+import { lowerProgram } from '../protocol/priority.ts';
+import type { ProgramRecords } from '../protocol/process-records.ts';
+import { signalGroup } from '../protocol/processes.ts';
+import {
+  endStarted,
+  killTree,
+  MARK_VARIABLE,
+  type SeenProcess,
+  terminateTree,
+  treeEnded,
+} from '../protocol/started-processes.ts';
+import { type OutputPipe, openPipe } from './output-pipes.ts';
+import type { ProgramCommand } from './program-command.ts';
+
+/** End of a program's stderr that becomes part of the error. It fits into ERROR_TEXT_MAX, which would cut off the last lines. */
+export const EXEC_STDERR_TAIL_BYTES = 1_000;
+
+const PROGRESS_FD = 3;
+
+export interface ProgramProcessOptions {
+  readonly command: ProgramCommand;
+  /** A job with sent code runs its program in this folder. */
+  readonly folder?: CodeFolder | undefined;
+  readonly records: ProgramRecords;
+  /** The processes that the program starts carry this mark. */
+  readonly mark: string;
+  /** Whether it reads lines that are written to `stdin`. */
+  readonly isAsked: boolean;
+  /** Whether it can open its stdout and stderr by path. */
+  readonly hasPipes?: boolean;
+  /** After a success, the program ends only when no process of its group has its stdout or stderr open, as in `tee >(gzip > copy.gz)`. */
+  readonly awaitsChildren?: boolean;
+  readonly line: (source: JobLine['source'], line: string, dropped: number) => void;
+  /** Takes its stdout, which then is not a part of the log. */
+  readonly stdout?: (chunk: Buffer) => void;
+  /** A line on file descriptor 3; null: it has no such descriptor. */
+  readonly progress: ((line: string) => void) | null;
+  readonly closed: (end: ProgramEnd) => void;
+  /** The program cannot be killed, so the host must end. */
+  readonly stuck: (reason: string) => void;
+}
+
+export interface ProgramEnd {
+  /** The code is null if a signal ended the program, or it could not be started. */
+  readonly code: number | null;
+  /** Exit code or signal, and the end of stderr; or why it could not be started. */
+  readonly cause: string;
+  /** The program ran, and `cause` has nothing from stderr. */
+  readonly isSilent?: boolean;
+  /** The program was stopped, killed, or signalled with its node. Many programs then exit with 0, so `code` says nothing. */
+  readonly isCutOff?: boolean;
+}
+
+/** What every program inherits from the node. Read once: a copy of `process.env` costs a tenth of a start. */
+const INHERITED = { ...process.env };
+
+export class ProgramProcess {
+  readonly #options: ProgramProcessOptions;
+  readonly #child: ChildProcess;
+  readonly #outputs: Readonly<Record<'stdout' | 'stderr', Readable | null>>;
+  #stderrTail: Buffer = Buffer.alloc(0);
+  #readError: Error | null = null;
+  readonly #startedAt = performance.now();
+  /** The program runs, or it has succeeded and processes of its group still work. */
+  #isWorking = true;
+  #isCutOff = false;
+  /** Kills the program at the end of its grace. */
+  #graceTimer: NodeJS.Timeout | undefined;
+  /** Ends the host if a kill has no effect. */
+  #killTimer: NodeJS.Timeout | undefined;
+  /** Ends the present wait of `#end` after a stop or a kill. */
+  #wake: () => void = () => {};
+  /** The processes that it had started when it was told to stop. */
+  #seen: readonly SeenProcess[] = [];
+  #isClosed = false;
+  /** Gives up its record. */
+  #forget: () => void = () => {};
+  readonly #unlisten: () => void;
+
+  /** @throws when the system refuses the command at once */
+  constructor(options: ProgramProcessOptions) {
+    this.#options = options;
+    const { program } = options.command;
+    const cwd = options.folder?.enter(options.command.cwd) ?? options.command.cwd;
+    const pipes = options.hasPipes === true ? [openPipe(), openPipe()] : [null, null];
+    try {
+      this.#child = start(options, cwd, pipes);
+    } finally {
+      // If the program did not start, each reader now finds its end and closes.
+      for (const pipe of pipes) if (pipe !== null) closeSync(pipe.writer);
+    }
+    this.#outputs = { stdout: pipes[0]?.reader ?? this.#child.stdout, stderr: pipes[1]?.reader ?? this.#child.stderr };
+    this.#unlisten = nodeStop.listen((step) => step === 'cut-off' && this.stop());
+    this.#child.once('error', (error: NodeJS.ErrnoException) => {
+      if (!this.hasStarted) this.#close({ code: null, cause: spawnFailure(error, program, cwd) });
+    });
+    // A program that ends does not read the rest.
+    this.#child.stdin?.on('error', () => {});
+    if (this.#child.pid === undefined) return;
+    this.#listen();
+    lowerProgram(this.#child);
+  }
+
+  get hasStarted(): boolean {
+    return this.#child.pid !== undefined;
+  }
+
+  get isWorking(): boolean {
+    return this.#isWorking;
+  }
+
+  get isCutOff(): boolean {
+    return this.#isCutOff;
+  }
+
+  /** Whether it has got a signal from this host, or may have got one together with this host. */
+  get isSignalled(): boolean {
+    return this.#isCutOff || nodeStop.wasSignalledSince(this.#startedAt);
+  }
+
+  /** The stream is null if the program could not be started, or gets no input. */
+  get stdin(): Writable | null {
+    return this.#child.stdin ?? null;
+  }
+
+  /** Sends SIGTERM to all its processes, and SIGKILL after the grace. A program that has ended keeps its outcome. */
+  stop(): void {
+    const { pid } = this.#child;
+    if (pid === undefined || !this.#isWorking || this.#isCutOff) return;
+    this.#seen = terminateTree(pid);
+    this.#beginGrace();
+  }
+
+  kill(): void {
+    const { pid } = this.#child;
+    if (pid === undefined || this.#isClosed) return;
+    this.#isCutOff = true;
+    killTree(pid);
+    this.#killTimer ??= setTimeout(() => {
+      this.#options.stuck('job host was ended: one of its programs could not be killed');
+    }, TERMINATE_GRACE_MS + PIPES_CLOSE_MS);
+    this.#wake();
+  }
+
+  #beginGrace(): void {
+    this.#isCutOff = true;
+    this.#graceTimer = setTimeout(() => this.kill(), nodeStop.graceMs);
+    this.#wake();
+  }
+
+  #listen(): void {
+    const child = this.#child;
+    const { line, stdout, progress, records, mark } = this.#options;
+    const { mask } = ownSecrets();
+    const outputs = this.#outputs;
+    if (stdout !== undefined) outputs.stdout?.on('data', stdout).on('error', (error) => (this.#readError = error));
+    const captures = (stdout === undefined ? (['stdout', 'stderr'] as const) : (['stderr'] as const)).map((source) => {
+      const stream = outputs[source];
+      return stream === null ? () => {} : captureOutput(stream, (text, dropped) => line(source, text, dropped), mask);
+    });
+    const [decoder, stderr] = [new StringDecoder('utf8'), new MaskedStream(mask)];
+    outputs.stderr?.on('data', (bytes: Buffer) => this.#addToTail(stderr.write(decoder.write(bytes))));
+    const splitter = progress === null ? null : new LineSplitter(progress);
+    const answers = child.stdio[PROGRESS_FD] as Readable | undefined;
+    answers?.on('data', (bytes: Buffer) => splitter?.write(bytes)).on('error', () => {});
+    const pipesClosed = new Promise<void>((done) => afterClose([child, outputs.stdout, outputs.stderr], done));
+    child.once('exit', async (code, signal) => {
+      const exit = signal === null ? `exit ${code}` : `killed by ${signal}`;
+      await this.#end(code, exit, pipesClosed);
+      splitter?.end();
+      for (const end of captures) end();
+      this.#addToTail(stderr.end());
+      const tail = decodeCut(this.#stderrTail).trim();
+      const end =
+        this.#readError === null
+          ? { code, cause: tail === '' ? exit : `${exit}: ${tail}`, isSilent: tail === '' }
+          : { code: null, cause: `its stdout cannot be read: ${errorText(this.#readError)}` };
+      this.#close({ ...end, isCutOff: this.#isCutOff });
+    });
+    try {
+      this.#forget = records.add(child.pid ?? 0, mark);
+    } catch (thrown) {
+      // Without a record the program would survive a crash of the node.
+      line('log', errorText(thrown), 0);
+      signalGroup(child.pid ?? 0, 'SIGKILL');
+    }
+  }
+
+  #addToTail(text: string): void {
+    this.#stderrTail = Buffer.concat([this.#stderrTail, Buffer.from(text)]).subarray(-EXEC_STDERR_TAIL_BYTES);
+  }
+
+  /** Waits, after the exit of the program, for its other processes as long as they may run, then kills those that are left. */
+  async #end(code: number | null, exit: string, pipesClosed: Promise<void>): Promise<void> {
+    const { pid = 0 } = this.#child;
+    if (code === 0 && this.#options.awaitsChildren === true) await this.#awaitChildren(pid, pipesClosed);
+    this.#isWorking = false;
+    if (!this.#isCutOff && (await this.#unlessWoken(nodeStop.wasCutOff(this.#startedAt, wasTerminated(exit)))))
+      this.#beginGrace();
+    if (this.#isCutOff) await treeEnded(pid, this.#seen, () => this.#killTimer !== undefined);
+    // Processes that it left in its group would keep the pipes open and work beyond the lease.
+    signalGroup(pid, 'SIGKILL');
+    // A host that was busy meanwhile first reads what the program has left in them.
+    const pipesTimer = setTimeout(() => setImmediate(() => this.#closePipes()), PIPES_CLOSE_MS);
+    // After a success, a process with a session of its own is a service that was started on purpose.
+    if (code !== 0 || this.#isCutOff) await endStarted([this.#options.mark], this.#seen);
+    await pipesClosed;
+    clearTimeout(pipesTimer);
+  }
+
+  /** The pipes close with the last child, unless a service in another session has them too. */
+  async #awaitChildren(group: number, pipesClosed: Promise<void>): Promise<void> {
+    if (this.#isCutOff || !signalGroup(group, 0)) return;
+    let checks = 0;
+    const timer = setInterval(() => {
+      if (!signalGroup(group, 0)) this.#wake();
+      else if (++checks === 1)
+        this.#options.line('log', 'the program has ended, but processes that it started still run', 0);
+    }, PIPES_CLOSE_MS);
+    await this.#unlessWoken(pipesClosed);
+    clearInterval(timer);
+  }
+
+  #unlessWoken<T>(wait: Promise<T>): Promise<T | null> {
+    return new Promise((resolve) => {
+      this.#wake = () => resolve(null);
+      void wait.then(resolve);
+    });
+  }
+
+  #closePipes(): void {
+    for (const stream of [...this.#child.stdio, ...Object.values(this.#outputs)]) stream?.destroy();
+  }
+
+  #close(end: ProgramEnd): void {
+    this.#isClosed = true;
+    clearTimeout(this.#graceTimer);
+    clearTimeout(this.#killTimer);
+    this.#unlisten();
+    this.#forget();
+    this.#options.closed(end);
+  }
+}
+
+function start(
+  { command: { program, args, env }, mark, isAsked, progress }: ProgramProcessOptions,
+  cwd: string | undefined,
+  pipes: readonly (OutputPipe | null)[],
+): ChildProcess {
+  const outputs = pipes.map((pipe) => pipe?.writer ?? 'pipe');
+  if (program === '') throw new NonRetryableError('the name of the program is empty');
+  try {
+    return spawn(program, args, {
+      detached: true,
+      cwd,
+      env: { ...INHERITED, ...env, [MARK_VARIABLE]: mark },
+      stdio: [isAsked ? 'pipe' : 'ignore', ...outputs, ...(progress === null ? [] : (['pipe'] as const))],
+    });
+  } catch (thrown) {
+    if ((thrown as NodeJS.ErrnoException).code !== 'E2BIG')
+      throw new Error(spawnFailure(thrown as Error, program, cwd));
+    const bytes = [...args, ...Object.values(env)].reduce((most, text) => Math.max(most, Buffer.byteLength(text)), 0);
+    throw new NonRetryableError(
+      `the command is too long for this system, with an argument of ${bytes} bytes; pass the row on stdin instead, with stdin=jsonl`,
+    );
+  }
+}
+
+function afterClose(sources: readonly (EventEmitter | null)[], closed: () => void): void {
+  const open = new Set(sources.filter((source) => source !== null));
+  for (const source of open) {
+    source.once('close', () => {
+      open.delete(source);
+      if (open.size === 0) closed();
+    });
+  }
+}
+
+function spawnFailure(error: NodeJS.ErrnoException, program: string, cwd: string | undefined): string {
+  if (cwd !== undefined && !existsSync(cwd)) return `the directory ${cwd} does not exist on this node`;
+  const path = program.includes('/') && !isAbsolute(program) ? resolve(cwd ?? '.', program) : program;
+  if (error.code === 'ENOENT') return `program not found on this node: ${path}`;
+  if (error.code === 'EACCES') return `program cannot be executed on this node: ${path}`;
+  return `program cannot be started: ${errorText(error)}`;
+}

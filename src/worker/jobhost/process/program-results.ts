@@ -1,0 +1,115 @@
+/**
+ * ProgramResults: writes the stdout of programs that have succeeded into segments. It needs Arrow, which few programs do, so it
+ * is loaded with the first output.
+ *
+ * Invariant: a segment is announced before `write` returns, so no point is committed without its output.
+ */
+import { Readable } from 'node:stream';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Binary, Field, Int64, type RecordBatch, Schema } from 'apache-arrow';
+import { must } from '../../../base/assert.ts';
+import { BATCH_BYTES_TARGET, BATCH_ROWS, BLOB_BYTES_MAX, OUTPUTS_PER_REPORT_MAX } from '../../../base/limits.ts';
+import type { Point, Range } from '../../../base/types.ts';
+import { batchOf, dataOf } from '../../../data/arrow/column-builder.ts';
+import { PlainRows } from '../../../data/rows/plain-rows.ts';
+import { readLines } from '../../../data/text/line-reader.ts';
+import type { SealedSegment } from '../protocol/data-messages.ts';
+import { SegmentWriter } from '../thread/segment-writer.ts';
+import { type ProgramOutput, rowOf } from './program-output.ts';
+import { taggedLines } from './tagged-lines.ts';
+
+const POINT = new Field('point', new Int64(), false);
+const STDOUT = new Field('stdout', new Binary(), false);
+const BYTES_SCHEMA = new Schema([POINT, STDOUT]);
+
+export interface PointsOutput {
+  /** The program ran for these points. */
+  readonly points: Range;
+  /** The first of these points has this place in the task (worker/core/placed-leases.ts). */
+  readonly place: Point;
+  /** The output is not empty. */
+  readonly output: ProgramOutput;
+  /** The tag is added here, after the masking: a secret may span several lines. */
+  readonly tag?: string | undefined;
+}
+
+export class ProgramResults {
+  readonly #writer: SegmentWriter;
+  /** Place at which the present segment starts. */
+  #start = 0;
+  #sealed = 0;
+  #stored = 0;
+
+  constructor(spool: string, keepsKinds: boolean, sealed: (segment: SealedSegment) => void) {
+    this.#writer = new SegmentWriter({
+      spool,
+      keepsKinds,
+      // The cursor moves only after `write`, so there is nothing to hold back.
+      progress: { hold: () => {}, seal: () => this.#sealed++ },
+      bytesMax: BLOB_BYTES_MAX,
+      sealed: (segment) => sealed({ ...segment, start: this.#start }),
+    });
+  }
+
+  /** Whether the node is so far behind that the next segment should wait. */
+  get isFull(): boolean {
+    return this.#writer.isFull || this.#sealed - this.#stored >= OUTPUTS_PER_REPORT_MAX;
+  }
+
+  stored(segment: number): void {
+    this.#stored = segment;
+    this.#writer.stored(segment);
+  }
+
+  /**
+   * One segment with all outputs before the place `end`. One call at a time, and none after an error.
+   *
+   * @throws errors of the disk; the reason of `signal`
+   */
+  async write(outputs: readonly PointsOutput[], end: Point, signal: AbortSignal): Promise<void> {
+    const [first, last] = [must(outputs[0], 'there is an output'), must(outputs.at(-1), 'there is an output')];
+    const all = { start: first.points.start, end: last.points.end };
+    this.#start = first.place;
+    try {
+      for await (const [rows, work] of first.output.use === 'jsonl' ? rowsOf(outputs) : bytesOf(outputs, all)) {
+        this.#writer.write(rows, work);
+        // The host has deadlines and other programs to look after.
+        await nextTurn();
+        signal.throwIfAborted();
+      }
+    } catch (thrown) {
+      this.#writer.close();
+      throw thrown;
+    }
+    this.#writer.acknowledged(end);
+    this.#writer.seal();
+  }
+}
+
+async function* rowsOf(outputs: readonly PointsOutput[]): AsyncGenerator<readonly [PlainRows, Range]> {
+  for (const { points, output } of outputs) {
+    for await (const { lines } of readLines(Readable.from(output.pieces()))) {
+      yield [new PlainRows(lines.map((line) => rowOf(Buffer.from(line).toString()))), points];
+    }
+  }
+}
+
+function* bytesOf(outputs: readonly PointsOutput[], range: Range): Generator<readonly [RecordBatch, Range]> {
+  const [points, pieces]: [bigint[], Buffer[]] = [[], []];
+  const take = (): readonly [RecordBatch, Range] => {
+    const columns = [dataOf(POINT.type, points.splice(0)), dataOf(STDOUT.type, pieces.splice(0))];
+    return [batchOf(BYTES_SCHEMA, columns), range];
+  };
+  let bytes = 0;
+  for (const { points: own, output, tag } of outputs) {
+    for (const piece of tag === undefined ? output.pieces() : taggedLines(output.pieces(), tag)) {
+      points.push(BigInt(own.start));
+      pieces.push(piece);
+      bytes += piece.length;
+      if (bytes < BATCH_BYTES_TARGET && pieces.length < BATCH_ROWS) continue;
+      yield take();
+      bytes = 0;
+    }
+  }
+  if (pieces.length > 0) yield take();
+}

@@ -1,0 +1,164 @@
+/**
+ * ProgramRun: one run of a program for a range or a point, from its start to what that means for its points.
+ *
+ * Invariants: the output of a run is kept only if it succeeded · a run that was signalled has not, whatever its exit code.
+ */
+
+import { abridged } from '../../../base/cut-text.ts';
+import { errorText } from '../../../base/errors.ts';
+import { isNonRetryable } from '../../../base/non-retryable.ts';
+import type { ServiceRefusal } from '../../../base/services.ts';
+import type { Range } from '../../../base/types.ts';
+import type { TaskOrder } from '../../../protocol/wire/messages.ts';
+import type { CodeFolder } from '../protocol/code-folder.ts';
+import type { AttemptEnding } from '../protocol/host-messages.ts';
+import type { ProgramRecords } from '../protocol/process-records.ts';
+import { SendingMeter } from '../protocol/sending-meter.ts';
+import { stdoutFile } from '../protocol/spool-files.ts';
+import type { AttemptEvents } from './attempt.ts';
+import { metadataOf, type ProgramCommand } from './program-command.ts';
+import { ProgramOutput } from './program-output.ts';
+import { type ProgramEnd, ProgramProcess } from './program-process.ts';
+import type { ProgramResults } from './program-results.ts';
+
+/** EX_TEMPFAIL of sysexits.h. */
+const EXIT_TRY_AGAIN = 75;
+/** A row may have a megabyte, which no line of a log can hold. */
+const LOG_TAG_LENGTH = 200;
+
+/** How an attempt ends at points whose program has not succeeded. */
+export type Setback = Pick<AttemptEnding, 'error' | 'nonRetryable' | 'services'> & {
+  readonly ending: 'fail' | 'release';
+};
+
+/** What the programs of one task share. */
+export interface ProgramOptions {
+  readonly order: TaskOrder;
+  /** The values of `{slot}`, one for each program that may run at a time. */
+  readonly slots: readonly number[];
+  /** Only a job with sent code has a folder. */
+  readonly folder?: CodeFolder | undefined;
+  readonly records: ProgramRecords;
+  /** The processes that the program starts carry this mark. */
+  readonly mark: string;
+  /** Folder for rows from the node, and for results. */
+  readonly spool: string;
+  readonly events: AttemptEvents;
+}
+
+export interface RunOptions {
+  readonly command: ProgramCommand;
+  readonly points: Range;
+  /** A line on file descriptor 3; null: the program has no such descriptor. */
+  readonly progress: ((line: string) => void) | null;
+  /** This is called once, in a later turn, when no process of the program runs any more. Null means success. */
+  readonly ended: (setback: Setback | null) => void;
+}
+
+export class ProgramRun {
+  /** The output is null if stdout is the log. */
+  readonly output: ProgramOutput | null;
+  /** Each line that the program prints gets this text before it. */
+  readonly tag: string | undefined;
+  /** A stop of the process releases the points. */
+  readonly process: ProgramProcess;
+  readonly #order: TaskOrder;
+  readonly #mayDefer: boolean;
+  /** The outcome if `kill` has ended it. */
+  #interruption: Setback | null = null;
+
+  /** @throws when the system refuses the command at once */
+  constructor(
+    { order, folder, records, mark, spool, events }: ProgramOptions,
+    { command, points, progress, ended }: RunOptions,
+  ) {
+    const { stdin, stdout, placeholders } = metadataOf(order);
+    const { job, epoch } = order;
+    const output = stdout === 'log' ? null : new ProgramOutput(stdout, stdoutFile(spool, points.start));
+    this.output = output;
+    this.tag = command.tag;
+    const logTag = abridged(command.tag ?? '', LOG_TAG_LENGTH);
+    this.#order = order;
+    this.#mayDefer = placeholders !== 'first';
+    this.process = new ProgramProcess({
+      ...{ command, folder, records, progress },
+      mark: `${mark}${points.start}/`,
+      isAsked: stdin !== null,
+      hasPipes: placeholders !== 'first',
+      awaitsChildren: placeholders !== 'first',
+      line: (source, line, dropped) =>
+        events.line({ type: 'line', job, epoch, source, line: logTag + line, dropped, points }),
+      ...(output !== null && { stdout: (chunk) => output.write(chunk) }),
+      closed: (end) => {
+        const setback = this.#interruption ?? this.#setbackOf(end);
+        if (setback !== null) output?.discard();
+        ended(setback);
+      },
+      stuck: events.stuck,
+    });
+  }
+
+  /** @param error fails the program, which gets SIGTERM and the grace. Null: its lease is over, so it is killed at once. */
+  kill(error: string | null): void {
+    if (error === null) {
+      this.#interruption ??= RELEASED;
+      this.process.kill();
+    } else if (this.process.isWorking && !this.process.isCutOff) {
+      this.#interruption = { ending: 'fail', error };
+      this.process.stop();
+    }
+  }
+
+  #setbackOf({ code, cause: ending, isSilent, isCutOff }: ProgramEnd): Setback | null {
+    if (isCutOff === true) return RELEASED;
+    if (code === 0) {
+      const problem = this.output?.end() ?? null;
+      return problem === null ? null : failureOf(problem);
+    }
+    // Linters, test runners and `diff` explain themselves on stdout, which is about to be dropped.
+    const printed = isSilent === true ? (this.output?.lastWords() ?? '') : '';
+    const cause = printed === '' ? ending : `${ending}: stdout: ${printed}`;
+    if (!this.#mayDefer) return { ending: 'fail', error: cause };
+    if (!this.process.hasStarted) return failureBeforeStart(this.#order, cause);
+    return code === EXIT_TRY_AGAIN ? refusalOf(cause, 'refused') : { ending: 'fail', error: cause };
+  }
+}
+
+export async function openResults({ order, spool, events }: ProgramOptions): Promise<ProgramResults> {
+  const { ProgramResults } = await import('./program-results.ts');
+  return new ProgramResults(spool, order.keepsKinds === true, (segment) =>
+    events.data(order.epoch, { kind: 'sealed', ...segment }),
+  );
+}
+
+/** A program cannot take, so each run of a metered task counts as a request. Null for other tasks. */
+export function meterOf({ order, events }: Pick<ProgramOptions, 'order' | 'events'>): SendingMeter | null {
+  return order.metered === true && !order.options.dryRun ? new SendingMeter(order, events.demand) : null;
+}
+
+export function closeMeter(meter: SendingMeter | null): Pick<AttemptEnding, 'spent'> {
+  meter?.close();
+  return meter === null ? {} : { spent: meter.spent };
+}
+
+/** Whether the program has asked to be run again later. */
+export function isRefusal(setback: Setback | null): boolean {
+  return setback?.services?.refusal?.outcome === 'refused';
+}
+
+export const RELEASED: Setback = { ending: 'release', error: '' };
+
+export function failureOf(thrown: unknown): Setback {
+  return { ending: 'fail', error: errorText(thrown), ...(isNonRetryable(thrown) && { nonRetryable: true }) };
+}
+
+/** No program ran, so with at-most-once its points fail, and are not uncertain. */
+export function failureBeforeStart({ options }: TaskOrder, thrown: unknown): Setback {
+  return options.delivery === 'at-most-once' ? refusalOf(errorText(thrown), 'failed') : failureOf(thrown);
+}
+
+/** To the leader, the program is the one service of its job (base/services.ts). */
+export function refusalOf(error: string, outcome: ServiceRefusal['outcome']): Setback {
+  const refusal = { service: 0, isOnly: true, waitMs: null, outcome, sentPoints: 0 };
+  return { ending: 'release', error, services: { reached: [], refusal } };
+}

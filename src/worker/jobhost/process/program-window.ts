@@ -1,0 +1,87 @@
+/**
+ * ProgramWindow: the window of a task whose calls are programs. It is in the job host, so it needs no shared memory, and has each
+ * settlement reported at once.
+ *
+ * Its positions are places among the points of the task (worker/core/placed-leases.ts).
+ */
+import type { Point, Range } from '../../../base/types.ts';
+import type { Settling } from '../../../jobtype/calls/call-window.ts';
+import type { TaskWindow } from '../../../jobtype/calls/task-window.ts';
+import { forward, windowEnd } from '../../../state/job/lease.ts';
+import type { LateOutcome } from '../../../state/model/overtaken.ts';
+import type { SetAside } from '../../../state/model/set-aside.ts';
+import type { ProgramOptions } from './program-run.ts';
+
+export class ProgramWindow implements TaskWindow {
+  readonly start: Point;
+  readonly width: number;
+  readonly settling: Settling;
+  readonly isWatched: boolean;
+  cursor: Point;
+  begun: Point;
+  readonly #options: ProgramOptions;
+  #end: Point;
+  #limit: Point;
+  #wakeUp = (): void => {};
+
+  constructor(options: ProgramOptions) {
+    const { order, slots } = options;
+    this.start = this.cursor = this.begun = order.cursor;
+    this.width = slots.length;
+    this.settling = order.mayOvertake ? 'late' : 'set-aside';
+    this.isWatched = order.sharedCalls !== undefined;
+    this.#options = options;
+    this.#end = order.end;
+    this.#limit = windowEnd(order, order.options);
+  }
+
+  get end(): Point {
+    return this.#end;
+  }
+
+  /** Whether the task has a further point to begin. */
+  get hasMore(): boolean {
+    const { cursor, pointsMax } = this.#options.order;
+    return this.begun < (pointsMax === undefined ? this.#end : forward(cursor, pointsMax, this.#end));
+  }
+
+  get isFull(): boolean {
+    return this.hasMore && this.begun >= this.#limit;
+  }
+
+  begin(): Range | 'full' | null {
+    if (!this.hasMore) return null;
+    return this.isFull ? 'full' : { start: this.begun, end: ++this.begun };
+  }
+
+  room(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#wakeUp = resolve;
+    });
+  }
+
+  raiseLimit(limit: Point): void {
+    this.#limit = Math.max(this.#limit, limit);
+    this.#wakeUp();
+  }
+
+  lowerEnd(end: Point): Point {
+    this.#end = end;
+    this.#wakeUp();
+    return end;
+  }
+
+  acknowledge(end: Point): void {
+    this.cursor = end;
+    this.#options.events.nudge();
+  }
+
+  setAside(range: SetAside): void {
+    this.#options.events.data(this.#options.order.epoch, { kind: 'set-aside', ...range });
+    this.acknowledge(range.end);
+  }
+
+  settleLate(outcome: Omit<LateOutcome, 'output'>): void {
+    this.#options.events.data(this.#options.order.epoch, { kind: 'late', ...outcome });
+  }
+}

@@ -1,0 +1,370 @@
+/**
+ * StandingPrograms: programs that stay for all tasks of a job, one per task at a time.
+ *
+ * A program reads one line on stdin for each range, and answers on file descriptor 3 with a point: all points below it are
+ * done. Several lines are on their way at a time, within the window of `commitEvery` points, so neither side waits for the
+ * other. A program that ends with exit code 0 after some answers is started again for the rest. In a metered task each line counts
+ * as a request, and is sent in its turn once the last one is answered: lines that queued up would be worked in a burst.
+ *
+ * Invariants: a program gets no line of a range outside of its task and window · no program works for a task that has ended ·
+ * no answer counts after a signal, which may have interrupted the work that it reports.
+ */
+
+import { headOf } from '../../../base/cut-text.ts';
+import { ABORT_GRACE_MS } from '../../../base/limits.ts';
+import { ownSecrets } from '../../../base/secrets/job-secrets.ts';
+import type { JobId, Point } from '../../../base/types.ts';
+import { KIB } from '../../../base/units.ts';
+import { ONE_REQUEST } from '../../../jobtype/meter.ts';
+import type { ExecutorEnding } from '../../../protocol/interfaces/env.ts';
+import type { TaskOrder } from '../../../protocol/wire/messages.ts';
+import { windowEnd } from '../../../state/job/lease.ts';
+import type { CodeFolder } from '../protocol/code-folder.ts';
+import type { Position } from '../protocol/host-messages.ts';
+import { JOB_LOG_LINE_MAX } from '../protocol/log-lines.ts';
+import { nodeStop } from '../protocol/node-stop.ts';
+import type { ProgramRecords } from '../protocol/process-records.ts';
+import type { SendingMeter } from '../protocol/sending-meter.ts';
+import type { Attempt, AttemptEvents } from './attempt.ts';
+import { readPoint } from './program.ts';
+import type { StandingCommand } from './program-command.ts';
+import { type ProgramEnd, ProgramProcess } from './program-process.ts';
+import { closeMeter, meterOf } from './program-run.ts';
+
+/** A program without a task gets the end of its stdin after this time: long before its host ends. */
+const IDLE_MS = 3_000;
+/** Lines are written in pieces of this size, so that a window of a million points takes no memory. */
+const PIECE_CHARACTERS = 16 * KIB;
+/** Characters of a wrong answer that are quoted in the error. */
+const QUOTED_MAX = 80;
+
+export interface StandingProgramsOptions {
+  /** Only a job with sent code has a folder. */
+  readonly folder?: CodeFolder | undefined;
+  readonly records: ProgramRecords;
+  readonly nextMark: () => string;
+  readonly line: AttemptEvents['line'];
+  readonly stuck: AttemptEvents['stuck'];
+}
+
+export class StandingPrograms {
+  readonly #options: StandingProgramsOptions;
+  readonly #idle = new Set<StandingProgram>();
+
+  constructor(options: StandingProgramsOptions) {
+    this.#options = options;
+  }
+
+  run(command: StandingCommand, order: TaskOrder, events: AttemptEvents): Attempt {
+    return new StandingAttempt(command, order, events, {
+      take: () => this.#take(command, order.job),
+      give: (program) => this.#idle.add(program.wait(() => this.#idle.delete(program))),
+    });
+  }
+
+  /** Another job begins: ends the programs of the last one. */
+  retire(): void {
+    for (const program of this.#idle) program.end();
+    this.#idle.clear();
+  }
+
+  #take(command: StandingCommand, job: JobId): StandingProgram {
+    const [idle] = this.#idle;
+    if (idle === undefined) return new StandingProgram(command, job, this.#options);
+    this.#idle.delete(idle);
+    return idle;
+  }
+}
+
+/** The task that a program works for. */
+interface Asker {
+  readonly order: TaskOrder;
+  answered(line: string): void;
+  /** The program reads on. */
+  drained(): void;
+  closed(end: ProgramEnd): void;
+}
+
+class StandingProgram {
+  readonly #process: ProgramProcess;
+  #asker: Asker | null = null;
+  #timer: NodeJS.Timeout | null = null;
+  #ended: () => void = () => {};
+  #closed: () => void = () => {};
+  readonly #answers: string[] = [];
+  /** The program has answered at least once, so it understands what it reads. */
+  hasAnswered = false;
+
+  constructor(
+    command: StandingCommand,
+    job: JobId,
+    { folder, records, nextMark, line, stuck }: StandingProgramsOptions,
+  ) {
+    this.#process = new ProgramProcess({
+      command,
+      folder,
+      records,
+      mark: nextMark(),
+      isAsked: true,
+      line: (source, text, dropped) => {
+        line({ type: 'line', job, epoch: this.#asker?.order.epoch ?? null, source, line: text, dropped });
+      },
+      // A signal that arrives in the same turn as an answer is handled after it.
+      progress: (text) => this.#answers.push(text) === 1 && setImmediate(() => this.#passAnswers()),
+      closed: (end) => {
+        this.#passAnswers();
+        if (this.#timer !== null) clearTimeout(this.#timer);
+        forget();
+        this.#closed();
+        this.#ended();
+        this.#asker?.closed(end);
+      },
+      stuck,
+    });
+    const forget = nodeStop.keep({
+      close: () => {
+        this.end();
+        return new Promise((resolve) => (this.#closed = resolve));
+      },
+    });
+    this.#process.stdin?.on('drain', () => this.#asker?.drained());
+  }
+
+  #passAnswers(): void {
+    const answers = this.#answers.splice(0);
+    if (this.#process.isSignalled) this.stop();
+    else for (const answer of answers) this.#asker?.answered(answer);
+  }
+
+  serve(asker: Asker): void {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#asker = asker;
+  }
+
+  /** Lets the program wait without a task. `ended` is called when it can take no further one. */
+  wait(ended: () => void): this {
+    this.#asker = null;
+    this.#ended = ended;
+    this.#timer = setTimeout(() => this.end(), IDLE_MS);
+    return this;
+  }
+
+  get hasStarted(): boolean {
+    return this.#process.hasStarted;
+  }
+
+  /** A program takes no lines while it reads slower than it is asked, and after it was cut off. */
+  get takesLines(): boolean {
+    return this.#process.stdin?.writableNeedDrain !== true && !this.#process.isCutOff;
+  }
+
+  ask(lines: string): void {
+    this.#process.stdin?.write(lines);
+  }
+
+  /** Ends its stdin, and stops it if it does not end. */
+  end(): void {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    this.#ended();
+    this.#process.stdin?.end();
+    this.#timer = setTimeout(() => this.stop(), ABORT_GRACE_MS);
+  }
+
+  /** A program that traps SIGTERM would otherwise wait for its next line. */
+  stop(): void {
+    this.#process.stop();
+    this.#process.stdin?.end();
+  }
+
+  kill(): void {
+    this.#process.kill();
+  }
+}
+
+interface Pool {
+  readonly take: () => StandingProgram;
+  readonly give: (program: StandingProgram) => void;
+}
+
+class StandingAttempt implements Attempt, Asker {
+  readonly order: TaskOrder;
+  readonly #command: StandingCommand;
+  readonly #events: AttemptEvents;
+  readonly #pool: Pool;
+  /** The meter is null unless the task is metered. */
+  readonly #meter: SendingMeter | null;
+  #awaitsTurn = false;
+  #program: StandingProgram | null = null;
+  #cursor: Point;
+  /** Ranges below it are in lines that the program got. */
+  #asked: Point;
+  /** The highest value of #asked: a program that was started again begins at the cursor. */
+  #begun: Point;
+  #limit: Point;
+  /** Cursor at the last nudge. */
+  #nudged: Point;
+  #isAsking = false;
+  #released = false;
+  /** Why the program was killed, if that counts as a failure. */
+  #failure: string | null = null;
+  #graceTimer: NodeJS.Timeout | null = null;
+  #isOver = false;
+
+  constructor(command: StandingCommand, order: TaskOrder, events: AttemptEvents, pool: Pool) {
+    this.order = order;
+    this.#command = command;
+    this.#events = events;
+    this.#pool = pool;
+    this.#meter = meterOf({ order, events });
+    this.#cursor = order.cursor;
+    this.#asked = order.cursor;
+    this.#begun = order.cursor;
+    this.#nudged = order.cursor;
+    this.#limit = windowEnd(order, order.options);
+    this.#askSoon();
+  }
+
+  position(): Position {
+    return { epoch: this.order.epoch, cursor: this.#cursor, begun: this.#begun };
+  }
+
+  committed(_cursor: Point, limit: Point): void {
+    this.#limit = Math.max(this.#limit, limit);
+    this.#askSoon();
+  }
+
+  /** The end of the task is fixed, as that of every program. */
+  split(): Point {
+    return this.order.end;
+  }
+
+  data(): void {}
+
+  admitted(calls: number): void {
+    this.#meter?.admitted(calls);
+  }
+
+  moveDeadline(): void {}
+
+  /** The program gets no further line, and has a moment for those that it got, or until the cut-off if the node stops. */
+  release(): void {
+    if (this.#released || this.#isOver) return;
+    this.#released = true;
+    if (this.#cursor === this.#asked) this.#end('release', '');
+    else if (!nodeStop.isStopping) this.#graceTimer = setTimeout(() => this.#program?.stop(), ABORT_GRACE_MS);
+  }
+
+  terminate(): void {
+    this.#released = true;
+    if (this.#program === null) this.#end('release', '');
+    else this.#program.kill();
+  }
+
+  fail(error: string): void {
+    if (this.#released || this.#failure !== null) return;
+    this.#failure = error;
+    if (this.#program === null) this.#end('fail', error);
+    else this.#program.stop();
+  }
+
+  answered(line: string): void {
+    if (this.#isOver || this.#failure !== null) return;
+    const point = readPoint(line);
+    if (point === null || point > this.#asked) {
+      const bounds = `a point up to ${this.#asked}, below which all are done`;
+      // A longer line may have been cut within a secret, which the mask then does not find.
+      const answer =
+        line.length > JOB_LOG_LINE_MAX
+          ? `more than ${JOB_LOG_LINE_MAX} characters`
+          : JSON.stringify(headOf(ownSecrets().mask.hide(line), QUOTED_MAX));
+      return this.fail(`the program answered ${answer} instead of ${bounds}`);
+    }
+    if (point <= this.#cursor) return;
+    if (this.#program !== null) this.#program.hasAnswered = true;
+    this.#cursor = point;
+    if (point === this.order.end) return this.#end('complete', '');
+    if (this.#released && point === this.#asked) return this.#end('release', '');
+    this.#askSoon();
+    if (point - this.#nudged < this.order.options.commitEvery / 2 && point < this.#limit) return;
+    this.#nudged = point;
+    this.#events.nudge();
+  }
+
+  drained(): void {
+    this.#askSoon();
+  }
+
+  closed({ code, cause, isCutOff }: ProgramEnd): void {
+    const { order } = this;
+    const hasAnswered = this.#program?.hasAnswered === true;
+    this.#program = null;
+    if (this.#failure !== null) return this.#end('fail', this.#failure);
+    if (this.#released || isCutOff === true) return this.#end('release', '');
+    // What a program began and did not answer is not repeated at most once.
+    const isRepeatable = order.options.delivery !== 'at-most-once' || this.#cursor === this.#begun;
+    if (code !== 0) return this.#end('fail', cause);
+    if (!hasAnswered || !isRepeatable) {
+      return this.#end('fail', `the program ended without an answer for the points from ${this.#cursor}: ${cause}`);
+    }
+    this.#asked = this.#cursor;
+    this.#askSoon();
+  }
+
+  /** Asks once for all answers that arrive together. */
+  #askSoon(): void {
+    if (this.#isAsking) return;
+    this.#isAsking = true;
+    setImmediate(() => {
+      this.#isAsking = false;
+      if (this.#meter === null) this.#ask(Number.POSITIVE_INFINITY);
+      else this.#askInTurn(this.#meter);
+    });
+  }
+
+  /** End of the range of the next line; null if none may be sent now. */
+  get #nextEnd(): Point | null {
+    const { end, options } = this.order;
+    if (this.#isOver || this.#released || this.#failure !== null || this.#program?.takesLines === false) return null;
+    const next = Math.min(this.#asked + Math.min(this.#command.linePoints, options.commitEvery), end);
+    return this.#asked < end && next <= this.#limit ? next : null;
+  }
+
+  #askInTurn(meter: SendingMeter): void {
+    if (this.#awaitsTurn || this.#cursor < this.#asked || this.#nextEnd === null) return;
+    this.#awaitsTurn = true;
+    meter.request(ONE_REQUEST, (taken) => {
+      this.#awaitsTurn = false;
+      if (this.#nextEnd === null) taken?.settle({ requests: 0 });
+      else this.#ask(1);
+    });
+  }
+
+  #ask(linesMax: number): void {
+    let lines = '';
+    for (let count = 0; count < linesMax && lines.length < PIECE_CHARACTERS; count++) {
+      const end = this.#nextEnd;
+      if (end === null) break;
+      lines += `${this.#command.line(this.#asked, end, this.order.epoch)}\n`;
+      this.#asked = end;
+    }
+    if (lines === '') return;
+    if (this.#program === null) {
+      this.#program = this.#pool.take();
+      this.#program.serve(this);
+    }
+    if (this.#program.hasStarted) this.#begun = Math.max(this.#begun, this.#asked);
+    this.#program.ask(lines);
+    // The rest of the window, unless the program has to read first.
+    this.#askSoon();
+  }
+
+  #end(ending: ExecutorEnding['ending'], error: string): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    if (this.#graceTimer !== null) clearTimeout(this.#graceTimer);
+    const program = this.#program;
+    this.#program = null;
+    if (program !== null) this.#pool.give(program);
+    this.#events.ended({ ...this.position(), ending, error, ...closeMeter(this.#meter) });
+  }
+}

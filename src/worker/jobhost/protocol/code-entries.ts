@@ -1,0 +1,33 @@
+/**
+ * The mains of the threads and processes that run job code. Each is built twice (bin/build.ts).
+ *
+ * A user's job type shares its classes and the package apache-arrow with them, and Node.js needs 160 ms to load the 130 files of
+ * that. The bundled job types share them only with their own build, which has Arrow in one file. A function shares no class with
+ * its thread, which therefore starts from V8's code cache (bin/build-program.ts).
+ */
+import { builtPath } from '../../../base/package.ts';
+import { isFunction } from '../../../state/model/job-code.ts';
+import type { UnpackedCode } from './unpacked-code.ts';
+
+export const CODE_ENTRIES = {
+  task: 'src/worker/jobhost/thread/thread-main',
+  master: 'src/worker/jobhost/masters/master-main',
+  partition: 'src/worker/jobhost/partitions/partition-main',
+} as const;
+
+/** This stands for the job type of a function that is not submitted yet. It is also the argument of the host that waits for one. */
+export const ANY_FUNCTION = '--any-function';
+
+/** This folder is in dist. */
+export const BUNDLED_ENTRIES_DIR = 'bundled';
+
+export const FUNCTION_ENTRY = builtPath('bin/function-main.js');
+
+export function codeEntry(
+  role: keyof typeof CODE_ENTRIES,
+  { module, code }: { readonly module: string | undefined; readonly code?: UnpackedCode | undefined },
+): string {
+  if (role === 'task' && isFunction(code?.manifest)) return FUNCTION_ENTRY;
+  const isBundled = module?.startsWith(builtPath('jobs/')) || isFunction(code?.manifest);
+  return builtPath(isBundled ? `${BUNDLED_ENTRIES_DIR}/${role}-main.js` : `${CODE_ENTRIES[role]}.js`);
+}

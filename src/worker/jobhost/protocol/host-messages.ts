@@ -1,0 +1,327 @@
+/**
+ * Messages between a node, its job hosts and their threads.
+ *
+ * All three run the same installation, so there is no versioning. But a job host runs untrusted job code, so the node
+ * checks the values that it reports.
+ *
+ * A task passes through them as follows: the node sends `run`, the host passes it to a thread, the thread writes its
+ * position into shared memory (see shared-progress.ts), the host reports `progress`, the node answers `committed` once
+ * the log has it, and `ended` is reported exactly once.
+ */
+
+import type { ErrorCode } from '../../../base/errors.ts';
+import type { SecretsSetup } from '../../../base/secrets/job-secrets.ts';
+import type { ServiceReport } from '../../../base/services.ts';
+import type { Epoch, JobId, NodeId, Point, Range } from '../../../base/types.ts';
+import type { JobTypeKind } from '../../../jobtype/exported-type.ts';
+import type {
+  ExecutorEnding,
+  MasterCall,
+  PauseQuestion,
+  PreflightOrder,
+  SinkQuestion,
+} from '../../../protocol/interfaces/env.ts';
+import type { Admission, Demand, TaskOrder } from '../../../protocol/wire/messages.ts';
+import type { CodeSetup } from './code-folder.ts';
+import type { DataAnswer, DataRequest } from './data-messages.ts';
+import type { StopStep } from './node-stop.ts';
+import type { RevealedSecret } from './revealed-secrets.ts';
+import type { FailedSetUp } from './set-up.ts';
+import type { UnpackedCode } from './unpacked-code.ts';
+
+/** A file with code of an installed job type, as the node found it. */
+export interface InstalledFile {
+  /** Absolute. */
+  readonly path: string;
+  /** Saves reading the file. Null if it was so new that a further write might not show. */
+  readonly stamp: string | null;
+  readonly digest: string;
+}
+
+/** Where a thread or process finds its job type. */
+export interface ModuleSetup<Code extends UnpackedCode = CodeSetup> {
+  /** Absolute path of the `index.js` of the job type, or of the entry of sent code. */
+  readonly module: string;
+  /** These files of a user's installed type must be as the node found them. */
+  readonly installed?: readonly InstalledFile[] | undefined;
+  readonly code?: Code | undefined;
+}
+
+/** The task for which sent code is set up. */
+export type SetUpOrder = { readonly type: 'set-up' } & Pick<TaskOrder, 'job' | 'metadata'>;
+
+/** The answer to that. */
+export interface SetUpReport {
+  readonly type: 'set-up';
+  readonly failed: FailedSetUp | null;
+}
+
+/** The executor chooses these for each host. */
+export interface HostSettings {
+  readonly worker: NodeId;
+  /** Directory of the process records. */
+  readonly recordsDir: string;
+  /** Directory of the files that tasks and node exchange. */
+  readonly spoolDir: string;
+  /** End of the worker's leases in monotonic milliseconds; `Infinity` before the first. */
+  readonly deadline: number;
+  /** The job is expected to have so many tasks on this worker, which share its cores. */
+  readonly tasksAtOnce: number;
+  /** Heap limit of each thread. */
+  readonly heapMb: number;
+  /** Limit for the resident memory of the host, which ends itself beyond it. */
+  readonly residentMb: number;
+  /** Time limit for the set-up of sent code in a thread; 0 for an installed type. */
+  readonly setUpMs: number;
+  /** Time between SIGTERM and SIGKILL. */
+  readonly stopGraceMs: number;
+}
+
+/** First message to a host: what all its jobs share. */
+export interface HostSetup extends ModuleSetup, HostSettings {
+  readonly type: 'setup';
+  readonly kind: JobTypeKind;
+  /** Content hash of the job type. */
+  readonly codeHash: string;
+  readonly reuse: ThreadReuse;
+  readonly secrets: SecretsSetup;
+}
+
+/** Orders that a host passes on to its threads (node-stop.ts). */
+export type StopOrder =
+  | { readonly type: 'node-stop'; readonly step: StopStep }
+  /** Let the kept processes exit. Answered by `closed`. */
+  | { readonly type: 'close' };
+
+/** `keeps`: there is a process that stays between calls, so `close` must precede the end of the thread or host. */
+export type StopReport = { readonly type: 'keeps' } | { readonly type: 'closed' };
+
+/** A node sends these orders to its host, several in one message. */
+export type HostOrder =
+  | HostSetup
+  | StopOrder
+  /** The host runs another job from now on. */
+  | { readonly type: 'job' }
+  /** No job is known yet: load what most tasks of this kind need. */
+  | { readonly type: 'preload' }
+  /** Load the code of the job before its first task. Answered by `warm`. */
+  | { readonly type: 'warm'; readonly job: JobId }
+  /** Comes before the first task of sent code, which waits for the answer. */
+  | SetUpOrder
+  /** Tasks that may run at the same time; the others wait in the host. */
+  | { readonly type: 'lanes'; readonly count: number }
+  /** `slots` are the values of `{slot}` for its programs; absent for job code. */
+  | { readonly type: 'run'; readonly order: TaskOrder; readonly slots?: readonly number[] }
+  | { readonly type: 'committed'; readonly epoch: Epoch; readonly cursor: Point; readonly limit: Point }
+  | ({ readonly type: 'admitted' } & Admission)
+  /** Give up the second half of the points that are not begun. Answered by `split`. */
+  | { readonly type: 'split'; readonly epoch: Epoch }
+  | { readonly type: 'release'; readonly epoch: Epoch }
+  | { readonly type: 'abort'; readonly epoch: Epoch }
+  /** End the task as failed: what it emitted cannot be stored. */
+  | { readonly type: 'fail'; readonly epoch: Epoch; readonly error: string }
+  | { readonly type: 'data'; readonly epoch: Epoch; readonly answer: DataAnswer }
+  /** The answer to `secret`. */
+  | { readonly type: 'masked' }
+  | { readonly type: 'deadline'; readonly at: number }
+  | { readonly type: 'master'; readonly id: number; readonly order: MasterOrder }
+  | ({ readonly type: 'answer' } & RowsAnswer);
+
+/** Points below `cursor` are acknowledged, points below `begun` may have run. */
+export interface Position {
+  readonly epoch: Epoch;
+  readonly cursor: Point;
+  readonly begun: Point;
+}
+
+/** How an attempt ended, as reported by its host. */
+export type AttemptEnding = Omit<ExecutorEnding, 'outputs'>;
+
+/** Output of job code. `epoch` is null when no attempt was running in that thread. */
+export interface JobLine {
+  readonly type: 'line';
+  /** Code may print after the host has begun the next job. Null stands for the present job of the host. */
+  readonly job: JobId | null;
+  readonly epoch: Epoch | null;
+  readonly source: 'log' | 'stdout' | 'stderr';
+  /** One or more complete lines. */
+  readonly line: string;
+  /** Lines before it that were dropped, since there were too many at a time; absent: 0. */
+  readonly dropped?: number;
+  /** The points that the code was working on; absent: those of the task. */
+  readonly points?: Range | undefined;
+}
+
+/** A host sends these reports to its node, several in one message. */
+export type HostReport =
+  | { readonly type: 'progress'; readonly positions: readonly Position[] }
+  | { readonly type: 'ended'; readonly ending: AttemptEnding }
+  /** The task now ends before `end`. */
+  | { readonly type: 'split'; readonly epoch: Epoch; readonly end: Point }
+  /** The same without a question, and its programs use only these of their slots from now on. */
+  | { readonly type: 'narrowed'; readonly epoch: Epoch; readonly end: Point; readonly slots: readonly number[] }
+  | { readonly type: 'data'; readonly epoch: Epoch; readonly request: DataRequest }
+  | { readonly type: 'demand'; readonly demand: Demand }
+  | { readonly type: 'master-returned'; readonly id: number; readonly returned: MasterReturn }
+  /** The Master finished one batch of its order, so its time limit starts again. */
+  | { readonly type: 'master-progressed'; readonly id: number }
+  /** The Master wants to know how many rows a dataset has. */
+  | { readonly type: 'ask'; readonly id: number; readonly question: number; readonly dataset: string }
+  | { readonly type: 'warm' }
+  | SetUpReport
+  | StopReport
+  | JobLine
+  /** Job code is about to use this secret (revealed-secrets.ts). The answer is `masked`. */
+  | { readonly type: 'secret'; readonly value: string }
+  /** The host is about to end itself. */
+  | { readonly type: 'dying'; readonly reason: string };
+
+/**
+ * Whether a thread can run the tasks of another job after those of one: `module` when the module of the job type keeps
+ * nothing between tasks, `entry` when importing its `index.js` anew gives fresh variables, `never` otherwise.
+ */
+export type ThreadReuse = 'module' | 'entry' | 'never';
+
+export interface ThreadSetup extends ModuleSetup<UnpackedCode> {
+  readonly worker: NodeId;
+  readonly heapMb: number;
+  readonly secrets: SecretsSetup;
+}
+
+/** Setup of a thread that runs tasks. */
+export interface JobThreadSetup extends ThreadSetup {
+  readonly codeHash: string;
+  readonly spoolDir: string;
+  /** Tasks are worked as a unit: a pipeline. */
+  readonly isWhole: boolean;
+  readonly reuse: ThreadReuse;
+  readonly stopGraceMs: number;
+  /** The thread adds these to its own environment, which its processes inherit. */
+  readonly variables?: Readonly<Record<string, string>>;
+}
+
+/** What a thread gets when it starts. */
+export interface JobThreadData extends JobThreadSetup {
+  /** The positions of its tasks (shared-progress.ts). */
+  readonly progress: SharedArrayBuffer;
+}
+
+/** A host sends these orders to a thread, several in one message. */
+export type ThreadOrder =
+  | { readonly type: 'run'; readonly order: TaskOrder; readonly cell: number; readonly ticket: number }
+  | { readonly type: 'data'; readonly epoch: Epoch; readonly answer: DataAnswer }
+  | ({ readonly type: 'admitted' } & Admission)
+  /** The committed cursor moved while the thread was waiting for it. */
+  | { readonly type: 'wake' }
+  | { readonly type: 'warm'; readonly job: JobId }
+  /** May precede the set-up of a Python function, which then has the same fields. It has no answer. */
+  | ({ readonly type: 'start-python' } & Omit<SetUpOrder, 'type'>)
+  /** A thread of sent code gets no task before it has answered this order. */
+  | SetUpOrder
+  | StopOrder
+  | { readonly type: 'stop'; readonly epoch: Epoch };
+
+/** A thread sends these reports to its host, several in one message. The position is in shared memory. */
+export type ThreadReport =
+  /** Half a window is acknowledged, or the thread waits for a commit: report the position now. */
+  | { readonly type: 'nudge' }
+  | RevealedSecret
+  | { readonly type: 'warm' }
+  | SetUpReport
+  | StopReport
+  | { readonly type: 'data'; readonly epoch: Epoch; readonly request: DataRequest }
+  | { readonly type: 'demand'; readonly demand: Demand }
+  | ({ readonly type: 'line' } & Pick<JobLine, 'source' | 'line' | 'dropped' | 'points'>)
+  | {
+      readonly type: 'ended';
+      readonly epoch: Epoch;
+      readonly ending: ExecutorEnding['ending'];
+      readonly error: string;
+      readonly nonRetryable: boolean;
+      readonly services?: ServiceReport | undefined;
+      readonly setUp?: ExecutorEnding['setUp'] | undefined;
+      readonly spent?: ExecutorEnding['spent'] | undefined;
+      /** `work` threw, so parts of a `Promise.all` may still be running. */
+      readonly threw: boolean;
+      readonly tookMs: number;
+      /** The task left timers or open files behind, which the next job must not meet. */
+      readonly isBusy: boolean;
+    };
+
+// ---- the Master -----------------------------------------------------------------------------------------------------
+
+/** What a job is before a change of its metadata. */
+export interface MetadataChange extends Pick<PreflightOrder, 'delivery'> {
+  /** Canonical JSON of an object. */
+  readonly before: string;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** An order to a Master: a notification about its job, a check, a plan, or a step of collecting its outputs. */
+export type MasterOrder =
+  | { readonly kind: 'notify'; readonly call: MasterCall }
+  | { readonly kind: 'inspect'; readonly question: SinkQuestion }
+  | ({ readonly kind: 'preflight' } & Omit<PreflightOrder, 'name' | 'memoryMb'>)
+  | ({ readonly kind: 'place-pause' } & Omit<PauseQuestion, 'name' | 'memoryMb'>)
+  | { readonly kind: 'validate'; readonly job: JobId; readonly metadata: string; readonly change?: MetadataChange }
+  /** `path` is the Arrow file to write if the plan has rows. */
+  | { readonly kind: 'plan'; readonly job: JobId; readonly metadata: string; readonly path: string }
+  | {
+      readonly kind: 'create';
+      /** Number of the new instance, for later orders. */
+      readonly instance: number;
+      readonly job: JobId;
+      readonly metadata: string;
+      /** Path of an Arrow file to restore; null when nothing has been collected yet. */
+      readonly state: string | null;
+    }
+  | InstanceOrder;
+
+/** An order to the instance that `create` made. `path` is the Arrow file to read (`collect`) or to write. */
+export type InstanceOrder =
+  | {
+      readonly kind: 'collect';
+      readonly instance: number;
+      readonly path: string;
+      readonly start: Point;
+      readonly end: Point;
+    }
+  | { readonly kind: 'save'; readonly instance: number; readonly path: string }
+  | { readonly kind: 'finish'; readonly instance: number; readonly path: string };
+
+/** The outcome of an order. `value` comes from job code and is validated by its reader. */
+export interface MasterReturn {
+  readonly error: string | null;
+  /** Code of a PolarisError; null for any other error. */
+  readonly code: string | null;
+  /** The instance is gone with its thread or host, which is not an error of the Master. */
+  readonly lost: boolean;
+  /** A `PlanReturn`, the warnings of a preflight, or whether `state` or `finish` wrote a file. */
+  readonly value: unknown;
+}
+
+/** What `plan` returned, without the rows that it wrote to a file. */
+export interface PlanReturn {
+  readonly plan: unknown;
+  readonly hasRows: boolean;
+}
+
+/** Number of rows of a dataset, or the error. `id` is the order that asked. */
+export type RowsAnswer = { readonly id: number; readonly question: number } & (
+  | { readonly rows: number }
+  | { readonly rows: null; readonly code: ErrorCode; readonly detail: string }
+);
+
+/** A host sends these orders to the thread of a Master. */
+export type MasterThreadOrder =
+  | { readonly type: 'order'; readonly order: MasterOrder }
+  | ({ readonly type: 'answer' } & RowsAnswer);
+
+/** The thread of a Master sends these reports to its host. */
+export type MasterReport =
+  | ({ readonly type: 'returned' } & MasterReturn)
+  | { readonly type: 'progressed' }
+  | RevealedSecret
+  | { readonly type: 'ask'; readonly question: number; readonly dataset: string }
+  | { readonly type: 'line'; readonly line: string };

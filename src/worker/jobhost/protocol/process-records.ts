@@ -1,0 +1,167 @@
+/**
+ * Records of the processes that a node started, for the next start of the same data directory: a file `hosts/<pid>` for
+ * each job host, which adds a line for each of its programs.
+ *
+ * Job hosts end themselves when the node dies. A host that is stopped or stuck in the kernel cannot, so the next start
+ * kills it before the node works again, and what it started. Hosts and programs are each the leader of their own process
+ * group.
+ *
+ * Invariant: a process is killed only if its start time is the recorded one, because pids are reused.
+ */
+
+import { constants, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { assert } from '../../../base/assert.ts';
+import { PolarisError } from '../../../base/errors.ts';
+import { orNull } from '../../../base/or-null.ts';
+import { startTimeOf } from './processes.ts';
+import { endStarted, killTree } from './started-processes.ts';
+
+/** How long a starting node waits for the killed processes to end: long enough for a core dump to a slow disk. */
+export const LEFTOVER_WAIT_MS = 10_000;
+/** Interval at which it checks them. */
+export const LEFTOVER_POLL_MS = 10;
+
+/** Bytes of a line. */
+const LINE_BYTES = 256;
+
+interface ProcessRecord {
+  readonly pid: number;
+  readonly startTime: string;
+  /** The host that started the program; null for a host. */
+  readonly host: number | null;
+  /** Mark of the processes that it started and that end with it. */
+  readonly mark: string | null;
+}
+
+export function recordsDirOf(dataDir: string): string {
+  const directory = join(dataDir, 'hosts');
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  return directory;
+}
+
+/** Writes the record of a process that the node itself started. Call it in the same turn as the spawn. */
+export function writeRecord(directory: string, pid: number, host: null, mark: string | null = null): void {
+  const line = lineOf(pid, host, mark);
+  if (line !== null) writeFileSync(join(directory, String(pid)), line);
+}
+
+/** All lines have the same length, so that one can be replaced. Null when the process has ended. */
+function lineOf(pid: number, host: number | null, mark: string | null): string | null {
+  const startTime = startTimeOf(pid);
+  if (startTime === null) return null;
+  const line = JSON.stringify({ pid, startTime, host, mark } satisfies ProcessRecord).padEnd(LINE_BYTES - 1);
+  assert(line.length < LINE_BYTES, 'a record has two numbers of a few digits, and a mark of some 60 characters');
+  return `${line}\n`;
+}
+
+/**
+ * The records of the programs of this process, a job host. One write per program: the record of a program that has ended
+ * stays until the next one takes its line, since nothing is killed by a start time that is over.
+ */
+export class ProgramRecords {
+  readonly #path: string;
+  #file: number | null = null;
+  readonly #free: number[] = [];
+  #count = 0;
+
+  constructor(directory: string) {
+    this.#path = join(directory, String(process.pid));
+  }
+
+  /** Call it in the same turn as the spawn. Returns a function that gives the line free. @throws errors of the disk */
+  add(pid: number, mark: string): () => void {
+    const line = lineOf(pid, process.pid, mark);
+    if (line === null) return () => {};
+    this.#file ??= openSync(this.#path, constants.O_WRONLY | constants.O_CREAT, 0o600);
+    // The first line is that of the host.
+    const at = this.#free.pop() ?? ++this.#count;
+    writeSync(this.#file, line, at * LINE_BYTES);
+    return () => void this.#free.push(at);
+  }
+}
+
+/** Errors are ignored: a record whose process has ended is harmless. */
+export function removeRecord(directory: string, pid: number): void {
+  try {
+    rmSync(join(directory, String(pid)), { force: true });
+  } catch {
+    // A disk error also fails the Raft log, which reports it.
+  }
+}
+
+/** Kills the programs of a host and the host's own group. A host that calls this for itself ends here. */
+export function killHostGroups(directory: string, host: number): void {
+  for (const record of readFile(join(directory, String(host)))) {
+    if (record.host === host && isRunning(record)) killTree(record.pid);
+  }
+  removeRecord(directory, host);
+  killTree(host);
+}
+
+/**
+ * Kills the job hosts and programs that the previous process of this data directory left behind, and waits until they
+ * have ended. Called when a node starts, before it joins.
+ *
+ * @throws PolarisError TIMED_OUT when one does not end.
+ */
+export async function endLeftoverHosts(dataDir: string): Promise<void> {
+  const directory = recordsDirOf(dataDir);
+  const left = readRecords(directory);
+  // A program that has ended may have started a service on purpose; its record stays until another takes its line.
+  const marks = left.flatMap((record) => {
+    return record.mark !== null && (record.host === null || isRunning(record)) ? [record.mark] : [];
+  });
+  for (let waitedMs = 0; waitedMs < LEFTOVER_WAIT_MS; waitedMs += LEFTOVER_POLL_MS) {
+    const running = left.filter(isRunning);
+    if (running.length === 0) {
+      if (marks.length > 0) await endStarted(marks);
+      for (const name of readdirSync(directory)) rmSync(join(directory, name), { force: true });
+      return;
+    }
+    for (const record of running) killTree(record.pid);
+    // Only a parent is notified when a process ends, so this polls.
+    await sleep(LEFTOVER_POLL_MS);
+  }
+  const pids = left.filter(isRunning).map((record) => record.pid);
+  throw new PolarisError('TIMED_OUT', `processes of the previous run of this node cannot be ended: ${pids.join(', ')}`);
+}
+
+function isRunning(record: ProcessRecord): boolean {
+  return startTimeOf(record.pid) === record.startTime;
+}
+
+function readRecords(directory: string): readonly ProcessRecord[] {
+  return (orNull(() => readdirSync(directory)) ?? []).flatMap((name) => readFile(join(directory, name)));
+}
+
+function readFile(path: string): readonly ProcessRecord[] {
+  let text: string;
+  try {
+    text = readFileSync(path, 'utf8');
+  } catch {
+    return [];
+  }
+  return text.split(/[\n\0]+/).flatMap((line) => readRecord(line) ?? []);
+}
+
+/**
+ * Null when the line is incomplete after a crash. The process that it names lost its channel in the same crash and ends
+ * itself.
+ */
+function readRecord(line: string): ProcessRecord | null {
+  let value: Partial<ProcessRecord> | null;
+  try {
+    value = JSON.parse(line);
+  } catch {
+    return null;
+  }
+  const { pid, startTime, host = null, mark = null } = value ?? {};
+  if (!isPid(pid) || typeof startTime !== 'string' || !(host === null || isPid(host))) return null;
+  return { pid, startTime, host, mark: typeof mark === 'string' && mark !== '' ? mark : null };
+}
+
+function isPid(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) > 1;
+}

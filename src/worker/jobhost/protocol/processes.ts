@@ -1,0 +1,104 @@
+/**
+ * What `/proc` knows of a process, and signals to process groups.
+ *
+ * A pid is reused after its process has ended, so a process is identified by pid and start time. Without `/proc`
+ * (outside Linux) nothing can be verified, and no process is ended by its pid.
+ */
+
+import { readFileSync } from 'node:fs';
+import { totalmem } from 'node:os';
+import { orNull } from '../../../base/or-null.ts';
+
+export const BYTES_PER_MB = 1024 * 1024;
+/** Page size of Linux with the default configuration; with 64 KiB pages the memory limit is less strict. */
+const PAGE_BYTES = 4_096;
+/** Field 22 of /proc/PID/stat, counted after the name in parentheses, which is field 2. */
+const START_TIME_FIELD = 22 - 3;
+const STATE_FIELD = 0;
+const GROUP_FIELD = 5 - 3;
+const SESSION_FIELD = 6 - 3;
+/** Fields 14 and 15, for user and system time. */
+const CPU_TIME_FIELDS = [14 - 3, 15 - 3] as const;
+/** Clock ticks of /proc have 10 ms on all platforms that Node.js supports. */
+const MS_PER_TICK = 10;
+/** Column of /proc/PID/statm. */
+const RESIDENT_COLUMN = 1;
+
+/** Start time of the process in clock ticks since boot; null when it has ended, also if it is still a zombie. */
+export function startTimeOf(pid: number): string | null {
+  const fields = statOf(pid);
+  if (fields[STATE_FIELD] === 'Z' || fields[STATE_FIELD] === 'X') return null;
+  return fields[START_TIME_FIELD] ?? null;
+}
+
+/** Returns null when the process has ended. */
+export function groupOf(pid: number): number | null {
+  const group = statOf(pid)[GROUP_FIELD];
+  return group === undefined ? null : Number(group);
+}
+
+/** Whether the process with this pid and start time is the leader of a session. */
+export function leadsSession(pid: number, startTime: string): boolean {
+  const fields = statOf(pid);
+  return fields[START_TIME_FIELD] === startTime && fields[SESSION_FIELD] === String(pid);
+}
+
+/** Whether the main thread of the process runs, or waits only for a core or for the disk. */
+export function isRunnable(pid: number): boolean {
+  const state = statOf(pid)[STATE_FIELD];
+  return state === 'R' || state === 'D';
+}
+
+/** CPU time that the process has used, in steps of 10 ms; 0 when it cannot be read. */
+export function cpuMsOf(pid: number): number {
+  const fields = statOf(pid);
+  return CPU_TIME_FIELDS.reduce((sum, field) => sum + Number(fields[field] ?? 0) * MS_PER_TICK, 0);
+}
+
+/** The fields after the name, which may contain blanks; none when the process has ended. */
+function statOf(pid: number): readonly string[] {
+  const stat = orNull(() => readFileSync(`/proc/${pid}/stat`, 'utf8'));
+  return stat === null ? [] : stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+}
+
+/** Returns null when the size cannot be read. */
+export function residentMb(pid: number): number | null {
+  const statm = orNull(() => readFileSync(`/proc/${pid}/statm`, 'utf8'));
+  const pages = Number(statm?.split(' ')[RESIDENT_COLUMN]);
+  return Number.isFinite(pages) ? (pages * PAGE_BYTES) / BYTES_PER_MB : null;
+}
+
+/** Each page is divided among the processes that share it. The kernel visits all pages for this, in some 10 ms per GB. */
+export function proportionalMb(pid: number): number | null {
+  const [, kilobytes] =
+    /^Pss: +(\d+)/m.exec(orNull(() => readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8')) ?? '') ?? [];
+  return kilobytes === undefined ? residentMb(pid) : Number(kilobytes) / 1024;
+}
+
+/** This stands for no limit, since V8 needs a number for a heap, and no process can have more resident memory. */
+export function machineMb(): number {
+  return Math.ceil(totalmem() / BYTES_PER_MB);
+}
+
+/** The error of tasks whose host used too much memory; both the host and the node check this. */
+export function memoryReason(limitMb: number): string {
+  return `job host was ended: the memory of this job's code on this node passed ${limitMb} MB`;
+}
+
+/** Signals all processes of a group. False when none is left. */
+export function signalGroup(group: number, signal: NodeJS.Signals | 0): boolean {
+  try {
+    process.kill(-group, signal);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** A thread with the driver of a database and its connection takes some 22 MiB. */
+export const THREAD_RESIDENT_MB = 64;
+
+/** The limit of a host that has had this many tasks at once. Their threads stay, so it never falls. */
+export function residentLimitMb(limitMb: number, tasks: number): number {
+  return Math.max(limitMb, tasks * THREAD_RESIDENT_MB);
+}

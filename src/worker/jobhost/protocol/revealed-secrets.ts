@@ -1,0 +1,55 @@
+/**
+ * How a job host and its node learn the secrets that they have to mask.
+ *
+ * A thread masks what it prints. But a process that its code starts prints to the pipes of the host, which the node reads, and those
+ * are not ordered with the messages. So a thread blocks before it first uses a value, until the node has answered.
+ *
+ * The wait is bounded as the code of the thread is: by the deadline of the lease, or by the time of a call of a Master.
+ */
+import { JobSecrets, type SecretsSetup, setOwnSecrets } from '../../../base/secrets/job-secrets.ts';
+
+/** From a thread to its host. */
+export interface RevealedSecret {
+  readonly type: 'secret';
+  readonly value: string;
+  /** Shared. Its element becomes 1 when host and node mask the value. */
+  readonly isMasked: Int32Array;
+}
+
+/** For the main of a thread. */
+export function openThreadSecrets(setup: SecretsSetup, report: (revealed: RevealedSecret) => void): JobSecrets {
+  const announce = (value: string): void => {
+    const isMasked = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+    report({ type: 'secret', value, isMasked });
+    Atomics.wait(isMasked, 0, 0);
+  };
+  return setOwnSecrets(new JobSecrets(setup, announce));
+}
+
+/** The side of the host. */
+export class HostSecrets {
+  readonly #secrets: JobSecrets;
+  readonly #tellNode: (value: string) => void;
+  /** In the order of the node's answers; one per thread at most. */
+  readonly #waiting: Int32Array[] = [];
+
+  constructor(setup: SecretsSetup, tellNode: (value: string) => void) {
+    // The host reads the pipes of programs itself, so the node need not know their secrets.
+    this.#secrets = setOwnSecrets(new JobSecrets(setup));
+    this.#tellNode = tellNode;
+  }
+
+  revealed({ value, isMasked }: RevealedSecret): void {
+    this.#secrets.mask.add(value);
+    this.#waiting.push(isMasked);
+    this.#tellNode(value);
+  }
+
+  /** The node has answered the oldest message. */
+  masked(): void {
+    const isMasked = this.#waiting.shift();
+    if (isMasked === undefined) return;
+    Atomics.store(isMasked, 0, 1);
+    Atomics.notify(isMasked, 0);
+  }
+}

@@ -1,0 +1,45 @@
+/**
+ * Set-up: all that a worker does before the code of a job can begin a point. It fetches and unpacks sent code, and imports the
+ * module or starts the interpreter.
+ *
+ * A set-up that fails releases its task, so it costs no attempt and leaves no uncertain point.
+ */
+import { errorText, waitReason } from '../../../base/errors.ts';
+import type { SetUpFailure } from '../../../protocol/wire/messages.ts';
+import type { JobCode } from '../../../state/model/job-code.ts';
+import { placeIn } from './source-lines.ts';
+
+/** For the import of a module. */
+export const IMPORT_MS = 60_000;
+/** The command of a Python job may install its packages first. */
+export const PYTHON_SET_UP_MS = 600_000;
+
+export function setUpMsOf({ kind }: Pick<JobCode, 'kind'>): number {
+  return kind === 'python' ? PYTHON_SET_UP_MS : IMPORT_MS;
+}
+
+/** As in the ending of a task. */
+export interface FailedSetUp {
+  readonly error: string;
+  readonly setUp: SetUpFailure;
+}
+
+/** Thrown while no point of the task is in progress. */
+export class SetUpError extends Error {
+  /** Another try on this worker would fail as well, as after an error at the import. Not so after a fetch or with a full disk. */
+  readonly isLasting: boolean;
+
+  constructor(message: string, { isLasting, cause }: { readonly isLasting: boolean; readonly cause?: unknown }) {
+    super(message, { cause });
+    this.isLasting = isLasting;
+  }
+}
+
+/** @param directory of sent code, whose line is then named */
+export function failedSetUp(thrown: unknown, directory?: string): FailedSetUp {
+  if (thrown instanceof SetUpError) return { error: thrown.message, setUp: thrown.isLasting ? 'lasting' : 'transient' };
+  const outage = waitReason(thrown);
+  if (outage !== null) return { error: outage, setUp: 'transient' };
+  const place = directory === undefined ? '' : placeIn(thrown, directory);
+  return { error: `${place}${errorText(thrown) || 'its import threw something without a message'}`, setUp: 'lasting' };
+}

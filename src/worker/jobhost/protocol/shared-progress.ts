@@ -1,0 +1,255 @@
+/**
+ * SharedProgress: the position of one task in memory that its thread and its host share.
+ *
+ * A point can take less than a microsecond, a message takes ten. So the thread writes its position into shared memory,
+ * the host reads it when it reports, and messages are only needed when one of the two sleeps. Both sides write first
+ * and then read what the other one wrote, so no update is lost between them.
+ *
+ * Invariants:
+ * - cursor <= begun, in whatever order the two are read.
+ * - The thread alone writes cursor, begun, wanted, held, sealed and skipped; the host alone writes committed, limit, end,
+ *   deadline and stop. Which of them owns a task that was not begun is decided by one compare-and-exchange.
+ * - No point at or beyond the end is begun.
+ */
+import { assert } from '../../../base/assert.ts';
+import type { Point } from '../../../base/types.ts';
+import { uptimeMs } from '../../../base/uptime.ts';
+
+const CURSOR = 0;
+const BEGUN = 1;
+const COMMITTED = 2;
+const DEADLINE = 3;
+const LIMIT = 4;
+const END = 5;
+const WANTED = 6;
+const HELD = 7;
+const SEALED = 8;
+const SKIPPED = 9;
+const WORDS = 10;
+const STOP = 0;
+const WAITING = 1;
+const OWNER = 2;
+const NUDGED = 3;
+const FLAGS = 4;
+/** A multiple of eight, so that the words of the next cell are aligned. */
+const CELL_BYTES = 8 * Math.ceil((WORDS * BigInt64Array.BYTES_PER_ELEMENT + FLAGS * Int32Array.BYTES_PER_ELEMENT) / 8);
+/** Value of OWNER once the thread has begun the task, or the host has taken it back. Until then it is the ticket. */
+const TAKEN = 0;
+const TICKET_MAX = 2 ** 31 - 1;
+const NEVER = 2n ** 63n - 1n;
+const NANOSECONDS_PER_MS = 1_000_000;
+
+export class SharedProgress {
+  readonly buffer: SharedArrayBuffer;
+  /** 64-bit integers: a point needs 53 bits, and two 32-bit halves could be read torn. */
+  #words: BigInt64Array;
+  #flags: Int32Array;
+  /** Number of the present task among those that used this cell. */
+  #ticket = TAKEN;
+  /** What this side has begun, and the end that it saw then: reading a word takes as long as a no-op point. */
+  #ownBegun: Point;
+  #endSeen: Point;
+  /** Wall clock in ms when the deadline was last found to be ahead. */
+  #aheadAt = Number.NaN;
+
+  constructor(buffer: SharedArrayBuffer, cell = 0) {
+    this.buffer = buffer;
+    const at = cell * CELL_BYTES;
+    this.#words = new BigInt64Array(buffer, at, WORDS);
+    this.#flags = new Int32Array(buffer, at + WORDS * BigInt64Array.BYTES_PER_ELEMENT, FLAGS);
+    this.#ownBegun = this.begun;
+    this.#endSeen = this.end;
+  }
+
+  /** Memory for some tasks. To share a piece for each task would cost more than a small task. */
+  static memory(cells: number): SharedArrayBuffer {
+    return new SharedArrayBuffer(cells * CELL_BYTES);
+  }
+
+  static create(cursor: Point, limit: Point, end: Point, deadline: number): SharedProgress {
+    const progress = new SharedProgress(SharedProgress.memory(1));
+    progress.reset(cursor, limit, end, deadline);
+    return progress;
+  }
+
+  /** Describes another task. Returns the ticket with which the thread takes it. */
+  reset(cursor: Point, limit: Point, end: Point, deadline: number): number {
+    this.#words.fill(0n);
+    this.#flags.fill(0);
+    // The end first: `begin` checks it.
+    Atomics.store(this.#words, END, BigInt(end));
+    this.begin(cursor);
+    this.acknowledge(cursor);
+    Atomics.store(this.#words, COMMITTED, BigInt(cursor));
+    Atomics.store(this.#words, LIMIT, BigInt(limit));
+    this.hold(null);
+    this.moveDeadline(deadline);
+    this.#ticket = (this.#ticket % TICKET_MAX) + 1;
+    Atomics.store(this.#flags, OWNER, this.#ticket);
+    return this.#ticket;
+  }
+
+  // ---- used by the thread ----
+
+  /** Called before the task begins. False when the host has withdrawn it. */
+  take(ticket: number): boolean {
+    return Atomics.compareExchange(this.#flags, OWNER, ticket, TAKEN) === ticket;
+  }
+
+  /** The task has ended: code that it left running cannot change the cell, which is used again. */
+  detach(): void {
+    this.#words = this.#words.slice();
+    this.#flags = this.#flags.slice();
+    this.stop();
+  }
+
+  /**
+   * Points below `begun` may run from now on; called before job code gets them. Returns false and begins nothing when
+   * the host has split the task at a lower end meanwhile. The wanted value has its own word, so that a rejected one is
+   * never read as begun.
+   */
+  begin(begun: Point): boolean {
+    Atomics.store(this.#words, WANTED, BigInt(begun));
+    this.#endSeen = this.end;
+    if (begun > this.#endSeen) return false;
+    Atomics.store(this.#words, BEGUN, BigInt(begun));
+    this.#ownBegun = begun;
+    return true;
+  }
+
+  /** The end, or a higher one from before a split. `begin` decides. */
+  get endSeen(): Point {
+    return this.#endSeen;
+  }
+
+  /** Number of points that were begun only to be skipped, because they do not exist. */
+  set skipped(count: number) {
+    Atomics.store(this.#words, SKIPPED, BigInt(count));
+  }
+
+  acknowledge(cursor: Point): void {
+    assert(cursor <= this.#ownBegun, 'only points that were begun are acknowledged');
+    Atomics.store(this.#words, CURSOR, BigInt(cursor));
+  }
+
+  /**
+   * The points from here on emitted batches that are not in a sealed segment; null: none did. Written before the cursor
+   * passes them.
+   */
+  hold(from: Point | null): void {
+    Atomics.store(this.#words, HELD, from === null ? NEVER : BigInt(from));
+  }
+
+  /** One more segment is sealed. Written before `hold` releases its points and before the message about it. */
+  seal(): void {
+    Atomics.add(this.#words, SEALED, 1n);
+  }
+
+  /**
+   * Set before the thread reads `committed` for the last time; the host writes `committed` first and then reads this,
+   * so no wake-up is lost.
+   */
+  set waiting(waiting: boolean) {
+    Atomics.store(this.#flags, WAITING, waiting ? 1 : 0);
+  }
+
+  /** The host should report the position now. Returns whether it needs a message, and not only the last one. */
+  nudge(): boolean {
+    return Atomics.exchange(this.#flags, NUDGED, 1) === 0;
+  }
+
+  /**
+   * Whether the thread must begin no more points. Checks the deadline as well, because the timer of the host is late when
+   * the machine was suspended.
+   */
+  get stopped(): boolean {
+    if (Atomics.load(this.#flags, STOP) === 1) return true;
+    const wallMs = Date.now();
+    // The deadline never moves back, and after a suspension the wall clock has moved on.
+    if (wallMs === this.#aheadAt) return false;
+    if (uptimeMs() * NANOSECONDS_PER_MS >= Number(Atomics.load(this.#words, DEADLINE))) return true;
+    this.#aheadAt = wallMs;
+    return false;
+  }
+
+  // ---- used by the host ----
+
+  /** Called before the position is read: what the thread does from now on needs another nudge. */
+  heard(): void {
+    Atomics.store(this.#flags, NUDGED, 0);
+  }
+
+  /** Takes the task back. False when the thread has begun it. */
+  withdraw(): boolean {
+    return Atomics.compareExchange(this.#flags, OWNER, this.#ticket, TAKEN) === this.#ticket;
+  }
+
+  /** Points below `limit` may be begun. Neither value ever decreases, so messages may arrive out of order. */
+  commit(cursor: Point, limit: Point): void {
+    Atomics.store(this.#words, COMMITTED, BigInt(Math.max(cursor, this.committed)));
+    Atomics.store(this.#words, LIMIT, BigInt(Math.max(limit, this.limit)));
+  }
+
+  /** Splits the task at about the middle of the points that are not begun, and returns its new end. */
+  keepHalf(): Point {
+    const { begun, end } = this;
+    const middle = begun + Math.ceil((end - begun) / 2);
+    Atomics.store(this.#words, END, BigInt(middle));
+    // The thread may have begun more before it could read the new end.
+    const newEnd = Math.min(end, Math.max(middle, Number(Atomics.load(this.#words, WANTED))));
+    Atomics.store(this.#words, END, BigInt(newEnd));
+    return newEnd;
+  }
+
+  /** A time of `uptimeMs`. */
+  moveDeadline(at: number): void {
+    const nanoseconds = Number.isFinite(at) ? BigInt(Math.floor(at * NANOSECONDS_PER_MS)) : NEVER;
+    Atomics.store(this.#words, DEADLINE, nanoseconds);
+  }
+
+  stop(): void {
+    Atomics.store(this.#flags, STOP, 1);
+  }
+
+  get waiting(): boolean {
+    return Atomics.load(this.#flags, WAITING) === 1;
+  }
+
+  /**
+   * The cursor up to which all emitted batches are in sealed segments, given how many segments the host knows of; null
+   * while a message about another one is on its way. The cursor is read first: by then, the batches of the points that
+   * it passed are held or counted as sealed.
+   */
+  reportableCursor(segments: number): Point | null {
+    const { cursor } = this;
+    const held = Number(Atomics.load(this.#words, HELD));
+    return Number(Atomics.load(this.#words, SEALED)) > segments ? null : Math.min(cursor, held);
+  }
+
+  // ---- used by both ----
+
+  /** When reading both, read the cursor before `begun`, which only grows. */
+  get cursor(): Point {
+    return Number(Atomics.load(this.#words, CURSOR));
+  }
+
+  get begun(): Point {
+    return Number(Atomics.load(this.#words, BEGUN));
+  }
+
+  get skipped(): number {
+    return Number(Atomics.load(this.#words, SKIPPED));
+  }
+
+  get committed(): Point {
+    return Number(Atomics.load(this.#words, COMMITTED));
+  }
+
+  get end(): Point {
+    return Number(Atomics.load(this.#words, END));
+  }
+
+  get limit(): Point {
+    return Number(Atomics.load(this.#words, LIMIT));
+  }
+}

@@ -1,0 +1,234 @@
+/**
+ * Gapless parts: job code sees a task with gaps between its points as several tasks without.
+ *
+ * So `task.start` to `task.end` never contains a point that the job does not have, whatever the code does with them, while one
+ * lease covers thousands of scattered points. All parts share the cell, the outputs and the window of their lease, where
+ * positions are places among its points.
+ */
+
+import { assert } from '../../../base/assert.ts';
+import { PolarisError } from '../../../base/errors.ts';
+import type { Point, Range } from '../../../base/types.ts';
+import type { LateOutcome } from '../../../state/model/overtaken.ts';
+import { selectionOf } from '../../../state/model/selection.ts';
+import type { SetAside } from '../../../state/model/set-aside.ts';
+import type { RunningTaskOptions, TaskProgress, WorkOrder } from './running-task.ts';
+import type { TaskData } from './task-data.ts';
+
+/** The parts to work one after the other, each after the one before it was completed. */
+export function* gaplessParts(options: RunningTaskOptions): Generator<RunningTaskOptions> {
+  const { order, progress } = options;
+  const selection = selectionOf(order);
+  if (selection === null) return yield options;
+  const { epoch, job, attempts, metadata, pointsMax = Number.POSITIVE_INFINITY } = order;
+  const { worker, codeHash, isWhole, isInOrder, log, secret, meter, openPython } = options;
+  const { skipsBeyondWindow = false, services = null } = options;
+  const rare = rareFieldsOf(order);
+  const lease = new Lease(options);
+  const nudge = () => lease.nudge();
+  try {
+    let place = order.cursor;
+    for (const run of selection.within(selection.at(place), selection.at(selection.points - 1) + 1)) {
+      for (let start = run.start; start < run.end; start += run.step) {
+        const left = pointsMax - (place - order.cursor - progress.skipped);
+        if (place >= progress.end || left <= 0) return;
+        const end = run.step === 1 ? run.end : start + 1;
+        const shift = start - place;
+        // Each property is named, since a part may be one point: V8 of Node.js 20 takes 1 µs for each property after a spread.
+        const part: WorkOrder = {
+          epoch,
+          job,
+          attempts,
+          metadata,
+          options: order.options,
+          start,
+          end,
+          cursor: start,
+          pointsMax: left,
+        };
+        yield {
+          order: rare === null ? part : Object.assign(part, rare),
+          progress: new PartProgress(lease, shift, end),
+          worker,
+          codeHash,
+          isWhole,
+          isInOrder,
+          skipsBeyondWindow,
+          services,
+          log,
+          secret,
+          meter,
+          openPython,
+          nudge,
+          data: options.data === null ? null : () => new PartData(lease, shift),
+        };
+        place += end - start;
+        if (run.step === 1) break;
+      }
+    }
+  } finally {
+    lease.close();
+  }
+}
+
+/** Null if the order has none of them. */
+function rareFieldsOf({ traceparent, width, metered, mayOvertake, sharedCalls }: WorkOrder): Partial<WorkOrder> | null {
+  const given = Object.entries({ traceparent, width, metered, mayOvertake, sharedCalls }).filter(
+    ([, value]) => value !== undefined,
+  );
+  return given.length === 0 ? null : Object.fromEntries(given);
+}
+
+/** What the parts of a lease share. */
+class Lease {
+  readonly options: RunningTaskOptions;
+  readonly progress: TaskProgress;
+  readonly #abort = new AbortController();
+  #data: TaskData | null = null;
+  #nudged: number;
+
+  constructor(options: RunningTaskOptions) {
+    this.options = options;
+    this.progress = options.progress;
+    this.#nudged = options.order.cursor;
+  }
+
+  get data(): TaskData {
+    this.#data ??= this.options.data?.(this.#abort.signal) ?? null;
+    if (this.#data === null) throw new PolarisError('BAD_OPTION', 'this worker supports neither input nor emit()');
+    return this.#data;
+  }
+
+  nudge(): void {
+    this.options.nudge();
+  }
+
+  /** A part may be too short to ask for a commit itself, after half a window. */
+  acknowledge(cursor: number): void {
+    this.progress.acknowledge(cursor);
+    if (cursor - this.#nudged < this.options.order.options.commitEvery / 2) return;
+    this.#nudged = cursor;
+    this.nudge();
+  }
+
+  stop(): void {
+    this.#abort.abort();
+    this.#data?.wake();
+  }
+
+  close(): void {
+    this.#data?.close();
+  }
+}
+
+/** The progress of the lease, for one part: points instead of places. */
+class PartProgress implements TaskProgress {
+  readonly #lease: Lease;
+  readonly #progress: TaskProgress;
+  readonly #shift: number;
+  readonly #end: Point;
+  readonly #skippedBefore: number;
+
+  constructor(lease: Lease, shift: number, end: Point) {
+    this.#lease = lease;
+    this.#progress = lease.progress;
+    this.#shift = shift;
+    this.#end = end;
+    this.#skippedBefore = lease.progress.skipped;
+  }
+
+  get committed(): Point {
+    return this.#progress.committed + this.#shift;
+  }
+
+  get limit(): Point {
+    return this.#progress.limit + this.#shift;
+  }
+
+  get end(): Point {
+    return Math.min(this.#progress.end + this.#shift, this.#end);
+  }
+
+  get endSeen(): Point {
+    return Math.min(this.#progress.endSeen + this.#shift, this.#end);
+  }
+
+  get stopped(): boolean {
+    return this.#progress.stopped;
+  }
+
+  get waiting(): boolean {
+    return this.#progress.waiting;
+  }
+
+  set waiting(waiting: boolean) {
+    this.#progress.waiting = waiting;
+  }
+
+  get skipped(): number {
+    return this.#progress.skipped - this.#skippedBefore;
+  }
+
+  set skipped(count: number) {
+    this.#progress.skipped = this.#skippedBefore + count;
+  }
+
+  begin(begun: Point): boolean {
+    return this.#progress.begin(begun - this.#shift);
+  }
+
+  acknowledge(cursor: Point): void {
+    this.#lease.acknowledge(cursor - this.#shift);
+  }
+}
+
+/** Batches of the lease, for one part. Its outputs join those of the parts around it. */
+class PartData implements TaskData {
+  readonly #lease: Lease;
+  readonly #shift: number;
+  #isClosed = false;
+
+  constructor(lease: Lease, shift: number) {
+    this.#lease = lease;
+    this.#shift = shift;
+  }
+
+  get checkpoint(): TaskData['checkpoint'] {
+    return this.#lease.data.checkpoint;
+  }
+
+  rows(start: Point, end: Point): ReturnType<TaskData['rows']> {
+    return this.#lease.data.rows(start, end);
+  }
+
+  async emit(batch: unknown, { start, end }: Range): Promise<void> {
+    if (this.#isClosed) throw new PolarisError('WRONG_STATE', 'emit() was called after the task had ended');
+    await this.#lease.data.emit(batch, { start: start - this.#shift, end: end - this.#shift });
+  }
+
+  acknowledged(cursor: Point): void {
+    this.#lease.data.acknowledged(cursor - this.#shift);
+  }
+
+  setAside(range: SetAside): void {
+    const { data } = this.#lease;
+    assert(data.setAside !== undefined, 'only job hosts get tasks with a width');
+    data.setAside({ ...range, start: range.start - this.#shift, end: range.end - this.#shift });
+  }
+
+  settleLate(outcome: Omit<LateOutcome, 'output'>): void {
+    this.#lease.data.settleLate?.({ ...outcome, start: outcome.start - this.#shift, end: outcome.end - this.#shift });
+  }
+
+  seal(): void {
+    this.#lease.data.seal();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  wake(): void {
+    this.#lease.stop();
+  }
+}

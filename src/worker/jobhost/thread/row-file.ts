@@ -1,0 +1,167 @@
+/**
+ * RowFile: the plain rows of one segment. Their columns are known only with the last row, so the Arrow file is written at the end,
+ * in a few large batches.
+ *
+ * Rows wait in memory. Those of a point with more than a segment's worth wait in a file without a name.
+ */
+import { closeSync, mkdirSync, openSync, readSync, unlinkSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { deserialize, serialize } from 'node:v8';
+import { assert } from '../../../base/assert.ts';
+import { BATCH_BYTES_TARGET, OUTPUT_SEAL_BYTES } from '../../../base/limits.ts';
+import type { Origin } from '../../../base/row-origins.ts';
+import type { Point, Range } from '../../../base/types.ts';
+import { MIB } from '../../../base/units.ts';
+import { type Routing, withPartitions } from '../../../data/keyed/routing.ts';
+import type { PackedRows, PlainRows } from '../../../data/rows/plain-rows.ts';
+import { batchesOfRows } from '../../../data/rows/row-batches.ts';
+import { awaitRoomSync } from '../../../raft/store/disk-room.ts';
+import { SpoolFile, writeAt } from './spool-file.ts';
+
+/** The disk is measured for the first row, and then once for so many bytes. */
+const ROOM_STEP_BYTES = MIB;
+
+/** Consecutive rows of the same points. */
+interface Group {
+  readonly work: Range;
+  /** Of the single point of each row from the start of `work`; null if the rows belong to all its points. */
+  readonly offsets: number[] | null;
+  content: PackedRows | { readonly at: number; readonly length: number };
+  count: number;
+  bytes: number;
+}
+
+type HeldGroup = Group & { readonly content: PackedRows };
+
+function isHeld(group: Group): group is HeldGroup {
+  return 'cells' in group.content;
+}
+
+export class RowFile {
+  readonly #path: string;
+  readonly #routing: Routing | undefined;
+  readonly #heldBytesMax: number;
+  readonly #keepsKinds: boolean;
+  readonly #groups: Group[] = [];
+  #bytes = 0;
+  #roomBytes = 0;
+  #memoryBytes = 0;
+  #spill: { readonly file: number; length: number } | null = null;
+
+  /** @param heldBytesMax as for a SpoolFile */
+  constructor(path: string, routing: Routing | undefined, heldBytesMax = 0, keepsKinds = true) {
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    this.#path = path;
+    this.#routing = routing;
+    this.#heldBytesMax = heldBytesMax;
+    this.#keepsKinds = keepsKinds;
+  }
+
+  /** An estimate. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** If it throws, nothing was added. @throws PolarisError BLOB_STORE_FULL; errors of the disk */
+  add({ keys, cells, sizes, offsets, bytes }: PlainRows, work: Range): void {
+    if (this.#bytes + bytes > this.#roomBytes) {
+      awaitRoomSync(dirname(this.#path), this.#bytes + bytes);
+      this.#roomBytes = this.#bytes + bytes + ROOM_STEP_BYTES;
+    }
+    if (this.#memoryBytes > 2 * OUTPUT_SEAL_BYTES) this.#spillAll();
+    for (let row = 0, at = 0; row < keys.length; row++) {
+      const group = this.#openGroup(work, offsets.length > 0);
+      const { content } = group;
+      for (const end = at + keys[row]!.length; at < end; at++) content.cells.push(cells[at] ?? null);
+      content.keys.push(keys[row]!);
+      content.sizes.push(sizes[row]!);
+      if (row < offsets.length) group.offsets?.push(offsets[row]!);
+      group.count += 1;
+      group.bytes += sizes[row]!;
+    }
+    this.#bytes += bytes;
+    this.#memoryBytes += bytes;
+  }
+
+  /** Only between the rows of different points. */
+  mark(): number {
+    return this.#groups.length;
+  }
+
+  rewind(mark: number): void {
+    for (const { content, bytes } of this.#groups.splice(mark)) {
+      this.#bytes -= bytes;
+      if ('cells' in content) this.#memoryBytes -= bytes;
+    }
+  }
+
+  /** As `SpoolFile.end`. Its room was checked as the rows came, since finished points would be lost with a refusal now. */
+  end(start?: Point): Uint8Array<ArrayBuffer> | null {
+    let file: SpoolFile | null = null;
+    try {
+      for (const plain of batchesOfRows(() => this.#read(), this.#keepsKinds)) {
+        const batch = this.#routing === undefined ? plain : withPartitions(plain, this.#routing);
+        file ??= new SpoolFile(this.#path, batch.schema, { hasRoom: true, heldBytesMax: this.#heldBytesMax });
+        file.add(batch);
+      }
+    } catch (thrown) {
+      file?.discard();
+      throw thrown;
+    }
+    assert(file !== null, 'a segment has a row');
+    const content = file.end(start, originsOf(this.#groups));
+    this.discard();
+    return content;
+  }
+
+  discard(): void {
+    if (this.#spill !== null) closeSync(this.#spill.file);
+    this.#spill = null;
+  }
+
+  /** The group for the next row. */
+  #openGroup(work: Range, hasOffsets: boolean): HeldGroup {
+    const last = this.#groups[this.#groups.length - 1];
+    const isOpen = last?.work.start === work.start && last.work.end === work.end && last.bytes < BATCH_BYTES_TARGET;
+    if (isOpen && isHeld(last)) return last;
+    const content = { keys: [], cells: [], sizes: [] };
+    const group = { work, offsets: hasOffsets ? [] : null, content, count: 0, bytes: 0 };
+    this.#groups.push(group);
+    return group;
+  }
+
+  #spillAll(): void {
+    if (this.#spill === null) {
+      this.#spill = { file: openSync(this.#path, 'wx+', 0o600), length: 0 };
+      unlinkSync(this.#path);
+    }
+    const spill = this.#spill;
+    for (const group of this.#groups.filter(({ content }) => 'cells' in content)) {
+      const bytes = serialize(group.content);
+      writeAt(spill.file, bytes, spill.length);
+      group.content = { at: spill.length, length: bytes.length };
+      spill.length += bytes.length;
+      this.#memoryBytes -= group.bytes;
+    }
+  }
+
+  *#read(): Generator<PackedRows> {
+    for (const { content } of this.#groups) {
+      if ('cells' in content) {
+        yield content;
+        continue;
+      }
+      const bytes = Buffer.allocUnsafeSlow(content.length);
+      const read = this.#spill && readSync(this.#spill.file, bytes, 0, content.length, content.at);
+      assert(read === content.length, 'spilled rows can be read');
+      yield deserialize(bytes);
+    }
+  }
+}
+
+function* originsOf(groups: readonly Group[]): Generator<Origin> {
+  for (const { work, offsets, count } of groups) {
+    if (offsets === null) yield { start: work.start, end: work.end, rows: count };
+    else for (const offset of offsets) yield { start: work.start + offset, end: work.start + offset + 1, rows: 1 };
+  }
+}

@@ -1,0 +1,595 @@
+/**
+ * RunningTask: the `TaskContext` of job code.
+ *
+ * While the window of `commitEvery` points has free capacity, a point costs three atomic operations and one resolved
+ * promise, and no message. After half a window the host is asked to report the position, so that the commit arrives
+ * before the other half is used up and cheap points never wait.
+ *
+ * A point whose last `emit` failed is not acknowledged. A point with a pending `emit` waits for it, so code that does
+ * not await it loses no output.
+ *
+ * The last point of a task is acknowledged only when `work` returns, so that an error after the loop has a point to fail.
+ *
+ * Code that has asked for the signal may leave a point early when it aborts, and that looks like the end of the point. So after the
+ * abort, only an explicit `acknowledge` or `commit` of such code acknowledges. After a rejected `take` not even these do: the call
+ * that the point needs was never made.
+ *
+ * Invariant: no point at or beyond the limit in shared memory is begun.
+ */
+
+import type { RecordBatch, Table } from 'apache-arrow';
+import { assert } from '../../../base/assert.ts';
+import { PolarisError } from '../../../base/errors.ts';
+import { type KeptKeys, keyOfCall } from '../../../base/kept-keys.ts';
+import { NonRetryableError } from '../../../base/non-retryable.ts';
+import { retryAfterText } from '../../../base/retry-after.ts';
+import type { TaskServices } from '../../../base/services.ts';
+import { parseJobRate, perSecond, type Units } from '../../../base/spending.ts';
+import { pauseText } from '../../../base/task-pause.ts';
+import type { Epoch, JobId, Json, NodeId, Point, Range } from '../../../base/types.ts';
+import { isPlainRows, PlainRows, type Rows } from '../../../data/rows/plain-rows.ts';
+import type { FunctionCallee, FunctionMetadata } from '../../../jobtype/calls/function-callee.ts';
+import type { BundledTask, ThreadWindow } from '../../../jobtype/calls/task-window.ts';
+import type { CheckpointPolicy } from '../../../jobtype/checkpoint-plan.ts';
+import type { BatchPiece, PointRow } from '../../../jobtype/client.ts';
+import { Meter, ONE_REQUEST, type Taken } from '../../../jobtype/meter.ts';
+import type { BatchTask, CheckpointStore } from '../../../jobtype/pipeline.ts';
+import type { TaskOrder } from '../../../protocol/wire/messages.ts';
+import type { Delivery, JobOptions } from '../../../state/model/job-types.ts';
+import type { SharedProgress } from '../protocol/shared-progress.ts';
+import { eachPiece, eachRow } from './input-rows.ts';
+import type { TaskData } from './task-data.ts';
+
+/** The part of an order that job code can observe. */
+export type WorkOrder = Omit<TaskOrder, 'name' | 'claimed' | 'options' | 'input' | 'checkpoint'> & {
+  readonly options: Pick<JobOptions, 'delivery' | 'commitEvery'> &
+    Partial<Pick<JobOptions, 'pointsPerSecond' | 'rate' | 'dryRun' | 'checkpoints' | 'taskTimeoutMs'>>;
+};
+
+/** What the task uses of its `SharedProgress`. */
+export type TaskProgress = Pick<
+  SharedProgress,
+  'acknowledge' | 'begin' | 'committed' | 'end' | 'endSeen' | 'limit' | 'skipped' | 'stopped' | 'waiting'
+>;
+
+export interface RunningTaskOptions {
+  readonly order: WorkOrder;
+  readonly progress: TaskProgress;
+  readonly worker: NodeId;
+  /** Asks the host to report the position now. */
+  readonly nudge: () => void;
+  readonly log: (line: string) => void;
+  /** Absent: there are no secrets. */
+  readonly secret?: ((name: string) => string) | undefined;
+  /** Creates the access to input and outputs, when the code first needs it; null when the worker supports none. */
+  readonly data: ((signal: AbortSignal) => TaskData) | null;
+  /** Gives the meter of the lease, when the code first takes. Absent: calls neither wait nor are reported. */
+  readonly meter?: (() => Meter) | undefined;
+  /** Content hash of the job type. */
+  readonly codeHash: string;
+  /** The whole range is worked as a unit: a pipeline. */
+  readonly isWhole: boolean;
+  /** Whether points beyond the window can be skipped at once; a runner may not report a cursor there. */
+  readonly skipsBeyondWindow?: boolean;
+  /** The leader takes no points that a task of this job sets aside. Absent: it does. */
+  readonly isInOrder?: boolean | undefined;
+  /** Absent: points cannot be deferred. */
+  readonly services?: TaskServices | null;
+  /** Absent: the worker runs no sent code. */
+  readonly openPython?: ((metadata: FunctionMetadata) => Promise<FunctionCallee>) | undefined;
+}
+
+/** The last job whose code was told why its pieces are smaller than it asked. */
+let explainedJob: JobId | null = null;
+
+export class RunningTask implements BatchTask, BundledTask<Readonly<Record<string, Json>>> {
+  readonly job: JobId;
+  readonly start: Point;
+  readonly end: Point;
+  readonly epoch: Epoch;
+  readonly attempts: number;
+  readonly delivery: Delivery;
+  readonly commitEvery: number;
+  readonly pointsPerSecond: number | null;
+  readonly dryRun: boolean;
+  readonly worker: NodeId;
+  readonly metadata: Readonly<Record<string, Json>>;
+  readonly traceparent: string | null;
+  readonly keptKeys: readonly KeptKeys[] | undefined;
+  readonly #options: RunningTaskOptions;
+  /** Created when the code first asks for the signal: small tasks end before they could use it. */
+  #abort: AbortController | null = null;
+  #isStopped = false;
+  /** The code has the means to notice that the task must stop. */
+  #isWatching = false;
+  /** A `take` was rejected, so the points in progress are not done. */
+  #isDenied = false;
+  /** A window knows which of its calls were denied, and acknowledges the others. */
+  #hasWindow = false;
+  /** The code has asked for a point after the last one. */
+  #isExhausted = false;
+  #data: TaskData | null = null;
+  #meter: Meter | null = null;
+  readonly #first: Point;
+  #cursor: Point;
+  #begun: Point;
+  /** First point that may not be begun, as last read from shared memory. */
+  #limit: Point;
+  /** Cursor at the last nudge. */
+  #nudged: Point;
+  /** The next point that exists, as far as the code said so. */
+  #nextPoint: Point | null = null;
+  #skipped = 0;
+  /** Points are paired with rows of the input. */
+  #isPaired = false;
+  #wakeUps: (() => void)[] = [];
+  /** Pending emits, and the error of the last one for the current point. */
+  readonly #emits = new Set<Promise<void>>();
+  #emitFailure: { readonly thrown: unknown } | null = null;
+
+  constructor(options: RunningTaskOptions) {
+    const { order } = options;
+    assert(order.start <= order.cursor && order.cursor < order.end, 'a task has unacknowledged points when it starts');
+    this.#options = options;
+    this.job = order.job;
+    this.start = order.start;
+    this.end = order.end;
+    this.epoch = order.epoch;
+    this.attempts = order.attempts;
+    this.delivery = order.options.delivery;
+    this.worker = options.worker;
+    this.metadata = JSON.parse(order.metadata);
+    this.traceparent = order.traceparent ?? null;
+    this.keptKeys = order.keptKeys;
+    this.commitEvery = order.options.commitEvery;
+    this.pointsPerSecond = order.options.pointsPerSecond ?? null;
+    this.dryRun = order.options.dryRun ?? false;
+    this.#first = order.cursor;
+    this.#cursor = order.cursor;
+    this.#begun = order.cursor;
+    this.#limit = options.progress.limit;
+    this.#nudged = order.cursor;
+  }
+
+  get signal(): AbortSignal {
+    this.#isWatching = true;
+    return this.#signal;
+  }
+
+  get #signal(): AbortSignal {
+    if (this.#abort === null) {
+      this.#abort = new AbortController();
+      if (this.#isStopped) this.#abort.abort(stopReason());
+    }
+    return this.#abort.signal;
+  }
+
+  headers(point?: Point): Record<string, string> {
+    const { job, epoch } = this;
+    const headers = { 'polaris-job': job, 'polaris-epoch': String(epoch) };
+    if (point === undefined) return headers;
+    const key = keyOfCall(this, { start: point, end: point + 1 });
+    return { ...headers, 'idempotency-key': `${key.job}/${key.start}` };
+  }
+
+  take(estimate: Units = ONE_REQUEST): Promise<Taken> {
+    return new Promise((resolve, reject) => {
+      this.#meter ??= this.#options.meter?.() ?? new Meter({ epoch: this.epoch }, () => {});
+      if (this.#mustStop()) this.#meter.stop();
+      this.#meter.request(estimate, (taken) => {
+        if (taken !== null) return resolve(taken);
+        // Code that catches the error has not done its point.
+        this.#isWatching = true;
+        this.#isDenied = !this.#hasWindow;
+        reject(this.#isStopped ? this.#signal.reason : stopReason());
+      });
+    });
+  }
+
+  retryAfter(seconds: number, reason = ''): PolarisError {
+    if (typeof seconds !== 'number' || !(seconds >= 0)) {
+      return new PolarisError('BAD_OPTION', `retryAfter(${seconds}): the time must be a number of seconds`);
+    }
+    this.#meter?.refused(seconds);
+    return new PolarisError('SERVICE_UNAVAILABLE', retryAfterText(1_000 * seconds, String(reason)));
+  }
+
+  pauseJob(reason: string): PolarisError {
+    return new PolarisError('SERVICE_UNAVAILABLE', pauseText(String(reason)));
+  }
+
+  nonRetryable(reason: string): Error {
+    return new NonRetryableError(String(reason));
+  }
+
+  log(line: string): void {
+    this.#options.log(String(line));
+  }
+
+  secret(name: string): string {
+    const { secret } = this.#options;
+    if (secret === undefined) throw new PolarisError('BAD_OPTION', 'this worker has no secrets');
+    return secret(name);
+  }
+
+  points(): AsyncIterableIterator<Point> {
+    return this.#iterate(1, (range) => range.start);
+  }
+
+  chunks(size: number): AsyncIterableIterator<Range> {
+    if (!Number.isSafeInteger(size) || size < 1) {
+      throw new PolarisError('BAD_OPTION', `chunks(${size}): the size must be a positive integer`);
+    }
+    if (size > this.commitEvery && !this.#options.isWhole) this.#explainPieces(size);
+    return this.#pieces(size);
+  }
+
+  skipTo(point: Point): void {
+    const refuse = (why: string): never => {
+      throw new PolarisError('BAD_OPTION', `skipTo(${point}): ${why}`);
+    };
+    if (this.#options.isWhole) refuse('the range of a pipeline is worked as a unit');
+    if (this.#isPaired) refuse('each point has a row of the input');
+    if (!Number.isSafeInteger(point)) refuse('a point is a safe integer');
+    if (point < this.#begun) refuse(`the next point is ${this.#begun}`);
+    this.#nextPoint = point;
+  }
+
+  acknowledge(): void {
+    if (this.#emits.size > 0) throw new PolarisError('BAD_OPTION', 'await emit() before the point is acknowledged');
+    if (!this.#isDenied) this.#acknowledge(this.#begun);
+  }
+
+  async commit(): Promise<void> {
+    await this.#awaitEmits();
+    this.acknowledge();
+    this.throwIfDenied();
+    const reached = await this.#await(() => this.#options.progress.committed >= this.#cursor);
+    if (!reached) throw this.#signal.reason;
+  }
+
+  /** For fenced sinks, which would keep what code makes of a point whose `take` was rejected. */
+  throwIfDenied(): void {
+    if (this.#isDenied && this.#begun > this.#cursor) throw this.#signal.reason ?? stopReason();
+  }
+
+  get services(): TaskServices | null {
+    return this.#options.services ?? null;
+  }
+
+  get rowsPerSecond(): number | null {
+    const rate = parseJobRate(this.#options.order.options.rate ?? '');
+    return rate?.unit === 'rows' ? perSecond(rate) : null;
+  }
+
+  spend(cost: Units): void {
+    this.#meter ??= this.#options.meter?.() ?? null;
+    this.#meter?.spend(cost);
+  }
+
+  get isMetered(): boolean {
+    return this.#options.order.metered === true;
+  }
+
+  openWindow(): ThreadWindow {
+    const { order, progress } = this.#options;
+    this.#hasWindow = true;
+    return {
+      width: order.width ?? 1,
+      hasWidth: order.width !== undefined,
+      settling: order.mayOvertake ? 'late' : this.#options.isInOrder ? 'in-order' : 'set-aside',
+      isWatched: order.sharedCalls !== undefined,
+      sharedCalls: order.sharedCalls ?? Number.POSITIVE_INFINITY,
+      start: this.#cursor,
+      timeoutMs: order.options.taskTimeoutMs ?? null,
+      begin: (size) => this.#beginBeside(size),
+      room: (size) => this.#awaitLimit(size),
+      emit: (rows, work) => {
+        // The rows of overtaken points are an output of their own.
+        if (work.start < this.#cursor) this.#data?.seal();
+        return this.#emit(rows, work);
+      },
+      report: () => {
+        const cursor = this.#cursor;
+        this.#report();
+        return () => progress.committed >= cursor;
+      },
+      until: (isCommitted) => this.#await(isCommitted),
+      acknowledge: (end) => {
+        // Outputs hold back the cursor until they are sealed, and the commit must arrive before the window is used up.
+        const isDue = end - this.#nudged >= this.commitEvery / 2 || progress.waiting;
+        this.#acknowledge(end);
+        if (isDue) this.#report();
+      },
+      setAside: (range) => {
+        const data = this.#requireData();
+        assert(data.setAside !== undefined && range.start === this.#cursor, 'points are set aside in order, on a node');
+        data.setAside(range);
+        this.#acknowledge(range.end);
+        if (progress.waiting) this.#report();
+      },
+      settleLate: (outcome) => this.#requireData().settleLate?.(outcome),
+    };
+  }
+
+  async openPython(): Promise<FunctionCallee> {
+    const { openPython } = this.#options;
+    if (openPython === undefined) throw new PolarisError('BAD_OPTION', 'this worker runs no sent code');
+    return openPython(this.metadata);
+  }
+
+  get codeHash(): string {
+    return this.#options.codeHash;
+  }
+
+  get checkpoint(): CheckpointStore {
+    return this.#requireData().checkpoint;
+  }
+
+  get checkpointPolicy(): CheckpointPolicy | null {
+    const { checkpoints = null } = this.#options.order.options;
+    return typeof checkpoints === 'number' ? { everyN: checkpoints } : checkpoints;
+  }
+
+  input(): AsyncIterable<RecordBatch> {
+    return this.#requireData().rows(this.#first, this.end);
+  }
+
+  rows(): AsyncIterableIterator<PointRow> {
+    this.#isPaired = true;
+    return eachRow(this.points(), this.#requireData().rows(this.#begun, this.end), this.#signal);
+  }
+
+  batches(): AsyncIterableIterator<BatchPiece> {
+    this.#isPaired = true;
+    return eachPiece(
+      (size) => this.#pieces(size).next(),
+      this.#requireData().rows(this.#begun, this.end),
+      this.#signal,
+    );
+  }
+
+  emit(rows: Rows | RecordBatch | Table): Promise<void> {
+    return this.#emit(rows, { start: this.#cursor, end: this.#begun });
+  }
+
+  async #emit(rows: Rows | RecordBatch | Table, work: Range): Promise<void> {
+    if (work.start === work.end || this.#isExhausted) {
+      throw new PolarisError(
+        'BAD_OPTION',
+        'emit() needs a current point: take one first, and emit before it is acknowledged',
+      );
+    }
+    const emitting = emitInto(this.#requireData(), rows, work);
+    this.#emits.add(emitting);
+    try {
+      await emitting;
+      this.#emitFailure = null;
+    } catch (thrown) {
+      this.#emitFailure = { thrown };
+      throw thrown;
+    } finally {
+      this.#emits.delete(emitting);
+    }
+  }
+
+  // ---- used by the thread ----
+
+  /** The committed cursor or the end moved: wakes code that waits for it. */
+  wake(): void {
+    const wakeUps = this.#wakeUps;
+    this.#wakeUps = [];
+    for (const wakeUp of wakeUps) wakeUp();
+  }
+
+  /** The points that the code is working on: the current one or the current piece; undefined between them. */
+  get workedPoints(): Range | undefined {
+    return this.#cursor === this.#begun || this.#isExhausted ? undefined : { start: this.#cursor, end: this.#begun };
+  }
+
+  /** Aborts the signal and ends all waits. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#abort?.abort(stopReason());
+    this.#meter?.stop();
+    this.#data?.wake();
+    this.wake();
+  }
+
+  get stopped(): boolean {
+    if (!this.#mustStop()) return false;
+    this.#isWatching = true;
+    return true;
+  }
+
+  #mustStop(): boolean {
+    if (!this.#isStopped && this.#options.progress.stopped) this.stop();
+    return this.#isStopped;
+  }
+
+  /** Whether the code may have left its current points unfinished. */
+  get #isInterrupted(): boolean {
+    const mayHaveLeft = this.#isDenied || (this.#isStopped && this.#isWatching && !this.#isExhausted);
+    return mayHaveLeft && this.#begun > this.#cursor;
+  }
+
+  /** Waits for pending emits after `work` returned. @throws the error of an emit that was not awaited */
+  async settle(): Promise<void> {
+    await this.#awaitEmits();
+  }
+
+  /** Ends the outputs: those of the current point are discarded unless it was acknowledged. */
+  close(): void {
+    this.#data?.close();
+  }
+
+  /** `work` returned: acknowledges all points that it has finished, and tells how the attempt ended. */
+  finish(): { readonly ending: 'complete' | 'release' | 'fail'; readonly error: string } {
+    if (this.#isInterrupted) return { ending: 'release', error: '' };
+    this.#acknowledge(this.#begun);
+    // It describes the points instead of taking them.
+    if (this.dryRun && !this.#mustStop()) this.#nextPoint = this.#options.progress.end;
+    this.#skip();
+    if (this.#cursor === this.#options.progress.end) return { ending: 'complete', error: '' };
+    if (this.#cursor > this.#first || this.#mustStop()) return { ending: 'release', error: '' };
+    return { ending: 'fail', error: 'work() returned without taking a point' };
+  }
+
+  #iterate<T>(size: number, shape: (range: Range) => T): AsyncIterableIterator<T> {
+    let isPending = false;
+    const next = async (): Promise<IteratorResult<T>> => {
+      if (isPending) throw new PolarisError('BAD_OPTION', 'next() was called again before the last call resolved');
+      if (this.#emits.size > 0 || this.#emitFailure !== null) await this.#awaitEmits();
+      if (this.#isInterrupted) return { done: true, value: undefined };
+      this.#isExhausted =
+        this.#nextPoint === null && this.#pieceEnd(size, this.#options.progress.endSeen) === this.#begun;
+      if (this.#isExhausted) return { done: true, value: undefined };
+      this.#acknowledge(this.#begun);
+      this.#skip();
+      let end = this.#pieceEnd(size, this.#options.progress.endSeen);
+      for (; end > this.#limit || this.#nextPoint !== null; end = this.#pieceEnd(size)) {
+        if (end === this.#begun || this.#mustStop()) return { done: true, value: undefined };
+        isPending = true;
+        const isFree = await this.#awaitLimit(size);
+        isPending = false;
+        if (!isFree) return { done: true, value: undefined };
+        this.#skip();
+      }
+      if (this.#mustStop()) return { done: true, value: undefined };
+      // The host may split the task at this moment, which lowers its end.
+      for (;;) {
+        if (end === this.#begun) return { done: true, value: undefined };
+        if (this.#options.progress.begin(end)) return { done: false, value: shape(this.#begin(end)) };
+        end = this.#pieceEnd(size);
+      }
+    };
+    return {
+      next,
+      // A `break` and a throw both end the loop here, so the last point cannot be acknowledged.
+      return: async () => ({ done: true, value: undefined }),
+      [Symbol.asyncIterator]() {
+        return this;
+      },
+    };
+  }
+
+  #pieces(size: number): AsyncIterableIterator<Range> {
+    return this.#iterate(this.#options.isWhole ? size : Math.min(size, this.commitEvery), (range) => range);
+  }
+
+  /** Once per job and thread, since every task of the job asks for the same. */
+  #explainPieces(size: number): void {
+    if (explainedJob === this.job) return;
+    explainedJob = this.job;
+    const { commitEvery } = this;
+    this.log(
+      `chunks(${size}) gives at most ${commitEvery} points, the commitEvery of the job: submit it with commitEvery=${size}`,
+    );
+  }
+
+  #requireData(): TaskData {
+    this.#data ??= this.#options.data?.(this.#signal) ?? null;
+    if (this.#data !== null) return this.#data;
+    throw new PolarisError('BAD_OPTION', 'this worker supports neither input nor emit()');
+  }
+
+  async #awaitEmits(): Promise<void> {
+    while (this.#emits.size > 0) await Promise.allSettled(this.#emits);
+    if (this.#emitFailure !== null) throw this.#emitFailure.thrown;
+  }
+
+  #pieceEnd(size: number, taskEnd = this.#options.progress.end): Point {
+    const { order } = this.#options;
+    const worked = this.#begun - this.#first - this.#skipped;
+    const allowed = (order.pointsMax ?? Number.POSITIVE_INFINITY) - worked;
+    return Math.min(this.#begun + Math.min(size, allowed), taskEnd);
+  }
+
+  /** Acknowledges the points that the code skipped, as far as possible at once. */
+  #skip(): void {
+    const { progress, skipsBeyondWindow = false } = this.#options;
+    while (this.#nextPoint !== null) {
+      const target = Math.min(this.#nextPoint, progress.end);
+      const end = skipsBeyondWindow ? target : Math.min(target, this.#limit);
+      // The host may split the task at this moment, which lowers its end.
+      if (end > this.#begun && !progress.begin(end)) continue;
+      this.#skipped += end - this.#begun;
+      progress.skipped = this.#skipped;
+      this.#begun = end;
+      this.#acknowledge(end);
+      if (end < target) return;
+      this.#nextPoint = null;
+    }
+  }
+
+  #beginBeside(size: number): Range | 'full' | null {
+    const { progress } = this.#options;
+    // The host may split the task at this moment, which lowers its end.
+    for (let end = this.#pieceEnd(size); end > this.#begun && !this.#mustStop(); end = this.#pieceEnd(size)) {
+      if (end > this.#limit) this.#limit = progress.limit;
+      if (end > this.#limit) return 'full';
+      if (progress.begin(end)) return this.#begin(end);
+    }
+    return null;
+  }
+
+  #begin(end: Point): Range {
+    assert(end <= this.#limit, 'no point beyond the window is begun');
+    const start = this.#begun;
+    this.#begun = end;
+    return { start, end };
+  }
+
+  #acknowledge(cursor: Point): void {
+    if (cursor === this.#cursor) return;
+    this.#cursor = cursor;
+    this.#options.progress.acknowledge(cursor);
+    this.#data?.acknowledged(cursor);
+    if (cursor - this.#nudged >= this.commitEvery / 2) this.#nudge();
+  }
+
+  #nudge(): void {
+    this.#nudged = this.#cursor;
+    this.#options.nudge();
+  }
+
+  /** Has all acknowledged points committed, with their outputs. */
+  #report(): void {
+    this.#data?.seal();
+    this.#nudge();
+  }
+
+  async #awaitLimit(size: number): Promise<boolean> {
+    return this.#await(() => {
+      this.#limit = this.#options.progress.limit;
+      return this.#pieceEnd(size) <= this.#limit;
+    });
+  }
+
+  /** Resolves with false when the task must stop first. */
+  async #await(reached: () => boolean): Promise<boolean> {
+    const { progress } = this.#options;
+    if (reached()) return true;
+    this.#report();
+    try {
+      for (;;) {
+        // Set before the last check, because the host commits first and then reads `waiting`.
+        progress.waiting = true;
+        if (reached()) return true;
+        if (this.#mustStop()) return false;
+        await new Promise<void>((resolve) => this.#wakeUps.push(resolve));
+      }
+    } finally {
+      progress.waiting = this.#wakeUps.length > 0;
+    }
+  }
+}
+
+function stopReason(): DOMException {
+  return new DOMException('the task must stop', 'AbortError');
+}
+
+/** Copies plain rows before it returns. An error of that is a rejection, like that of a batch. */
+async function emitInto(data: TaskData, given: unknown, work: Range): Promise<void> {
+  await data.emit(isPlainRows(given) && !(given instanceof PlainRows) ? new PlainRows(given) : given, work);
+}

@@ -1,0 +1,255 @@
+/**
+ * SegmentWriter: collects the emitted batches of a task in segments, each an Arrow file with all outputs of some consecutive
+ * points. A small one goes to the node in a message, and others through the disk.
+ *
+ * The outputs of a point count once it is acknowledged; if it fails before that, they are truncated from the file. A
+ * segment is sealed and sent to the node when it is large or old enough, when the task waits for a commit, and when the
+ * task ends. Until then `hold` keeps the reported cursor below its points, so no point is committed without its
+ * outputs.
+ *
+ * Invariants:
+ * - A segment covers acknowledged points only, and all outputs of them.
+ * - Segments ascend and do not overlap.
+ * - All batches of a task have the same schema, or all its rows are plain.
+ * - A call that throws has written nothing.
+ */
+
+import type { RecordBatch, Schema } from 'apache-arrow';
+import { assert } from '../../../base/assert.ts';
+import { PolarisError } from '../../../base/errors.ts';
+import { OUTPUT_BYTES_MAX, OUTPUT_SEAL_BYTES } from '../../../base/limits.ts';
+import type { Point, Range } from '../../../base/types.ts';
+import { batchBytes } from '../../../data/arrow/batch-cutter.ts';
+import { requireSameSchema } from '../../../data/arrow/table-schema.ts';
+import { checkKeys, type Routing, withPartitions } from '../../../data/keyed/routing.ts';
+import { ColumnNames, mixedWithArrow, PlainRows } from '../../../data/rows/plain-rows.ts';
+import type { SealedSegment } from '../protocol/data-messages.ts';
+import type { SharedProgress } from '../protocol/shared-progress.ts';
+import { HELD_SEGMENT_BYTES_MAX, segmentFile } from '../protocol/spool-files.ts';
+import { plainBatches } from './plain-batches.ts';
+import { RowFile } from './row-file.ts';
+import { SpoolFile } from './spool-file.ts';
+
+/**
+ * A segment is sealed after this time at the latest: about the length of a task, which bounds the work at risk and the
+ * number of outputs of slow tasks.
+ */
+export const OUTPUT_SEAL_MS = 5_000;
+/**
+ * `emit` waits while more than this is sealed and not stored: four segments, so that the next one is written while
+ * others are copied.
+ */
+export const OUTPUT_PENDING_BYTES_MAX = 4 * OUTPUT_SEAL_BYTES;
+
+export interface SegmentWriterOptions {
+  readonly spool: string;
+  readonly progress: Pick<SharedProgress, 'hold' | 'seal'>;
+  /** Of the outputs of one point. Absent: OUTPUT_BYTES_MAX. */
+  readonly bytesMax?: number;
+  /** Absent for a job without partitions. */
+  readonly routing?: Routing | undefined;
+  /** False while some member is too old for the kinds of values (data/rows/row-shape.ts). Absent: true. */
+  readonly keepsKinds?: boolean;
+  /** Announces a complete segment to the node. */
+  readonly sealed: (segment: SealedSegment) => void;
+}
+
+/** A SpoolFile or a RowFile. Each takes only its own marks. */
+interface SegmentFile extends Pick<SpoolFile, 'bytes' | 'end' | 'discard'> {
+  mark(): unknown;
+  rewind(mark: unknown): void;
+}
+
+interface Segment {
+  readonly start: Point;
+  readonly file: SegmentFile;
+  readonly begunAt: number;
+  readonly timer: NodeJS.Timeout;
+  /**
+   * End of the acknowledged points and the file position after their outputs; null before the first acknowledgement.
+   */
+  acknowledged: { readonly end: Point; readonly mark: unknown } | null;
+  /** The current point has emitted something. */
+  hasUnacknowledged: boolean;
+  /** Size of the outputs of the current point. */
+  unacknowledgedBytes: number;
+}
+
+export class SegmentWriter {
+  readonly #options: SegmentWriterOptions;
+  #schema: Schema | null = null;
+  /** Null until the task emits a plain row. */
+  #columns: ColumnNames | null = null;
+  #segment: Segment | null = null;
+  #last = 0;
+  /** Sizes of the segments that are sealed and not stored, by number. */
+  readonly #pending = new Map<number, number>();
+  #pendingBytes = 0;
+  #wakeUps: (() => void)[] = [];
+  #isClosed = false;
+
+  constructor(options: SegmentWriterOptions) {
+    this.#options = options;
+  }
+
+  /** @throws PolarisError BAD_SCHEMA, BATCH_TOO_LARGE, BLOB_TOO_LARGE; errors of the disk */
+  write(value: unknown, work: Range): void {
+    if (this.#isClosed) throw new PolarisError('WRONG_STATE', 'emit() was called after the task had ended');
+    if (value instanceof PlainRows) return this.#writeRows(value, work);
+    const { routing } = this.#options;
+    const emitted = plainBatches(value);
+    if (this.#columns !== null) throw mixedWithArrow();
+    // Without rows, a table that was made from arrays has no types.
+    const batches =
+      routing === undefined
+        ? emitted
+        : emitted.filter(({ numRows }) => numRows > 0).map((batch) => withPartitions(batch, routing));
+    for (const batch of batches) this.#checkSchema(batch);
+    if (batches.every((batch) => batch.numRows === 0)) return;
+    const bytes = this.#withPoint(batches.reduce((sum, batch) => sum + batchBytes(batch), 0));
+    this.#segment ??= this.#begin(work.start);
+    const { file } = this.#segment;
+    assert(file instanceof SpoolFile, 'batches and plain rows are not mixed');
+    const mark = file.mark();
+    this.#segment.hasUnacknowledged = true;
+    try {
+      for (const batch of batches) if (batch.numRows > 0) file.add(batch, work);
+    } catch (thrown) {
+      file.rewind(mark);
+      throw thrown;
+    }
+    this.#segment.unacknowledgedBytes = bytes;
+  }
+
+  /** Points below the cursor are acknowledged, and so are their outputs. */
+  acknowledged(cursor: Point): void {
+    const segment = this.#segment;
+    if (segment === null) return;
+    if (segment.hasUnacknowledged) {
+      segment.hasUnacknowledged = false;
+      segment.unacknowledgedBytes = 0;
+      segment.acknowledged = { end: cursor, mark: segment.file.mark() };
+    }
+    const isOld = performance.now() - segment.begunAt >= OUTPUT_SEAL_MS;
+    if (isOld || segment.file.bytes >= OUTPUT_SEAL_BYTES) this.seal();
+  }
+
+  /** Sends the segment to the node, unless the current point has already emitted into it. */
+  seal(): void {
+    const segment = this.#segment;
+    if (segment === null || segment.hasUnacknowledged || segment.acknowledged === null) return;
+    const { start, file, acknowledged, timer } = segment;
+    clearTimeout(timer);
+    const content = file.end(start);
+    const bytes = content?.byteLength ?? file.bytes;
+    this.#segment = null;
+    this.#last += 1;
+    this.#pending.set(this.#last, bytes);
+    this.#pendingBytes += bytes;
+    this.#options.progress.seal();
+    this.#options.sealed({ segment: this.#last, start, end: acknowledged.end, ...(content !== null && { content }) });
+    this.#options.progress.hold(null);
+  }
+
+  /**
+   * Ends the last segment: discards the outputs of the current point if it is not acknowledged, and sends the others.
+   */
+  close(): void {
+    this.#isClosed = true;
+    const segment = this.#segment;
+    if (segment?.hasUnacknowledged) this.#discardUnacknowledged(segment);
+    this.seal();
+  }
+
+  /** The node stored the segment. */
+  stored(segment: number): void {
+    this.#pendingBytes -= this.#pending.get(segment) ?? 0;
+    this.#pending.delete(segment);
+    this.wake();
+  }
+
+  /** Whether `emit` should wait before the next batch. */
+  get isFull(): boolean {
+    return this.#pendingBytes > OUTPUT_PENDING_BYTES_MAX;
+  }
+
+  /** Resolves when a segment was stored or the task must stop. */
+  async waitForSpace(): Promise<void> {
+    await new Promise<void>((resolve) => this.#wakeUps.push(resolve));
+  }
+
+  wake(): void {
+    const wakeUps = this.#wakeUps;
+    this.#wakeUps = [];
+    for (const wakeUp of wakeUps) wakeUp();
+  }
+
+  #writeRows(rows: PlainRows, work: Range): void {
+    if (rows.count === 0) return;
+    if (this.#schema !== null) throw mixedWithArrow();
+    const { routing } = this.#options;
+    if (routing !== undefined) checkKeys(rows, routing);
+    const bytes = this.#withPoint(rows.bytes);
+    this.#columns ??= new ColumnNames();
+    this.#columns.add(rows);
+    this.#segment ??= this.#begin(work.start);
+    const { file } = this.#segment;
+    assert(file instanceof RowFile, 'batches and plain rows are not mixed');
+    try {
+      file.add(rows, work);
+    } catch (thrown) {
+      // A file without rows has no columns.
+      if (file.bytes === 0) this.#discardUnacknowledged(this.#segment);
+      throw thrown;
+    }
+    this.#segment.hasUnacknowledged = true;
+    this.#segment.unacknowledgedBytes = bytes;
+  }
+
+  /** The size of the outputs of the current point with so many more bytes. @throws PolarisError BLOB_TOO_LARGE */
+  #withPoint(added: number): number {
+    const bytes = (this.#segment?.unacknowledgedBytes ?? 0) + added;
+    const { bytesMax = OUTPUT_BYTES_MAX } = this.#options;
+    if (bytes <= bytesMax) return bytes;
+    throw new PolarisError(
+      'BLOB_TOO_LARGE',
+      `one point, or one task of a pipeline, may emit at most ${bytesMax} bytes`,
+    );
+  }
+
+  #checkSchema(batch: RecordBatch): void {
+    this.#schema ??= batch.schema;
+    requireSameSchema(this.#schema, batch.schema);
+  }
+
+  #begin(start: Point): Segment {
+    const path = segmentFile(this.#options.spool, this.#last + 1);
+    const heldBytesMax = HELD_SEGMENT_BYTES_MAX - this.#pendingBytes;
+    const file =
+      this.#schema === null
+        ? new RowFile(path, this.#options.routing, heldBytesMax, this.#options.keepsKinds)
+        : new SpoolFile(path, this.#schema, { heldBytesMax });
+    this.#options.progress.hold(start);
+    const timer = setTimeout(() => this.seal(), OUTPUT_SEAL_MS);
+    timer.unref();
+    return {
+      start,
+      file,
+      begunAt: performance.now(),
+      timer,
+      acknowledged: null,
+      hasUnacknowledged: false,
+      unacknowledgedBytes: 0,
+    };
+  }
+
+  #discardUnacknowledged(segment: Segment): void {
+    segment.hasUnacknowledged = false;
+    segment.unacknowledgedBytes = 0;
+    if (segment.acknowledged !== null) return segment.file.rewind(segment.acknowledged.mark);
+    clearTimeout(segment.timer);
+    segment.file.discard();
+    this.#segment = null;
+    this.#options.progress.hold(null);
+  }
+}

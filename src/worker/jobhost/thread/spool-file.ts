@@ -1,0 +1,135 @@
+/**
+ * SpoolFile: an Arrow file that is written batch by batch and can be truncated to an earlier mark. It is in memory while it is
+ * small, and on disk from then on.
+ *
+ * Writes are synchronous: the thread has nothing else to do, and a batch is in the file before job code continues.
+ * Nothing is synced, because a file that a crash of the machine destroys was never reported to the node.
+ */
+import { closeSync, ftruncateSync, mkdirSync, openSync, unlinkSync, writeSync } from 'node:fs';
+import { dirname } from 'node:path';
+import type { RecordBatch, Schema } from 'apache-arrow';
+import { encodeOrigins, type Origin } from '../../../base/row-origins.ts';
+import type { Point, Range } from '../../../base/types.ts';
+import { ArrowEncoder, type EncoderPosition, joinSmall } from '../../../data/arrow/arrow-writer.ts';
+import { cutBatch } from '../../../data/arrow/batch-cutter.ts';
+import { awaitRoomSync } from '../../../raft/store/disk-room.ts';
+
+/** A position in the file to truncate to. */
+export interface SpoolMark {
+  readonly bytes: number;
+  readonly writing: EncoderPosition;
+  readonly emitted: number;
+}
+
+export interface SpoolFileOptions {
+  /** The caller has checked the disk. */
+  readonly hasRoom?: boolean;
+  /** Up to this size no file is created. Absent: 0. */
+  readonly heldBytesMax?: number;
+}
+
+export class SpoolFile {
+  readonly #path: string;
+  /** Null while the content is in `#held`. */
+  #file: number | null = null;
+  #held = Buffer.alloc(0);
+  readonly #heldBytesMax: number;
+  readonly #writing: ArrowEncoder;
+  readonly #hasRoom: boolean;
+  /** One for each batch of an output. */
+  readonly #emitted: Origin[] = [];
+  #bytes = 0;
+
+  /** The file must not exist. Creates its folder. */
+  constructor(path: string, schema: Schema, { hasRoom = false, heldBytesMax = 0 }: SpoolFileOptions = {}) {
+    this.#heldBytesMax = heldBytesMax;
+    this.#hasRoom = hasRoom;
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    this.#path = path;
+    this.#writing = ArrowEncoder.file(schema);
+    try {
+      this.#write(this.#writing.start());
+    } catch (thrown) {
+      this.discard();
+      throw thrown;
+    }
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Appends a plain batch with the schema of the file. In an output, each batch names the points that emitted it. */
+  add(batch: RecordBatch, work?: Range): void {
+    for (const part of cutBatch(batch)) this.#write(this.#writing.batch(part));
+    if (work !== undefined) this.#emitted.push({ start: work.start, end: work.end, rows: batch.numRows });
+  }
+
+  mark(): SpoolMark {
+    return { bytes: this.#bytes, writing: this.#writing.mark(), emitted: this.#emitted.length };
+  }
+
+  rewind({ bytes, writing, emitted }: SpoolMark): void {
+    if (this.#file !== null) ftruncateSync(this.#file, bytes);
+    this.#writing.rewind(writing);
+    this.#emitted.length = emitted;
+    this.#bytes = bytes;
+  }
+
+  /**
+   * Writes the footer and closes the file. The footer is small and not refused, since finished points would be lost with it.
+   *
+   * @param start of an output: its first point
+   * @param emitted where its rows come from, if its batches have not said so
+   * @returns the content, if no file has it
+   */
+  end(start?: Point, emitted: Iterable<Origin> = this.#emitted): Uint8Array<ArrayBuffer> | null {
+    const origins = start === undefined ? null : encodeOrigins(start, emitted);
+    this.#write(this.#writing.end(origins), false);
+    // A copy, since a message would take along all the memory behind a view.
+    if (this.#file === null) return new Uint8Array(this.#held.subarray(0, this.#bytes));
+    closeSync(this.#file);
+    return null;
+  }
+
+  discard(): void {
+    if (this.#file === null) return;
+    closeSync(this.#file);
+    unlinkSync(this.#path);
+  }
+
+  #write(chunks: readonly Uint8Array[], needsRoom = !this.#hasRoom): void {
+    for (const chunk of joinSmall(chunks)) {
+      // Also for what is held, which the node stores on the same disk.
+      if (needsRoom) awaitRoomSync(dirname(this.#path), chunk.byteLength);
+      if (this.#file === null && this.#bytes + chunk.byteLength <= this.#heldBytesMax) this.#hold(chunk);
+      else writeAt(this.#file ?? this.#create(), chunk, this.#bytes);
+      this.#bytes += chunk.byteLength;
+    }
+  }
+
+  #hold(chunk: Uint8Array): void {
+    const end = this.#bytes + chunk.byteLength;
+    if (end > this.#held.length) this.#held = Buffer.concat([this.#held], 2 * end);
+    this.#held.set(chunk, this.#bytes);
+  }
+
+  /** If it throws, the content is still held. */
+  #create(): number {
+    const file = openSync(this.#path, 'wx', 0o600);
+    try {
+      writeAt(file, this.#held.subarray(0, this.#bytes), 0);
+    } catch (thrown) {
+      closeSync(file);
+      unlinkSync(this.#path);
+      throw thrown;
+    }
+    this.#file = file;
+    return file;
+  }
+}
+
+/** With an explicit position, since the descriptor's own one is not moved by a rewind, and may be by a write that fails. */
+export function writeAt(file: number, bytes: Uint8Array, position: number): void {
+  for (let at = 0; at < bytes.byteLength; ) at += writeSync(file, bytes, at, bytes.byteLength - at, position + at);
+}

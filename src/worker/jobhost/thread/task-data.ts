@@ -1,0 +1,157 @@
+/**
+ * TaskData: input, outputs and checkpoints of one task, in its thread. The modules that need Arrow are imported with
+ * the first batch, so job types without batches do not load it.
+ */
+
+import type { RecordBatch } from 'apache-arrow';
+import { PolarisError } from '../../../base/errors.ts';
+import type { Point, Range } from '../../../base/types.ts';
+import type { Routing } from '../../../data/keyed/routing.ts';
+import type { FoundCheckpoint } from '../../../jobtype/checkpoint-plan.ts';
+import type { Checkpoint, CheckpointStore } from '../../../jobtype/pipeline.ts';
+import type { LateOutcome } from '../../../state/model/overtaken.ts';
+import type { SetAside } from '../../../state/model/set-aside.ts';
+import type { DataAnswer, DataRequest, InputSource } from '../protocol/data-messages.ts';
+import type { SharedProgress } from '../protocol/shared-progress.ts';
+import type { CheckpointWriter } from './checkpoint-writer.ts';
+import { InputReader } from './input-reader.ts';
+import type { SegmentWriter } from './segment-writer.ts';
+
+/** What `RunningTask` needs for batches. Implemented here for job hosts, and in the SDK for runners. */
+export interface TaskData {
+  readonly checkpoint: CheckpointStore;
+  /** Rows `[start, end)` of the job's input. */
+  rows(start: Point, end: Point): AsyncIterable<RecordBatch>;
+  /**
+   * Adds a batch or `PlainRows` to the outputs of the points `work`, and resolves when the next one can be accepted. If it rejects,
+   * nothing was added.
+   */
+  emit(batch: unknown, work: Range): Promise<void>;
+  /** Points below the cursor are acknowledged, and so are their outputs. */
+  acknowledged(cursor: Point): void;
+  /** Announces points that the cursor is about to pass without their being done. Absent: the worker cannot. */
+  setAside?(range: SetAside): void;
+  /** Announces how overtaken points have ended. Their rows are all that was emitted since the last `seal`. */
+  settleLate?(outcome: Omit<LateOutcome, 'output'>): void;
+  /** The task waits for a commit: sends acknowledged outputs now. */
+  seal(): void;
+  /** The task ended: discards outputs of unacknowledged points and sends the others. */
+  close(): void;
+  /** The task must stop: ends a pending `emit`. */
+  wake(): void;
+}
+
+export interface ThreadDataOptions {
+  readonly hasInput: boolean;
+  /** The order has this field. */
+  readonly keepsKinds: boolean;
+  /** Returns the routing of the job type, once that is loaded; undefined without partitions. */
+  readonly routing: () => Routing | undefined;
+  readonly checkpoint: FoundCheckpoint | null;
+  readonly spool: string;
+  readonly progress: SharedProgress;
+  readonly send: (request: DataRequest) => void;
+  readonly signal: AbortSignal;
+}
+
+export class ThreadData implements TaskData, CheckpointStore {
+  readonly #options: ThreadDataOptions;
+  readonly #inputReader: InputReader;
+  #segmentWriter: SegmentWriter | null = null;
+  #checkpointWriter: CheckpointWriter | null = null;
+
+  constructor(options: ThreadDataOptions) {
+    this.#options = options;
+    this.#inputReader = new InputReader(options);
+  }
+
+  get checkpoint(): CheckpointStore {
+    return this;
+  }
+
+  rows(start: Point, end: Point): AsyncIterable<RecordBatch> {
+    if (!this.#options.hasInput) {
+      throw new PolarisError('BAD_OPTION', 'the job has no input: name a dataset at submit, or return one from plan()');
+    }
+    return this.#read({ of: 'input', start, end });
+  }
+
+  async emit(batch: unknown, work: Range): Promise<void> {
+    if (this.#segmentWriter === null) {
+      const { SegmentWriter } = await import('./segment-writer.ts');
+      const { spool, progress, send, routing, keepsKinds } = this.#options;
+      this.#segmentWriter ??= new SegmentWriter({
+        routing: routing(),
+        keepsKinds,
+        spool,
+        progress,
+        sealed: (segment) => send({ kind: 'sealed', ...segment }),
+      });
+    }
+    const writer = this.#segmentWriter;
+    writer.write(batch, work);
+    while (writer.isFull && !this.#options.signal.aborted) await writer.waitForSpace();
+  }
+
+  acknowledged(cursor: Point): void {
+    this.#segmentWriter?.acknowledged(cursor);
+  }
+
+  setAside(range: SetAside): void {
+    // No output may span the range.
+    this.seal();
+    this.#options.progress.seal();
+    this.#options.send({ kind: 'set-aside', ...range });
+  }
+
+  settleLate(outcome: Omit<LateOutcome, 'output'>): void {
+    this.acknowledged(outcome.end);
+    this.seal();
+    this.#options.send({ kind: 'late', ...outcome });
+  }
+
+  seal(): void {
+    this.#segmentWriter?.seal();
+  }
+
+  close(): void {
+    this.#segmentWriter?.close();
+  }
+
+  wake(): void {
+    this.#segmentWriter?.wake();
+  }
+
+  async load(): Promise<Checkpoint | null> {
+    return (await this.#checkpointStore()).load();
+  }
+
+  async save(stage: number, fingerprint: string, batches: AsyncIterable<RecordBatch>): Promise<void> {
+    await (await this.#checkpointStore()).save(stage, fingerprint, batches);
+  }
+
+  /** A message from the node. */
+  answer(answer: DataAnswer): void {
+    if (answer.kind === 'stored') this.#segmentWriter?.stored(answer.segment);
+    else if (answer.kind === 'checkpointed') this.#checkpointWriter?.committed(answer.stage);
+    else this.#inputReader.arrived(answer);
+  }
+
+  async #checkpointStore(): Promise<CheckpointWriter> {
+    const { CheckpointWriter } = await import('./checkpoint-writer.ts');
+    const { spool, checkpoint, send, signal } = this.#options;
+    this.#checkpointWriter ??= new CheckpointWriter({
+      spool,
+      signal,
+      found: checkpoint,
+      written: (written) => send({ kind: 'checkpoint', ...written }),
+      read: () => this.#read({ of: 'checkpoint' }),
+    });
+    return this.#checkpointWriter;
+  }
+
+  async *#read(source: InputSource): AsyncGenerator<RecordBatch> {
+    const { readArrowStream } = await import('../../../data/arrow/arrow-stream.ts');
+    for await (const batch of readArrowStream(this.#inputReader.bytes(source))) if (batch.numRows > 0) yield batch;
+  }
+}

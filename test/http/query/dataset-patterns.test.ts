@@ -1,0 +1,63 @@
+import { type DataType, Field, Float32, Float64, Int32, Int64, Null, Schema, Uint64, Utf8 } from 'apache-arrow';
+import { describe, expect, test } from 'vitest';
+import { isMatch } from '../../../src/http/query/dataset-patterns.ts';
+import { requireAllSpellings, unitedSchema } from '../../../src/http/query/united-schema.ts';
+
+describe('a pattern means', () => {
+  test.each([
+    ['trades_*', 'trades_2026-01', true],
+    ['trades_*', 'trades_', true],
+    ['trades_*', 'my.trades_1', false],
+    ['*.eu.*', 'trades.eu.1', true],
+    ['*.eu.*', 'trades.us.1', false],
+    ['a*ab', 'ab', false],
+    ['a*ab', 'aab', true],
+    ['a*b*b', 'ab', false],
+    ['a*bc*c', 'abc', false],
+    ['*', 'anything', true],
+    ['trades', 'trades', true],
+    ['trades', 'trades_1', false],
+  ])('%s: %s %s', (pattern, dataset, expected) => expect(isMatch(pattern, dataset)).toBe(expected));
+});
+
+describe('datasets are one table', () => {
+  const datasetsOf = (types: readonly (DataType | null)[]) =>
+    types.map((type, at) => ({ name: `d${at}`, schema: new Schema(type === null ? [] : [new Field('x', type)]) }));
+
+  test.each([
+    ['the same type', [new Int64(), new Int64()]],
+    ['integers of several sizes and floats', [new Int32(), new Int64(), new Float64()]],
+    ['a missing and an empty column', [null, new Null(), new Utf8(), new Null()]],
+  ])('with %s', (_, types) => expect(() => unitedSchema('d*', datasetsOf(types))).not.toThrow());
+
+  test('with a float that holds the integers, in any order', () => {
+    const united = (...types: DataType[]) => String(unitedSchema('d*', datasetsOf(types)).fields[0]?.type);
+    expect([united(new Int32(), new Float32()), united(new Float32(), new Int32())]).toEqual(['Float64', 'Float64']);
+  });
+
+  test.each([
+    ['text and integers', [new Utf8(), new Int64()], /column x has type utf8 in "d0" and int64 in "d1"/],
+    ['text and integers after an empty column', [new Null(), new Utf8(), new Int64()], /in "d1" and int64 in "d2"/],
+    ['such integers after a smaller one', [new Int32(), new Int64(), new Uint64()], /and uint64 in "d2"/],
+    ['integers that only floats could hold', [new Uint64(), new Int64()], /uint64 in "d0" and int64 in "d1"/],
+  ])('but not with %s, which the engine would change', (_, types, message) => {
+    expect(() => unitedSchema('d*', datasetsOf(types))).toThrow(message);
+  });
+});
+
+test('a query names all spellings of a column or none, since each alone misses the rows of a dataset', () => {
+  const dataset = (name: string, ...columns: string[]) => ({
+    name,
+    schema: new Schema(columns.map((one) => new Field(one, new Int32()))),
+  });
+  const united = unitedSchema('d*', [dataset('d0', 'amount', 'id', 'ID'), dataset('d1', 'Amount', 'id', 'ID')]);
+  const naming =
+    (...named: string[]) =>
+    () =>
+      requireAllSpellings('d*', united, named);
+  expect(naming('amount')).toThrow('dataset "d1" of "d*" has the column Amount, and not amount');
+  expect(naming('Amount')).toThrow('dataset "d0"');
+  expect(naming('AMOUNT')).toThrow('coalesce');
+  expect(naming('amount', 'Amount')).not.toThrow();
+  expect(naming('id')).not.toThrow();
+});

@@ -1,0 +1,167 @@
+// @module-tag process
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import type { MasterCall } from '../../../src/protocol/interfaces/env.ts';
+import { type CollectBench, openCollectBench, stateOf, tooFewCopies } from './collect-bench.ts';
+
+/** A path for `metadata.how.mark`: job code fails once, until this file exists. */
+function markOf(bench: CollectBench): string {
+  return join(bench.dataDir, 'done');
+}
+
+describe('a Master that collects', () => {
+  it('gets the batches of all outputs in order, and its state is stored', async () => {
+    const bench = await openCollectBench();
+    const outputs = [await bench.output(0, [1, 2], [3]), await bench.output(10, [4]), await bench.output(20, [5, 6])];
+    const ending = await bench.collect({ outputs });
+    expect(await bench.entries(stateOf(ending))).toEqual(['0:6', '10:4', '20:11']);
+    expect(ending).toMatchObject({ stamp: 1 });
+    expect(bench.files()).toEqual([]);
+  });
+
+  it('keeps its instance while it matches the state in the log, and is restored from that state otherwise', async () => {
+    const bench = await openCollectBench();
+    const [one, two, three] = [await bench.output(0, [1]), await bench.output(10, [2]), await bench.output(20, [3])];
+    const first = stateOf(await bench.collect({ outputs: [one] }));
+    const second = stateOf(await bench.collect({ state: first, outputs: [two] }));
+    expect(await bench.entries(second)).toEqual(['0:1', '10:2']);
+    // The instance already had the first state, so it was not read.
+    expect(bench.blobs.opened).toEqual([one.handle.hash, two.handle.hash]);
+    // The second state was not committed, or the job has a Master with another epoch since.
+    for (const epoch of [7, 8]) {
+      const again = stateOf(await bench.collect({ epoch, state: first, outputs: [three] }));
+      expect(await bench.entries(again)).toEqual(['0:1', '20:3']);
+    }
+    expect(bench.hosts).toBe(1);
+  });
+
+  it('returns the result of all outputs, also from a restored instance', async () => {
+    const bench = await openCollectBench();
+    const state = stateOf(await bench.collect({ outputs: [await bench.output(0, [1]), await bench.output(10, [2])] }));
+    for (const epoch of [7, 8]) {
+      const ending = await bench.collect({ epoch, state, outputs: null });
+      if (ending.kind !== 'finished' || ending.result === null) throw new Error(JSON.stringify(ending));
+      expect(await bench.entries(ending.result)).toEqual(['0:1', '10:2']);
+    }
+    expect(bench.files()).toEqual([]);
+  });
+
+  it('does not get outputs without rows, and an empty state or result is not stored', async () => {
+    const bench = await openCollectBench();
+    const metadata = { bad: 'none' };
+    const outputs = [await bench.output(0, [])];
+    const nothing = { kind: 'folded', state: null, stamp: 0 };
+    expect(await bench.collect({ metadata, outputs })).toEqual(nothing);
+    expect(bench.lines.filter((line) => line.startsWith('collect'))).toEqual([]);
+    const result = await bench.collect({ metadata, outputs: null });
+    expect(result).toEqual({ kind: 'finished', result: null, stamp: 0 });
+    expect(bench.files()).toEqual([]);
+  });
+
+  it('gets onProgress in the instance that collects', async () => {
+    const bench = await openCollectBench();
+    stateOf(await bench.collect({ outputs: [await bench.output(0, [1]), await bench.output(10, [2])] }));
+    const progress = { total: 10, done: 4, failed: 0, uncertain: 0, reexecuted: 0 };
+    const job = {
+      job: 'collecting-job',
+      name: 'collecting',
+      start: 0,
+      end: 10,
+      run: 1,
+      state: 'running',
+      progress,
+    } as const;
+    const call: MasterCall = { kind: 'progress', name: 'collecting', metadata: '{}', memoryMb: null, report: job };
+    expect(await new Promise((resolve) => bench.executor.oversee(call, resolve))).toBeNull();
+    await expect.poll(() => bench.lines).toContain('progress after 0 10');
+  });
+
+  it.each([
+    ['collect', 'collect of the points 10:20: the state is full'],
+    ['state', 'state: the state is full'],
+  ])('that throws fails with the name of the method: %s', async (at, error) => {
+    const bench = await openCollectBench();
+    const outputs = [await bench.output(0, [1]), await bench.output(10, [2]), await bench.output(20, [3])];
+    const ending = await bench.collect({ outputs, metadata: { how: { at, from: 10, failure: 'throw' } } });
+    expect(ending).toEqual({ kind: 'failed', culprit: 'master', error });
+    expect(bench.files()).toEqual([]);
+  });
+
+  it('that throws in finish fails', async () => {
+    const bench = await openCollectBench();
+    const metadata = { how: { at: 'finish', failure: 'throw' } };
+    const state = stateOf(await bench.collect({ metadata, outputs: [await bench.output(0, [1])] }));
+    const ending = await bench.collect({ metadata, state, outputs: null });
+    expect(ending).toEqual({ kind: 'failed', culprit: 'master', error: 'finish: the state is full' });
+  });
+
+  it('that cannot reach a service is not at fault, so it is tried again', async () => {
+    const bench = await openCollectBench();
+    const metadata = { how: { at: 'finish', failure: 'miss-service' } };
+    const ending = await bench.collect({ metadata, outputs: null });
+    expect(ending).toEqual({ kind: 'failed', culprit: 'node', error: 'finish: no database' });
+  });
+
+  it('that returns something else than batches fails', async () => {
+    const bench = await openCollectBench();
+    const outputs = [await bench.output(0, [1])];
+    const reason = 'BAD_SCHEMA: expected a RecordBatch or a Table of apache-arrow, not an object of Object';
+    const ending = await bench.collect({ metadata: { bad: 'state' }, outputs });
+    expect(ending).toEqual({ kind: 'failed', culprit: 'master', error: `state: ${reason}` });
+    const state = stateOf(await bench.collect({ metadata: { bad: 'finish' }, outputs }));
+    const finished = await bench.collect({ metadata: { bad: 'finish' }, state, outputs: null });
+    expect(finished).toMatchObject({
+      culprit: 'master',
+      error: expect.stringContaining('finish: BAD_SCHEMA: expected a RecordBatch'),
+    });
+    expect(bench.files()).toEqual([]);
+  });
+
+  it('is restored after its host was killed between two outputs, and no output counts twice', async () => {
+    const bench = await openCollectBench();
+    const metadata = { how: { at: 'collect', from: 20, failure: 'kill', mark: markOf(bench) } };
+    const [one, two, three] = [await bench.output(0, [1]), await bench.output(10, [2]), await bench.output(20, [3])];
+    const state = stateOf(await bench.collect({ metadata, outputs: [one] }));
+    const ending = await bench.collect({ metadata, state, outputs: [two, three] });
+    expect(ending).toMatchObject({ kind: 'failed', culprit: 'host', error: expect.stringContaining('SIGKILL') });
+    expect(existsSync(markOf(bench))).toBe(true);
+    const again = stateOf(await bench.collect({ metadata, state, outputs: [two, three] }));
+    expect(await bench.entries(again)).toEqual(['0:1', '10:2', '20:3']);
+    expect(bench.hosts).toBe(2);
+    expect(bench.files()).toEqual([]);
+  });
+
+  it('is restored in the same host after its thread ended', async () => {
+    const bench = await openCollectBench();
+    const metadata = { how: { at: 'state', failure: 'exit', mark: markOf(bench) } };
+    const outputs = [await bench.output(0, [1])];
+    expect(await bench.collect({ metadata, outputs })).toMatchObject({ kind: 'failed', culprit: 'master' });
+    expect(await bench.entries(stateOf(await bench.collect({ metadata, outputs })))).toEqual(['0:1']);
+    expect(bench.hosts).toBe(1);
+  });
+
+  it('continues from its state after a blob could not be read or stored', async () => {
+    const bench = await openCollectBench();
+    const [one, two] = [await bench.output(0, [1]), await bench.output(10, [2])];
+    const state = stateOf(await bench.collect({ outputs: [one] }));
+    bench.blobs.failures.push(tooFewCopies());
+    expect(await bench.collect({ state, outputs: [two] })).toMatchObject({ kind: 'failed', culprit: 'node' });
+    expect(bench.files()).toEqual([]);
+    expect(await bench.entries(stateOf(await bench.collect({ state, outputs: [two] })))).toEqual(['0:1', '10:2']);
+  });
+
+  it('reports nothing for a cancelled order, and the next order continues from its state', async () => {
+    const bench = await openCollectBench();
+    const [one, two] = [await bench.output(0, [1]), await bench.output(10, [2])];
+    const state = stateOf(await bench.collect({ outputs: [one] }));
+    const base = { job: 'collecting-job', name: 'collecting', metadata: '{}', memoryMb: null, epoch: 7 };
+    let reports = 0;
+    const cancel = bench.executor.fold({ ...base, state, outputs: [two] }, () => {
+      reports += 1;
+    });
+    cancel();
+    expect(await bench.entries(stateOf(await bench.collect({ state, outputs: [two] })))).toEqual(['0:1', '10:2']);
+    expect(reports).toBe(0);
+  });
+});

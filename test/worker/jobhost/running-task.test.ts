@@ -1,0 +1,90 @@
+/** What job code can know and say, without a job host. */
+import { expect, test } from 'vitest';
+import { MemorySink } from '../../../src/jobtype/sinks/memory.ts';
+import { SharedProgress } from '../../../src/worker/jobhost/protocol/shared-progress.ts';
+import { RunningTask } from '../../../src/worker/jobhost/thread/running-task.ts';
+
+function taskOf(options: { dryRun?: boolean; pointsPerSecond?: number }, end = 1e12): RunningTask {
+  return new RunningTask({
+    order: {
+      ...{ epoch: 1, job: 'job', start: 0, end, cursor: 0, attempts: 0, metadata: '{}' },
+      options: { delivery: 'at-least-once', commitEvery: 100, ...options },
+    },
+    progress: SharedProgress.create(0, 100, end, Number.POSITIVE_INFINITY),
+    ...{ worker: 'w1', codeHash: '', isWhole: false, skipsBeyondWindow: true, data: null },
+    nudge: () => {},
+    log: () => {},
+  });
+}
+
+test('a dry run is complete when its code returns, whether or not it took points', async () => {
+  const silent = taskOf({ dryRun: true });
+  expect(silent.dryRun).toBe(true);
+  expect(silent.finish()).toEqual({ ending: 'complete', error: '' });
+  const curious = taskOf({ dryRun: true });
+  for await (const point of curious.points()) if (point === 3) break;
+  expect(curious.finish()).toEqual({ ending: 'complete', error: '' });
+});
+
+test('a dry run that must stop is given back', () => {
+  const task = taskOf({ dryRun: true });
+  task.stop();
+  expect(task.finish()).toEqual({ ending: 'release', error: '' });
+});
+
+test('code knows the rate limit of its job', () => {
+  expect(taskOf({ pointsPerSecond: 50 }).pointsPerSecond).toBe(50);
+  expect(taskOf({}).pointsPerSecond).toBeNull();
+});
+
+type Point = (task: RunningTask) => unknown;
+
+test.each<[string, number, Point]>([
+  ['not done if the code has used the signal', 2, (task) => task.signal.aborted],
+  ['not done if the code skips points after it', 2, (task) => task.signal.aborted && task.skipTo(50)],
+  ['done if the code acknowledges it', 3, (task) => task.signal.aborted && task.acknowledge()],
+  ['done if the code cannot have noticed', 3, () => {}],
+])('the point during which a task must stop is %s', async (_what, cursor, point) => {
+  for (const leaves of [false, true]) {
+    const task = taskOf({});
+    for await (const at of task.points()) {
+      if (at === 2) task.stop();
+      point(task);
+      if (at === 2 && leaves) break;
+    }
+    expect(task.finish()).toEqual({ ending: 'release', error: '' });
+    expect(task.workedPoints).toEqual(cursor === 3 ? undefined : { start: cursor, end: 3 });
+  }
+});
+
+test.each<[string, Point]>([
+  ['goes on', () => {}],
+  ['acknowledges', (task) => task.acknowledge()],
+  ['commits', (task) => expect(task.commit()).rejects.toMatchObject({ name: 'AbortError' })],
+  [
+    'pushes to a fenced sink',
+    async (task) => {
+      const fenced = await new MemorySink<string>().open(task, task.epoch);
+      await expect(fenced.push(0, 'fallback')).rejects.toMatchObject({ name: 'AbortError' });
+    },
+  ],
+  ['skips', (task) => task.skipTo(50)],
+])('a point whose take was rejected is not done if the code catches that and %s', async (_what, point) => {
+  const task = taskOf({});
+  for await (const at of task.points()) {
+    if (at < 2) continue;
+    task.stop();
+    await expect(task.take()).rejects.toMatchObject({ name: 'AbortError' });
+    await point(task);
+  }
+  expect(task.finish()).toEqual({ ending: 'release', error: '' });
+  expect(task.workedPoints).toEqual({ start: 2, end: 3 });
+});
+
+test('the last piece is not done if a take after the loop was rejected', async () => {
+  const task = taskOf({}, 10);
+  for await (const piece of task.chunks(10)) expect(piece).toEqual({ start: 0, end: 10 });
+  task.stop();
+  await task.take().catch(() => {});
+  expect(task.finish()).toEqual({ ending: 'release', error: '' });
+});
