@@ -4,14 +4,12 @@
 
 import { PolarisError } from '../base/errors.ts';
 import { hasEffects } from '../protocol/api/reuse.ts';
-import { RunFolder } from './folder/run-folder.ts';
-import { sourceName } from './model/earlier.ts';
 import type { RunClient } from './model/host.ts';
 import { keyOf } from './model/identity.ts';
 import type { InputReader, RowFiles } from './model/input.ts';
+import { sourceName } from './model/previous.ts';
+import { checkReusable } from './model/reusable.ts';
 import type { Scope, Work } from './model/work.ts';
-import { checkReusable } from './reusable.ts';
-import { replacesLastJob } from './versions/changed-code.ts';
 
 type GivenFields = 'request' | 'codePaths' | 'input' | 'machines' | 'unnumbered';
 type Flags = 'isAgain' | 'isAmend' | 'isReuse' | 'isDryRun';
@@ -37,10 +35,9 @@ export async function describeWork(scope: Scope | null, options: WorkOptions): P
   const files = await filesOf(options);
   const content = files?.content ?? input?.hash ?? stored;
   const key = keyOf(request, content, scope?.namespace);
-  const isOutdated = scope === null && codePaths !== null && replacesLastJob(new RunFolder(), key, request);
   return {
     ...{ request, codePaths, key, content, input, files, programVersion, source: name && sourceName(name) },
-    ...{ functionsVersion, machines, isAgain, isAmend, isReuse, isOutdated, isDryRun },
+    ...{ functionsVersion, machines, isAgain, isAmend, isReuse, isOutdated: false, isDryRun },
     ...(unnumbered && { unnumbered }),
   };
 }

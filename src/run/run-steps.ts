@@ -8,8 +8,7 @@ import type { Backend, Invocation, Start } from './model/backend.ts';
 import type { RunClient, RunHost } from './model/host.ts';
 import type { Submission } from './model/submission.ts';
 import type { Work } from './model/work.ts';
-import { withEarlierJob } from './start/earlier-job.ts';
-import { findRun } from './start/find-run.ts';
+import { findPrevious } from './previous/find-previous.ts';
 import { withRequest } from './start/job-start.ts';
 import { checkProgram } from './start/run-labels.ts';
 import { mixedFilesOf } from './versions/opened-files.ts';
@@ -21,7 +20,7 @@ export async function withPreviousJobs<T>(
   work: Work,
   use: (work: Work) => Promise<T>,
 ): Promise<T> {
-  return use(await withEarlierJob(backend, await findRun(host, backend, work))).catch((thrown) => {
+  return use(await findPrevious(host, backend, work)).catch((thrown) => {
     if (!(thrown instanceof RunOfOtherDatabase)) throw thrown;
     return use(work);
   });

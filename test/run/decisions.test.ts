@@ -8,15 +8,11 @@ import type { SubmitRequest } from '../../src/client/polaris-client.ts';
 import { type Archive, writeArchive } from '../../src/jobtype/code/archive.ts';
 import type { JobJson, VerifyJson } from '../../src/protocol/api/jobs.ts';
 import { refuseUnfinished, tableOf } from '../../src/run/backfill/backfills.ts';
-import { RunFolder } from '../../src/run/folder/run-folder.ts';
 import { keyOf, tuningOf } from '../../src/run/model/identity.ts';
 import { defaultOptions } from '../../src/run/model/submission.ts';
 import { isProven } from '../../src/run/run-steps.ts';
 import { adjustmentsOf } from '../../src/run/start/adjustments.ts';
-import { changedCodeError, isReplaceable, replacesLastJob } from '../../src/run/versions/changed-code.ts';
-import { fillOptions } from '../../src/state/model/options.ts';
 import { ID, jobOf } from '../cli/fake-io.ts';
-import { testDirectory } from '../support/test-directory.ts';
 
 const FIELDS = { url: 'postgres://app@db/shop', table: 'users', statement: 'UPDATE users SET n = 1' };
 const BACKFILL: SubmitRequest = { name: 'sql', metadata: FIELDS };
@@ -82,51 +78,6 @@ describe('a repeated command', () => {
       metadata: { batchRows: 9 },
       kept: { commitEvery: 100 },
     });
-  });
-
-  test('is refused with another delivery', () => {
-    expect(() => adjustmentsOf({ ...BACKFILL, options: { delivery: 'at-most-once' } }, job)).toThrow(
-      /at-least-once.*--again/,
-    );
-  });
-});
-
-describe('changed code', () => {
-  const jobWith = (state: JobJson['state'], progress: Partial<JobJson['progress']>, delivery = 'at-least-once') =>
-    jobOf({
-      ...{ state, progress, options: fillOptions({ delivery }) },
-      code: { version: codeOf('a').version, kind: 'files', label: 'files' },
-      finishedAt: state === 'running' || state === 'paused' ? null : '2026-01-01T00:00:01.000Z',
-    });
-
-  test('starts anew after a finished job, and after a stopped one without a done point', () => {
-    const jobs = [jobWith('done', { done: 100 }), jobWith('cancelled', { done: 5 }), jobWith('paused', { failed: 5 })];
-    expect(jobs.map((job) => isReplaceable(job, false))).toEqual([true, true, true]);
-    expect([true, false].map((isLocal) => isReplaceable(jobWith('running', {}), isLocal))).toEqual([true, false]);
-  });
-
-  test('is known to replace the last job of a run before its node starts', () => {
-    const folder = new RunFolder(testDirectory());
-    folder.create();
-    folder.createRun(ID);
-    folder.write(ID, 'jobs.json', { jobs: [jobWith('done', { done: 100 })] });
-    const replaces = (text: string) => replacesLastJob(folder, ID, { name: 'exec', code: codeOf(text) });
-    expect(['a', 'b'].map(replaces)).toEqual([false, true]);
-  });
-
-  test.each([
-    [jobWith('failed', { done: 99, failed: 1 }), `polaris job retry ${ID} --code 'my dir'`],
-    [jobWith('running', { done: 1 }), `polaris job resume ${ID} --code 'my dir'`],
-    [jobWith('paused', {}, 'exactly-once'), `polaris job resume ${ID} --code 'my dir'`],
-    [
-      jobWith('done', { done: 99, uncertain: 1 }, 'at-most-once'),
-      `polaris job retry ${ID} --uncertain --code 'my dir'`,
-    ],
-    [jobWith('done', { done: 100 }, 'at-most-once'), 'Add --again to run all points once more'],
-  ])('neither repeats nor mixes by itself: %#', (job, way) => {
-    expect(isReplaceable(job, true)).toBe(false);
-    const { detail } = changedCodeError(job, { name: 'exec', code: codeOf('b') }, { folder: 'my dir' });
-    expect(detail.slice(-way.length)).toBe(way);
   });
 });
 

@@ -6,15 +6,18 @@ import { Http } from '../../jobs/http/index.ts';
 import { withoutPasswordFields } from '../../src/base/secrets.ts';
 import type { Json } from '../../src/base/types.ts';
 import { hostOf } from '../../src/cli/run/cli-host.ts';
+import { newJobText, refusalError } from '../../src/cli/run/decision-text.ts';
 import type { CliIo } from '../../src/cli/terminal/io.ts';
+import { plan } from '../../src/client/rerun/planner.ts';
 import { type FieldKind, type Fields, fieldDifferences } from '../../src/protocol/api/job-fields.ts';
 import type { FailedJson, JobJson } from '../../src/protocol/api/jobs.ts';
-import { stoppedAtCredentials } from '../../src/run/backends/field-changes.ts';
+import { stoppedAtCredentials } from '../../src/run/backends/refused-token.ts';
 import { amendableFields, fieldsToSet, requestedChanges } from '../../src/run/model/amendments.ts';
 import type { Backend } from '../../src/run/model/backend.ts';
 import { formerKeyOf, keyOf } from '../../src/run/model/identity.ts';
+import { RunRefused } from '../../src/run/model/previous.ts';
 import type { Work } from '../../src/run/model/work.ts';
-import { findRun } from '../../src/run/start/find-run.ts';
+import { factsOf, findPrevious } from '../../src/run/previous/find-previous.ts';
 import { fillOptions } from '../../src/state/model/options.ts';
 import { jobOf } from '../cli/fake-io.ts';
 
@@ -113,22 +116,33 @@ describe('a command beside earlier jobs', () => {
 
   async function outcomeOf(metadata: Fields, jobs: readonly JobJson[], isAmend = false): Promise<string> {
     const request = { name: jobs[0]?.name ?? '', metadata };
-    const work = { request, key: keyOf(request, null), content: null, source: null, input: null, isAmend } as Work;
+    const work = {
+      request,
+      key: keyOf(request, null),
+      content: null,
+      source: null,
+      input: null,
+      files: null,
+      isAmend,
+    } as Work;
     const runs: Backend['runs'] = {
       has: async (key) => jobs.some(({ id }) => id === key),
       isRemoved: () => false,
+      lastJob: () => null,
       candidates: async () => jobs,
       stoppedAtCredentials: async () => false,
       adopt: async () => {},
     };
-    let warnings = '';
-    const io = { stderr: { write: (text: string) => (warnings += text) } } as unknown as CliIo;
     try {
-      const { key } = await findRun(hostOf(io), { runs, scope: { namespace: 'default' } } as Backend, work);
-      if (key === jobs[0]?.id) return 'continues';
-      return warnings === '' ? 'runs' : 'warns';
+      const found = await findPrevious(hostOf({} as CliIo), { runs, scope: { namespace: 'default' } } as Backend, work);
+      if (found.key === jobs[0]?.id) return 'continues';
+      const facts = factsOf(found, null);
+      const decision = plan(facts);
+      if (decision.action !== 'start-over') return decision.action;
+      return newJobText(decision, facts, request) === null ? 'runs' : 'warns';
     } catch (thrown) {
-      return `is refused: ${(thrown as Error).message}`;
+      if (!(thrown instanceof RunRefused)) throw thrown;
+      return `is refused: ${refusalError(thrown, request).message}`;
     }
   }
 

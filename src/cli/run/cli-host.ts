@@ -20,7 +20,10 @@ export function hostOf(io: CliIo): RunHost {
     connect: (urls, access, relocate) => io.connect(urls, access, relocate),
     connectCluster: (settings) => connect(io, settings),
     now: () => io.now(),
-    notify: (notice) => print(noticeText(notice)),
+    notify(notice) {
+      const text = noticeText(notice);
+      if (text !== null) print(text);
+    },
     fatal: (error, log) => exitFatal(error, { log, print }),
   };
 }

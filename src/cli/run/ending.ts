@@ -13,7 +13,6 @@ import { amendableFields } from '../../run/model/amendments.ts';
 import type { CutOff, Interruption, Start } from '../../run/model/backend.ts';
 import { AMEND_OR_AGAIN, changedFilesText } from '../../run/model/change-text.ts';
 import { finishWork, isProven } from '../../run/run-steps.ts';
-import { isReplaceable } from '../../run/versions/changed-code.ts';
 import { hasCause, isPausedFor } from '../../state/model/reasons.ts';
 import { answerParts } from '../terminal/answer-counts.ts';
 import { styled } from '../terminal/escape-codes.ts';
@@ -45,9 +44,7 @@ export async function conclude(invocation: CliInvocation, followed: Followed, st
     engine.client.verify(job.id),
     answerParts(engine.client, job, signal),
   ]);
-  // Changed code replaces such a job by itself.
-  const codePaths = isReplaceable(job, invocation.backend.scope === null) ? null : invocation.work.codePaths;
-  await explainEnd(io, engine.client, job, { next: adviceFor(invocation, job), codePaths });
+  await explainEnd(io, engine.client, job, { next: adviceFor(invocation, job), codePaths: null });
   if (job.progress.uncertain > 0) {
     say(`Uncertain points may have taken effect. They run again only after: polaris job retry ${job.id} --uncertain`);
   }
@@ -167,6 +164,8 @@ function programEditedAfter({ metadata }: JobJson, at: number): string | undefin
 
 /** The sentence for a run with failed rows; empty if its job cannot be amended. */
 function amendAdvice(job: JobJson): string {
+  if (job.code !== undefined && job.name !== 'sql')
+    return ' If you change the code, add --amend to keep the rows that are done.';
   const what = new Map([
     ['http', 'URL, header or body'],
     ['sql', 'statement'],

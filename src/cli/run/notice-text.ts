@@ -12,14 +12,20 @@ import type { BackfillNotice, FolderNotice, MachineNotice, Notice } from '../../
 import type { Work } from '../../run/model/work.ts';
 import { REASONS } from '../../state/model/reasons.ts';
 import { renderCodeReport, renderSettings, shortId } from '../terminal/render.ts';
+import { newJobText, progressClause } from './decision-text.ts';
 
 const NAMES_SHOWN = 3;
 const STILL_INSERTING = 'Incomplete: the application still inserts rows beyond the plan';
 const BETWEEN_KEYS = '--catch-up does not reach rows that were inserted between the planned keys';
+const FORMER_BODY =
+  'the run of this command has objects with the keys 0, 1, … in its body, and keeps them. For lists, add --amend to continue it, or --again to run all rows';
+const FORMER_NUMBERING =
+  'the run of this command has passed {#} on as text, and keeps that. For numbers, add --again to run all rows';
 
 type NoticeOf<Kind> = Extract<Notice, { readonly kind: Kind }>;
 
-export function noticeText(notice: Notice): string {
+/** Returns null for a notice that the user need not see. */
+export function noticeText(notice: Notice): string | null {
   switch (notice.kind) {
     case 'warning':
       return warning(notice.text);
@@ -27,8 +33,22 @@ export function noticeText(notice: Notice): string {
       return startedText(notice);
     case 'continued':
       return continuedText(notice);
-    case 'code-changed':
-      return `The code has changed since job ${notice.jobId}, so this is a new one.`;
+    case 'new-job':
+      return newJobLine(notice);
+    case 'not-compared':
+      return warning(
+        `the input has changed, and the rows of ${progressClause(notice.job)} cannot be compared (${notice.detail}), so this is a new job over all rows`,
+      );
+    case 'rows-of-other-fields':
+      return warning(`the rows of job ${notice.jobId} count as done, though it had another ${listText(notice.fields)}`);
+    case 'shell-function-changed':
+      return warning(
+        `an exported function has changed since job ${notice.jobId}, and the rows that are done stay as they are; --again runs all rows`,
+      );
+    case 'former-body':
+      return warning(FORMER_BODY);
+    case 'former-numbering':
+      return warning(FORMER_NUMBERING);
     case 'previous-job-cancelled':
       return `The earlier job ${notice.job.id} is cancelled, with ${doneText(notice.job)} done.`;
     case 'code-accepted':
@@ -55,8 +75,6 @@ export function noticeText(notice: Notice): string {
       return `polaris: -j ${notice.parallel} starts up to ${notice.slots} Python processes; if the function is thread-safe, --processes ${notice.cores} starts sooner and needs less memory`;
     case 'opened-files-changed':
       return warning(openedFilesText(notice));
-    case 'replaced-for-files':
-      return `${changedFilesText(notice.paths)} since job ${notice.jobId}, so this is a new one.`;
     case 'row-files-changed': {
       const { paths } = notice;
       const more = paths.length > NAMES_SHOWN ? ` and ${countOf(paths.length - NAMES_SHOWN)} more files` : '';
@@ -157,6 +175,15 @@ function unmaskedMachineText(notice: MachineNotice): string {
     default:
       return unreachable(notice);
   }
+}
+
+function newJobLine({ decision, facts, request }: NoticeOf<'new-job'>): string | null {
+  const { reason } = decision;
+  // A script would run its edited code, too, so this is no warning.
+  if (reason.kind === 'changed' && reason.change.kind === 'code' && reason.job === facts.own)
+    return `The code has changed since job ${reason.job.id}, so this is a new one.`;
+  const text = newJobText(decision, facts, request);
+  return text === null ? null : warning(text);
 }
 
 function startedText({ job, page, isAgain }: NoticeOf<'started'>): string {

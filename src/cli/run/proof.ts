@@ -8,7 +8,7 @@ import { fieldChangesText, type JobJson, type VerifyJson } from '../../protocol/
 import { doneText, plainText } from '../../protocol/api/message-text.ts';
 import { aboutOf, countOf, inputNameOf, pointUnitOf, shownProgress, unitOf } from '../../protocol/api/point-names.ts';
 import { changedText, newRowsTexts, sinkName } from '../../protocol/api/sink-text.ts';
-import { DONE_BEFORE_LABEL } from '../../run/model/earlier.ts';
+import { DONE_BEFORE_LABEL } from '../../run/model/previous.ts';
 import { isProven } from '../../run/run-steps.ts';
 import { traitsOf, traitsOfName } from '../../state/model/job-traits.ts';
 import { shortId } from '../terminal/render.ts';

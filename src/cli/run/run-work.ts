@@ -11,9 +11,10 @@ import { folderBackend } from '../../run/backends/folder-backend.ts';
 import { catchUp, type Round } from '../../run/backfill/catch-up.ts';
 import type { Backend, CutOff, Interruption, StopCause } from '../../run/model/backend.ts';
 import type { TableForm } from '../../run/model/input.ts';
+import { RunRefused } from '../../run/model/previous.ts';
 import type { Work } from '../../run/model/work.ts';
+import { withFormerBody } from '../../run/previous/former-keys.ts';
 import { beginWork, withDryRun, withEngine, withPreviousJobs } from '../../run/run-steps.ts';
-import { withFormerBody } from '../../run/start/former-body.ts';
 import { startJob } from '../../run/start/job-start.ts';
 import { dryRun } from '../job/job-dry-run.ts';
 import { resultOptionsOf } from '../job/result-output.ts';
@@ -22,6 +23,7 @@ import type { CliIo } from '../terminal/io.ts';
 import { causeOf, exitAfter } from '../terminal/stops.ts';
 import type { CliInvocation } from './cli-host.ts';
 import { hostOf } from './cli-host.ts';
+import { refusalError } from './decision-text.ts';
 import { conclude, stop } from './ending.ts';
 import type { Followed, FollowOptions } from './follow-job.ts';
 import { followJob } from './follow-job.ts';
@@ -70,7 +72,7 @@ export async function runWork(io: CliIo, args: CliArguments): Promise<number> {
   } catch (thrown) {
     // On a cluster, the job may go on.
     if (backend.scope === null) await work.files?.settle(host).catch(() => {});
-    throw thrown;
+    throw thrown instanceof RunRefused ? refusalError(thrown, work.request) : thrown;
   } finally {
     await work.files?.digests.dispose();
     await work.input?.dispose();

@@ -70,8 +70,7 @@ export async function compareRows(earlier: EarlierJob, rows: NewRows): Promise<C
   );
   // Two inputs without a row in common are not related, unless a row must stay uncertain.
   const isRelated = equal > 0 || (edit === 'corrected' && job.uncertainPoints > 0);
-  const isAllowed = edit === 'corrected' || (edit === 'shortened' && hasEffects(callingOf(job.spec)));
-  const isRepair = hasRowsLeft(job) && isRelated && isAllowed;
+  const isRepair = hasRowsLeft(job) && isRelated && edit !== 'other';
   return { rows: rows.input.rows, done, ...(doneRanges && { doneRanges }), begun, isRepair };
 }
 

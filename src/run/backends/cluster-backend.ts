@@ -7,8 +7,8 @@ import type { Settings } from '../../node/config.ts';
 import { isInputName } from '../../protocol/api/input-files.ts';
 import { DEFAULT_NAMESPACE } from '../../state/namespaces/namespace.ts';
 import type { Backend, Engine } from '../model/backend.ts';
-import { INPUT_LABEL } from '../model/earlier.ts';
 import type { RunHost } from '../model/host.ts';
+import { INPUT_LABEL } from '../model/previous.ts';
 import { pauseIfPossible } from '../start/job-start.ts';
 import { COMPARED_JOBS_MAX, runsOfCluster } from './known-runs.ts';
 
@@ -32,14 +32,14 @@ export async function clusterBackend(host: RunHost, settings: Settings): Promise
         return null;
       }
     },
-    withEarlier: (_, use) => use(client),
+    withPrevious: (_, use) => use(client),
     finish: async () => {},
     close: async () => {},
   };
   return {
     scope: { client, namespace: namespace ?? DEFAULT_NAMESPACE },
     runs: runsOfCluster(client),
-    async earlierJobs({ request: { name }, source }) {
+    async previousJobs({ request: { name }, source }) {
       const [named, recent] = await Promise.all([
         client.list({ name, labels: { [INPUT_LABEL]: source ?? '' }, limit: COMPARED_JOBS_MAX }),
         client.list({ name, limit: COMPARED_JOBS_MAX }),
@@ -55,7 +55,6 @@ export async function clusterBackend(host: RunHost, settings: Settings): Promise
         })),
       };
     },
-    otherCode: async () => null,
     backfills: () => client.list({ name: 'sql', limit: Number.POSITIVE_INFINITY }),
     open: async () => engine,
   };

@@ -10,13 +10,13 @@ import type { Settings } from '../../node/config.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { ANY_FUNCTION } from '../../worker/jobhost/protocol/code-entries.ts';
-import { earlierRuns } from '../folder/earlier-runs.ts';
+import { previousRuns } from '../folder/previous-runs.ts';
 import { RunFolder } from '../folder/run-folder.ts';
 import { jobsOfRun } from '../folder/visit-run.ts';
 import type { Backend, Engine } from '../model/backend.ts';
-import { INPUT_LABEL } from '../model/earlier.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import { keyOf } from '../model/identity.ts';
+import { INPUT_LABEL } from '../model/previous.ts';
 import type { Work } from '../model/work.ts';
 import {
   changedOpenedFiles,
@@ -48,9 +48,9 @@ export function folderBackend(host: RunHost, settings: Settings): Backend {
   return {
     scope: null,
     runs: runsOfFolder(host, folder),
-    async earlierJobs(work) {
+    async previousJobs(work) {
       const command = must(commandOf(work), 'a local command with rows has an input');
-      const { jobs, busy } = await earlierRuns(host, folder, { own: runIdOf(work), command });
+      const { jobs, busy } = await previousRuns(host, folder, { own: runIdOf(work), command });
       return {
         jobs: jobs.map(({ job, run, isSameCommand }) => ({
           ...{ job, run },
@@ -60,7 +60,6 @@ export function folderBackend(host: RunHost, settings: Settings): Backend {
         removedAt: folder.tombstoneOf(command)?.finishedAt ?? undefined,
       };
     },
-    otherCode: async (work, earlier) => (await import('../versions/local-code.ts')).otherLocalCode(work, earlier),
     async backfills(table, work) {
       const jobs: JobJson[] = [];
       for (const { id, note, isLive } of folder.list()) {
@@ -133,8 +132,8 @@ async function openEngine(
     ...run,
     cores: remote === undefined ? cores : null,
     checkOpenedFiles: (job, moment) => warnOfOpenedFiles(host, id, job, moment),
-    withEarlier: (earlier, use) => (earlier.run === id ? use(run.client) : run.withOther(earlier.run!, use)),
-    async inherit({ job, run: runId }, jobId) {
+    withPrevious: (previous, use) => (previous.run === id ? use(run.client) : run.withOther(previous.run!, use)),
+    async inherit({ json: job, run: runId }, jobId) {
       await warnOfOpenedFiles(host, runId!, job, 'continued');
       // The user is asked once about a change.
       const accepted = work.isAmend ? await changedOpenedFiles(runId!, job.id) : [];

@@ -11,7 +11,7 @@ import type { KnownRuns } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
 import { keyOf, keyOfJob, RUN_LABEL } from '../model/identity.ts';
 import type { Work } from '../model/work.ts';
-import { stoppedAtCredentials } from './field-changes.ts';
+import { stoppedAtCredentials } from './refused-token.ts';
 
 /** Has the key of the last command that continued a job of another run. */
 const ADOPTED_LABEL = 'polaris-continued-by';
@@ -33,6 +33,7 @@ export function runsOfCluster(client: RunClient): KnownRuns {
       return later.length > 0 || (first !== null && id === undefined);
     },
     isRemoved: () => false,
+    lastJob: () => null,
     async candidates({ request: { name }, key }) {
       const lists = await Promise.all([
         client.list({ name, limit: COMPARED_JOBS_MAX }),
@@ -49,7 +50,6 @@ export function runsOfCluster(client: RunClient): KnownRuns {
 }
 
 export function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
-  const runOfJob = new Map<string, string>();
   /** A damaged run must not keep another one from starting. */
   const jobsOf = (run: string): Promise<readonly JobJson[]> =>
     jobsOfRun(host, folder, run).catch((thrown: unknown) => {
@@ -63,6 +63,7 @@ export function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
       return folder.ids().includes(id) && (await jobsOf(id)).some((job) => keyOfJob(job) === key);
     },
     isRemoved: (key) => folder.tombstoneOf(key) !== null,
+    lastJob: (key) => folder.read(key, 'jobs.json')?.jobs[0] ?? null,
     async candidates(work) {
       const note = noteOf(work);
       const jobs: JobJson[] = [];
@@ -72,14 +73,12 @@ export function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
         const stored = folder.read(run.id, 'run.json');
         if (stored === null || stored.isTemporary === true) continue;
         const [newest] = await jobsOf(run.id);
-        if (newest === undefined) continue;
-        runOfJob.set(newest.id, run.id);
-        jobs.push(newest);
+        if (newest !== undefined) jobs.push(newest);
       }
       return jobs;
     },
     async stoppedAtCredentials(job, run) {
-      const visit = new Visit(host, folder, run ?? runOfJob.get(job.id) ?? job.id);
+      const visit = new Visit(host, folder, run ?? job.id);
       try {
         return await stoppedAtCredentials(await visit.connect(), job);
       } finally {
@@ -90,7 +89,7 @@ export function runsOfFolder(host: RunHost, folder: RunFolder): KnownRuns {
   };
 }
 
-/** Equal for runs that may be relatives: the table of a backfill, or else the job type with its input or range. */
+/** Equal for runs that may differ only in their fields: the table of a backfill, or else the job type with its input or range. */
 export function noteOf({ request, content }: Work): string {
   return tableOf(request) ?? `rows ${keyOf({ ...request, metadata: {} }, content)}`;
 }

@@ -5,9 +5,9 @@
 import type { Point, Range } from '../../base/types.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { JobTraits } from '../../state/model/job-traits.ts';
-import type { Candidate, Candidates } from './earlier.ts';
 import type { RunClient, RunHost } from './host.ts';
 import type { MachineNotice } from './notices.ts';
+import type { RunJob, StoredJobs } from './previous.ts';
 import type { Scope, Work } from './work.ts';
 
 export type Interruption = StopCause | 'timeout';
@@ -17,9 +17,7 @@ export interface Backend {
   readonly scope: Scope | null;
   readonly runs: KnownRuns;
   /** Jobs among which those of the command with other inputs are. */
-  earlierJobs(work: Work): Promise<Candidates>;
-  /** Says how code that is not sent with a job differs from that of the earlier one; null if it does not, or is not known. */
-  otherCode(work: Work, earlier: Candidate): Promise<string | null>;
+  previousJobs(work: Work): Promise<StoredJobs>;
   /** Returns the jobs that may be backfills of the table, other than the jobs of this work. */
   backfills(table: string, work: Work): Promise<readonly JobJson[]>;
   open(work: Work, signal?: AbortSignal): Promise<Engine>;
@@ -46,9 +44,9 @@ export interface Engine {
   /** A local node with earlier jobs grants nothing before, so that a job that was interrupted can first be changed or cancelled. */
   startWork(): void;
   /** While `use` runs, `client` can compare and reuse the rows of the earlier job. `use` gets a client that has that job. */
-  withEarlier<T>(earlier: Candidate, use: (client: RunClient) => Promise<T>): Promise<T>;
+  withPrevious<T>(previous: RunJob, use: (client: RunClient) => Promise<T>): Promise<T>;
   /** The job with this id will reuse rows of the earlier one, so it depends on the files that the function has read for them. */
-  inherit?(earlier: Candidate, id: string): Promise<void>;
+  inherit?(previous: RunJob, id: string): Promise<void>;
   /** Ends the tasks of a local node, and the processes that they keep. The client can still read what they have printed. */
   drain?(id: string): Promise<CutOff | null>;
   /** Lets Python and programs that stay exit, after the end of a local job. */
@@ -84,10 +82,11 @@ export interface KnownRuns {
   has(key: string, id: string | undefined): Promise<boolean>;
   /** Whether only a tombstone is left of it. A cluster keeps the id of such a job, so it still has the run. */
   isRemoved(key: string): boolean;
-  /** Jobs among which the relatives of the work are. */
+  /** The newest job of a local run, if that is known without its node. */
+  lastJob(key: string): JobJson | null;
+  /** Returns the jobs that may be over the same rows with other fields. */
   candidates(work: Work): Promise<readonly JobJson[]>;
-  /** @param run of the folder, unless the job is among the candidates */
-  stoppedAtCredentials(job: JobJson, run?: string | null): Promise<boolean>;
+  stoppedAtCredentials(job: JobJson, run: string | null): Promise<boolean>;
   /** The job of another run has become that of the command with this key, which must find it again. */
   adopt(job: JobJson, key: string): Promise<void>;
 }

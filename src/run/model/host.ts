@@ -3,11 +3,13 @@
  */
 
 import type { ProcessLog } from '../../base/logger.ts';
+import type { CodeOptions } from '../../client/code/code-source.ts';
 import type { MapOptions, PolarisClient } from '../../client/polaris-client.ts';
 import type { Access, Relocate } from '../../client/transport/endpoint.ts';
 import type { Settings } from '../../node/config.ts';
 import type { JobMapJson } from '../../protocol/api/job-map.ts';
 import type { Notice } from './notices.ts';
+import type { Submission } from './submission.ts';
 
 export interface RunHost {
   readonly environment: { readonly [name: string]: string | undefined };
@@ -25,6 +27,11 @@ export interface RunHost {
 /** Passes on warnings that are already text, such as those in a response of the cluster. */
 export function forwardWarnings(host: RunHost, { warnings = [] }: { readonly warnings?: readonly string[] }): void {
   for (const text of warnings) host.notify({ kind: 'warning', text });
+}
+
+/** Returns the option that reports the code of the request once the cluster has accepted it. */
+export function reportingCode(host: RunHost, { code }: Submission): Pick<CodeOptions, 'onCode'> {
+  return code ? { onCode: (report) => host.notify({ kind: 'code-accepted', manifest: code.manifest, report }) } : {};
 }
 
 type ControlMethod = 'retry' | 'skip' | 'set' | 'failures' | 'workers' | 'drainWorker' | ScheduleMethod;

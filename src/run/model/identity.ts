@@ -32,7 +32,7 @@ export function tuningOf(type: string): Tuning {
  * The key of a run, which is also the id of its first job. It has no user, host or folder: a command that is repeated elsewhere,
  * as in the next pod of a Kubernetes Job, continues on a cluster, and is recognised by the fence of a backfill.
  *
- * Nor has it the version of sent code: the command finds its job after an edit, and changed-code.ts decides what becomes of that.
+ * Nor has it the version of sent code: the command finds its job after an edit, and the planner decides what becomes of that.
  *
  * @param input stands for the content of the input; null without one
  */

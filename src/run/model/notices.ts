@@ -6,8 +6,11 @@
 
 import type { ErrorCode } from '../../base/errors.ts';
 import type { CodeReport } from '../../client/code/code-source.ts';
+import type { Facts, Reuse, StartOver } from '../../client/rerun/facts.ts';
 import type { Archive } from '../../jobtype/code/archive.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
+import type { RunJob } from './previous.ts';
+import type { Submission } from './submission.ts';
 
 export type Notice =
   | JobNotice
@@ -21,7 +24,17 @@ export type JobNotice =
   | { readonly kind: 'warning'; readonly text: string }
   | { readonly kind: 'started'; readonly job: JobJson; readonly page: string; readonly isAgain: boolean }
   | { readonly kind: 'continued'; readonly job: JobJson; readonly page: string; readonly retried: number }
-  | { readonly kind: 'code-changed'; readonly jobId: string }
+  | {
+      readonly kind: 'new-job';
+      readonly decision: Reuse<RunJob> | StartOver<RunJob>;
+      readonly facts: Facts<RunJob>;
+      readonly request: Submission;
+    }
+  | { readonly kind: 'not-compared'; readonly job: JobJson; readonly detail: string }
+  | { readonly kind: 'rows-of-other-fields'; readonly jobId: string; readonly fields: readonly string[] }
+  | { readonly kind: 'shell-function-changed'; readonly jobId: string }
+  | { readonly kind: 'former-body' }
+  | { readonly kind: 'former-numbering' }
   | { readonly kind: 'previous-job-cancelled'; readonly job: JobJson }
   | { readonly kind: 'code-accepted'; readonly manifest: Archive['manifest']; readonly report: CodeReport }
   | { readonly kind: 'settings-kept'; readonly settings: object }
@@ -47,7 +60,6 @@ export type FileNotice =
       readonly paths: readonly string[];
       readonly moment: 'continued' | 'ended' | 'stored';
     }
-  | { readonly kind: 'replaced-for-files'; readonly jobId: string; readonly paths: readonly string[] }
   | { readonly kind: 'row-files-changed'; readonly paths: readonly string[] }
   | { readonly kind: 'program-edited' };
 

@@ -2,10 +2,11 @@
  * Work: what a run asks for, with its input read to the end, since the input is part of its identity.
  */
 
+import type { Facts } from '../../client/rerun/facts.ts';
 import type { RunMark } from '../../protocol/api/backfill-run.ts';
-import type { Earlier } from './earlier.ts';
 import type { RunClient } from './host.ts';
 import type { Input, RowFiles } from './input.ts';
+import type { RunJob } from './previous.ts';
 import type { CodePaths, Submission } from './submission.ts';
 
 export interface Work {
@@ -32,12 +33,8 @@ export interface Work {
   readonly programVersion: string | null;
   /** The version of the exported functions of bash that a local program calls; null if there are none. */
   readonly functionsVersion: string | null;
-  /** The last job of the command with another input of the same name, if there is one, and then those with other names. */
-  readonly earlier?: readonly Earlier[];
-  /** The command has had this input before, and yet needs a new job. */
-  readonly startsAnew?: boolean;
-  /** What the user should know before a new job begins. */
-  readonly warning?: string;
+  /** The facts about previous jobs that were gathered before the node was opened. */
+  readonly previous?: Partial<Facts<RunJob>>;
   /** The command has `--catch-up`, perhaps with an `--again` for its first job. Later rounds have the edge at which they begin. */
   readonly catchUp?: { readonly isAgain: boolean };
   readonly after?: NonNullable<RunMark['after']>;
@@ -46,7 +43,7 @@ export interface Work {
   readonly isAgain: boolean;
   readonly isReuse: boolean;
   readonly isAmend: boolean;
-  /** The folder's last job of the command has other code, and will be replaced. */
+  /** The command has run before, and gets a new job that needs nothing of its run. */
   readonly isOutdated: boolean;
   readonly isDryRun: boolean;
 }

@@ -3,7 +3,6 @@
  * as it is, so a change by `job set` survives a crash; only a trial that has ended is lifted.
  */
 
-import { PolarisError } from '../../base/errors.ts';
 import { withoutPasswordFields } from '../../base/secrets.ts';
 import type { Json } from '../../base/types.ts';
 import type { SubmitRequest } from '../../client/polaris-client.ts';
@@ -25,16 +24,9 @@ export interface Adjustments {
 /** They only say when a job begins, and `--at +1h` is another time in each call. */
 const OF_THE_START = ['at', 'after'];
 
-/** @throws PolarisError BAD_OPTION; SPEC_CONFLICT for another delivery, since the rest would run without the promise that was asked for */
+/** @throws PolarisError BAD_OPTION */
 export function adjustmentsOf({ name, options = {}, metadata = {} }: SubmitRequest, job: JobJson): Adjustments {
   const wanted = fillOptions(options) as object as Fields;
-  if (options.delivery !== undefined && options.delivery !== job.options.delivery) {
-    const detail = `job ${job.id} of this command is ${job.options.delivery}, which cannot change`;
-    throw new PolarisError(
-      'SPEC_CONFLICT',
-      `${detail}. Leave out --delivery to continue it, or start anew with --again`,
-    );
-  }
   const given = Object.keys(options).filter((option) => !OF_THE_START.includes(option));
   const isControl = (option: string): boolean => CONTROLS.some((control) => control === option);
   const [controls, submitted] = [job.controls as object as Fields, job.options as object as Fields];

@@ -1,5 +1,5 @@
 /**
- * Makes the existing job of a command go on: its failed points run again, with the settings that the command has now.
+ * Makes the existing job of a command go on: its failed points run again, with the settings and the code that the command has now.
  */
 
 import { availableCores } from '../../base/available-cores.ts';
@@ -8,26 +8,27 @@ import type { Fields } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import type { Invocation, Start } from '../model/backend.ts';
 import type { RunClient } from '../model/host.ts';
-import { forwardWarnings } from '../model/host.ts';
+import { forwardWarnings, reportingCode } from '../model/host.ts';
+import type { RunJob } from '../model/previous.ts';
 import { defaultOptions } from '../model/submission.ts';
 import type { Work } from '../model/work.ts';
 import { adjustmentsOf } from './adjustments.ts';
 import { changeFields } from './change-fields.ts';
 
-export async function continueJob(invocation: Invocation, found: JobJson): Promise<Start> {
+export async function continueJob(
+  invocation: Invocation,
+  { json: found, failed: retried, changes }: RunJob,
+): Promise<Start> {
   const { host } = invocation;
   const [{ client }, { request }] = [invocation.engine, invocation.work];
   const { id, state } = found;
-  if (found.deleted === true) {
-    const detail = `this command has run before: job ${id} ended as ${state}, and its result has been deleted since`;
-    throw new PolarisError('JOB_NOT_FOUND', `${detail}. Add --again to start anew`);
-  }
-  // Uncertain points are not among them.
-  const retried = state === 'cancelled' ? 0 : found.progress.failed + (found.partitions?.failed ?? 0);
   const hasEnded = found.finishedAt !== null;
-  if (hasEnded && retried === 0) {
-    await changeFields(invocation, found);
-    return { job: found, how: 'stored', retried };
+  const hasNewCode = changes.some(({ kind }) => kind === 'code');
+  const code = hasNewCode && request.code ? { code: request.code, ...reportingCode(host, request) } : {};
+  const isWaiting = (state === 'paused' || hasNewCode) && retried === 0 && (await waitsForOthers(client, found));
+  if (isWaiting && hasNewCode) {
+    const detail = `job ${id} waits for its start, and cannot take other code before it; nothing ran`;
+    throw new PolarisError('WRONG_STATE', `${detail}. Use --again to replace it`);
   }
   const { controls, metadata, kept } = adjustmentsOf(forAllMachines(invocation, found), found);
   await changeFields(invocation, found);
@@ -39,11 +40,11 @@ export async function continueJob(invocation: Invocation, found: JobJson): Promi
   }
   // No task should begin with the old settings. But the controls change only in an open job.
   const isSet = isEmpty(metadata) || (hasEnded && (await setEnded(invocation, id, metadata)));
-  if (hasEnded) await client.retry(id);
+  if (hasEnded) await client.retry(id, code);
   if (!isEmpty(controls) || !isSet) forwardWarnings(host, await client.set(id, controls, isSet ? undefined : metadata));
-  if (!hasEnded && retried > 0) await client.retry(id);
-  else if (state === 'paused' && !repeatsTrial(request, found) && !(await waitsForOthers(client, found))) {
-    await client.resume(id);
+  if (!hasEnded && retried > 0) await client.retry(id, code);
+  else if (!hasEnded && (state === 'paused' || hasNewCode) && !repeatsTrial(request, found) && !isWaiting) {
+    await client.resume(id, code);
   }
   return { job: found, how: 'continued', retried };
 }

@@ -1,8 +1,8 @@
 /**
- * From a command to its job: the one that it has, made to go on, or a new one.
+ * The actions of `polaris run` for the driver of the planner: it continues the job of a command, or submits a new one.
  *
  * The cluster is the only record. The first job of a command has its key as id, so a submit that is repeated after a crash finds it.
- * Those of `--again` and of changed code are found by a label. Each step may be the last one before a crash: the next call does the rest.
+ * Those of `--again` and of changed code are found by a label. Each step may be the last one before a crash: the next command does the rest.
  *
  * Invariant: of the jobs of one command, only the newest is worked; for `sql`, the newest of the database that it reaches.
  */
@@ -10,7 +10,9 @@
 import { randomUUID } from 'node:crypto';
 import { derivedId } from '../../base/derived-id.ts';
 import { PolarisError } from '../../base/errors.ts';
-import type { CodeReport } from '../../client/code/code-source.ts';
+import { drive } from '../../client/rerun/driver.ts';
+import type { Keep, Reuse, StartOver } from '../../client/rerun/facts.ts';
+import { isWanted, plan } from '../../client/rerun/planner.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { isEarlierProgress } from '../../protocol/api/sink-text.ts';
 import type { BackfillStatus } from '../backfill/backfill-start.ts';
@@ -19,54 +21,93 @@ import { tableOf } from '../backfill/backfills.ts';
 import { planlessError } from '../backfill/database-jobs.ts';
 import type { Engine, Invocation, Start } from '../model/backend.ts';
 import type { RunClient, RunHost } from '../model/host.ts';
-import { forwardWarnings } from '../model/host.ts';
+import { forwardWarnings, reportingCode } from '../model/host.ts';
 import { RUN_LABEL } from '../model/identity.ts';
+import { DONE_BEFORE_LABEL, type RunJob, RunRefused } from '../model/previous.ts';
 import type { Submission } from '../model/submission.ts';
 import { defaultOptions } from '../model/submission.ts';
 import type { Work } from '../model/work.ts';
-import { changedCodeError, hasOtherCode, isReplaceable } from '../versions/changed-code.ts';
-import { isReplacedForFiles } from '../versions/opened-files.ts';
+import { ownJob } from '../previous/changes.ts';
+import { factsOf } from '../previous/find-previous.ts';
+import { acceptOpenedFiles } from '../versions/opened-files.ts';
+import { changeFields } from './change-fields.ts';
 import { continueJob, waitsForOthers } from './continue-job.ts';
-import { checkShell, isReplacedForFunction, renewProgramLabel } from './run-labels.ts';
-import { submitAfterEarlier } from './take-over.ts';
+import { compareRows, submitReusing } from './reuse-rows.ts';
+import { renewProgramLabel, withOwnLabels } from './run-labels.ts';
 
 /** Older jobs of a command are open only after a crash during `--again`, but a backfill has one for each of its databases. */
 const JOBS_SEEN = 1_000;
 /** The ids of the jobs of one command end alike, so a job to which the label was copied does not pass for one of them. */
 const SHARED_DIGITS = 12;
 
-/** @throws PolarisError WRONG_STATE or JOB_NOT_FOUND where only `--again` helps, and as a submit */
+type NewJob = Reuse<RunJob> | StartOver<RunJob>;
+
+/** @throws RunRefused; as `statusOf` and a submit */
 export async function startJob(invocation: Invocation): Promise<Start> {
   const { host, backend, engine, work } = invocation;
-  const { client } = engine;
-  const status = await statusOf(invocation, engine.isNew === true ? [] : await jobsOf(client, work));
-  const { newest, known, lost } = status;
-  const hidesTruncate = status.answer?.hidesTruncate === true;
-  const older = known.filter((job) => job !== newest);
-  for (const job of status.elsewhere) await pauseIfPossible(client, job);
-  if (newest !== undefined && !work.isAgain && work.startsAnew !== true && !isReplacedForFunction(invocation, newest)) {
-    if (hasOtherCode(newest, work.request)) {
-      // `--id` names the one job that the command may have.
-      const mayReplace = work.request.id === undefined && isReplaceable(newest, backend.scope === null);
-      if (!mayReplace) throw changedCodeError(newest, work.request, work.codePaths);
-      host.notify({ kind: 'code-changed', jobId: newest.id });
-    } else if (!(await isReplacedForFiles(invocation, newest))) {
-      checkShell(invocation, newest);
-      await cancelOpen(host, client, older);
-      const start = await continueJob(inThisDatabase(invocation, status, newest), newest);
-      if (start.how === 'continued') await renewProgramLabel(invocation, newest);
-      return { ...start, hidesTruncate };
-    }
+  const status = await statusOf(invocation, engine.isNew === true ? [] : await jobsOf(engine.client, work));
+  for (const job of status.elsewhere) await pauseIfPossible(engine.client, job);
+  const facts = factsOf(work, status.newest === undefined ? null : await ownJob(backend, work, status.newest));
+  const driveWith = (request: Submission): Promise<Start> =>
+    drive(facts, {
+      compare: (job) => compareRows(invocation, job, request, isWanted(facts, job)),
+      keep: (decision) => keepJob(invocation, status, decision),
+      async submit(decision) {
+        if (!work.isAgain && status.lost === null) await refuseSecondBackfill(invocation, status);
+        host.notify({ kind: 'new-job', decision, facts, request });
+        return replaceJobs(invocation, status, decision, request);
+      },
+      errorOf: (reason) => new RunRefused(reason, facts),
+    });
+  // A job that exists has its input, so a large one is not uploaded again.
+  const needsInput = ['compare', 'reuse', 'start-over'].includes(plan(facts).action);
+  const start = await (needsInput ? withRequest(engine, work, driveWith) : driveWith(work.request));
+  return { ...start, hidesTruncate: start.how !== 'new' && status.answer?.hidesTruncate === true };
+}
+
+async function keepJob(
+  given: Invocation,
+  status: BackfillStatus,
+  { action, reason: { job } }: Keep<RunJob>,
+): Promise<Start> {
+  const { host, engine, work } = given;
+  if (!work.isAmend && job.done > 0 && job.changes.some(({ kind }) => kind === 'shell-function'))
+    host.notify({ kind: 'shell-function-changed', jobId: job.id });
+  await acceptOpenedFiles(given, job);
+  await cancelOpen(
+    host,
+    engine.client,
+    status.known.filter(({ id }) => id !== job.id),
+  );
+  const invocation = inThisDatabase(given, status, job.json);
+  if (action === 'print') {
+    await changeFields(invocation, job.json);
+    return { job: job.json, how: 'stored', retried: 0 };
   }
-  if (!work.isAgain && lost === null) await refuseSecondBackfill(invocation, status);
-  // They are cancelled only once the new job is accepted.
-  for (const job of known) await pauseIfPossible(client, job);
-  const job = await submitNew(invocation, status);
+  const start = await continueJob(invocation, job);
+  await renewProgramLabel(invocation, job.json);
+  return start;
+}
+
+async function replaceJobs(
+  invocation: Invocation,
+  status: BackfillStatus,
+  decision: NewJob,
+  request: Submission,
+): Promise<Start> {
+  const [{ host, engine }, { known, lost }] = [invocation, status];
+  // The previous jobs are cancelled only once the new one is accepted.
+  for (const job of known) await pauseIfPossible(engine.client, job);
+  const job = await withNewId(invocation.work, status, (id) =>
+    submitJob(invocation, decision, { ...withRunMark(invocation, status, id, request), id }),
+  );
   forwardWarnings(host, job);
-  await cancelOpen(host, client, known);
-  return lost === null
-    ? { job, how: 'new', retried: 0 }
-    : { ...(await takenOver(invocation, job, lost)), hidesTruncate };
+  await cancelOpen(
+    host,
+    engine.client,
+    known.filter(({ id }) => id !== job.reused?.job),
+  );
+  return lost === null ? { job, how: 'new', retried: 0 } : takenOver(invocation, job, lost);
 }
 
 /** Newest first. */
@@ -93,10 +134,11 @@ function laterId(key: string, id: string = randomUUID()): string {
  * A backfill has its key as id whenever it can: if its record is lost, the database still knows that id, and refuses it. Other jobs of
  * `--again` never do, since a receiver would take their idempotency keys for repetitions.
  */
-async function submitNew(invocation: Invocation, status: BackfillStatus): Promise<JobJson> {
-  const { key, request, isAgain, isOutdated } = invocation.work;
-  const { newest: last, elsewhere, lost, answer } = status;
-  const submit = (id: string): Promise<JobJson> => submitAs(invocation, status, id);
+async function withNewId(
+  { key, request, isAgain, isOutdated }: Work,
+  { newest: last, elsewhere, lost, answer }: BackfillStatus,
+  submit: (id: string) => Promise<JobJson>,
+): Promise<JobJson> {
   if (lost !== null) return submit(lost.job);
   // Two machines that have the same change submit the same job.
   if (!isAgain && last !== undefined)
@@ -116,22 +158,19 @@ async function submitNew(invocation: Invocation, status: BackfillStatus): Promis
   }
 }
 
-function submitAs(invocation: Invocation, status: BackfillStatus, id: string): Promise<JobJson> {
+function submitJob(invocation: Invocation, decision: NewJob, given: Submission): Promise<JobJson> {
   const { host, engine, work, signal } = invocation;
-  const { code } = work.request;
-  const options = {
-    traceparent: host.environment['TRACEPARENT'],
-    ...(code && {
-      onCode: (report: CodeReport) => host.notify({ kind: 'code-accepted', manifest: code.manifest, report }),
-    }),
-  };
-  const labels = { ...work.request.labels, ...(id !== work.key && { [RUN_LABEL]: work.key }) };
-  return withRequest(engine, work, (request) => {
-    signal.throwIfAborted();
-    return submitAfterEarlier(invocation, { ...withRunMark(invocation, status, id, request), id, labels }, (complete) =>
-      engine.client.submit(complete, options),
-    );
-  });
+  signal.throwIfAborted();
+  const options = { traceparent: host.environment['TRACEPARENT'], ...reportingCode(host, given) };
+  const submit = (complete: Submission): Promise<JobJson> => engine.client.submit(complete, options);
+  const { repeated } = decision;
+  const request = withOwnLabels(
+    invocation,
+    { ...given, labels: { ...given.labels, ...(given.id !== work.key && { [RUN_LABEL]: work.key }) } },
+    decision.action === 'reuse' ? decision.reason.job.json : null,
+    repeated && { [DONE_BEFORE_LABEL]: `${repeated.rows} by ${repeated.job.id}` },
+  );
+  return decision.action === 'reuse' ? submitReusing(invocation, decision.reason, request, submit) : submit(request);
 }
 
 /** Calls `use` with the request for a new job, while the engine has its input. */

@@ -1,28 +1,23 @@
 /**
- * Gives a job of `polaris run` the labels of earlier.ts.
+ * Gives a job of `polaris run` the labels of model/previous.ts.
  */
 
-import { PolarisError } from '../../base/errors.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import { plainText } from '../../protocol/api/message-text.ts';
-import { hasEffects, isContinuable } from '../../protocol/api/reuse.ts';
+import { hasEffects } from '../../protocol/api/reuse.ts';
 import { LABELS_MAX } from '../../state/model/annotations.ts';
-import { isShDash } from '../../worker/jobhost/process/bash-syntax.ts';
-import { bashSyntaxOf } from '../../worker/jobhost/process/program-shell.ts';
 import type { Invocation } from '../model/backend.ts';
-import { type Earlier, FUNCTIONS_LABEL, INPUT_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from '../model/earlier.ts';
-import { forwardWarnings } from '../model/host.ts';
+import { FUNCTIONS_LABEL, INPUT_LABEL, PROGRAM_LABEL, SEVERAL_PROGRAMS } from '../model/previous.ts';
 import type { Submission } from '../model/submission.ts';
 
-/** The user's labels come first if there is no room for all. @param earlier the job whose rows are taken over */
+/** The user's labels come first if there is no room for all. @param reused the job whose rows are taken over */
 export function withOwnLabels(
   invocation: Invocation,
   request: Submission,
-  earlier: Earlier | null,
+  reused: JobJson | null,
   further: object = {},
 ): Submission {
   const { source } = invocation.work;
-  const program = programLabel(invocation, earlier?.job ?? null);
+  const program = programLabel(invocation, reused);
   const own = {
     ...(source !== null && { [INPUT_LABEL]: source }),
     ...program,
@@ -42,40 +37,8 @@ export async function renewProgramLabel(invocation: Invocation, job: JobJson): P
     await invocation.engine.client.label(job.id, { labels });
 }
 
-/**
- * An exported function is typed like the command line, so an edit starts a finished run anew. An unfinished run goes on with the
- * repair, and a job with effects is never repeated for an edit. Tells the user which of these happens.
- */
-export function isReplacedForFunction({ host, work }: Pick<Invocation, 'host' | 'work'>, job: JobJson): boolean {
-  const [former, version] = [job.labels[FUNCTIONS_LABEL], work.functionsVersion];
-  if (former === undefined || version === null || former === version || work.isAmend) return false;
-  const text = `an exported function has changed since job ${job.id}`;
-  const isReplaced = !isContinuable(job) && !hasEffects(job) && work.request.id === undefined;
-  const kept = 'and the rows that are done stay as they are; --again runs all rows';
-  if (isReplaced || job.progress.done > 0)
-    forwardWarnings(host, { warnings: [`${text}, ${isReplaced ? 'so this is a new one' : kept}`] });
-  return isReplaced;
-}
-
 function functionsLabel({ work }: Invocation): { readonly [FUNCTIONS_LABEL]?: string } {
   return work.functionsVersion === null ? {} : { [FUNCTIONS_LABEL]: work.functionsVersion };
-}
-
-/**
- * Releases up to protocol version 7 gave every script to `sh`, and set no label for the input. With dash, their `false &> log` is done.
- *
- * @throws PolarisError WRONG_STATE
- */
-export function checkShell({ backend, work }: Pick<Invocation, 'backend' | 'work'>, job: JobJson): void {
-  const isEarlier = work.source !== null && job.labels[INPUT_LABEL] === undefined;
-  if (!isEarlier || work.isAmend || backend.scope !== null || job.name !== 'exec' || job.progress.done === 0) return;
-  const { command = [], shell } = work.request.metadata ?? {};
-  const [syntax] = bashSyntaxOf([command].flat().map(String), shell === true);
-  if (syntax === undefined || !isShDash()) return;
-  throw new PolarisError(
-    'WRONG_STATE',
-    `an earlier release ran the script of job ${job.id} with dash, which misreads ${plainText(syntax)}, so rows that count as done may be wrong; nothing ran. Add --again to run all rows with bash, or --amend to keep those rows`,
-  );
 }
 
 /** At the end of a job. Each program has read the script anew, so an edit has reached the rows after it. */

@@ -2,13 +2,11 @@
  * The files that the function of a local job has opened beside its code, such as a model: whether they still have the content from
  * which its rows came. The function's thread or process keeps the record (worker/jobhost/function/file-watcher.ts).
  */
+
 import { existsSync, mkdirSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { PolarisError } from '../../base/errors.ts';
 import { MIB } from '../../base/units.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import { pointsOf } from '../../protocol/api/message-text.ts';
-import { countOf } from '../../protocol/api/point-names.ts';
 import { isContinuable } from '../../protocol/api/reuse.ts';
 import {
   markOf,
@@ -23,10 +21,9 @@ import {
 } from '../../worker/jobhost/function/opened-record.ts';
 import { RunFolder, usable } from '../folder/run-folder.ts';
 import type { Invocation } from '../model/backend.ts';
-import { AMEND_OR_AGAIN, changedFilesText } from '../model/change-text.ts';
 import type { RunHost } from '../model/host.ts';
+import type { RunJob } from '../model/previous.ts';
 import type { CodePaths } from '../model/submission.ts';
-import { isReplaceable } from './changed-code.ts';
 import { sha256OfFile } from './file-digests.ts';
 
 /** A smaller file is always hashed, since it may be rewritten within one step of the file system's clock. */
@@ -144,28 +141,18 @@ export async function warnOfOpenedFiles(
   host.notify({ kind: 'opened-files-changed', job, paths: changed, moment });
 }
 
-/**
- * Treats a changed file of the command's own job like changed code. With `--amend`, the job keeps its rows and accepts the file.
- *
- * @throws PolarisError WRONG_STATE where the user must choose
- */
-export async function isReplacedForFiles({ host, backend, work, engine }: Invocation, job: JobJson): Promise<boolean> {
-  if (backend.scope !== null || job.code === undefined || job.progress.done === 0) return false;
-  const own = { runId: work.request.id ?? work.key, jobId: job.id };
-  const suppliedUntilMs = isContinuable(job) ? Infinity : Date.parse(job.finishedAt ?? '');
-  const changed = await changedOpenedFiles(own.runId, job.id, suppliedUntilMs);
-  if (changed.length === 0) {
-    if (isContinuable(job)) accept(own, await repairedFiles(engine, own, job.reason));
-    return false;
-  }
-  if (work.isAmend) {
-    await warnOfOpenedFiles(host, own.runId, job, isContinuable(job) ? 'continued' : 'stored');
+/** The job keeps its rows, so the user is not asked again about the files that were changed or supplied. */
+export async function acceptOpenedFiles(
+  { host, engine }: Invocation,
+  { json: job, run, changes }: RunJob,
+): Promise<void> {
+  if (run === null || job.code === undefined || job.progress.done === 0) return;
+  const own = { runId: run, jobId: job.id };
+  const changed = changes.find(({ kind }) => kind === 'opened-files')?.names;
+  if (changed !== undefined) {
+    await warnOfOpenedFiles(host, run, job, isContinuable(job) ? 'continued' : 'stored');
     accept(own, changed);
-    return false;
-  }
-  if (work.request.id !== undefined || !isReplaceable(job, true)) throw changedFilesError(job, changed);
-  host.notify({ kind: 'replaced-for-files', jobId: job.id, paths: changed });
-  return true;
+  } else if (isContinuable(job)) accept(own, await repairedFiles(engine, own, job.reason));
 }
 
 /** Returns the supplied files that an error names. Rows may have succeeded without any other one, as with default settings. */
@@ -190,23 +177,12 @@ function accept(own: JobOfRun, paths: readonly string[]): void {
   usable(file, () => renameSync(file, recordFileOf(own)));
 }
 
-/** Call it before a new job takes over rows of this one. @throws PolarisError WRONG_STATE */
-export async function requireSameFiles(runId: string, job: JobJson): Promise<void> {
-  const changed = job.progress.done === 0 ? [] : await changedOpenedFiles(runId, job.id, Infinity);
-  if (changed.length > 0) throw changedFilesError(job, changed);
-}
-
 /** Returns the files that the function has read with two contents, or after they were missing. */
 export function mixedFilesOf({ backend, work }: Invocation, job: JobJson): readonly string[] {
   if (backend.scope !== null || job.code === undefined || work.isAmend) return [];
   const file = recordFileOf({ runId: work.request.id ?? work.key, jobId: job.id });
   const record = usable(file, () => new OpenedRecord(file));
   return record.codeFiles.filter((path) => !path.endsWith('/') && record.versionsOf(path).length > 1);
-}
-
-function changedFilesError({ id, progress }: JobJson, changed: readonly string[]): PolarisError {
-  const status = `job ${id} has ${countOf(progress.done)} of ${pointsOf(progress.total)} done`;
-  return new PolarisError('WRONG_STATE', `${changedFilesText(changed)}, and ${status}; nothing ran. ${AMEND_OR_AGAIN}`);
 }
 
 function contentsOf(record: OpenedRecord, path: string): Reading[] {

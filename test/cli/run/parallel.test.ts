@@ -2,6 +2,7 @@
 /**
  * The command lines of a user of GNU parallel, from the words that are typed to the programs that a worker would start.
  */
+
 import { execFileSync } from 'node:child_process';
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,8 +19,8 @@ import { EXEC } from '../../../src/http/jobs/bundled/exec.ts';
 import type { TaskOrder } from '../../../src/protocol/wire/messages.ts';
 import type { Backend } from '../../../src/run/model/backend.ts';
 import { keyOf } from '../../../src/run/model/identity.ts';
-import { findRun } from '../../../src/run/start/find-run.ts';
-import { checkShell } from '../../../src/run/start/run-labels.ts';
+import { ownJob } from '../../../src/run/previous/changes.ts';
+import { withStoredKey } from '../../../src/run/previous/former-keys.ts';
 import { pointCommandOf } from '../../../src/worker/jobhost/process/program-command.ts';
 import { bashSyntaxIn } from '../../../src/worker/jobhost/process/program-shell.ts';
 import { CommandTemplate } from '../../../src/worker/jobhost/process/program-template.ts';
@@ -142,16 +143,15 @@ test.each([
 test('a value with a placeholder does not turn its list into an empty job', () =>
   expect(read("-- p {} ::: a 'text{}'", '')).rejects.toThrow('write :::: FILE'));
 
-test('rows that an earlier release has done with a misread script need --again or --amend', async () => {
+test('rows that an earlier release has done with a misread script are in doubt', async () => {
   makeShDash();
   const check = async (line: string, labels = {}) => {
     const job = { ...jobOf(), name: 'exec', labels, progress: { ...jobOf().progress, done: 1 } };
-    checkShell({ backend: { scope: null } as Backend, work: (await read(line)).work }, job);
+    return (await ownJob({ scope: null } as Backend, (await read(line)).work, job)).changes;
   };
-  await expect(check("-- 'p {} &> log'")).rejects.toThrow('dash, which misreads &>');
-  await check("--amend -- 'p {} &> log'");
-  await check("-- 'p {} > log'");
-  await check("-- 'p {} &> log'", { 'polaris-input': 'stdin' });
+  expect(await check("-- 'p {} &> log'")).toEqual([{ kind: 'shell', names: ['&>'] }]);
+  expect(await check("-- 'p {} > log'")).toEqual([]);
+  expect(await check("-- 'p {} &> log'", { 'polaris-input': 'stdin' })).toEqual([]);
 });
 
 test('a run that passed {#} on as text is continued that way', async () => {
@@ -159,7 +159,7 @@ test('a run that passed {#} on as text is continued that way', async () => {
   const metadata = { stdout: 'bytes', perPoint: true, command: ['p', '{#}', '{}'] };
   const key = keyOf({ name: 'exec', metadata }, work.content);
   const runs = { has: async (known: string) => known === key, isRemoved: () => false };
-  expect(await findRun(hostOf(io), { runs, scope: null } as unknown as Backend, work)).toMatchObject({
+  expect(await withStoredKey(hostOf(io), { runs, scope: null } as unknown as Backend, work)).toMatchObject({
     key,
     request: { metadata },
   });

@@ -163,9 +163,9 @@ describe('a repair', () => {
     expect(await compareRows(...(await ofLetters(states, before, after)))).toMatchObject({ isRepair });
   });
 
-  test('removes no rows from a job without effects', async () => {
+  test('may remove failed rows from a job without effects', async () => {
     const story = await ofLetters('dfd', 'abc', 'ac', { metadata: { url: 'http://crm/' } });
-    expect(await compareRows(...story)).toEqual({ rows: 2, done: 2, doneRanges: [[0, 2]], begun: 0, isRepair: false });
+    expect(await compareRows(...story)).toEqual({ rows: 2, done: 2, doneRanges: [[0, 2]], begun: 0, isRepair: true });
   });
 
   test('keeps the keys of an older job, and gives a corrected row a new one', async () => {

@@ -8,19 +8,19 @@ import type { RunHost } from '../model/host.ts';
 import type { RunFolder } from './run-folder.ts';
 import { jobsOfRun } from './visit-run.ts';
 
-export interface EarlierRuns {
+export interface PreviousRuns {
   readonly jobs: readonly { readonly job: JobJson; readonly run: string; readonly isSameCommand: boolean }[];
   /** A process that works on another run of the command, in words. */
   readonly busy: string | undefined;
 }
 
 /** The jobs of all runs that have an input. @param own the run of the command itself. @param command as in `run.json` */
-export async function earlierRuns(
+export async function previousRuns(
   host: RunHost,
   folder: RunFolder,
   { own, command }: { readonly own: string; readonly command: string },
-): Promise<EarlierRuns> {
-  const jobs: EarlierRuns['jobs'][number][] = [];
+): Promise<PreviousRuns> {
+  const jobs: PreviousRuns['jobs'][number][] = [];
   let busy: string | undefined;
   for (const run of folder.ids()) {
     let isSameCommand = false;

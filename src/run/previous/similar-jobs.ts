@@ -1,29 +1,28 @@
 /**
- * Relatives: jobs of `polaris run` over the same input or range as a command, which may be that command with other fields.
+ * Finds the jobs over the same input or range as a command without a name, which may be that command with other fields.
  *
- * Nothing says for certain whether a command repairs an earlier one or is the next step over the same file. So a relative must use
- * the same service, table, program or function, and it only stands in the way if repeating its rows would repeat effects.
+ * Nothing says for certain whether a command repairs a previous one or is the next step over the same file. So a similar job must
+ * use the same service, table, program or function. Released programs rely on this guess, so it is frozen; a name replaces it.
  */
-
 import { hasMaskedPassword } from '../../base/secrets.ts';
 import type { Json } from '../../base/types.ts';
 import { runMarkOf } from '../../protocol/api/backfill-run.ts';
-import { type FieldDifference, type Fields, isFields, partOf } from '../../protocol/api/job-fields.ts';
+import { type FieldDifference, type Fields, isFields, judgesAnswers, partOf } from '../../protocol/api/job-fields.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
-import { hasEffects } from '../../protocol/api/reuse.ts';
+import { hasEffects, isContinuable } from '../../protocol/api/reuse.ts';
 import { isFunction } from '../../state/model/job-code.ts';
 import { tableOf } from '../backfill/backfills.ts';
-import { differencesOf, needsConsent, requestedChanges } from '../model/amendments.ts';
+import { differencesOf, isAmendable, needsConsent, requestedChanges } from '../model/amendments.ts';
 import { formerKeyOf, keyOf, keyOfJob } from '../model/identity.ts';
 import type { Work } from '../model/work.ts';
 
-export interface Relative {
+export interface SimilarJob {
   readonly job: JobJson;
-  readonly wishes: readonly FieldDifference[];
-  /** The wishes that need the user's consent. Without any, the job is that of the command. */
+  readonly requested: readonly FieldDifference[];
+  /** The requested differences that need the user's consent. Without any, the job is that of the command. */
   readonly changes: readonly FieldDifference[];
   /** Whether a new job beside this one would repeat effects. */
-  readonly isInTheWay: boolean;
+  readonly repeatsEffects: boolean;
   /** False if the cluster has masked its fields, so that its key cannot be checked. */
   readonly isCertain: boolean;
 }
@@ -35,16 +34,16 @@ const LAUNCHER =
   /^(?:(?:.*\/)?(?:(?:ba|da|z)?sh|node|deno|bun|npx|python[\d.]*|uv|run|ruby|perl|php|java|Rscript|env|sudo|nice|timeout)|-.*|\w+=.*|\d+[smh]?)$/;
 
 /** The nearest first, and of equally near ones the newest. Only the newest job of each run counts. */
-export function relativesOf(work: Compared, namespace: string | undefined, jobs: readonly JobJson[]): Relative[] {
+export function similarJobs(work: Compared, namespace: string | undefined, jobs: readonly JobJson[]): SimilarJob[] {
   const newestFirst = jobs.toSorted((one, other) => other.createdAt.localeCompare(one.createdAt));
   const ofRuns = new Map<string, JobJson>();
   for (const job of newestFirst) if (!ofRuns.has(keyOfJob(job))) ofRuns.set(keyOfJob(job), job);
   return [...ofRuns.values()]
-    .flatMap((job) => relativeOf(work, namespace, job) ?? [])
+    .flatMap((job) => similarityOf(work, namespace, job) ?? [])
     .sort((one, other) => one.changes.length - other.changes.length);
 }
 
-function relativeOf(work: Compared, namespace: string | undefined, job: JobJson): Relative | null {
+function similarityOf(work: Compared, namespace: string | undefined, job: JobJson): SimilarJob | null {
   const { request, content } = work;
   if (job.name !== request.name || job.options.dryRun) return null;
   const submitted = { ...request, metadata: submittedFields(job) };
@@ -52,8 +51,8 @@ function relativeOf(work: Compared, namespace: string | undefined, job: JobJson)
   const keys = [keyOfJob(job), runMarkOf(job)?.key];
   const isCertain = [keyOf, formerKeyOf].some((key) => keys.includes(key(submitted, content, namespace)));
   if (!isCertain && !(hasMaskedPassword(job.metadata) && seemsOverSameRows(work, job))) return null;
-  const wishes = requestedChanges(job, request);
-  const changes = wishes.filter(needsConsent);
+  const requested = requestedChanges(job, request);
+  const changes = requested.filter(needsConsent);
   if (!isCertain && changes.length === 0) return null;
   const target = targetOf(job.name, request.metadata ?? {});
   const isSameTarget = [job.metadata, submitted.metadata].some((fields) => targetOf(job.name, fields) === target);
@@ -63,7 +62,22 @@ function relativeOf(work: Compared, namespace: string | undefined, job: JobJson)
   // The fields of other job types may say anything, such as which report is written.
   const isKnown = ['http', 'sql', 'exec'].includes(job.name) || isFunction(job.code);
   const repeatsEffects = hasEffects(job) && hasEffects({ ...job, metadata: request.metadata ?? {} });
-  return { job, wishes, changes, isCertain, isInTheWay: isKnown && isSameTarget && repeatsEffects };
+  return { job, requested, changes, isCertain, repeatsEffects: isKnown && isSameTarget && repeatsEffects };
+}
+
+/** Whether the job is that of the command, which differs from it only in tuning or in a password. */
+export function isSameJob({ job, requested, changes }: SimilarJob): boolean {
+  if (changes.length > 0) return false;
+  if (isContinuable(job)) return requested.every((difference) => isAmendable(job, difference));
+  // Another `expect` or `when` asks for all rows to be read again.
+  return hasEffects(job) || !requested.some(judgesAnswers);
+}
+
+/** A failed job cannot be cancelled, so it stops counting once a later one that is as similar has been started in spite of it. */
+export function isSuperseded({ job, changes }: SimilarJob, all: readonly SimilarJob[]): boolean {
+  const isSuccessor = (other: SimilarJob): boolean =>
+    other.repeatsEffects && other.job.createdAt > job.createdAt && other.changes.length <= changes.length;
+  return job.state !== 'running' && all.some(isSuccessor);
 }
 
 /** Whether a job does with a row what the command does, perhaps with another token. */

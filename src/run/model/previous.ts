@@ -1,10 +1,11 @@
 /**
- * The jobs that a command had with other inputs, and the labels by which a later command finds them and learns what their fields do
- * not say.
+ * The previous jobs of a command, and the labels by which a later command finds them and learns what their fields do not say.
  */
+
 import { createHash } from 'node:crypto';
 import { relative } from 'node:path';
-import type { PolarisError } from '../../base/errors.ts';
+import type { Facts, Refusal } from '../../client/rerun/facts.ts';
+import type { KnownJob } from '../../client/rerun/previous-job.ts';
 import type { JobJson } from '../../protocol/api/jobs.ts';
 import { plainText } from '../../protocol/api/message-text.ts';
 import { LABEL_VALUE_LENGTH_MAX } from '../../state/model/annotations.ts';
@@ -19,7 +20,7 @@ export const FUNCTIONS_LABEL = 'polaris-functions';
 /** Has a text such as `19 by ID`: that job had done so many of the rows, which this one has run again. */
 export const DONE_BEFORE_LABEL = 'polaris-done-before';
 
-export interface Candidate {
+export interface StoredJob {
   readonly job: JobJson;
   /** The run of the folder that has the job; null on a cluster. */
   readonly run: string | null;
@@ -27,25 +28,29 @@ export interface Candidate {
   readonly isSameSource: boolean;
 }
 
-export interface Candidates {
-  readonly jobs: readonly Candidate[];
+export interface StoredJobs {
+  readonly jobs: readonly StoredJob[];
   /** A process that works on the same command with another input, in words. */
   readonly busy?: string | undefined;
   /** When the last run of the command that was cleaned up had ended, as ISO 8601. */
   readonly removedAt?: string | undefined;
 }
 
-/** Why rows of the earlier job are not taken over. */
-export interface Obstacle {
-  readonly text: string;
-  /** Null if all rows run instead. */
-  readonly refusal: PolarisError | null;
+export interface RunJob extends KnownJob, Omit<StoredJob, 'job'> {
+  /** The cluster has masked its fields for this access token, so that they cannot be amended. */
+  readonly isMasked?: boolean;
 }
 
-export interface Earlier extends Candidate {
-  /** Whether its rows are taken over whatever they are. Otherwise a comparison decides. */
-  readonly isWanted: boolean;
-  readonly obstacle: Obstacle | null;
+/** The planner has refused a command. The front end words the reason. */
+export class RunRefused extends Error {
+  readonly reason: Refusal<RunJob>;
+  readonly facts: Facts<RunJob>;
+
+  constructor(reason: Refusal<RunJob>, facts: Facts<RunJob>) {
+    super(reason.kind);
+    this.reason = reason;
+    this.facts = facts;
+  }
 }
 
 /** The value of INPUT_LABEL, which is the same for each spelling of a path. */

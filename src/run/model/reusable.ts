@@ -2,11 +2,11 @@
  * Which commands may have `--reuse`: those whose answer for a row follows from that row, wherever it stands in the input.
  */
 
-import { PolarisError } from '../base/errors.ts';
-import { partOf } from '../protocol/api/job-fields.ts';
-import { NUMBER, placeholdersIn } from '../protocol/api/program-placeholders.ts';
-import { isFunction } from '../state/model/job-code.ts';
-import type { Submission } from './model/submission.ts';
+import { PolarisError } from '../../base/errors.ts';
+import { partOf } from '../../protocol/api/job-fields.ts';
+import { NUMBER, placeholdersIn } from '../../protocol/api/program-placeholders.ts';
+import { isFunction } from '../../state/model/job-code.ts';
+import type { Submission } from './submission.ts';
 
 const POSITIONS = ['point', 'start', 'end'];
 
@@ -14,6 +14,10 @@ const POSITIONS = ['point', 'start', 'end'];
 export function checkReusable(flag: '--reuse' | '--files', request: Submission, hasRows: boolean): void {
   const why = whyNot(flag, request, hasRows);
   if (why !== null) throw new PolarisError('USAGE', `${flag} ${why}`);
+}
+
+export function isReusable(request: Submission, hasRows: boolean): boolean {
+  return whyNot('--reuse', request, hasRows) === null;
 }
 
 function whyNot(

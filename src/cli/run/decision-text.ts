@@ -1,0 +1,217 @@
+/**
+ * Words the reasons of the planner for the command line. A message names fields and never their values, which may be credentials.
+ */
+import { unreachable } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { Change, Changed, Facts, Repetition, Reuse, StartOver } from '../../client/rerun/facts.ts';
+import { conflictOf } from '../../client/rerun/planner.ts';
+import { shortVersion } from '../../protocol/api/code.ts';
+import { partOf } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { doneText, plainText, pointsOf } from '../../protocol/api/message-text.ts';
+import { countOf } from '../../protocol/api/point-names.ts';
+import { isUnfinished } from '../../protocol/api/reuse.ts';
+import { tableOf } from '../../run/backfill/backfills.ts';
+import { NOTHING_TO_AMEND, namesOf, needsConsent, requestedChanges } from '../../run/model/amendments.ts';
+import { AMEND_OR_AGAIN, changedFilesText } from '../../run/model/change-text.ts';
+import type { RunJob, RunRefused } from '../../run/model/previous.ts';
+import type { Submission } from '../../run/model/submission.ts';
+
+const NAMES_SHOWN = 5;
+
+export function refusalError({ reason, facts }: RunRefused, request: Submission): PolarisError {
+  const refused = (why: string, ways: string) => new PolarisError('WRONG_STATE', `${why}; nothing ran. ${ways}`);
+  switch (reason.kind) {
+    case 'changed':
+      if (reason.change.kind === 'delivery') return deliveryError(reason.job.json);
+      return facts.otherFields.includes(reason.job)
+        ? refused(similarText(reason.job, request), similarAdvice(reason, request))
+        : refused(conflictText(reason, request), conflictAdvice(reason.change));
+    case 'concurrent':
+      return new PolarisError(
+        'ALREADY_RUNNING',
+        `${facts.concurrent?.holder} has the same command with another input; end it first`,
+      );
+    case 'running':
+      return refused(
+        `job ${reason.job.id} of this run is still running`,
+        `Wait for its end, or stop it with: polaris job pause ${reason.job.id}`,
+      );
+    case 'removed':
+      return new PolarisError(
+        'RUN_REMOVED',
+        'the last job of this command was cleaned up, so no row can be reused; nothing ran',
+      );
+    case 'deleted': {
+      const detail = `this command has run before: job ${reason.job.id} ended as ${reason.job.json.state}, and its result has been deleted since`;
+      return new PolarisError('JOB_NOT_FOUND', `${detail}. Add --again to start anew`);
+    }
+    case 'nothing-to-amend':
+      return new PolarisError('JOB_NOT_FOUND', NOTHING_TO_AMEND);
+    case 'not-reusable':
+      return refused(
+        `the input or range differs from that of ${progressClause(reason.job.json)} and the answers of this command cannot move to other points`,
+        'Restore it to continue that job, or use --again to run all rows',
+      );
+    case 'respelled':
+      return refused(
+        `job ${reason.job.id} has done ${countOf(reason.job.comparison?.done ?? 0)} of these rows, but with another spelling of numbers or dates, or with other columns or --files`,
+        'Add --amend to keep them as done, or --again to run all rows',
+      );
+    case 'repeats-effects': {
+      const { reused } = reason;
+      const why = reused === undefined ? 'it is unfinished' : `only job ${reused.id} can be reused`;
+      // `--amend` would accept this change, too.
+      const change = reused && conflictOf(facts, reused)?.reason.change;
+      const also = change === undefined ? '' : `Also, ${changeText(change)}. `;
+      return refused(
+        `${repetitionText(reason)}, and ${why}`,
+        `${also}Remove those rows from this input, or add --amend to run them again`,
+      );
+    }
+    default:
+      return unreachable(reason);
+  }
+}
+
+/** Says why a new job runs rows that a previous one has done or left. Returns null if the user expects that. */
+export function newJobText(
+  decision: Reuse<RunJob> | StartOver<RunJob>,
+  facts: Facts<RunJob>,
+  request: Submission,
+): string | null {
+  const { reason, repeated } = decision;
+  switch (reason.kind) {
+    case 'again':
+      return null;
+    case 'first-run':
+      return facts.reuse ? 'no earlier job of this command is known, so all rows run' : null;
+    case 'concurrent':
+      return `the input has changed, so this is a new job over all rows, beside ${facts.concurrent?.holder}`;
+    case 'cancelled':
+      return `job ${reason.job.id} was cancelled, so all rows run`;
+    case 'no-shared-rows':
+      return repeated
+        ? `${repetitionText(repeated)}, and they run again`
+        : 'no earlier job of this command has these rows, so all rows run';
+    case 'other-rows':
+      return allRowsText('the input has changed', reason.job, reason.job.comparison?.isLoose === true);
+    case 'changed':
+      return restartText(reason, facts, request);
+    case 'repair':
+    case 'requested':
+    case 'named':
+      return repeated ? `${repetitionText(repeated)}, and they run again` : null;
+    default:
+      return unreachable(reason);
+  }
+}
+
+function restartText({ job, change }: Changed<RunJob>, facts: Facts<RunJob>, request: Submission): string | null {
+  const why = changeText(change);
+  if (facts.otherFields.includes(job)) {
+    if (!isUnfinished(job.json))
+      return `this command has another token, which may be another account, so all points run; job ${job.id} had done ${countOf(job.done)} of them`;
+    const way = change.kind === 'fixed-fields' ? '' : '; with --amend, only the rows that are left would have run';
+    return `${similarText(job, request)}. This is a new job over all rows${way}`;
+  }
+  if (facts.reuse) return `${why}, so no row of job ${job.id} is reused; with --amend they are`;
+  return job.comparison ? allRowsText(why, job, true) : `${why} since job ${job.id}, so this is a new one`;
+}
+
+function allRowsText(why: string, { json, comparison }: RunJob, needsAmend: boolean): string | null {
+  if (!comparison) return null;
+  const head = `${why}, so all ${countOf(comparison.rows)} rows run`;
+  if (comparison.done === 0) return isUnfinished(json) ? `${head}; ${progressClause(json)} stays unfinished` : null;
+  const flags = needsAmend ? '--reuse --amend' : '--reuse';
+  return `${head}; job ${json.id} had done ${countOf(comparison.done)} of them, and ${flags} runs only the others`;
+}
+
+function changeText({ kind, names = [] }: Change): string {
+  const [fields, files] = [plainText(names.join(', ')), plainText(names.slice(0, NAMES_SHOWN).join(' or '))];
+  switch (kind) {
+    case 'delivery':
+      return 'this command has another delivery';
+    case 'fixed-fields':
+    case 'fields':
+    case 'refused-token':
+      return `this command has another ${fields}`;
+    case 'token':
+      return `this command has another ${fields}, which may be another account`;
+    case 'code':
+    case 'objects':
+      return 'the code has changed';
+    case 'opened-files':
+      return changedFilesText(names);
+    case 'script':
+      return `${files} has changed`;
+    case 'argument-files':
+      return `${files}, which the command names, has changed`;
+    case 'shell-function':
+      return 'an exported function has changed';
+    case 'file-digests':
+      return 'the earlier job has not read its files for --files';
+    case 'mixed-versions':
+      return files === ''
+        ? 'the earlier job has rows of two versions of its code or its fields'
+        : `${files} has changed during the earlier job`;
+    case 'shell':
+      return `an earlier release ran the script with dash, which misreads ${files}, so rows that count as done may be wrong`;
+    default:
+      return unreachable(kind);
+  }
+}
+
+function conflictText({ job: { json }, change }: Changed<RunJob>, request: Submission): string {
+  const { id, code, options, progress } = json;
+  const [before, now] = [code?.version ?? '', request.code?.version ?? ''].map(shortVersion);
+  const versions = change.kind === 'code' ? ` from ${before} to ${now}` : '';
+  const subject =
+    change.kind !== 'code' || options.delivery === 'at-least-once' ? 'job' : `the ${options.delivery} job`;
+  return `${changeText(change)}${versions}, and ${subject} ${id} has ${countOf(progress.done)} of ${pointsOf(progress.total)} done`;
+}
+
+function conflictAdvice({ kind }: Change): string {
+  return kind === 'fixed-fields'
+    ? '--amend cannot change that. Its own command continues it, and --again runs all rows'
+    : AMEND_OR_AGAIN;
+}
+
+function deliveryError({ id, options }: JobJson): PolarisError {
+  const detail = `job ${id} of this command is ${options.delivery}, which cannot change`;
+  return new PolarisError(
+    'SPEC_CONFLICT',
+    `${detail}. Leave out --delivery to continue it, or start anew with --again`,
+  );
+}
+
+function similarText({ json: job }: RunJob, request: Submission): string {
+  const requested = requestedChanges(job, request);
+  const fields = plainText(
+    namesOf(requested.some(needsConsent) ? requested.filter(needsConsent) : requested).join(', '),
+  );
+  const field = (name: string): string => plainText([partOf(job.metadata, [name])].flat().join('; '));
+  const status =
+    tableOf(job) === null
+      ? `unfinished, with ${doneText(job)} done`
+      : `an unfinished backfill of ${field('table')}, with ${doneText(job)} done (${field('statement')})`;
+  return `job ${job.id} is ${status}, and this command differs from it in ${fields}`;
+}
+
+function similarAdvice({ job, change: { kind, names = [] } }: Changed<RunJob>, request: Submission): string {
+  const again = '--again to run all rows in a job of its own';
+  if (job.isMasked) return `Add --amend with an access token of the role operate, or ${again}`;
+  if (kind === 'fixed-fields')
+    return `Its own command continues it, and --amend cannot change ${plainText(names.join(', '))}. Use ${again}`;
+  const hasOtherToken = requestedChanges(job.json, request).some((difference) => difference.kind === 'tokens');
+  const why = hasOtherToken ? 'Another token may be another account. ' : '';
+  return `${why}Add --amend to apply the change to the rows that are left, or ${again}`;
+}
+
+function repetitionText({ job, rows }: Repetition<RunJob>): string {
+  return `job ${job.id}, over another input, has done ${countOf(rows)} of the rows that are left to run`;
+}
+
+export function progressClause({ id, progress }: JobJson): string {
+  return `job ${id}, with ${countOf(progress.done)} of ${pointsOf(progress.total)} done,`;
+}

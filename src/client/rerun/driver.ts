@@ -1,0 +1,41 @@
+/**
+ * The driver acts on the decision of the planner. A front end gives it the facts, and its ways to reach jobs and to word reasons.
+ */
+import { unreachable } from '../../base/assert.ts';
+import type { Comparison, Facts, Keep, PreviousJob, Refusal, Reuse, StartOver } from './facts.ts';
+import { plan } from './planner.ts';
+
+export interface Actions<Job extends PreviousJob, Result> {
+  /** Compares the rows of the command with those of the job. Resolves with null if that is not possible. */
+  compare(job: Job): Promise<Comparison | null>;
+  keep(decision: Keep<Job>): Promise<Result>;
+  submit(decision: Reuse<Job> | StartOver<Job>): Promise<Result>;
+  errorOf(refusal: Refusal<Job>): Error;
+}
+
+export async function drive<Job extends PreviousJob, Result>(
+  facts: Facts<Job>,
+  actions: Actions<Job, Result>,
+): Promise<Result> {
+  const decision = plan(facts);
+  switch (decision.action) {
+    case 'compare': {
+      const otherRows: Job[] = [];
+      for (const job of facts.otherRows) {
+        otherRows.push(decision.jobs.includes(job) ? { ...job, comparison: await actions.compare(job) } : job);
+      }
+      // The planner asks only for comparisons that it lacks, so the recursion ends.
+      return drive({ ...facts, otherRows }, actions);
+    }
+    case 'print':
+    case 'continue':
+      return actions.keep(decision);
+    case 'reuse':
+    case 'start-over':
+      return actions.submit(decision);
+    case 'refuse':
+      throw actions.errorOf(decision.reason);
+    default:
+      return unreachable(decision);
+  }
+}

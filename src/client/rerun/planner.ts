@@ -1,0 +1,320 @@
+/**
+ * The planner decides what a command does that may have run before. It is a pure function of the facts, and the first rule that
+ * applies wins. test/client/rerun/cases.ts is its table, in the same order, and polarisd/_rerun/planner.py is its Python port.
+ *
+ * Invariants: a row that is done under a name runs again only with `again` · `amend` drops no done row for a change · whatever
+ * starts over has a reason.
+ */
+import { unreachable } from '../../base/assert.ts';
+import type { RangeJson } from '../../protocol/api/jobs.ts';
+import type { Change, Changed, Comparison, Decision, Facts, FrontEnd, PreviousJob, Repetition } from './facts.ts';
+
+/** The front ends were released with these differences, and programs rely on them. None applies to a named run. */
+interface Conventions {
+  /** `again` continues a job in these states, since another caller may be waiting for it. */
+  readonly againJoins: readonly PreviousJob['state'][];
+  /** A cancelled job starts over. Otherwise its partial result is printed. */
+  readonly restartsCancelled: boolean;
+  /** Changed code starts an unfinished job over, unless that repeats effects. Otherwise the user chooses. */
+  readonly restartsUnfinished: boolean;
+  /** Changed code starts a finished job over, even if that repeats effects. */
+  readonly restartsEffects: boolean;
+  /** A running job is paused to take over its rows. */
+  readonly pausesRunning: boolean;
+  /** `amend` may stay in a script for all its runs, so it needs no job, and reuses no finished one for other rows. */
+  readonly isAmendStanding: boolean;
+}
+
+const OF_MAPS = { restartsCancelled: true, restartsUnfinished: true, pausesRunning: false, isAmendStanding: true };
+const CONVENTIONS: { readonly [frontEnd in FrontEnd]: Conventions } = {
+  run: {
+    againJoins: [],
+    restartsCancelled: false,
+    restartsUnfinished: false,
+    restartsEffects: false,
+    pausesRunning: true,
+    isAmendStanding: false,
+  },
+  map: { ...OF_MAPS, againJoins: ['running'], restartsEffects: false },
+  client: { ...OF_MAPS, againJoins: ['running', 'paused'], restartsEffects: true },
+};
+
+type Compared<Job> = Job & { readonly comparison: Comparison };
+
+export function plan<Job extends PreviousJob>(facts: Facts<Job>): Decision<Job> {
+  const { own, otherRows } = facts;
+  if (facts.again && !isJoined(facts)) return { action: 'start-over', reason: { kind: 'again' } };
+  if (facts.isNamed) return planNamed(facts);
+  if (facts.isLatestRemoved) return { action: 'refuse', reason: { kind: 'removed' } };
+  // With `reuse`, the last job of the command counts, even if an older one had exactly these rows.
+  const isSuperseded = wantsRows(facts) && (otherRows[0]?.isLatest || facts.concurrent !== undefined);
+  if (own !== null && !isSuperseded) return planSameRows(facts, own);
+  return planOtherFields(facts) ?? planOtherRows(facts);
+}
+
+function isJoined({ own, isNamed, frontEnd }: Facts): boolean {
+  return !isNamed && own?.changes.length === 0 && CONVENTIONS[frontEnd].againJoins.includes(own.state);
+}
+
+/** Whether the command takes over done rows however the input has changed. */
+function wantsRows({ reuse, own }: Facts): boolean {
+  return reuse || own?.isHandedOver === true;
+}
+
+/** The newest job of the name stands for all, since the user has accepted any change up to it. */
+function planNamed<Job extends PreviousJob>(facts: Facts<Job>): Decision<Job> {
+  const job = facts.own ?? facts.otherRows[0];
+  if (job === undefined) return { action: 'start-over', reason: { kind: 'first-run' } };
+  if (job === facts.own || job.state === 'deleted') return planSameRows(facts, job);
+  if (job.state === 'running') return { action: 'refuse', reason: { kind: 'running', job } };
+  if (isUnbegun(facts)) return { action: 'start-over', reason: { kind: 'other-rows', job } };
+  if (!facts.canReuse) return { action: 'refuse', reason: { kind: 'not-reusable', job } };
+  const conflict = conflictOf(facts, job);
+  if (conflict !== null) return conflict;
+  if (job.hasEffects && job.comparison === undefined) return { action: 'compare', jobs: [job] };
+  return respelling(facts, job) ?? { action: 'reuse', reason: { kind: 'named', job } };
+}
+
+/** Nothing is lost or repeated if such a run starts over, so its user need not choose. */
+function isUnbegun({ own, otherRows }: Facts): boolean {
+  return [own, ...otherRows].every((job) => job === null || (job.done === 0 && !job.hasEffects));
+}
+
+function planSameRows<Job extends PreviousJob>(facts: Facts<Job>, job: Job): Decision<Job> {
+  const { amend, isNamed, canReuse, frontEnd } = facts;
+  if (job.state === 'deleted') return { action: 'refuse', reason: { kind: 'deleted', job } };
+  const isCancelled = job.state === 'cancelled';
+  const isRevived = isCancelled && canReuse && (amend || isNamed);
+  if (isCancelled && !isRevived && CONVENTIONS[frontEnd].restartsCancelled) {
+    return { action: 'start-over', reason: { kind: 'cancelled', job } };
+  }
+  const conflict = conflictOf(facts, job);
+  if (conflict !== null) return conflict;
+  if (isRevived) return { action: 'reuse', reason: { kind: isNamed ? 'named' : 'requested', job } };
+  return { action: hasWorkLeft(job) ? 'continue' : 'print', reason: { kind: 'same-rows', job } };
+}
+
+/** Returns null if the command may get a new job beside those with other fields. */
+function planOtherFields<Job extends PreviousJob>(facts: Facts<Job>): Decision<Job> | null {
+  const unfinished = facts.otherFields.filter(isUnfinished);
+  const [nearest] = unfinished;
+  if (nearest === undefined) return null;
+  if (conflictOf(facts, nearest) === null) return { action: 'continue', reason: { kind: 'same-rows', job: nearest } };
+  const blocking = facts.amend ? nearest : unfinished.find((job) => job.hasEffects);
+  return blocking === undefined ? null : { action: 'refuse', reason: firstChangeOf(blocking) };
+}
+
+function planOtherRows<Job extends PreviousJob>(facts: Facts<Job>): Decision<Job> {
+  const { amend, concurrent, frontEnd } = facts;
+  if (concurrent !== undefined) {
+    return { action: facts.reuse || concurrent.hasEffects ? 'refuse' : 'start-over', reason: { kind: 'concurrent' } };
+  }
+  const jobs = facts.otherRows.filter((job) => mayMatter(facts, job));
+  const [first] = jobs;
+  // The submit compares the rows anyway, so they are compared before it only if there is something to decide.
+  if (first !== undefined && jobs.length === 1 && isWanted(facts, first) && !first.hasEffects && !amend) {
+    return conflictOf(facts, first) ?? { action: 'reuse', reason: { kind: 'requested', job: first } };
+  }
+  const uncompared = jobs.filter((job) => job.comparison === undefined);
+  if (uncompared.length > 0) return { action: 'compare', jobs: uncompared };
+
+  const compared = jobs.filter((job): job is Compared<Job> => job.comparison !== null);
+  const isOutOfReach = (job: Job): boolean => job.state === 'running' && !CONVENTIONS[frontEnd].pausesRunning;
+  const running = compared.find(
+    (job) => isOutOfReach(job) && (wantsRows(facts) || job.comparison.isRepair) && touchedRows(job) > 0,
+  );
+  if (running !== undefined) return { action: 'refuse', reason: { kind: 'running', job: running } };
+  return planCompared(
+    facts,
+    compared.filter((job) => !isOutOfReach(job)),
+  );
+}
+
+function planCompared<Job extends PreviousJob>(facts: Facts<Job>, jobs: readonly Compared<Job>[]): Decision<Job> {
+  const repaired = wantsRows(facts)
+    ? undefined
+    : jobs.find((job) => job.comparison.isRepair && conflictOf(facts, job)?.action !== 'start-over');
+  const job = repaired ?? bestSource(facts, jobs);
+  if (job === undefined && !wantsRows(facts)) return planAllRows(facts, jobs);
+  const repeated = repeatedEffects(job, jobs);
+  if (repeated !== undefined && !facts.amend) {
+    return { action: 'refuse', reason: { kind: 'repeats-effects', ...repeated, reused: job } };
+  }
+  if (job === undefined && facts.otherRows.length === 0) return planAllRows(facts, jobs);
+  if (job === undefined) return { action: 'start-over', reason: { kind: 'no-shared-rows' }, repeated };
+  const kind = job === repaired ? 'repair' : 'requested';
+  return conflictOf(facts, job) ?? respelling(facts, job) ?? { action: 'reuse', reason: { kind, job }, repeated };
+}
+
+/** No row is taken over. The reason names the job that the user may have expected to continue. */
+function planAllRows<Job extends PreviousJob>(facts: Facts<Job>, jobs: readonly Compared<Job>[]): Decision<Job> {
+  const [most] = jobs.toSorted(byMostDone);
+  const repeated = most?.comparison.done ? { job: most, rows: most.comparison.done } : undefined;
+  // The user believes that rows are done, and may be in the wrong folder.
+  if (facts.amend && !facts.hasDatabase && !CONVENTIONS[facts.frontEnd].isAmendStanding) {
+    const isBlocked = repeated !== undefined && !facts.canReuse;
+    return {
+      action: 'refuse',
+      reason: isBlocked ? { kind: 'not-reusable', job: repeated.job } : { kind: 'nothing-to-amend' },
+    };
+  }
+  const [similar] = facts.otherFields;
+  if (similar !== undefined) {
+    const whole = isUnfinished(similar) ? undefined : { job: similar, rows: similar.done };
+    return { action: 'start-over', reason: firstChangeOf(similar), repeated: repeated ?? whole };
+  }
+  const job = repeated?.job ?? facts.otherRows.find(({ isLatest }) => isLatest);
+  if (job === undefined) return { action: 'start-over', reason: { kind: 'first-run' } };
+  return { action: 'start-over', reason: conflictOf(facts, job)?.reason ?? { kind: 'other-rows', job }, repeated };
+}
+
+/** Returns the decision of the first change that keeps the done rows of the job from counting, or null if they count. */
+export function conflictOf<Job extends PreviousJob>(
+  facts: Facts<Job>,
+  job: Job,
+): { readonly action: 'refuse' | 'start-over'; readonly reason: Changed<Job> } | null {
+  for (const change of job.changes) {
+    const action = facts.isNamed ? effectUnderName(facts, job, change) : effectOf(facts, job, change);
+    if (action !== 'keep') return { action, reason: { kind: 'changed', job, change } };
+  }
+  return null;
+}
+
+type Effect = 'keep' | 'refuse' | 'start-over';
+
+function effectUnderName(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
+  if (kind === 'refused-token' || kind === 'mixed-versions') return 'keep';
+  if (job.state !== 'running' && isUnbegun(facts)) return 'start-over';
+  return facts.amend && kind !== 'delivery' && kind !== 'fixed-fields' ? 'keep' : 'refuse';
+}
+
+function effectOf(facts: Facts, job: PreviousJob, { kind }: Change): Effect {
+  if (kind === 'delivery') return (job === facts.own ? hasWorkLeft(job) : isUnfinished(job)) ? 'refuse' : 'keep';
+  if (kind === 'fixed-fields') return 'refuse';
+  if (facts.amend) return 'keep';
+  const isDisposable = !isUnfinished(job) && !job.hasEffects && !facts.hasFixedId;
+  switch (kind) {
+    case 'refused-token':
+      return 'keep';
+    case 'fields':
+    case 'token':
+      return job.hasEffects ? 'refuse' : 'start-over';
+    case 'code':
+    case 'opened-files':
+      return mayRestart(facts, job) ? 'start-over' : 'refuse';
+    // A program reads these again for each row, so an edit has always been the way to repair it.
+    case 'script':
+    case 'argument-files':
+    case 'file-digests':
+      if (!facts.reuse) return 'keep';
+      return job.hasEffects || (isUnfinished(job) && job.done > 0) ? 'refuse' : 'start-over';
+    // An exported function is typed like the command line, so its edit is another command once the job has finished.
+    case 'shell-function':
+      return isDisposable ? 'start-over' : 'keep';
+    case 'mixed-versions':
+      return isDisposable && facts.reuse ? 'start-over' : 'keep';
+    case 'shell':
+    case 'objects':
+      return 'refuse';
+    default:
+      return unreachable(kind);
+  }
+}
+
+/** Whether changed code runs all rows without asking, as it would in a script. */
+export function mayRestart(facts: Pick<Facts, 'frontEnd' | 'reuse' | 'hasFixedId'>, job: PreviousJob): boolean {
+  const { restartsUnfinished, restartsEffects } = CONVENTIONS[facts.frontEnd];
+  if (facts.hasFixedId) return false;
+  if (restartsUnfinished && (job.isAtLeastOnce || touchedRows(job) === 0)) return true;
+  if (!job.isAtLeastOnce) return restartsEffects && !isUnfinished(job) && !facts.reuse;
+  return job.state === 'done' || job.state === 'cancelled' || (job.done === 0 && job.state !== 'running');
+}
+
+/** Only the user knows whether `007` and `7` are the same customer. */
+function respelling<Job extends PreviousJob>({ amend }: Facts, job: Job): Decision<Job> | null {
+  return job.comparison?.isLoose && !amend ? { action: 'refuse', reason: { kind: 'respelled', job } } : null;
+}
+
+/** Whether a comparison with the job can change the decision, or the count of repeated rows that `polaris run` reports. */
+function mayMatter(facts: Facts, job: PreviousJob): boolean {
+  const { pausesRunning, isAmendStanding } = CONVENTIONS[facts.frontEnd];
+  if (job.state === 'running' && !pausesRunning) return job.hasEffects;
+  if (isUnfinished(job) || isWanted(facts, job)) return true;
+  return !isAmendStanding && job.done > 0 && (job.hasEffects || facts.reuse || conflictOf(facts, job) === null);
+}
+
+/** Returns the job that has done most of the rows, if the command asks for them. */
+function bestSource<Job extends Compared<PreviousJob>>(facts: Facts, jobs: readonly Job[]): Job | undefined {
+  if (!wantsRows(facts) && !(facts.amend && facts.canReuse)) return undefined;
+  // An unfinished job gives up the rows that it has left, so the input must be a later version of its list.
+  const isSameList = (job: Job): boolean => !isUnfinished(job) || job.comparison.done >= job.done / 2;
+  const usable = jobs.filter(
+    (job) => isWanted(facts, job) || job.comparison.isRepair || (sharesRows(job) && (job.isLatest || isSameList(job))),
+  );
+  // A row that went back to an older value has changed, so a later job over mostly the same list comes first.
+  const supersedes = (later: Job, job: Job): boolean =>
+    later.createdAt > job.createdAt && later.comparison.done > 0 && doneOnlyBy(job, later) <= job.comparison.done / 2;
+  return usable.filter((job) => !usable.some((later) => supersedes(later, job))).toSorted(byMostDone)[0];
+}
+
+/** Only one job is reused, so the rows that another one has done would take effect again. */
+function repeatedEffects<Job extends Compared<PreviousJob>>(
+  reused: Job | undefined,
+  jobs: readonly Job[],
+): Repetition<Job> | undefined {
+  return jobs
+    .filter((job) => job !== reused && job.hasEffects)
+    .map((job) => ({ job, rows: reused === undefined ? job.comparison.done : doneOnlyBy(job, reused) }))
+    .filter(({ rows }) => rows > 0)
+    .toSorted((one, other) => other.rows - one.rows)[0];
+}
+
+/** Whether the command asks for the rows of this job, whatever a comparison says. */
+export function isWanted(facts: Facts, job: PreviousJob): boolean {
+  return job.isLatest === true && wantsRows(facts);
+}
+
+/** A job that was killed early may have no row done, and yet have sent some. */
+export function sharesRows({ comparison, hasEffects }: Compared<PreviousJob>): boolean {
+  return comparison.done > 0 || (comparison.begun > 0 && hasEffects);
+}
+
+function isUnfinished({ state, uncertain, isHandedOver }: PreviousJob): boolean {
+  return state === 'cancelled' ? isHandedOver : state !== 'done' || uncertain > 0;
+}
+
+/** Uncertain rows may have taken effect, so no command runs them again by itself. */
+function hasWorkLeft({ state, failed }: PreviousJob): boolean {
+  return state === 'running' || state === 'paused' || (failed > 0 && state !== 'cancelled');
+}
+
+/** The rows of the command on which the job may have had an effect. */
+function touchedRows({ comparison, done, uncertain }: PreviousJob): number {
+  return (comparison?.done ?? done) + uncertain;
+}
+
+function firstChangeOf<Job extends PreviousJob>(job: Job): Changed<Job> {
+  return { kind: 'changed', job, change: job.changes[0] ?? { kind: 'fields' } };
+}
+
+function byMostDone(one: Compared<PreviousJob>, other: Compared<PreviousJob>): number {
+  return other.comparison.done - one.comparison.done;
+}
+
+/** Returns a lower bound if the rows of either job are too scattered to be listed. */
+function doneOnlyBy({ comparison: one }: Compared<PreviousJob>, { comparison: other }: Compared<PreviousJob>): number {
+  if (one.doneRanges === undefined || other.doneRanges === undefined) return Math.max(0, one.done - other.done);
+  return one.done - sharedPoints(one.doneRanges, other.doneRanges);
+}
+
+/** Both lists are ascending. */
+function sharedPoints(left: readonly RangeJson[], right: readonly RangeJson[]): number {
+  let shared = 0;
+  for (let [l, r] = [0, 0]; l < left.length && r < right.length; ) {
+    const [[leftStart, leftEnd], [rightStart, rightEnd]] = [left[l]!, right[r]!];
+    shared += Math.max(0, Math.min(leftEnd, rightEnd) - Math.max(leftStart, rightStart));
+    if (leftEnd < rightEnd) l++;
+    else r++;
+  }
+  return shared;
+}

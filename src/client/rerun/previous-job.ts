@@ -1,0 +1,40 @@
+/**
+ * Turns a job into the facts that the planner needs of it.
+ */
+import type { Archive } from '../../jobtype/code/archive.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { hasEffects } from '../../protocol/api/reuse.ts';
+import type { Change, PreviousJob } from './facts.ts';
+
+/** A decision has the whole job, so that the front end can act on it and word it. */
+export interface KnownJob extends PreviousJob {
+  readonly json: JobJson;
+}
+
+/** @param isLocal the job is in a folder, where no other process works on it */
+export function knownJob(json: JobJson, changes: readonly Change[], isLocal: boolean): KnownJob {
+  const { id, createdAt, progress, partitions, options, continuedBy } = json;
+  return {
+    json,
+    id,
+    createdAt,
+    state: stateOf(json, isLocal),
+    done: progress.done,
+    failed: progress.failed + (partitions?.failed ?? 0),
+    uncertain: progress.uncertain,
+    isAtLeastOnce: options.delivery === 'at-least-once',
+    hasEffects: hasEffects(json),
+    isHandedOver: continuedBy !== undefined,
+    changes,
+  };
+}
+
+function stateOf({ state, deleted }: JobJson, isLocal: boolean): PreviousJob['state'] {
+  if (deleted === true) return 'deleted';
+  if (state === 'pending' || state === 'running') return isLocal ? 'paused' : 'running';
+  return state;
+}
+
+export function hasOtherCode(job: JobJson, code: Archive | undefined): boolean {
+  return job.code !== undefined && job.code.version !== code?.version;
+}

@@ -1,0 +1,126 @@
+/**
+ * Finds how a command differs from a previous job, apart from its rows. The planner decides what follows from that.
+ */
+import { statSync } from 'node:fs';
+import { relative, resolve } from 'node:path';
+import type { Change, ChangeKind } from '../../client/rerun/facts.ts';
+import { hasOtherCode, knownJob } from '../../client/rerun/previous-job.ts';
+import { type FieldDifference, fieldDifferences } from '../../protocol/api/job-fields.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { isContinuable, isUnfinished } from '../../protocol/api/reuse.ts';
+import { isShDash } from '../../worker/jobhost/process/bash-syntax.ts';
+import { bashSyntaxOf } from '../../worker/jobhost/process/program-shell.ts';
+import { differencesOf, isAmendable, namesOf, needsConsent } from '../model/amendments.ts';
+import type { Backend } from '../model/backend.ts';
+import {
+  FUNCTIONS_LABEL,
+  INPUT_LABEL,
+  PROGRAM_LABEL,
+  type RunJob,
+  SEVERAL_PROGRAMS,
+  type StoredJob,
+} from '../model/previous.ts';
+import type { Work } from '../model/work.ts';
+import { changedOpenedFiles } from '../versions/opened-files.ts';
+
+export function runJob({ job, run, isSameSource }: StoredJob, changes: readonly Change[]): RunJob {
+  return { ...knownJob(job, changes, run !== null), run, isSameSource };
+}
+
+/** The job was found by the key of the command, so it has the rows and the fields of the command. */
+export async function ownJob({ scope }: Backend, work: Work, job: JobJson): Promise<RunJob> {
+  const stored = { job, run: scope === null ? (work.request.id ?? work.key) : null, isSameSource: true };
+  if (job.deleted === true || work.isAgain) return runJob(stored, []);
+  const [former, version] = [job.labels[FUNCTIONS_LABEL], work.functionsVersion];
+  return runJob(stored, [
+    ...(await codeChanges(work, stored)),
+    ...flagged('shell-function', former !== undefined && version !== null && former !== version),
+    ...named('shell', misreadSyntax(work, stored)),
+    ...deliveryChange(work, job),
+  ]);
+}
+
+export async function jobOfOtherInput(backend: Backend, work: Work, stored: StoredJob): Promise<RunJob> {
+  const { job } = stored;
+  const differences = differencesOf(job, work.request).filter(needsConsent);
+  const fixed = differences.filter((one) => one.kind === 'work' && !isAmendable(job, one));
+  const amended = fieldDifferences(job.name, job.submittedMetadata ?? job.metadata, job.metadata);
+  return runJob(stored, [
+    ...named('fixed-fields', namesOf(fixed)),
+    ...(await fieldChanges(backend, stored, differences, !work.isAmend)),
+    ...(await codeChanges(work, stored)),
+    ...flagged('mixed-versions', (job.versions?.length ?? 0) > 1 || amended.some(({ kind }) => kind === 'work')),
+    ...deliveryChange(work, job),
+  ]);
+}
+
+/** @param readsFailures whether to find out if a token was refused, which starts the node of a local job */
+export async function fieldChanges(
+  { runs }: Backend,
+  { job, run }: StoredJob,
+  differences: readonly FieldDifference[],
+  readsFailures: boolean,
+): Promise<Change[]> {
+  const names = namesOf(differences);
+  if (names.length === 0 || differences.some(({ kind }) => kind !== 'tokens')) return named('fields', names);
+  const wasRefused = readsFailures && isUnfinished(job) && (await runs.stoppedAtCredentials(job, run));
+  return named(wasRefused ? 'refused-token' : 'token', names);
+}
+
+async function codeChanges(work: Work, stored: StoredJob): Promise<Change[]> {
+  const { job, run } = stored;
+  return [
+    ...flagged('code', hasOtherCode(job, work.request.code)),
+    ...flagged('file-digests', work.files !== null && job.hasFiles !== true),
+    ...named('opened-files', await openedFiles(work, stored)),
+    ...(run !== null && work.request.name === 'exec' ? await programChanges(work, job) : []),
+  ];
+}
+
+/** A missing file that was supplied before the job finished is a repair. `--reuse` promises present answers, so it counts that, too. */
+async function openedFiles({ isReuse }: Work, { job, run }: StoredJob): Promise<readonly string[]> {
+  if (run === null || job.code === undefined || job.progress.done === 0) return [];
+  const finishedAtMs = isContinuable(job) ? Infinity : Date.parse(job.finishedAt ?? '');
+  return changedOpenedFiles(run, job.id, isReuse ? 0 : finishedAtMs);
+}
+
+/** Compares the script of a local program, and the other files that its command line names. */
+async function programChanges({ request, input, programVersion }: Work, job: JobJson): Promise<Change[]> {
+  const { argumentFiles, programFiles, programFunctions } = await import('../versions/program-version.ts');
+  const isEditedAfter = (time: string | null) => (file: string) =>
+    time !== null && Math.floor(statSync(file).ctimeMs) > Date.parse(time);
+  const shown = (files: readonly string[]): string[] => files.map((file) => relative('.', file));
+  // A file that has changed before the end of the job may be its output.
+  const others = argumentFiles(request.metadata).filter((file) => file !== resolve(input?.label ?? ''));
+  const changes = named('argument-files', shown(others.filter(isEditedAfter(job.finishedAt))));
+  if (programVersion === null) return changes;
+
+  const scripts = programFiles(request.metadata);
+  const names = [...programFunctions(request.metadata), ...shown(scripts)];
+  const former = job.labels[PROGRAM_LABEL];
+  if (former === SEVERAL_PROGRAMS) return [...changes, ...named('mixed-versions', names)];
+  // The jobs of earlier releases have no version.
+  const isEdited = former === undefined ? scripts.some(isEditedAfter(job.createdAt)) : former !== programVersion;
+  return [...changes, ...named('script', isEdited ? names : [])];
+}
+
+/** Releases up to protocol version 7 gave every script to `sh`, and set no label for the input. With dash, `false &> log` succeeds. */
+function misreadSyntax({ source, request }: Work, { job, run }: StoredJob): readonly string[] {
+  const isOfOlderRelease = source !== null && job.labels[INPUT_LABEL] === undefined;
+  if (!isOfOlderRelease || run === null || job.name !== 'exec' || job.progress.done === 0) return [];
+  const { command = [], shell } = request.metadata ?? {};
+  const [syntax] = bashSyntaxOf([command].flat().map(String), shell === true);
+  return syntax !== undefined && isShDash() ? [syntax] : [];
+}
+
+function deliveryChange({ request }: Work, { options: { delivery } }: JobJson): Change[] {
+  return flagged('delivery', (request.options?.delivery ?? delivery) !== delivery);
+}
+
+function flagged(kind: ChangeKind, hasChanged: boolean): Change[] {
+  return hasChanged ? [{ kind }] : [];
+}
+
+function named(kind: ChangeKind, names: readonly string[]): Change[] {
+  return names.length > 0 ? [{ kind, names }] : [];
+}

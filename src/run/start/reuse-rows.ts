@@ -1,0 +1,131 @@
+/**
+ * Compares an input with a previous job, and submits a job that takes over its done rows.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { must } from '../../base/assert.ts';
+import { PolarisError } from '../../base/errors.ts';
+import type { SubmitOptions } from '../../client/polaris-client.ts';
+import type { Comparison, Reuse } from '../../client/rerun/facts.ts';
+import { sharesRows } from '../../client/rerun/planner.ts';
+import type { JobJson } from '../../protocol/api/jobs.ts';
+import { isActive, isUnfinished } from '../../protocol/api/reuse.ts';
+import { differencesOf, namesOf } from '../model/amendments.ts';
+import type { Invocation } from '../model/backend.ts';
+import type { RunClient } from '../model/host.ts';
+import type { RunJob } from '../model/previous.ts';
+import { isReusable } from '../model/reusable.ts';
+import { defaultOptions, type Submission } from '../model/submission.ts';
+
+/** The tasks of a paused job end within seconds, or with the session of their worker. */
+const POLL_MS = 100;
+/** The cluster is of an earlier release, the job has no rows of its own or too many, or its run is damaged. */
+const CANNOT_COMPARE = [
+  'NOT_UNDERSTOOD',
+  'NOT_FOUND',
+  'BAD_REQUEST',
+  'JOB_NOT_FOUND',
+  'LOG_DAMAGED',
+  'FOLDER_UNUSABLE',
+  'BLOB_MISSING',
+];
+
+/** Resolves with null if the job cannot be compared, unless the command needs its rows. @throws as `compare` */
+export async function compareRows(
+  invocation: Invocation,
+  job: RunJob,
+  request: Submission,
+  isNeeded: boolean,
+): Promise<Comparison | null> {
+  try {
+    return await invocation.engine.withPrevious(job, () => compare(invocation, job, request));
+  } catch (thrown) {
+    if (isNeeded || !(thrown instanceof PolarisError) || !CANNOT_COMPARE.includes(thrown.code)) throw thrown;
+    if (isUnfinished(job.json) && (job.isSameSource || job.hasEffects))
+      invocation.host.notify({ kind: 'not-compared', job: job.json, detail: thrown.detail });
+    return null;
+  }
+}
+
+async function compare(
+  { engine, work, signal }: Invocation,
+  job: RunJob,
+  { input, files, start }: Submission,
+): Promise<Comparison> {
+  const rows = { input: must(input, 'only a job with an input is compared'), ...(files && { files }) };
+  const request = async (isLoose: boolean): Promise<Comparison> => {
+    const comparison = await engine.client.compare(job.id, { ...rows, ...(isLoose && { loose: true }) }, { signal });
+    // Two files of which no row is done may just have a row in common.
+    const isRelated = job.isSameSource || sharesRows({ ...job, comparison });
+    // Removing a row moves the later ones, and a command with `{point}` answers differently for them there.
+    const keepsAnswers =
+      comparison.rows === job.json.progress.total || job.hasEffects || isReusable(work.request, true);
+    return {
+      ...comparison,
+      isRepair: comparison.isRepair && start === undefined && isRelated && keepsAnswers,
+      isLoose,
+    };
+  };
+  const exact = await request(false);
+  const lacksFiles = files !== undefined && job.json.hasFiles !== true;
+  const missing = job.done - exact.done;
+  if (missing <= 0 || !(job.hasEffects || lacksFiles)) return exact;
+  const loose = await request(true);
+  // A few of many changed rows may look respelled by chance.
+  const respelled = loose.done - exact.done;
+  return respelled > 0 && (lacksFiles || respelled >= missing / 2) ? loose : exact;
+}
+
+/** @param request with its id, and with the datasets that the engine has now. @throws PolarisError WRONG_STATE, and as `submit` */
+export function submitReusing(
+  invocation: Invocation,
+  { kind, job }: Reuse<RunJob>['reason'],
+  request: Submission,
+  submit: (request: Submission) => Promise<JobJson>,
+): Promise<JobJson> {
+  const { host, engine, work } = invocation;
+  const fields = namesOf(differencesOf(job.json, work.request).filter((difference) => difference.kind === 'work'));
+  if (fields.length > 0) host.notify({ kind: 'rows-of-other-fields', jobId: job.id, fields });
+  return engine.withPrevious(job, async (client) => {
+    const stopped = await stop(invocation, client, job.id);
+    const mayHaveGoneOn = kind === 'repair' && job.run === null && isActive(job.json);
+    if (mayHaveGoneOn && !(await compare(invocation, job, request)).isRepair) {
+      throw new PolarisError(
+        'WRONG_STATE',
+        `job ${job.id} has meanwhile done rows that have changed, and was paused; nothing ran. Add --reuse to run the changed rows and the rest`,
+      );
+    }
+    const options = isUnfinished(stopped) ? continuedOptions(invocation, stopped) : request.options;
+    await engine.inherit?.(job, must(request.id, 'the id is chosen first'));
+    return submit({
+      ...request,
+      ...(options && { options }),
+      ...(job.comparison?.isLoose && { loose: true }),
+      reuse: job.id,
+    });
+  });
+}
+
+/** Returns the job once none of its tasks runs. */
+async function stop({ signal }: Invocation, client: RunClient, id: string): Promise<JobJson> {
+  let job = await client.show(id);
+  if (job.state === 'pending' || job.state === 'running') {
+    await client.pause(id).catch((thrown: unknown) => {
+      if (!(thrown instanceof PolarisError) || thrown.code !== 'WRONG_STATE') throw thrown;
+    });
+  }
+  while (job.progress.leased > 0) {
+    await sleep(POLL_MS, undefined, { signal }).catch(() => signal.throwIfAborted());
+    job = await client.show(id);
+  }
+  return job;
+}
+
+/** As when a job is continued, what the command leaves out stays as it is. */
+function continuedOptions({ engine, work: { request } }: Invocation, job: JobJson): SubmitOptions {
+  const controls = Object.entries(job.controls).filter(
+    ([name, value]) => value !== null && (name !== 'pauseAfter' || job.trial === undefined),
+  );
+  const options = { ...Object.fromEntries(controls), ...request.options, delivery: job.options.delivery };
+  return { ...defaultOptions({ ...request, options }, engine.cores), ...options };
+}

@@ -1,0 +1,173 @@
+/**
+ * What a second command does: the table of the planner, in the order of its rules.
+ *
+ * An outcome is the action, the reason, the id of the job that the reason names unless that is `a`, and the rows that are repeated.
+ */
+import type {
+  ChangeKind,
+  Comparison,
+  Decision,
+  Facts,
+  FrontEnd,
+  PreviousJob,
+} from '../../../src/client/rerun/facts.ts';
+
+type Part = Partial<PreviousJob>;
+/** One outcome for all front ends, or one for each that can meet the case. */
+type Expected = string | { readonly [frontEnd in FrontEnd]?: string };
+type Row = readonly [title: string, facts: Partial<Facts>, expected: Expected];
+
+/** A job of six rows, of which one has failed. */
+function job(...parts: Part[]): PreviousJob {
+  const progress = { state: 'failed', done: 5, failed: 1, uncertain: 0 };
+  const traits = { isAtLeastOnce: true, hasEffects: false, isHandedOver: false, changes: [] };
+  return Object.assign({ id: 'a', createdAt: '2026-01-01' }, progress, traits, ...parts);
+}
+
+const finished: Part = { state: 'done', done: 6, failed: 0 };
+const paused: Part = { state: 'paused', failed: 0 };
+const running: Part = { state: 'running', failed: 0 };
+const cancelled: Part = { state: 'cancelled' };
+const allFailed: Part = { done: 0, failed: 6 };
+const atMostOnce: Part = { isAtLeastOnce: false, hasEffects: true };
+const posts: Part = { hasEffects: true };
+const later: Part = { id: 'b', createdAt: '2026-01-02' };
+const changed = (...kinds: ChangeKind[]): Part => ({ changes: kinds.map((kind) => ({ kind })) });
+const shares = (start: number, end: number, more: Partial<Comparison> = {}): Part => ({
+  comparison: { rows: 9, done: end - start, doneRanges: [[start, end]], begun: 0, isRepair: false, ...more },
+});
+const code = changed('code');
+const repaired = shares(0, 5, { isRepair: true });
+const respelled = shares(0, 5, { isRepair: true, isLoose: true });
+
+const own = (...parts: Part[]) => ({ own: job(...parts) });
+const similar = (...parts: Part[]) => ({ otherFields: [job(...parts)] });
+const latest = (...parts: Part[]) => ({ otherRows: [job({ isLatest: true }, ...parts)] });
+const files = (...jobs: Part[][]) => ({ otherRows: jobs.map((parts) => job(...parts)) });
+const [again, amend, reuse, isNamed] = [true, true, true, true];
+const byKind = (run: string, maps: string): Expected => ({ run, map: maps, client: maps });
+
+// biome-ignore format: one case per line
+const TABLE: readonly Row[] = [
+  ['a first command', {}, 'start-over first-run'],
+  ['again', { again, ...own(finished) }, 'start-over again'],
+  ['again, a running job', { again, ...own(running) }, byKind('start-over again', 'continue same-rows')],
+  ['again, a paused job', { again, ...own(paused) }, { run: 'start-over again', map: 'start-over again', client: 'continue same-rows' }],
+  ['again, a running job with other code', { again, ...own(running, code) }, 'start-over again'],
+
+  ['a new name', { isNamed, amend }, 'start-over first-run'],
+  ['a name, again', { isNamed, again, ...own(paused) }, 'start-over again'],
+  ['a name, finished', { isNamed, ...own(finished) }, 'print same-rows'],
+  ['a name, a failed row', { isNamed, ...own() }, 'continue same-rows'],
+  ['a name, cancelled', { isNamed, ...own(cancelled) }, 'reuse named'],
+  ['a name, changed code', { isNamed, ...own(finished, code) }, 'refuse changed'],
+  ['a name, changed code, amend', { isNamed, amend, ...own(code) }, 'continue same-rows'],
+  ['a name, changed code, no row done', { isNamed, ...own(allFailed, code) }, 'start-over changed'],
+  ['a name, changed code, no row done by the last job', { isNamed, ...own(later, allFailed, code), ...files([finished]) }, 'refuse changed b'],
+  ['a name, an edited script', { isNamed, ...own(changed('script')) }, { run: 'refuse changed' }],
+  ['a name, a token for one that was refused', { isNamed, ...own(changed('refused-token')) }, { run: 'continue same-rows' }],
+  ['a name, another delivery, amend', { isNamed, amend, ...own(changed('delivery')) }, 'refuse changed'],
+  ['a name, other rows', { isNamed, ...latest(finished) }, 'reuse named'],
+  ['a name, other rows, a deleted job', { isNamed, ...latest({ state: 'deleted' }) }, 'refuse deleted'],
+  ['a name, other rows, a running job', { isNamed, ...latest(running) }, 'refuse running'],
+  ['a name, other rows, changed code', { isNamed, ...latest(finished, code) }, 'refuse changed'],
+  ['a name, other rows, changed code, amend', { isNamed, amend, ...latest(finished, code) }, 'reuse named'],
+  ['a name, other rows, effects', { isNamed, ...latest(atMostOnce) }, 'compare a'],
+  ['a name, respelled rows', { isNamed, ...latest(posts, respelled) }, { run: 'refuse respelled' }],
+  ['a name, another range', { isNamed, canReuse: false, ...latest(finished) }, { run: 'refuse not-reusable' }],
+  ['a name, another range, no point done', { isNamed, canReuse: false, ...latest(allFailed) }, { run: 'start-over other-rows' }],
+
+  ['reuse, the last job was cleaned up', { reuse, isLatestRemoved: true }, { run: 'refuse removed' }],
+  ['reuse, the rows of an older job', { reuse, ...own(finished), ...latest(later, finished) }, 'reuse requested b'],
+  ['the rows before a repair', { ...own(cancelled, { isHandedOver: true }), ...latest(later, finished) }, 'reuse requested b'],
+
+  ['finished', own(finished), 'print same-rows'],
+  ['a failed row', own(), 'continue same-rows'],
+  ['stopped', own(paused), 'continue same-rows'],
+  ['only an uncertain row is left', own(finished, atMostOnce, { done: 5, uncertain: 1 }), 'print same-rows'],
+  ['deleted', own({ state: 'deleted' }), { run: 'refuse deleted' }],
+  ['cancelled', own(cancelled), byKind('print same-rows', 'start-over cancelled')],
+  ['cancelled, amend', { amend, ...own(cancelled) }, 'reuse requested'],
+
+  ['another delivery, amend', { amend, ...own(changed('delivery')) }, { run: 'refuse changed' }],
+  ['another delivery, finished', own(finished, changed('delivery')), { run: 'print same-rows' }],
+  ['changed code', own(code), byKind('refuse changed', 'start-over changed')],
+  ['changed code, amend', { amend, ...own(code) }, 'continue same-rows'],
+  ['changed code, finished', own(finished, code), 'start-over changed'],
+  ['changed code, finished, amend', { amend, ...own(finished, code) }, 'print same-rows'],
+  ['changed code, finished, an id', { hasFixedId: true, ...own(finished, code) }, { run: 'refuse changed' }],
+  ['changed code, no row done', own(allFailed, code), 'start-over changed'],
+  ['changed code, no row done yet', own(running, { done: 0 }, code), byKind('refuse changed', 'start-over changed')],
+  ['changed code, at-most-once', own(atMostOnce, code), 'refuse changed'],
+  ['changed code, at-most-once, no row done', own(allFailed, atMostOnce, code), byKind('refuse changed', 'start-over changed')],
+  ['changed code, at-most-once, finished', own(finished, atMostOnce, code), { run: 'refuse changed', map: 'refuse changed', client: 'start-over changed' }],
+  ['changed code, at-most-once, finished, reuse', { reuse, ...own(finished, atMostOnce, code) }, 'refuse changed'],
+  ['a changed model', own(changed('opened-files')), { run: 'refuse changed', map: 'start-over changed' }],
+  ['an edited script', own(changed('script')), { run: 'continue same-rows' }],
+  ['an edited script, reuse', { reuse, ...own(changed('script')) }, { run: 'refuse changed' }],
+  ['an edited script, finished, reuse', { reuse, ...own(finished, changed('script')) }, { run: 'start-over changed' }],
+  ['an edited shell function', own(changed('shell-function')), { run: 'continue same-rows' }],
+  ['an edited shell function, finished', own(finished, changed('shell-function')), { run: 'start-over changed' }],
+  ['a script that dash has misread', own(finished, changed('shell')), { run: 'refuse changed' }],
+  ['objects that may have changed', own(paused, changed('objects')), { map: 'refuse changed' }],
+
+  ['other fields', similar(changed('fields')), { run: 'start-over changed' }],
+  ['other fields, effects', similar(posts, changed('fields')), { run: 'refuse changed' }],
+  ['other fields, amend', { amend, ...similar(posts, changed('fields')) }, { run: 'continue same-rows' }],
+  ['other columns of the result, amend', { amend, ...similar(changed('fixed-fields')) }, { run: 'refuse changed' }],
+  ['another token, effects', similar(posts, changed('token')), { run: 'refuse changed' }],
+  ['another token, finished', similar(finished, posts, changed('token')), { run: 'start-over changed, repeats 6' }],
+  ['a token for one that was refused', similar(posts, changed('refused-token')), { run: 'continue same-rows' }],
+
+  ['other rows beside another process', { concurrent: { hasEffects: false } }, { run: 'start-over concurrent' }],
+  ['other rows beside another process, effects', { concurrent: { hasEffects: true } }, { run: 'refuse concurrent' }],
+  ['other rows, reuse', { reuse, ...latest(finished) }, 'reuse requested'],
+  ['other rows, reuse, changed code', { reuse, ...latest(finished, code) }, 'start-over changed'],
+  ['other rows, reuse, two versions', { reuse, ...latest(finished, changed('mixed-versions')) }, 'start-over changed'],
+  ['other rows, reuse, another token', { reuse, ...latest(finished, posts, shares(0, 5), changed('token')) }, { run: 'refuse changed' }],
+  ['other rows, unfinished', latest(), 'compare a'],
+  ['other rows, finished', latest(finished), byKind('compare a', 'start-over other-rows')],
+  ['other rows that cannot be compared', latest({ comparison: null }), 'start-over other-rows'],
+  ['a repair of a running job', latest(running, repaired), byKind('reuse repair', 'start-over other-rows')],
+  ['a repair of a running job, effects', latest(running, atMostOnce, repaired), byKind('reuse repair', 'refuse running')],
+  ['a repair', latest(repaired), 'reuse repair'],
+  ['a repair, changed code', latest(repaired, code), byKind('refuse changed', 'start-over changed, repeats 5')],
+  ['a repair, changed code, amend', { amend, ...latest(repaired, code) }, 'reuse repair'],
+  ['a repair in a spreadsheet', latest(posts, respelled), { run: 'refuse respelled' }],
+  ['a repair in a spreadsheet, amend', { amend, ...latest(posts, respelled) }, { run: 'reuse repair' }],
+  ['a repair of a row that another file has sent', files([posts, repaired], [later, finished, posts, shares(5, 6)]), { run: 'refuse repeats-effects b' }],
+  ['a repair of a row that another file has sent, amend', { amend, ...files([posts, repaired], [later, finished, posts, shares(5, 6)]) }, { run: 'reuse repair, repeats 1' }],
+  ['more than a repair', latest(shares(0, 4)), 'start-over other-rows, repeats 4'],
+  ['more than a repair, amend', { amend, ...latest(shares(0, 4)) }, 'reuse requested'],
+  ['more than a repair, amend, rows that know their place', { amend, canReuse: false, ...latest(shares(0, 4)) }, { run: 'refuse not-reusable' }],
+  ['other rows, finished, amend', { amend, ...latest(finished, shares(0, 4)) }, byKind('reuse requested', 'start-over other-rows')],
+  ['reuse, two files', { reuse, ...files([later, finished, shares(6, 8)], [finished, shares(0, 6)]) }, { run: 'reuse requested' }],
+  ['reuse, two versions of a file', { reuse, ...files([finished, shares(0, 6)], [later, finished, shares(0, 5)]) }, { run: 'reuse requested b' }],
+  ['reuse, an unfinished job of another list', { reuse, ...files([shares(0, 1)]) }, { run: 'start-over no-shared-rows' }],
+  ['reuse, no job', { reuse }, 'start-over first-run'],
+  ['amend, no job', { amend }, byKind('refuse nothing-to-amend', 'start-over first-run')],
+  ['amend, a backfill that only its database may know', { amend, hasDatabase: true }, { run: 'start-over first-run' }],
+];
+
+export interface Case {
+  readonly title: string;
+  readonly facts: Facts;
+  readonly outcome: string;
+}
+
+export const CASES: readonly Case[] = TABLE.flatMap(([title, given, expected]) =>
+  (['run', 'map', 'client'] as const).flatMap((frontEnd) => {
+    const outcome = typeof expected === 'string' ? expected : expected[frontEnd];
+    const flags = { again: false, amend: false, reuse: false, isNamed: false, canReuse: true };
+    const facts = { frontEnd, ...flags, own: null, otherFields: [], otherRows: [], ...given };
+    return outcome === undefined ? [] : { title: `${frontEnd}: ${title}`, facts, outcome };
+  }),
+);
+
+export function outcomeOf(decision: Decision): string {
+  if (decision.action === 'compare') return `compare ${decision.jobs.map(({ id }) => id).join(' ')}`;
+  const { action, reason } = decision;
+  const id = 'job' in reason && reason.job.id !== 'a' ? ` ${reason.job.id}` : '';
+  const repeats = 'repeated' in decision && decision.repeated ? `, repeats ${decision.repeated.rows}` : '';
+  return `${action} ${reason.kind}${id}${repeats}`;
+}

@@ -1,0 +1,30 @@
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { plan } from '../../../src/client/rerun/planner.ts';
+import { CASES, outcomeOf } from './cases.ts';
+
+test('the planner decides each case as the table says', () => {
+  const decided = CASES.map(({ title, facts }) => `${title}: ${outcomeOf(plan(facts))}`);
+  expect(decided).toEqual(CASES.map(({ title, outcome }) => `${title}: ${outcome}`));
+});
+
+test('with amend, no change starts a job with done rows over', () => {
+  const withRows = CASES.filter(({ facts }) => !facts.again && (facts.own?.done ?? 0) > 0);
+  const restarted = withRows.filter(({ facts }) => plan({ ...facts, amend: true }).action === 'start-over');
+  expect(withRows.length).toBeGreaterThan(50);
+  expect(restarted.map(({ title }) => title)).toEqual([]);
+});
+
+test('under a name, only again starts a run with done rows over', () => {
+  const withRows = CASES.filter(({ facts }) => [facts.own, ...facts.otherRows].some((job) => job?.done));
+  const restarted = withRows.filter(
+    ({ facts }) => plan({ ...facts, isNamed: true, again: false }).action === 'start-over',
+  );
+  expect(withRows.length).toBeGreaterThan(50);
+  expect(restarted.map(({ title }) => title)).toEqual([]);
+});
+
+test('the planner has at most 400 lines', () => {
+  const source = readFileSync(new URL('../../../src/client/rerun/planner.ts', import.meta.url), 'utf8');
+  expect(source.split('\n').length).toBeLessThanOrEqual(400);
+});
