@@ -1,6 +1,6 @@
 import { appendFileSync } from 'node:fs';
 import { tableFromArrays } from 'apache-arrow';
-import { pipeline } from '../../../../dist/src/index.js';
+import { pipeline } from '../../../../../dist/src/index.js';
 
 /** Four stages. Each appends a line to the file `metadata.file` when it runs, and may kill its host. */
 function stage(number) {
