@@ -1,19 +1,19 @@
 /**
  * Paths of the compiled job host and of the job types for tests.
  */
+
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { assert } from '../../../src/base/assert.ts';
+import { PACKAGE_DIR } from '../../../src/base/package.ts';
 import { type LoadedType, type LoadedTypes, loadTypes } from '../../../src/worker/jobhost/node/type-loader.ts';
 import { readVersion } from '../../../src/worker/jobhost/node/type-version.ts';
 
-const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
-export const HOST_ENTRY = join(ROOT, 'dist/bin/host-main.js');
-export const DESCRIBER_ENTRY = join(ROOT, 'dist/src/worker/jobhost/process/describe-main.js');
-export const BUNDLED_DIR = join(ROOT, 'dist/jobs');
-export const TYPES_DIR = join(ROOT, 'test/worker/jobhost/types');
-export const NODE_ENTRY = join(ROOT, 'test/worker/jobhost/node-process.ts');
+export const HOST_ENTRY = join(PACKAGE_DIR, 'dist/bin/host-main.js');
+export const DESCRIBER_ENTRY = join(PACKAGE_DIR, 'dist/src/worker/jobhost/process/describe-main.js');
+export const BUNDLED_DIR = join(PACKAGE_DIR, 'dist/jobs');
+export const TYPES_DIR = join(PACKAGE_DIR, 'test/worker/jobhost/types');
+export const NODE_ENTRY = join(PACKAGE_DIR, 'test/worker/jobhost/node-process.ts');
 
 /**
  * The job types for tests and the bundled ones. To describe one takes a process, so the descriptions are kept in dist until
@@ -21,7 +21,7 @@ export const NODE_ENTRY = join(ROOT, 'test/worker/jobhost/node-process.ts');
  */
 export async function loadTestTypes(): Promise<LoadedTypes> {
   const versions = await Promise.all([TYPES_DIR, BUNDLED_DIR].map(readVersion));
-  const kept = join(ROOT, `dist/test-types-${versions.map(({ hash }) => hash.slice(0, 16)).join('-')}.json`);
+  const kept = join(PACKAGE_DIR, `dist/test-types-${versions.map(({ hash }) => hash.slice(0, 16)).join('-')}.json`);
   if (existsSync(kept)) return new Map(JSON.parse(readFileSync(kept, 'utf8')) as [string, LoadedType][]);
   const options = {
     bundledDir: BUNDLED_DIR,
